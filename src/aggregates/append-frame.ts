@@ -8,9 +8,11 @@
 //     bytes record = 3;     // of a duplicate
 //     string error = 4;     // of a failure: the JSON of an ErrorBody
 //   }
+
 import { type PbfReader, PbfWriter } from 'pbf'
 import { invariant } from '../core/assert.ts'
-import { type ErrorBody, fromErrorBody, GlynError, toErrorBody } from '../core/errors.ts'
+import { fromErrorBody, GlynError } from '../core/errors.ts'
+import { fromPeerBody, type PeerErrorBody, toPeerBody } from '../core/foreign-texts/older-releases.ts'
 import { type StoredEvent, toStoredEvents } from '../core/record.ts'
 import { readProtobuf } from '../store/read-protobuf.ts'
 import { decodeRecord, encodeRecord } from '../store/record-codec.ts'
@@ -86,7 +88,7 @@ function toWire(answer: AppendAnswer): WireAnswer {
     case 'duplicate':
       return { ...wire, number: answer.events[0]?.index ?? 0, record: encodeEvents(answer.events) }
     case 'failed':
-      return { ...wire, error: JSON.stringify(toErrorBody(answer.error)) }
+      return { ...wire, error: JSON.stringify(toPeerBody(answer.error)) }
   }
 }
 
@@ -149,7 +151,7 @@ function readAnswer(pbf: PbfReader, partition: number): AppendAnswer {
       return { type: 'duplicate', events }
     }
     case 'failed':
-      return { type: 'failed', error: fromErrorBody(JSON.parse(error) as ErrorBody) }
+      return { type: 'failed', error: fromErrorBody(fromPeerBody(JSON.parse(error) as PeerErrorBody)) }
     default:
       throw new GlynError(
         'INVALID_ARGUMENT',

@@ -4,6 +4,7 @@ import { createHash } from 'node:crypto'
 import { join } from 'node:path'
 import { type AnyAggregate, checkAggregate } from '../core/aggregate.ts'
 import { GlynError } from '../core/errors.ts'
+import { labelled } from '../core/format.ts'
 import { hasUpcasters } from '../core/upcast.ts'
 import type { AggregateFile } from '../plugin/aggregate-files.ts'
 import { hashOfDefinition, hashOfFiles } from '../plugin/code-hash.ts'
@@ -54,7 +55,7 @@ export async function gatherAggregates(init: {
   const files: AggregateFile[] = []
   const partsOf = (file: string) => ({ file, parts: folder.partsByFile.get(file) ?? [] })
   for (const { file, message, stack } of folder.failed) {
-    const problem = message.includes(file) ? message : `${file}: ${message}`
+    const problem = labelled(file, message)
     errors.push({ message: problem, stack })
     files.push({ ...partsOf(file), aggregateType: null, hasUpcasters: false, problem })
   }

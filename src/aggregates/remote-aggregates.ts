@@ -9,6 +9,7 @@ import {
   commandOptionMethods,
 } from '../core/command.ts'
 import { GlynError, hasCode } from '../core/errors.ts'
+import { isUnsupportedMethod } from '../core/foreign-texts/older-releases.ts'
 import { decodeJson } from '../core/json.ts'
 import { checkAggregateKey, checkName } from '../core/names.ts'
 import type { Outcome } from '../core/outcome.ts'
@@ -114,8 +115,7 @@ export function createRemoteAggregates(rpc: Rpc): RemoteAggregates {
       try {
         return await ask(peerId, request, { partition, command }, timeoutMs)
       } catch (cause) {
-        if (!hasCode(cause, 'INVALID_ARGUMENT')) throw cause
-        if (!cause.message.startsWith(`rpc method is "${request}"`)) throw cause
+        if (!isUnsupportedMethod(cause, request)) throw cause
         const text = `${peerId}, which leads partition ${partition}, runs an older release that does not know \`${name}\`; upgrade it`
         throw new GlynError('UNAVAILABLE', text, { cause })
       }

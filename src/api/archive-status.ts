@@ -1,4 +1,5 @@
 // The status that a node reports for its archive.
+import { type Fault } from '../core/faults.ts'
 
 /** The archive of a node, in its status. */
 export interface ArchiveState {
@@ -21,6 +22,8 @@ export interface ArchiveState {
   readonly copying: { readonly done: number; readonly total: number } | null
   /** Why the archive cannot be written, or cannot be read from this node. */
   readonly problem: string | null
+  /** The cause of that problem, if it is known, such as `space`. */
+  readonly fault?: Fault
   /** Set while a check of the writer finds that a restore would fail. It says why, and what to do. `completeUntil` is null meanwhile. */
   readonly failedCheck?: string | undefined
   /** A description of the damage that the reporting member found in the archive. */

@@ -267,6 +267,12 @@ export interface ProblemDetails {
   readonly promise: string
   readonly severity: 'critical' | 'warning' | 'info'
   readonly what: string
+  /** The reader that the problem is about, if any. */
+  readonly subject?: ProblemSubject
+  /** The message of the underlying error, with which `what` ends. */
+  readonly reason?: string
+  /** The cause of that error, such as `space` or `archive`, if it is known. Later releases may add causes. */
+  readonly fault?: string
   /** The fix, or null if `what` includes it. */
   readonly todo: string | null
   /** The nodes that have or observe the problem. Empty if it affects the whole cluster. */
@@ -275,6 +281,14 @@ export interface ProblemDetails {
   readonly since: string
   /** True if the problem is transient and needs no action. */
   readonly isPassing: boolean
+}
+
+export interface ProblemSubject {
+  /** `query`, `handler`, `process` or `consumer`. An activity counts as a handler. */
+  readonly kind: string
+  readonly name: string
+  /** True if the problem is about failed, parked or refused work. */
+  readonly hasFailures: boolean
 }
 
 /** The subject of a problem. `history` means unreadable events, and `plugin` means a file that did not load. */

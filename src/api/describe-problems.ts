@@ -10,6 +10,7 @@ export interface FormattedProblem {
   /** The description, with the duration if that is informative. */
   readonly what: string
   readonly todo: string | null
+  readonly subject?: ProblemDetails['subject']
 }
 
 const order: readonly FormattedProblem['weight'][] = ['critical', 'warning', 'info', 'passing']
@@ -23,7 +24,7 @@ export function describeProblems(status: NodeStatus, nowMs: number): readonly Fo
     return status.problems.map(what => ({ weight: 'warning', who: [], what, todo: null }))
   const reachable = status.members.filter(({ state, reachable }) => state !== 'removed' && reachable).length
   return details
-    .map(({ severity, isPassing, nodes, what, todo, since }) => {
+    .map(({ severity, isPassing, nodes, what, todo, since, subject }) => {
       const omitsNodes = nodes.length >= reachable || nodes.some(({ name }) => what.includes(`node ${name}`))
       const forMs = nowMs - Date.parse(since)
       const isTimed = isPassing || forMs < shownDurationMsMin || /\bfor \d+ (s|min|h|d)\b/.test(what)
@@ -32,6 +33,7 @@ export function describeProblems(status: NodeStatus, nowMs: number): readonly Fo
         who: omitsNodes ? [] : nodes.map(({ name }) => name),
         what: isTimed ? what : `${what} (for ${formatDuration(forMs)})`,
         todo: isPassing ? null : todo,
+        ...(subject && { subject }),
       }
     })
     .toSorted((a, b) => order.indexOf(a.weight) - order.indexOf(b.weight))

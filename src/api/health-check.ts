@@ -1,8 +1,10 @@
 // The types with which a feature declares its health checks. Released output calls a health check a "promise".
 
 import type { ClusterState } from '../cluster/cluster-state.ts'
+import { type Fault } from '../core/faults.ts'
 import type { EngineAdvice } from '../replication/partition-engine.ts'
 import type { ArchiveState } from './archive-status.ts'
+import { type ProblemSubject } from './cluster-status.ts'
 import type { MemberStatus, ProblemKind } from './node-api.ts'
 
 /** The interval at which a node runs its health checks, even without a `status` call. */
@@ -24,6 +26,10 @@ export interface Finding {
   readonly what: string
   /** The message of the underlying error. */
   readonly because?: string | undefined
+  /** The cause of that error. Advice depends on this field, and never on the message. */
+  readonly fault?: Fault | undefined
+  /** The reader that the problem is about, if any. */
+  readonly subject?: ProblemSubject | undefined
   /** The suggested fix, or null if `what` includes it. */
   readonly todo: string | null
   /** The wall-clock time at which the problem began. Defaults to the time at which this node first detected it. */

@@ -2,8 +2,9 @@
 
 import { counted } from '../core/counted.ts'
 import { formatDuration } from '../core/format.ts'
-import { archiveWaitAdvice, isArchiveWait } from '../core/history-offloaded.ts'
+import { archiveWaitAdvice } from '../core/history-offloaded.ts'
 import type { SlowLink } from '../mesh/transfer-watch.ts'
+import { type LastError } from '../plugin/error-text.ts'
 import type { ClusterSources, Finding } from './health-check.ts'
 
 /** A replica or query is reported if it lags by more entries than this. */
@@ -18,22 +19,35 @@ export const describeReaderLag = (lagSeconds: number, lag: number): string =>
 /** A reader keeps its last error after it has recovered. One that still waits has failed more recently than this. */
 const recentErrorMs = 60_000
 
+/** Adds the reader that a finding is about. By default, a finding with an underlying error is about failures. */
+export const about =
+  (kind: string, name: string, hasFailures?: boolean) =>
+  (finding: Finding): Finding => ({
+    subject: { kind, name, hasFailures: hasFailures ?? finding.because !== undefined },
+    ...finding,
+  })
+
 /** The finding for a handler, process manager or consumer that waits for offloaded events. Null if it does not. */
 export function archiveWaitOf(
   reader: {
     readonly state: string
     readonly lag: number
-    readonly lastError: { readonly message: string; readonly time: string } | null
+    readonly lastError: Omit<LastError, 'stack'> | null
   },
   name: string,
   { running, nowMs }: Pick<ClusterSources, 'running' | 'nowMs'>,
 ): Omit<Finding, 'id'> | null {
   const { state, lag, lastError } = reader
-  if (lag === 0 || lastError === null || !isArchiveWait(lastError.message)) return null
+  if (lag === 0 || lastError?.fault !== 'archive') return null
   const isFetchFailing = running.some(({ archive }) => (archive?.left?.problem ?? null) !== null)
   const isRecent = nowMs - Date.parse(lastError.time) < recentErrorMs
   if (state !== 'retrying' && !(state === 'running' && isFetchFailing && isRecent)) return null
-  return { what: `${name} is waiting for the archive`, because: lastError.message, todo: archiveWaitAdvice }
+  return {
+    what: `${name} is waiting for the archive`,
+    because: lastError.message,
+    fault: 'archive',
+    todo: archiveWaitAdvice,
+  }
 }
 
 /** Part of each note about a read model that is being built. `status` recognizes those notes by it. */
@@ -52,4 +66,4 @@ export function describeSlowLink({ from, to, bytesPerSecond }: SlowMemberLink): 
 }
 
 export const slowLinkAdvice =
-  'transfers continue at that speed; if the delay lasts, the link needs more bandwidth'
+  'transfers continue at that speed; if the delay lasts, the link needs more bandwidth, or it drops large packets (docs/runbooks/node-and-disk-faults.md#network-faults)'

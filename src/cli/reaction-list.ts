@@ -1,9 +1,10 @@
 // What `handlers` and `processes` share: they list the totals of the cluster, and keep the node's own status in JSON.
+
 import { describeMissing } from '../api/describe-missing.ts'
 import type { NodeStatus } from '../api/node-api.ts'
 import type { ReactionTotal } from '../api/reaction-totals.ts'
 import type { ControlClient } from '../client/control-client.ts'
-import { hasCode } from '../core/errors.ts'
+import { isRefusalOf } from '../core/foreign-texts/older-releases.ts'
 import { describeOneNode } from './one-node.ts'
 import { showText } from './show-value.ts'
 
@@ -54,6 +55,6 @@ export const countCell = ({ isComplete }: ReactionRow, count: number | undefined
   count === undefined ? 'unknown' : `${count}${isComplete === false ? '+' : ''}`
 
 function nullIfNoRoute(error: unknown): null {
-  if (hasCode(error, 'INVALID_ARGUMENT') && error.message.includes('there is no GET')) return null
+  if (isRefusalOf(error, 'route')) return null
   throw error
 }

@@ -1,10 +1,12 @@
 // Reports a failed command: the error, the next step and the exit code.
+
 import { CommanderError } from 'commander'
 import { type ErrorCode, exitCodeOf, GlynError, isGlynError, messageOf, toErrorBody } from '../core/errors.ts'
+import { faultOf } from '../core/faults.ts'
 import { withoutSecrets } from '../core/without-secrets.ts'
 import { isPermanentFailure } from '../features/archive/locations/object-store.ts'
 import { toMachineError } from '../machine/diagnose-file.ts'
-import { machineFaultOf } from '../machine/machine-faults.ts'
+import { machineFaultNamed } from '../machine/machine-faults.ts'
 import { asCalled } from './as-called.ts'
 import { createPaint, type Io, isGone, writeJson, writeLine } from './io.ts'
 import { indentStack } from './show-value.ts'
@@ -70,7 +72,7 @@ export async function reportFailure(
   if (isJson) {
     const body = toErrorBody(known)
     // A code does not tell the faults of the machine apart, so their message needs the remedy.
-    const advice = next !== undefined && machineFaultOf(body.message) ? `. What to do: ${next}` : ''
+    const advice = next !== undefined && machineFaultNamed(body.fault) ? `. What to do: ${next}` : ''
     await writeJson(io.stderr, { error: { ...body, message: body.message + advice } })
     return exitCode
   }
@@ -105,10 +107,10 @@ function nextStepOf(error: unknown, command: string | undefined): string | undef
   // A permanent failure of an archive's location has its own advice, and trying again does not help.
   if (!isGlynError(error) || isPermanentFailure(error)) return undefined
   const { commandId, wasSilent } = detailsOf(error)
+  const fault = faultOf(error)
   // These messages have their own advice, and that about the data directory would be wrong.
-  const isOfDatabase = /^(STORE|ALREADY)_/.test(error.code) && /^(key )?store postgres:/.test(error.message)
-  if (isOfDatabase || wasSilent !== undefined) return undefined
-  const remedy = machineFaultOf(error.message)?.remedy
+  if (fault === 'database' || wasSilent !== undefined) return undefined
+  const remedy = machineFaultNamed(fault)?.remedy
   if (remedy !== undefined && runsNode(command))
     return `${remedy}, then restart the node; acknowledged commands are safe, and the other nodes continue`
   // A command that may have arrived needs the advice on how to retry it.

@@ -2,8 +2,9 @@
 
 import { type LogFn, type Logger, pino, stdSerializers } from 'pino'
 import { fullMessage } from '../core/errors.ts'
+import { faultOf } from '../core/faults.ts'
 import type { LogFields } from '../core/log.ts'
-import { machineFaultOf } from '../machine/machine-faults.ts'
+import { machineFaultNamed } from '../machine/machine-faults.ts'
 import type { Io } from './io.ts'
 import { withSourcePositions } from './source-positions.ts'
 import { createTerminalLog, type LogLevel } from './terminal-log.ts'
@@ -27,8 +28,8 @@ function logMethod(this: Logger, args: Parameters<LogFn>, method: LogFn, level: 
   if (level < warnLevel) return void method.apply(this, args)
   const [fields, text] = args as unknown as [Readonly<Record<string, unknown>>, string]
   const { stack: _, err, error = err, ...others } = fields
-  const remedy = machineFaultOf(`${text} ${fullMessage(error)}`)?.remedy
-  if (remedy === undefined || text.includes(remedy)) method.apply(this, args)
+  const remedy = machineFaultNamed(fields['fault'] ?? faultOf(error))?.remedy
+  if (remedy === undefined) method.apply(this, args)
   else method.call(this, { ...others, error: error && fullMessage(error) }, `${text}. What to do: ${remedy}`)
 }
 

@@ -1,5 +1,5 @@
 // Makes `after: 'now'` work against nodes up to 0.4.0, which accept only position tokens.
-import { hasCode } from '../core/errors.ts'
+import { isRefusalOf } from '../core/foreign-texts/older-releases.ts'
 
 interface AfterOptions {
   readonly after?: string
@@ -16,8 +16,7 @@ export function withAfterNow<Parameters, Options extends AfterOptions, Answer>(
     try {
       return await ask(name, question, parameters, options)
     } catch (error) {
-      const isRefused = hasCode(error, 'INVALID_ARGUMENT') && error.message.startsWith('token is "now"')
-      if (options?.after !== 'now' || !isRefused) throw error
+      if (options?.after !== 'now' || !isRefusalOf(error, 'afterNow')) throw error
       const { timeoutMs, signal } = options
       const after = await heads({ ...(timeoutMs && { timeoutMs }), ...(signal && { signal }) })
       return await ask(name, question, parameters, { ...options, after })

@@ -7,15 +7,17 @@
 //
 // Release 0.1.0 has a separate RPC method for each of four calls. Later releases serve them too, and clients still use
 // them, so that they can ask any member during an upgrade.
+
 import type { MemberApi, NodeApi } from '../api/node-api.ts'
 import { type Call, callNode, type MemberMethod } from '../api/operation.ts'
 import { confirm, fromSent } from '../api/subscribe-options.ts'
 import { InvariantError } from '../core/assert.ts'
 import type { Clock } from '../core/clock.ts'
-import { GlynError, hasCode } from '../core/errors.ts'
+import { GlynError } from '../core/errors.ts'
 import type { EventBatch, EventEnvelope } from '../core/event.ts'
 import { formatOpen, parseCursor } from '../core/event-cursor.ts'
 import type { EventFilter } from '../core/event-filter.ts'
+import { isUnsupportedPrefix } from '../core/foreign-texts/older-releases.ts'
 import { decodeJson, encodeJson } from '../core/json.ts'
 import { type Log, silentLog } from '../core/log.ts'
 import { formatToken, orderOf, parseToken } from '../core/token.ts'
@@ -202,8 +204,7 @@ const unknownMethod = (method: unknown, allowed: readonly string[]): GlynError =
   )
 
 /** True when the member that was asked runs a release without this method. */
-export const isUnknownThere = (error: unknown): error is GlynError =>
-  hasCode(error, 'INVALID_ARGUMENT') && error.message.startsWith(`rpc method is "${callMethod}`)
+export const isUnknownThere = (error: unknown): error is GlynError => isUnsupportedPrefix(error, callMethod)
 
 /** The client side of these RPC methods. */
 export interface ClientCalls {

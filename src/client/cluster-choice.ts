@@ -1,6 +1,8 @@
 // Keeps a client with the cluster that answered first, whichever of its addresses it uses. This file also runs in browsers.
+
 import { mistakenMark } from '../api/media-types.ts'
 import { GlynError, isGlynError } from '../core/errors.ts'
+import { faultOf } from '../core/faults.ts'
 
 export interface ClusterChoice {
   /** Returns the headers with the preference that makes another cluster refuse the request. */
@@ -53,7 +55,11 @@ export function createClusterChoice(addresses: readonly string[]): ClusterChoice
     },
     explain: error =>
       isGlynError(error) && error.retryable && !error.message.includes(refusal)
-        ? new GlynError(error.code, `${error.message}; ${refusal}`, error)
+        ? new GlynError(error.code, `${error.message}; ${refusal}`, {
+            cause: error.cause,
+            details: error.details,
+            fault: faultOf(error),
+          })
         : error,
   }
 }

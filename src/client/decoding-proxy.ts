@@ -1,6 +1,8 @@
 // Detects a proxy that decodes %2F, before it can turn a path into that of another aggregate. A decoded path that
 // matches no route is explained by the node (`server/split-path.ts`). This file also runs in browsers.
-import { GlynError, hasCode, messageOf } from '../core/errors.ts'
+
+import { GlynError, hasCode } from '../core/errors.ts'
+import { isRefusalOf } from '../core/foreign-texts/older-releases.ts'
 
 /** Matches a name with an empty or a dot segment, which a proxy removes, and one that ends like another route. */
 const ambiguous =
@@ -14,7 +16,7 @@ export const probePath = '/v1/aggregates/probe/probe%2Fevents?probe'
 
 /** Returns an error message if the refusal of {@link probePath} shows that the path was decoded. */
 export const explainProbe = (refusal: unknown, name: string): string | undefined =>
-  messageOf(refusal).includes(':id/events ')
+  isRefusalOf(refusal, 'decodedProbe')
     ? `a proxy at ${name} decodes %2F, so this id would reach another aggregate. Pass on the path unchanged, as deploy/nginx.conf does`
     : undefined
 

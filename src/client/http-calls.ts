@@ -1,11 +1,13 @@
 // HTTP calls to a control server. Every call has a deadline, and every connection failure becomes a GlynError.
+
 import type { Dispatcher } from 'undici'
 import { toKeyPair } from '../api/key-pair.ts'
 import { clusterHeader } from '../api/media-types.ts'
-import { GlynError, hasCode, isGlynError, messageOf } from '../core/errors.ts'
+import { GlynError, hasCode, messageOf } from '../core/errors.ts'
 import { systemClock } from '../platform/system-clock.ts'
 import { withHardDeadline } from '../time/waiting.ts'
 import type { ClusterChoice } from './cluster-choice.ts'
+import { explainFailure, latePhaseOf } from './connection-failures.ts'
 import { guardPaths } from './decoding-proxy.ts'
 import {
   type Endpoint,
@@ -331,7 +333,7 @@ export function createHttpCalls(target: HttpRoute): HttpCalls {
         throw toCallError(answer, response.statusCode, name)
       } catch (error) {
         if (call.signal.aborted) throw call.signal.reason
-        if ((error as { code?: unknown }).code !== 'UND_ERR_HEADERS_TIMEOUT') throw failed(error, endpoint)
+        if (latePhaseOf(error) !== 'headers') throw failed(error, endpoint)
         onSilence(sentMs)
         failOver(endpoint)
         const withinMs = call.beginMsMax ?? call.silenceMsMax
@@ -347,58 +349,4 @@ export function createHttpCalls(target: HttpRoute): HttpCalls {
     },
   }
   return target.socketPath === undefined ? guardPaths(calls, new Set()) : calls
-}
-
-/** The socket's backlog is full, or this process is out of file descriptors, buffers or ports. */
-const tooMany = ['EAGAIN', 'EMFILE', 'ENFILE', 'ENOBUFS', 'EADDRNOTAVAIL']
-const notThere = ['ECONNREFUSED', 'ENOENT', 'ENOTFOUND', 'EAI_AGAIN', 'EHOSTUNREACH', 'ENETUNREACH']
-
-function explainFailure(error: unknown, name: string, isSocket: boolean): unknown {
-  if (isGlynError(error)) return error
-  const code = String((error as { code?: unknown }).code)
-  const message = messageOf(error)
-  if (notThere.includes(code) || code === 'UND_ERR_CONNECT_TIMEOUT') {
-    const hint = isSocket
-      ? 'start one with `glyn-node start`, or pass its data directory with --data-dir'
-      : 'is the node running with --http?'
-    return new GlynError('NODE_NOT_RUNNING', `no node answers at ${name} (${code}); ${hint}`, {
-      cause: error,
-    })
-  }
-  const tls = explainTls(code, message, name)
-  if (tls !== undefined) return new GlynError('INVALID_CONFIGURATION', tls, { cause: error })
-  if (code === 'EACCES' || code === 'EPERM') {
-    return new GlynError('UNAUTHORIZED', `${name} belongs to another user (${code})`, { cause: error })
-  }
-  if (tooMany.includes(code)) {
-    const text = `cannot connect to ${name}, because too many connections are open or waiting (${code})`
-    return new GlynError('OVERLOADED', text, { cause: error })
-  }
-  // A server that dies during a response causes a parser error in undici.
-  const isCutOff = error instanceof Error && error.name === 'HTTPParserError'
-  if (isCutOff || code.startsWith('UND_ERR_') || ['ECONNRESET', 'EPIPE', 'ETIMEDOUT'].includes(code)) {
-    return new GlynError('UNAVAILABLE', `the connection to ${name} was lost (${message})`, { cause: error })
-  }
-  return error
-}
-
-/** The error codes for a certificate chain that ends at an untrusted CA. */
-const unknownAuthority = [
-  'DEPTH_ZERO_SELF_SIGNED_CERT',
-  'SELF_SIGNED_CERT_IN_CHAIN',
-  'UNABLE_TO_GET_ISSUER_CERT',
-  'UNABLE_TO_GET_ISSUER_CERT_LOCALLY',
-  'UNABLE_TO_VERIFY_LEAF_SIGNATURE',
-  'CERT_UNTRUSTED',
-]
-
-/** Returns a diagnosis and advice for a TLS handshake error, or undefined for other errors. */
-function explainTls(code: string, message: string, name: string): string | undefined {
-  if (unknownAuthority.includes(code))
-    return `the certificate of ${name} was issued by a CA that this machine does not trust (${code}); start the program with NODE_EXTRA_CA_CERTS=<file with the CA certificate>`
-  if (code === 'ERR_TLS_CERT_ALTNAME_INVALID' || code.startsWith('CERT_'))
-    return `the certificate of ${name} is not valid: ${message}`
-  if (code === 'ERR_SSL_WRONG_VERSION_NUMBER' || code === 'ERR_SSL_PACKET_LENGTH_TOO_LONG')
-    return `${name} does not use TLS; use an http:// address`
-  return undefined
 }

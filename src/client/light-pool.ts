@@ -1,28 +1,18 @@
-// One `node:http` connection per request, for everyday CLI commands, whose CPU time undici would double. Failures have
-// the codes and texts of undici, so that all commands report them alike.
+// One `node:http` connection per request, for everyday CLI commands, whose CPU time undici would double.
+
 import { once } from 'node:events'
 import type { ClientRequest, IncomingMessage } from 'node:http'
 import { addAbortSignal } from 'node:stream'
 import { buffer, text } from 'node:stream/consumers'
 import { reachSocket } from '../api/control-socket.ts'
+import { type Phase, PoolTimeout } from './connection-failures.ts'
 import { connectMsMax, type OpenPool } from './http-calls.ts'
-
-const failure = (code: string, message: string): Error =>
-  Object.assign(new Error(message), { code: `UND_ERR_${code.toUpperCase()}` })
-
-function translate(error: NodeJS.ErrnoException & { readonly reason?: string }): never {
-  const { code = '', message, reason } = error
-  if (/^(socket hang up|aborted)$/.test(message)) throw failure('socket', 'other side closed')
-  if (code === 'ERR_INVALID_CHAR') throw failure('invalid_arg', `invalid ${message.split('"')[1]} header`)
-  if (!/^HPE_/.test(code)) throw error
-  throw failure('parser', `Response does not match the HTTP/1.1 protocol (${reason})`)
-}
 
 /** Returns a function that awaits one step of a phase, and destroys the stream if that takes too long. */
 const timing =
-  (stream: ClientRequest | IncomingMessage, phase: 'Connect' | 'Headers' | 'Body', msMax?: number) =>
+  (stream: ClientRequest | IncomingMessage, phase: Phase, msMax?: number) =>
   <Value>(step: Promise<Value>): Promise<Value> => {
-    const late = (): unknown => stream.destroy(failure(`${phase}_timeout`, `${phase} Timeout Error`))
+    const late = (): unknown => stream.destroy(new PoolTimeout(phase))
     const timer = msMax === undefined ? undefined : setTimeout(late, msMax)
     return step.finally(() => clearTimeout(timer))
   }
@@ -30,7 +20,7 @@ const timing =
 /** The time that the reader spends between two chunks does not count as silence. */
 async function* read(response: IncomingMessage, silenceMsMax?: number): AsyncGenerator<Uint8Array> {
   const chunks = response[Symbol.asyncIterator]()
-  const next = () => timing(response, 'Body', silenceMsMax)(chunks.next()).catch(translate)
+  const next = () => timing(response, 'body', silenceMsMax)(chunks.next())
   try {
     for (let chunk = await next(); chunk.done !== true; chunk = await next()) yield chunk.value
   } finally {
@@ -51,10 +41,10 @@ export const openLightPool: OpenPool = (origin, { socketPath, tls }) => ({
       sent.once('response', response => sent.on('error', error => response.destroy(error)))
       const answered = once(sent, 'response')
       const connected = once(sent, 'socket').then(([one]) => once(one, isTls ? 'secureConnect' : 'connect'))
-      await timing(sent, 'Connect', connectMsMax)(Promise.race([connected, answered]))
+      await timing(sent, 'connect', connectMsMax)(Promise.race([connected, answered]))
       // A server that refuses a large body reads the rest of it only if the connection is kept alive.
       sent.setHeader('connection', 'keep-alive').end(body)
-      const [response] = await timing(sent, 'Headers', headersTimeout)(answered)
+      const [response] = await timing(sent, 'headers', headersTimeout)(answered)
       const all = read(addAbortSignal(options.signal, response), bodyTimeout)
       const readers = {
         text: () => text(all),
@@ -62,8 +52,6 @@ export const openLightPool: OpenPool = (origin, { socketPath, tls }) => ({
         dump: async () => response.destroy(),
       }
       return { statusCode: response.statusCode, headers: response.headers, body: Object.assign(all, readers) }
-    } catch (error) {
-      return translate(error as Error)
     } finally {
       await reached?.release()
     }

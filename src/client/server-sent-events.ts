@@ -1,8 +1,10 @@
 // The event stream over HTTP: https://html.spec.whatwg.org/multipage/server-sent-events.html#parsing-an-event-stream
 // This file also runs in browsers.
+
 import { eventStream, streamHeartbeatMs } from '../api/media-types.ts'
 import { checkConfirmed, parameterNames, type SentName, toSent } from '../api/subscribe-protocol.ts'
 import { type ErrorBody, fromErrorBody, GlynError, hasCode } from '../core/errors.ts'
+import { isRefusalOf } from '../core/foreign-texts/older-releases.ts'
 import { parseEnvelope } from '../core/json.ts'
 import type { HttpTransport } from './http-calls.ts'
 import { readResponseLines } from './http-protocol.ts'
@@ -66,7 +68,7 @@ export const openStream = (
   call: Parameters<HttpTransport['stream']>[0],
 ): ReturnType<HttpTransport['stream']> =>
   calls.stream(call).catch((error: unknown) => {
-    if (!hasCode(error, 'INVALID_ARGUMENT') || !error.message.includes('no parameter "history"')) throw error
+    if (!isRefusalOf(error, 'historyParameter')) throw error
     return calls.stream({ ...call, path: call.path.replace(/&history=[^&]*/, '') })
   })
 

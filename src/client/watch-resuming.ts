@@ -1,4 +1,5 @@
 // A live query that continues after a lost connection, on any node. This file also runs in browsers.
+
 import { eventStream } from '../api/media-types.ts'
 import {
   encodeWatchParameters,
@@ -10,7 +11,8 @@ import {
   watchTimeoutMs,
 } from '../api/watch-api.ts'
 import type { Clock, Random } from '../core/clock.ts'
-import { type ErrorBody, fromErrorBody, GlynError, hasCode, isGlynError } from '../core/errors.ts'
+import { type ErrorBody, fromErrorBody, GlynError, isGlynError } from '../core/errors.ts'
+import { isRefusalOf } from '../core/foreign-texts/older-releases.ts'
 import { interruptible } from '../time/interruptible.ts'
 import { backoffMs, pause, startTimer } from '../time/waiting.ts'
 import { toPath } from './call-arguments.ts'
@@ -144,9 +146,7 @@ export function watchPath(
 
 /** Replaces the error with which an older node refuses the route. */
 export const explainUnsupported = (error: unknown, node: string): unknown =>
-  hasCode(error, 'INVALID_ARGUMENT') && error.message.startsWith('there is no GET ')
-    ? unsupportedWatch(node, error)
-    : error
+  isRefusalOf(error, 'route') ? unsupportedWatch(node, error) : error
 
 /** Converts parsed server-sent events, and throws the error of a `failure` event. */
 export async function* toWatchMessages(

@@ -1,6 +1,8 @@
 // Typed calls between the members of a cluster. Features use this instead of the raw RPC channel: it encodes requests and
 // answers, refuses callers that are not members, calls this node directly, and classifies failures.
-import { type GlynError, hasCode, isGlynError } from '../core/errors.ts'
+
+import { type GlynError, isGlynError } from '../core/errors.ts'
+import { isUnsupportedMethod } from '../core/foreign-texts/older-releases.ts'
 import { decodeJson, encodeJson } from '../core/json.ts'
 import type { Log } from '../core/log.ts'
 import type { Rpc } from '../mesh/rpc.ts'
@@ -87,9 +89,7 @@ export function createMemberCalls(init: MemberCallsInit): MemberCalls {
   }
 }
 
-/** Returns true if the error says that the member does not serve this method. The text is part of the protocol. */
-export const isUnsupportedMethod = (error: unknown, method: string): boolean =>
-  hasCode(error, 'INVALID_ARGUMENT') && error.message.includes(`rpc method is "${method}"`)
+export { isUnsupportedMethod }
 
 /** Returns the answers of the members that gave one. */
 export const answersOf = <Output>(replies: readonly MemberReply<Output>[]): Output[] =>

@@ -1,4 +1,5 @@
 // Defines every error code, whether a retry can help, and the CLI's exit code. What each code means is in error-summaries.ts.
+import { type Fault, faultOf, withFault } from './faults.ts'
 import { describeThrown, fieldOf, isObject, truncate } from './thrown-value.ts'
 
 interface ErrorKind {
@@ -72,6 +73,8 @@ export interface ErrorBody {
   /** True if the same request, with the same command id, may succeed later. */
   readonly retryable: boolean
   readonly details?: unknown
+  /** The cause, where the code does not tell it, such as `space` for a full disk. Later releases may add causes. */
+  readonly fault?: string
 }
 
 /** An operational error, identified by its `code`. A rejection by domain code is never a GlynError. */
@@ -81,11 +84,16 @@ export class GlynError extends Error {
   readonly retryable: boolean
   readonly details: unknown
 
-  constructor(code: ErrorCode, message: string, options: { cause?: unknown; details?: unknown } = {}) {
+  constructor(
+    code: ErrorCode,
+    message: string,
+    options: { cause?: unknown; details?: unknown; fault?: Fault | undefined } = {},
+  ) {
     super(message, 'cause' in options ? { cause: options.cause } : undefined)
     this.code = code
     this.retryable = errorTable[code].retryable
     this.details = options.details
+    withFault(this, options.fault)
   }
 }
 
@@ -113,21 +121,18 @@ export const mayHaveArrived = (error: unknown): boolean =>
 export const exitCodeOf = (code: ErrorCode): number => errorTable[code].exitCode
 
 export function toErrorBody(error: unknown): ErrorBody {
-  if (isGlynError(error)) {
-    const { code, message, retryable, details } = error
-    return details === undefined ? { code, message, retryable } : { code, message, retryable, details }
-  }
-  return {
-    code: 'INTERNAL',
-    message: error instanceof Error ? error.message : String(error),
-    retryable: false,
-  }
+  const fault = faultOf(error)
+  if (!isGlynError(error))
+    return { code: 'INTERNAL', message: messageOf(error), retryable: false, ...(fault && { fault }) }
+  const { code, message, retryable, details } = error
+  return { code, message, retryable, ...(details === undefined ? {} : { details }), ...(fault && { fault }) }
 }
 
 /** Rebuilds an error that a peer or server sent. An unknown code becomes INTERNAL and is kept in the message. */
-export function fromErrorBody(body: ErrorBody): GlynError {
-  if (isErrorCode(body.code)) return new GlynError(body.code, body.message, { details: body.details })
-  return new GlynError('INTERNAL', `${body.code}: ${body.message}`, { details: body.details })
+export function fromErrorBody({ code, message, details, fault }: ErrorBody): GlynError {
+  const options = { details, fault: fault as Fault | undefined }
+  if (isErrorCode(code)) return new GlynError(code, message, options)
+  return new GlynError('INTERNAL', `${code}: ${message}`, options)
 }
 
 /** Returns the message of an error of Node.js or of this package, without its causes. For user code, use {@link fullMessage}. */

@@ -43,3 +43,7 @@ export function tableOf(value: unknown): {
   if (!isTable) return null
   return { columns: [...new Set(value.flatMap(row => Object.keys(row)))], rows: value }
 }
+
+/** Puts a label, such as a file's name, before a message that does not contain it yet. */
+export const labelled = (label: string, text: string): string =>
+  text.includes(label) ? text : `${label}: ${text}`

@@ -28,14 +28,11 @@ export class HistoryOffloaded extends GlynError {
     super(
       'UNAVAILABLE',
       `partition ${first?.partition}: the events of the entries ${first?.firstIndex} to ${first?.lastIndex} rest in ${location} only, and a running node reads them there`,
+      { fault: 'archive' },
     )
     this.blocks = blocks
   }
 }
-
-/** Whether an error message says that offloaded events could not be fetched. Status keeps only the message of a reader's last error. */
-export const isArchiveWait = (message: string | undefined): boolean =>
-  /\brest in the archive (\S+ )?only, and /.test(message ?? '')
 
 /** The advice for a query, handler, process manager or consumer that waits for offloaded events. */
 export const archiveWaitAdvice =

@@ -1,8 +1,10 @@
 // Reports the validation issues of a Standard Schema, both as structured details and as a message.
+
 import type { StandardSchemaV1 } from '@standard-schema/spec'
 import type { AnyAggregate } from './aggregate.ts'
 import { isPromise } from './check-definition.ts'
 import { fullMessage, GlynError } from './errors.ts'
+import { hasDependencyText } from './foreign-texts/dependencies.ts'
 import { currentVersion, errorLocationOf } from './upcast.ts'
 
 export interface SchemaIssues {
@@ -36,7 +38,7 @@ function explainPromise(schema: StandardSchemaV1, data: unknown): string {
   try {
     ;(schema as { parse?: (data: unknown) => unknown }).parse?.(data)
   } catch (cause) {
-    if (!fullMessage(cause).includes('synchronous parse'))
+    if (!hasDependencyText(cause, 'asyncSchema'))
       return `threw: ${fullMessage(cause)}${errorLocationOf(cause)}`
   }
   return 'is asynchronous'

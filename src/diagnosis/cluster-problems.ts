@@ -46,15 +46,20 @@ export function toStatus(all: readonly ClusterProblem[]): HealthReport {
   return {
     problems: problems.map(({ text }) => text),
     problemKinds: problems.map(({ kind }) => kind),
-    problemDetails: problems.map(({ promise, severity, what, because, todo, nodes, sinceMs, tone }) => ({
-      promise,
-      severity,
-      what: because === undefined ? what : `${what}: ${because}`,
-      todo,
-      nodes,
-      since: new Date(sinceMs).toISOString(),
-      isPassing: tone === 'passing',
-    })),
+    problemDetails: problems.map(
+      ({ promise, severity, what, subject, because, fault, todo, nodes, sinceMs, tone }) => ({
+        promise,
+        severity,
+        what: because === undefined ? what : `${what}: ${because}`,
+        ...(subject && { subject }),
+        ...(because === undefined ? {} : { reason: because }),
+        ...(fault && { fault }),
+        todo,
+        nodes,
+        since: new Date(sinceMs).toISOString(),
+        isPassing: tone === 'passing',
+      }),
+    ),
     notes: all.filter(({ tone }) => tone === 'note').map(({ text }) => text),
     promises: healthChecks.map(({ name, holds, severity }) => ({
       name,

@@ -1,4 +1,5 @@
 // Exchanges health reports between members. The node that serves `status` polls all other members for their problems.
+
 import type { MemberWorkload, UnresponsiveMember } from '../api/health-check.ts'
 import type { ProblemDetails, ProblemKind } from '../api/node-api.ts'
 import { type ClusterState, members } from '../cluster/cluster-state.ts'
@@ -6,6 +7,7 @@ import type { MemberCalls } from '../cluster/member-calls.ts'
 import type { MemberContacts } from '../cluster/member-contacts.ts'
 import type { Clock } from '../core/clock.ts'
 import { hasCode } from '../core/errors.ts'
+import { levelForFaults, olderSubjectOf } from '../core/foreign-texts/older-releases.ts'
 import type { Log } from '../core/log.ts'
 import { cacheFor } from './cache-for.ts'
 import type { TrackedProblem } from './problem-watch.ts'
@@ -28,6 +30,8 @@ export interface ReportedProblem {
   readonly id: string
   readonly what: string
   readonly because?: string | undefined
+  readonly fault?: string | undefined
+  readonly subject?: ProblemDetails['subject'] | undefined
   readonly todo: string | null
   readonly tone?: 'passing' | 'note' | undefined
   readonly sinceMs: number
@@ -83,7 +87,10 @@ export function createMemberPoller(init: MemberPollerInit): MemberPoller {
 
   async function pollOne(peerId: string, name: string): Promise<MemberReport | UnresponsiveMember> {
     try {
-      return { peerId, name, ...(await report.on(peerId, undefined, { timeoutMs: answerMsMax })) }
+      const answer = await report.on(peerId, undefined, { timeoutMs: answerMsMax })
+      if (init.levelOf(peerId) >= levelForFaults) return { peerId, name, ...answer }
+      const problems = answer.problems.map(one => ({ ...one, subject: olderSubjectOf(one.what) }))
+      return { peerId, name, ...answer, problems }
     } catch (error) {
       log.debug(
         { peer: peerId, error: String(error) },
@@ -123,10 +130,12 @@ export function toReported({
   id,
   what,
   because,
+  fault,
+  subject,
   todo,
   tone,
   sinceMs,
 }: TrackedProblem): ReportedProblem {
   const { name, kind, severity } = promise
-  return { promise: name, kind, severity, id, what, because, todo, tone, sinceMs }
+  return { promise: name, kind, severity, id, what, because, fault, subject, todo, tone, sinceMs }
 }

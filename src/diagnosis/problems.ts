@@ -2,7 +2,7 @@
 
 import type { Finding, HealthCheck } from '../api/health-check.ts'
 import { capitalized } from '../core/format.ts'
-import { withMachineAdvice } from './health/machine.ts'
+import { withCpuAdvice } from './health/machine.ts'
 import { healthChecks } from './health-checks.ts'
 import type { StatusSources } from './status-sources.ts'
 
@@ -14,7 +14,12 @@ export interface Problem extends Finding {
 }
 
 /** Formats a finding for `status`: the problem, then the suggested fix. */
-export function textOf({ what, because, todo, tone }: Omit<Finding, 'id' | 'sinceMs'>): string {
+export function textOf({
+  what,
+  because,
+  todo,
+  tone,
+}: Pick<Finding, 'what' | 'because' | 'todo' | 'tone'>): string {
   if (tone === 'passing') return `${what}; ${todo ?? ''}`
   if (because === undefined) return todo === null ? what : `${what}: ${todo}`
   if (todo === null) return `${what}: ${because}`
@@ -41,7 +46,7 @@ export function problemsOf(sources: StatusSources, only?: number): Problem[] {
     .flatMap(promise =>
       promise
         .find(asked)
-        .map(finding => onOneLine(withMachineAdvice(finding, promise.name, sources)))
+        .map(finding => onOneLine(withCpuAdvice(finding, promise.name, sources)))
         .map(finding => ({ ...finding, promise, text: textOf(finding) })),
     )
 }

@@ -1,5 +1,6 @@
 // Asks the machine why a file failed, because SQLite reports most causes as "unable to open" or "disk I/O error".
 // The file itself is never opened, since closing it would release SQLite's locks.
+
 import {
   accessSync,
   closeSync,
@@ -14,23 +15,41 @@ import {
 import { devNull } from 'node:os'
 import { dirname, join, resolve } from 'node:path'
 import { GlynError, hasCode, isGlynError, messageOf } from '../core/errors.ts'
-import { machineFaultOf, machineFaults } from './machine-faults.ts'
+import { chainOf, type Fault, faultOf } from '../core/faults.ts'
+import { hasDependencyText } from '../core/foreign-texts/dependencies.ts'
+import { fieldOf } from '../core/thrown-value.ts'
+import { machineFaultNamed, machineFaults } from './machine-faults.ts'
 
 /** A failed attempt has closed its files again, so a single free descriptor proves nothing. */
 const descriptorsMin = 8
-const vagueMessage =
-  /unable to open database|disk I\/O error|readonly database|directory does not exist|^(EACCES|ENOENT):/
+const vagueCodes = /^(SQLITE_(CANTOPEN|IOERR|READONLY)|EACCES$|ENOENT$)/
 
-/** Appends the cause to a message that lacks it. */
-export function withDiagnosis(message: string, path: string): string {
-  const cause = diagnoseFile(message, path)
-  return cause === undefined ? message : `${message}, because ${cause}`
+export interface Diagnosis {
+  readonly fault: Fault
+  readonly text: string
 }
 
-/** Returns a cause that `machineFaultOf` recognises, or undefined if the message is clear or the machine shows no fault. */
-export function diagnoseFile(message: string, path: string): string | undefined {
-  if (!vagueMessage.test(message) || machineFaultOf(message) !== undefined || path === ':memory:')
-    return undefined
+const isVague = (error: unknown): boolean =>
+  faultOf(error) === undefined &&
+  chainOf(error).some(one => {
+    const code = fieldOf(one, 'code')
+    return (typeof code === 'string' && vagueCodes.test(code)) || hasDependencyText(one, 'missingFolder')
+  })
+
+/** Returns the message and the cause of an error, with what the machine shows about a cause that the error hides. */
+export function withDiagnosis(
+  error: unknown,
+  path: string,
+  message = messageOf(error),
+): { readonly message: string; readonly fault: Fault | undefined } {
+  const found = diagnoseFile(error, path)
+  if (found === undefined) return { message, fault: faultOf(error) }
+  return { message: `${message}, because ${found.text}`, fault: found.fault }
+}
+
+/** Returns undefined if the error is clear, or if the machine shows no fault. */
+export function diagnoseFile(error: unknown, path: string): Diagnosis | undefined {
+  if (path === ':memory:' || !isVague(error)) return undefined
   const foreign = describeForeignOwner(path)
   if (foreign !== undefined) return foreign
   const probe = join(dirname(path), '.glyn-probe')
@@ -44,14 +63,17 @@ export function diagnoseFile(message: string, path: string): string | undefined 
       rmSync(probe, { force: true })
     }
     return undefined
-  } catch (error) {
-    if ((error as NodeJS.ErrnoException).code !== 'ENOENT') return machineFaultOf(messageOf(error))?.cause
-    return `${dirname(path)} is missing, so ${machineFaults.vanished.cause}`
+  } catch (failure) {
+    if (fieldOf(failure, 'code') === 'ENOENT')
+      return { fault: 'vanished', text: `${dirname(path)} is missing, so ${machineFaults.vanished.cause}` }
+    const fault = faultOf(failure)
+    const text = machineFaultNamed(fault)?.cause
+    return fault === undefined || text === undefined ? undefined : { fault, text }
   }
 }
 
 /** Checks the file and SQLite's side files. For one that is missing, it checks the nearest folder. */
-export function describeForeignOwner(path: string): string | undefined {
+export function describeForeignOwner(path: string): Diagnosis | undefined {
   for (const suffix of ['', '-wal', '-shm']) {
     let file = resolve(path + suffix)
     while (!existsSync(file) && dirname(file) !== file) file = dirname(file)
@@ -61,7 +83,11 @@ export function describeForeignOwner(path: string): string | undefined {
     const text = `${file} ${machineFaults.owner.cause} (uid ${uid}, while this process has uid ${process.getuid?.()})`
     const isEmpty = codeOf(() => readdirSync(file)) === undefined && readdirSync(file).length === 0
     // After chown on a bare mount point, the node would start without its data.
-    return isEmpty ? `${text} and is empty, so it needs chown, or ${machineFaults.vanished.cause}` : text
+    if (!isEmpty) return { fault: 'owner', text }
+    return {
+      fault: 'vanished',
+      text: `${text} and is empty, so it needs chown, or ${machineFaults.vanished.cause}`,
+    }
   }
   return undefined
 }
@@ -82,8 +108,9 @@ export function toMachineError<Thrown>(error: Thrown): Thrown | GlynError {
   if (isGlynError(cause) || !(cause instanceof Error)) return error
   const { code, path } = cause as NodeJS.ErrnoException
   const foreign = code === 'EACCES' && path !== undefined ? describeForeignOwner(path) : undefined
-  const fault = machineFaultOf(foreign ?? cause.message)
-  if (fault === undefined) return error
-  const ours = isGlynError(error) && fault.code !== 'OVERLOADED' ? error.code : fault.code
-  return new GlynError(ours, `${foreign ?? fault.cause} (${messageOf(error)})`, { cause: error })
+  const fault = foreign?.fault ?? faultOf(cause)
+  const known = machineFaultNamed(fault)
+  if (known === undefined) return error
+  const ours = isGlynError(error) && known.code !== 'OVERLOADED' ? error.code : known.code
+  return new GlynError(ours, `${foreign?.text ?? known.cause} (${messageOf(error)})`, { cause: error, fault })
 }

@@ -1,10 +1,11 @@
 // Measures the shortages that cause no error of their own: CPU time, memory and file descriptors. It needs Linux.
+
 import { existsSync, readFileSync } from 'node:fs'
-import { messageOf } from '../core/errors.ts'
+import { faultOf } from '../core/faults.ts'
 import type { Log } from '../core/log.ts'
 import { throttledLog } from '../time/throttled-log.ts'
 import { refusingAtLimit } from './descriptor-reserve.ts'
-import { machineFaultOf, machineFaults } from './machine-faults.ts'
+import { machineFaults } from './machine-faults.ts'
 
 export interface Shortage {
   readonly of: 'descriptors' | 'memory' | 'cpu'
@@ -42,8 +43,9 @@ export function watchMachine(log: Log): () => readonly Shortage[] {
       return [...measureDescriptors(), ...measureMemory(), ...measureCpu()]
     } catch (error) {
       // A sandbox may forbid these files, and nothing is known then.
-      const fault = machineFaultOf(messageOf(error))
-      return fault === machineFaults.descriptors ? [{ of: 'descriptors', text: fault.cause }] : []
+      return faultOf(error) === 'descriptors'
+        ? [{ of: 'descriptors', text: machineFaults.descriptors.cause }]
+        : []
     }
   }
 

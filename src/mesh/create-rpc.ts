@@ -1,19 +1,19 @@
 // Implements RPC over one channel: request ids, deadlines, serialized errors, and limits on requests in flight.
+
 import type { Cancel } from '../core/clock.ts'
+import { fromErrorBody, GlynError, hasCode, isGlynError } from '../core/errors.ts'
 import {
-  type ErrorBody,
-  fromErrorBody,
-  GlynError,
-  hasCode,
-  isGlynError,
-  toErrorBody,
-} from '../core/errors.ts'
+  fromPeerBody,
+  type PeerErrorBody,
+  toPeerBody,
+  withoutMethodList,
+} from '../core/foreign-texts/older-releases.ts'
 import { silentLog } from '../core/log.ts'
 import { throttledLog } from '../time/throttled-log.ts'
 import type { RequestOptions, Rpc, RpcHandler, RpcInit } from './rpc.ts'
 import { decodeRpcFrame, encodeAnswer, encodeFailure, encodeRequest, type RpcFrame } from './rpc-frame.ts'
 import { createTransferWatch } from './transfer-watch.ts'
-import { unsupportedMethod, withoutMethodList } from './unsupported-method.ts'
+import { unsupportedExplanation, unsupportedMethod } from './unsupported-method.ts'
 
 /** The default limit of outgoing requests in flight. It equals a few seconds of full load. */
 const pendingMaxDefault = 20_000
@@ -325,17 +325,17 @@ const outcomeUnknown =
 const failureLengthMax = 64 * 1024
 
 function failureText(error: unknown): string {
-  const body = toErrorBody(error)
+  const body = toPeerBody(error)
   const text = JSON.stringify(body)
   if (text.length <= failureLengthMax) return text
-  const { code, message, retryable } = body
-  return JSON.stringify({ code, message: message.slice(0, 4096), retryable })
+  const { code, message, retryable, fault } = body
+  return JSON.stringify({ code, message: message.slice(0, 4096), retryable, fault })
 }
 
 function parseFailure(text: string): GlynError {
   try {
-    const body = JSON.parse(text) as ErrorBody
-    return fromErrorBody({ ...body, message: withoutMethodList(body.message) })
+    const body = fromPeerBody(JSON.parse(text) as PeerErrorBody)
+    return fromErrorBody({ ...body, message: withoutMethodList(body.message, unsupportedExplanation) })
   } catch (cause) {
     return new GlynError('INTERNAL', `a peer responded with a malformed error: ${text.slice(0, 200)}`, {
       cause,

@@ -4,8 +4,10 @@
 //
 // Relaying never duplicates a request: a relay sends it at most once, and reports if it did not send it at all. If an
 // answer is lost, the outcome is unknown, as it is on a direct link.
+
 import type { Clock } from '../core/clock.ts'
 import { GlynError, hasCode } from '../core/errors.ts'
+import { isUnsupportedMethod } from '../core/foreign-texts/older-releases.ts'
 import { encodeJson } from '../core/json.ts'
 import { pause } from '../time/waiting.ts'
 import type { Mesh } from './mesh.ts'
@@ -172,7 +174,7 @@ const notPassed = { isPassed: false }
 const wasNotRelayed = (error: unknown): boolean =>
   (hasCode(error, 'PEER_UNREACHABLE') &&
     (error.details as Partial<typeof notPassed> | undefined)?.isPassed === false) ||
-  (hasCode(error, 'INVALID_ARGUMENT') && error.message.startsWith(`rpc method is "${relayMethod}"`))
+  isUnsupportedMethod(error, relayMethod)
 
 // A relayed request consists of the header's length, the header as JSON, and the unchanged body.
 

@@ -2,11 +2,8 @@
 // its message, which is therefore part of the protocol.
 import { GlynError } from '../core/errors.ts'
 
-const explanation = '; that member does not serve it: it is still starting, or runs another release'
+export const unsupportedExplanation =
+  '; that member does not serve it: it is still starting, or runs another release'
 
 export const unsupportedMethod = (method: string): GlynError =>
-  new GlynError('INVALID_ARGUMENT', `rpc method is ${JSON.stringify(method)}${explanation}`)
-
-/** Releases up to 0.4.0 list all their methods in this error, which would fill the screen in `status`. */
-export const withoutMethodList = (message: string): string =>
-  message.replace(/^(rpc method is "[^"]*"); served here: .*$/s, `$1${explanation}`)
+  new GlynError('INVALID_ARGUMENT', `rpc method is ${JSON.stringify(method)}${unsupportedExplanation}`)

@@ -5,6 +5,7 @@ import { waitUntil } from '../cluster/enter-cluster.ts'
 import { rememberCommitted } from '../cluster/node-settings.ts'
 import type { Clock } from '../core/clock.ts'
 import type { GlynError } from '../core/errors.ts'
+import { faultOf } from '../core/faults.ts'
 import type { Log } from '../core/log.ts'
 import type { CompleteNodeOptions } from '../options/node-defaults.ts'
 import { closeInReverse } from '../platform/close-in-reverse.ts'
@@ -96,7 +97,7 @@ export function createNodeShutdown(
     throwIfFailed: () => failed.signal.throwIfAborted(),
     fail(error) {
       log.error(
-        { error: error.message, stack: error.stack },
+        { error: error.message, stack: error.stack, fault: faultOf(error) },
         'node: stopping immediately because of a fatal error',
       )
       failed.abort(error)

@@ -10,7 +10,7 @@ import { confirm, Failure, Section, useDoing } from './elements.tsx'
 import { formatCount, formatNumber, formatSince, formatTime } from './format.ts'
 import { useMay } from './rights.ts'
 import { hrefOf } from './routes.ts'
-import { adviceOf, describeDatabaseTolerance, describeFaultTolerance, failingIn } from './words.ts'
+import { adviceOf, describeDatabaseTolerance, describeFaultTolerance } from './words.ts'
 
 export function ClusterView({ status }: { readonly status: NodeStatus }): JSX.Element {
   const { node, cluster } = status
@@ -59,18 +59,17 @@ function Problems({ status }: { readonly status: NodeStatus }): JSX.Element | nu
         Problems and fixes
       </h2>
       <ol class="problems">
-        {problems.map(({ weight, who, what, todo }) => {
-          const failing = failingIn(what)
+        {problems.map(({ weight, who, what, todo, subject }) => {
           return (
             <li key={`${who.join()} ${what}`} class={weight === 'passing' ? 'quiet' : weight}>
               <strong>
                 {who.length > 0 && `on ${who.join(', ')}: `}
                 {withoutIds(what)}
               </strong>
-              {todo !== null && failing === null && <span>{adviceOf(todo)}</span>}
-              {failing !== null && (
-                <a href={hrefOf(['processing', ...failing])}>
-                  {/parked|refused|fail/.test(what) ? 'Show the failures' : 'Show details'}
+              {todo !== null && subject === undefined && <span>{adviceOf(todo)}</span>}
+              {subject !== undefined && (
+                <a href={hrefOf(['processing', subject.kind, subject.name])}>
+                  {subject.hasFailures ? 'Show the failures' : 'Show details'}
                 </a>
               )}
             </li>

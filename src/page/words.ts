@@ -20,15 +20,6 @@ export function describeBlocked({
   return state === 'failing' || state === 'failed' ? `Later events of ${name} wait behind it.` : null
 }
 
-/** Extracts the kind and name of the reader that a problem is about, such as `query`, `mails`. */
-export function failingIn(what: string): readonly [kind: string, name: string] | null {
-  const match =
-    /^(?:(?:an?|\d+) commands? or (?:an )?events? of )?(query|handler|activity(?= \S+ (?:has parked|is (?!paused)))|process|consumer) ([\w.-]+)/.exec(
-      what,
-    )
-  return match === null ? null : [match[1]?.replace('activity', 'handler') ?? '', match[2] ?? '']
-}
-
 /** Formats advice as a sentence. A bare command gets the prefix "Run". */
 export function adviceOf(todo: string): string {
   if (!todo.startsWith('glyn-node ')) return capitalized(todo)

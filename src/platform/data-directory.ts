@@ -1,7 +1,7 @@
 // Opens a node's data directory: first the database, then the identity key. It checks that the two belong together.
 import { existsSync, rmSync } from 'node:fs'
 import { join, resolve } from 'node:path'
-import { GlynError } from '../core/errors.ts'
+import { GlynError, isGlynError } from '../core/errors.ts'
 import type { Log } from '../core/log.ts'
 import { createEphemeralIdentity, type Identity, loadOrCreateIdentity } from '../mesh/libp2p/identity.ts'
 import { type DirectoryLock, lockDirectory } from '../store/directory-lock.ts'
@@ -95,9 +95,10 @@ export async function openDataDirectory(
       isCache: options.isCache,
     })
     closers.push(store.close)
-    void store.whenFailed?.().then(({ message }) => {
+    void store.whenFailed?.().then(error => {
       // A checkpoint would retry the sync, which may then report success for data that the kernel has dropped.
-      if (message.includes('SQLITE_IOERR')) failedDatabase = resolve(databasePath)
+      if (isGlynError(error) && String(Object(error.details).sqlite).startsWith('SQLITE_IOERR'))
+        failedDatabase = resolve(databasePath)
     })
     await Promise.all([lock.path, databasePath].map(keeper.keep))
     if (options.renewsIdentity === true) await discardIdentity(keyPath, store)

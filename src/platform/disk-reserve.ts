@@ -1,12 +1,14 @@
 // Reserves disk space in a file, which is deleted when the disk is full so that the node can still record why it stops.
 // That space is not enough to run again: a restarted node would take back its leaderships and fail at once, every time.
 // A start therefore waits until more space is free.
+
 import { randomFillSync } from 'node:crypto'
 import { rmSync, statSync } from 'node:fs'
 import { open } from 'node:fs/promises'
 import { join } from 'node:path'
 import type { Cancel, Clock } from '../core/clock.ts'
 import { hasCode } from '../core/errors.ts'
+import { faultOf } from '../core/faults.ts'
 import type { Log } from '../core/log.ts'
 import { type DirectoryLock, lockDirectory } from '../store/directory-lock.ts'
 import { pause } from '../time/waiting.ts'
@@ -87,7 +89,10 @@ export function keepReserve(
   return clock.after(keepAfterMs, () => {
     writeReserve(directory).catch((error: unknown) => {
       freeReserve(directory)
-      log.warn({ error: String(error) }, 'node: could not reserve disk space for the case of a full disk')
+      log.warn(
+        { error: String(error), fault: faultOf(error) },
+        'node: could not reserve disk space for the case of a full disk',
+      )
     })
   })
 }

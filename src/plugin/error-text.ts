@@ -1,13 +1,17 @@
 // Errors of user code as plain text, which can cross threads and appear in logs and status.
+
 import type { Clock } from '../core/clock.ts'
-import { fullMessage } from '../core/errors.ts'
-import { stackOf } from '../core/thrown-value.ts'
+import { fullMessage, messageOf } from '../core/errors.ts'
+import { type Fault, faultOf, withFault } from '../core/faults.ts'
+import { fieldOf, stackOf } from '../core/thrown-value.ts'
 import { plainStack } from './plugin-files.ts'
 
 /** The most recent error. */
 export interface LastError {
   readonly message: string
   readonly stack: string | null
+  /** The cause, if it is known and lies outside the application's logic. */
+  readonly fault?: Fault
   /** @format date-time */
   readonly time: string
 }
@@ -24,13 +28,20 @@ export const cutText = (text: string): string =>
 export function toErrorText(error: unknown): ErrorText {
   const stack = stackOf(error) === undefined ? null : plainStack(error)
   const message = cutText(fullMessage(error))
-  return { message, stack: stack === null ? null : cutText(stack) }
+  const isLate = fieldOf(error, 'name') === 'GlynError' && fieldOf(error, 'code') === 'TIMEOUT'
+  const fault = faultOf(error) ?? (isLate ? 'timeout' : undefined)
+  return { message, stack: stack === null ? null : cutText(stack), ...(fault && { fault }) }
 }
 
-export function toError({ message, stack }: ErrorText): Error {
+/** Like {@link toErrorText}, for an error of this package, whose stack would say nothing about the application. */
+export function toOwnErrorText(error: unknown): ErrorText {
+  return { ...toErrorText(error), message: messageOf(error), stack: null }
+}
+
+export function toError({ message, stack, fault }: ErrorText): Error {
   const error = new Error(message)
   error.stack = stack ?? message
-  return error
+  return withFault(error, fault)
 }
 
 /** Remembers the most recent error. */
@@ -46,8 +57,8 @@ export function createErrorMemory(clock: Pick<Clock, 'wallTime'>): ErrorMemory {
     get last() {
       return last
     },
-    remember({ message, stack }) {
-      last = { message, stack, time: new Date(clock.wallTime()).toISOString() }
+    remember({ message, stack, fault }) {
+      last = { message, stack, time: new Date(clock.wallTime()).toISOString(), ...(fault && { fault }) }
       return last
     },
   }

@@ -1,7 +1,9 @@
 // Explains why Node.js rejects code that a compiler or bundler would accept, and what to write instead.
+
 import { existsSync, readFileSync } from 'node:fs'
 import { dirname, extname, join, relative, sep } from 'node:path'
 import { fileURLToPath } from 'node:url'
+import { hasDependencyText, readDependencyText } from '../core/foreign-texts/dependencies.ts'
 
 /**
  * Returns a hint that starts with `; `, or an empty string if the error needs none. `file` is the plugin whose import
@@ -16,25 +18,22 @@ function hintOf(error: Error, file: string): string | undefined {
   const { code, url } = error as NodeJS.ErrnoException & { readonly url?: string }
   if ((code === 'ERR_MODULE_NOT_FOUND' || code === 'ERR_UNSUPPORTED_DIR_IMPORT') && url !== undefined)
     return hintOfPath(fileURLToPath(url), file)
-  const [, name = ''] = /Cannot find package '([^']+)'/.exec(error.message) ?? []
+  const name = readDependencyText(error, 'missingPackage') ?? ''
   if (/^(?:@$|@\/|~)/.test(name))
     return `Node.js ignores \`paths\` in tsconfig.json: use a relative path, or a name that begins with # and is listed in \`imports\` of package.json`
   if (name !== '') return `if it is a package: npm install ${name}`
-  const [, exported] = /does not provide an export named '([^']+)'/.exec(error.message) ?? []
+  const exported = readDependencyText(error, 'missingExport')
   if (exported !== undefined)
     return `if ${exported} is a type, write \`import type\`: Node.js only strips types, and does not compile`
-  if (/is not supported in strip-only mode/.test(error.message))
+  if (code === 'ERR_UNSUPPORTED_TYPESCRIPT_SYNTAX')
     return 'Node.js only strips types, and does not compile: write this in plain JavaScript'
   const text = textOf(file)
   if (/^```/.test(text)) return 'the file begins with a Markdown fence (```): remove the fence lines'
   if (!(error instanceof SyntaxError || code === 'ERR_INVALID_TYPESCRIPT_SYNTAX')) return undefined
   if (text.slice(0, 100).includes('\0')) return 'the file is UTF-16: save it as UTF-8'
-  if (/unexpected token/i.test(error.message) && /^\s*@\w/m.test(text))
+  if (hasDependencyText(error, 'unexpectedToken') && /^\s*@\w/m.test(text))
     return 'Node.js does not support decorators: use a function call instead'
-  if (
-    /lexing error|invalid or unexpected|unexpected character/i.test(error.message) &&
-    /[\u2018-\u201e]/.test(text)
-  )
+  if (hasDependencyText(error, 'unexpectedCharacter') && /[\u2018-\u201e]/.test(text))
     return 'the file has typographic quotes (\u2018 \u2019 \u201c \u201d): replace them with \' or "'
   return undefined
 }

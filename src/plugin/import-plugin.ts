@@ -38,7 +38,9 @@ export async function importPlugin(
   const url = inScope(urlOf(plugin), scope)
   markPlugin(url, { isRenewed: plugin.generation !== undefined })
   const timeoutMs = options.timeoutMs ?? importTimeoutMsDefault
-  const late = new GlynError('PLUGIN_FAILED', `${file}: its import did not finish within ${timeoutMs} ms`)
+  const late = new GlynError('PLUGIN_FAILED', `${file}: its import did not finish within ${timeoutMs} ms`, {
+    fault: 'timeout',
+  })
   let loaded: Record<string, unknown>
   try {
     loaded = await withHardDeadline(realCodeDeadlines, timeoutMs, () => import(url), {

@@ -1,5 +1,7 @@
 // Loads the definitions in a plugin folder. A file that fails to load is reported, and does not affect the others.
+
 import { GlynError } from '../core/errors.ts'
+import { isShortage } from '../machine/machine-faults.ts'
 import { checkDefinition, importPlugin, partsOfImported } from './import-plugin.ts'
 import { type FailedFile, failureOf, type IgnoredFile, listPluginFiles, plainStack } from './plugin-files.ts'
 import { type CodePart, hashLinked, hashParts } from './plugin-parts.ts'
@@ -82,6 +84,6 @@ export async function loadPluginFolder<Definition>(
 }
 
 function toFailure(file: string, error: unknown): FailedFile {
-  if (!(error instanceof GlynError)) return failureOf(file, 'failed', error)
+  if (!(error instanceof GlynError) || isShortage(error)) return failureOf(file, 'failed', error)
   return { file, message: error.message, stack: error.cause === undefined ? null : plainStack(error) }
 }

@@ -5,7 +5,7 @@ import type { Cancel, Clock } from '../core/clock.ts'
 import { type ErrorCode, GlynError } from '../core/errors.ts'
 import type { Log, LogFields } from '../core/log.ts'
 import { type HintFields, hints, terminalHints } from '../core/terminal-hints.ts'
-import { machineFaultOf } from '../machine/machine-faults.ts'
+import { machineFaultNamed } from '../machine/machine-faults.ts'
 import { codeDeadlines } from '../time/code-deadlines.ts'
 import { throttledLog } from '../time/throttled-log.ts'
 import { type Backoff, backoffMs, within } from '../time/waiting.ts'
@@ -214,7 +214,10 @@ class Thread<ToThread, FromThread> implements PluginThread<ToThread> {
       this.#missedDeadlines += 1
       // A busy machine explains a few misses. A file that loops would miss every deadline, and occupy a core meanwhile.
       const mayBeBusy = this.#missedDeadlines <= busyMissesMax
-      this.#fail({ message: `${where}${failureText} within ${waitMs} ms`, stack: null }, { mayBeBusy })
+      this.#fail(
+        { message: `${where}${failureText} within ${waitMs} ms`, stack: null, fault: 'timeout' },
+        { mayBeBusy },
+      )
     })
   }
 
@@ -244,10 +247,16 @@ class Thread<ToThread, FromThread> implements PluginThread<ToThread> {
     this.#crashes += 1
     const { delayMs = backoffMs(this.#crashes, limits) } = options
     const text = `${owner.label()}: ${error.message}`
-    const fields = { ...owner.fields(), ...options.fields, attempt: this.#crashes, stack: error.stack }
+    const fields = {
+      ...owner.fields(),
+      ...options.fields,
+      attempt: this.#crashes,
+      stack: error.stack,
+      fault: error.fault,
+    }
     throttledLog(log, clock, text).error(fields, `${text}; its thread restarts in ${delayMs} ms`)
     this.#trouble = 'retrying'
-    this.#leave('restarting', this.#failure(text), { isBrief: true })
+    this.#leave('restarting', this.#failure(text, error), { isBrief: true })
     this.#startWhen(this.#end(), delayMs)
   }
 
@@ -262,7 +271,7 @@ class Thread<ToThread, FromThread> implements PluginThread<ToThread> {
       beforeRetry,
     }: { readonly mayBeBusy: boolean; readonly beforeRetry?: BeforeRetry | undefined },
   ): void {
-    const isOfMachine = machineFaultOf(error.message) !== undefined
+    const isOfMachine = machineFaultNamed(error.fault) !== undefined
     if (!isOfMachine && this.#phase === 'loading' && this.#handle?.retryAlone?.(error) === true) return
     const { owner, lastError, log, limits } = this.#init
     const isNewError = this.#trouble === undefined || lastError.last?.message !== error.message
@@ -272,9 +281,9 @@ class Thread<ToThread, FromThread> implements PluginThread<ToThread> {
     const fields: LogFields & HintFields = owner.fields()
     const { effect = 'No version of this file is running.', ...others } = fields[terminalHints] ?? {}
     const shown = hints({ ...others, effect, isComplete: true })
-    log[isNewError ? 'error' : 'debug']({ ...fields, stack: error.stack, ...shown }, text)
+    log[isNewError ? 'error' : 'debug']({ ...fields, stack: error.stack, fault: error.fault, ...shown }, text)
     this.#trouble = 'failed'
-    this.#leave('failed', this.#failure(`${owner.label()} has failed: ${error.message}`))
+    this.#leave('failed', this.#failure(`${owner.label()} has failed: ${error.message}`, error))
     const ended = this.#end()
     const waiting = new AbortController()
     this.#cancelStart = () => waiting.abort()
@@ -359,9 +368,9 @@ class Thread<ToThread, FromThread> implements PluginThread<ToThread> {
     } catch (error) {
       // The system may have run out of threads.
       onGone()
-      const { message, stack } = toErrorText(error)
+      const text = toErrorText(error)
       clock.soon(() => {
-        if (isCurrent()) this.failToLoad({ message: `its thread cannot start: ${message}`, stack })
+        if (isCurrent()) this.failToLoad({ ...text, message: `its thread cannot start: ${text.message}` })
       })
     }
   }
@@ -460,7 +469,7 @@ class Thread<ToThread, FromThread> implements PluginThread<ToThread> {
     const message =
       `${before}; its thread cannot be terminated, because it is running an SQL statement or a child process: ${owner.label()} continues when ` +
       'that ends, its file changes, or the node restarts'
-    lastError.remember({ message, stack: lastError.last?.stack ?? null })
+    lastError.remember({ stack: null, ...lastError.last, message })
     const text = `${owner.label()}: ${message}`
     log.error(owner.fields(), text)
     this.#init.onDown(this.#failure(text), { isBrief: false })
@@ -474,7 +483,7 @@ class Thread<ToThread, FromThread> implements PluginThread<ToThread> {
     })
   }
 
-  #failure(text: string): GlynError {
-    return new GlynError(this.#init.failure, text)
+  #failure(text: string, error?: ErrorText): GlynError {
+    return new GlynError(this.#init.failure, text, { fault: error?.fault })
   }
 }

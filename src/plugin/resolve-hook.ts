@@ -1,11 +1,13 @@
 // Module hooks for plugins. They resolve `glyn-node` to the running installation wherever the plugin is, and record the
 // files that it loads.
+
 import { isUtf8 } from 'node:buffer'
 import { readFileSync } from 'node:fs'
 import { type LoadFnOutput, registerHooks } from 'node:module'
 import { extname } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { clientEntryPoint, entryPointUrl, ownFileUrl } from '../core/entry-points.ts'
+import { hasDependencyText } from '../core/foreign-texts/dependencies.ts'
 import { inScope, noScope, type ScopeId, scopeIdOf, withoutScope } from './module-scope.ts'
 import { type CodePart, hashBytes, type PluginPart } from './plugin-parts.ts'
 import { resolveLinksAfresh } from './resolve-links.ts'
@@ -110,8 +112,7 @@ function loadWithSource(url: string, load: () => LoadFnOutput): LoadFnOutput {
   try {
     return load()
   } catch (error) {
-    const { code, message } = error as NodeJS.ErrnoException
-    if (code !== 'ERR_INVALID_RETURN_PROPERTY_VALUE' || !/"source".* got null/.test(message)) throw error
+    if (!hasDependencyText(error, 'noSource')) throw error
     return { format: 'commonjs', source: readFileSync(fileURLToPath(url)), shortCircuit: true }
   }
 }

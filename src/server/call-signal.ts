@@ -1,18 +1,25 @@
 // Aborts a call when its caller disconnects or loses access.
+
 import type { FastifyReply, FastifyRequest } from 'fastify'
 import { GlynError } from '../core/errors.ts'
+import { chainOf } from '../core/faults.ts'
 import { findCaller } from './callers.ts'
 import { onSocketClose } from './on-socket-close.ts'
 
 /** The longest time that a stream continues after its token is revoked or expires. */
 const checkTokenMs = 1000
 
-const disconnected = 'the caller disconnected'
+class Disconnected extends GlynError {
+  constructor() {
+    super('UNAVAILABLE', 'the caller disconnected')
+  }
+}
 
 /** Whether the error says only that the caller has left, either after its request or in the middle of the body. */
 export const isDisconnect = ({ raw }: FastifyRequest, error: unknown): boolean =>
   error instanceof Error &&
-  (error.message === disconnected || (raw.errored !== null && [error, error.cause].includes(raw.errored)))
+  (chainOf(error).some(one => one instanceof Disconnected) ||
+    (raw.errored !== null && [error, error.cause].includes(raw.errored)))
 
 /**
  * Returns a signal that aborts if the connection closes before the response is complete, or the caller's token becomes
@@ -37,7 +44,7 @@ export function createCallSignal(reply: FastifyReply): AbortSignal {
   const watch = mayLoseAccess ? setInterval(checkToken, checkTokenMs).unref() : undefined
   const onClose = (): void => {
     clearInterval(watch)
-    if (!raw.writableFinished) gone.abort(new GlynError('UNAVAILABLE', disconnected))
+    if (!raw.writableFinished) gone.abort(new Disconnected())
   }
   // The caller may have disconnected while the request waited for its turn or for its access check.
   if (raw.closed) onClose()

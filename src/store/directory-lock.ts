@@ -1,10 +1,12 @@
 // Allows one process per data directory, through an OS lock taken by SQLite. The lock is released however the process
 // exits, and is kept while the process is suspended (SIGSTOP).
+
 import { randomInt } from 'node:crypto'
 import { join } from 'node:path'
 import { performance } from 'node:perf_hooks'
 import Database from 'better-sqlite3'
-import { GlynError, messageOf } from '../core/errors.ts'
+import { GlynError } from '../core/errors.ts'
+import { readDependencyText } from '../core/foreign-texts/dependencies.ts'
 import { withDiagnosis } from '../machine/diagnose-file.ts'
 import { makeDirectory } from './make-directory.ts'
 
@@ -159,7 +161,7 @@ function explain(
 ): GlynError {
   const { directory, path, holder, isThisProcess = false } = context
   const code = String((error as { code?: unknown } | null)?.code)
-  const text = withDiagnosis(messageOf(error), path)
+  const { message: text, fault } = withDiagnosis(error, path)
   if (isBusy(error)) {
     const message = isThisProcess
       ? `data directory ${directory} is in use by this same process (${holder}), which has already opened it. ` +
@@ -178,12 +180,12 @@ function explain(
   }
   if (/^(SQLITE_READONLY|SQLITE_CANTOPEN|SQLITE_PERM|EACCES|EPERM|EROFS)/.test(code)) {
     const message = `data directory ${directory} cannot be written (${code}: ${text})`
-    return new GlynError('STORE_READ_ONLY', message, { cause: error })
+    return new GlynError('STORE_READ_ONLY', message, { cause: error, fault })
   }
   // The dynamic linker of an old system reports this when it loads SQLite.
-  const [, library] = /version [`'](GLIBC_[\d.]+)' not found/.exec(text) ?? []
-  if (library !== undefined) {
-    const message = `this Linux is too old for glyn-node: SQLite needs ${library.replace('_', ' ')}; allowed: Debian 12, Ubuntu 22.04, RHEL 9 and newer, or a container with one of them`
+  const libc = readDependencyText(error, 'oldLibc')
+  if (libc !== undefined) {
+    const message = `this Linux is too old for glyn-node: SQLite needs GLIBC ${libc}; allowed: Debian 12, Ubuntu 22.04, RHEL 9 and newer, or a container with one of them`
     return new GlynError('EVENT_STORE_ERROR', message, { cause: error })
   }
   if (/^(SQLITE_FULL|ENOSPC)/.test(code)) {
@@ -191,5 +193,8 @@ function explain(
       cause: error,
     })
   }
-  return new GlynError('EVENT_STORE_ERROR', `data directory ${directory}: ${code}: ${text}`, { cause: error })
+  return new GlynError('EVENT_STORE_ERROR', `data directory ${directory}: ${code}: ${text}`, {
+    cause: error,
+    fault,
+  })
 }

@@ -46,8 +46,11 @@ function explain(
   const { code = 'unknown error' } = cause as NodeJS.ErrnoException
   const at = resolve(names.path) === names.folder ? '' : `: ${names.folder}`
   const foreign = code === 'EACCES' ? describeForeignOwner(names.folder) : undefined
-  const text = `${names.what} ${names.path} cannot be created${at}: ${foreign ?? reasons[code] ?? (cause as Error).message} (${code})`
-  return new GlynError(code === 'ENOSPC' ? 'STORE_FULL' : 'STORE_READ_ONLY', text, { cause })
+  const text = `${names.what} ${names.path} cannot be created${at}: ${foreign?.text ?? reasons[code] ?? (cause as Error).message} (${code})`
+  return new GlynError(code === 'ENOSPC' ? 'STORE_FULL' : 'STORE_READ_ONLY', text, {
+    cause,
+    fault: foreign?.fault,
+  })
 }
 
 const reasons: Readonly<Record<string, string>> = {

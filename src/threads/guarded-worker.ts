@@ -1,9 +1,11 @@
 // Terminates threads, but never inside native code that cannot tolerate it. Node-API calls fail in a terminated thread,
 // and an addon that does not expect this aborts the whole process. better-sqlite3 does so while it loads, while it
 // builds the rows of `expand()`, and while it reads a virtual table.
+
 import { getEnvironmentData, setEnvironmentData, Worker, type WorkerOptions } from 'node:worker_threads'
 import { entryPointUrl } from '../core/entry-points.ts'
-import { GlynError, messageOf } from '../core/errors.ts'
+import { GlynError } from '../core/errors.ts'
+import { faultOf } from '../core/faults.ts'
 import { machineFaults } from '../machine/machine-faults.ts'
 import { inheritedOptions } from './inherited-options.ts'
 import { envelopeOf, isEnvelope } from './own-messages.ts'
@@ -36,7 +38,7 @@ export class GuardedWorker extends Worker {
     try {
       super(entryPointUrl('threads/guarded-entry'), { ...options, ...inheritedOptions(env, execArgv) })
     } catch (cause) {
-      if (!messageOf(cause).includes('EAGAIN')) throw cause
+      if (faultOf(cause) !== 'threads') throw cause
       throw new GlynError('OVERLOADED', `${machineFaults.threads.cause} (EAGAIN)`, { cause })
     }
     if (guards.size === 0) process.on('exit', waitAtExit)

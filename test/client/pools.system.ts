@@ -75,17 +75,19 @@ t.test('a request arrives with the same headers and body, also through a long so
   await areAlike(t, { socketPath, token: 'secret' }, calls => call(calls, { method: 'POST', body: 'é' }), {
     result: { headers: { authorization: 'Bearer secret', 'content-length': '4' }, body: '"é"' },
   })
-  await areAlike(t, { socketPath, token: '€' }, call, { message: /invalid authorization header/ })
+  await areAlike(t, { socketPath, token: '€' }, call, {
+    message: /the access token or another header has an invalid character/,
+  })
   await areAlike(t, { socketPath: join(folder, 'gone.sock') }, call, { code: 'NODE_NOT_RUNNING' })
 })
 
 t.test('a broken connection is reported alike', async t => {
   const cases = [
-    [socket => socket.end(), /other side closed/],
+    [socket => socket.end(), /the server closed it/],
     [socket => socket.resetAndDestroy(), /ECONNRESET/],
-    [socket => socket.end('SSH-2.0\r\n'), /does not match the HTTP\/1.1 protocol/],
-    [socket => socket.end(`${streamHead}no size\r\n`), /does not match the HTTP\/1.1 protocol/],
-    [socket => socket.end(streamHead), /other side closed/],
+    [socket => socket.end('SSH-2.0\r\n'), /is not valid HTTP\/1.1/],
+    [socket => socket.end(`${streamHead}no size\r\n`), /is not valid HTTP\/1.1/],
+    [socket => socket.end(streamHead), /the server closed it/],
   ]
   for (const [answer, message] of cases)
     await areAlike(t, await serveRaw(t, answer), readAll, { code: 'UNAVAILABLE', message })
@@ -99,7 +101,7 @@ t.test('every wait has the same deadline', async t => {
     areAlike(t, silent, calls => call(calls, { timeoutMs: 50 }), { message: /did not answer within 50 ms/ }),
     areAlike(t, silent, calls => open(calls, { beginMsMax: 50 }), { message: /did not begin to answer/ }),
     areAlike(t, stalled, calls => readAll(calls, { beginMsMax: patientMs, silenceMsMax: 50 }), {
-      message: /Body Timeout/,
+      message: /sent nothing for too long/,
     }),
   ])
 })

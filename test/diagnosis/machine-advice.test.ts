@@ -1,7 +1,6 @@
 // `status` names the machine where it is the cause, and only there.
 import t from 'tap'
 import { problemsOf } from '../../src/diagnosis/problems.ts'
-import { machineFaultOf } from '../../src/machine/machine-faults.ts'
 import { sources } from './some-sources.ts'
 
 const textsOf = (changes): string[] => problemsOf(sources(changes)).map(({ text }) => text)
@@ -16,21 +15,21 @@ t.test('a busy machine is no problem of its own, but comes before the disk in th
   t.notMatch(textsOf({ slowDisk }).join(), /CPU/)
 })
 
-t.test('a file that the machine kept from loading needs no fix', async t => {
-  t.match(textsOf({ pluginProblems: ['a.ts: EMFILE: too many open files'] }), [
-    /raise the limit of open files.* and restart the node/,
+t.test('the advice for a query follows the cause of its error, whatever the message says', async t => {
+  const query = {
+    name: 'sum',
+    state: 'failed',
+    reason: 'EMFILE: did not load within 5 ms',
+    building: null,
+    parked: 0,
+    held: 0,
+  }
+  const shortages = [{ of: 'cpu', text: 'too little CPU time', isContention: true }]
+  for (const [fault, advice] of [
+    [undefined, /ms\. Correct its file;/],
+    ['descriptors', /ms\. Raise the limit of open files.*; loading is retried/],
+    ['timeout', /ms\. The node gets too little CPU time.*correct its file/],
+    ['a cause of a later release', /ms\. Correct its file;/],
   ])
-  t.match(textsOf({ pluginProblems: ['a.ts: Unexpected token'] }), [/fix the file and restart the node/])
-})
-
-t.test('similar errors with other causes are not taken for faults of the machine', async t => {
-  for (const text of [
-    'ENOSPC: System limit for number of file watchers reached',
-    'the document is owned by another user',
-    'attempt to write a readonly database',
-    'connect EAGAIN /data/control.sock',
-    '53100: could not extend file: No space left on device',
-    'it needs 600 MiB of memory, buffers included; allowed: 512',
-  ])
-    t.equal(machineFaultOf(text), undefined, text)
+    t.match(textsOf({ shortages, queries: [{ ...query, fault }] }), [advice])
 })

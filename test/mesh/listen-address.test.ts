@@ -123,7 +123,10 @@ t.test(
     })
     const before = mesh.addresses()
     os.networkInterfaces = () => {
-      throw new Error('uv_interface_addresses returned Unknown system error 24')
+      throw Object.assign(new Error('uv_interface_addresses returned Unknown system error 24'), {
+        code: 'ERR_SYSTEM_ERROR',
+        errno: 24,
+      })
     }
     t.same(mesh.addresses(), before, 'without a file descriptor, it tells the last known addresses')
   },

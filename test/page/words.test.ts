@@ -6,7 +6,6 @@ import {
   describeBlocked,
   describeDatabaseTolerance,
   describeFaultTolerance,
-  failingIn,
 } from '../../src/page/words.ts'
 
 t.test('the fault tolerance says whether commands are accepted now, and after the next failure', t => {
@@ -48,14 +47,7 @@ t.test('what waits behind a failure is told in words of the business', t => {
   t.end()
 })
 
-t.test('a problem leads to whom it is about, and its advice is a sentence', t => {
-  t.same(failingIn('query mails has parked 2 failed entries'), ['query', 'mails'])
-  t.same(failingIn('activity charge is failing'), ['handler', 'charge'])
-  t.same(failingIn('a command or an event of process charge was refused'), ['process', 'charge'])
-  t.same(failingIn('3 commands or events of process charge were refused'), ['process', 'charge'])
-  t.same(failingIn('process charge has a refused command or a parked event'), ['process', 'charge'])
-  t.same(failingIn('activity charge has parked a failed event'), ['handler', 'charge'])
-  t.equal(failingIn('node node-3 cannot be reached'), null)
+t.test('the advice for a problem is a sentence', t => {
   t.equal(
     adviceOf('glyn-node queries parked mails; then retry'),
     'Run glyn-node queries parked mails; then retry',

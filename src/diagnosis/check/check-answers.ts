@@ -1,6 +1,6 @@
 // Judges the calls of a query's answers. A call without parameters is only a guess, so an error counts as evidence only if
 // neither a missing parameter nor the scratch read model can have caused it.
-import { messageOf } from '../../core/errors.ts'
+import { hasDependencyText, readDependencyText } from '../../core/foreign-texts/dependencies.ts'
 import type { SchemaIssues } from '../../core/schema-issues.ts'
 import type { NormalQuery } from '../../readers/query/define-query.ts'
 import { type AnswerCall, isExampleList, type Question } from './call-answers.ts'
@@ -104,12 +104,12 @@ function faultOf(
   const isGuess = needsParameters(call)
   if (failure !== null && failure.sql !== null) {
     const source = codeOf(query)
-    const message = messageOf(failure.error)
     const isFixedText =
-      source.includes(failure.sql) || (/^no such /.test(message) && !/undefined|NaN/.test(failure.sql))
+      source.includes(failure.sql) ||
+      (hasDependencyText(failure.error, 'missingName') && !/undefined|NaN/.test(failure.sql))
     if (!isGuess || isFixedText) {
       const text = `has SQL that does not compile: ${redaction.error(failure.error)}`
-      return { call, text, isCertain: !isCreatedLater(message, source) }
+      return { call, text, isCertain: !isCreatedLater(failure.error, source) }
     }
   } else if (failure !== null && !isGuess) {
     const { error } = failure
@@ -126,8 +126,8 @@ function faultOf(
 }
 
 /** Whether the missing table is one that `handle` or `onMessage` creates when it first needs it. */
-function isCreatedLater(message: string, source: string): boolean {
-  const table = /^no such table: (\w+)$/.exec(message)?.[1]
+function isCreatedLater(error: unknown, source: string): boolean {
+  const table = readDependencyText(error, 'missingTable')
   return (
     table !== undefined && new RegExp(`\\btable\\s+(if\\s+not\\s+exists\\s+)?"?${table}\\b`, 'i').test(source)
   )

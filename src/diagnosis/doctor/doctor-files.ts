@@ -6,6 +6,7 @@ import { basename, join } from 'node:path'
 import type { LoadedAggregates } from '../../aggregates/loaded-aggregates.ts'
 import { unknownFieldsOf } from '../../api/unknown-fields.ts'
 import { counted } from '../../core/counted.ts'
+import { labelled } from '../../core/format.ts'
 import { nonJsonSchemasOfAggregate, nonJsonSchemasOfQuery } from '../../core/non-json-schemas.ts'
 import { diskOf } from '../../platform/disk-space.ts'
 import { isNodeNewEnough, nodeVersionMin } from '../../platform/version.ts'
@@ -116,7 +117,7 @@ export async function checkConfig(
   })
   for (const { file, message } of queries.failed)
     checks.push(
-      notOk('queries', message.includes(file) ? message : `${file}: ${message}`, {
+      notOk('queries', labelled(file, message), {
         remedy: 'fix the file; a running node reloads it automatically',
       }),
     )

@@ -38,13 +38,14 @@ export function findCallProblem(reaction: ReactionStatus): Finding | undefined {
       what: `${who} cannot send further commands, because its list of refused commands is full`,
       todo: `${parkedCommand('process', activityProcess(formerly))}; then retry or drop them`,
     }
-  const because = lastError?.message
+  const { message: because, fault } = lastError ?? {}
   const list = parkedCommand('handler', name)
   if (waitsFor === 'retry-list')
     return {
       id,
       what: `${who} reads no further events in some partitions, because their lists of waiting retries are full`,
       because,
+      fault,
       todo: `fix what it calls, and it continues automatically; ${list} shows the events`,
     }
   if (isBriefRetry(reaction))
@@ -60,6 +61,7 @@ export function findCallProblem(reaction: ReactionStatus): Finding | undefined {
     id,
     what: `${who} is retrying failed events; only later events of the same aggregates wait`,
     because,
+    fault,
     todo: `fix what it calls, and it continues automatically; ${list} shows the events that keep failing`,
   }
 }
@@ -82,6 +84,7 @@ export function findUnhandledRejections({
   return [
     {
       id: `handler ${name} unhandled`,
+      ...(isActivity !== true && { subject: { kind: 'handler', name, hasFailures: false } }),
       what: `${isActivity === true ? 'activity' : 'handler'} ${name} had ${counted(count, 'unhandled rejection')}${origin}`,
       because: message,
       todo: 'await that promise, or catch its error. The rejection did not fail the call, and its work is not retried',

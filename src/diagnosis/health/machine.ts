@@ -1,6 +1,6 @@
-// The health check for the resources of the machine, and the advice for other problems that the machine has caused.
+// The health check for the resources of the machine, and the advice for other problems that a lack of CPU time may have caused.
 import { type Finding, type HealthCheck, healthCheckIntervalMs } from '../../api/health-check.ts'
-import { machineFaultOf, machineFaults } from '../../machine/machine-faults.ts'
+import { machineFaults } from '../../machine/machine-faults.ts'
 import type { StatusSources } from '../status-sources.ts'
 
 export const resourcesCheck: HealthCheck<StatusSources> = {
@@ -16,22 +16,19 @@ export const resourcesCheck: HealthCheck<StatusSources> = {
         id: `${self} ${of}`,
         what: 'this node has reached a limit of its machine',
         because: text,
+        fault: of,
         todo: machineFaults[of].remedy,
       })),
 }
 
-/** The part of an advice that blames the application. */
-const blame = /\b(fix|correct) (the|its) (file|code|error|cause|answer)\b(, or [^;]*)?/
 /** These checks measure time, so they also fail on a node that waits for a CPU. */
 const timedChecks = ['disk-speed', 'links', 'answers', 'addresses', 'replicas']
 
-/** Corrects the advice of a finding of any check, if the machine is the cause. */
-export function withMachineAdvice(finding: Finding, check: string, { shortages }: StatusSources): Finding {
-  const { what, because = what, todo, tone } = finding
+/** Corrects the advice of a finding of any check, if a lack of CPU time may be the cause. */
+export function withCpuAdvice(finding: Finding, check: string, { shortages }: StatusSources): Finding {
+  const { fault, todo, tone } = finding
   if (todo === null || tone !== undefined) return finding
-  const fault = machineFaultOf(because)
-  if (fault !== undefined) return { ...finding, todo: todo.replace(blame, fault.remedy) }
-  const isTimed = timedChecks.includes(check) || /did not .* within \d+ ms/.test(because)
+  const isTimed = timedChecks.includes(check) || fault === 'timeout' || fault === 'source'
   if (!isTimed || !shortages.some(({ of }) => of === 'cpu')) return finding
   const { cause, remedy } = machineFaults.cpu
   return { ...finding, todo: `the node gets ${cause}, so first ${remedy}. If that does not help, ${todo}` }

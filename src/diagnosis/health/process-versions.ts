@@ -44,10 +44,12 @@ function checkProcessVersions(sources: StatusSources): Finding[] {
   const held = processes.flatMap((process): Finding[] => {
     const { name, formerly = name, version = 1, activeVersion = 1, partitions } = process
     const id = `${self} ${formerly}`
+    const subject = { kind: 'process', name, hasFailures: false }
     if (version < activeVersion)
       return [
         {
           id,
+          subject,
           what: `process ${name} does not run on this node, which has version ${version}, because version ${activeVersion} is active`,
           todo: `an active version cannot be rolled back: deploy version ${activeVersion} or a newer one`,
         },
@@ -55,7 +57,7 @@ function checkProcessVersions(sources: StatusSources): Finding[] {
     const activation = pending.find(one => one.process === formerly)
     if (version === activeVersion || partitions === 0 || activation === undefined) return []
     const what = `process ${name} is held in ${counted(partitions, 'partition')} that this node leads, until version ${activation.version} is active`
-    return [{ id, what, ...obstacleTo(activation, sources) }]
+    return [{ id, subject, what, ...obstacleTo(activation, sources) }]
   })
   const notes = pending.map((activation): Finding => {
     const { process, version } = activation

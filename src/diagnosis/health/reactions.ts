@@ -7,9 +7,10 @@ import {
   type HealthCheck,
   healthCheckIntervalMs,
 } from '../../api/health-check.ts'
-import { archiveWaitOf, describeReaderLag, secondsBehindMax } from '../../api/reader-health.ts'
+import { about, archiveWaitOf, describeReaderLag, secondsBehindMax } from '../../api/reader-health.ts'
 import { counted } from '../../core/counted.ts'
 import { formatIds } from '../../core/format.ts'
+import { remedyOr } from '../../machine/machine-faults.ts'
 import { abbreviationText } from '../../readers/process/time-zone.ts'
 import type { StatusSources } from '../status-sources.ts'
 import { findCallProblem, findUnhandledRejections } from './handler-calls.ts'
@@ -23,7 +24,7 @@ function describeFailingHandler(lag: number): string {
 function checkReactionHealth(sources: StatusSources): Finding[] {
   const { reactions } = sources
   const lost = reactions.filter(reaction => reaction.lost.length > 0)
-  const others = reactions.flatMap((reaction): Finding[] => {
+  const findStall = (reaction: StatusSources['reactions'][number]): Finding[] => {
     const { kind, name, state, lag, lagSeconds, lastError, lost } = reaction
     const who = `${describeKind(reaction)} ${name}`
     const waiting = archiveWaitOf({ state, lag, lastError }, who, sources)
@@ -46,18 +47,27 @@ function checkReactionHealth(sources: StatusSources): Finding[] {
       ]
     }
     if (state === 'running' || state === 'loading' || lost.length > 0) return []
+    const fault = lastError?.fault
     const [what, todo] =
       state === 'stopped'
-        ? ['is stopped on a partition that this node leads', 'fix the error and restart the node']
+        ? [
+            'is stopped on a partition that this node leads',
+            `${remedyOr(fault, 'fix the error')} and restart the node`,
+          ]
         : state === 'failed'
-          ? ['does not load', 'fix its file and restart the node']
+          ? ['does not load', `${remedyOr(fault, 'fix its file')} and restart the node`]
           : [
               kind === 'handler'
                 ? describeFailingHandler(lag)
                 : `is stalled, ${counted(lag, 'entry', 'entries')} behind`,
-              'fix the cause; it is retried automatically',
+              `${remedyOr(fault, 'fix the cause')}; it is retried automatically`,
             ]
-    return [{ id: `${kind} ${name}`, what: `${who} ${what}`, because: lastError?.message, todo }]
+    return [{ id: `${kind} ${name}`, what: `${who} ${what}`, because: lastError?.message, fault, todo }]
+  }
+  const others = reactions.flatMap(reaction => {
+    // The dashboard shows the command that resumes a paused activity in place of a link.
+    if (reaction.isActivity === true && reaction.pausedBy !== undefined) return findStall(reaction)
+    return findStall(reaction).map(about(reaction.kind, reaction.name, reaction.state === 'retrying'))
   })
   const parked = reactions.flatMap((reaction): Finding[] => {
     const { name, parked = 0 } = reaction
@@ -65,6 +75,7 @@ function checkReactionHealth(sources: StatusSources): Finding[] {
     return [
       {
         id: `handler ${name} parked`,
+        subject: { kind: 'handler', name, hasFailures: true },
         what: `${describeKind(reaction)} ${name} has parked ${parked === 1 ? 'a failed event' : `${parked} failed events`}`,
         todo: `glyn-node handlers parked ${name}; then retry or drop them`,
       },
@@ -147,6 +158,7 @@ const checkDroppedTimers = ({ reactions }: StatusSources): Finding[] =>
     return [
       {
         id: `${name} dropped`,
+        subject: { kind: 'process', name, hasFailures: false },
         what: `process ${name} dropped ${dropped} the one of ${instance} for ${dueAt}`,
         todo: "if it is a deadline, send its command yourself and add late: 'forever' to the timer. If dropping is intended, add late: '0s'",
       },

@@ -59,7 +59,7 @@ export async function saveBackup(
     if (created !== undefined && (await isSameFile(part, created))) await rm(part, { force: true })
     if ((error as NodeJS.ErrnoException).code === 'ENOENT' && !existsSync(dirname(file))) {
       const text = `${file} cannot be written, because its folder is missing: the path is wrong, or ${machineFaults.vanished.cause}`
-      throw new GlynError('INVALID_ARGUMENT', text, { cause: error })
+      throw new GlynError('INVALID_ARGUMENT', text, { cause: error, fault: 'vanished' })
     }
     throw toFileError(error, part)
   }

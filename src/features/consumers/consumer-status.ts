@@ -2,6 +2,8 @@
 
 import type { ConsumerStatus } from '../../api/consumers-api.ts'
 import type { ClusterState } from '../../cluster/cluster-state.ts'
+import { levelForFaults, withOlderFault } from '../../core/foreign-texts/older-releases.ts'
+import { levelOf } from '../../core/level.ts'
 import type { Log } from '../../core/log.ts'
 import { formatToken } from '../../core/token.ts'
 import { newestError } from '../../plugin/error-text.ts'
@@ -32,10 +34,17 @@ export async function listStatuses(
   if (all.length === 0) return []
   const found = await Promise.all(
     leaders.peers().map(peerId =>
-      leaders.ask(peerId, 'report', {}, timeoutMs).catch((error: unknown): Answer<'report'> => {
-        log.debug({ peerId, error: String(error) }, 'consumers: a leader did not report their progress')
-        return {}
-      }),
+      leaders
+        .ask(peerId, 'report', {}, timeoutMs)
+        .then(reports =>
+          levelOf(needs.state().nodes.get(peerId) ?? {}) < levelForFaults
+            ? withOlderFaults(reports)
+            : reports,
+        )
+        .catch((error: unknown): Answer<'report'> => {
+          log.debug({ peerId, error: String(error) }, 'consumers: a leader did not report their progress')
+          return {}
+        }),
     ),
   )
   // Asking for the order's name would start a new order after a restore has ended the old one.
@@ -51,6 +60,14 @@ export async function listStatuses(
     )
     .sort((a, b) => (a.name < b.name ? -1 : 1))
 }
+
+const withOlderFaults = (reports: Answer<'report'>): Answer<'report'> =>
+  Object.fromEntries(
+    Object.entries(reports).map(([name, report]) => [
+      name,
+      { ...report, lastError: report.lastError && withOlderFault(report.lastError) },
+    ]),
+  )
 
 function toStatus(
   { generation: _, start: __, readings: ___, backfill: ____, ...consumer }: StoredConsumer,

@@ -8,7 +8,7 @@ import {
   type HealthCheck,
   healthCheckIntervalMs,
 } from '../../api/health-check.ts'
-import { archiveWaitOf, describeReaderLag, secondsBehindMax } from '../../api/reader-health.ts'
+import { about, archiveWaitOf, describeReaderLag, secondsBehindMax } from '../../api/reader-health.ts'
 import { counted } from '../../core/counted.ts'
 import { formatDuration } from '../../core/format.ts'
 
@@ -36,6 +36,7 @@ const checkConsumerHealth = ({ consumers, nowMs, running }: ConsumerHealthSource
         id: name,
         what: `consumer ${name} is retrying a failed event`,
         because: lastError?.message,
+        fault: lastError?.fault,
         todo:
           projection === undefined
             ? 'fix the worker; later events of that partition wait'
@@ -51,17 +52,19 @@ const checkConsumerHealth = ({ consumers, nowMs, running }: ConsumerHealthSource
     if (parked > 0)
       problems.push({
         id: `${name} parked`,
+        subject: { kind: 'consumer', name, hasFailures: true },
         what: `consumer ${name} has parked ${parked === 1 ? 'a failed event' : `${parked} failed events`}`,
         todo: `glyn-node consumers parked ${name}; then retry or drop them`,
       })
+    const ofConsumer = problems.map(about('consumer', name))
     if (projection?.rebuiltAt !== undefined)
-      problems.push({
+      ofConsumer.push({
         id: `${name} rebuilt`,
         what: `projection ${name} has started without its checkpoint and rebuilds from the first event, so rows that its tables still had count twice`,
         todo: `if the tables were empty, run glyn-node consumers confirm-rebuild ${name}. Otherwise rebuild them under a new name`,
         sinceMs: Date.parse(projection.rebuiltAt),
       })
-    return problems
+    return ofConsumer
   })
 
 export const consumersCheck: HealthCheck<ConsumerHealthSources> = {

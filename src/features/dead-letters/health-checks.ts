@@ -23,6 +23,7 @@ const checkRefusedCommands = ({ reactions }: DeadLetterHealthSources): Finding[]
     return [
       {
         id: name,
+        subject: { kind: 'process', name, hasFailures: true },
         what: `process ${name} has ${items}`,
         todo: `glyn-node processes refused ${name} shows the reasons; then retry or drop them`,
       },

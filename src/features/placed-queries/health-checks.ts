@@ -31,6 +31,7 @@ function checkCopies(
     return [
       {
         id: name,
+        subject: { kind: 'query', name, hasFailures: false },
         what: `query ${name} ${effect}, because ${list(down)} cannot be reached`,
         todo: `start ${list(down)}; otherwise the copy is rebuilt on another node that has the query, ${left === 0 ? 'which begins within a minute' : sources.advice.whenReplaced}`,
       },

@@ -1,6 +1,8 @@
 // Checks that every query on this node runs, keeps up with the log, has no parked entries, and answers its questions.
+
 import { type Finding, type HealthCheck, healthCheckIntervalMs } from '../../api/health-check.ts'
 import {
+  about,
   buildAdvice,
   describeReaderLag,
   describeSlowLink,
@@ -9,6 +11,7 @@ import {
   secondsBehindMax,
   slowLinkAdvice,
 } from '../../api/reader-health.ts'
+import { remedyOr } from '../../machine/machine-faults.ts'
 import { describeQueryStall } from '../../readers/query/host/version-status.ts'
 import type { QueryStatus, ScrubState } from '../../readers/query/query.ts'
 import { describeUnscrubbed, unscrubbedAdvice } from '../../readers/query/thread/scrub/virtual-tables.ts'
@@ -26,18 +29,22 @@ const checkQueryHealth = ({ queries, slowLinks, scrubs }: QueryHealthSources): F
   ...queries.flatMap(query => {
     const problem = findQueryProblem(query)
     const link = slowLinks.find(({ direction }) => direction === 'from')
-    if (problem === null || link === undefined || describeQueryStall(query) !== null) return problem ?? []
-    return { ...problem, because: describeSlowLink(link), todo: slowLinkAdvice }
+    if (problem === null) return []
+    const isStalled = describeQueryStall(query) !== null
+    const slow =
+      link === undefined || isStalled ? {} : { because: describeSlowLink(link), todo: slowLinkAdvice }
+    return about('query', query.name, query.state === 'retrying')({ ...problem, ...slow })
   }),
   ...queries.flatMap(query => findBuild(query) ?? []),
   ...queries.flatMap(findOtherUpcasters),
-  ...scrubs.flatMap(findErasedData),
+  ...scrubs.flatMap(scrub => findErasedData(scrub).map(about('query', scrub.name, false))),
   ...queries.flatMap(({ name, parked, held }) => {
     if (parked + held === 0) return []
     const behind = held === 0 ? '' : `, and is holding back ${held} more`
     return [
       {
         id: `${name} parked`,
+        subject: { kind: 'query', name, hasFailures: true },
         what: `query ${name} has parked ${parked === 1 ? '1 failed entry' : `${parked} failed entries`}${behind}`,
         todo: `glyn-node queries parked ${name}; then retry or drop them`,
       },
@@ -146,11 +153,15 @@ const findFailedAnswers = ({ queries }: QueryHealthSources): Finding[] =>
     failedAnswers.flatMap(({ question, state, lastError }): Finding[] => {
       if (state === 'recovered') return []
       const id = `${name} ${question}`
-      const because = lastError.message
-      const todo =
-        'correct the answer, or give it a schema if callers send wrong parameters; the log has the stack trace'
+      const { message: because, fault } = lastError
+      const todo = `${remedyOr(fault, 'correct the answer, or give it a schema if callers send wrong parameters')}; the log has the stack trace`
       return state === 'failing'
-        ? [{ id, what: `query ${name} fails to answer ${question}`, because, todo }]
+        ? [
+            about(
+              'query',
+              name,
+            )({ id, what: `query ${name} fails to answer ${question}`, because, fault, todo }),
+          ]
         : [
             {
               id,

@@ -55,6 +55,7 @@ export const checkRetentionBlockingQueries = ({
     const declare = `${form === 'function' ? 'write it with defineQuery, and ' : ''}set needsEnded: false in its definition`
     return {
       id: name,
+      subject: { kind: 'query', name, hasFailures: false },
       what: `query ${name} needs all events of ${types.join(', ')} for a rebuild, so ends and carry remove none of them${lacks}`,
       todo: `${declare}, or remove the type from its filter. To keep all events but save disk space, use ${advice.spaceFlag} instead of ends and carry`,
     }

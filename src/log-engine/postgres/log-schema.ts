@@ -144,6 +144,7 @@ async function checkWritable(session: Session, location: string): Promise<void> 
   throw new GlynError(
     'STORE_READ_ONLY',
     `store ${location}: the database is read-only, because default_transaction_read_only is on. Turn that setting off for this role, or name a writable server`,
+    { fault: 'database' },
   )
 }
 
@@ -166,5 +167,6 @@ async function checkPrivileges(
   throw new GlynError(
     'STORE_READ_ONLY',
     `store ${location}: the role ${role} lacks ${missing.map(({ what }) => what).join(', ')}. Let the owner run: grant select, insert, update, delete on all tables in schema ${schema} to ${role}`,
+    { fault: 'database' },
   )
 }

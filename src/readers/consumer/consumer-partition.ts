@@ -9,10 +9,10 @@
 import { blame } from '../../core/blame.ts'
 import { runningTime } from '../../core/clock.ts'
 import type { Metadata } from '../../core/command.ts'
-import { GlynError, messageOf } from '../../core/errors.ts'
+import { GlynError } from '../../core/errors.ts'
 import type { Positions } from '../../core/position.ts'
 import { eventIdOf, type StoredEvent } from '../../core/record.ts'
-import { createErrorMemory, type LastError } from '../../plugin/error-text.ts'
+import { createErrorMemory, type LastError, toOwnErrorText } from '../../plugin/error-text.ts'
 import { throttledLog } from '../../time/throttled-log.ts'
 import { createOneAtATime } from '../../time/waiting.ts'
 import {
@@ -283,8 +283,7 @@ export function createConsumerPartition(init: {
       return await turns.run(action)
     } catch (error) {
       if (signal.aborted) return undefined
-      const message = messageOf(error)
-      lastError.remember({ message, stack: null })
+      const { message } = lastError.remember(toOwnErrorText(error))
       retries.backOff(readRetryMs)
       const fields = { consumer: consumer.name, partition }
       throttledLog(log, clock, `${key}: ${message}`).warn(

@@ -240,7 +240,7 @@ export function createHandlerThread(init: {
     thread.post(call.message)
     call.stopTimer = deadlines.after(timeoutMs + graceMs, () => {
       const message = `a call did not return within ${timeoutMs} ms, and blocks its thread`
-      lose({ message, stack: null })
+      lose({ message, stack: null, fault: 'timeout' })
     })
   }
 

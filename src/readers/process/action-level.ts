@@ -1,4 +1,5 @@
 // Some timers have a stored form that earlier releases would misread, so they wait for the cluster's level.
+import { faultOf, withFault } from '../../core/faults.ts'
 import { levelForMovedTimers } from '../../core/level.ts'
 import type { ProcessAction } from './actions.ts'
 import type { Reacted } from './instance-state.ts'
@@ -32,25 +33,28 @@ export function levelNeededBy(action: ProcessAction): NeededLevel | null {
   return again === undefined ? null : { level: levelForSchedules, feature: 'again()' }
 }
 
-/** An error of an instance reaches the caller as AGGREGATE_FAILED, possibly from another node, so only its text is left. */
-const waitsText = "waits for the cluster's level"
+/** Releases up to 0.8.0 recognise this error by its words, which must therefore stay. */
+const waitingError = (feature: string, why: string): Error =>
+  withFault(new Error(`${feature} waits for the cluster's level: ${why}`), 'level')
 
 /** Throws if the action cannot be stored at this level. */
 export function requireLevel(action: ProcessAction, level: number): void {
   const needed = levelNeededBy(action)
   if (needed === null || needed.level <= level) return
-  throw new Error(
-    `${needed.feature} ${waitsText}: it needs level ${needed.level}, and the cluster is at level ${level}. The level rises an hour after the last member was upgraded, and the process then continues automatically`,
+  throw waitingError(
+    needed.feature,
+    `it needs level ${needed.level}, and the cluster is at level ${level}. The level rises an hour after the last member was upgraded, and the process then continues automatically`,
   )
 }
 
 /** Throws if this migration moves a timer, and a member understands only `level`. It would migrate its instances otherwise. */
 export function requireLevelToMove({ timers, over }: Reacted, level: number): void {
   if ((timers ?? over) === undefined || level >= levelForMovedTimers) return
-  throw new Error(
-    `moving a timer ${waitsText}: every member must understand level ${levelForMovedTimers}. Upgrade all members, and the process then continues automatically`,
+  throw waitingError(
+    'moving a timer',
+    `every member must understand level ${levelForMovedTimers}. Upgrade all members, and the process then continues automatically`,
   )
 }
 
 /** Whether one of the above caused the error. The input is then retried rather than parked. */
-export const waitsForLevel = ({ message }: Error): boolean => message.includes(waitsText)
+export const waitsForLevel = (error: Error): boolean => faultOf(error) === 'level'

@@ -5,6 +5,7 @@ import { aggregateName } from '../../core/aggregate-name.ts'
 import { blame } from '../../core/blame.ts'
 import { type ErrorCode, GlynError, hasCode } from '../../core/errors.ts'
 import type { EventEnvelope } from '../../core/event.ts'
+import { isEndOf } from '../../core/foreign-texts/older-releases.ts'
 import { type Outcome, type Rejected, type RejectedAt, reasonNotKept } from '../../core/outcome.ts'
 import type { StoredEvent } from '../../core/record.ts'
 import { answeredBeforeRestore } from '../../core/system-types.ts'
@@ -133,7 +134,9 @@ export async function sendOne(
     message,
     ...(details === undefined ? {} : { details }),
   }
-  const orphanedSchedule = hasTargetEnded(rejection) ? scheduleOf(JSON.parse(row.data) as Reacted) : undefined
+  const orphanedSchedule = isEndOf(rejection, aggregateName(aggregate))
+    ? scheduleOf(JSON.parse(row.data) as Reacted)
+    : undefined
   const steps = await deliverRejection().catch(async (error: unknown) => {
     // If `rejected` keeps failing, the command is listed for an operator and the instance continues.
     if (!isFailure(error) || !(context.isLast || hasExhaustedAttempts(process, attempt))) throw error
@@ -178,10 +181,6 @@ export async function sendOne(
     return stepsIn(outcome)
   }
 }
-
-/** A command to a group gets the same code if another aggregate has ended. Only the message names the aggregate. */
-const hasTargetEnded = ({ aggregate, code, message }: ProcessRejection): boolean =>
-  code === 'AGGREGATE_ENDED' && message.startsWith(`${aggregateName(aggregate)} `)
 
 /** Returns the steps that an input produced, apart from a migration. An instance never rejects an input. */
 export function stepsIn(outcome: Outcome): readonly Reacted[] {

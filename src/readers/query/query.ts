@@ -4,6 +4,7 @@ import type { StandardSchemaV1 } from '@standard-schema/spec'
 import type { Database } from 'better-sqlite3'
 import type { DomainEvent, EnvelopeOf } from '../../core/event.ts'
 import type { EventFilter, RenamedTypes } from '../../core/event-filter.ts'
+import { type Fault } from '../../core/faults.ts'
 import type { QueryMessage } from '../../core/query-message.ts'
 import type { EntryRef, StoredEvent } from '../../core/record.ts'
 import type { EventRouter } from '../../pubsub/event-router.ts'
@@ -189,6 +190,8 @@ export interface QueryBuild {
   readonly state: QueryState
   /** Why the build is stalled. The old version keeps serving until the build completes or the file changes again. */
   readonly reason?: string
+  /** See {@link QueryStatus}. */
+  readonly fault?: Fault
   readonly ratePerSecond: number
   readonly progress: BuildProgress
   readonly lastError: QueryStatus['lastError']
@@ -262,6 +265,8 @@ export interface QueryStatus extends Partial<ReaderCost> {
   readonly state: QueryState
   /** The error that blocks the query in the states `retrying`, `failed` and `stopped`. Omitted otherwise. */
   readonly reason?: string
+  /** The cause of that error, if it is known and lies outside the query's logic. */
+  readonly fault?: Fault
   /** Present while a query without `order` retries an entry that violates a constraint of its tables. */
   readonly violatesConstraint?: true
   /** The number of committed entries that the query has not processed yet, across all partitions. @count */
@@ -290,6 +295,7 @@ export interface QueryStatus extends Partial<ReaderCost> {
   readonly lastError: {
     readonly message: string
     readonly stack: string | null
+    readonly fault?: Fault
     /** @format date-time */
     readonly time: string
   } | null

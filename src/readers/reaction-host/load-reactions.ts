@@ -1,5 +1,6 @@
 // Loads the handlers and process managers of a config directory.
 
+import { labelled } from '../../core/format.ts'
 import { hashOfFiles } from '../../plugin/code-hash.ts'
 import type { ErrorText } from '../../plugin/error-text.ts'
 import { loadPluginFolder } from '../../plugin/load-folder.ts'
@@ -39,7 +40,7 @@ export async function loadReactions(
     generation,
   })
   const errors = [...handlers.failed, ...processes.failed].map(({ file, message, stack }) => ({
-    message: message.includes(file) ? message : `${file}: ${message}`,
+    message: labelled(file, message),
     stack,
   }))
   return {

@@ -62,7 +62,7 @@ export function createProcessHolds(init: {
       if (loaded === undefined || !isInactive(loaded)) return null
       const { name, version, activeVersion } = loaded
       const why = `its leader has version ${version} of process ${name}, and version ${activeVersion} is active; see glyn-node status`
-      return new GlynError('UNAVAILABLE', wrongVersion(why).message)
+      return new GlynError('UNAVAILABLE', wrongVersion(why).message, { fault: 'version' })
     },
     applyTo(process, reaction) {
       // Tracking the timers runs no code of the process, and keeps their count right.

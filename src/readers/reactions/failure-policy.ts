@@ -106,9 +106,9 @@ export function createFailurePolicy(init: {
   function report(row: StoredEvent, attempt: number, error: unknown, { action, delayMs }: Decision): void {
     const message = locatedMessage(error)
     const what = `${reaction.key}: event ${eventIdOf(row)}: ${message}`
-    const { stack } = toErrorText(error)
+    const { stack, fault } = toErrorText(error)
     const shown = hints({ stack, isComplete: true })
-    const where = { reaction: reaction.key, partition, index: row.index, attempt, ...shown }
+    const where = { reaction: reaction.key, partition, index: row.index, attempt, fault, ...shown }
     const fields = action === 'retry' ? where : { ...where, stack }
     if (action === 'skip') log.error(fields, `${what}; skipped because of onError`)
     else if (action === 'stop') log.error(fields, `${what}; stopped on this partition because of onError`)

@@ -4,7 +4,8 @@ import { createCommandId } from '../../api/command-id.ts'
 import type { ExecuteOptions } from '../../api/node-api.ts'
 import { permittedBy, type UserSession } from '../../api/users-api.ts'
 import type { AggregateKey } from '../../core/command.ts'
-import { GlynError, hasCode } from '../../core/errors.ts'
+import { GlynError } from '../../core/errors.ts'
+import { isUsedInGroup } from '../../core/foreign-texts/older-releases.ts'
 import type { Outcome } from '../../core/outcome.ts'
 import { type About, covers } from '../../core/rights.ts'
 import { callerName } from '../../core/system-types.ts'
@@ -45,7 +46,7 @@ export async function executeAsUser(
     return { ...outcome, commandId, events: events.map(event => ({ ...event, commandId })) }
   } catch (error) {
     // This message names the other aggregate of the group that has the id already.
-    if (!hasCode(error, 'INVALID_ARGUMENT') || !error.message.includes(scopedId)) throw error
+    if (!isUsedInGroup(error, scopedId)) throw error
     throw new GlynError('INVALID_ARGUMENT', `the command id ${commandId} is in use. Use a new command id`)
   }
 }

@@ -1,5 +1,7 @@
 // Makes a commit wait for the disk and the synchronous standbys, and detects a wait that was cancelled.
+
 import { GlynError } from '../../core/errors.ts'
+import { hasDependencyText } from '../../core/foreign-texts/dependencies.ts'
 
 /**
  * Returns an SQL expression that applies the settings for a durable commit. Every level of `synchronous_commit` below
@@ -22,8 +24,8 @@ export interface Notice {
  * Detects the warning that accompanies a successful commit whose wait for the standbys was cancelled. It has no SQLSTATE
  * of its own. The message depends on the server's language, and a proxy may drop the routine, so either one counts.
  */
-export const isCancelledWait = ({ routine, message = '' }: Notice): boolean =>
-  routine === 'SyncRepWaitForLSN' || message.includes('wait for synchronous replication')
+export const isCancelledWait = (notice: Notice): boolean =>
+  notice.routine === 'SyncRepWaitForLSN' || hasDependencyText(notice, 'cancelledWait')
 
 export const cancelledWaitError = (location: string): GlynError =>
   new GlynError(

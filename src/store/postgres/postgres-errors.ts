@@ -1,6 +1,13 @@
 // Maps PostgreSQL and network errors to GlynErrors.
+
 import { InvariantError } from '../../core/assert.ts'
 import { type ErrorCode, GlynError, isGlynError, messageOf } from '../../core/errors.ts'
+import {
+  type DependencyText,
+  hasDependencyText,
+  readDependencyText,
+} from '../../core/foreign-texts/dependencies.ts'
+import { labelled } from '../../core/format.ts'
 import { escapeAdvice, hiddenLocation } from './connection-url.ts'
 
 /** Returns an error's SQLSTATE or Node.js code, or ''. */
@@ -24,7 +31,7 @@ export const isForeignName = (error: unknown): boolean => ['26000', '42P05'].inc
 /** Detects name conflicts. Either another node has just created the objects, or they belong to another program. */
 export function isNameConflict(error: unknown): boolean {
   const cause = error instanceof GlynError ? error.cause : error
-  const isTuple = cause instanceof Error && cause.message.includes('concurrently updated')
+  const isTuple = hasDependencyText(cause, 'concurrentUpdate')
   return (
     ['23505', '42P07', '42P06', '42710'].includes(codeOf(cause)) || isSerializationFailure(cause) || isTuple
   )
@@ -79,35 +86,37 @@ export function toStoreError(error: unknown, location: string): Error {
   const message = messageOf(cause)
   const code = codeOf(cause)
   const [, ours, explanation] =
-    explainDeniedFunction(code, message) ??
-    explanations.find(([pattern]) => pattern.test(code === '' ? message : code)) ??
+    explainDeniedFunction(cause) ??
+    explanations.find(([pattern]) =>
+      typeof pattern === 'string' ? code === '' && hasDependencyText(cause, pattern) : pattern.test(code),
+    ) ??
     unexplained
+  const fault = ours === 'STORE_FULL' || ours === 'STORE_READ_ONLY' ? 'database' : undefined
   // An error of the network or of the login quotes the host or the database, which may be parts of the password.
   if (location === hiddenLocation && !isRefusal(cause)) {
     const text = `store ${location}: ${explanation}. If the password contains an @, write the URL ${escapeAdvice}`
-    return new GlynError(ours, text, code === '' ? {} : { details: { postgres: code } })
+    return new GlynError(ours, text, { fault, ...(code !== '' && { details: { postgres: code } }) })
   }
-  const shown = code === '' || message.includes(code) ? message : `${code}: ${message}`
+  const shown = code === '' ? message : labelled(code, message)
   return new GlynError(ours, `store ${location}: ${explanation} (${shown})`, {
     cause: error,
+    fault,
     ...(code !== '' && { details: { postgres: code } }),
   })
 }
 
-type Explanation = readonly [pattern: RegExp, code: ErrorCode, explanation: string]
+type Explanation = readonly [pattern: RegExp | DependencyText, code: ErrorCode, explanation: string]
 
 /** The function's name is the same in every language of the server. A grant needs its parameters only if it is overloaded. */
-function explainDeniedFunction(code: string, message: string): Explanation | undefined {
-  const functions =
-    /\b(pg_(logical_emit_message|terminate_backend|postmaster_start_time|is_in_recovery)|set_config)\b/
-  const name = code === '42501' ? functions.exec(message)?.[0] : undefined
+function explainDeniedFunction(error: unknown): Explanation | undefined {
+  const name = readDependencyText(error, 'deniedFunction')
   if (name === undefined) return undefined
   const grant =
     name === 'pg_logical_emit_message'
       ? `${name}(boolean, text, text) to <role>. From PostgreSQL 17 on, add a fourth parameter, boolean`
       : `${name} to <role>`
   return [
-    functions,
+    'deniedFunction',
     'STORE_READ_ONLY',
     `the role may not call a required function. Let an administrator run in this database: grant execute on function ${grant}`,
   ]
@@ -115,7 +124,7 @@ function explainDeniedFunction(code: string, message: string): Explanation | und
 
 const unexplained: Explanation = [/^/, 'EVENT_STORE_ERROR', 'PostgreSQL returned an error']
 
-/** The first match wins. Patterns apply to the code, or to the message if there is no code. */
+/** The first match wins. A pattern applies to the code, and a named text to an error without a code. */
 const explanations: readonly Explanation[] = [
   [
     /^ECONNREFUSED$/,
@@ -143,23 +152,19 @@ const explanations: readonly Explanation[] = [
     'the connection was lost; an append in progress may have been written',
   ],
   [
-    /^Connection terminated due to connection timeout|^timeout expired/,
+    'connectTimeout',
     'UNAVAILABLE',
     'it did not answer in time; check the host, the network and its firewalls',
   ],
   [
-    /^timeout exceeded when trying to connect/,
+    'poolTimeout',
     'UNAVAILABLE',
     'no connection of the pool became free in time; increase poolSize in the URL, or check the load of the database',
   ],
-  [/^Query read timeout/, 'UNAVAILABLE', 'a statement timed out; an append may have been written'],
+  ['readTimeout', 'UNAVAILABLE', 'a statement timed out; an append may have been written'],
+  ['connectionLost', 'UNAVAILABLE', 'the connection was lost; an append in progress may have been written'],
   [
-    /^Connection terminated|^Client has encountered a connection error|^Client was closed|read ECONNRESET/,
-    'UNAVAILABLE',
-    'the connection was lost; an append in progress may have been written',
-  ],
-  [
-    /^The server does not support SSL/,
+    'noTls',
     'INVALID_CONFIGURATION',
     'the server does not support TLS; enable it there, or remove sslmode from the connection string',
   ],
@@ -173,11 +178,7 @@ const explanations: readonly Explanation[] = [
     'INVALID_CONFIGURATION',
     'it does not accept the client certificate; check sslcert and sslkey in the connection string, or PGSSLCERT and PGSSLKEY',
   ],
-  [
-    /^(SASL|password must be)|client password must be a string/,
-    'INVALID_CONFIGURATION',
-    'it requires a password, and the connection string has none',
-  ],
+  ['noPassword', 'INVALID_CONFIGURATION', 'it requires a password, and the connection string has none'],
   [
     /^28P01$/,
     'INVALID_CONFIGURATION',

@@ -177,10 +177,8 @@ function openForClosing(path: string, log: Log): readonly Database.Database[] {
     return [database]
   } catch (error) {
     database?.close()
-    log.warn(
-      { error: withDiagnosis(messageOf(error), path) },
-      `${path} is not checkpointed until the next start`,
-    )
+    const { message, fault } = withDiagnosis(error, path)
+    log.warn({ error: message, fault }, `${path} is not checkpointed until the next start`)
     return []
   }
 }

@@ -1,8 +1,10 @@
 // Detects whether the writer's open files were deleted or replaced. Writes to an unlinked file are synced successfully,
 // but vanish when the process exits.
+
 import { closeSync, existsSync, fstatSync, openSync, readlinkSync, statfsSync, statSync } from 'node:fs'
 import { dirname } from 'node:path'
 import { GlynError } from '../../core/errors.ts'
+import { type Fault } from '../../core/faults.ts'
 import { machineFaults } from '../../machine/machine-faults.ts'
 import type { Wal } from './wal.ts'
 
@@ -54,6 +56,7 @@ export function watchOpenFiles({ path, wal }: { readonly path: string; readonly 
           path,
           `was deleted, moved or replaced with its folder, so ${machineFaults.vanished.cause}`,
           replacedAdvice,
+          'vanished',
         )
       if (!isSame(path))
         throw failure(path, 'was deleted, moved or replaced while the node was running', replacedAdvice)
@@ -126,8 +129,8 @@ function watchFolder(folder: string): { isUnchanged(): boolean; sample(): void; 
   }
 }
 
-const failure = (file: string, what: string, advice: string): GlynError =>
-  new GlynError('EVENT_STORE_ERROR', `store: ${file} ${what}. ${advice}`)
+const failure = (file: string, what: string, advice: string, fault?: Fault): GlynError =>
+  new GlynError('EVENT_STORE_ERROR', `store: ${file} ${what}. ${advice}`, { fault })
 
 const movedAdvice =
   'Nothing is lost: its content is in the database file. Restart the node, and find out what deletes its files'

@@ -1,10 +1,12 @@
 // On a slow disk, every cache miss of an aggregate's load would block the main thread. Once reads are seen to be slow,
 // a few threads read the same pages first, so that the load finds them in the cache of the OS. They return no data, so a
 // late or failed prefetch only means that the load waits for the disk itself.
+
 import type { Worker } from 'node:worker_threads'
 import type { Cancel } from '../../core/clock.ts'
 import { entryPointUrl } from '../../core/entry-points.ts'
 import { messageOf } from '../../core/errors.ts'
+import { faultOf } from '../../core/faults.ts'
 import type { Log } from '../../core/log.ts'
 import { GuardedWorker } from '../../threads/guarded-worker.ts'
 import type { Timers } from '../../time/waiting.ts'
@@ -93,7 +95,7 @@ export function createPrefetcher(init: {
 
   function fail(error: unknown): void {
     log.warn(
-      { store: path, error: messageOf(error) },
+      { store: path, error: messageOf(error), fault: faultOf(error) },
       'prefetching failed, so aggregates load without it for a minute',
     )
     enter({ type: 'failed' })

@@ -1,6 +1,8 @@
 // Maps SQLite errors to GlynErrors.
+
 import { InvariantError } from '../../core/assert.ts'
 import { type ErrorCode, GlynError, isGlynError, messageOf } from '../../core/errors.ts'
+import { type Fault, faultOf } from '../../core/faults.ts'
 import { diagnoseFile, withDiagnosis } from '../../machine/diagnose-file.ts'
 import { lockHoldersOf } from './lock-holders.ts'
 
@@ -10,9 +12,8 @@ export function toStoreError(error: unknown, location: string): Error {
   const message = messageOf(error)
   const code = sqliteCodeOf(error)
   if (code === null) {
-    return new GlynError('EVENT_STORE_ERROR', `store ${location}: ${withDiagnosis(message, location)}`, {
-      cause: error,
-    })
+    const { message, fault } = withDiagnosis(error, location)
+    return new GlynError('EVENT_STORE_ERROR', `store ${location}: ${message}`, { cause: error, fault })
   }
   if (code.startsWith('SQLITE_CONSTRAINT')) {
     return new InvariantError(`store ${location}: a unique constraint was violated: ${message}`)
@@ -21,14 +22,12 @@ export function toStoreError(error: unknown, location: string): Error {
   const [, ours, explanation] = text ?? [code, 'EVENT_STORE_ERROR' as const, 'SQLite failed']
   const holders = isLocked(error) ? lockHoldersOf(location, 'write') : []
   const who = holders.length === 0 ? '' : `: ${holders.join(', ')}`
-  return new GlynError(
-    ours,
-    `store ${location}: ${diagnoseFile(message, location) ?? explanation}${who} (${code}: ${message})`,
-    {
-      cause: error,
-      details: { sqlite: code },
-    },
-  )
+  const found = diagnoseFile(error, location)
+  return new GlynError(ours, `store ${location}: ${found?.text ?? explanation}${who} (${code}: ${message})`, {
+    cause: error,
+    details: { sqlite: code },
+    fault: found?.fault,
+  })
 }
 
 const explanations: readonly (readonly [prefix: string, code: ErrorCode, explanation: string])[] = [
@@ -78,14 +77,16 @@ export interface ErrorMessage {
   readonly code: ErrorCode | 'INVARIANT'
   readonly message: string
   readonly details: unknown
+  readonly fault?: Fault | undefined
 }
 
 export function toErrorMessage(error: Error): ErrorMessage {
-  if (isGlynError(error)) return { code: error.code, message: error.message, details: error.details }
+  if (isGlynError(error))
+    return { code: error.code, message: error.message, details: error.details, fault: faultOf(error) }
   return { code: 'INVARIANT', message: error.message, details: undefined }
 }
 
-export function fromErrorMessage({ code, message, details }: ErrorMessage): Error {
+export function fromErrorMessage({ code, message, details, fault }: ErrorMessage): Error {
   if (code === 'INVARIANT') return new InvariantError(message)
-  return new GlynError(code, message, { details })
+  return new GlynError(code, message, { details, fault })
 }

@@ -158,7 +158,9 @@ function createStore(components: {
     async fetch(blocks) {
       const { message } = new HistoryOffloaded(blocks, read(() => reader.settings()).get(archiveSetting))
       if (fetching === undefined)
-        throw new GlynError('UNAVAILABLE', `${message}: start this node with --archive again`)
+        throw new GlynError('UNAVAILABLE', `${message}: start this node with --archive again`, {
+          fault: 'archive',
+        })
       await fetching(blocks)
     },
     readAggregate: (aggregate, range) => read(() => reader.readAggregate(aggregate, range)),

@@ -5,6 +5,7 @@ import { aggregateName } from '../../core/aggregate-name.ts'
 import type { AggregateKey } from '../../core/command.ts'
 import { entryPointUrl } from '../../core/entry-points.ts'
 import { GlynError, messageOf } from '../../core/errors.ts'
+import { faultOf } from '../../core/faults.ts'
 import type { Log } from '../../core/log.ts'
 import type { CommittedEnd } from '../../raft/raft.ts'
 import { GuardedWorker } from '../../threads/guarded-worker.ts'
@@ -165,7 +166,10 @@ export async function startWriterClient(options: {
   function fail(error: Error): void {
     if (failure !== null) return
     failure = error
-    log.error({ store: path, error: error.message }, 'the store failed: nothing more is written')
+    log.error(
+      { store: path, error: error.message, fault: faultOf(error) },
+      'the store failed: nothing more is written',
+    )
     const rejected = waiting
     waiting = []
     waitingBytes = 0

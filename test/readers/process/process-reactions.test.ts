@@ -11,7 +11,7 @@ import { WorkMeter } from '../../../src/time/work-meter.ts'
 import { plainEnvironment } from '../reactions/plain-environment.ts'
 import { scriptedSteps } from '../reactions/scripted-steps.ts'
 
-const failure = ({ message }) => new GlynError('AGGREGATE_FAILED', message)
+const failure = cause => new GlynError('AGGREGATE_FAILED', cause.message, { cause })
 const broken = failure({ message: 'Ann has no address' })
 const unavailable = new GlynError('UNAVAILABLE', 'no leader')
 const rejected = (code, message = 'no') => ({ type: 'rejected', code, message })
@@ -129,7 +129,7 @@ t.test('an event at which correlate fails is parked only with an entry on the li
 })
 
 t.test('an instance parks an event only if its code fails, at the last attempt or on request', async t => {
-  const tooEarly = failure({ message: "catchUp waits for the cluster's level" })
+  const tooEarly = new GlynError('AGGREGATE_FAILED', 'too early', { fault: 'level' })
   for (const [error, context, expected, level = 7] of [
     [broken, { attempt: 4 }, 'React AGGREGATE_FAILED'],
     [broken, { attempt: 5 }, 'React PutAside'],

@@ -92,9 +92,9 @@ t.test('README.md has these states, in this order', async t => {
 t.test('a wait for the archive or for an operator has its own description', async t => {
   const reason = 'the events rest in the archive only, and it is unreachable'
   for (const [fields, what] of [
-    [{ state: 'retrying', reason }, 'query sum is waiting for the archive'],
-    [{ state: 'retrying', reason: 'a typo' }, 'query sum is retrying'],
-    [{ building: { reason } }, 'query sum: its new version is waiting for the archive'],
+    [{ state: 'retrying', reason, fault: 'archive' }, 'query sum is waiting for the archive'],
+    [{ state: 'retrying', reason }, 'query sum is retrying'],
+    [{ building: { reason, fault: 'archive' } }, 'query sum: its new version is waiting for the archive'],
     [
       { building: { reason: 'parked', hasTooManyParked: true } },
       'query sum: its new version cannot take over',

@@ -1,6 +1,8 @@
 // Checks the lag of the archive, and that every member could take over writing it.
+
 import type { Finding } from '../../../api/health-check.ts'
 import { formatDuration } from '../../../core/format.ts'
+import { remedyOr } from '../../../machine/machine-faults.ts'
 import type { ArchiveHealthSources } from './health-sources.ts'
 
 /** Members count the increments every ten minutes, so their counts differ by less than this. */
@@ -23,8 +25,9 @@ export function checkArchiveLag({ self, running, nowMs }: ArchiveHealthSources):
     return [{ id: 'copying', what, todo: `${percent} % done`, tone: 'passing' }]
   }
   if (problem === null && (behindMs ?? 0) < behindMsMax) return []
-  const todo = 'fix the cause; the missing events stay on the nodes and are copied automatically'
-  return [{ id: 'behind', what: describeLag(location, behindMs), because: problem ?? undefined, todo }]
+  const { fault } = archive
+  const todo = `${remedyOr(fault, 'fix the cause')}; the missing events stay on the nodes and are copied automatically`
+  return [{ id: 'behind', what: describeLag(location, behindMs), because: problem ?? undefined, fault, todo }]
 }
 
 function describeLag(location: string, behindMs: number | null): string {

@@ -1,5 +1,7 @@
 // Classifies the errors of the AWS SDK, and turns them into messages that name the operation, the object and the remedy.
+
 import { GlynError } from '../../../core/errors.ts'
+import { hasDependencyText } from '../../../core/foreign-texts/dependencies.ts'
 import { coldObject, deletionForbidden, permanentFailure } from './object-store.ts'
 
 type Operation = 'ListObjectsV2' | 'PutObject' | 'GetObject' | 'DeleteObject'
@@ -51,7 +53,7 @@ export function regionNamedBy(error: unknown): string | undefined {
 
 function forbidsDeletion(error: S3Error): boolean {
   const status = statusOf(error)
-  const isLock = /object ?lock|\bWORM\b|retention|legal hold/i.test(`${error.name} ${error.message}`)
+  const isLock = [error, { message: error.name }].some(one => hasDependencyText(one, 'objectLock'))
   const isDenied = status === 403 && ![...credentialErrors, ...transientErrors].includes(error.name)
   return isDenied || status === 405 || (isLock && status >= 400 && status < 500)
 }

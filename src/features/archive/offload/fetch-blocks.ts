@@ -72,7 +72,9 @@ export function createBlockFetch(init: BlockFetchInit): BlockFetch {
 
   async function download(blocks: readonly OffloadedBlock[]): Promise<void> {
     if (fetchCount >= fetchesMax)
-      throw new GlynError('UNAVAILABLE', describe(`${fetchCount} other reads are waiting for it`))
+      throw new GlynError('UNAVAILABLE', describe(`${fetchCount} other reads are waiting for it`), {
+        fault: 'archive',
+      })
     fetchCount += 1
     try {
       await queue.run(() => downloadBlocks(context, blocks))
@@ -100,7 +102,7 @@ export function createBlockFetch(init: BlockFetchInit): BlockFetch {
     if (state.type === 'down') return archiveFailure(state.why)
     const why = `it has not answered for ${waitedMs / 1000} s`
     if (state.type === 'healthy') state = { type: 'slow', why }
-    return new GlynError('UNAVAILABLE', describe(why))
+    return new GlynError('UNAVAILABLE', describe(why), { fault: 'archive' })
   }
 
   function describe(why: string): string {
@@ -111,7 +113,11 @@ export function createBlockFetch(init: BlockFetchInit): BlockFetch {
 
   /** Creates an error that `isArchiveFailure` recognizes. */
   const archiveFailure = (why: string, cause?: unknown, details: object = {}): GlynError =>
-    new GlynError('UNAVAILABLE', describe(why), { cause, details: { archive: archive.location, ...details } })
+    new GlynError('UNAVAILABLE', describe(why), {
+      cause,
+      details: { archive: archive.location, ...details },
+      fault: 'archive',
+    })
 
   return {
     problem,

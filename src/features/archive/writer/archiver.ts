@@ -3,8 +3,10 @@
 // Every member has an archiver, and the one on the controller's leader writes. Writers need no agreement: an object is created only if its name
 // is free, so a second or stale writer finds the name taken and looks for the end of the archive again. Entries wait in the log and nowhere else.
 // Whatever is wrong with the location, no queue grows, and the writer has at most one call in progress.
+
 import type { ArchiveState } from '../../../api/archive-status.ts'
 import { GlynError, messageOf } from '../../../core/errors.ts'
+import { type Fault, faultOf } from '../../../core/faults.ts'
 import { untilAborted } from '../../../time/interruptible.ts'
 import { createOneAtATime, sharingNext } from '../../../time/waiting.ts'
 import type { Ends, IncrementRef } from '../format/increment.ts'
@@ -61,6 +63,7 @@ interface ArchiverState {
   role: Role
   /** Why the last round failed. */
   problem: string | null
+  fault?: Fault | undefined
   /** The periodic round that is running or waiting. */
   round: Promise<void> | null
 }
@@ -96,10 +99,12 @@ export function createArchiver(init: ArchiverInit): Archiver {
   async function record(step: () => Promise<string | null>): Promise<void> {
     try {
       state.problem = await step()
+      state.fault = undefined
     } catch (error) {
       const text = messageOf(error)
+      state.fault = faultOf(error)
       if (text !== state.problem && !closed.aborted)
-        log.warn({ location: store.location }, `archive: ${text}`)
+        log.warn({ location: store.location, fault: state.fault }, `archive: ${text}`)
       state.problem = text
     }
   }
@@ -154,6 +159,7 @@ export function createArchiver(init: ArchiverInit): Archiver {
         increments: state.role.type === 'follower' ? (state.role.lastPoll?.increments ?? null) : null,
         ...status,
         problem: state.problem ?? store.waitsFor() ?? followerStore.waitsFor() ?? failedCheck ?? warning,
+        ...(state.fault && { fault: state.fault }),
         ...(failedCheck === null ? {} : { failedCheck }),
         keys: null,
       }

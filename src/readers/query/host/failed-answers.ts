@@ -54,7 +54,7 @@ export class FailedAnswers {
     })
     // The key omits the message, which may differ with the parameters of each call.
     const what = `${version.label()}: the answer to ${question} failed`
-    const fields = { ...version.fields(), question, stack: error.stack }
+    const fields = { ...version.fields(), question, stack: error.stack, fault: error.fault }
     throttledLog(this.#log, clock, what).error(fields, `${what}: ${error.message}`)
   }
 

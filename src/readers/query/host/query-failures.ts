@@ -142,7 +142,7 @@ class Failures implements QueryFailures {
       const handler = isMessage ? 'its onMessage' : 'its handler'
       const what = ask === null ? handler : asks.workOf(ask)
       this.#endThread(
-        { message: `${what} did not return within ${limits.batchMsMax} ms`, stack: null },
+        { message: `${what} did not return within ${limits.batchMsMax} ms`, stack: null, fault: 'timeout' },
         { batch, question },
       )
     })
@@ -175,7 +175,7 @@ class Failures implements QueryFailures {
     // A parked entry is logged when the runner reports it as parked.
     if (isGivenUp) return
     const text = `${identity.label()}: ${error.message}; retrying in ${delayMs} ms`
-    const fields = { ...identity.fields(), partition, attempt, stack: error.stack }
+    const fields = { ...identity.fields(), partition, attempt, stack: error.stack, fault: error.fault }
     throttledLog(log, clock, `${identity.label()}: ${error.message}`).warn(fields, text)
   }
 
@@ -210,7 +210,7 @@ class Failures implements QueryFailures {
   #stop(error: ErrorText): void {
     const { identity, thread, log } = this.#init
     const text = `${identity.label()} is stopped because of onError: ${error.message}`
-    log.error({ ...identity.fields(), stack: error.stack }, text)
+    log.error({ ...identity.fields(), stack: error.stack, fault: error.fault }, text)
     void thread.stop(new GlynError('QUERY_FAILED', text))
   }
 

@@ -112,7 +112,7 @@ export const canContinue = (next: QuerySupervisor, old: QuerySupervisor): boolea
 
 /** Returns the status of a version that is being built. */
 export function buildStatus(supervisor: QuerySupervisor): QueryBuild {
-  const { version, state, reason, lag, ratePerSecond, lastError, positions, violatesConstraint } =
+  const { version, state, reason, fault, lag, ratePerSecond, lastError, positions, violatesConstraint } =
     supervisor.status()
   const { identity, completion } = supervisor
   const contentHash = identity.parts.length === 0 && identity.file !== null ? null : identity.contentHash
@@ -125,6 +125,7 @@ export function buildStatus(supervisor: QuerySupervisor): QueryBuild {
     version,
     contentHash,
     ...standing,
+    ...(fault && { fault }),
     ratePerSecond,
     progress,
     lastError,

@@ -3,7 +3,7 @@
 import { invariant } from '../../../core/assert.ts'
 import { fromErrorBody } from '../../../core/errors.ts'
 import { noOrder } from '../../../core/event-order.ts'
-import { machineFaultOf, machineFaults } from '../../../machine/machine-faults.ts'
+import { machineFaultNamed, machineFaults } from '../../../machine/machine-faults.ts'
 import { type ErrorMemory, type ErrorText, toErrorText } from '../../../plugin/error-text.ts'
 import type { PluginThread } from '../../../plugin/plugin-thread.ts'
 import { Alarm } from '../../../time/alarm.ts'
@@ -143,7 +143,8 @@ export class RunnerReports {
         return
       }
       case 'failed':
-        if (!this.#discardIfFull(message.error)) failures.failed(message)
+        // The full disk of a handler's own file, or of another node, is no reason to delete the build.
+        if (message.by !== 'read-model' || !this.#discardIfFull(message.error)) failures.failed(message)
         return
       case 'idle':
         thread.endTurn()
@@ -176,9 +177,11 @@ export class RunnerReports {
   #discardIfFull(error: ErrorText): boolean {
     const { identity, thread } = this.#parts
     if (identity.isServing || identity.reads?.form !== 'definition' || this.#path === ':memory:') return false
-    if (machineFaultOf(error.message) !== machineFaults.space) return false
+    if (error.fault !== 'space') return false
     const message = `${machineFaults.space.cause}, so the half-built read model was deleted; the build starts over when there is more space`
-    thread.failToLoad({ message, stack: null }, signal => discardBuild(this.#path, this.#init.clock, signal))
+    thread.failToLoad({ message, stack: null, fault: 'space' }, signal =>
+      discardBuild(this.#path, this.#init.clock, signal),
+    )
     return true
   }
 
@@ -339,7 +342,7 @@ export class RunnerReports {
     const { identity, completion, messages, feed, holds, thread, failures } = this.#parts
     this.revision = Symbol()
     this.#firstWait.cancel()
-    const isOfMachine = machineFaultOf(this.#parts.lastError.last?.message ?? '') !== undefined
+    const isOfMachine = machineFaultNamed(this.#parts.lastError.last?.fault) !== undefined
     if (thread.phase === 'failed' && !isOfMachine) identity.forgetUntrusted()
     completion.stop()
     messages.close()

@@ -1,7 +1,9 @@
 // Serves reads from the event source, within a deadline, for a runner that cannot read the log file directly.
+
 import type { Clock } from '../../../core/clock.ts'
-import { GlynError, hasCode, messageOf } from '../../../core/errors.ts'
+import { GlynError, hasCode } from '../../../core/errors.ts'
 import { cutsPartition, noOrder } from '../../../core/event-order.ts'
+import { toOwnErrorText } from '../../../plugin/error-text.ts'
 import { withHardDeadline } from '../../../time/waiting.ts'
 import type { EventSource } from '../query.ts'
 import type { FromRunner, ToRunner } from '../runner-messages.ts'
@@ -38,8 +40,7 @@ export async function serveRead(init: ServeReadInit, request: ReadRequest): Prom
   } catch (error) {
     if (ended.aborted) return null
     if (hasCode(error, 'HISTORY_TRUNCATED')) init.onTruncated?.()
-    const message = messageOf(error)
-    return { type: 'read-failed', id, error: { message, stack: null } }
+    return { type: 'read-failed', id, error: toOwnErrorText(error) }
   }
 }
 

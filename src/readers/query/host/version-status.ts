@@ -1,7 +1,9 @@
 // Derives the status of a query and the reason why it is stalled. Status, problems, `explain`, `forget` and the errors
 // of waiting requests all use this file. README.md lists the states.
+
 import { counted } from '../../../core/counted.ts'
-import { archiveWaitAdvice, isArchiveWait } from '../../../core/history-offloaded.ts'
+import { archiveWaitAdvice } from '../../../core/history-offloaded.ts'
+import { remedyOr } from '../../../machine/machine-faults.ts'
 import type { ErrorMemory, LastError } from '../../../plugin/error-text.ts'
 import type { PluginThread } from '../../../plugin/plugin-thread.ts'
 import type { QueryState, QueryStatus } from '../query.ts'
@@ -54,7 +56,7 @@ export function versionStatus(
   }
 }
 
-type StateAndReason = Pick<QueryStatus, 'state' | 'reason'>
+type StateAndReason = Pick<QueryStatus, 'state' | 'reason' | 'fault'>
 
 /** Returns the state, which is determined by the first condition that blocks the query. */
 function stateOf({
@@ -74,8 +76,8 @@ function stateOf({
   return { state: progress.isUpToDate() && !completion.isBuilding ? 'running' : 'catching-up' }
 }
 
-const reasonOf = (error: LastError | null): Pick<StateAndReason, 'reason'> =>
-  error === null ? {} : { reason: error.message }
+const reasonOf = (error: LastError | null): Omit<StateAndReason, 'state'> =>
+  error === null ? {} : { reason: error.message, ...(error.fault && { fault: error.fault }) }
 
 /** Describes the state and its reason, for the errors of waiting requests. */
 export function describeQueryState(version: Omit<VersionAspects, 'identity'>): string {
@@ -88,20 +90,40 @@ const stalledStates: ReadonlySet<QueryState> = new Set(['stopped', 'failed', 're
 /** Whether the query is not processing events, in at least one partition. */
 export const isQueryStalled = ({ state }: Pick<QueryStatus, 'state'>): boolean => stalledStates.has(state)
 
+const sourceAdvice =
+  'its code is not the cause, and it continues when the events can be read. If another member does not answer, see docs/runbooks/node-and-disk-faults.md#network-faults'
+
 const orderAdvice =
   "if a row needs one from another aggregate, add `order: 'cluster'` to the query; otherwise "
 
 /** Describes a stalled query and what to do about it. Returns null if the query is running or soon will be. */
-export function describeQueryStall({ name, state, reason, lag, building, violatesConstraint }: QueryStatus): {
+export function describeQueryStall({
+  name,
+  state,
+  reason,
+  fault,
+  lag,
+  building,
+  violatesConstraint,
+}: QueryStatus): {
   readonly what: string
   readonly because: string | undefined
+  readonly fault?: QueryStatus['fault']
   readonly todo: string
 } | null {
-  if (isArchiveWait(building?.reason))
+  if (building?.fault === 'archive')
     return {
       what: `query ${name}: its new version is waiting for the archive`,
-      because: building?.reason,
+      because: building.reason,
+      fault: building.fault,
       todo: archiveWaitAdvice,
+    }
+  if (building?.fault === 'source')
+    return {
+      what: `query ${name}: its new version receives no events`,
+      because: building.reason,
+      fault: building.fault,
+      todo: sourceAdvice,
     }
   if (building?.hasTooManyParked === true)
     return {
@@ -113,19 +135,24 @@ export function describeQueryStall({ name, state, reason, lag, building, violate
     return {
       what: `query ${name}: its new version is stalled`,
       because: building.reason,
-      todo: `the old one keeps answering; ${building.violatesConstraint ? orderAdvice : ''}correct the file`,
+      fault: building.fault,
+      todo: `the old one keeps answering; ${building.violatesConstraint ? orderAdvice : ''}${remedyOr(building.fault, 'correct the file')}`,
     }
-  const is = (what: string, todo: string) => ({ what: `query ${name} ${what}`, because: reason, todo })
+  const is = (what: string, todo: string) => ({ what: `query ${name} ${what}`, because: reason, fault, todo })
   switch (state) {
     case 'stopped':
-      return is('is stopped', 'correct its file; the query restarts when the file changes')
+      return is(
+        'is stopped',
+        `${remedyOr(fault, 'correct its file')}; the query restarts when the file changes`,
+      )
     case 'failed':
-      return is('does not load', 'correct its file; loading is retried automatically')
+      return is('does not load', `${remedyOr(fault, 'correct its file')}; loading is retried automatically`)
     case 'retrying':
-      if (isArchiveWait(reason)) return is('is waiting for the archive', archiveWaitAdvice)
+      if (fault === 'archive') return is('is waiting for the archive', archiveWaitAdvice)
+      if (fault === 'source') return is('receives no events', sourceAdvice)
       return is(
         'is retrying',
-        `${violatesConstraint ? orderAdvice : ''}correct its code, or fix what it depends on; it then continues from its checkpoint`,
+        `${violatesConstraint ? orderAdvice : ''}${remedyOr(fault, 'correct its code, or fix what it depends on')}; it then continues from its checkpoint`,
       )
     case 'paused':
       return is(

@@ -3,6 +3,7 @@
 import type { Database, Statement } from 'better-sqlite3'
 import { entryPointUrl } from '../../../core/entry-points.ts'
 import { messageOf } from '../../../core/errors.ts'
+import { hasDependencyText } from '../../../core/foreign-texts/dependencies.ts'
 import { GuardedWorker } from '../../../threads/guarded-worker.ts'
 import {
   type MemoryWatch,
@@ -91,7 +92,7 @@ function show(value: unknown): SqlValue {
 
 export function explainSqlError(error: unknown): string {
   const message = messageOf(error)
-  return /more than one statement/.test(message)
+  return hasDependencyText(error, 'severalStatements')
     ? `there is more than one statement; ${whatIsAllowed}`
     : message
 }

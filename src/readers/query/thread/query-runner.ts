@@ -5,7 +5,7 @@ import type { Cancel } from '../../../core/clock.ts'
 import { messageOf } from '../../../core/errors.ts'
 import { cutsPartition, type Reach } from '../../../core/event-order.ts'
 import { withDiagnosis } from '../../../machine/diagnose-file.ts'
-import { toErrorText } from '../../../plugin/error-text.ts'
+import { type ErrorText, toErrorText } from '../../../plugin/error-text.ts'
 import type { KeptCode } from '../../../plugin/resolve-hook.ts'
 import { createEventUpcaster } from '../../upcast-events.ts'
 import type { NormalQuery } from '../define-query.ts'
@@ -106,6 +106,7 @@ export class QueryRunner {
       settings,
       connect: init.connect,
       post,
+      diagnose: this.#diagnose,
       onOpened: ({ scrubber }) => {
         this.#scrubs.follow(scrubber)
         this.#order?.forget()
@@ -144,6 +145,7 @@ export class QueryRunner {
       parkedMax: settings.parkedMax,
       time,
       isTracing: settings.isTracing,
+      diagnose: this.#diagnose,
       model: this.#model,
       partitions: this.#partitions,
       build: this.#build,
@@ -179,7 +181,7 @@ export class QueryRunner {
       if (reader !== undefined) this.#reads.use(reader)
       this.#model.open()
     } catch (error) {
-      this.#post({ type: 'load-failed', error: toErrorText(error) })
+      this.#post({ type: 'load-failed', error: this.#diagnose(error) })
     }
   }
 
@@ -427,12 +429,15 @@ export class QueryRunner {
   }
 
   #post(message: FromRunner): void {
-    if (this.#isClosed) return
-    const isOfFile = message.type === 'load-failed' || (message.type === 'failed' && message.by !== 'handler')
-    if (isOfFile && this.#init.connect === undefined) {
-      const text = withDiagnosis(message.error.message, this.#settings.path)
-      this.#init.port.post({ ...message, error: { ...message.error, message: text } })
-    } else this.#init.port.post(message)
+    if (!this.#isClosed) this.#init.port.post(message)
+  }
+
+  /** Describes an error that the file of the read model may have caused. */
+  readonly #diagnose = (error: unknown): ErrorText => {
+    const text = toErrorText(error)
+    if (this.#init.connect !== undefined) return text
+    const { message, fault } = withDiagnosis(error, this.#settings.path, text.message)
+    return { ...text, message, ...(fault && { fault }) }
   }
 
   #nextId(): number {

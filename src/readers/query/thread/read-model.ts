@@ -1,8 +1,10 @@
 // The database of one query. It holds the query's tables and its checkpoints, which change in the same transaction.
+
 import { mkdirSync, renameSync, rmSync } from 'node:fs'
 import { dirname } from 'node:path'
 import Sqlite, { type Database } from 'better-sqlite3'
 import { messageOf } from '../../../core/errors.ts'
+import { withFault } from '../../../core/faults.ts'
 import type { EntryRef } from '../../../core/record.ts'
 import { describeForeignOwner } from '../../../machine/diagnose-file.ts'
 import { type QueryFingerprint, whyRebuilt } from '../rebuild-rule.ts'
@@ -159,7 +161,7 @@ export type ConnectReadModel = (path: string) => Database
 function connectFile(path: string): Database {
   // SQLite would open such a file read-only, and stay so after a chown.
   const foreign = describeForeignOwner(path)
-  if (foreign !== undefined) throw new Error(foreign)
+  if (foreign !== undefined) throw withFault(new Error(foreign.text), foreign.fault)
   mkdirSync(dirname(path), { recursive: true })
   const db = new Sqlite(path)
   try {

@@ -1,5 +1,5 @@
 // Manages the read model of a runner: opens it, moves it to another path, and reopens it if it is damaged or closed.
-import { toErrorText } from '../../../plugin/error-text.ts'
+import { type ErrorText, toErrorText } from '../../../plugin/error-text.ts'
 import type { NormalQuery } from '../define-query.ts'
 import { selectionOf } from '../rebuild-rule.ts'
 import type { FromRunner, ToRunner } from '../runner-messages.ts'
@@ -33,6 +33,7 @@ export interface RunnerModelInit {
   readonly connect?: ConnectReadModel | undefined
   /** Receives `opened`, or `load-failed` if the read model could not be reopened. */
   post(message: FromRunner): void
+  diagnose(error: unknown): ErrorText
   /** Called whenever a read model was opened or reopened. */
   onOpened(model: ReadModel): void
 }
@@ -121,7 +122,7 @@ export function createRunnerModel(init: RunnerModelInit): RunnerModel {
         activate(openReadModel(path, identity))
       } catch (error) {
         moving.close()
-        post({ type: 'load-failed', error: toErrorText(error) })
+        post({ type: 'load-failed', error: init.diagnose(error) })
       }
     },
     complete(positions) {
@@ -143,7 +144,7 @@ export function createRunnerModel(init: RunnerModelInit): RunnerModel {
         )
       } catch (cause) {
         model = undefined
-        post({ type: 'load-failed', error: toErrorText(cause) })
+        post({ type: 'load-failed', error: init.diagnose(cause) })
       }
     },
     close: () => model?.close(),

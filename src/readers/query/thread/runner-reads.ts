@@ -3,6 +3,7 @@
 
 import { hasCode } from '../../../core/errors.ts'
 import { type EventFilter, type RenamedTypes, toStoredFilter } from '../../../core/event-filter.ts'
+import { withFault } from '../../../core/faults.ts'
 import { HistoryOffloaded } from '../../../core/history-offloaded.ts'
 import type { EntryRef, StoredEvent } from '../../../core/record.ts'
 import { toEventEnvelope } from '../../../store/event-envelope.ts'
@@ -162,7 +163,7 @@ export function createRunnerReads(init: {
       const read = waiting.get(message.id)
       waiting.delete(message.id)
       if (message.type === 'events') read?.resolve(message)
-      else read?.reject(new Error(message.error.message))
+      else read?.reject(withFault(new Error(message.error.message), message.error.fault))
     },
     cancel() {
       for (const read of waiting.values()) read.reject(new Error('the query is closing'))

@@ -2,7 +2,7 @@
 import { counted } from '../../../core/counted.ts'
 import { locatedMessage } from '../../../core/located-message.ts'
 import type { QueryMessage } from '../../../core/query-message.ts'
-import { toError, toErrorText } from '../../../plugin/error-text.ts'
+import { type ErrorText, toError, toErrorText } from '../../../plugin/error-text.ts'
 import { reportToPreload } from '../../../plugin/thread-preload.ts'
 import type { FromRunner, ToRunner } from '../runner-messages.ts'
 import { applyBatch, applyInTurn, type FullRun, parkBatch, type Run } from './apply-batch.ts'
@@ -24,6 +24,7 @@ export interface RunnerWritesInit extends Omit<Run, 'model'> {
   readonly partitions: RunnerPartitions
   readonly build: BuildTransaction
   post(message: FromRunner): void
+  diagnose(error: unknown): ErrorText
   begin(what: Work): () => void
 }
 
@@ -185,7 +186,10 @@ export class RunnerWrites {
     if (by === 'handler') reportToPreload(error)
     this.#init.partitions.backOff(partition)
     const cause = this.#mayDependOnOrder(error) ? { violatesConstraint: true as const } : {}
-    this.#init.post({ type: 'failed', partition, by, error: toErrorText(error), ...cause })
+    const found = by === 'handler' ? toErrorText(error) : this.#init.diagnose(error)
+    const isUnread = by === 'source' && (found.fault === undefined || found.fault === 'timeout')
+    const text = isUnread ? { ...found, fault: 'source' as const } : found
+    this.#init.post({ type: 'failed', partition, by, error: text, ...cause })
   }
 
   reportParked(note: string | null = null): void {

@@ -1,0 +1,63 @@
+// The errors that Node.js and our dependencies tell apart only by their texts. A pattern applies only to errors with the
+// code or the name beside it, or to a call that runs no code of the application.
+import { fieldOf } from '../thrown-value.ts'
+
+const texts = {
+  // Node.js
+  noThread: [/\bEAGAIN$/, 'ERR_WORKER_INIT_FAILED'],
+  noDescriptor: [
+    /\bE[MN]FILE$|: too many open files\.$/,
+    'ERR_WORKER_INIT_FAILED',
+    'ERR_INVALID_PACKAGE_CONFIG',
+  ],
+  noSource: [/"source".* got null/, 'ERR_INVALID_RETURN_PROPERTY_VALUE'],
+  missingPackage: [/^Cannot find package '([^']+)'/, 'ERR_MODULE_NOT_FOUND'],
+  missingExport: [/^The requested module .* does not provide an export named '([^']+)'/, 'SyntaxError'],
+  unexpectedToken: [/unexpected token/i, 'SyntaxError'],
+  unexpectedCharacter: [/lexing error|invalid or unexpected|unexpected character/i, 'SyntaxError'],
+  oldLibc: [/version [`']GLIBC_([\d.]+)' not found/, 'ERR_DLOPEN_FAILED'],
+  // SQLite and better-sqlite3
+  missingFolder: [/^Cannot open database because the directory does not exist$/, 'TypeError'],
+  severalStatements: [/^The supplied SQL string contains more than one statement$/, 'RangeError'],
+  missingName: [/^no such /, 'SQLITE_ERROR'],
+  missingTable: [/^no such table: (\w+)$/, 'SQLITE_ERROR'],
+  // PostgreSQL and pg
+  concurrentUpdate: [/concurrently updated/, 'XX000'],
+  cancelledWait: [/wait for synchronous replication/],
+  deniedFunction: [
+    /\b(pg_(?:logical_emit_message|terminate_backend|postmaster_start_time|is_in_recovery)|set_config)\b/,
+    '42501',
+  ],
+  connectTimeout: [/^Connection terminated due to connection timeout|^timeout expired/],
+  poolTimeout: [/^timeout exceeded when trying to connect/],
+  readTimeout: [/^Query read timeout/],
+  connectionLost: [
+    /^Connection terminated|^Client has encountered a connection error|^Client was closed|read ECONNRESET/,
+  ],
+  noTls: [/^The server does not support SSL/],
+  noPassword: [/^(?:SASL|password must be)|client password must be a string/],
+  // Object stores
+  objectLock: [/object ?lock|\bWORM\b|retention|legal hold/i],
+  // Zod
+  asyncSchema: [
+    /^Encountered Promise during synchronous parse|^Async \w+ encountered during synchronous parse/,
+  ],
+} as const satisfies Record<string, readonly [pattern: RegExp, ...codesOrNames: string[]]>
+
+export type DependencyText = keyof typeof texts
+
+/** Returns the first group of the pattern, or else the whole match. Returns undefined for any other error. */
+export function readDependencyText(error: unknown, text: DependencyText): string | undefined {
+  const [pattern, ...sources] = texts[text]
+  const [message, code, name] = ['message', 'code', 'name'].map(key => fieldOf(error, key))
+  if (
+    typeof message !== 'string' ||
+    (sources.length > 0 && !sources.some(one => one === code || one === name))
+  )
+    return undefined
+  const found = pattern.exec(message)
+  return found?.[1] ?? found?.[0]
+}
+
+export const hasDependencyText = (error: unknown, text: DependencyText): boolean =>
+  readDependencyText(error, text) !== undefined
