@@ -52,7 +52,7 @@ export interface MatchedRoute {
   readonly pattern: string
   readonly access: 'anyone' | 'users'
   /** False if the routes of this path serve only other methods. */
-  readonly hasMethod?: boolean
+  readonly hasMethod: boolean
   /** Never rejects: a refusal or a failure is a response, and has been logged and counted. */
   serve(request: RouteRequest): Promise<RouteResponse>
 }

@@ -40,11 +40,11 @@ export async function serveRoute(
   const route = routes?.match(method, path)
   if (route === undefined) return false
   // A form is often posted to the path of its page.
-  if (route.hasMethod === false && (await serveFile?.(reply, path, node))) return true
+  if (!route.hasMethod && (await serveFile?.(reply, path, node))) return true
   setLabel(request, route.pattern)
   if (applyRouteCors(reply, route, users)) return true
   // The route for this method may be in a file that has not loaded, and a 405 would be final.
-  if (route.hasMethod === false && routes?.hasMissing()) return false
+  if (!route.hasMethod && routes?.hasMissing()) return false
   const { host = 'localhost' } = request.headers
   const { address: clientAddress, scheme } = clientOf(raw)
   const url = `${scheme}://${host}${request.url}`
