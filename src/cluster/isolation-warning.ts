@@ -3,7 +3,9 @@
 // peers.
 import type { Cancel, Clock } from '../core/clock.ts'
 import { formatDuration } from '../core/format.ts'
+import { describeDialError } from '../mesh/dialling/dial-error.ts'
 import { secretAdvice } from '../mesh/dialling/secret-advice.ts'
+import type { Mesh } from '../mesh/mesh.ts'
 import type { PartitionEngine } from '../replication/partition-engine.ts'
 import { repeat } from '../time/waiting.ts'
 
@@ -26,6 +28,7 @@ export function createIsolationWarning(init: {
   readonly isConnected: (peerId: string) => boolean
   /** Whether a running member seems to have another cluster secret. */
   readonly isLockedOut?: () => boolean
+  readonly dialErrorOf: Mesh['dialErrorOf']
   readonly engine: Pick<PartitionEngine, 'advice'>
   readonly warn: (text: string) => void
   readonly warnAfterMs?: number
@@ -49,7 +52,10 @@ export function createIsolationWarning(init: {
       init.isLockedOut?.() === true
         ? `A member ${secretAdvice.what}; ${secretAdvice.todo}`
         : init.engine.advice.isolatedNode
-    return `this node has had no contact with ${whom} for ${formatDuration(forMs)}${since}. ${advice}`
+    const errors = known.flatMap(peerId => init.dialErrorOf(peerId) ?? [])
+    const error = errors.find(({ hasAdvice }) => hasAdvice) ?? errors[0]
+    const because = error === undefined ? '' : `; ${describeDialError('a member', error)}`
+    return `this node has had no contact with ${whom} for ${formatDuration(forMs)}${since}${because}. ${advice}`
   }
 
   function poll(): void {

@@ -49,7 +49,9 @@ export interface MembershipInit {
   readonly onOutdated: (error: GlynError) => void
 }
 
-export interface Membership extends Omit<Goodbyes, 'peerChanged'>, Pick<Mesh, 'secretRefusedBy'> {
+export interface Membership
+  extends Omit<Goodbyes, 'peerChanged'>,
+    Pick<Mesh, 'secretRefusedBy' | 'dialErrorOf'> {
   readonly join: Join
   /** Returns this node's current record. */
   self(): ClusterNode
@@ -322,6 +324,7 @@ export function createMembership(init: MembershipInit): Membership {
     onRefusal: listener => otherClusters.onRefusal(listener),
     keepCluster: () => otherClusters.keep(),
     undialable,
+    dialErrorOf: peerId => mesh.dialErrorOf(peerId),
     secretRefusedBy: () => mesh.secretRefusedBy(),
     stop() {
       isStopped = true

@@ -63,7 +63,13 @@ export interface SourceNeeds extends Pick<StatusSources, 'missingOf' | 'historyP
   readonly memberContacts: Pick<MemberContacts, 'lostLinks' | 'relayedLinks'>
   readonly membership: Pick<
     Membership,
-    'shutdownReasonOf' | 'reportedLevel' | 'refusal' | 'clockOffsetOf' | 'undialable' | 'secretRefusedBy'
+    | 'shutdownReasonOf'
+    | 'reportedLevel'
+    | 'refusal'
+    | 'clockOffsetOf'
+    | 'undialable'
+    | 'secretRefusedBy'
+    | 'dialErrorOf'
   >
   readonly reconciler: Pick<Reconciler, 'stalled'>
   readonly slowDisks: Pick<SlowDisks, 'here'>
@@ -163,6 +169,7 @@ export function createSourceCollector(
     slowLinks: slowLinksOf(needs),
     relayedLinks: needs.memberContacts.relayedLinks(),
     unannounced: needs.membership.undialable.unannounced(),
+    dialErrorOf: needs.membership.dialErrorOf,
     secretRefusedBy: needs.membership.secretRefusedBy(),
     silent: others?.silent ?? [],
     running: [{ peerId: self, name, ...ownWorkload(needs, ownReactions) }, ...(others?.reports ?? [])],

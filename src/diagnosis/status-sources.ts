@@ -24,6 +24,7 @@ import type { RoutesHealthSources } from '../features/routes/index.ts'
 import type { SharedStoreHealthSources } from '../features/shared-store/index.ts'
 import type { UsersHealthSources } from '../features/users/index.ts'
 import type { Shortage } from '../machine/watch-machine.ts'
+import type { DialError } from '../mesh/mesh.ts'
 import type { ErrorText } from '../plugin/error-text.ts'
 import type { StuckTimers } from '../readers/process/timers.ts'
 import type { ReactionStatus } from '../readers/reaction-host/reaction-status.ts'
@@ -105,6 +106,7 @@ export interface StatusSources
   readonly unannounced: readonly { readonly peerId: string; readonly address: string }[]
   /** Members that seem to accept none of this node's cluster secrets. */
   readonly secretRefusedBy: readonly string[]
+  readonly dialErrorOf: (peerId: string) => DialError | undefined
   /** A message with advice, set if no member has been reachable for some time. */
   readonly noContact: string | null
   readonly heads: ReadonlyMap<number, number>

@@ -94,6 +94,7 @@ export function assembleNode(init: NodePartsInit): NodeParts {
   const isolationWarning = createIsolationWarning({
     ...common,
     others: () => membership.others(),
+    dialErrorOf: membership.dialErrorOf,
     isLockedOut: () => membership.secretRefusedBy().length > 0,
     warn: text => log.warn({}, `cluster: ${text}`),
     ...init.isolationWarning,

@@ -42,7 +42,13 @@ export interface EngineAdvice {
   readonly isolatedNode: string
   /** `effect` is a sentence about the member's replicas, or empty. */
   lostMember(peerId: string, effect: string): string
-  lostQuorum(lost: { readonly nodes: number; readonly isIsolated: boolean }): string
+  lostQuorum(lost: {
+    readonly nodes: number
+    /** Set if this node reaches nobody. A leaf has no replicas, so it could recover nothing. */
+    readonly cutOff: 'leaf' | 'full' | undefined
+    /** Whether it has had no contact for a while. */
+    readonly isIsolated: boolean
+  }): string
   leaderlessController(voters: number, unreachable: readonly string[]): string
 }
 

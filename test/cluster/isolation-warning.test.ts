@@ -16,6 +16,7 @@ t.test('the warning comes after 30 s, and its interval doubles up to an hour', a
     engine: { advice: raftAdvice },
     others: () => ['b', 'c'],
     isConnected: peerId => contacts.includes(peerId),
+    dialErrorOf: () => undefined,
     warn: () => told.push(Math.round(clock.now() / 1000)),
   })
   noContact.start()
@@ -24,8 +25,8 @@ t.test('the warning comes after 30 s, and its interval doubles up to an hour', a
   await clock.advance(6000)
   t.equal(
     noContact.text(),
-    'this node has had no contact with any of the 2 other members for 35 s, since it was started. Start them, or check ' +
-      'the network. If they were replaced while this node was down, restart it with --bootstrap <address of a member>',
+    'this node has had no contact with any of the 2 other members for 35 s, since it was started. Check the network of this node first, ' +
+      'and start the members if they are down. If they were replaced while this node was down, restart it with --bootstrap <address of a member>',
   )
   await clock.advance(24 * 3_600_000)
   t.same(told.slice(0, 5), [30, 60, 120, 240, 480])
@@ -38,7 +39,7 @@ t.test('the warning comes after 30 s, and its interval doubles up to an hour', a
   told.length = 0
   const lostAt = clock.now() / 1000
   await clock.advance(65_000)
-  t.match(noContact.text(), /for 6\d s\. Start them/)
+  t.match(noContact.text(), /for 6\d s\. Check the network/)
   t.match(
     told.map(at => Math.round(at - lostAt)).join(' '),
     /^(29|30) (59|60)$/,

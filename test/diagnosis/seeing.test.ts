@@ -52,6 +52,14 @@ const cases: readonly (readonly [
     /^c \(peer-c\) cannot reach this node at .*--announce/,
   ],
   [
+    'a member cannot be dialled because of its certificate',
+    {
+      undialable: { here: ['peer-b'], there: [] },
+      dialErrorOf: () => ({ message: 'certificate has expired. Renew it', hasAdvice: true }),
+    },
+    /^node b .* cannot be dialled at .*: the last attempt to dial node b failed: certificate has expired\. Renew it$/,
+  ],
+  [
     'a node that others reach is not to be removed',
     { gone: 'b', lostLinks: [['peer-a', 'peer-b']], isThere: () => true },
     /^this node and node b \(peer-b\) cannot reach each other, although they are running: check the firewalls.* Do not remove these nodes\. .* other members relay their calls\. If .* NAT, upgrade a, b, c: .* need 0\.8\.0/,
@@ -75,7 +83,7 @@ const cases: readonly (readonly [
   [
     'the majority is gone, also where the last leader is still remembered',
     { gone: 'bc', leaders: { 0: null, 1: 'b', 2: null } },
-    /^nodes b \(for 35 s\), c \(for 35 s\) cannot be reached, and without them there is no quorum for any partition: commands are blocked\. Restart them\. .* docs\/runbooks\/quorum-loss\.md and glyn-node recover --help$/,
+    /^nodes b \(for 35 s\), c \(for 35 s\) cannot be reached, and without them there is no quorum for any partition: commands are blocked\. .* docs\/runbooks\/quorum-loss\.md and glyn-node recover --help$/,
   ],
   [
     'nobody is in contact for long, and nothing works',

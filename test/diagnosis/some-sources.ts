@@ -131,6 +131,7 @@ export function sources(
     undialable: { here: [], there: [] },
     unannounced: [],
     secretRefusedBy: [],
+    dialErrorOf: () => undefined,
     relayedLinks: [],
     heads: new Map(),
     queries: [],

@@ -32,7 +32,7 @@ t.test(
     for (const { reason } of await Promise.allSettled(calls)) said.push(reason.message)
     const { problems, notes } = await reader.status()
     said.push(...problems, ...notes, ...(await reader.explain('counter', 'c')).why, reader.readiness().reason)
-    t.match(problems.join(), /there is no leader for .* Start a full node/)
+    t.match(problems.join(), /this node is cut off .* Start a full node/)
     t.match(said.join(), /1 of its 1 full nodes cannot be reached/)
     t.strictSame(
       said.filter(text => ofRaft.test(text)),

@@ -33,6 +33,7 @@ t.test('a member that came by itself is dialled, and counts as out of reach afte
   t.same(undialable(), [], 'once may be chance')
   await clock.advance(10_000)
   t.same(undialable(), ['closed'])
+  t.same(['closed', 'second'].map(check.dialErrorOf), [{ message: 'refused', hasAdvice: false }, undefined])
   t.same(tries.slice(5), ['closed 1', 'closed 2'], 'who answered is left alone')
   await clock.advance(60_000)
   t.same(tries.slice(7), ['closed 1', 'closed 2'], 'and who does not is tried once in a minute')

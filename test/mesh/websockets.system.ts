@@ -210,3 +210,28 @@ t.test('a node listens on wss:// with its own certificate, which clients verify'
   t.teardown(() => client.close())
   t.equal((await client.status()).node.peerId, node.peerId)
 })
+
+t.test('the dial error of a member names an expired certificate, until it is renewed', async t => {
+  tls.setDefaultCACertificates([readFileSync(certificate('ca.crt'), 'utf8')])
+  let use: (name: string) => void
+  const member = await startMesh(t, {
+    secret,
+    listen: [toMultiaddr('wss://127.0.0.1:0')],
+    provideCertificate(server) {
+      use = name =>
+        server.setSecureContext({
+          cert: readFileSync(certificate(`${name}.crt`)),
+          key: readFileSync(certificate(`${name}.key`)),
+        })
+      use('expired')
+      return () => {}
+    },
+  })
+  const mesh = await startMesh(t, { secret })
+  mesh.setMembers([{ peerId: member.peerId, addresses: member.addresses() }])
+  await until('a dial has failed', () => mesh.dialErrorOf(member.peerId) !== undefined, 60_000)
+  t.match(mesh.dialErrorOf(member.peerId), { message: /^certificate has expired\. Renew/, hasAdvice: true })
+  use('server')
+  await untilConnected([mesh, member])
+  t.equal(mesh.dialErrorOf(member.peerId), undefined)
+})

@@ -5,6 +5,7 @@ import { secretAdvice } from '../../mesh/dialling/secret-advice.ts'
 import { majorityOf } from '../../raft/quorum.ts'
 import { memberStatuses, partitionStatuses } from '../node-status.ts'
 import type { StatusSources } from '../status-sources.ts'
+import { findDialError } from './dial-errors.ts'
 import { disconnectDetectionMs } from './partitions.ts'
 import { noteSlowLinks } from './slow-links.ts'
 
@@ -24,6 +25,14 @@ function groupByNode(links: readonly LostLink[]): readonly (readonly [string, re
   return groups
 }
 
+/** A dial error that names its fix explains the links of this node in a group. */
+const refusalIn = (sources: StatusSources, first: string, others: readonly string[]): string | undefined =>
+  findDialError(
+    sources,
+    first === sources.self ? others : others.includes(sources.self) ? [first] : [],
+    'advised',
+  )
+
 function checkLostLinks(sources: StatusSources): Finding[] {
   const { self, only, engineHealth } = sources
   // A stopping node closes its connections one after the other.
@@ -42,6 +51,7 @@ function checkLostLinks(sources: StatusSources): Finding[] {
   return groupByNode(lostLinks).map(([worst, others]) => ({
     id: `${worst} without ${others.join()}`,
     what: `${nameOf(worst)} and ${others.map(nameOf).join(', ')} cannot reach each other, although they are running`,
+    because: refusalIn(sources, worst, others),
     todo: `check the firewalls, routes and addresses between them, in both directions, and the CPU load of their machines. Do not remove these nodes. Meanwhile, other members relay their calls${upgrade}`,
   }))
 }
@@ -55,10 +65,11 @@ function checkRelayedLinks(sources: StatusSources): Finding[] {
     groupByNode(links.map(({ link }) => link)).map(([first, others]): Finding => {
       const id = `${first} and ${others.join()} through ${kind}`
       const what = `${nameOf(first)} and ${others.map(nameOf).join(', ')} cannot reach each other directly, so ${nameOf(links[0]?.relay ?? '')} relays between them`
-      if (links.some(({ link }) => isOfLeaf(link))) return { id, what, todo: null, tone: 'note' }
+      const because = refusalIn(sources, first, others)
+      if (links.some(({ link }) => isOfLeaf(link))) return { id, what, because, todo: null, tone: 'note' }
       const todo =
         'let one of them dial the other: check the firewalls and routes, or forward a port and announce it. Until then, members with direct links are preferred as leaders'
-      return { id, what, todo }
+      return { id, what, because, todo }
     }),
   )
 }
@@ -92,7 +103,8 @@ function noteVitalRelays(sources: StatusSources): Finding[] {
   })
 }
 
-function checkMemberAddresses({ state, self, undialable }: StatusSources): Finding[] {
+function checkMemberAddresses(sources: StatusSources): Finding[] {
+  const { state, self, undialable } = sources
   const nameOf = (peerId: string): string => `${state.nodes.get(peerId)?.name ?? 'node'} (${peerId})`
   const addressesOf = (peerId: string): string =>
     state.nodes.get(peerId)?.addresses.join(', ') || 'no address'
@@ -100,12 +112,17 @@ function checkMemberAddresses({ state, self, undialable }: StatusSources): Findi
   const found: Finding[] = undialable.here.map(peerId => ({
     id: `${peerId} cannot be dialled`,
     what: `node ${nameOf(peerId)} is connected, but cannot be dialled at ${addressesOf(peerId)}, so other nodes are preferred as leaders`,
-    todo,
+    because: findDialError(sources, [peerId], 'any'),
+    todo: sources.dialErrorOf(peerId)?.hasAdvice === true ? null : todo,
   }))
   if (undialable.there.length === 0) return found
   const others = undialable.there.map(nameOf).join(', ')
   const id = `${self} cannot be dialled`
-  return [...found, { id, what: `${others} cannot reach this node at ${addressesOf(self)}`, todo }]
+  const what = `${others} cannot reach this node at ${addressesOf(self)}`
+  return [
+    ...found,
+    { id, what, todo: `glyn-node status there shows the error. If the address is wrong, ${todo}` },
+  ]
 }
 
 const noteUnannouncedAddresses = (sources: StatusSources): Finding[] =>

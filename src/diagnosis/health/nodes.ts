@@ -7,6 +7,7 @@ import { formatDuration } from '../../core/format.ts'
 import { majorityOf } from '../../raft/quorum.ts'
 import { memberStatuses, partitionConditions } from '../node-status.ts'
 import type { StatusSources } from '../status-sources.ts'
+import { findDialError, isCutOff } from './dial-errors.ts'
 import { formatAbsence, formatPartitions } from './format.ts'
 import { disconnectDetectionMs } from './partitions.ts'
 import { noteWebSocketsOfOlderReleases } from './websockets.ts'
@@ -36,6 +37,8 @@ function checkThisNode(sources: StatusSources): Finding[] {
 /** Reports unreachable members whose absence stops no partition. The quorum check reports the others. */
 function checkUnreachableMembers(sources: StatusSources): Finding[] {
   const partitions = partitionConditions(sources)
+  // Such a node cannot tell who is down, and must not advise a removal.
+  if (isCutOff(sources) && partitions.some(({ condition }) => condition === 'stopped')) return []
   return memberStatuses(sources).flatMap(
     ({ name, peerId, state, reachable, unreachableSince, isMissing, noContactWith }): Finding[] => {
       const without = partitions.filter(({ missing }) => missing.some(voter => voter.peerId === peerId))
@@ -53,11 +56,13 @@ function checkUnreachableMembers(sources: StatusSources): Finding[] {
         : without.length > 0
           ? `. Until then, a replica of ${formatPartitions(without, { all: partitions, inWords: 'every partition' })} is missing`
           : ''
+      const because = findDialError(sources, [peerId], 'advised')
       return [
         {
           id: peerId,
           what: `node ${name} (${peerId}) cannot be reached, ${formatAbsence(sources, peerId, unreachableSince ?? '')}`,
-          todo: sources.advice.lostMember(peerId, replicas),
+          because,
+          todo: because === undefined ? sources.advice.lostMember(peerId, replicas) : null,
           sinceMs: sources.contacts.of(peerId).sinceMs,
         },
       ]

@@ -7,6 +7,7 @@ import { controllerPartition } from '../../core/partition-of.ts'
 import { peerIdOf } from '../../core/replica-id.ts'
 import { partitionConditions } from '../node-status.ts'
 import type { StatusSources } from '../status-sources.ts'
+import { findDialError, isCutOff, isLeaf } from './dial-errors.ts'
 import { formatAbsence, formatPartitions } from './format.ts'
 
 /** The maximum time to detect a broken connection. */
@@ -25,12 +26,23 @@ function checkPartitionQuorums(sources: StatusSources): Finding[] {
   const waiting = stopped.every(({ id }) => id === controllerPartition)
     ? 'the data partitions still accept commands, but no node can join, leave or be removed'
     : 'commands are blocked'
+  const role = isLeaf(sources) ? 'leaf' : 'full'
+  const cutOff = isCutOff(sources) ? role : undefined
+  const dialError = findDialError(sources, [...missing.keys()], cutOff === undefined ? 'advised' : 'any')
+  const unreachable = `${node} ${names.join(', ')} cannot be reached`
   return [
     {
       id: 'majority',
-      what: `${node} ${names.join(', ')} cannot be reached, and without ${them} there is no ${sources.advice.quorum} for ${formatPartitions(stopped, { all: partitions, inWords: 'any partition' })}`,
-      because: waiting,
-      todo: sources.advice.lostQuorum({ nodes: names.length, isIsolated: sources.noContact !== null }),
+      what:
+        cutOff === 'leaf'
+          ? `this node is cut off from the cluster, because ${unreachable}`
+          : `${unreachable}, and without ${them} there is no ${sources.advice.quorum} for ${formatPartitions(stopped, { all: partitions, inWords: 'any partition' })}`,
+      because: `${cutOff === 'leaf' ? 'commands are blocked here' : waiting}${dialError === undefined ? '' : `; ${dialError}`}`,
+      todo: sources.advice.lostQuorum({
+        nodes: names.length,
+        cutOff,
+        isIsolated: sources.noContact !== null,
+      }),
     },
   ]
 }

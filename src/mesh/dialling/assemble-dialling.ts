@@ -3,11 +3,15 @@ import type { Mesh } from '../mesh.ts'
 import { createMemberDialer, type MemberDialer, type MemberDialerInit } from './member-dialer.ts'
 import { createReachCheck } from './reach-check.ts'
 import { createRelayRules, type RelayRules } from './relay-rules.ts'
+import { isDirect } from './wiring.ts'
 
 const diallersMax = 1000
 
 export interface Dialling
-  extends Pick<Mesh, 'setMembers' | 'reach' | 'isDialable' | 'unannouncedAddressOf' | 'wasDialled'>,
+  extends Pick<
+      Mesh,
+      'setMembers' | 'reach' | 'isDialable' | 'unannouncedAddressOf' | 'wasDialled' | 'dialErrorOf'
+    >,
     Pick<
       MemberDialer,
       'start' | 'stop' | 'member' | 'members' | 'remember' | 'onLinkChange' | 'secretRefusedBy'
@@ -55,6 +59,7 @@ export function assembleDialling(init: MemberDialerInit): Dialling {
     wasDialled: () => dialer.members().some(({ peerId, isLeaf }) => isLeaf !== true && diallers.has(peerId)),
     reach: dialer.reach,
     secretRefusedBy: dialer.secretRefusedBy,
+    dialErrorOf: peerId => (isDirect(wiring, peerId) ? reachCheck : dialer).dialErrorOf(peerId),
     member: dialer.member,
     members: dialer.members,
     remember: dialer.remember,

@@ -18,6 +18,8 @@ export interface ConnectAttempt {
   readonly distrustsAnswers?: boolean
   /** Returns a relay that was not asked yet, if there is one. */
   readonly nextRelay: () => string | undefined
+  /** Receives the error of the first address if all have failed, unless the attempt has ended before. */
+  readonly onDialError?: (error: unknown) => void
   readonly signal: AbortSignal
 }
 
@@ -38,6 +40,9 @@ export async function connectPeer(
     addresses,
     dial: (address, options) => wiring.dial(peerId, address, options),
     signal: ending.signal,
+  })
+  race.winner.catch((error: unknown) => {
+    if (!ending.signal.aborted) attempt.onDialError?.(error)
   })
   const raceOver = new AbortController()
   const refusals: string[] = []

@@ -5,8 +5,9 @@ import { GlynError, messageOf } from '../../core/errors.ts'
 import type { Log } from '../../core/log.ts'
 import { backoffMs, withDeadline } from '../../time/waiting.ts'
 import { isLoopbackAddress } from '../listen-address.ts'
-import type { Mesh, PeerAddress } from '../mesh.ts'
+import type { DialError, Mesh, PeerAddress } from '../mesh.ts'
 import { connectPeer } from './connect-peer.ts'
+import { toDialError } from './dial-error.ts'
 import { secretAdvice } from './secret-advice.ts'
 import { isDirect, type Wiring, withoutPeerId } from './wiring.ts'
 
@@ -24,7 +25,7 @@ export interface RedialInit {
   readonly politenessMs?: number
 }
 
-export interface MemberDialer extends Pick<Mesh, 'setMembers' | 'reach' | 'secretRefusedBy'> {
+export interface MemberDialer extends Pick<Mesh, 'setMembers' | 'reach' | 'secretRefusedBy' | 'dialErrorOf'> {
   start(): void
   stop(): void
   member(peerId: string): PeerAddress | undefined
@@ -52,6 +53,8 @@ interface Target {
   failures: number
   /** The consecutive attempts in which the peer seemed to have another cluster secret. */
   secretRefusals: number
+  /** The error of the last direct dial since the link has changed. */
+  dialError?: DialError | undefined
   downSinceMs: number
   /** The relays that were asked. Each attempt continues with others, until all have refused. */
   readonly asked: Set<string>
@@ -194,6 +197,9 @@ export function createMemberDialer(init: MemberDialerInit): MemberDialer {
         if (relay !== undefined) asked.add(relay)
         return relay
       },
+      onDialError(error) {
+        target.dialError = toDialError(error)
+      },
       signal,
     }).finally(() => {
       release()
@@ -236,6 +242,7 @@ export function createMemberDialer(init: MemberDialerInit): MemberDialer {
   function restart(target: Target, waitMs: number): void {
     target.failures = 0
     target.secretRefusals = 0
+    target.dialError = undefined
     target.asked.clear()
     target.timer?.()
     target.timer = undefined
@@ -310,6 +317,7 @@ export function createMemberDialer(init: MemberDialerInit): MemberDialer {
       [...targets].flatMap(([peerId, { isMember, secretRefusals }]) =>
         isMember && secretRefusals >= secretRefusalsMin ? [peerId] : [],
       ),
+    dialErrorOf: peerId => targets.get(peerId)?.dialError,
     workedAt: peerId => worked.get(peerId),
     onLinkChange(peerId) {
       const target = targets.get(peerId)

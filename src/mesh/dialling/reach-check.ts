@@ -3,7 +3,8 @@
 // address from `--bootstrap` may still announce one that does not work.
 import type { Cancel, Clock } from '../../core/clock.ts'
 import { repeat, within } from '../../time/waiting.ts'
-import type { Mesh } from '../mesh.ts'
+import type { DialError, Mesh } from '../mesh.ts'
+import { toDialError } from './dial-error.ts'
 import type { MemberDialer } from './member-dialer.ts'
 import { raceAddresses } from './race-addresses.ts'
 import { isDirect, type Wiring, withoutPeerId } from './wiring.ts'
@@ -15,7 +16,7 @@ const failuresMin = 2
 /** The number of checks between attempts to dial a peer that is known to be undialable. */
 const checksBetweenRetries = 6
 
-export interface ReachCheck extends Pick<Mesh, 'isDialable' | 'unannouncedAddressOf'> {
+export interface ReachCheck extends Pick<Mesh, 'isDialable' | 'unannouncedAddressOf' | 'dialErrorOf'> {
   start(): void
   stop(): void
   /** Forgets a peer whose link has changed. It may have returned from an address that cannot be dialled. */
@@ -29,6 +30,8 @@ interface Verdict {
   failures: number | null
   /** Another address that worked in the last check. */
   unannounced: string | undefined
+  /** Why the announced addresses failed in the last check. */
+  error?: DialError
   isChecking: boolean
 }
 
@@ -44,13 +47,17 @@ export function createReachCheck(init: {
   let cancel: Cancel | undefined
 
   /** Returns the address that works. The callers of `isDialable` report it if none does. */
-  const probe = (peerId: string, addresses: readonly string[]): Promise<string | undefined> =>
+  const probe = (
+    peerId: string,
+    addresses: readonly string[],
+    onError = (_: unknown): void => {},
+  ): Promise<string | undefined> =>
     raceAddresses({
       clock,
       addresses,
       dial: (address, options) => wiring.probe(peerId, address, options),
       signal: stopping.signal,
-    }).winner.catch(() => undefined)
+    }).winner.catch((error: unknown) => void onError(error))
 
   async function check(peerId: string, addresses: readonly string[]): Promise<void> {
     const verdict = verdicts.get(peerId) ?? { failures: 0, unannounced: undefined, isChecking: false }
@@ -62,7 +69,9 @@ export function createReachCheck(init: {
     if (failures === null || verdict.isChecking) return
     if (failures >= failuresMin && checks % checksBetweenRetries !== 0) return
     verdict.isChecking = true
-    const found = await probe(peerId, announced)
+    const found = await probe(peerId, announced, error => {
+      verdict.error = toDialError(error)
+    })
     const last = dialer.workedAt(peerId)
     if (found !== undefined && last === undefined) dialer.remember(peerId, found)
     const others = last === undefined || announced.includes(last) ? [] : [last]
@@ -100,5 +109,6 @@ export function createReachCheck(init: {
       wiring.relayOf(peerId) === undefined &&
       (!hasFailed(peerId) || unannouncedAddressOf(peerId) !== undefined),
     unannouncedAddressOf,
+    dialErrorOf: peerId => (hasFailed(peerId) ? verdicts.get(peerId)?.error : undefined),
   }
 }

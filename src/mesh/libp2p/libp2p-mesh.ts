@@ -252,6 +252,7 @@ async function assembleMesh(init: Libp2pMeshInit): Promise<Libp2pMesh> {
     isDialable: dialling.isDialable,
     unannouncedAddressOf: dialling.unannouncedAddressOf,
     secretRefusedBy: dialling.secretRefusedBy,
+    dialErrorOf: dialling.dialErrorOf,
     handshakes: handshakes.counts,
     wasDialled: dialling.wasDialled,
     connectedPeers: links.upPeers,

@@ -202,6 +202,7 @@ export function createMemoryNode(init: MemoryNodeInit): MemoryNode {
     isDialable: peer => dialling?.isDialable(peer) ?? true,
     unannouncedAddressOf: peer => dialling?.unannouncedAddressOf(peer),
     handshakes: () => noHandshakes,
+    dialErrorOf: peerId => dialling?.dialErrorOf(peerId),
     secretRefusedBy: () => dialling?.secretRefusedBy() ?? [],
     wasDialled: () => dialling?.wasDialled() ?? true,
     connectedPeers: () => [...connections.keys()],

@@ -5,7 +5,13 @@ declare module 'ws' {
   import type { RequestOptions } from 'node:https'
   import type { Duplex } from 'node:stream'
 
-  export class WebSocket extends EventEmitter<{ open: []; message: [Buffer]; error: [Error]; close: [] }> {
+  export class WebSocket extends EventEmitter<{
+    open: []
+    message: [Buffer]
+    error: [Error]
+    close: []
+    'unexpected-response': [unknown, IncomingMessage]
+  }> {
     constructor(url: URL, options: RequestOptions)
     readonly bufferedAmount: number
     send(data: Uint8Array, onWritten: (error?: Error | null) => void): void
