@@ -20,6 +20,31 @@ const declaredEvents = (aggregate: AnyAggregate): readonly string[] =>
     .flatMap(type => currentTypes(aggregate, type))
     .filter((type, index, all) => all.indexOf(type) === index)
 
+/**
+ * The first step declares the same events as both steps at once, and differs only in what `handle` returns. `version` is null
+ * if the old code does not know the type.
+ */
+function remedyFor(type: string, version: number | null, old: AnyAggregate, next: AnyAggregate): string {
+  const formerName = Object.keys((next.upcast ?? {}) as object).find(
+    name =>
+      name !== type && currentTypes(next, name).includes(type) && currentTypes(old, name).includes(name),
+  )
+  const kept = version === null ? formerName : type
+  const oldVersion = kept === undefined ? undefined : currentVersion(old, kept)
+  const first =
+    kept === undefined
+      ? `Deploy code that can apply ${type}, but does not write it yet.`
+      : `Deploy the upcast step, but let \`handle\` still return ${version === null ? kept : `\`version: ${oldVersion}\``}.`
+  return [
+    twoSteps(first, `deploy the code that writes ${version === null ? type : `version ${version}`}.`),
+    `The check cannot see which ${version === null ? 'type' : 'version'} \`handle\` writes, so it reports the`,
+    'same for step 1, which is safe, and for both steps at once, which is not.',
+    'Accept it only if this test passes for every affected command:',
+    '  given(aggregate, history).when(command)',
+    `    .then(${kept === undefined ? 'eventsOfTheOldRelease' : `{ type: '${kept}', version: ${oldVersion}, data: oldData }`})`,
+  ].join('\n')
+}
+
 export function checkNewEvents(
   { old, history }: CheckContext,
   loaded: Definition<AnyAggregate>,
@@ -43,16 +68,7 @@ export function checkNewEvents(
       before.definition.events === undefined && !stored.includes(type) && !oldSource.includes(type)
     const misfit = isUnmentioned ? 'unknown-type' : misfitOf(before.definition, { type, version })
     if (misfit === null) return []
-    const remedy =
-      misfit === 'unknown-type'
-        ? twoSteps(
-            `Deploy code that can apply ${type}, but does not write it yet. Accept this finding for that release.`,
-            `deploy the code that writes ${type}.`,
-          )
-        : twoSteps(
-            `Deploy the upcast step, but let \`handle\` still return the old data with \`version: ${currentVersion(before.definition, type)}\`. Accept this finding for that release.`,
-            `deploy the code that writes version ${version}.`,
-          )
+    const remedy = remedyFor(type, misfit === 'unknown-type' ? null : version, before.definition, aggregate)
     const what = misfit === 'unknown-type' ? `the event ${type}` : `version ${version} of the event ${type}`
     return [finding('failed', 'rollback', loaded, `declares ${what}, which the old code cannot read`, remedy)]
   })

@@ -6,9 +6,11 @@ import t from 'tap'
 import { checkRelease } from '../../../src/diagnosis/check/check-release.ts'
 import { fromNode } from '../../../src/diagnosis/check/read-history.ts'
 import type { DoctorCheck } from '../../../src/diagnosis/doctor/doctor.ts'
+import { defineAggregate } from '../../../src/index.ts'
 import { createNode } from '../../../src/node/create-node.ts'
 import { createMemorySharedStore } from '../../../src/store/memory/memory-shared-store.ts'
 import { loadApplication } from '../../../src/testing/cluster/load-application.ts'
+import { given } from '../../../src/testing/given.ts'
 import { eventually } from '../../support/eventually.ts'
 import { createFolder, runCli } from '../../support/memory-io.ts'
 import { createServedWorld } from '../../support/served-world.ts'
@@ -57,12 +59,66 @@ t.test('a new event type fails with the two steps, and the second step passes', 
   const { cli } = await runShop(t)
   t.match(
     (await cli(first)).out,
-    /Deploy in two steps:\n {4}1\. .*Noted.*\n {4}2\. .*\n.*--accept rollback:order/,
+    /Deploy in two steps:\n {4}1\. .*Noted.*\n {4}2\. .*\n.*cannot see which type(.*\n){4}.*eventsOfTheOldRelease\)\n.*--accept rollback:order/,
   )
   t.equal((await cli(first, '--accept rollback:order')).code, 0)
   const { check } = await runShop(t, first)
   t.equal((await check(edited(first, ['aggregates', ": 'Expired', data", ": 'Noted', data"]))).code, 0)
 })
+
+t.test(
+  'the finding for a new version or name shows a test that tells step 1 from both steps at once',
+  async t => {
+    const { cli } = await runShop(t)
+    const cases = [
+      {
+        definition: { events: ['Opened'], upcast: { Opened: [(data: unknown) => data] } },
+        edits: [['aggregates', 'events:', 'upcast: { Opened: [data => data] }, events:']],
+        bothSteps: { type: 'Opened' },
+        screen: `✗ aggregate order: declares version 2 of the event Opened, which the old code cannot read
+    Deploy in two steps:
+    1. Deploy the upcast step, but let \`handle\` still return \`version: 1\`.
+    2. When every node runs that release, deploy the code that writes version 2.
+    The check cannot see which version \`handle\` writes, so it reports the
+    same for step 1, which is safe, and for both steps at once, which is not.
+    Accept it only if this test passes for every affected command:
+      given(aggregate, history).when(command)
+        .then({ type: 'Opened', version: 1, data: oldData })
+    If this is intended, add --accept rollback:order
+`,
+      },
+      {
+        definition: { events: ['Placed'], upcast: { Opened: { to: 'Placed' } } },
+        edits: [
+          ['', 'Opened', 'Placed'],
+          ['aggregates', 'events:', "upcast: { Opened: { to: 'Placed' } }, events:"],
+        ],
+        bothSteps: { type: 'Placed' },
+        screen:
+          'still return Opened.\n    2. When every node runs that release, deploy the code that writes Placed.',
+      },
+    ] as const
+    for (const { definition, edits, bothSteps, screen } of cases) {
+      const { code, out } = await cli(edited(shop, ...edits))
+      t.match({ code, out }, { code: 1, out: screen })
+      const shown = /given\(aggregate.*\n.*/.exec(out)?.[0]
+      const test = new Function('given', 'aggregate', 'history', 'command', 'oldData', shown ?? 'throw 0')
+      const writing = (event: object) => () => {
+        const handle = () => ({ ...event, data: {} })
+        const aggregate = defineAggregate({
+          type: 'order',
+          emptyState: {},
+          ...definition,
+          handle,
+          apply: () => ({}),
+        })
+        test(given, aggregate, [], { type: 'Open', data: {} }, {})
+      }
+      t.doesNotThrow(writing({ type: 'Opened', version: 1 }), 'step 1 passes')
+      t.throws(writing(bothSteps), { name: 'AssertionError' }, 'both steps at once fail')
+    }
+  },
+)
 
 t.test('values appear only with --show-values, and what the code prints never does', async t => {
   const { cli } = await runShop(t)
