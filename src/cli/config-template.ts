@@ -3,6 +3,7 @@ import { copyFile, readdir } from 'node:fs/promises'
 import { dirname, join, relative } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { ownFileUrl } from '../core/entry-points.ts'
+import { isClutter } from '../core/folder-clutter.ts'
 import { makeDirectory } from '../platform/make-directory.ts'
 
 /** The folder is next to bin/ and dist/ in the package. A checkout runs with the same folder. */
@@ -12,7 +13,7 @@ const template = fileURLToPath(ownFileUrl('../config'))
 export async function templateFiles(): Promise<string[]> {
   const entries = await readdir(template, { recursive: true, withFileTypes: true })
   return entries
-    .filter(entry => entry.isFile() && /\.(ts|js|mjs|yaml)$/.test(entry.name))
+    .filter(entry => entry.isFile() && !isClutter(entry.name) && /\.(ts|js|mjs|yaml)$/.test(entry.name))
     .map(entry => relative(template, join(entry.parentPath, entry.name)))
     .sort()
 }

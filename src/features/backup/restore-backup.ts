@@ -5,10 +5,11 @@ import { open, readdir, rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { v7 as uuidv7 } from 'uuid'
 import type { ClusterSettings } from '../../cluster/cluster-state.ts'
-import { clusterSettingsRow } from '../../cluster/node-settings.ts'
+import { clusterSettingsRow, readClusterSettings } from '../../cluster/node-settings.ts'
 import { aggregateName } from '../../core/aggregate-name.ts'
 import type { AggregateKey } from '../../core/command.ts'
-import { GlynError } from '../../core/errors.ts'
+import { GlynError, isGlynError } from '../../core/errors.ts'
+import { isClutter } from '../../core/folder-clutter.ts'
 import type { Log } from '../../core/log.ts'
 import { levelForLosses } from '../../core/lost-events.ts'
 import { controllerPartition, partitionOf } from '../../core/partition-of.ts'
@@ -25,6 +26,7 @@ import { type DirectoryLock, lockDirectory } from '../../store/directory-lock.ts
 import { hashEntry } from '../../store/hash-entry.ts'
 import type { KeyStore } from '../../store/key-store.ts'
 import { encodeRecord } from '../../store/record-codec.ts'
+import { openStoppedStore } from '../../store/sqlite/open-stopped-store.ts'
 import type { LocalStore, PartitionWrite } from '../../store/store.ts'
 import { syncDirectory } from '../../store/sync-directory.ts'
 import { chainEntries, restoredPayload, tombstonePayload } from './appended-entries.ts'
@@ -103,7 +105,7 @@ export async function restoreBackup(
 ): Promise<RestoreSummary> {
   const lock = lockDirectory(directory)
   try {
-    await begin(directory, name)
+    await begin(directory, name, lock)
     try {
       const summary = await fill(source, name, directory, { ...options, lock })
       await finish(directory)
@@ -123,11 +125,9 @@ const isLockFile = (file: string): boolean => /^lock(-journal|-wal|-shm)?$/.test
 const isRestoredFile = (file: string): boolean =>
   /^((glyn|keys)\.db(-wal|-shm|-journal)?|keys\.bin|identity\.key(\..*\.tmp)?)$/.test(file)
 
-/** A fresh ext4 volume has a lost+found folder, which only root can read. It does not count. */
-async function begin(directory: string, name: string): Promise<void> {
-  const found = (await readdir(directory)).filter(file => !isLockFile(file) && file !== 'lost+found')
-  if (found.includes(restoringName)) await clear(directory)
-  else if (found.length > 0) {
+async function begin(directory: string, name: string, lock: DirectoryLock): Promise<void> {
+  const found = (await readdir(directory)).filter(file => !isLockFile(file) && !isClutter(file))
+  if (found.length > 0 && !found.includes(restoringName) && !isUnused(directory, found, lock)) {
     const text = `${directory} is not empty: it contains ${found.slice(0, 3).join(', ')}. Restore into a new or empty directory`
     throw new GlynError('INVALID_ARGUMENT', text)
   }
@@ -139,6 +139,24 @@ async function begin(directory: string, name: string): Promise<void> {
     await mark.close()
   }
   syncDirectory(directory)
+  await clear(directory)
+}
+
+/** Whether the files are those of a start that never got a cluster, as when `--join-only` refused it. They hold no data and no votes. */
+function isUnused(directory: string, files: readonly string[], lock: DirectoryLock): boolean {
+  if (!files.every(file => /^(glyn\.db(-wal|-shm)?|identity\.key)$/.test(file))) return false
+  try {
+    const store = openStoppedStore(join(directory, 'glyn.db'), lock)
+    try {
+      return readClusterSettings(store) === undefined && store.recover().length === 0
+    } finally {
+      store.close()
+    }
+  } catch (error) {
+    // A database that cannot be read may hold anything.
+    if (isGlynError(error)) return false
+    throw error
+  }
 }
 
 async function clear(directory: string): Promise<void> {

@@ -3,7 +3,7 @@ import { existsSync } from 'node:fs'
 import { dirname, resolve } from 'node:path'
 import { GlynError } from '../../core/errors.ts'
 import { storageIdSetting } from '../check-write.ts'
-import { lockDirectory } from '../directory-lock.ts'
+import { type DirectoryLock, lockDirectory } from '../directory-lock.ts'
 import type { LocalStore } from '../store.ts'
 import { openReadConnection } from './sqlite-connection.ts'
 import { toStoreError } from './sqlite-errors.ts'
@@ -16,13 +16,13 @@ export interface StoppedStore
 }
 
 /**
- * Locks the directory, so that no node can start meanwhile. Throws ENTITY_NOT_FOUND if there is no database, and
+ * Locks the directory, so that no node can start meanwhile, unless the caller holds the lock. Throws ENTITY_NOT_FOUND if there is no database, and
  * ALREADY_RUNNING, STORE_FORMAT, STORE_CORRUPT, STORE_READ_ONLY or EVENT_STORE_ERROR.
  */
-export function openStoppedStore(inputPath: string): StoppedStore {
+export function openStoppedStore(inputPath: string, heldLock?: DirectoryLock): StoppedStore {
   const path = resolve(inputPath)
   if (!existsSync(path)) throw new GlynError('ENTITY_NOT_FOUND', `there is no database ${path}`)
-  const lock = lockDirectory(dirname(path))
+  const lock = heldLock === undefined ? lockDirectory(dirname(path)) : undefined
   try {
     const database = openReadConnection(path)
     try {
@@ -48,7 +48,7 @@ export function openStoppedStore(inputPath: string): StoppedStore {
         settings: () => reading(() => reader.settings()),
         close() {
           database.close()
-          lock.release()
+          lock?.release()
         },
       }
     } catch (error) {
@@ -56,7 +56,7 @@ export function openStoppedStore(inputPath: string): StoppedStore {
       throw error
     }
   } catch (error) {
-    lock.release()
+    lock?.release()
     throw toStoreError(error, path)
   }
 

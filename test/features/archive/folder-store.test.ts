@@ -1,5 +1,13 @@
 // Archives and key copies in folders of real volumes: with lost+found, without the right to delete, behind symbolic links.
-import { chmodSync, chownSync, mkdirSync, readdirSync, readFileSync, symlinkSync } from 'node:fs'
+import {
+  chmodSync,
+  chownSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs'
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import t, { type Test } from 'tap'
@@ -39,6 +47,13 @@ t.test('backup verify skips unreadable folders of the system, but not those of a
   chmodSync(join(folder, clusterId), 0o700)
   t.not(denied.code, 0)
   t.match(denied.err, /EACCES.*same user id/s)
+})
+
+t.test('the files of a file manager are not objects, so a folder that has only them is empty', async t => {
+  const { folder, store } = await openVolume(t)
+  mkdirSync(join(folder, 'a'))
+  for (const name of ['.DS_Store', 'a/Thumbs.db', 'a/._1']) writeFileSync(join(folder, name), 'x')
+  t.strictSame(await store.list('', signal), [])
 })
 
 t.test('a listing can start after a name', async t => {

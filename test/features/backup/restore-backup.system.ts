@@ -57,6 +57,30 @@ t.test('restored, it is the same history at the same positions, under a new name
   ])
 })
 
+t.test(
+  'a folder counts as empty with the files of a file manager, or of a start that got no cluster',
+  async t => {
+    const directory = t.testdir({ '.DS_Store': 'x', '._glyn.db': 'x', 'Thumbs.db': 'x', '.Trash-1000': {} })
+    const options = { topic: 'test', dataDirectory: directory, aggregates: [counter], joinOnly: true }
+    await t.rejects(createNode(options), { code: 'INVALID_CONFIGURATION' })
+    t.ok(existsSync(join(directory, 'glyn.db')))
+    const { clusterId } = await restore(await bytesOf(), directory)
+    const node = await createNode(options)
+    t.teardown(() => node.close())
+    t.equal(node.clusterId, clusterId)
+    t.ok(existsSync(join(directory, '.DS_Store')), 'those files stay')
+  },
+)
+
+t.test('any other file, and a database that cannot be read, keep a restore out', async t => {
+  const folders = { a: { '.env': 'x' }, b: { 'glyn.db': 'not a database' }, c: { 'identity.key': 'x' } }
+  const root = t.testdir(folders)
+  for (const [name, files] of Object.entries(folders)) {
+    await t.rejects(restore(await bytesOf(), join(root, name)), { message: /is not empty/ }, name)
+    for (const file of Object.keys(files)) t.ok(existsSync(join(root, name, file)))
+  }
+})
+
 t.test('half a restore starts no node; it begins anew, or leaves nothing', async t => {
   const bytes = await bytesOf()
   const directory = join(t.testdir(), 'half')

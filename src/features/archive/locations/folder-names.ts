@@ -3,6 +3,7 @@
 import { once } from 'node:events'
 import { readdir } from 'node:fs/promises'
 import { entryPointUrl } from '../../../core/entry-points.ts'
+import { isClutter } from '../../../core/folder-clutter.ts'
 import { countAsFileCall } from '../../../platform/file-calls.ts'
 import { GuardedWorker } from '../../../threads/guarded-worker.ts'
 import { sliceLength } from '../../../time/slices.ts'
@@ -32,8 +33,8 @@ export async function readNames({ path, folder, after }: FolderQuery): Promise<F
   const entries = await readdir(path, { withFileTypes: true })
   const fileAfter = after.startsWith(folder) ? after.slice(folder.length) : ''
   const names = entries
-    .filter(entry =>
-      entry.isFile() ? entry.name > fileAfter : entry.isDirectory() && entry.name !== 'lost+found',
+    .filter(
+      entry => !isClutter(entry.name) && (entry.isFile() ? entry.name > fileAfter : entry.isDirectory()),
     )
     .map(entry => `${folder}${entry.name}${entry.isDirectory() ? '/' : ''}`)
     .filter(name => reachesPast(name, after))
