@@ -31,6 +31,9 @@ export function parseDecimalSeparator(text: string): DecimalSeparator {
   )
 }
 
+/** Matches a date with year, month and day in an unambiguous order. */
+export const wholeDate =
+  /^(?:\d{4,}[-/.]\d\d?[-/.]\d\d?(?!\d)|(?:[a-z]{3,9},?\s+)?(?:\d\d?[\s-][a-z]{3}|[a-z]{3,9}\s+\d))/i
 /** Matches `25.01.2026`, `25. 1. 2026` and `1/15/26`, up to the time of day. */
 const numericDate = /^(\d\d?)([./-]) ?(\d\d?)\2 ?(\d{4}|\d\d?)\.?(?:$|,?\s+|T)/
 /** No event is older than 1970, so a two-digit year from 70 on is in the twentieth century. */

@@ -1,11 +1,7 @@
 // Converts external records in CSV or JSON to historical events. Each row is one event of one aggregate and keeps its
 // original time.
-import { pipeline } from 'node:stream/promises'
 import { isDeepStrictEqual } from 'node:util'
-import { CsvError, parse } from 'csv-parse'
-import { parse as parseAll } from 'csv-parse/sync'
 import { checkMetadata, parseJson } from '../api/command-request.ts'
-import { decodeText } from '../api/decode-text.ts'
 import { aggregateName } from '../core/aggregate-name.ts'
 import { GlynError } from '../core/errors.ts'
 import { showValue } from '../core/format.ts'
@@ -13,23 +9,25 @@ import { checkAggregateKey, checkName } from '../core/names.ts'
 import { pastIdPrefix } from '../core/system-types.ts'
 import type { ImportCommand } from '../features/export/import-batch.ts'
 import { checkEventTime } from '../time/moment.ts'
+import { wholeDate } from './cell-formats.ts'
 import { type ColumnFormats, createColumnFormats } from './column-formats.ts'
 import { type JsonItem, openText, readJsonItems } from './read-json-items.ts'
+import { readTable, type TableOptions } from './read-table.ts'
 import {
   type ColumnMapping,
+  type Entry,
   type Field,
   fieldsOfColumns,
   missingColumnError,
   missingMappings,
   ownFields,
+  type RawRow,
 } from './record-columns.ts'
 
-export interface RecordOptions {
+export interface RecordOptions extends Partial<TableOptions> {
   /** Defaults for records that omit the aggregate type or the event type. */
   readonly type?: string
   readonly event?: string
-  /** Takes fields from columns, or from keys of JSON objects, that have other names. */
-  readonly columns?: readonly ColumnMapping[]
   /** Accepts the file's order as the order of events, regardless of their times. */
   readonly asListed?: boolean
   /**
@@ -43,23 +41,11 @@ export interface RecordOptions {
   readonly reopen?: () => AsyncIterable<Uint8Array | string>
 }
 
-/** A row whose dates and JSON cells are still text. */
-interface RawRow {
-  readonly line: number
-  readonly where: string
-  readonly entries: readonly Entry[]
-}
+/** A record, and the row that it was read from. */
+export type RecordCommand = ImportCommand & RawRow
 
 type Fields = Readonly<Record<string, unknown>>
 
-const delimiters = [',', ';', '\t'] as const
-/** The number of lines that are searched for the header row. */
-const headerLineMax = 20
-/** Fits the largest event as a spreadsheet may write it, and bounds an unclosed quote. */
-const rowCharactersMax = 4 * 1024 * 1024
-/** Matches a date with year, month and day in an unambiguous order. */
-const wholeDate =
-  /^(?:\d{4,}[-/.]\d\d?[-/.]\d\d?(?!\d)|(?:[a-z]{3,9},?\s+)?(?:\d\d?[\s-][a-z]{3}|[a-z]{3,9}\s+\d))/i
 /** Matches a spreadsheet's count of days. Its first day depends on the workbook, so it cannot be converted. */
 const serialDate = /^\d{5}(?:[.,]\d+)?$/
 const withSlashes = /^(\d{4})[/.](\d\d?)[/.](\d\d?)/
@@ -76,11 +62,14 @@ const lostInSheet = /^(?:\d[.,]\d*E\+\d+|#(?:N\/A|NAME\?|REF!|VALUE!|DIV\/0!|NUM
 export async function* readRecords(
   source: AsyncIterable<Uint8Array | string>,
   options: RecordOptions,
-): AsyncGenerator<ImportCommand> {
+): AsyncGenerator<RecordCommand> {
   const {
     asListed = false,
     onOlder = () => {},
     columns = [],
+    hasQuoting = true,
+    onMergedRows,
+    onShortRow,
     formats = createColumnFormats(),
     reopen,
     ...defaults
@@ -90,12 +79,19 @@ export async function* readRecords(
    * Piped input is imported as it arrives, so records are buffered until two of one aggregate have revealed the file's
    * order.
    */
-  const held: ImportCommand[] = []
+  const held: RecordCommand[] = []
   let isHolding = true
   /** Detects ids that look identical but differ in Unicode normalisation, and would create two aggregates. */
   const spellings = new Map<string, string>()
   let isForward = asListed
-  for await (const row of decidedRows(source, { columns, formats, reopen })) {
+  for await (const row of decidedRows(source, {
+    columns,
+    hasQuoting,
+    onMergedRows,
+    onShortRow,
+    formats,
+    reopen,
+  })) {
     const { line, where } = row
     const fields = toFields(parseCells(row, formats), where)
     const {
@@ -184,7 +180,7 @@ export async function* readRecords(
       commandId: `${pastIdPrefix}${sequence}`,
       time: new Date(timeMs).toISOString(),
     }
-    held.push({ events: [envelope], line })
+    held.push({ events: [envelope], line, where, entries: row.entries })
     if (isForward || held.length === heldMax) isHolding = false
     if (!isHolding) yield* held.splice(0)
   }
@@ -194,22 +190,22 @@ export async function* readRecords(
 /** Yields each row once its dates and numbers have only one reading. */
 async function* decidedRows(
   source: AsyncIterable<Uint8Array | string>,
-  options: {
-    readonly columns: readonly ColumnMapping[]
+  options: TableOptions & {
     readonly formats: ColumnFormats
     readonly reopen: RecordOptions['reopen']
   },
 ): AsyncGenerator<RawRow> {
-  const { columns, formats, reopen } = options
+  const { formats, reopen } = options
   const observe = ({ entries, where }: RawRow): void => {
     for (const [field, value] of entries) if (typeof value === 'string') formats.observe(field, value, where)
   }
   const waiting: RawRow[] = []
-  for await (const row of readRows(source, columns)) {
+  for await (const row of readRows(source, options)) {
     observe(row)
     waiting.push(row)
     if (waiting.length === heldMax) {
-      if (reopen !== undefined) for await (const other of readRows(reopen(), columns)) observe(other)
+      const silent = { columns: options.columns, hasQuoting: options.hasQuoting }
+      if (reopen !== undefined) for await (const other of readRows(reopen(), silent)) observe(other)
       formats.decide(reopen === undefined ? `the ${heldMax} records from there on` : 'the file')
     }
     if (formats.isDecided()) yield* waiting.splice(0)
@@ -227,12 +223,12 @@ const parseCells = ({ entries, where }: RawRow, formats: ColumnFormats): readonl
 
 async function* readRows(
   source: AsyncIterable<Uint8Array | string>,
-  mappings: readonly ColumnMapping[],
+  options: TableOptions,
 ): AsyncGenerator<RawRow> {
   const { first, parts } = await openText(source)
   if (first === undefined) return
-  if (first !== '{' && first !== '[') yield* readTable(wholeLines(parts), mappings)
-  else if (mappings.length > 0) yield* readFlatObjects(readJsonItems(parts), mappings)
+  if (first !== '{' && first !== '[') yield* readTable(parts, options)
+  else if (options.columns.length > 0) yield* readFlatObjects(readJsonItems(parts), options.columns)
   else for await (const item of readJsonItems(parts)) yield { ...item, entries: ownEntriesOf(item) }
 }
 
@@ -267,8 +263,6 @@ function valueOfKey(value: unknown, { name, isOwn, isJson }: Field): unknown {
   if (isOwn && name === 'id' && Number.isSafeInteger(value)) return String(value)
   return isJson && typeof value === 'string' ? value.trim() : value
 }
-
-type Entry = readonly [field: Field, value: unknown]
 
 /** Collects the values that are not record fields in `data`. */
 function toFields(entries: readonly Entry[], where: string): Fields {
@@ -307,106 +301,6 @@ function fieldsOf({ where, parse }: JsonItem): Readonly<Record<string, unknown>>
   )
 }
 
-// The rest of this file parses CSV as spreadsheets save it: RFC 4180, with any of several delimiters.
-
-interface Cells {
-  readonly line: number
-  readonly cells: readonly string[]
-}
-
-/**
- * Columns that are not record fields become event data: `title` is a string, and `amount:=` is JSON. Empty cells are
- * omitted.
- */
-async function* readTable(
-  parts: AsyncGenerator<string>,
-  mappings: readonly ColumnMapping[],
-): AsyncGenerator<RawRow> {
-  let text = ''
-  for (;;) {
-    const part = await parts.next()
-    text += part.value ?? ''
-    if (part.done === true || lineBreaks(text) >= headerLineMax) break
-  }
-  const delimiter = delimiters.find(one => firstRows(text, one).some(cells => isHeader(cells, mappings)))
-  if (delimiter === undefined) throw noHeaderError(text, mappings)
-  let columns: readonly (readonly Field[])[] | undefined
-  for await (const { line, cells } of parseTable(text, parts, delimiter)) {
-    if (columns !== undefined) yield toRow(line, cells, columns)
-    // A title may precede the header row.
-    else if (isHeader(cells, mappings)) columns = fieldsOfColumns(cells, mappings)
-  }
-  if (columns === undefined) throw noHeaderError(text, mappings)
-}
-
-const csvOptions = {
-  trim: true,
-  skip_empty_lines: true,
-  relax_column_count: true,
-  relax_quotes: true,
-} as const
-
-/** Returns the rows that may be the header if the table has this delimiter. */
-function firstRows(text: string, delimiter: string): readonly (readonly string[])[] {
-  const lines = text.split('\n', headerLineMax)
-  return [
-    ...parseAll(lines.join('\n'), { ...csvOptions, delimiter, skip_records_with_error: true }),
-    // If a quote is not closed, the header is still found, and parsing the table reports the quote.
-    ...lines.map(line => line.replaceAll('"', '').split(delimiter)),
-  ]
-}
-
-function isHeader(cells: readonly string[], mappings: readonly ColumnMapping[]): boolean {
-  const names = fieldsOfColumns(cells, mappings).flatMap(fields => fields.map(({ name }) => name))
-  return names.includes('id') && names.includes('time') && missingMappings(cells, mappings).length === 0
-}
-
-function noHeaderError(text: string, mappings: readonly ColumnMapping[]): GlynError {
-  const jsonLine = text.split('\n', headerLineMax).findIndex(line => /^\s*\[?\s*\{\s*"/.test(line))
-  if (jsonLine > 0)
-    return new GlynError(
-      'INVALID_ARGUMENT',
-      `Line ${jsonLine + 1} looks like JSON, but other text precedes it. Remove that text.`,
-    )
-  // The likeliest header has the most mapped columns, and then the most cells. Among equals, it is the first.
-  const [likeliest] = delimiters
-    .flatMap(delimiter => firstRows(text, delimiter))
-    .map(cells => ({ cells, missing: missingMappings(cells, mappings) }))
-    .sort((one, other) => one.missing.length - other.missing.length || other.cells.length - one.cells.length)
-  if (likeliest?.missing[0] !== undefined) return missingColumnError(likeliest.missing[0], likeliest.cells)
-  const found = JSON.stringify(text.trimStart().split('\n')[0]?.slice(0, 120))
-  const allowed = 'a line with the columns id and time, and type and event unless you pass --type and --event'
-  const advice = 'If the columns have other names, map them with --column id=<header> --column time=<header>.'
-  return new GlynError('INVALID_ARGUMENT', `the table begins with ${found}; allowed: ${allowed}. ${advice}`)
-}
-
-const unnamed: readonly Field[] = [{ name: '', isOwn: false, isJson: false }]
-
-function toRow(line: number, cells: readonly string[], columns: readonly (readonly Field[])[]): RawRow {
-  const where = `line ${line}`
-  const entries: Entry[] = []
-  for (const [index, found] of cells.entries()) {
-    for (const field of columns[index] ?? unnamed) {
-      const { name, isOwn, isJson } = field
-      const cell = (isOwn && name !== 'id') || isJson || name === '' ? found.trim() : found
-      if (cell === '') continue
-      if (name === '')
-        throw new GlynError(
-          'INVALID_ARGUMENT',
-          `${where}: ${JSON.stringify(cell.slice(0, 80))} is in column ${index + 1}, which has no name; allowed: ${columns.length} columns, and quotes around text with a delimiter`,
-        )
-      entries.push([field, valueOfCell(cell, field, where)])
-    }
-  }
-  return { line, where, entries }
-}
-
-function valueOfCell(cell: string, { name, isOwn }: Field, where: string): unknown {
-  if (!isOwn) return cell
-  if (name === 'version') return Number(cell)
-  return name === 'data' || name === 'metadata' ? parseJson(cell, `${where}: ${name}`) : cell
-}
-
 /** Parses JSON, and also TRUE and FALSE as spreadsheets write them. */
 function parseCell(cell: string, where: string): unknown {
   if (/^(?:true|false)$/i.test(cell)) return cell.toLowerCase() === 'true'
@@ -422,56 +316,4 @@ function adviceForCell(cell: string): string | null {
     return 'correct the formula or widen the column in the spreadsheet, and save it again'
   if (/[\p{Sc}%]/u.test(cell)) return 'format the column as plain numbers, without currency or percent signs'
   return /^-?[\d.]+,[\d,.]+$/.test(cell) ? 'allowed: a number such as 1234.5, 1,234.5 or 1.234,5' : null
-}
-
-/** Skips empty lines. Throws INVALID_ARGUMENT for an unclosed quote. */
-async function* parseTable(
-  beginning: string,
-  rest: AsyncIterable<string>,
-  delimiter: string,
-): AsyncGenerator<Cells> {
-  const parser = parse({ ...csvOptions, delimiter, info: true, max_record_size: rowCharactersMax })
-  const fed = pipeline(async function* () {
-    yield beginning
-    yield* rest
-  }, parser)
-  // The parser's iterator throws the same error.
-  fed.catch(() => {})
-  try {
-    for await (const parsed of parser) {
-      const { info, record } = parsed as { info: { lines: number }; record: readonly string[] }
-      if (record.every(cell => cell === '')) continue
-      // Report the row's first line, because a cell may span several.
-      const breaks = record.reduce((sum, cell) => sum + lineBreaks(cell), 0)
-      yield { line: info.lines - breaks, cells: record }
-    }
-  } catch (cause) {
-    if (!(cause instanceof CsvError)) throw cause
-    const allowed = '"…" around a whole cell, with "" for a quote in it'
-    const what =
-      cause.code === 'CSV_MAX_RECORD_SIZE'
-        ? `row ${Number(cause['records']) + 1} does not end within ${rowCharactersMax} characters`
-        : cause.message
-    throw new GlynError('INVALID_ARGUMENT', `the table: ${what}; allowed: ${allowed}`, { cause })
-  }
-}
-
-/** Yields chunks that end at a line break, except possibly the last. */
-async function* wholeLines(parts: AsyncIterable<Buffer>): AsyncGenerator<string> {
-  let held: Buffer[] = []
-  for await (const part of parts) {
-    const end = part.lastIndexOf(newline) + 1
-    held.push(end === 0 ? part : part.subarray(0, end))
-    if (end === 0) continue
-    yield decodeText(Buffer.concat(held), 'the table')
-    held = end === part.length ? [] : [part.subarray(end)]
-  }
-  if (held.length > 0) yield decodeText(Buffer.concat(held), 'the table')
-}
-
-const newline = 0x0a
-function lineBreaks(text: string): number {
-  let count = 0
-  for (let at = text.indexOf('\n'); at !== -1; at = text.indexOf('\n', at + 1)) count += 1
-  return count
 }

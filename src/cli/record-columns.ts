@@ -10,6 +10,17 @@ export interface Field {
   readonly isOwn: boolean
   /** True for a name such as `copies:=`, whose cells are JSON. */
   readonly isJson: boolean
+  /** The header of the column that holds a field of the event's data. */
+  readonly header?: string
+}
+
+export type Entry = readonly [field: Field, value: unknown]
+
+/** A row whose dates and JSON cells are still text. */
+export interface RawRow {
+  readonly line: number
+  readonly where: string
+  readonly entries: readonly Entry[]
 }
 
 /** One `--column` flag: the column with this header holds this field. */
@@ -69,10 +80,12 @@ export function fieldsOfColumns(
   const found = mappings.map(({ field, header }) => ({ field, indexes: findColumns(headers, header) }))
   return headers.map((header, index) => {
     const mapped = found.filter(({ indexes }) => indexes.includes(index)).map(({ field }) => field)
-    if (mapped.length > 0) return mapped
     const named = fieldNamed(header)
     const isTaken = named.isOwn && mappings.some(({ field }) => field.name === named.name)
-    return [isTaken ? { name: header.trim(), isOwn: false, isJson: false } : named]
+    const unmapped = isTaken ? { name: header.trim(), isOwn: false, isJson: false } : named
+    return (mapped.length > 0 ? mapped : [unmapped]).map(field =>
+      field.isOwn ? field : { ...field, header: header.trim() },
+    )
   })
 }
 

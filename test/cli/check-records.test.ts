@@ -37,11 +37,11 @@ export default defineAggregate({
   })
   t.match(await check(row({ data: { 'e-mail': 'ann@example.org' } })), {
     code: 2,
-    err: /line 1: Joined has invalid data: email: .*; it has: e-mail/,
+    err: /item 1: Joined has invalid data: email: .*; it has: e-mail/,
   })
   t.match(await check(row({ event: 'Joinde', data: {} })), {
     code: 2,
-    err: /line 1: member: Joinde.*did you mean Joined/,
+    err: /item 1: member: Joinde.*did you mean Joined/,
   })
   t.match(await check(row({ type: 'membre', data: {} })), { code: 2, err: /membre; did you mean member/ })
   t.match(await check(row({ type: 'invoice', data: {} })), { code: 0 }, 'its code may come later')

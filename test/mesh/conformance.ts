@@ -342,4 +342,18 @@ export function meshConformance(t: Test, harness: MeshHarness): void {
     await a.stop()
     t.same([a.addresses(), a.connectedPeers(), a.send(b.peerId, 'raft', bytes('x'))], [[], [], false])
   })
+
+  t.test('a stopped mesh refuses every call that would use the network', async t => {
+    const [a, b] = await pair(t)
+    const addresses = b.addresses()
+    const [address = ''] = addresses
+    await a.stop()
+    const refusal = { code: 'SHUTTING_DOWN' }
+    await t.rejects(a.connect(address, { signal: soon() }), refusal)
+    await t.rejects(a.resolve(address), refusal)
+    await t.rejects(a.reach({ peerId: b.peerId, addresses }, { via: [], signal: soon() }), refusal)
+    await t.rejects(a.publish('topic', bytes('x')), refusal)
+    await t.rejects(a.putRecord('/glyn/default/key', bytes('x'), { signal: soon() }), refusal)
+    await t.rejects(a.getRecord('/glyn/default/key', { signal: soon() }), refusal)
+  })
 }

@@ -1,0 +1,118 @@
+// Collects what is doubtful about the records of an import. Each kind of doubt is one warning, however many rows have it.
+import type { AnyAggregate } from '../core/aggregate.ts'
+import { counted } from '../core/counted.ts'
+import { hasCode } from '../core/errors.ts'
+import { findFault } from './check-records.ts'
+import { findMisspeltFields, type MisspeltField } from './misspelt-columns.ts'
+import type { RecordCommand, RecordOptions } from './read-records.ts'
+
+export interface RecordWarning {
+  readonly kind:
+    | 'merged-rows'
+    | 'short-rows'
+    | 'misspelt-fields'
+    | 'invalid-records'
+    | 'older-records'
+    | 'assumed-format'
+  /** The first line that is affected. An assumed format has none. */
+  readonly line?: number
+  readonly message: string
+}
+
+export interface RecordWarnings {
+  readonly listeners: Pick<RecordOptions, 'onMergedRows' | 'onShortRow' | 'onOlder'>
+  check(record: RecordCommand): void
+  list(): readonly RecordWarning[]
+}
+
+/** Keys of JSON objects are unbounded, so only this many are reported. */
+const misspeltMax = 100
+
+function note(tally: { line: number; count: number }, line: number): void {
+  tally.line ||= line
+  tally.count += 1
+}
+
+export function createRecordWarnings(definitions: ReadonlyMap<string, AnyAggregate>): RecordWarnings {
+  const merged = { line: 0, count: 0, rows: 0 }
+  const short = { line: 0, count: 0 }
+  const older = { line: 0, count: 0 }
+  const invalid = { line: 0, count: 0, text: '' }
+  const misspelt = { line: 0, fields: new Map<string, MisspeltField>() }
+
+  function faultsOf(record: RecordCommand): readonly string[] {
+    try {
+      const faults = record.events.flatMap(event => findFault(definitions, event) ?? [])
+      for (const field of findMisspeltFields(definitions, record)) {
+        misspelt.line ||= record.line
+        if (misspelt.fields.size < misspeltMax) misspelt.fields.set(field.found, field)
+      }
+      return faults
+    } catch (error) {
+      if (!hasCode(error, 'AGGREGATE_FAILED')) throw error
+      return [error.message]
+    }
+  }
+
+  function* list(): Generator<RecordWarning> {
+    if (merged.count > 0) {
+      const more =
+        merged.count === 1
+          ? ''
+          : ` ${counted(merged.count - 1, 'later cell has', 'later cells have')} such lines too.`
+      const message =
+        `line ${merged.line}: a quote opens a cell that contains ${counted(merged.rows, 'more line that looks like a row', 'more lines that look like rows')}.${more} ` +
+        'Such lines become no records. If the quote is part of the text, add --no-quoting'
+      yield { kind: 'merged-rows', line: merged.line, message }
+    }
+    if (short.count > 0) {
+      const message = `${counted(short.count, 'row has', 'rows have')} fewer cells than the header, first in line ${short.line}. The last columns count as empty, so check that no separator is missing and that the file is complete`
+      yield { kind: 'short-rows', line: short.line, message }
+    }
+    if (misspelt.fields.size > 0)
+      yield {
+        kind: 'misspelt-fields',
+        line: misspelt.line,
+        message: describeMisspelt([...misspelt.fields.values()]),
+      }
+    if (invalid.count > 0) {
+      const more =
+        invalid.count === 1
+          ? ''
+          : ` (${counted(invalid.count - 1, 'later record is', 'later records are')} invalid too)`
+      yield { kind: 'invalid-records', line: invalid.line, message: invalid.text + more }
+    }
+    if (older.count > 0) {
+      const message = `${older.count} records are older than the previous record of their aggregate, first in line ${older.line}; they keep the order of the file`
+      yield { kind: 'older-records', line: older.line, message }
+    }
+  }
+
+  return {
+    listeners: {
+      onMergedRows(line, rows) {
+        if (merged.count === 0) merged.rows = rows
+        note(merged, line)
+      },
+      onShortRow: line => note(short, line),
+      onOlder: line => note(older, line),
+    },
+    check(record) {
+      const [fault] = faultsOf(record)
+      if (fault === undefined) return
+      invalid.text ||= `${record.where}: ${fault}`
+      note(invalid, record.line)
+    },
+    list: () => [...list()],
+  }
+}
+
+function describeMisspelt(fields: readonly MisspeltField[]): string {
+  const pairs = fields.map(({ found, expected }) => `${JSON.stringify(found)} instead of ${expected}`)
+  const flags = fields.flatMap(({ flag }) => flag ?? [])
+  const fix =
+    flags.length === fields.length
+      ? `Map the columns with ${flags.join(' ')}`
+      : 'Correct the names in the file'
+  return `the file spells fields differently from their schema: ${pairs.join(', ')}. ${fix}`
+}
