@@ -1,9 +1,11 @@
 // The project that `init --web` creates: examples/subscriptions, with the contents of its folder `project` at the top.
+
 import { existsSync } from 'node:fs'
 import { readdir, readFile } from 'node:fs/promises'
 import { dirname, join, relative, resolve, sep } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { ownFileUrl } from '../core/entry-points.ts'
+import { isClutter } from '../core/folder-clutter.ts'
 
 interface Manifest {
   readonly dependencies?: Readonly<Record<string, string>>
@@ -19,7 +21,7 @@ export async function webTemplate(project: string): Promise<Map<string, string>>
   for (const name of ['project', 'config', 'release-1', 'test', 'web']) {
     const folder = join(example, name)
     for (const entry of await readdir(folder, { recursive: true, withFileTypes: true })) {
-      if (!entry.isFile()) continue
+      if (!entry.isFile() || isClutter(entry.name)) continue
       const source = join(entry.parentPath, entry.name)
       const path = relative(name === 'project' ? folder : example, source)
       // npm does not pack a file that is named .gitignore.

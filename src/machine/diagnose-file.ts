@@ -16,6 +16,7 @@ import { devNull } from 'node:os'
 import { dirname, join, resolve } from 'node:path'
 import { GlynError, hasCode, isGlynError, messageOf } from '../core/errors.ts'
 import { chainOf, type Fault, faultOf } from '../core/faults.ts'
+import { isClutter } from '../core/folder-clutter.ts'
 import { hasDependencyText } from '../core/foreign-texts/dependencies.ts'
 import { fieldOf } from '../core/thrown-value.ts'
 import { machineFaultNamed, machineFaults } from './machine-faults.ts'
@@ -81,7 +82,9 @@ export function describeForeignOwner(path: string): Diagnosis | undefined {
     const { uid } = statSync(file)
     if (uid === (process.getuid?.() ?? uid)) continue
     const text = `${file} ${machineFaults.owner.cause} (uid ${uid}, while this process has uid ${process.getuid?.()})`
-    const isEmpty = codeOf(() => readdirSync(file)) === undefined && readdirSync(file).length === 0
+    const isEmpty =
+      codeOf(() => readdirSync(file)) === undefined &&
+      readdirSync(file).every(name => name !== 'lost+found' && isClutter(name))
     // After chown on a bare mount point, the node would start without its data.
     if (!isEmpty) return { fault: 'owner', text }
     return {

@@ -71,9 +71,9 @@ Examples:
   $ glyn-node dev --store memory
 
 \`dev\` takes the same options as \`start\`. It also reloads aggregates, handlers,
-activities and process managers when you save their files. Queries are always
-reloaded. Aggregates whose code has changed are replayed, and an event that the
-new code cannot read is reported with the file and the line.
+activities and process managers when you save their files. Queries, routes and
+users.ts are always reloaded. Aggregates whose code has changed are replayed,
+and an event that the new code cannot read is reported with its file and line.
 
 With --users, \`dev\` signs users in without an identity provider, and prints an
 access token for the dashboard. It keeps that token in <data-dir>/dev-token.
