@@ -86,7 +86,7 @@ async function formatBlock(io: Io, node: NodeApi, ready: ReadyNode): Promise<str
     '',
     ...(addresses.length === 0 && !ready.isLog ? [] : [`Other nodes join with ${joining}.`]),
     'Try this in another terminal:',
-    `  ${paint('bold', asCalled(io, `glyn-node ${next.map(quoted).join(' ')}`))}`,
+    `  ${paint('bold', asCalled(io, ['glyn-node', ...next.map(quoted)].join(' ')))}`,
     '',
   ])
 }

@@ -167,6 +167,7 @@ const refusedSettings = (secret: string): [key: string, value: string][] => [
   ['bootstrap', `ws://bank:${secret}@${database}`],
   ['listen', `ws://bank:${secret}@127.0.0.1:0`],
   ['announce', `wss://bank:${secret}@${database}`],
+  ['web-trusted-proxy', `http://bank:${secret}@${database}`],
   ['secret-file', `/key/swarm/psk/1.0.0/\n/base16/\n${secret}`],
   ['http-key', `-----BEGIN PRIVATE KEY-----\n${secret}\n-----END PRIVATE KEY-----`],
 ]

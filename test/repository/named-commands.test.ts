@@ -13,7 +13,7 @@ const root = join(import.meta.dirname, '../..')
 const verbs = ['hands', 'lists', 'names', 'says', 'shows']
 /** Flags of Node.js, systemd-notify, createdb and an example program, and CSS variables. */
 const foreignFlags = new Set(
-  '--eval --expose-gc --no-expose-gc --semi-space-growth-factor --heap-growing-percent --disable-warning --ready --encoding --template --now --columns --lanes'.split(
+  '--eval --experimental-vm-modules --no-warnings --expose-gc --no-expose-gc --semi-space-growth-factor --heap-growing-percent --disable-warning --ready --encoding --template --now --columns --lanes'.split(
     ' ',
   ),
 )
