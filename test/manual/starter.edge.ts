@@ -142,7 +142,7 @@ t.test(
     await dev.stop()
     t.notOk(existsSync(join(project.folder, 'data/control.sock')), 'Ctrl-C stops the node in order')
 
-    await check(t, project, `npm run check && ${npmTest}`, { output: /pass 10\n/, timeoutMs })
+    await check(t, project, `npm run check && ${npmTest}`, { output: /pass 11\n/, timeoutMs })
   },
 )
 
@@ -290,10 +290,10 @@ t.test(
     await check(
       t,
       project,
-      'grep -rilE "billing|invoice|WEBHOOK_" config web test *.ts *.env README.md package.json',
+      'grep -rilE "billing|invoice" config web test *.ts *.env README.md package.json',
       { exitCode: 1, output: '' },
     )
-    await check(t, project, `${older} && npm run check && ${npmTest}`, { output: /pass 7\n/, timeoutMs })
+    await check(t, project, `${older} && npm run check && ${npmTest}`, { output: /pass 8\n/, timeoutMs })
     const dev = project.background('echo $$ > ../npm.pid && exec npm run dev')
     await dev.waitFor('with the access token')
     const headers = { authorization: `Bearer ${token}` }

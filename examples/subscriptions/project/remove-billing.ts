@@ -1,5 +1,6 @@
-// `npm run remove-billing` deletes the billing demo, including this file. Sign-in, organisations and tickets remain.
-import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+// `npm run remove-billing` deletes the billing demo, including this file. Sign-in, organisations, tickets and
+// the webhook verifier remain.
+import { existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 
 function edit(file: string, change: (text: string) => string) {
   if (existsSync(file)) writeFileSync(file, change(readFileSync(file, 'utf8')))
@@ -7,10 +8,10 @@ function edit(file: string, change: (text: string) => string) {
 
 for (const file of ['config/users.ts', 'web/organisations.tsx', 'start.ts'])
   edit(file, text => text.replace(/^.*\/[/*] billing demo.*\r?\n/gm, ''))
-for (const file of ['development.env', 'README.md'])
-  edit(file, text =>
-    text.replace(/^\s*## The billing demo.*/ms, '').replace(/^.*WEBHOOK_SECRET.*\r?\n/gm, ''),
-  )
+edit('web/style.css', text => text.replace(/^\s*\/\* The billing demo.*/ms, ''))
+edit('README.md', text =>
+  text.replace(/^\s*## The billing demo.*/ms, '').replace(/^ *WEBHOOK_SECRET=.*\r?\n/m, ''),
+)
 edit('package.json', text => {
   const manifest = JSON.parse(text)
   for (const script of ['pay', 'remove-billing']) delete manifest.scripts[script]
@@ -19,7 +20,6 @@ edit('package.json', text => {
 
 for (const path of [
   'config/_billing-grants.ts',
-  'config/_webhook-signature.ts',
   'config/aggregates/subscription.ts',
   'config/processes/billing.ts',
   'config/queries/invoices.ts',
@@ -35,3 +35,5 @@ for (const path of [
   rmSync(path, { recursive: true, force: true })
   console.log(`removed ${path}`)
 }
+if (existsSync('config/processes') && readdirSync('config/processes').length === 0)
+  rmSync('config/processes', { recursive: true })

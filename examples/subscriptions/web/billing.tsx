@@ -56,12 +56,7 @@ function Plans({ org, role }: Membership) {
       <Problem text={(rejection ?? error)?.message} />
       {!isAdmin && <p className="note">Only an administrator can change the plan and see the invoices.</p>}
       {isAdmin && current && (
-        <button
-          type="button"
-          className="cancel"
-          disabled={isPending}
-          onClick={() => send({ type: 'Cancel' })}
-        >
+        <button type="button" disabled={isPending} onClick={() => send({ type: 'Cancel' })}>
           Cancel subscription
         </button>
       )}

@@ -1,5 +1,5 @@
 # The settings of the node. See node_modules/glyn-node/docs/reference/settings.md.
-topic: subscriptions
+topic: portal
 
 # The address of the HTTP API and the dashboard.
 http: 127.0.0.1:8080
