@@ -1,9 +1,9 @@
 // Measures the shortages that cause no error of their own: CPU time, memory and file descriptors. It needs Linux.
 
-import { existsSync, readFileSync } from 'node:fs'
 import { faultOf } from '../core/faults.ts'
 import type { Log } from '../core/log.ts'
 import { throttledLog } from '../time/throttled-log.ts'
+import { countThrottles, type MemoryLimit, readIfThere, readMemoryLimits } from './control-groups.ts'
 import { refusingAtLimit } from './descriptor-reserve.ts'
 import { machineFaults } from './machine-faults.ts'
 
@@ -29,8 +29,8 @@ export function watchMachine(log: Log): () => readonly Shortage[] {
   function measureCpu(): readonly Shortage[] {
     const atMs = performance.now()
     if (atMs - before.atMs < cpuWindowMsMin) return cpu
-    const waitedMs = Number(read('/proc/thread-self/schedstat').split(' ')[1] ?? 0) / 1e6
-    const throttles = readCgroup('cpu', /^nr_throttled (\d+)/m)
+    const waitedMs = Number(readIfThere('/proc/thread-self/schedstat').split(' ')[1] ?? 0) / 1e6
+    const throttles = countThrottles()
     const share = (waitedMs - before.waitedMs) / (atMs - before.atMs)
     const text = `it gets ${machineFaults.cpu.cause}, and waits for a CPU ${Math.round(100 * share)} % of the time`
     cpu = share > waitingShareMax ? [{ of: 'cpu', text, isContention: throttles === before.throttles }] : []
@@ -40,7 +40,7 @@ export function watchMachine(log: Log): () => readonly Shortage[] {
 
   function measure(): readonly Shortage[] {
     try {
-      return [...measureDescriptors(), ...measureMemory(), ...measureCpu()]
+      return [...measureDescriptors(), ...measureMemory(readMemoryLimits()), ...measureCpu()]
     } catch (error) {
       // A sandbox may forbid these files, and nothing is known then.
       return faultOf(error) === 'descriptors'
@@ -68,24 +68,19 @@ function measureDescriptors(): readonly Shortage[] {
   return limit === undefined ? [] : [{ of: 'descriptors', text }]
 }
 
-/** The page cache does not count, because the kernel can reclaim it. */
-function measureMemory(): readonly Shortage[] {
-  const limit = process.constrainedMemory() || Number.POSITIVE_INFINITY
-  const used = readCgroup('memory', /^(?:anon|total_rss) (\d+)/m)
-  if (used < memoryShareMax * limit && limit >= memoryBytesMin) return []
-  const [usedMb, limitMb] = [used, limit].map(bytes => Math.round(bytes / 1024 ** 2))
-  const text = `${machineFaults.memory.cause}, with ${usedMb} MiB in use, and the kernel kills it at ${limitMb} MiB`
+/** Reports the nearest limit that is almost reached. One that kills comes first. */
+export function measureMemory(limits: readonly MemoryLimit[]): readonly Shortage[] {
+  const near = limits.filter(
+    ({ usedBytes, limitBytes }) => usedBytes >= memoryShareMax * limitBytes || limitBytes < memoryBytesMin,
+  )
+  const limit = near.find(({ effect }) => effect === 'kills') ?? near[0]
+  if (limit === undefined) return []
+  const [usedMb, limitMb] = [limit.usedBytes, limit.limitBytes].map(bytes => Math.round(bytes / 1024 ** 2))
+  const user = limit.parent === undefined ? '' : ` by the control group ${limit.parent}`
+  const effect =
+    limit.effect === 'kills'
+      ? `kills it at ${limitMb} MiB`
+      : `slows it down above ${limitMb} MiB (memory.high)`
+  const text = `${machineFaults.memory.cause}, with ${usedMb} MiB in use${user}, and the kernel ${effect}`
   return [{ of: 'memory', text }]
 }
-
-/** Reads a statistic of this process's control group, of version 1 or 2. A container sees its own group as the root. */
-function readCgroup(controller: 'cpu' | 'memory', field: RegExp): number {
-  const groups = read('/proc/self/cgroup')
-  const [, older] = new RegExp(`[:,]${controller}(?:,[^:]*)?:(.*)`).exec(groups) ?? []
-  const root = older === undefined ? '/sys/fs/cgroup' : `/sys/fs/cgroup/${controller}`
-  const group = older ?? /^0::(.*)/m.exec(groups)?.[1] ?? ''
-  const text = read(`${root}${group}/${controller}.stat`) || (older ? read(`${root}/${controller}.stat`) : '')
-  return Number(field.exec(text)?.[1] ?? 0)
-}
-
-const read = (path: string): string => (existsSync(path) ? readFileSync(path, 'utf8') : '')

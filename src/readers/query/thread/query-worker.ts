@@ -1,5 +1,7 @@
 // The entry point of a worker thread that runs query files.
+
 import { totalmem } from 'node:os'
+import { memoryLimitBytes } from '../../../machine/control-groups.ts'
 import { diskOf } from '../../../platform/disk-space.ts'
 import { type InsideThread, runPlugins } from '../../../plugin/inside-thread.ts'
 import { releaseMemory } from '../../../plugin/release-memory.ts'
@@ -65,8 +67,7 @@ function runQuery(thread: InsideThread<readonly ToRunner[], readonly FromRunner[
       openMs: 800,
       logPages: 16_000,
       shareOf: (path, builds) => ({
-        // Without a limit, `constrainedMemory` returns 0 or a huge number.
-        memoryBytes: Math.min(totalmem(), process.constrainedMemory() || totalmem()) / 4 / builds,
+        memoryBytes: Math.min(totalmem(), memoryLimitBytes()) / 4 / builds,
         diskBytes: (diskOf(path)?.freeBytes ?? Number.POSITIVE_INFINITY) / 4 / builds,
       }),
     },
