@@ -3,6 +3,7 @@
 import { CommanderError } from 'commander'
 import { type ErrorCode, exitCodeOf, GlynError, isGlynError, messageOf, toErrorBody } from '../core/errors.ts'
 import { faultOf } from '../core/faults.ts'
+import { readDependencyText } from '../core/foreign-texts/dependencies.ts'
 import { withoutSecrets } from '../core/without-secrets.ts'
 import { isPermanentFailure } from '../features/archive/locations/object-store.ts'
 import { toMachineError } from '../machine/diagnose-file.ts'
@@ -39,6 +40,9 @@ const nextStepsOfOthers: Partial<Record<ErrorCode, string>> = {
   QUERY_LAGGING: 'try again, or raise --timeout; `glyn-node status` shows the lag',
   OUTCOME_UNKNOWN: 'check `glyn-node status`, and try again',
 }
+
+const failingQueryAdvice =
+  'correct the query, or fix what it depends on; it then continues from its checkpoint'
 
 /**
  * A supervisor restarts a node that exits, so `start` has distinct exit codes for errors that a restart cannot fix.
@@ -100,13 +104,13 @@ export async function reportFailure(
 
 const runsNode = (command: string | undefined): boolean => command === 'start' || command === 'dev'
 
-const detailsOf = (error: GlynError): { readonly commandId?: unknown; readonly wasSilent?: unknown } =>
+const detailsOf = (error: GlynError): Partial<Record<'commandId' | 'wasSilent' | 'isFailing', unknown>> =>
   Object(error.details)
 
 function nextStepOf(error: unknown, command: string | undefined): string | undefined {
   // A permanent failure of an archive's location has its own advice, and trying again does not help.
   if (!isGlynError(error) || isPermanentFailure(error)) return undefined
-  const { commandId, wasSilent } = detailsOf(error)
+  const { commandId, wasSilent, isFailing } = detailsOf(error)
   const fault = faultOf(error)
   // These messages have their own advice, and that about the data directory would be wrong.
   if (fault === 'database' || wasSilent !== undefined) return undefined
@@ -115,6 +119,8 @@ function nextStepOf(error: unknown, command: string | undefined): string | undef
     return `${remedy}, then restart the node; acknowledged commands are safe, and the other nodes continue`
   // A command that may have arrived needs the advice on how to retry it.
   if (remedy !== undefined && command !== 'send-command') return remedy
+  if (isFailing === true)
+    return fault === undefined ? failingQueryAdvice : '`glyn-node status` shows what the query waits for'
   const again = typeof commandId === 'string' ? `--id ${quoted(commandId)} --retry` : 'its --id and --retry'
   return (command === 'send-command' ? nextSteps : nextStepsOfOthers)[error.code]?.replace('<again>', again)
 }
@@ -130,9 +136,10 @@ function toKnown(error: unknown): unknown {
     const text = error.code.startsWith('commander.unknown')
       ? message.replace(/(?<=').*(?=')/s, withoutSecrets)
       : message
-    const isValue = error.code === 'commander.unknownOption' && /'-[^-]|'--[^='\s]*\s/.test(text)
+    const option = readDependencyText(error, 'unknownOption') ?? ''
+    const isValue = /^-[^-]|^--[^='\s]*\s/.test(option)
     const hint = "; put a value that begins with a dash last, after '--'"
-    const isPeer = error.code === 'commander.unknownOption' && text.includes("'--peer'")
+    const isPeer = option === '--peer'
     const other = '; this command needs a specific node, so name one with --data-dir or --url'
     return new GlynError('INVALID_ARGUMENT', `${text}${isValue ? hint : isPeer ? other : ''}`)
   }

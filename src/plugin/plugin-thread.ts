@@ -3,13 +3,14 @@
 
 import type { Cancel, Clock } from '../core/clock.ts'
 import { type ErrorCode, GlynError } from '../core/errors.ts'
+import { locatedMessage } from '../core/located-message.ts'
 import type { Log, LogFields } from '../core/log.ts'
 import { type HintFields, hints, terminalHints } from '../core/terminal-hints.ts'
 import { machineFaultNamed } from '../machine/machine-faults.ts'
 import { codeDeadlines } from '../time/code-deadlines.ts'
 import { throttledLog } from '../time/throttled-log.ts'
 import { type Backoff, backoffMs, within } from '../time/waiting.ts'
-import { type ErrorMemory, type ErrorText, toErrorText } from './error-text.ts'
+import { type ErrorMemory, type ErrorText, toError, toErrorText } from './error-text.ts'
 import type { KeptCode } from './resolve-hook.ts'
 import type { Movable, ThreadEvents, ThreadHandle, Workload } from './start-thread.ts'
 import { moveTurns, type StartTurns } from './start-turns.ts'
@@ -283,7 +284,10 @@ class Thread<ToThread, FromThread> implements PluginThread<ToThread> {
     const shown = hints({ ...others, effect, isComplete: true })
     log[isNewError ? 'error' : 'debug']({ ...fields, stack: error.stack, fault: error.fault, ...shown }, text)
     this.#trouble = 'failed'
-    this.#leave('failed', this.#failure(`${owner.label()} has failed: ${error.message}`, error))
+    this.#leave(
+      'failed',
+      this.#failure(`${owner.label()} has failed: ${locatedMessage(toError(error))}`, error),
+    )
     const ended = this.#end()
     const waiting = new AbortController()
     this.#cancelStart = () => waiting.abort()

@@ -1,14 +1,19 @@
 // `query` asks a read model a question.
+
 import { Command } from 'commander'
+import type { NodeApi } from '../../api/node-api.ts'
 import { suggesting } from '../../api/suggest.ts'
 import type { WatchUpdate } from '../../api/watch-api.ts'
 import { GlynError } from '../../core/errors.ts'
 import { tableOf } from '../../core/format.ts'
+import { locatedMessage } from '../../core/located-message.ts'
 import { type CommandContext, createPaint, type Io, isGone, write, writeJson, writeLine } from '../io.ts'
 import { parseDuration, parsePairs } from '../parse-arguments.ts'
 import { showText } from '../show-value.ts'
 import { formatTable } from '../table.ts'
 import { addPeerOptions, addTargetOptions, type TargetFlags, withEverydayClient } from '../target.ts'
+
+const warnAfterMs = 1000
 
 const examples = `
 Examples:
@@ -71,17 +76,35 @@ export function createQueryCommand({ io }: CommandContext): Command {
             client.watch(name, question, parameters, { ...options, signal })
           return await printUpdates(io, open, flags)
         }
+        const stopChecking = flags.json === true ? undefined : warnIfFailing(io, client, name)
         const json = await suggesting(
           { UNKNOWN_QUERY: name, UNKNOWN_QUESTION: question },
           'queryJson' in client
             ? client.queryJson(...asked).then(bytes => new TextDecoder().decode(bytes))
             : client.query(...asked).then(answer => JSON.stringify(answer)),
-        )
+        ).finally(stopChecking)
         if (flags.json === true) await writeLine(io.stdout, json)
         else await printAnswer(io, JSON.parse(json))
       })
     },
   )
+}
+
+/** Shows the error of a query that keeps a question waiting, long before the timeout. Returns a function that cancels this. */
+function warnIfFailing(io: Io, client: Pick<NodeApi, 'status'>, name: string): () => void {
+  let isWaiting = true
+  const timer = setTimeout(async () => {
+    // The access token may not allow `status`. A fault of the node is reported by the question itself.
+    const status = await client.status().catch(() => undefined)
+    const { state, lastError } = status?.queries.find(query => query.name === name) ?? {}
+    if (!isWaiting || state !== 'retrying' || !lastError) return
+    const text = `query ${name} is failing: ${showText(locatedMessage(Object.assign(new Error(), lastError)))}; waiting for it to recover`
+    io.stderr.write(`${createPaint(io, io.stderr)('yellow', 'warning:')} ${text}\n`)
+  }, warnAfterMs)
+  return () => {
+    isWaiting = false
+    clearTimeout(timer)
+  }
 }
 
 async function printAnswer(io: Io, answer: unknown): Promise<void> {

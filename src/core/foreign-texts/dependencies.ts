@@ -21,6 +21,7 @@ const texts = {
   severalStatements: [/^The supplied SQL string contains more than one statement$/, 'RangeError'],
   missingName: [/^no such /, 'SQLITE_ERROR'],
   missingTable: [/^no such table: (\w+)$/, 'SQLITE_ERROR'],
+  abandonedPage: [/^Page \d+:? (?:is )?never used$/],
   // PostgreSQL and pg
   concurrentUpdate: [/concurrently updated/, 'XX000'],
   cancelledWait: [/wait for synchronous replication/],
@@ -38,6 +39,8 @@ const texts = {
   noPassword: [/^(?:SASL|password must be)|client password must be a string/],
   // Object stores
   objectLock: [/object ?lock|\bWORM\b|retention|legal hold/i],
+  // Commander
+  unknownOption: [/^error: unknown option '(.*)'/s, 'commander.unknownOption'],
   // Zod
   asyncSchema: [
     /^Encountered Promise during synchronous parse|^Async \w+ encountered during synchronous parse/,

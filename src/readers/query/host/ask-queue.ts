@@ -1,7 +1,10 @@
 // The queue of requests for one query: those that are waiting and those that were sent to its runner.
+
 import type { Cancel, Clock } from '../../../core/clock.ts'
 import { GlynError, messageOf } from '../../../core/errors.ts'
+import { locatedMessage } from '../../../core/located-message.ts'
 import type { Positions } from '../../../core/position.ts'
+import { type ErrorText, toError } from '../../../plugin/error-text.ts'
 import type { IncompleteReadModel } from '../query.ts'
 import type { AskKind } from '../runner-messages.ts'
 import { unknownQuestion } from '../unknown-question.ts'
@@ -33,6 +36,8 @@ export interface AskQueueInit {
   readonly asksMax: number
   /** Describes the state of the query, for error messages. */
   describe(): string
+  /** Returns the error on which the query is being retried, or null. */
+  failure(): ErrorText | null
   send(ask: {
     readonly id: number
     readonly kind: AskKind
@@ -136,11 +141,24 @@ export function createAskQueue(init: AskQueueInit): AskQueue {
     }
   }
 
+  /** An error comes first, because waiting longer does not help while it lasts. */
+  const lagging = (text: string, state: string, details: object): GlynError => {
+    const failure = init.failure()
+    if (failure === null)
+      return new GlynError('QUERY_LAGGING', `${text}; ${state} ${init.describe()}`, { details })
+    const options = { details: { ...details, isFailing: true }, fault: failure.fault }
+    return new GlynError(
+      'QUERY_LAGGING',
+      `query ${name} is failing: ${locatedMessage(toError(failure))}; ${text}`,
+      options,
+    )
+  }
+
   const buildingError = (ask: Ask): GlynError | null => {
     const incomplete = ask.phase === 'waiting' && ask.needsComplete ? init.incomplete() : null
     if (incomplete === null) return null
-    const text = `the read model of query ${name} is still being built on this node: ${incomplete.reason}; the query is ${init.describe()}`
-    return new GlynError('QUERY_LAGGING', text, { details: { building: incomplete.progress } })
+    const text = `the read model of query ${name} is still being built on this node: ${incomplete.reason}`
+    return lagging(text, 'the query is', { building: incomplete.progress })
   }
 
   const timeoutError = (ask: Ask, timeoutMs: number): GlynError => {
@@ -148,8 +166,8 @@ export function createAskQueue(init: AskQueueInit): AskQueue {
     if (building !== null) return building
     const position = firstUnreached(ask)
     if (position !== undefined && ask.phase === 'waiting') {
-      const text = `query ${name} has not seen ${position} within ${timeoutMs} ms; it is ${init.describe()}`
-      return new GlynError('QUERY_LAGGING', text, { details: { missing: position } })
+      const text = `query ${name} has not seen ${position} within ${timeoutMs} ms`
+      return lagging(text, 'it is', { missing: position })
     }
     const text = `query ${name} did not answer ${ask.question} within ${timeoutMs} ms; it is ${init.describe()}`
     return new GlynError('TIMEOUT', text)

@@ -2,8 +2,9 @@
 // `runner-reports.ts` handles what the runner sends back.
 
 import { GlynError } from '../../../core/errors.ts'
+import { locatedMessage } from '../../../core/located-message.ts'
 import type { QueryMessage } from '../../../core/query-message.ts'
-import { createErrorMemory, type ErrorMemory } from '../../../plugin/error-text.ts'
+import { createErrorMemory, type ErrorMemory, toError } from '../../../plugin/error-text.ts'
 import { createPluginThread, type PluginThread } from '../../../plugin/plugin-thread.ts'
 import { within } from '../../../time/waiting.ts'
 import type { ScrubState } from '../query.ts'
@@ -69,6 +70,7 @@ class Supervisor implements QuerySupervisor {
       clock,
       asksMax: limits.asksMax,
       describe: () => describeQueryState(this.#aspects()),
+      failure: () => (this.#thread.state === 'retrying' ? lastError.last : this.#aspects().failures.last()),
       send: ({ id, kind, question, parameters, needsComplete, refusesLarge }) =>
         post({ type: 'ask', id, kind, question, parameters, needsComplete, refusesLarge }),
       incomplete: () => completion.describe(),
@@ -147,7 +149,9 @@ class Supervisor implements QuerySupervisor {
   ): Promise<Uint8Array> {
     if (!this.#mayOpen()) {
       const what = `${this.identity.label()} is ${describeQueryState(this.#aspects())}`
-      throw new GlynError('QUERY_FAILED', what)
+      const { last } = this.#lastError
+      const text = locatedMessage(toError({ message: what, stack: last?.stack ?? null }))
+      throw new GlynError('QUERY_FAILED', text, { fault: last?.fault })
     }
     const answer = this.#asks.ask(question, parameters, options)
     if (options.kind === 'watch') this.#feed.watched()
