@@ -25,8 +25,10 @@ export function describeProblems(status: NodeStatus, nowMs: number): readonly Fo
   const reachable = status.members.filter(({ state, reachable }) => state !== 'removed' && reachable).length
   return details
     .map(({ severity, isPassing, nodes, what, todo, since, subject }) => {
+      // biome-ignore lint/plugin: This only avoids a repetition in the sentence.
       const omitsNodes = nodes.length >= reachable || nodes.some(({ name }) => what.includes(`node ${name}`))
       const forMs = nowMs - Date.parse(since)
+      // biome-ignore lint/plugin: This only avoids a repetition in the sentence.
       const isTimed = isPassing || forMs < shownDurationMsMin || /\bfor \d+ (s|min|h|d)\b/.test(what)
       return {
         weight: isPassing ? ('passing' as const) : severity,

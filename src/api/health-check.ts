@@ -1,10 +1,10 @@
 // The types with which a feature declares its health checks. Released output calls a health check a "promise".
 
 import type { ClusterState } from '../cluster/cluster-state.ts'
-import { type Fault } from '../core/faults.ts'
+import type { Fault } from '../core/faults.ts'
 import type { EngineAdvice } from '../replication/partition-engine.ts'
 import type { ArchiveState } from './archive-status.ts'
-import { type ProblemSubject } from './cluster-status.ts'
+import type { ProblemSubject } from './cluster-status.ts'
 import type { MemberStatus, ProblemKind } from './node-api.ts'
 
 /** The interval at which a node runs its health checks, even without a `status` call. */

@@ -4,7 +4,7 @@ import { counted } from '../core/counted.ts'
 import { formatDuration } from '../core/format.ts'
 import { archiveWaitAdvice } from '../core/history-offloaded.ts'
 import type { SlowLink } from '../mesh/transfer-watch.ts'
-import { type LastError } from '../plugin/error-text.ts'
+import type { LastError } from '../plugin/error-text.ts'
 import type { ClusterSources, Finding } from './health-check.ts'
 
 /** A replica or query is reported if it lags by more entries than this. */
@@ -50,7 +50,7 @@ export function archiveWaitOf(
   }
 }
 
-/** Part of each note about a read model that is being built. `status` recognizes those notes by it. */
+/** Part of each note about a read model that is being built. */
 export const buildAdvice = '`glyn-node queries --watch` shows the progress'
 
 /** A link between this node and a member on which data queues up. */

@@ -24,6 +24,7 @@ const lineLengthMax = 200
  */
 export function findPositions(stack: string, message: string): readonly SourcePosition[] {
   const ownFolder = fileURLToPath(ownFileUrl(''))
+  // biome-ignore lint/plugin: This only skips the message at the top of a stack.
   const quoted = stack.split('\n').findLastIndex(line => line.trim() !== '' && message.indexOf(line) !== -1)
   return stack
     .split('\n')

@@ -54,6 +54,7 @@ export function createClusterChoice(addresses: readonly string[]): ClusterChoice
       refusal = ''
     },
     explain: error =>
+      // biome-ignore lint/plugin: This only avoids a repetition in the sentence.
       isGlynError(error) && error.retryable && !error.message.includes(refusal)
         ? new GlynError(error.code, `${error.message}; ${refusal}`, {
             cause: error.cause,

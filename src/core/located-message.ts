@@ -18,6 +18,7 @@ export function userLocationOf(error: unknown): string {
 export function locatedMessage(error: unknown, charactersMax = Number.POSITIVE_INFINITY): string {
   const message = fullMessage(error)
   // An error that wraps another, such as that of an aggregate, may already name the better location.
+  // biome-ignore lint/plugin: This only avoids a repetition in the sentence.
   const location = /\([^\s()]+\.[cm]?[jt]sx?:\d+\)$/.test(message) ? '' : userLocationOf(error)
   return `${message.slice(0, charactersMax - location.length)}${location}`
 }

@@ -23,6 +23,7 @@ export function textOf({
   if (tone === 'passing') return `${what}; ${todo ?? ''}`
   if (because === undefined) return todo === null ? what : `${what}: ${todo}`
   if (todo === null) return `${what}: ${because}`
+  // biome-ignore lint/plugin: This only spells the sentence.
   return `${what}: ${because}. ${todo.startsWith('glyn-node ') ? todo : capitalized(todo)}`
 }
 

@@ -22,7 +22,9 @@ export function describeBlocked({
 
 /** Formats advice as a sentence. A bare command gets the prefix "Run". */
 export function adviceOf(todo: string): string {
+  // biome-ignore lint/plugin: This only spells the sentence.
   if (!todo.startsWith('glyn-node ')) return capitalized(todo)
+  // biome-ignore lint/plugin: This only spells the sentence.
   return / (says|lets|shows|finds) /.test(todo) ? todo : `Run ${todo}`
 }
 

@@ -79,12 +79,19 @@ export async function listPluginFiles(directory: string): Promise<PluginFiles> {
   return { files, failed, ignored, helpers }
 }
 
-/** Returns why the file is not a plugin, or null if it is one. */
-export function whyIgnored(name: string): string | null {
+/** Returns why the user has excluded the file, or null. */
+export function whyExcluded(name: string): string | null {
   if (name.startsWith('.')) return 'its name starts with .'
   if (name.startsWith('_')) return 'its name starts with _ (a helper of other files)'
   if (/\.d\.[cm]?ts$/.test(name)) return 'it holds declarations only'
   if (/\.(test|spec)\.[cm]?[jt]s$/.test(name)) return 'it is a test'
+  return null
+}
+
+/** Returns why the file is not a plugin, or null if it is one. */
+export function whyIgnored(name: string): string | null {
+  const excluded = whyExcluded(name)
+  if (excluded !== null) return excluded
   if (!pluginExtensions.includes(extname(name))) {
     return `its extension is ${extname(name) === '' ? 'missing' : extname(name)}; allowed: ${pluginExtensions.join(', ')}`
   }

@@ -109,6 +109,7 @@ function logEntryOf(
     return { level: 'info', what: 'this node leads', reason }
   }
   if (before === 'leader') {
+    // biome-ignore lint/plugin: Raft's reasons are fixed words, and choose only a line of the log.
     const level = now.reason === 'lost its majority' ? 'warn' : 'info'
     return {
       level,
@@ -118,6 +119,7 @@ function logEntryOf(
         .replace(/^following (.*)/, '$1 leads now'),
     }
   }
+  // biome-ignore lint/plugin: Raft's reasons are fixed words, and choose only a line of the log.
   if (now.role === 'follower' && now.reason.startsWith('refused by a majority'))
     return { level: 'info', what: 'this node was not elected in', reason: now.reason }
   return undefined

@@ -43,6 +43,12 @@ export const isEndOf = (
   name: string,
 ): boolean => rejection.code === 'AGGREGATE_ENDED' && rejection.message.startsWith(`${name} has ended`)
 
+/** Whether a line of an erasure's report is about the database files. A leader of 0.4.0 has no such line. */
+export const isStoreLine = (text: string): boolean => text.startsWith('glyn.db')
+
+/** Whether a note of `status` is about a build. The notes of all releases are plain strings. */
+export const isBuildNote = (note: string): boolean => /^(on [^:]+: )?query \S+ is being built on /.test(note)
+
 const ofProcess = (words: string): RegExp =>
   new RegExp(`^(\\$process\\S+: handle\\(\\w+\\) threw: )?(${words})`)
 const ofStore = (words: string): RegExp => new RegExp(`^((store|data directory) \\S+: )?${words}`)

@@ -10,6 +10,7 @@ import type { AnyAggregate } from '../../core/aggregate.ts'
 import { aggregateName } from '../../core/aggregate-name.ts'
 import type { AggregateKey } from '../../core/command.ts'
 import { counted } from '../../core/counted.ts'
+import { hasDependencyText } from '../../core/foreign-texts/dependencies.ts'
 import { HistoryOffloaded } from '../../core/history-offloaded.ts'
 import { copyState } from '../../core/own-state.ts'
 import { partitionOf } from '../../core/partition-of.ts'
@@ -97,7 +98,7 @@ export async function checkChains(
   const checks: DoctorCheck[] = []
   const faults = store.check()
   // A node abandons the pages of a damaged cache when it rebuilds that cache.
-  if (faults.length > 0 && faults.every(fault => /^Page \d+:? (is )?never used$/.test(fault)))
+  if (faults.length > 0 && faults.every(message => hasDependencyText({ message }, 'abandonedPage')))
     checks.push(
       notOk('database', 'SQLite finds abandoned pages, which can hide further damage from this check', {
         state: 'warning',

@@ -90,6 +90,7 @@ function startChild(text: string, signal: AbortSignal): Child {
   })
   child.on('close', (code, killedBy) => {
     const overMemory = tooMuchMemory(sqlLimits)
+    // biome-ignore lint/plugin: The killed child can report only there, and runs no code of the application.
     if (stderr.includes(overMemory)) fail(refusal(overMemory, text))
     else fail(failure(stderr.trim() || `it ended with ${code ?? killedBy}`))
     closed.resolve()

@@ -196,6 +196,7 @@ function withLine(error: unknown, name: string, commands: readonly ImportCommand
   )
   if (failed === undefined) return error
   const { message } = withSuggestion({ UNKNOWN_AGGREGATE_TYPE: aggregate?.type ?? '' }, error) as GlynError
+  // biome-ignore lint/plugin: This only spells the sentence.
   const text = `${name}, line ${failed.line}: ${message}${message.endsWith('?') ? '' : '.'} Valid events may already have been imported. Correct the file, and import it again`
   return new GlynError(error.code, text, { cause: error, details: error.details })
 }

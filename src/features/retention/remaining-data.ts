@@ -2,6 +2,7 @@
 
 import type { NotReached } from '../../api/erasure-reports.ts'
 import type { AggregateKey } from '../../core/command.ts'
+import { isStoreLine } from '../../core/foreign-texts/older-releases.ts'
 import { removedEventType } from '../../core/system-types.ts'
 import { readsType } from '../../readers/reader.ts'
 import { groupByText } from './blocker.ts'
@@ -21,7 +22,7 @@ const outside = 'backups, archives, exports, logs and other systems keep their c
 export function withStoreLine(notReached: readonly NotReached[]): readonly NotReached[] {
   // The last line of every release names all members.
   const nodes = notReached.at(-1)?.nodes
-  if (nodes === undefined || notReached.some(({ text }) => text.startsWith('glyn.db'))) return notReached
+  if (nodes === undefined || notReached.some(({ text }) => isStoreLine(text))) return notReached
   return [...notReached, { text: mixedStores, nodes }]
 }
 

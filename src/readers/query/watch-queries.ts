@@ -2,7 +2,7 @@
 import { basename } from 'node:path'
 import type { Clock } from '../../core/clock.ts'
 import type { Log } from '../../core/log.ts'
-import { type FailedFile, type IgnoredFile, stemOf } from '../../plugin/plugin-files.ts'
+import { type FailedFile, type IgnoredFile, stemOf, whyExcluded } from '../../plugin/plugin-files.ts'
 import { type FolderWatch, watchPluginFolder } from '../../plugin/watch-folder.ts'
 import type { QueryFolder } from './load-queries.ts'
 import type { QueryHost } from './query-host.ts'
@@ -34,7 +34,7 @@ export function watchQueries(init: {
     }
     for (const { file, why } of now.ignored) {
       // Tests and files that start with . or _ are ignored on purpose, so they are not logged.
-      if (!/extension|directory$/.test(why) || ignored.some(one => one.file === file)) continue
+      if (whyExcluded(basename(file)) !== null || ignored.some(one => one.file === file)) continue
       log.info({ file }, `${basename(file)} in the query folder is not a query: ${why}`)
     }
     failed = now.failed

@@ -68,6 +68,7 @@ export const transactionClaims: readonly SharedStoreClaim[] = [
             did: `append with isAtomic, ${did}`,
             expected: `TRANSACTION_ROLLED_BACK, with ${names} in the message`,
             came:
+              // biome-ignore lint/plugin: The message itself is under test.
               hasCode(error, 'TRANSACTION_ROLLED_BACK') && error.message.includes(names)
                 ? `TRANSACTION_ROLLED_BACK, with ${names} in the message`
                 : inShort(error),

@@ -85,6 +85,7 @@ function runChild(request: SqlRequest, { timeoutMs, leftMs, signal, text }: SqlC
       signal?.removeEventListener('abort', onAbort)
       const overMemory = tooMuchMemory(request.limits)
       if (code === 0) resolve(JSON.parse(output) as SqlReply)
+      // biome-ignore lint/plugin: The killed child can report only there, and runs no code of the application.
       else if (stderr.includes(overMemory)) resolve({ type: 'refused', message: overMemory })
       else reject(failure(stderr.trim() || `it exited with ${code ?? killedBy}`))
     })
