@@ -283,6 +283,7 @@ async function* readMessages({ body }: Response): AsyncGenerator<readonly EventE
     const messages = (rest + value).split('\n\n')
     rest = messages.pop() ?? ''
     yield messages.slice(-readMax).flatMap(message => {
+      // biome-ignore lint/plugin: This is a server-sent event, and not an error.
       const data = /^id: .*\ndata: (.*)$/.exec(message)?.[1]
       return data === undefined ? [] : [JSON.parse(data) as EventEnvelope]
     })

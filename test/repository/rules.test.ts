@@ -101,6 +101,31 @@ t.test(
   },
 )
 
+t.test('only core/foreign-texts matches the text of a message', async t => {
+  const matching = [
+    "error.message.includes('full')",
+    "error?.message?.startsWith('full')",
+    '/full/.test(error.message)',
+    '/full/.exec(messageOf(error))',
+    'String(error).match(/full/)',
+    "error.message === 'the disk is full'",
+  ]
+  const harmless = ["error.code.startsWith('SQLITE_')", "error.message === ''", 'error.message.slice(1)']
+  const fileOf = (code: string): string => `export const decide = error => ${code}`
+  const folder = plant(t.testdir(), {
+    ...Object.fromEntries([...matching, ...harmless].map((code, at) => [`src/node/${at}.ts`, fileOf(code)])),
+    'src/core/foreign-texts/allowed.ts': fileOf(matching[0]),
+  })
+  const { diagnostics } = tool(folder, 'biome', ['lint', 'src', '--reporter=json']) as BiomeReport
+  t.same(
+    diagnostics
+      .filter(({ category }) => category === 'plugin')
+      .map(({ location }) => /\w+(?=\.ts)/.exec(JSON.stringify(location.path))[0])
+      .sort(),
+    Object.keys(matching),
+  )
+})
+
 interface CruiseReport {
   readonly summary: {
     readonly violations: readonly {

@@ -5,8 +5,8 @@ import { describeKind, describeState, describeWork } from '../../api/describe-ca
 import { describeProblems } from '../../api/describe-problems.ts'
 import type { NodeStatus } from '../../api/node-api.ts'
 import type { QueryStatus } from '../../api/queries-api.ts'
-import { buildAdvice } from '../../api/reader-health.ts'
 import { counted } from '../../core/counted.ts'
+import { isBuildNote } from '../../core/foreign-texts/older-releases.ts'
 import { formatDuration, formatIds } from '../../core/format.ts'
 import { levelOf } from '../../core/level.ts'
 import { controllerPartition } from '../../core/partition-of.ts'
@@ -97,6 +97,7 @@ function positionsOf(status: NodeStatus, problem: string): readonly SourcePositi
   const { queries, reactions, routes = [], loadErrors = [] } = status
   const readers = [...queries.flatMap(query => [query.building, query]), ...reactions, ...routes]
   const errors = [...loadErrors, ...readers.flatMap(reader => reader?.lastError ?? [])]
+  // biome-ignore lint/plugin: This only finds the stack of a message, to show its source.
   const quoted = errors.find(({ message, stack }) => stack && problem.indexOf(message) !== -1)
   return quoted?.stack ? findPositions(quoted.stack, quoted.message) : []
 }
@@ -106,9 +107,7 @@ const labels = { critical: 'problem:', warning: 'problem:', info: 'problem:', pa
 /** The builds of other members are known only from their notes. */
 function describeHealthy({ queries, notes = [] }: NodeStatus): string {
   const partitions = 'Every partition has its replicas and a leader'
-  const isBuilding =
-    queries.some(query => buildProgressOf(query) !== undefined) ||
-    notes.some(note => note.includes(buildAdvice))
+  const isBuilding = queries.some(query => buildProgressOf(query) !== undefined) || notes.some(isBuildNote)
   return isBuilding
     ? `${partitions}. A read model is being built.`
     : `${partitions}, and every query keeps up.`
