@@ -84,7 +84,11 @@ export function createApp(context: ServerContext, options: AppOptions): FastifyI
     schemaController: { compilersFactory: { buildValidator: noSchemas, buildSerializer: noSchemas } },
   })
   const inTurn = createRequestTurns()
-  app.addHook('onRequest', (_request, _reply, done) => inTurn(done))
+  app.addHook('onRequest', ({ raw }, _reply, done) => {
+    // If this request is authenticated at once, those that are pipelined behind it need no room in the share.
+    if (heldOf(raw)?.connection.share.name === 'http') done()
+    else inTurn(done)
+  })
   logCalls(app, { log: context.log, isOn: options.isLogged })
   app.setErrorHandler((error, request, reply) => {
     const known = toKnownError(error, request.headers['content-type'])

@@ -53,6 +53,8 @@ export interface Place {
 }
 
 const checkIntervalMs = 100
+/** Ending thousands of clients at once would stall the node. */
+const stalledPerCheckMax = 128
 const stalledMs = 2000
 /** A client that holds less than every waiter has not caused the shortage, and may pause for longer. */
 const bystanderStalledMs = 10_000
@@ -206,20 +208,23 @@ export class FairPool {
         if (nowMs - Math.max(servedMs, place.enteredMs) >= waitMs) this.#refuse(place, 'timeout')
         else demand += place.cost
     // After a pause of this process, every client looks stalled.
-    if (nowMs - dueMs < stalledMs / 2) this.#dropStalled(max - demand)
+    if (nowMs - dueMs < stalledMs / 2) this.#dropStalled(max - demand, stalledPerCheckMax)
     this.#displace(nowMs)
     this.#admit()
     this.#enforce()
   }
 
-  #dropStalled(total: number): void {
+  #dropStalled(total: number, countMax = Number.POSITIVE_INFINITY): void {
     const nowMs = this.#clock.now()
     const leastHeld = this.#waiting.size === 0 ? this.limits.floor : this.#neediest().held
+    let count = 0
     for (const group of this.#byHolding()) {
       const graceMs = group.held < leastHeld ? bystanderStalledMs : stalledMs
       for (const place of group.places) {
-        if (this.#totals.held <= total) return
-        if (nowMs - (place.holder.stalledSinceMs() ?? nowMs) >= graceMs) this.#drop(place, 'stalled')
+        if (this.#totals.held <= total || count >= countMax) return
+        if (nowMs - (place.holder.stalledSinceMs() ?? nowMs) < graceMs) continue
+        count += 1
+        this.#drop(place, 'stalled')
       }
     }
   }

@@ -1,5 +1,5 @@
 // Puts a share in front of a TCP server: every connection and request is charged before the server's own listeners see it.
-import type { IncomingMessage, RequestListener, Server, ServerResponse } from 'node:http'
+import { type IncomingMessage, type RequestListener, type Server, type ServerResponse, setMaxIdleHTTPParsers } from 'node:http'
 import type { Http2ServerRequest, ServerHttp2Session } from 'node:http2'
 import type { Socket } from 'node:net'
 import { type TLSSocket, Server as TlsServer } from 'node:tls'
@@ -15,10 +15,13 @@ import { PacedStarts } from './paced-starts.ts'
 
 /** As many as the streams of HTTP/2. On `--http`, the first of any number may turn out to be authenticated. */
 const pipelinedMax = { web: 256, http: Number.POSITIVE_INFINITY }
+/** Node keeps 1,000 parsers for reuse, each with the last headers that it has read. */
+const idleParsersMax = 64
 
 /** Call it after the server has all its listeners. The result closes the connections that are waiting. */
 export function guardListener(server: Server, share: ListenerShare, isProxy: IsProxy): Cancel {
   const { memory } = share
+  setMaxIdleHTTPParsers(idleParsersMax)
   const isTls = server instanceof TlsServer
   const accept = takeListeners<[Socket]>(server, 'connection')
   const serve = takeListeners<Parameters<RequestListener>>(server, 'request')
@@ -47,6 +50,7 @@ export function guardListener(server: Server, share: ListenerShare, isProxy: IsP
     const ends = endsOf(socket)
     const connection = new HeldConnection(socket, {
       share,
+      starts,
       group,
       isFromProxy,
       isTls,
@@ -76,7 +80,7 @@ export function guardListener(server: Server, share: ListenerShare, isProxy: IsP
       return void connection.refusePipelined()
     const named = connection.isFromProxy ? readForwarded(request, isProxy).address : undefined
     const group = named === undefined ? connection.group : addressGroupOf(named)
-    const held = new HeldRequest(request, response, { connection, group, starts, serve: handle })
+    const held = new HeldRequest(request, response, { connection, group, serve: handle })
     held.open(stream === undefined ? hasBody(request) : !stream.endAfterHeaders)
   }
 

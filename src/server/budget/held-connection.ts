@@ -4,13 +4,17 @@ import type { Socket } from 'node:net'
 import { headerBytesMax } from '../http-limits.ts'
 import type { Holder, Place } from './fair-pool.ts'
 import { kib, type ListenerShare } from './listener-share.ts'
+import type { PacedStarts } from './paced-starts.ts'
 import { UploadWindow } from './upload-window.ts'
 
 /** Estimates of the resident memory. A handshake includes the longest greeting that OpenSSL accepts. */
 const bytesByPhase = { plain: 5 * kib, handshake: 160 * kib, tls: 56 * kib, http2: 88 * kib }
+const handshakeWeight = 16
 const waitingBytes = 3 * kib
 /** A request in progress, without its headers and bodies. */
 export const requestBytes = 20 * kib
+/** A byte in transit also exists as a copy: encrypted, in a route's thread, or as garbage. */
+export const copies = 2
 
 /** What a connection needs to know about its requests. */
 export interface RequestOnConnection {
@@ -21,6 +25,7 @@ export interface RequestOnConnection {
 
 export class HeldConnection implements Holder {
   readonly share: ListenerShare
+  readonly starts: PacedStarts
   readonly group: string
   readonly isFromProxy: boolean
   readonly requests = new Set<RequestOnConnection>()
@@ -44,9 +49,10 @@ export class HeldConnection implements Holder {
 
   constructor(
     socket: Socket,
-    init: Pick<HeldConnection, 'share' | 'group' | 'isFromProxy'> & { isTls: boolean; serve(): void },
+    init: Pick<HeldConnection, 'share' | 'starts' | 'group' | 'isFromProxy'> & { isTls: boolean; serve(): void },
   ) {
     this.share = init.share
+    this.starts = init.starts
     this.group = init.group
     this.isFromProxy = init.isFromProxy
     this.#socket = socket
@@ -73,7 +79,16 @@ export class HeldConnection implements Holder {
     this.update()
   }
 
+  get weight(): number {
+    return this.#phase === 'handshake' ? handshakeWeight : 1
+  }
+
   start(): void {
+    this.#idleSinceMs = performance.now()
+    this.starts.add(this)
+  }
+
+  run(): void {
     this.#idleSinceMs = performance.now()
     if (!this.isDestroyed) this.#serve()
   }
@@ -164,11 +179,13 @@ export class HeldConnection implements Holder {
   /** An idle connection pays for its next request, which therefore never waits. */
   #cost(): number {
     const own = bytesByPhase[this.#phase] + (this.requests.size === 0 ? requestBytes : 0)
-    const buffered = this.#headBytes + (this.#debt?.bytes ?? 0) + (this.uploads?.reservedBytes ?? 0)
+    // The parser copies an incomplete header whenever it grows.
+    const buffered = 3 * this.#headBytes + copies * (this.#debt?.bytes ?? 0) + (this.uploads?.reservedBytes ?? 0)
     return Math.max(own + buffered, this.share.connectionBytesMin)
   }
 
   #close(): void {
+    this.starts.delete(this)
     for (const request of this.requests) request.close()
     this.share.memory.release(this.#place)
   }

@@ -7,12 +7,14 @@ import type { RouteTransfer } from '../../api/routes-api.ts'
 import type { Cancel } from '../../core/clock.ts'
 import type { StreamKind, UnsentAccount } from '../../core/unsent-bytes.ts'
 import type { Holder, Place } from './fair-pool.ts'
-import { type HeldConnection, requestBytes } from './held-connection.ts'
+import { copies, type HeldConnection, requestBytes } from './held-connection.ts'
 import { increase, kib, mib, type Payer } from './listener-share.ts'
-import type { PacedStarts } from './paced-starts.ts'
 
-/** A request that has been parsed, but not started. */
-const waitingBytes = 6 * kib
+/**
+ * Further requests on a connection can all arrive, or end, in one turn of the event loop. They cost enough that even a
+ * large share holds no more than this.
+ */
+const furtherRequestsMax = { pipelined: 2048, multiplexed: 16_384 }
 /** A body that was read is assumed to be kept, up to the default limit of a route. A longer one is usually streamed. */
 const keptBytesMax = mib
 /** The objects of one chunk or one header. */
@@ -35,25 +37,25 @@ export const heldOf = (request: Counted): HeldRequest | undefined => request[hel
 export interface HeldRequestInit {
   readonly connection: HeldConnection
   readonly group: string
-  readonly starts: PacedStarts
   readonly serve: (request: IncomingMessage, response: ServerResponse) => void
 }
 
 export class HeldRequest implements Holder, Payer, RouteTransfer {
   readonly connection: HeldConnection
   readonly group: string
+  readonly weight = 1
   /** It has waited in vain, and must be answered with OVERLOADED. */
   isRefused = false
   /** The bound on open files covers the response. */
   isFile = false
   readonly #request: Counted
   readonly #response: ServerResponse
-  readonly #init: HeldRequestInit
+  readonly #serve: HeldRequestInit['serve']
   readonly #place: Place
   #state: 'waiting' | 'running' | 'closed' = 'waiting'
   /** A request that starts later must not join the trace of the one that makes room. */
   #context: AsyncResource | undefined
-  #ownBytes: number
+  readonly #ownBytes: number
   #bodyBytes = 0
   #responseBytes = 0
   #lastWriteBytes = 0
@@ -68,15 +70,18 @@ export class HeldRequest implements Holder, Payer, RouteTransfer {
     this.group = group
     this.#request = request
     this.#response = response
-    this.#init = init
+    this.#serve = init.serve
     request[heldField] = this
-    this.#ownBytes = response.socket === null ? waitingBytes : requestBytes
-    // The headers are copied for a route's thread.
-    for (const text of request.rawHeaders) this.#ownBytes += itemBytes / 2 + 2 * text.length
-    if (request.stream === undefined) this.#ownBytes += 2 * (request.url?.length ?? 0)
-    const isForced = request.stream === undefined || connection.requests.size === 0
-    const discount = requestBytes - waitingBytes
-    this.#place = connection.share.memory.enter(group, this, this.#ownBytes, { discount, isForced })
+    const { memory } = connection.share
+    const isFirst = connection.requests.size === 0
+    const countMax = furtherRequestsMax[request.stream === undefined ? 'pipelined' : 'multiplexed']
+    const baseBytes = Math.max(requestBytes, isFirst ? 0 : Math.ceil(memory.limits.max / countMax))
+    let headBytes = request.url?.length ?? 0
+    for (const text of request.rawHeaders) headBytes += itemBytes / 4 + text.length
+    this.#ownBytes = baseBytes + copies * headBytes
+    // A request that has not started holds about half as much.
+    const how = { discount: baseBytes >> 1, isForced: isFirst || request.stream === undefined }
+    this.#place = memory.enter(group, this, this.#ownBytes, how)
     connection.requests.add(this)
     ;(request.stream ?? response).on('close', () => this.close())
   }
@@ -88,13 +93,13 @@ export class HeldRequest implements Holder, Payer, RouteTransfer {
     this.connection.update()
     this.#update()
     // A pipelined request waits until the connection is free for its response.
-    if (this.#response.socket === null) this.#response.once('socket', () => this.#takeConnection())
+    if (this.#response.socket === null) this.#response.once('socket', () => this.start())
     else if (this.#place.state === 'held') this.start()
     if (this.#state === 'waiting') this.#context = new AsyncResource('glyn:request')
   }
 
   start(): void {
-    this.#init.starts.add(this)
+    this.connection.starts.add(this)
   }
 
   /** Passes the request to the server. */
@@ -103,8 +108,8 @@ export class HeldRequest implements Holder, Payer, RouteTransfer {
     this.#state = 'running'
     this.connection.refusals = 0
     if (this.#isReceiving) this.#progressMs = performance.now()
-    if (this.#context === undefined) this.#init.serve(this.#request, this.#response)
-    else this.#context.runInAsyncScope(this.#init.serve, undefined, this.#request, this.#response)
+    if (this.#context === undefined) this.#serve(this.#request, this.#response)
+    else this.#context.runInAsyncScope(this.#serve, undefined, this.#request, this.#response)
   }
 
   refuse(why: 'timeout' | 'overflow'): void {
@@ -175,22 +180,16 @@ export class HeldRequest implements Holder, Payer, RouteTransfer {
     if (stream?.rstCode && this.#lastWriteBytes > 0) connection.owe(this.#lastWriteBytes)
     this.#releaseUnsent()
     connection.uploads?.end(this)
-    this.#init.starts.delete(this)
+    this.connection.starts.delete(this)
     // A client can open and reset any number of streams within one turn of the event loop.
     if (stream === undefined || this.#place.state === 'waiting') connection.share.memory.release(this.#place)
-    else this.#init.starts.afterTurn(() => connection.share.memory.release(this.#place))
+    else this.connection.starts.afterTurn(() => connection.share.memory.release(this.#place))
     connection.remove(this)
-  }
-
-  #takeConnection(): void {
-    this.#ownBytes += requestBytes - waitingBytes
-    this.#update()
-    this.start()
   }
 
   #update(): void {
     const responseBytes = this.isFile ? 0 : this.#responseBytes
-    this.connection.share.memory.resize(this.#place, this.#ownBytes + this.#bodyBytes + responseBytes)
+    this.connection.share.memory.resize(this.#place, this.#ownBytes + copies * (this.#bodyBytes + responseBytes))
   }
 
   /** Counts unsent bytes until the result is called or the request ends. Responses share the bytes of one `message`. */

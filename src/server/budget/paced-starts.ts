@@ -1,33 +1,39 @@
-// Limits the requests of strangers that start in one turn of the event loop, so that a burst cannot delay Raft's heartbeats.
+// Limits the work that strangers start in one turn of the event loop, so that a burst cannot delay Raft's heartbeats.
 import { nativeImmediate } from '../../time/native-timers.ts'
 
-const startsPerTurnMax = 256
+const weightPerTurnMax = 256
 
 interface Runnable {
+  /** The CPU time of its start, compared to that of a request. */
+  readonly weight: number
   run(): void
 }
 
 export class PacedStarts {
   readonly #postponed = new Set<Runnable>()
   #afterTurn: (() => void)[] = []
-  #started = 0
+  #weight = 0
   #isScheduled = false
 
   /** Runs it at once, or in a later turn, in the order of arrival. */
-  add(request: Runnable): void {
-    this.#schedule()
-    this.#started += 1
-    if (this.#started > startsPerTurnMax || this.#postponed.size > 0) this.#postponed.add(request)
-    else request.run()
+  add(work: Runnable): void {
+    if (this.#postponed.size === 0 && this.#fits(work)) work.run()
+    else this.#postponed.add(work)
   }
 
-  delete(request: Runnable): void {
-    this.#postponed.delete(request)
+  delete(work: Runnable): void {
+    this.#postponed.delete(work)
   }
 
   afterTurn(action: () => void): void {
     this.#schedule()
     this.#afterTurn.push(action)
+  }
+
+  #fits({ weight }: Runnable): boolean {
+    this.#schedule()
+    this.#weight += weight
+    return this.#weight <= weightPerTurnMax
   }
 
   #schedule(): void {
@@ -39,12 +45,11 @@ export class PacedStarts {
     const actions = this.#afterTurn
     this.#afterTurn = []
     this.#isScheduled = false
-    this.#started = 0
-    for (const request of this.#postponed) {
-      this.#schedule()
-      if (++this.#started > startsPerTurnMax) break
-      this.#postponed.delete(request)
-      request.run()
+    this.#weight = 0
+    for (const work of this.#postponed) {
+      if (!this.#fits(work)) break
+      this.#postponed.delete(work)
+      work.run()
     }
     for (const action of actions) action()
   }
