@@ -1,5 +1,11 @@
 // Puts a share in front of a TCP server: every connection and request is charged before the server's own listeners see it.
-import { type IncomingMessage, type RequestListener, type Server, type ServerResponse, setMaxIdleHTTPParsers } from 'node:http'
+import {
+  type IncomingMessage,
+  type RequestListener,
+  type Server,
+  type ServerResponse,
+  setMaxIdleHTTPParsers,
+} from 'node:http'
 import type { Http2ServerRequest, ServerHttp2Session } from 'node:http2'
 import type { Socket } from 'node:net'
 import { type TLSSocket, Server as TlsServer } from 'node:tls'
@@ -33,12 +39,13 @@ export function guardListener(server: Server, share: ListenerShare, isProxy: IsP
   const unmetered = new Set<HeldConnection>()
   let newest: HeldConnection | undefined
 
-  function meterHeads(connection: HeldConnection, socket: Socket): void {
+  function readHttp1(connection: HeldConnection, socket: Socket): void {
     if ((unmetered.size + 1) * headerBytesMax > memory.limits.max / 8) connection.meterHeads()
     else {
       unmetered.add(connection)
       socket.once('close', () => unmetered.delete(connection))
     }
+    socket.resume()
   }
 
   function onConnection(socket: Socket): void {
@@ -56,9 +63,7 @@ export function guardListener(server: Server, share: ListenerShare, isProxy: IsP
       isTls,
       serve() {
         accept(socket)
-        if (isTls) return
-        meterHeads(connection, socket)
-        socket.resume()
+        if (!isTls) readHttp1(connection, socket)
       },
     })
     byEnds.set(ends, connection)
@@ -106,7 +111,7 @@ export function guardListener(server: Server, share: ListenerShare, isProxy: IsP
   })
   server.on('secureConnection', (socket: TLSSocket) => {
     if (newest === undefined) socket.destroy()
-    else if (socket.alpnProtocol !== 'h2') meterHeads(newest, socket)
+    else if (socket.alpnProtocol !== 'h2') readHttp1(newest, socket)
     newest = undefined
   })
   return () => {

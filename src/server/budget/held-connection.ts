@@ -49,7 +49,10 @@ export class HeldConnection implements Holder {
 
   constructor(
     socket: Socket,
-    init: Pick<HeldConnection, 'share' | 'starts' | 'group' | 'isFromProxy'> & { isTls: boolean; serve(): void },
+    init: Pick<HeldConnection, 'share' | 'starts' | 'group' | 'isFromProxy'> & {
+      isTls: boolean
+      serve(): void
+    },
   ) {
     this.share = init.share
     this.starts = init.starts
@@ -180,7 +183,8 @@ export class HeldConnection implements Holder {
   #cost(): number {
     const own = bytesByPhase[this.#phase] + (this.requests.size === 0 ? requestBytes : 0)
     // The parser copies an incomplete header whenever it grows.
-    const buffered = 3 * this.#headBytes + copies * (this.#debt?.bytes ?? 0) + (this.uploads?.reservedBytes ?? 0)
+    const buffered =
+      3 * this.#headBytes + copies * (this.#debt?.bytes ?? 0) + (this.uploads?.reservedBytes ?? 0)
     return Math.max(own + buffered, this.share.connectionBytesMin)
   }
 

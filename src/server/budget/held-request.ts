@@ -189,7 +189,10 @@ export class HeldRequest implements Holder, Payer, RouteTransfer {
 
   #update(): void {
     const responseBytes = this.isFile ? 0 : this.#responseBytes
-    this.connection.share.memory.resize(this.#place, this.#ownBytes + copies * (this.#bodyBytes + responseBytes))
+    this.connection.share.memory.resize(
+      this.#place,
+      this.#ownBytes + copies * (this.#bodyBytes + responseBytes),
+    )
   }
 
   /** Counts unsent bytes until the result is called or the request ends. Responses share the bytes of one `message`. */
