@@ -100,6 +100,7 @@ export type {
   PlacementStatus,
   ProblemDetails,
   ProblemKind,
+  ProblemSubject,
   PublishedMessage,
   Readiness,
   ReadOptions,
@@ -211,6 +212,7 @@ export type {
   RemovedEvent,
   SubscriptionFilter,
 } from './core/event-filter.ts'
+export type { Fault, MachineFaultName } from './core/faults.ts'
 export type { JsonForm } from './core/json-form.ts'
 export type { Log, LogFields } from './core/log.ts'
 export type { Accepted, Outcome, Rejected } from './core/outcome.ts'

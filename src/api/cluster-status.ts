@@ -283,6 +283,7 @@ export interface ProblemDetails {
   readonly isPassing: boolean
 }
 
+/** The reader that a problem is about. */
 export interface ProblemSubject {
   /** `query`, `handler`, `process` or `consumer`. An activity counts as a handler. */
   readonly kind: string

@@ -44,6 +44,7 @@ export type {
   PlacementStatus,
   ProblemDetails,
   ProblemKind,
+  ProblemSubject,
   SharedSettings,
 } from './cluster-status.ts'
 export type {
