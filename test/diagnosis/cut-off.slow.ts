@@ -1,6 +1,9 @@
-// A node that reaches nobody suspects its own network first, and shows its last dial error.
+// A node that reaches nobody suspects its own network first, and shows its last dial error. A query is not blamed
+// for the network.
 import t from 'tap'
 import { RefusedDialError, toDialError } from '../../src/mesh/dialling/dial-error.ts'
+import { defineQuery } from '../../src/readers/query/define-query.ts'
+import { note } from '../sim/bandwidth-world.ts'
 import { counter } from '../support/counter.ts'
 import { add } from '../support/steering.ts'
 import { onVirtualTime, type World } from '../support/virtual-cluster.ts'
@@ -67,4 +70,21 @@ onRaft('a member that a certificate keeps out is not to be restarted or removed'
   t.match((await a.status()).problems, [
     /^node c .* the last attempt to dial node c failed: certificate has expired\. Renew it$/,
   ])
+})
+
+onRaft('a query behind a link that drops large packets is not told to correct its code', async (t, world) => {
+  const notes = defineQuery({ name: 'notes', init() {}, handle() {}, answer: { isUp: () => true } })
+  const options = { aggregates: [note], partitions: 1 }
+  const a = await world.start('a', options)
+  const leaf = await world.start('leaf', { ...options, role: 'query', queries: [notes] })
+  await world.advance(5000)
+  world.network.setFate(({ bytes }) => (bytes > 10_000 ? 'lost' : 2))
+  await a.execute('note', 'n', { type: 'Note', data: { bytes: 100_000 } })
+  await world.advance(90_000)
+  t.match((await leaf.status()).problems, [
+    /^query notes receives no events: .* Its code is not the cause.*node-and-disk-faults\.md#network-faults$/,
+  ])
+  world.network.setFate(() => 2)
+  await world.advance(30_000)
+  t.match(await leaf.status(), { problems: [], queries: [{ state: 'running', lag: 0 }] })
 })
