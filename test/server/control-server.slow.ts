@@ -701,7 +701,7 @@ t.test('a client asks below the path of its address, as behind a proxy', async t
   const asked: string[] = []
   const proxy = createHttpServer((request, response) => {
     asked.push(request.url ?? '')
-    response.setHeader('content-type', 'application/json').end('{}')
+    response.writeHead(200, { 'content-type': 'application/json', 'glyn-method': 'GET' }).end('{}')
   })
   await new Promise<void>(resolve => proxy.listen(0, '127.0.0.1', resolve))
   t.teardown(() => proxy.close())
