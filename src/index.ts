@@ -142,7 +142,7 @@ export type {
 } from './api/story-api.ts'
 export type { Ticket } from './api/ticket-api.ts'
 export type { NewToken, TokenStatus, TokensApi } from './api/tokens-api.ts'
-export type { UserLimits } from './api/users-api.ts'
+export type { UserLimits, VisitorLimits } from './api/users-api.ts'
 export type {
   JsonUpdate,
   WatchApi,
@@ -249,8 +249,9 @@ export {
   type JwtAlgorithm,
   type JwtOptions,
   type UsersDefinition,
+  type VisitorsDefinition,
 } from './features/users/define-users.ts'
-export type { Allow, Grant, GrantedIds, Grants, IdSelector } from './features/users/grants.ts'
+export type { Allow, Grant, GrantedIds, Grants, IdSelector, PublicAllow } from './features/users/grants.ts'
 export type { LogStoreChoice } from './log-engine/log-choice.ts'
 export { postgresLog } from './log-engine/postgres/postgres-log.ts'
 export { createNode } from './node/create-node.ts'

@@ -42,6 +42,8 @@ export interface Operation {
    * `src/features/users/README.md` lists.
    */
   readonly isForUsers?: true
+  /** Visitors may call the route too, on the public listener. Only for routes of questions that have `isForUsers`. */
+  readonly isForVisitors?: true
   readonly summary: string
   readonly description?: string
   readonly parameters?: readonly Parameter[]

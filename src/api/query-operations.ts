@@ -55,6 +55,7 @@ export const queryOperations = {
     group: 'queries',
     right: 'query',
     isForUsers: true,
+    isForVisitors: true,
     summary: 'Asks a query, with the parameters in the query string',
     parameters: [
       {
@@ -76,6 +77,7 @@ export const queryOperations = {
     group: 'queries',
     right: 'query',
     isForUsers: true,
+    isForVisitors: true,
     summary: 'Asks a query, with the parameters in the body',
     ...everydayCalls['POST /v1/queries/:name/:question'],
     body: { json: parameters },

@@ -29,27 +29,49 @@ export interface UserLimits {
   readonly timeoutMs: number
 }
 
-/** One verified JWT. Its methods apply the current rules, so a stream notices a change. */
-export interface UserSession {
+/**
+ * The limits that the visitors of one client address share on each node. They mean the same as for a user, and have the same
+ * defaults, except for `concurrentRequests` (4), `watches` (200) and `bytesPerSecond` (65,536).
+ */
+export type VisitorLimits = Omit<UserLimits, 'jwtBytes'>
+
+interface Permitted {
+  /** The permissions that depend on no aggregate's state. */
+  readonly rights: Rights
+  /** The permissions that the user would have if every condition held. They can only rule a call out. */
+  readonly possibleRights: Rights
+  readonly limits: Required<UserLimits>
+}
+
+/** Users and visitors both have a session, so they pass the same checks. Commands and routes accept only a `UserSession`. */
+export type EndUserSession = UserSession | VisitorSession
+
+/** The callers of one client address that send no credentials to the public listener. */
+export interface VisitorSession extends SessionChecks {
+  readonly type: 'visitor'
+  /** Throws if the rules do not load. */
+  current(): Permitted
+}
+
+/** One verified JWT. */
+export interface UserSession extends SessionChecks {
+  readonly type: 'user'
   readonly subject: string
   /** The prefix under which the user's command ids are stored. */
   readonly commandIdScope: string
   /** Throws once the JWT has expired or lost its key, or if the rules refuse the user. */
-  current(): {
-    readonly user: User
-    /** The permissions that depend on no aggregate's state. */
-    readonly rights: Rights
-    /** The permissions that the user would have if every condition held. They can only rule a call out. */
-    readonly possibleRights: Rights
-    readonly limits: Required<UserLimits>
-  }
+  current(): Permitted & { readonly user: User }
+  /** Returns how long a check of this call holds that has just succeeded. It is infinite if no aggregate's state grants the call. */
+  holdsMs(call: UserCall): number
+}
+
+/** The methods of a session apply the current rules, so a stream notices a change. */
+interface SessionChecks {
   /**
    * Returns the permissions with which to check this call, including those that depend on an aggregate's state. Throws like
    * `current`, or UNAVAILABLE if that state cannot be loaded. With `isOptional`, a recent state is enough to leave one out.
    */
   rightsFor(call: UserCall, options?: { readonly isOptional: boolean }): Rights | Promise<Rights>
-  /** Returns how long a check of this call holds that has just succeeded. It is infinite if no aggregate's state grants the call. */
-  holdsMs(call: UserCall): number
   /** Runs `work` within `concurrentRequests`, and passes it the time that is left. Throws OVERLOADED. */
   inTurn<Result>(wait: TurnWait, work: (timeoutMs: number) => Promise<Result>): Promise<Result>
   /** Counts a request. Throws OVERLOADED with `details.retryAfterMs`. */
@@ -65,6 +87,9 @@ export type Quota = 'requests' | 'bytes' | 'watchStarts'
 export interface TurnWait {
   readonly timeoutMs: number
   readonly signal?: AbortSignal | undefined
+  /** For a question: its query, and the position token that it waits for. They select the queue that visitors share. */
+  readonly query?: string | undefined
+  readonly after?: string | undefined
 }
 
 export interface DevelopmentSignIn {
@@ -84,6 +109,8 @@ export type SignIn = (request: DevelopmentSignIn) => Promise<SignedJwt>
 export interface SignedInUsers {
   /** Returns a known session at once. Throws UNAUTHORIZED, or UNAVAILABLE if the JWT cannot be verified now. */
   sessionOf(jwt: string): UserSession | Promise<UserSession>
+  /** Returns undefined if the rules grant visitors nothing. Throws UNAVAILABLE if they do not load. */
+  visitorAt(addressGroup: string): VisitorSession | undefined
   /** Returns the origins whose pages may send JWTs. */
   origins(): readonly string[]
   /** Makes the node accept development JWTs, and returns the function that signs them. Only `dev` calls it. */
@@ -95,6 +122,9 @@ export const usersField = Symbol('users')
 /** Returns undefined if users are switched off. */
 export const usersOf = (node: object): SignedInUsers | undefined =>
   (node as { readonly [usersField]?: SignedInUsers })[usersField]
+
+/** The option of `watchJson` that marks the watch of a visitor. Those watches have limits of their own. */
+export const ofVisitor = Symbol('of a visitor')
 
 /** A check that the user may send a command. */
 export interface Permit {

@@ -47,6 +47,7 @@ export const watchOperations = {
     group: 'queries',
     right: 'query',
     isForUsers: true,
+    isForVisitors: true,
     summary: 'Watches the answer to a question, as server-sent events',
     description:
       'Each message is the whole answer, and its id is the position token of that answer. `event: token` has a newer id for an unchanged answer. `event: failure` carries the error that ends the stream. The response begins with the first answer, so earlier errors have their usual status.',
@@ -96,6 +97,7 @@ export const watchOperations = {
     right: 'query',
     isCheckedByItem: true,
     isForUsers: true,
+    isForVisitors: true,
     summary: 'Watches the answers to several questions, in one stream of server-sent events',
     description:
       'Each watch is authorised and fails separately. `event: failure` ends all of them, for example when the JWT expires. To change the list, close the stream and send the new list to any node, with the last `token`, `history` and `digest` of each watch.',

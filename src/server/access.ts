@@ -195,12 +195,12 @@ function identify(request: FastifyRequest, access: Access): Pending<Caller> {
 }
 
 /** Identifies the caller by its access token or, if it sends none, by its client certificate. */
-function ofCredentials(request: FastifyRequest, { tokenHash, callers }: Access): Pending<Caller> {
+function ofCredentials(request: FastifyRequest, { tokenHash, callers, users }: Access): Pending<Caller> {
   const sent = bearerOf(request)
   if (sent === undefined) {
     const { socket } = request.raw
     const holder = socket instanceof TLSSocket ? ofCertificate(socket, callers) : null
-    return holder ?? (tokenHash === undefined ? onThisMachine : refuseMissingToken())
+    return holder ?? (tokenHash === undefined ? onThisMachine : refuseMissingToken(users))
   }
   const supplied = withoutQuotes(sent)
   const hash = hashOfToken(supplied)
@@ -212,10 +212,11 @@ function ofCredentials(request: FastifyRequest, { tokenHash, callers }: Access):
   return whenReady(found, caller => caller ?? refuseUnknownToken())
 }
 
-function refuseMissingToken(): never {
+function refuseMissingToken(users: Access['users']): never {
+  const ofUsers = users === undefined ? '' : '. A user must sign in. Only --web serves visitors'
   throw new GlynError(
     'UNAUTHORIZED',
-    'this node requires an access token, and the request has none. Send it as authorization: Bearer <token>. For the CLI, set GLYN_HTTP_TOKEN or --http-token-file',
+    `this node requires an access token, and the request has none. Send it as authorization: Bearer <token>. For the CLI, set GLYN_HTTP_TOKEN or --http-token-file${ofUsers}`,
   )
 }
 

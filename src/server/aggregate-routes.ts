@@ -19,7 +19,7 @@ import { parsePositive } from './parse-parameter.ts'
 import type { Pending } from './pending.ts'
 import { type ReadAhead, readAhead } from './read-ahead.ts'
 import type { ServerContext } from './server-context.ts'
-import { authorize } from './users/user-caller.ts'
+import { authorize, notGranted } from './users/user-caller.ts'
 import { executeAsUser } from './users/user-commands.ts'
 import { createStreamSignal } from './users/user-streams.ts'
 
@@ -110,6 +110,7 @@ export async function executeCommand(
     if (command === acceptLossCommand) caller.check('operate', { about: {} })
     const target = asked
     const { session } = caller
+    if (session?.type === 'visitor') throw notGranted(session, 'send commands')
     const execute = async (sent: ExecuteOptions): Promise<Outcome> => {
       const input = [type, id, { type: command, data }, sent] as const
       if (before === undefined || session !== undefined) return await target.execute(...input)

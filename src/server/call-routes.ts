@@ -46,8 +46,12 @@ export function addCallRoutes(app: FastifyInstance, context: ServerContext): voi
         if (jsonMethod !== undefined) {
           const [name, question, sent] = args as [string, string, Fields]
           const { parameters, check } = await grantQuestion(caller, { name, question, parameters: sent })
-          const json = await readInTurn(caller, input.options, check, limited =>
-            node[jsonMethod](name, question, parameters, limited),
+          const json = await readInTurn(
+            caller,
+            input.options,
+            check,
+            limited => node[jsonMethod](name, question, parameters, limited),
+            name,
           )
           return reply.type('application/json').send(json)
         }
@@ -219,8 +223,12 @@ export function addQueryRoute(app: FastifyInstance, context: ServerContext): voi
     const caller = callerOf(request)
     const { parameters, check } = await grantQuestion(caller, asked)
     const options = { ...readParameters(request, ownParameters), signal: createCallSignal(reply) }
-    const json = await readInTurn(caller, options, check, limited =>
-      context.node().queryJson(name, question, parameters, limited),
+    const json = await readInTurn(
+      caller,
+      options,
+      check,
+      limited => context.node().queryJson(name, question, parameters, limited),
+      name,
     )
     reply.type('application/json')
     return json

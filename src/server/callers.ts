@@ -1,7 +1,7 @@
-// Callers and their permissions. A caller holds a named token, is a signed-in user, or is unnamed and has full access.
+// Callers and their permissions. A caller holds a named token, is a signed-in user or a visitor, or is unnamed and has full access.
 import type { FastifyRequest } from 'fastify'
 import type { NodeApi } from '../api/node-api.ts'
-import type { UserSession } from '../api/users-api.ts'
+import type { EndUserSession } from '../api/users-api.ts'
 import type { Metadata } from '../core/command.ts'
 import { GlynError, hasCode } from '../core/errors.ts'
 import { concealIdentity } from '../core/history-identity.ts'
@@ -28,8 +28,8 @@ export interface Caller {
   readonly name: string | null
   /** True for the holder of a restricted ticket. `name` is then that of the token that issued the ticket. */
   readonly isRestricted?: true
-  /** Present for a signed-in user. */
-  readonly session?: UserSession
+  /** Present for a signed-in user, and for a visitor. */
+  readonly session?: EndUserSession
   /** Returns the permissions in their textual form. */
   rights(): readonly string[]
   /** Full access includes managing tokens and setting reserved metadata. */

@@ -1,5 +1,6 @@
 // Opens one watch for the caller of a request. Every route that serves live answers gets them here.
 import type { FastifyRequest } from 'fastify'
+import { ofVisitor } from '../api/users-api.ts'
 import type { JsonUpdate, WatchOptions } from '../api/watch-api.ts'
 import { coversToken } from '../core/token.ts'
 import { interruptible } from '../time/interruptible.ts'
@@ -35,11 +36,11 @@ export function openWatch(
     const { parameters, check } = await grantQuestion(caller, asked)
     ended.throwIfAborted()
     const lost = new AbortController()
-    let limited = { ...options, signal: ended }
+    let limited = { ...options, signal: ended, [ofVisitor]: session?.type === 'visitor' }
     if (session !== undefined) {
       ended.addEventListener('abort', () => lost.abort())
       guardStream(session, { signal: ended, check, onLost: error => lost.abort(error) })
-      limited = { ...options, signal: lost.signal, timeoutMs: limitTimeout(session, options.timeoutMs) }
+      limited = { ...limited, signal: lost.signal, timeoutMs: limitTimeout(session, options.timeoutMs) }
     }
     let awaited = tokenUpdatesUntil
     for await (const update of context.node().watchJson(asked.name, asked.question, parameters, limited)) {

@@ -132,6 +132,7 @@ function describeOperation(operation: Operation, route: string): object {
       description,
       describeRight(right),
       operation.isForUsers && 'Also accepts the JWT of a signed-in user.',
+      operation.isForVisitors && 'On the public listener, a public question needs no credentials.',
     ]
       .filter(text => text !== undefined)
       .join(' '),

@@ -18,6 +18,7 @@ import type { ClientStream } from './client-stream.ts'
 import { openWatch } from './open-watch.ts'
 import type { ServerContext } from './server-context.ts'
 import { checkNesting } from './users/user-input.ts'
+import { endUserOf } from './users/user-requests.ts'
 import { describeFailure, keepAlive, type RunningWatches, writeAnswer } from './watch-stream.ts'
 
 /** A client's new request can overtake the end of its previous one, whose watches still count against the limits. */
@@ -51,7 +52,7 @@ export function addSharedWatchRoute(
       if (watch >= shared.watchesMax)
         throw new GlynError(
           'OVERLOADED',
-          `a user may have ${shared.watchesMax} watches open on a node. End some of them`,
+          `a ${endUserOf(request)} may have ${shared.watchesMax} watches open on a node. End some of them`,
           { details: { limit: 'watches' } },
         )
       checkNesting(request, wanted.parameters ?? '')
@@ -74,8 +75,8 @@ export function addSharedWatchRoute(
         await response.flushed(signal)
       }
     } catch (error) {
-      // Expired credentials concern the request, and the client renews them for all watches.
-      if (hasCode(error, 'UNAUTHORIZED')) stop.abort(error)
+      // Expired credentials concern the request, and the client renews them for all watches. A visitor has none.
+      if (hasCode(error, 'UNAUTHORIZED') && endUserOf(request) !== 'visitor') stop.abort(error)
       if (signal.aborted) return
       context.audit.refused(request, error)
       response.write(

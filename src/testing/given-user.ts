@@ -24,6 +24,7 @@ import {
   candidatesFor,
   checkUsers,
   createLocalIssuer,
+  toPublicRights,
   type UsersDefinition,
 } from '../features/users/index.ts'
 import type { AnyQuery } from '../readers/query/define-query.ts'
@@ -37,23 +38,23 @@ export interface GivenClaims {
 }
 
 /** Assertions about single calls. Each throws an AssertionError, or returns the user for further assertions. */
-export interface CallAssertions {
+export interface CallAssertions<Given = GivenUser> {
   /** Asserts whether the user may send this command. */
   execute<Target extends AnyAggregate | string>(
     aggregate: Target,
     id: string,
     command: Target extends AnyAggregate ? CommandOf<Target>['type'] : string,
-  ): GivenUser
+  ): Given
   /** Asserts whether the user may read the state. */
-  load(aggregate: AnyAggregate | string, id: string): GivenUser
+  load(aggregate: AnyAggregate | string, id: string): Given
   /** Asserts whether the user may read the events. */
-  events(aggregate: AnyAggregate | string, id: string): GivenUser
+  events(aggregate: AnyAggregate | string, id: string): Given
   /** Asserts whether the user may ask this question. As on a node, the parameters pass through its schema. */
   query<Target extends AnyQuery, Question extends QuestionOf<Target>>(
     query: Target,
     question: Question,
     parameters: ParametersOf<Target, Question>,
-  ): GivenUser
+  ): Given
 }
 
 /** A signed-in user under test. */
@@ -72,19 +73,34 @@ export interface GivenUser {
   ): GivenUser
 }
 
+/** A visitor under test. */
+export interface GivenVisitor {
+  /** Asserts that a call is allowed. */
+  readonly may: CallAssertions<GivenVisitor>
+  /** Asserts that a call is refused. */
+  readonly mayNot: CallAssertions<GivenVisitor>
+}
+
+/** Applies the rules to a visitor, who is not signed in and has only the grants of `public`. */
+export function givenUser(users: UsersDefinition, claims: null): GivenVisitor
 /**
  * Applies the rules to a user with these claims, as a node does after verifying the JWT. Throws FORBIDDEN if the claims do
  * not match their schema, and PLUGIN_FAILED if `may` fails. An assertion throws PLUGIN_FAILED if a condition fails.
  */
-export function givenUser(users: UsersDefinition, claims: GivenClaims): GivenUser {
-  const applied = applyRules(checkUsers(users), { ...asJson(checkSubject(claims)), iss: users.jwt.issuer })
-  return withStates(applied, [])
+export function givenUser(users: UsersDefinition, claims: GivenClaims): GivenUser
+export function givenUser(users: UsersDefinition, claims: GivenClaims | null): GivenVisitor {
+  const rules = checkUsers(users)
+  if (claims === null)
+    return withStates({ user: undefined, rights: toPublicRights(rules.public), conditional: [] }, [])
+  return withStates(applyRules(rules, { ...asJson(checkSubject(claims)), iss: rules.jwt.issuer }), [])
 }
 
 function withStates(
-  applied: ReturnType<typeof applyRules>,
+  applied: Pick<ReturnType<typeof applyRules>, 'rights' | 'conditional'> & {
+    readonly user: User | undefined
+  },
   states: readonly { readonly type: string; readonly id: string; readonly state: unknown }[],
-): GivenUser {
+): GivenVisitor {
   const { user, rights, conditional } = applied
 
   function rightsFor(call: UserCall): Rights {
@@ -98,10 +114,10 @@ function withStates(
     return granted.map(({ permission }) => permission)
   }
 
-  function assertions(expected: boolean): CallAssertions {
-    const assert = (actual: boolean, what: string, why = ''): GivenUser => {
+  function assertions(expected: boolean): CallAssertions<GivenVisitor> {
+    const assert = (actual: boolean, what: string, why = ''): GivenVisitor => {
       if (actual === expected) return given
-      const message = `${user.subject} ${actual ? 'may' : 'may not'} ${what}${why}`
+      const message = `${user?.subject ?? 'a visitor'} ${actual ? 'may' : 'may not'} ${what}${why}`
       throw new AssertionError({ message, actual, expected, operator: expected ? 'may' : 'mayNot' })
     }
     const onAggregate = (
@@ -109,7 +125,7 @@ function withStates(
       what: string,
       aggregate: AnyAggregate | string,
       rest: About,
-    ): GivenUser => {
+    ): GivenVisitor => {
       const about = { type: typeOf(aggregate), ...rest }
       return assert(covers(rightsFor({ verb, about }), verb, { about }), `${what} ${about.type}/${rest.id}`)
     }
@@ -135,11 +151,11 @@ function withStates(
     }
   }
 
-  const given: GivenUser = {
+  const given = {
     user,
     may: assertions(true),
     mayNot: assertions(false),
-    withState: (aggregate, id, state) =>
+    withState: (aggregate: AnyAggregate | string, id: string, state: unknown) =>
       withStates(applied, [...states, deepFreeze(asJson({ type: typeOf(aggregate), id, state }))]),
   }
   return given

@@ -33,6 +33,7 @@ export {
   type CallAssertions,
   type GivenClaims,
   type GivenUser,
+  type GivenVisitor,
   givenUser,
   type TestProvider,
   withTestProvider,

@@ -196,7 +196,7 @@ t.test('mistakes are explained', async t => {
   t.throws(() => createClient({ url }).resetUser(), { message: /needs a client with the option jwt/ })
   const ask = (jwt: unknown) => createClient({ url, jwt: () => jwt as string }).query('totals', 'of', {})
   await t.rejects(ask('opaque'), { code: 'INVALID_ARGUMENT', message: /not a JWT/ })
-  await t.rejects(ask(undefined), { code: 'UNAUTHORIZED', message: /no user/ })
+  await t.rejects(ask(undefined), { code: 'UNAUTHORIZED', message: /Only --web serves visitors/ })
   await t.rejects(ask({ token: 'a.b.c' }), { code: 'INVALID_ARGUMENT', message: /string or null/ })
 
   const response = await fetch(`${url}/v1/watches`, {

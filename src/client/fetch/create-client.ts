@@ -44,7 +44,7 @@ export interface FetchClientOptions {
 /** A client from {@link createClient}. Its calls work as those of a node, and throw GlynError with the same codes. */
 export interface FetchClient extends TypedCalls<FetchWatchOptions>, TicketCalls {
   /**
-   * Tells a client with `jwt` that a user has signed in or out. Its watches and subscriptions end with UNAUTHORIZED, and the React
+   * Tells a client with `jwt` that a user has signed in or out. A user's watches and subscriptions end with UNAUTHORIZED, and the React
    * hooks discard their state. Without this call, the client notices the change only at its next request.
    */
   resetUser(): void
@@ -88,7 +88,7 @@ export function createClient(options: FetchClientOptions): WebClient {
 
   /** Returns the credential for one call. Calls without a scope are those that no ticket allows. */
   function credentialFor(scope?: TicketScope): Credential {
-    if (session) return session.credential()
+    if (session) return session.credential(scope?.type === 'answer')
     if (ticketFor === undefined) return { get: () => token }
     if (scope !== undefined) return ticketFor(scope)
     throw new GlynError(

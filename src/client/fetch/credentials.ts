@@ -13,7 +13,7 @@ export type GetTicket = (
 
 export interface Credential {
   /** Returns the bearer token for a request, if there is one. */
-  get(signal: AbortSignal): Promise<string> | string | undefined
+  get(signal: AbortSignal): Promise<string | undefined> | string | undefined
   /** Makes the next request get a new ticket or JWT. An access token cannot be renewed. */
   discard?(): void
   readonly isTicket?: true

@@ -55,7 +55,7 @@ export function connectAlone(nodes: FetchNodes, credential: Credential, scope: A
   }
 }
 
-/** A watch that has given an answer to one user fails rather than continue for another. */
+/** A watch that has given an answer to one user fails rather than continue for another. That of a visitor continues. */
 export function connectShared(shared: SharedWatches, session: UserSession, scope: AnswerScope): Connect {
   let changesAtAnswer: number | undefined
   const checkUser = (): void => {
@@ -66,7 +66,7 @@ export function connectShared(shared: SharedWatches, session: UserSession, scope
     const { query: name, question } = scope
     const parameters = encodeWatchParameters(scope.parameters)
     for await (const message of shared.open({ name, question, parameters }, connection)) {
-      changesAtAnswer ??= session.changes
+      if (!session.isSignedOut()) changesAtAnswer ??= session.changes
       yield message
     }
     checkUser()

@@ -69,7 +69,7 @@ export function createSharedWatches(nodes: FetchNodes, session: UserSession): Sh
   }
 
   async function follow(sent: readonly Member[], signal: AbortSignal): Promise<void> {
-    const credential = session.credential()
+    const credential = session.credential(true)
     if (mustRenew) credential.discard()
     mustRenew = false
     const watches = sent.map(({ wanted, token, firstAnswerByMs }) =>

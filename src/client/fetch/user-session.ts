@@ -3,8 +3,8 @@ import { GlynError } from '../../core/errors.ts'
 import { askApplication, type Credential } from './credentials.ts'
 
 /**
- * Returns the JWT of the signed-in user, or null if there is none: the call then fails with UNAUTHORIZED.
- * The client calls it before every request, so it should cache the JWT. `renew` is true if a node has refused the
+ * Returns the JWT of the signed-in user, or null if there is none. The client then asks and watches as a visitor, and
+ * every other call fails with UNAUTHORIZED. The client calls it before every request, so it should cache the JWT. `renew` is true if a node has refused the
  * previous one. If the function throws, the client calls it again, as after a lost connection.
  */
 export type GetJwt = (options: {
@@ -36,7 +36,8 @@ export interface UserSession {
   /** The number of changes of user so far. */
   readonly changes: number
   /** Returns the credential for one call. It throws UNAUTHORIZED rather than give that call the JWTs of two users. */
-  credential(): UserCredential
+  credential(mayBeVisitor?: boolean): UserCredential
+  isSignedOut(): boolean
   /** Reports a change of user, before any JWT has shown it. */
   reset(): void
   onChange(listener: () => void): () => void
@@ -105,7 +106,8 @@ export function createUserSession(getJwt: GetOptionalJwt): UserSession {
 
   const session = {
     changes: 0,
-    credential(): UserCredential {
+    isSignedOut: () => current.user === null,
+    credential(mayBeVisitor = false): UserCredential {
       let own: User
       let renew = false
       let attempts = 0
@@ -121,6 +123,7 @@ export function createUserSession(getJwt: GetOptionalJwt): UserSession {
           if (typeof own !== 'string' && resets !== resetsAtStart) throw userChanged()
           renew = false
           own ??= user
+          if (mayBeVisitor && own === null) return undefined
           if (jwt === null) throw new GlynError('UNAUTHORIZED', 'no user is signed in')
           if (own !== user) throw userChanged()
           return jwt

@@ -1,6 +1,7 @@
 // Live queries: `watch` yields the answer to a question again whenever it changes.
 import { checkPositive } from '../../api/check-arguments.ts'
 import { withSuggestion } from '../../api/suggest.ts'
+import { ofVisitor } from '../../api/users-api.ts'
 import {
   encodeWatchParameters,
   type JsonUpdate,
@@ -19,8 +20,8 @@ import { formatToken, packedLevel, packToken, parseToken } from '../../core/toke
 import type { QueryHost } from '../../readers/query/query-host.ts'
 import { interruptible } from '../../time/interruptible.ts'
 import type { ResolveAfter } from '../queries/index.ts'
-import { QueryWatches } from './query-watches.ts'
-import { watchLimits } from './watch-limits.ts'
+import { QueryWatches, type QueryWatchesInit } from './query-watches.ts'
+import { visitorWatchLimits, watchLimits } from './watch-limits.ts'
 import { Watcher } from './watcher.ts'
 
 export interface LiveQueriesNeeds {
@@ -36,36 +37,49 @@ export interface LiveQueriesNeeds {
 
 type WatchArguments = Parameters<WatchJsonApi['watchJson']>
 
+/** Watches that share limits. Visitors have one pool, and all other callers have the other. */
+interface Pool extends Pick<QueryWatchesInit, 'kept' | 'limits'> {
+  readonly byQuery: Map<string, QueryWatches>
+  readonly watchers: Set<Watcher>
+}
+
+const createPool = (limits: Pool['limits']): Pool => ({
+  limits,
+  kept: { characters: 0 },
+  byQuery: new Map(),
+  watchers: new Set(),
+})
+
 export function startLiveQueries(needs: LiveQueriesNeeds): WatchApi & WatchJsonApi {
   const { clock, closed, host } = needs
-  const byQuery = new Map<string, QueryWatches>()
-  const kept = { characters: 0 }
-  const watchers = new Set<Watcher>()
+  const pools = [createPool(watchLimits), createPool(visitorWatchLimits)] as const
+  const allWatches = (): QueryWatches[] => pools.flatMap(({ byQuery }) => [...byQuery.values()])
   let preparing = 0
 
   host.onChange(() => {
-    for (const watches of byQuery.values()) watches.wake()
+    for (const watches of allWatches()) watches.wake()
   })
   // The clock of a test cluster must keep running until the watches have their updates.
   const unregister = clock.skips?.register({
     isBusy: () =>
       preparing > 0 ||
-      byQuery.values().some(({ isIdle }) => !isIdle) ||
-      watchers.values().some(watcher => watcher.isBehind()),
+      allWatches().some(({ isIdle }) => !isIdle) ||
+      pools.some(({ watchers }) => watchers.values().some(watcher => watcher.isBehind())),
     dueInMs: () => Number.POSITIVE_INFINITY,
     wake() {},
   })
   closed.addEventListener('abort', () => {
     unregister?.()
-    for (const watches of [...byQuery.values()]) watches.fail(closed.reason)
+    for (const watches of allWatches()) watches.fail(closed.reason)
   })
 
   const tokenOf = (positions: Positions): string =>
     needs.state().level >= packedLevel ? packToken(positions) : formatToken(positions)
 
-  function watchesOf(name: string): QueryWatches {
+  function watchesOf({ byQuery, kept, limits }: Pool, name: string): QueryWatches {
     const onEmpty = (): void => void byQuery.delete(name)
-    const watches = byQuery.get(name) ?? new QueryWatches({ name, host, clock, kept, tokenOf, onEmpty })
+    const watches =
+      byQuery.get(name) ?? new QueryWatches({ name, host, clock, kept, limits, tokenOf, onEmpty })
     byQuery.set(name, watches)
     return watches
   }
@@ -82,6 +96,8 @@ export function startLiveQueries(needs: LiveQueriesNeeds): WatchApi & WatchJsonA
 
   async function* follow(...[name, question, parameters, options = {}]: WatchArguments) {
     const { signal } = options
+    const pool = pools[ofVisitor in options && options[ofVisitor] === true ? 1 : 0]
+    const { watchers } = pool
     const timeoutMs = checkPositive('timeoutMs', options.timeoutMs ?? watchTimeoutMs)
     const deadlineMs = clock.now() + timeoutMs
     const encoded = encodeWatchParameters(parameters)
@@ -102,7 +118,7 @@ export function startLiveQueries(needs: LiveQueriesNeeds): WatchApi & WatchJsonA
         'OVERLOADED',
         `this node has ${watchers.size} watches, which is its limit. End some of them, or use another node`,
       )
-    const remove = watchesOf(name).add(question, encoded, watcher)
+    const remove = watchesOf(pool, name).add(question, encoded, watcher)
     watchers.add(watcher)
     const cancelDeadline = clock.after(deadlineMs - clock.now(), () => {
       if (watcher.mailbox.newest === undefined) watcher.fail(lateError(name, question, timeoutMs, watcher))

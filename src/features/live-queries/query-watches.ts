@@ -18,6 +18,7 @@ export interface QueryWatchesInit {
   readonly clock: Clock
   /** The length of the answers that all queries of the node keep. */
   readonly kept: { characters: number }
+  readonly limits: { readonly keptCharactersMax: number; readonly threadShare: number }
   tokenOf(positions: Positions): string
   /** Called when the last watch has ended. The object must not be used afterwards. */
   onEmpty(): void
@@ -187,7 +188,7 @@ export class QueryWatches {
       run.startedMs = startedMs
       this.#settle(run, result, { positions, token, startedMs })
     }
-    return reply.tookMs * (1 / watchLimits.threadShare - 1)
+    return reply.tookMs * (1 / this.#init.limits.threadShare - 1)
   }
 
   #onSliceFailed(slice: readonly Run[], error: unknown, startedMs: number): number {
@@ -210,11 +211,11 @@ export class QueryWatches {
       this.#failRun(run, fromErrorBody(result.error))
       return
     }
-    const { kept } = this.#init
+    const { kept, limits } = this.#init
     const before = run.result?.json ?? ''
     const json = result?.json ?? before
-    if (kept.characters + json.length - before.length > watchLimits.keptCharactersMax) {
-      const text = `the watched answers on this node exceed ${watchLimits.keptCharactersMax / 1024 ** 2} MiB together. Watch smaller answers, or use another node`
+    if (kept.characters + json.length - before.length > limits.keptCharactersMax) {
+      const text = `the watched answers on this node exceed ${limits.keptCharactersMax / 1024 ** 2} MiB together. Watch smaller answers, or use another node`
       this.#failRun(run, new GlynError('OVERLOADED', text))
       return
     }

@@ -26,3 +26,6 @@ export const watchLimits = {
   /** The delay before a slice is retried. */
   retryMs: 100,
 } as const
+
+/** The watches of visitors are counted and scheduled apart from all others, so that they can neither displace nor delay those. */
+export const visitorWatchLimits = { keptCharactersMax: 64 * 1024 ** 2, threadShare: 0.25 } as const

@@ -6,7 +6,7 @@ import { GlynError } from '../../core/errors.ts'
 import { schemaIssues } from '../../core/schema-issues.ts'
 import type { User } from '../../core/user.ts'
 import type { UsersDefinition } from './define-users.ts'
-import { createAllow, toRights, type UserRights } from './grants.ts'
+import { createAllow, toPublicRights, toRights, type UserRights } from './grants.ts'
 import { runRule } from './run-rule.ts'
 
 export interface JwtClaims {
@@ -19,6 +19,7 @@ export interface JwtClaims {
 export function applyRules(
   definition: UsersDefinition,
   payload: JwtClaims,
+  publicRights = toPublicRights(definition.public),
 ): UserRights & { readonly user: User } {
   const { iss: issuer, sub: subject } = payload
   const result = runRule('claims', () => validate(definition.claims, payload))
@@ -35,8 +36,13 @@ export function applyRules(
   // `handle` must see the same claims on this node and on a leader to which the command is forwarded.
   const claims = runRule('claims', () => JSON.parse(JSON.stringify({ ...result.value })) as User['claims'])
   const allow = createAllow(definition.separator)
-  const rights = runRule('may', () => toRights(definition.may({ ...result.value, sub: subject }, allow)))
-  return { user: deepFreeze({ subject, issuer, claims }), ...rights }
+  const own = runRule('may', () => toRights(definition.may({ ...result.value, sub: subject }, allow)))
+  return {
+    user: deepFreeze({ subject, issuer, claims }),
+    rights: [...own.rights, ...publicRights],
+    conditional: own.conditional,
+    possibleRights: [...own.possibleRights, ...publicRights],
+  }
 }
 
 function validate(schema: UsersDefinition['claims'], payload: JwtClaims): StandardSchemaV1.Result<object> {

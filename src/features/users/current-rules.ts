@@ -1,15 +1,17 @@
 // The rules that are in force, and what is wrong with them. Rules that fail to load replace the previous ones too,
 // because the change may have been meant to withdraw a permission.
 
-import type { UserLimits } from '../../api/users-api.ts'
+import type { UserLimits, VisitorSession } from '../../api/users-api.ts'
 import type { Clock } from '../../core/clock.ts'
-import { GlynError, hasCode } from '../../core/errors.ts'
+import { GlynError, hasCode, messageOf } from '../../core/errors.ts'
 import type { Log } from '../../core/log.ts'
+import type { Rights } from '../../core/rights.ts'
 import { hints } from '../../core/terminal-hints.ts'
 import { throttledLog } from '../../time/throttled-log.ts'
 import { applyRules, type JwtClaims } from './apply-rules.ts'
-import { type JwtOptions, limitsOf, type UsersDefinition } from './define-users.ts'
+import { type JwtOptions, limitsOf, type UsersDefinition, visitorLimitsOf } from './define-users.ts'
 import type { fetchKeys } from './fetch-keys.ts'
+import { toPublicRights } from './grants.ts'
 import type { UsersHealth } from './health-checks.ts'
 import { fetchedKeys, fixedKeys } from './key-set.ts'
 import { erasableMembers } from './members/erasable-members.ts'
@@ -23,6 +25,7 @@ const failureShownMs = 900_000
 export interface Rules {
   readonly verifier: Verifier
   readonly limits: Required<UserLimits>
+  readonly visitors: ReturnType<VisitorSession['current']>
   /** See `applyRules`. */
   apply(payload: JwtClaims): ReturnType<typeof applyRules>
 }
@@ -82,9 +85,13 @@ export function createCurrentRules(init: {
     log.warn({}, `users: ${what}. ${todo}`)
   }
 
-  function apply(definition: UsersDefinition, payload: JwtClaims): ReturnType<typeof applyRules> {
+  function apply(
+    definition: UsersDefinition,
+    payload: JwtClaims,
+    publicRights: Rights,
+  ): ReturnType<typeof applyRules> {
     try {
-      const applied = applyRules(definition, payload)
+      const applied = applyRules(definition, payload, publicRights)
       for (const { selector } of applied.conditional.flatMap(grant => grant.selectors))
         warnIfErasable(selector.type)
       return applied
@@ -108,6 +115,12 @@ export function createCurrentRules(init: {
         return
       }
       const { definition } = loaded
+      let rights: Rights
+      try {
+        rights = toPublicRights(definition.public)
+      } catch (error) {
+        return this.set({ type: 'failed', problem: messageOf(error), parts: loaded.parts })
+      }
       if (current !== undefined) log.info({}, 'users: the new rules are live')
       failure = null
       warnedOf.clear()
@@ -115,7 +128,8 @@ export function createCurrentRules(init: {
       current = {
         verifier: verifierFor(definition.jwt),
         limits: limitsOf(definition),
-        apply: payload => apply(definition, payload),
+        visitors: { rights, possibleRights: rights, limits: visitorLimitsOf(definition) },
+        apply: payload => apply(definition, payload, rights),
       }
     },
     origins: () => origins,

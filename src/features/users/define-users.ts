@@ -1,11 +1,12 @@
 // The definition in `config/users.ts`, and its validation.
+import { isDeepStrictEqual } from 'node:util'
 import type { StandardSchemaV1 } from '@standard-schema/spec'
-import type { UserLimits } from '../../api/users-api.ts'
+import type { UserLimits, VisitorLimits } from '../../api/users-api.ts'
 import { GlynError } from '../../core/errors.ts'
 import { showValue } from '../../core/format.ts'
 import { pageOriginOf } from '../../core/page-origin.ts'
 import type { FieldNames } from '../../core/unknown-fields.ts'
-import type { Allow, Grants } from './grants.ts'
+import { type Allow, type Grants, type PublicAllow, toPublicRights } from './grants.ts'
 
 /** The signature algorithms of JWTs. All of them use public keys. */
 export type JwtAlgorithm = `${'RS' | 'PS' | 'ES'}${256 | 384 | 512}` | 'EdDSA' | 'Ed25519'
@@ -40,30 +41,53 @@ export interface UsersDefinition<Claims extends object = object> {
   readonly claims?: StandardSchemaV1<unknown, Claims>
   /** Lists what a user may do. Everything else is refused. It must be synchronous, and runs once for each JWT. */
   may(user: Claims & { readonly sub: string }, allow: Allow): Grants
+  /** Lists the questions that everybody may ask and watch, signed in or not. Only the public listener serves visitors. */
+  readonly public?: (allow: PublicAllow) => Grants
   /** The character that follows the tenant in the ids that `within` selects, such as `:` for `acme:course-7`. Defaults to `/`. */
   readonly separator?: string
-  /** The origins of the pages that send JWTs (CORS), such as `https://app.example.org`. */
+  /** The origins of the pages that call the node as users or visitors (CORS), such as `https://app.example.org`. */
   readonly origins?: readonly string[]
   /** The limits for each user on each node. */
   readonly limits?: Partial<UserLimits>
+  /** The limits for the visitors of each client address on each node. */
+  readonly visitorLimits?: Partial<VisitorLimits>
 }
 
-/** Defines the default export of `config/users.ts`. Throws INVALID_ARGUMENT for an invalid or unknown field. */
+/** The rules of an application that has visitors and no identity provider. */
+export interface VisitorsDefinition
+  extends Required<Pick<UsersDefinition, 'public'>>,
+    Pick<UsersDefinition, 'origins' | 'visitorLimits'> {
+  /** Rules with an identity provider are a {@link UsersDefinition}. */
+  readonly jwt?: never
+  /** It needs `jwt`. */
+  readonly may?: never
+}
+
+/** Defines `config/users.ts` without sign-in. The result has a `jwt` without keys, which accepts no JWT, and a `may` that grants nothing. */
+export function defineUsers(definition: VisitorsDefinition): UsersDefinition<Record<never, never>>
+/**
+ * Defines the default export of `config/users.ts`. Throws INVALID_ARGUMENT for an invalid or unknown field, and PLUGIN_FAILED if
+ * `public` fails.
+ */
 export function defineUsers<Claims extends object = Record<never, never>>(
   definition: UsersDefinition<Claims>,
-): UsersDefinition<Claims> {
-  checkUsers(definition)
-  return definition
+): UsersDefinition<Claims>
+export function defineUsers(definition: unknown): UsersDefinition {
+  return checkUsers(definition)
 }
+
+const noProvider: JwtOptions = { issuer: 'glyn-node:none', audience: 'none', jwks: { keys: [] } }
 
 const algorithms = /^(?:[RPE]S(?:256|384|512)|EdDSA|Ed25519)$/
 const definitionFields: FieldNames<UsersDefinition> = {
   jwt: true,
   claims: true,
   may: true,
+  public: true,
   separator: true,
   origins: true,
   limits: true,
+  visitorLimits: true,
 }
 const jwtFields: FieldNames<JwtOptions> = {
   issuer: true,
@@ -84,14 +108,23 @@ const defaultLimits: Required<UserLimits> = {
   timeoutMs: 10_000,
   jwtBytes: 8192,
 }
+const { jwtBytes: _, ...commonLimits } = defaultLimits
+/** The visitors in an office share an address. They only read, so a few requests at a time are enough. */
+const defaultVisitorLimits = { ...commonLimits, concurrentRequests: 4, watches: 200, bytesPerSecond: 65_536 }
 /** Half of what the server allows for all headers. */
 const jwtBytesMax = 65_536
 
-export function limitsOf({ limits = {} }: UsersDefinition): Required<UserLimits> {
+export const visitorLimitsOf = ({ visitorLimits = {} }: UsersDefinition): Required<UserLimits> =>
+  limitsOf({ limits: visitorLimits }, { ...defaultLimits, ...defaultVisitorLimits })
+
+export function limitsOf(
+  { limits = {} }: Pick<UsersDefinition, 'limits'>,
+  defaults = defaultLimits,
+): Required<UserLimits> {
   const set = Object.fromEntries(Object.entries(limits).filter(([, value]) => value !== undefined))
-  const { requestsPerSecond } = { ...defaultLimits, ...set }
+  const { requestsPerSecond } = { ...defaults, ...set }
   return {
-    ...defaultLimits,
+    ...defaults,
     burst: 4 * requestsPerSecond,
     ...set,
   }
@@ -105,17 +138,27 @@ export function isSafeUrl(text: unknown): text is string {
   return url.protocol === 'https:' || (url.protocol === 'http:' && isLoopback)
 }
 
-/** An unknown field is refused, because ignoring a misspelt restriction would admit more users. */
+/**
+ * Returns the definition, completed if it has only visitors. An unknown field is refused, because ignoring a misspelt
+ * restriction would admit more users.
+ */
 export function checkUsers(value: unknown): UsersDefinition {
+  const fields = fieldsOf('the definition', value, definitionFields)
   const {
     jwt,
     claims,
     may,
+    public: list,
     separator = '/',
     origins = [],
     limits = {},
-  } = fieldsOf('the definition', value, definitionFields)
-  checkJwt(jwt)
+    visitorLimits = {},
+  } = fields
+  if (list !== undefined && typeof list !== 'function')
+    refuse('public', list, 'a function: allow => [allow.query(…), …]')
+  if (list !== undefined && [jwt, may, claims, fields['limits']].every(field => field === undefined))
+    return checkUsers({ ...fields, jwt: noProvider, may: () => [] })
+  if (!isDeepStrictEqual(jwt, noProvider)) checkJwt(jwt)
   if (!isText(separator) || !/^[\p{P}\p{S}]$/u.test(separator))
     refuse('separator', separator, 'one punctuation character, such as : or /')
   if (claims !== undefined && typeof (claims as StandardSchemaV1)?.['~standard']?.validate !== 'function')
@@ -124,12 +167,18 @@ export function checkUsers(value: unknown): UsersDefinition {
   const isOrigin = (origin: unknown): boolean => isText(origin) && pageOriginOf(origin) === origin
   if (!Array.isArray(origins) || !origins.every(isOrigin))
     refuse('origins', origins, 'a list of exact origins without a path, such as https://app.example.org')
-  for (const [name, limit] of Object.entries(fieldsOf('limits', limits, defaultLimits)))
-    if (limit !== undefined && !(Number.isSafeInteger(limit) && Number(limit) >= 1))
-      refuse(`limits.${name}`, limit, 'a whole number of 1 or more')
+  checkLimits('limits', limits, defaultLimits)
+  checkLimits('visitorLimits', visitorLimits, defaultVisitorLimits)
+  toPublicRights(list as UsersDefinition['public'])
   const { jwtBytes } = limitsOf(value as UsersDefinition)
   if (jwtBytes > jwtBytesMax) refuse('limits.jwtBytes', jwtBytes, `up to ${jwtBytesMax}`)
   return value as UsersDefinition
+}
+
+function checkLimits(field: string, limits: unknown, known: object): void {
+  for (const [name, limit] of Object.entries(fieldsOf(field, limits, known)))
+    if (limit !== undefined && !(Number.isSafeInteger(limit) && Number(limit) >= 1))
+      refuse(`${field}.${name}`, limit, 'a whole number of 1 or more')
 }
 
 function checkJwt(value: unknown): void {

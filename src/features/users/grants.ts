@@ -90,6 +90,9 @@ export interface Allow {
   ): Grant
 }
 
+/** Creates the grants that `public` returns. Only questions can be public. */
+export interface PublicAllow extends Pick<Allow, 'query'> {}
+
 /** Every request scans the user's permissions. */
 const permissionsMax = 1000
 
@@ -216,4 +219,14 @@ export function toRights(grants: unknown): UserRights {
     conditional: parts.filter(({ selectors }) => selectors.length > 0),
     possibleRights: parts.map(({ widest }) => widest),
   }
+}
+
+/** Returns the permissions that everybody has. Throws PLUGIN_FAILED if the function fails, or grants anything but questions. */
+export function toPublicRights(list: ((allow: PublicAllow) => Grants) | undefined): Rights {
+  return runRule('public', () => {
+    const { rights, conditional } = toRights(list === undefined ? [] : list(createAllow()))
+    if (conditional.length > 0 || rights.some(({ verb }) => verb !== 'query'))
+      throw new Error('only allow.query without allow.idsWhere can be public. Send commands through a route')
+    return rights
+  })
 }

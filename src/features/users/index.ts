@@ -2,6 +2,7 @@
 export { applyRules } from './apply-rules.ts'
 export { checkUsers, type UsersDefinition } from './define-users.ts'
 export { fetchKeys } from './fetch-keys.ts'
+export { toPublicRights } from './grants.ts'
 export {
   identityProviderCheck,
   type UsersHealth,

@@ -32,6 +32,7 @@ export interface SessionParts {
 type Current = ReturnType<UserSession['current']> & UserRights
 
 export class Session implements UserSession {
+  readonly type = 'user'
   readonly subject: string
   readonly commandIdScope: string
   readonly #jwt: VerifiedJwt

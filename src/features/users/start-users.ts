@@ -17,6 +17,7 @@ import { createUserQuotas } from './user-quotas.ts'
 import { createUserTurns } from './user-turns.ts'
 import { type LoadedUsers, watchUsersFile } from './users-file.ts'
 import { invalidJwt, type Verifier, verifyJwt } from './verify-jwt.ts'
+import { createVisitorSessions } from './visitor-sessions.ts'
 
 /** An older member would decide a command without its user, and answer a question without checking its fixed parameters. */
 export const levelForUsers = 6
@@ -76,21 +77,31 @@ export function startUsers(needs: UsersNeeds, fetch: typeof fetchKeys = fetchKey
   }
 
   const isWaitingForLevel = (): boolean => state().level < levelForUsers
+  const visitorAt = createVisitorSessions(clock, rules)
+
+  function checkLevel(): void {
+    if (isWaitingForLevel())
+      throw new GlynError(
+        'UNAVAILABLE',
+        `users are refused until the cluster has reached level ${levelForUsers}. See glyn-node status`,
+      )
+  }
 
   return {
     health: () => ({ ...rules.health(), isWaitingForLevel: isWaitingForLevel() }),
     api: {
       sessionOf(jwt) {
-        if (isWaitingForLevel())
-          throw new GlynError(
-            'UNAVAILABLE',
-            `users are refused until the cluster has reached level ${levelForUsers}. See glyn-node status`,
-          )
+        checkLevel()
         const { jwtBytes } = rules.get().limits
         if (jwt.length > jwtBytes)
           throw invalidJwt(`it has ${jwt.length} bytes; limits.jwtBytes allows ${jwtBytes}`)
         const known = sessions.get(jwt)
         return known?.isVerified === true ? known : verify(jwt)
+      },
+      visitorAt(addressGroup) {
+        if (rules.get().visitors.rights.length === 0) return undefined
+        checkLevel()
+        return visitorAt(addressGroup)
       },
       origins: rules.origins,
       allowDevelopment() {

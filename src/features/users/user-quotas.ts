@@ -29,7 +29,7 @@ export interface UserQuotas {
   countStream(user: string, limits: Limits): () => void
 }
 
-export function createUserQuotas(clock: Pick<Clock, 'now'>): UserQuotas {
+export function createUserQuotas(clock: Pick<Clock, 'now'>, who = 'a user'): UserQuotas {
   // With `maxSize` instead of `max`, the cache allocates its memory as it fills.
   const buckets = new LRUCache<string, { [Name in Quota]?: Bucket }>({
     maxSize: usersMax,
@@ -61,7 +61,7 @@ export function createUserQuotas(clock: Pick<Clock, 'now'>): UserQuotas {
       charge(user, limits, 'requests', -1)
       throw new GlynError(
         'OVERLOADED',
-        `a user may make ${limits.requestsPerSecond} requests per second. Retry in ${retryAfterMs} ms`,
+        `${who} may make ${limits.requestsPerSecond} requests per second. Retry in ${retryAfterMs} ms`,
         { details: { limit: 'requestsPerSecond', retryAfterMs } },
       )
     },
@@ -70,7 +70,7 @@ export function createUserQuotas(clock: Pick<Clock, 'now'>): UserQuotas {
       if (open >= watches)
         throw new GlynError(
           'OVERLOADED',
-          `a user may have ${watches} watches and streams open on a node. End some of them`,
+          `${who} may have ${watches} watches and streams open on a node. End some of them`,
           { details: { limit: 'watches' } },
         )
       streams.set(user, open + 1)

@@ -11,14 +11,17 @@ interface Turns {
   readonly waiting: Set<() => void>
 }
 
+/** `burst` bounds the requests that wait. */
+type TurnLimits = Pick<Required<UserLimits>, 'concurrentRequests' | 'burst'>
+
 export type InTurn = <Result>(
   user: string,
-  limits: Required<UserLimits>,
+  limits: TurnLimits,
   wait: TurnWait,
   work: (timeoutMs: number) => Promise<Result>,
 ) => Promise<Result>
 
-export function createUserTurns(clock: Clock): InTurn {
+export function createUserTurns(clock: Clock, who = 'a user'): InTurn {
   const byUser = new Map<string, Turns>()
 
   function handOver(user: string, turns: Turns): void {
@@ -35,13 +38,13 @@ export function createUserTurns(clock: Clock): InTurn {
   async function waitForTurn(
     user: string,
     turns: Turns,
-    { concurrentRequests, burst }: Required<UserLimits>,
+    { concurrentRequests, burst }: TurnLimits,
     { timeoutMs, signal }: TurnWait,
   ): Promise<number> {
     const overloaded = (): GlynError =>
       new GlynError(
         'OVERLOADED',
-        `a user may have ${concurrentRequests} requests in progress on a node. Retry when some have finished`,
+        `${who} may have ${concurrentRequests} requests in progress on a node. Retry when some have finished`,
         { details: { limit: 'concurrentRequests' } },
       )
     if (turns.waiting.size >= burst) throw overloaded()

@@ -1,5 +1,5 @@
-// Hides the details of server-side errors from end users, who have a restricted ticket or a JWT. Such a message may quote
-// SQL, file names or the data of others. They get a request id instead, under which the log has the message.
+// Hides the details of server-side errors from end users, who have a restricted ticket, a JWT or no credentials. Such a message may
+// quote SQL, file names or the data of others. They get a request id instead, under which the log has the message.
 
 import type { FastifyRequest } from 'fastify'
 import { statusOfError } from '../../api/status-of-error.ts'
@@ -9,7 +9,7 @@ import { concealIdentity } from '../../core/history-identity.ts'
 import type { Log } from '../../core/log.ts'
 import { fieldsOf } from '../call-log.ts'
 import { isDisconnect } from '../call-signal.ts'
-import { hasJwt } from '../users/user-requests.ts'
+import { endUserOf } from '../users/user-requests.ts'
 import { restrictedTicketOf } from './ticket-requests.ts'
 
 /**
@@ -17,6 +17,8 @@ import { restrictedTicketOf } from './ticket-requests.ts'
  * code has its own count, because any user can cause some of them.
  */
 const linesPerMinuteMax = 60
+
+const senders = { user: 'with a JWT', visitor: 'of a visitor', ticket: 'with a restricted ticket' }
 
 /** Returns the body that the caller of this request may see. */
 export type ErrorBodyFor = (request: FastifyRequest, error: unknown) => ErrorBody
@@ -31,7 +33,7 @@ export function createErrorBodyFor(log: Log, clock: Pick<Clock, 'now'>, isDev: b
     minute.lines.set(code, lines)
     log[lines <= linesPerMinuteMax ? 'warn' : 'debug'](
       { ...fieldsOf(request), code },
-      `http: a request with ${hasJwt(request) ? 'a JWT' : 'a restricted ticket'} failed: ${message}`,
+      `http: a request ${senders[endUserOf(request) ?? 'ticket']} failed: ${message}`,
     )
   }
 
@@ -39,11 +41,12 @@ export function createErrorBodyFor(log: Log, clock: Pick<Clock, 'now'>, isDev: b
     const body = toErrorBody(error)
     if (body.code === 'HISTORY_TRUNCATED' && restrictedTicketOf(request) !== undefined)
       return JSON.parse(concealIdentity(JSON.stringify(body))) as ErrorBody
-    if (hasJwt(request) ? isShownToUsers(body) : !isHidden(body) || restrictedTicketOf(request) === undefined)
+    const hasRules = endUserOf(request) !== undefined
+    if (hasRules ? isShownToUsers(body) : !isHidden(body) || restrictedTicketOf(request) === undefined)
       return body
     if (!isDisconnect(request, error)) logHidden(request, body)
     const { code, retryable } = body
-    const forUser = hasJwt(request) ? textsForUsers[code] : undefined
+    const forUser = hasRules ? textsForUsers[code] : undefined
     const advice = retryable ? 'Retry it. If it keeps failing, report' : 'Report'
     // Clients ask another node if a read model is being built.
     const { building } = (code === 'QUERY_LAGGING' ? (body.details ?? {}) : {}) as { building?: unknown }
@@ -51,7 +54,7 @@ export function createErrorBodyFor(log: Log, clock: Pick<Clock, 'now'>, isDev: b
       forUser ?? `the request failed on the server. ${advice} the request id ${request.id} to the operator`
     return {
       code,
-      message: isDev && hasJwt(request) ? `${text}. Only dev shows the cause: ${body.message}` : text,
+      message: isDev && hasRules ? `${text}. Only dev shows the cause: ${body.message}` : text,
       retryable,
       details: { requestId: request.id, ...(building === undefined ? {} : { building }) },
     }

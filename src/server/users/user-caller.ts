@@ -1,6 +1,6 @@
-// A signed-in user as a caller. Its permissions are checked in the same way as those of an access token.
+// A signed-in user or a visitor as a caller. Its permissions are checked in the same way as those of an access token.
 
-import type { UserSession } from '../../api/users-api.ts'
+import type { EndUserSession, UserSession } from '../../api/users-api.ts'
 import { GlynError } from '../../core/errors.ts'
 import { showValue } from '../../core/format.ts'
 import { type About, covers, type Verb } from '../../core/rights.ts'
@@ -16,11 +16,12 @@ export function callerOfSession(session: UserSession): Caller {
   return caller
 }
 
-function createCaller(session: UserSession): Caller {
+/** The session of a visitor serves one request, so its caller is not cached. */
+export function createCaller(session: EndUserSession): Caller {
   return {
     session,
-    label: `the user ${JSON.stringify(session.subject)}`,
-    name: `${userNamePrefix}${session.subject}`,
+    label: session.type === 'user' ? `the user ${JSON.stringify(session.subject)}` : 'a visitor',
+    name: session.type === 'user' ? `${userNamePrefix}${session.subject}` : 'visitor',
     rights: () => [],
     mayDoEverything: () => false,
     may: (verb, about) => covers(session.current().rights, verb, { about }),
@@ -28,7 +29,7 @@ function createCaller(session: UserSession): Caller {
     check(verb, options) {
       const { rights, possibleRights } = session.current()
       if (!covers(options.isPart === true ? possibleRights : rights, verb, options))
-        throw notGranted(describeCall(verb, options.about))
+        throw notGranted(session, describeCall(verb, options.about))
     },
     checkToken: () => void session.current(),
   }
@@ -36,15 +37,24 @@ function createCaller(session: UserSession): Caller {
 
 /** Like `caller.check`, but it also applies a user's grants that depend on an aggregate's state. */
 export function authorize(caller: Caller, verb: Verb, about: About): Pending<void> {
-  if (caller.session === undefined) return caller.check(verb, { about })
-  return whenReady(caller.session.rightsFor({ verb, about }), rights => {
-    if (!covers(rights, verb, { about })) throw notGranted(describeCall(verb, about))
+  const { session } = caller
+  if (session === undefined) return caller.check(verb, { about })
+  return whenReady(session.rightsFor({ verb, about }), rights => {
+    if (!covers(rights, verb, { about })) throw notGranted(session, describeCall(verb, about))
   })
 }
 
-/** The message repeats only what the user has sent. */
-export const notGranted = (what: string): GlynError =>
-  new GlynError('FORBIDDEN', `this user may not ${what}. \`may\` in config/users.ts lists what a user may do`)
+/** The message repeats only what the caller has sent. A visitor gets UNAUTHORIZED, because signing in may help. */
+export const notGranted = ({ type }: Pick<EndUserSession, 'type'>, what: string): GlynError =>
+  type === 'user'
+    ? new GlynError(
+        'FORBIDDEN',
+        `this user may not ${what}. \`may\` in config/users.ts lists what a user may do`,
+      )
+    : new GlynError(
+        'UNAUTHORIZED',
+        `a visitor may not ${what}. Sign in. \`public\` in config/users.ts lists the questions that need no JWT`,
+      )
 
 export function describeCall(verb: Verb, { type, id, command, name, question }: About): string {
   const aggregate = type === undefined ? 'any aggregate' : showValue(`${type}/${id ?? ''}`)

@@ -1,6 +1,6 @@
-// Bounds what it costs to parse the input of a user: its bytes per second, and the nesting of its JSON.
+// Bounds what it costs to parse the input of a user or a visitor: its bytes per second, and the nesting of its JSON.
 import type { FastifyRequest } from 'fastify'
-import { smallInputBytes, type UserSession } from '../../api/users-api.ts'
+import { type EndUserSession, smallInputBytes } from '../../api/users-api.ts'
 import { GlynError } from '../../core/errors.ts'
 import { checkDepth } from '../../core/json-depth.ts'
 import { pause, realTimers } from '../../time/waiting.ts'
@@ -15,7 +15,7 @@ export function admitBytes(request: FastifyRequest, bytes: number): void {
   if (retryAfterMs > 0)
     throw new GlynError(
       'OVERLOADED',
-      `a user may send ${session.current().limits.bytesPerSecond} bytes per second. Retry in ${retryAfterMs} ms`,
+      `a ${session.type} may send ${session.current().limits.bytesPerSecond} bytes per second. Retry in ${retryAfterMs} ms`,
       { details: { limit: 'bytesPerSecond', retryAfterMs } },
     )
   session.charge('bytes', bytes)
@@ -33,7 +33,7 @@ export function admitParameters(request: FastifyRequest): void {
 /** A batch has no end, so it is read more slowly instead of being refused. */
 export async function* paced(
   body: AsyncIterable<Uint8Array>,
-  session: UserSession,
+  session: EndUserSession,
   signal: AbortSignal,
 ): AsyncGenerator<Uint8Array> {
   for await (const chunk of body) {
@@ -43,7 +43,7 @@ export async function* paced(
   }
 }
 
-/** Throws INVALID_ARGUMENT if the caller is a user, and the JSON text is nested too deeply. */
+/** Throws INVALID_ARGUMENT if the caller has a session, and the JSON text is nested too deeply. */
 export function checkNesting(request: FastifyRequest, json: string): void {
   if (findCaller(request)?.session !== undefined) checkDepth(json)
 }

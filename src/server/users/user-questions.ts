@@ -36,7 +36,8 @@ export function grantQuestion(caller: Caller, asked: AskedQuestion): Pending<Gra
   const choicesNow = (): Pending<Choices> =>
     whenReady(session.rightsFor({ verb: 'query', about, parameters }), rights => {
       const choices = choicesFor(rights, asked)
-      if (choices.length === 0) throw notGranted(`${describeCall('query', about)} with these parameters`)
+      if (choices.length === 0)
+        throw notGranted(session, `${describeCall('query', about)} with these parameters`)
       return choices
     })
   return whenReady(choicesNow(), choices => ({

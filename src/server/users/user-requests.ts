@@ -1,25 +1,29 @@
-// Admits the requests that carry a JWT, and applies the user's limits to them.
+// Admits the requests of users and visitors, and applies their limits to them.
 
 import { type Readable, Transform } from 'node:stream'
 import type { FastifyRequest } from 'fastify'
 import { callTimeoutMs } from '../../api/glyn-node.ts'
-import type { SignedInUsers, TurnWait, UserSession } from '../../api/users-api.ts'
+import type { EndUserSession, SignedInUsers, TurnWait, UserSession } from '../../api/users-api.ts'
+import { addressGroupOf } from '../../core/address-group.ts'
 import { GlynError } from '../../core/errors.ts'
 import { type Caller, findCaller, setCaller } from '../callers.ts'
+import { clientOf } from '../client-address.ts'
 import { type Pending, whenReady } from '../pending.ts'
 import { routeOf } from '../request-route.ts'
-import { callerOfSession } from './user-caller.ts'
+import { callerOfSession, createCaller, notGranted } from './user-caller.ts'
 import { admitParameters } from './user-input.ts'
 
 /** A JWT is JSON in base64url, so it begins with the encoding of `{` and has a dot. */
 export const isLikeJwt = (bearer: string | undefined): bearer is string =>
   bearer?.startsWith('e') === true && bearer.includes('.')
 
-const jwtField = Symbol('has a JWT')
-type UserRequest = FastifyRequest & { [jwtField]?: true }
+const endUserField = Symbol('end user')
+type UserRequest = FastifyRequest & { [endUserField]?: EndUserSession['type'] }
 
-/** True even if the JWT could not be verified. */
-export const hasJwt = (request: UserRequest): boolean => request[jwtField] === true
+/** Returns whether a user or a visitor has sent the request, even if it was refused before it had a session. */
+export const endUserOf = (request: UserRequest): EndUserSession['type'] | undefined => request[endUserField]
+
+export const hasJwt = (request: UserRequest): boolean => endUserOf(request) === 'user'
 
 /** Verifies the JWT, makes its user the caller, and counts the request. */
 export function identifyUser(
@@ -27,7 +31,7 @@ export function identifyUser(
   jwt: string,
   users: () => SignedInUsers,
 ): Pending<UserSession> {
-  request[jwtField] = true
+  request[endUserField] = 'user'
   return whenReady(users().sessionOf(jwt), session => {
     setCaller(request, callerOfSession(session))
     session.current()
@@ -43,12 +47,31 @@ export function admitUser(request: FastifyRequest, jwt: string, users: () => Sig
     if (url === undefined) return
     if (operation?.isForUsers !== true)
       throw new GlynError('FORBIDDEN', `${key} is not for signed-in users. It needs an access token`)
-    admitParameters(request)
-    const query = request.query as { timeoutMs?: unknown }
-    const { timeoutMs } = query
-    const limited = limitTimeout(session, timeoutMs === undefined ? undefined : Number(timeoutMs))
-    if (limited === session.current().limits.timeoutMs) query.timeoutMs = String(limited)
+    limitParameters(request, session)
   })
+}
+
+/**
+ * Makes a visitor the caller of a request without credentials, and counts the request. Only the public listener calls it. Throws
+ * UNAUTHORIZED for every route that is not marked `isForVisitors`.
+ */
+export function admitVisitor(request: UserRequest, users: () => SignedInUsers): void {
+  request[endUserField] = 'visitor'
+  const { key, operation } = routeOf(request)
+  const address = addressGroupOf(clientOf(request.raw).address ?? '')
+  const session = operation?.isForVisitors === true ? users().visitorAt(address) : undefined
+  if (session === undefined) throw notGranted({ type: 'visitor' }, `call ${key}`)
+  setCaller(request, createCaller(session))
+  session.countRequest()
+  limitParameters(request, session)
+}
+
+function limitParameters(request: FastifyRequest, session: EndUserSession): void {
+  admitParameters(request)
+  const query = request.query as { timeoutMs?: unknown }
+  const { timeoutMs } = query
+  const limited = limitTimeout(session, timeoutMs === undefined ? undefined : Number(timeoutMs))
+  if (limited === session.current().limits.timeoutMs) query.timeoutMs = String(limited)
 }
 
 /**
@@ -60,7 +83,10 @@ export function limitBody(request: FastifyRequest, payload: Readable): Readable 
   const body = routeOf(request).operation?.body
   if (limits === undefined || (body !== undefined && 'lines' in body)) return payload
   const tooLarge = (): GlynError =>
-    new GlynError('MESSAGE_TOO_LARGE', `the body is too large; allowed for a user: ${limits.bodyBytes} bytes`)
+    new GlynError(
+      'MESSAGE_TOO_LARGE',
+      `the body is too large; allowed for a ${endUserOf(request)}: ${limits.bodyBytes} bytes`,
+    )
   const { 'content-length': length = 0, 'transfer-encoding': encoding } = request.headers
   if (Number(length) > limits.bodyBytes) throw tooLarge()
   if (encoding === undefined && (Number(length) === 0 || request.raw.complete)) return payload
@@ -80,23 +106,24 @@ export function limitBody(request: FastifyRequest, payload: Readable): Readable 
 }
 
 /** Shortens a timeout, or the default one, to the user's limit. */
-export const limitTimeout = (session: UserSession, timeoutMs = callTimeoutMs): number =>
+export const limitTimeout = (session: EndUserSession, timeoutMs = callTimeoutMs): number =>
   Math.min(timeoutMs, session.current().limits.timeoutMs)
 
 /**
  * Runs a question or a load, and for a user waits for its turn. That user's read then keeps its place even if the caller
  * disconnects, because the query's thread or another node may still be working on it. `checkAgain` runs before the
- * user gets the result, because a member may have been removed during the wait.
+ * user gets the result, because a member may have been removed during the wait. `query` names the query of a question.
  */
 export function readInTurn<Options extends Partial<TurnWait>, Result>(
   { session }: Caller,
   options: Options,
   checkAgain: () => Pending<void>,
   read: (options: Omit<Options, 'signal'>) => Promise<Result>,
+  query?: string,
 ): Promise<Result> {
   if (session === undefined) return read(options)
   const { signal, ...others } = options
-  const wait = { timeoutMs: limitTimeout(session, options.timeoutMs), signal }
+  const wait = { timeoutMs: limitTimeout(session, options.timeoutMs), signal, query, after: options.after }
   return session.inTurn(wait, async timeoutMs => {
     const result = await read({ ...others, timeoutMs })
     await checkAgain()

@@ -1,13 +1,13 @@
-// Calls a node of the test cluster as a signed-in user. The calls pass the same checks as those of the HTTP server.
+// Calls a node of the test cluster as a signed-in user or a visitor. The calls pass the same checks as those of the HTTP server.
 import type { GlynNode } from '../../api/glyn-node.ts'
 import type { ExecuteOptions, NodeApi } from '../../api/node-api.ts'
-import { type UserSession, usersOf } from '../../api/users-api.ts'
+import { type EndUserSession, type SignedInUsers, type UserSession, usersOf } from '../../api/users-api.ts'
 import type { AnyAggregate } from '../../core/aggregate.ts'
 import type { Command } from '../../core/command.ts'
 import { GlynError } from '../../core/errors.ts'
 import { createLocalIssuer, type UsersDefinition } from '../../features/users/index.ts'
 import type { Caller } from '../../server/callers.ts'
-import { authorize, callerOfSession } from '../../server/users/user-caller.ts'
+import { authorize, createCaller, notGranted } from '../../server/users/user-caller.ts'
 import { executeAsUser } from '../../server/users/user-commands.ts'
 import { grantQuestion } from '../../server/users/user-questions.ts'
 import { createOneAtATime } from '../../time/waiting.ts'
@@ -20,14 +20,29 @@ const validForMs = 1000 * 365 * 86_400_000
 
 /** Runs a call on a node, and the clock meanwhile. */
 type OnNode = (call: (node: GlynNode) => Promise<unknown>) => Promise<unknown>
-type CallAsUser = (node: GlynNode, caller: Caller, session: UserSession) => Promise<unknown>
+type CallAsUser = (node: GlynNode, caller: Caller, session: EndUserSession) => Promise<unknown>
 type LoadOptions = Parameters<NodeApi['loadAggregate']>[2]
 
 export interface TestUsers {
   /** Replaces the keys of the identity provider. The nodes have no sockets, so the new key need not be secret. */
   withTestKeys(users: UsersDefinition): UsersDefinition
-  as(claims: GivenClaims, onNode: OnNode): TestUser
+  as(claims: GivenClaims | null, onNode: OnNode): TestUser
   signInAs(claims: GivenClaims): (node: GlynNode) => Promise<UserSession>
+}
+
+function requireUsers(node: GlynNode): SignedInUsers {
+  const users = usersOf(node)
+  if (users !== undefined) return users
+  throw new GlynError(
+    'INVALID_ARGUMENT',
+    'this test cluster has no users. Pass users: true with a configDirectory, or pass the result of defineUsers as users.',
+  )
+}
+
+function visit(node: GlynNode): EndUserSession {
+  const session = requireUsers(node).visitorAt('127.0.0.1')
+  if (session === undefined) throw notGranted({ type: 'visitor' }, 'make any call')
+  return session
 }
 
 export function createTestUsers(driver: TimeDriver): TestUsers {
@@ -41,12 +56,7 @@ export function createTestUsers(driver: TimeDriver): TestUsers {
 
     /** Cryptography takes real time. Virtual time stops meanwhile, and calls keep their order, so that a seed repeats its run. */
     return async node => {
-      const users = usersOf(node)
-      if (users === undefined)
-        throw new GlynError(
-          'INVALID_ARGUMENT',
-          'this test cluster has no users. Pass users: true with a configDirectory, or pass the result of defineUsers as users.',
-        )
+      const users = requireUsers(node)
       const resume = driver.hold()
       const session = signIns.run(async () => {
         jwt ??= (await issuer.sign({ subject, claims, validForMs }, 0)).jwt
@@ -56,12 +66,12 @@ export function createTestUsers(driver: TimeDriver): TestUsers {
     }
   }
 
-  function as(claims: GivenClaims, onNode: OnNode): TestUser {
-    const signIn = signInAs(claims)
+  function as(claims: GivenClaims | null, onNode: OnNode): TestUser {
+    const signIn = claims === null ? visit : signInAs(claims)
     const signedIn = (call: CallAsUser): Promise<unknown> =>
       onNode(async node => {
         const session = await signIn(node)
-        return await call(node, callerOfSession(session), session)
+        return await call(node, createCaller(session), session)
       })
 
     const user = {
@@ -69,6 +79,7 @@ export function createTestUsers(driver: TimeDriver): TestUsers {
         signedIn(async (node, caller, session) => {
           const type = typeOf(target)
           const about = { type, id, command: command.type }
+          if (session.type === 'visitor') throw notGranted(session, 'send commands')
           await authorize(caller, 'execute', about)
           commands += 1
           const { commandId = `test-command-${commands}` } = options
