@@ -136,7 +136,7 @@ export function createFetchNodes(urls: readonly string[], fetch: Fetch): FetchNo
       await response.body?.cancel()
       throw error
     }
-    if (response.status !== 401 || credential.discard === undefined) return response
+    if (response.status !== 401 || bearer === undefined || credential.discard === undefined) return response
     credential.discard()
     if (isRenewed) return response
     await overNetwork(endpoint, response.text())

@@ -1,5 +1,5 @@
-// Lets pages of other origins call the node (CORS). Only refusals, and responses to requests with a restricted ticket or a
-// JWT, get CORS headers, so those pages can read nothing else, even from a node that needs no token.
+// Lets pages of other origins call the node (CORS). Only refusals, and responses to requests with a restricted ticket, a
+// JWT or a public question, get CORS headers, so those pages can read nothing else, even from a node that needs no token.
 import type { FastifyReply, FastifyRequest } from 'fastify'
 import { operations } from '../../api/operations.ts'
 import { signInRoute } from '../../api/user-operations.ts'
@@ -19,6 +19,8 @@ import {
 interface ListedOrigins {
   readonly ticketOrigins: readonly string[]
   readonly users: ServerUsers | undefined
+  /** True on the public listener. */
+  readonly servesVisitors?: boolean
 }
 
 const preflightHeaders = {
@@ -37,7 +39,7 @@ const userPattern = patternOf([
 export const unlistedUserOrigin = (origin: string | undefined): GlynError =>
   new GlynError(
     'FORBIDDEN',
-    `pages of ${origin === undefined ? 'another site' : JSON.stringify(origin)} may not send JWTs to this node. To allow them, add their origin to \`origins\` in config/users.ts`,
+    `pages of ${origin === undefined ? 'another site' : JSON.stringify(origin)} may not send JWTs or ask public questions here. To allow them, add their origin to \`origins\` in config/users.ts`,
   )
 
 /**
@@ -47,7 +49,7 @@ export const unlistedUserOrigin = (origin: string | undefined): GlynError =>
 export function applyCors(
   request: FastifyRequest,
   reply: FastifyReply,
-  { ticketOrigins, users }: ListedOrigins,
+  { ticketOrigins, users, servesVisitors = false }: ListedOrigins,
 ): boolean {
   const { origin, 'access-control-request-method': method } = request.headers
   if (origin === undefined) return false
@@ -64,7 +66,9 @@ export function applyCors(
   const isForUser =
     users !== undefined &&
     (preflight === undefined
-      ? isLikeJwt(bearerOf(request)) || routeOf(request).url === signInRoute
+      ? isLikeJwt(bearerOf(request)) ||
+        routeOf(request).url === signInRoute ||
+        (servesVisitors && routeOf(request).operation?.isForVisitors === true)
       : isSplit || userPattern.test(preflight))
   const isListed =
     (isForTicket && ticketOrigins.includes(origin)) || (isForUser && users.allowsOrigin(origin))

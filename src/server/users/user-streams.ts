@@ -1,6 +1,6 @@
 // Ends a user's stream when the JWT expires or the rules no longer allow it, even if the stream is idle.
 import type { FastifyReply } from 'fastify'
-import type { UserSession } from '../../api/users-api.ts'
+import type { EndUserSession } from '../../api/users-api.ts'
 import { createCallSignal } from '../call-signal.ts'
 import { callerOf } from '../callers.ts'
 import type { Pending } from '../pending.ts'
@@ -13,7 +13,7 @@ const checkIntervalMs = 500
  * OVERLOADED. A stream that has a limit of its own passes `isCounted: false`.
  */
 export function guardStream(
-  session: UserSession,
+  session: EndUserSession,
   stream: { readonly signal: AbortSignal; check(): Pending<void>; onLost(error: unknown): void },
   { isCounted = true }: { readonly isCounted?: boolean } = {},
 ): void {

@@ -1,4 +1,4 @@
-// The public listener: health probes, the API of signed-in users, the application's routes and its static files. It has no
+// The public listener: health probes, the API of users and visitors, the application's routes and its static files. It has no
 // access to tokens or tickets, so it cannot accept one.
 import type { RequestListener } from 'node:http'
 import { resolve } from 'node:path'
@@ -7,7 +7,7 @@ import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify'
 import { routesOf } from '../../api/routes-api.ts'
 import { GlynError, hasCode, toErrorBody } from '../../core/errors.ts'
 import { checkUserOrigin, isProbe } from '../access.ts'
-import { bearerOf } from '../browsers/ticket-requests.ts'
+import { bearerOf, restrictedTicketOf } from '../browsers/ticket-requests.ts'
 import { addRoutesForUsers, createApp } from '../create-app.ts'
 import { keepAliveMsDefault } from '../http-limits.ts'
 import { type Pending, whenReady } from '../pending.ts'
@@ -15,7 +15,7 @@ import { routeOf } from '../request-route.ts'
 import type { ServerContext } from '../server-context.ts'
 import type { TlsFiles } from '../tls-files.ts'
 import type { ServerUsers } from '../users/server-users.ts'
-import { admitUser, hasJwt, isLikeJwt } from '../users/user-requests.ts'
+import { admitUser, admitVisitor, endUserOf, isLikeJwt } from '../users/user-requests.ts'
 import { serveRoute } from './serve-route.ts'
 import { createWebServer } from './web-server.ts'
 
@@ -65,6 +65,13 @@ export async function createWebApp(
 
   function authenticate(request: FastifyRequest): Pending<void> {
     if (isProbe(request)) return
+    // A request whose credentials are not accepted is refused, and never served as a visitor's.
+    const hasCredentials =
+      request.headers.authorization !== undefined || restrictedTicketOf(request) !== undefined
+    if (users !== undefined && !hasCredentials) {
+      admitVisitor(request, users.ofNode)
+      return checkUserOrigin(request, { users })
+    }
     const bearer = bearerOf(request)
     if (users === undefined || !isLikeJwt(bearer))
       throw new GlynError(
@@ -75,7 +82,7 @@ export async function createWebApp(
   }
 
   const server = { serverFactory: (handle: RequestListener) => createWebServer(handle, keepAliveMs, tls) }
-  const access = { isTcp: true, ticketOrigins: [], users, authenticate, divert }
+  const access = { isTcp: true, ticketOrigins: [], users, servesVisitors: true, authenticate, divert }
   const app = createApp(context, { ...access, server, isLogged: accessLog })
   app.get('/healthz', () => ({ status: 'ok' }))
   app.get('/readyz', () => {
@@ -95,7 +102,8 @@ function forVisitors(context: ServerContext): ServerContext {
       return context.node()
     },
     errorBodyFor(request, error) {
-      if (hasJwt(request) || !hasCode(error, 'INTERNAL')) return context.errorBodyFor(request, error)
+      if (endUserOf(request) !== undefined || !hasCode(error, 'INTERNAL'))
+        return context.errorBodyFor(request, error)
       const text = `the request failed on the server. Report the request id ${request.id} to the operator`
       return toErrorBody(new GlynError('INTERNAL', text, { details: { requestId: request.id } }))
     },

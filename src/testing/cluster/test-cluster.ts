@@ -65,9 +65,10 @@ export interface TestCluster<Size extends 1 | 3 = 1 | 3> extends AsyncDisposable
   readonly logs: readonly string[]
   /**
    * Returns a user with these claims, who calls `node` (default `a`) through the rules of the option `users`. No identity provider is
-   * contacted. Unlike over HTTP, the rate is not limited, and errors keep their messages.
+   * contacted. Unlike over HTTP, the rate is not limited, and errors keep their messages. With `null`, it returns a visitor, whose
+   * ungranted calls fail with UNAUTHORIZED.
    */
-  as(claims: GivenClaims, node?: TestNodeName): TestUser
+  as(claims: GivenClaims | null, node?: TestNodeName): TestUser
   /** Calls a route, with its limits and its hidden errors. `logs` has the cause of a failure. The origin is `http://localhost`, unless `path` is a whole URL. */
   fetch(path: string, init?: TestRequestInit): Promise<Response>
   /** The cluster's time, which events carry and timers wait for. `Date.now()` is not affected. */
