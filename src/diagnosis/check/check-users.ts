@@ -1,6 +1,7 @@
 // Checks that the rules for users load, because a node refuses every user otherwise.
 import { randomBytes } from 'node:crypto'
 import { basename, dirname, relative } from 'node:path'
+import type { Rights } from '../../core/rights.ts'
 import {
   erasableMembers,
   findRules,
@@ -8,8 +9,10 @@ import {
   type LoadedUsers,
   levelForUsers,
   loadUsersFile,
+  toPublicRights,
 } from '../../features/users/index.ts'
 import { checkFeatures } from './check-level.ts'
+import { checkPublicQuestions } from './check-public.ts'
 import type { CheckContext } from './context.ts'
 import { finding, type ReleaseFinding, risk, type Subject } from './finding.ts'
 import { asUserCode } from './user-code.ts'
@@ -18,6 +21,9 @@ const users = { name: '`defineUsers`', level: levelForUsers }
 
 const load = (directory: string | null): Promise<LoadedUsers> =>
   asUserCode(() => loadUsersFile(directory, randomBytes(8).toString('hex')))
+
+const publicRightsOf = (rules: LoadedUsers | undefined): Promise<Rights> =>
+  asUserCode(async () => (rules?.type === 'loaded' ? toPublicRights(rules.definition.public) : []))
 
 export async function checkUserRules(
   context: CheckContext,
@@ -39,13 +45,16 @@ export async function checkUserRules(
   const erasable = selected.filter(
     type => context.next.aggregates.get(type)?.definition.subject !== undefined,
   )
-  const changed = before === undefined ? [] : changedFiles(loaded, await load(against))
+  const old = before === undefined ? undefined : await load(against)
+  const changed = old === undefined ? [] : changedFiles(loaded, old)
+  const wasPublic = against === null ? null : await publicRightsOf(old)
   const review = 'Review who gains or loses access, and test the rules with givenUser.'
   return [
     finding('ok', 'load', subject, 'the rules for users load'),
     ...changed.map(name =>
       finding('warning', 'users', subject, `${name} has changed, so users may get other permissions`, review),
     ),
+    ...checkPublicQuestions(context.next, subject, await publicRightsOf(loaded), wasPublic),
     ...erasable
       .map(erasableMembers)
       .map(({ what, todo }) => finding('warning', 'users', subject, what, todo)),

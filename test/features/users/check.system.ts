@@ -52,3 +52,27 @@ t.test('changed rules, and members that can be erased, are warnings', async t =>
     /reads the aggregate team, which has a `subject`/,
   ])
 })
+
+t.test('a question that becomes public is reported with its free parameters', async t => {
+  const answer = `answer: { all: () => [], of: { parameters: z.object({ shop: z.string(), page: z.int() }), answer: () => [] } }, init:`
+  const granting = (...grants: readonly string[]) => ({
+    ...shop,
+    'queries/orders.js': `import { z } from 'glyn-node/zod'\n${shop['queries/orders.js'].replace('init:', answer)}`,
+    'users.js': `import { defineUsers } from 'glyn-node'
+      export default defineUsers({ public: allow => [${grants.map(grant => `allow.query('orders', ${grant})`)}] })`,
+  })
+  const { check } = await runShop(t, granting("'of', { shop: 'a' }"))
+  const checked = await check(
+    granting("'of', { shop: 'a', page: 1 }", "'of', { shop: 'b' }", "'of'", "'all'", "'al'"),
+  )
+  t.same(textsOf(checked, 'warning').slice(1), [
+    'file users.js: orders.of becomes public for {"shop":"b"}. Free parameters: page',
+    'file users.js: orders.of becomes public. Free parameters: shop, page',
+    'file users.js: orders.all becomes public. Free parameters: all, because no schema lists them',
+    'file users.js: `public` lists orders.al, but this release has no such question',
+  ])
+  t.match(
+    textsOf(checked, 'ok').join('\n'),
+    'orders.of is public for {"shop":"a","page":1}. Free parameters: none',
+  )
+})

@@ -1,0 +1,44 @@
+// Reports the questions that a release opens to visitors, with the parameters that a visitor can choose.
+import { hasValues } from '../../core/fixed-parameters.ts'
+import { toJsonSchema } from '../../core/json-schema.ts'
+import type { Permission, Rights } from '../../core/rights.ts'
+import { finding, type ReleaseFinding, type Subject } from './finding.ts'
+import type { Release } from './release.ts'
+
+const remedy = 'Check that anyone may see its answer, for all values of the free parameters.'
+
+/** `before` is null if the running release is not known. */
+export function checkPublicQuestions(
+  { queries }: Release,
+  subject: Subject,
+  next: Rights,
+  before: Rights | null,
+): readonly ReleaseFinding[] {
+  return next.map(grant => {
+    const [name, question = ''] = grant.patterns.flat()
+    const query = queries.values().find(one => one.name === name)
+    const found = query?.definition.definition?.answer?.[question]
+    if (found === undefined) {
+      const text = `\`public\` lists ${labelOf(grant)}, but this release has no such question`
+      return finding('warning', 'users', subject, text, 'Correct the name, or remove the grant.')
+    }
+    const { fixed } = grant
+    const { properties } = Object(typeof found === 'function' ? undefined : toJsonSchema(found.parameters))
+    const free =
+      properties === undefined
+        ? `${fixed === undefined ? 'all' : 'all others'}, because no schema lists them`
+        : Object.keys(properties)
+            .filter(parameter => !Object.hasOwn(fixed ?? {}, parameter))
+            .join(', ') || 'none'
+    const details = `${fixed === undefined ? '' : ` for ${JSON.stringify(fixed)}`}. Free parameters: ${free}`
+    return before === null || before.some(old => includes(old, grant))
+      ? finding('ok', 'users', subject, `${labelOf(grant)} is public${details}`)
+      : finding('warning', 'users', subject, `${labelOf(grant)} becomes public${details}`, remedy)
+  })
+}
+
+const labelOf = ({ patterns }: Permission): string => patterns.flat().join('.')
+
+const includes = (wider: Permission, grant: Permission): boolean =>
+  JSON.stringify(wider.patterns) === JSON.stringify(grant.patterns) &&
+  hasValues(wider.fixed ?? {}, grant.fixed ?? {})
