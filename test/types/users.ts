@@ -44,3 +44,18 @@ export async function inTests(): Promise<void> {
   given(bankAccount).when({ type: 'DepositMoney', data: { amount: 1 } }, { user: ann.user })
   await createNode({ users: withTestProvider(users).users })
 }
+
+export const onlyVisitors = defineUsers({ public: allow => [allow.query(balance, 'get', { id: 'a' })] })
+export const issuers: readonly string[] = [users.jwt.issuer, onlyVisitors.jwt.issuer]
+export const both = defineUsers({
+  jwt,
+  claims: z.object({ org: z.string() }),
+  public: allow => [allow.query(balance, 'total')],
+  may: ({ org }, allow) => [allow.load(bankAccount, org)],
+})
+// @ts-expect-error: only questions can be public
+defineUsers({ public: allow => [allow.load(bankAccount, 'a')] })
+// @ts-expect-error: `may` needs a provider
+defineUsers({ public: () => [], may: () => [] })
+// @ts-expect-error: a visitor is no user for `handle`
+givenUser(onlyVisitors, null).may.query(balance, 'get', { id: 'a' }).user

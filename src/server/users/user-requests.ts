@@ -23,8 +23,6 @@ type UserRequest = FastifyRequest & { [endUserField]?: EndUserSession['type'] }
 /** Returns whether a user or a visitor has sent the request, even if it was refused before it had a session. */
 export const endUserOf = (request: UserRequest): EndUserSession['type'] | undefined => request[endUserField]
 
-export const hasJwt = (request: UserRequest): boolean => endUserOf(request) === 'user'
-
 /** Verifies the JWT, makes its user the caller, and counts the request. */
 export function identifyUser(
   request: UserRequest,

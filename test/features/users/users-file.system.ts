@@ -162,3 +162,22 @@ t.test('dev signs users in and prints a token, and start accepts neither', { tim
     )
   })
 })
+
+t.test('visitors need no provider, and lose their streams with the grant', { timeout }, async t => {
+  const file = (grants: string): string => `import { defineUsers } from 'glyn-node'
+    export default defineUsers({ public: allow => [${grants}] })`
+  const { config, save } = await createConfig(t, { 'users.ts': file(mayList) })
+  const { node, problems } = await start(t, { configDirectory: config, users: true, web: { port: 0 } })
+  const { ask, follow } = httpAt(node.web)
+  t.same([(await ask(question)).status, (await ask(question, { as: asAnn })).status], [200, 401])
+  t.equal(await problems(), '')
+  const listed = await follow('GET /v1/watch/desk/list?parameters={"org":"acme"}')
+  save('users.ts', file(mayRaw))
+  t.match(await listed.until('end'), /event: failure.*"code":"UNAUTHORIZED"/s)
+  const raw = await follow('GET /v1/watch/desk/raw')
+  save('users.ts', file('hunter2'))
+  t.match(await raw.until('end'), /event: failure.*"code":"UNAVAILABLE"/s)
+  const refused = await ask('GET /v1/queries/desk/raw')
+  t.same([refused.status, refused.text.includes('hunter2')], [503, false])
+  t.match(await problems(), /public failed: .*hunter2/)
+})
