@@ -1,6 +1,6 @@
 // Classifies an error by its code and by its chain of causes. Whatever depends on the cause of an error reads this class,
 // and never the message, which may quote an id, an event or an error of the application.
-import { hasDependencyText } from './foreign-texts/dependencies.ts'
+import { shortageInText } from './foreign-texts/dependencies.ts'
 import { fieldOf, isObject } from './thrown-value.ts'
 
 /** The faults of a node's machine. `src/machine/machine-faults.ts` has their remedies. */
@@ -56,7 +56,7 @@ export function chainOf(error: unknown): readonly object[] {
 /** Returns the outermost known cause, and never throws. Call it in the thread that caught the error, and pass the result on. */
 export const faultOf = (error: unknown): Fault | undefined =>
   chainOf(error)
-    .map(one => (fieldOf(one, faultKey) as Fault | undefined) ?? faultByCode(one))
+    .map(one => (fieldOf(one, faultKey) as Fault | undefined) ?? faultByCode(one) ?? shortageInText(one))
     .find(fault => fault !== undefined)
 
 const faultsByCode = new Map<unknown, Fault>([
@@ -73,8 +73,6 @@ const emfile: readonly unknown[] = [24, -24]
 
 function faultByCode(error: object): Fault | undefined {
   const [code, syscall] = [fieldOf(error, 'code'), fieldOf(error, 'syscall')]
-  if (hasDependencyText(error, 'noThread')) return 'threads'
-  if (hasDependencyText(error, 'noDescriptor')) return 'descriptors'
   // Listing the network interfaces reports only the number.
   if (code === 'ERR_SYSTEM_ERROR' && emfile.includes(fieldOf(error, 'errno'))) return 'descriptors'
   // An application may copy a code from its data, or from the response of another service.

@@ -4,12 +4,6 @@ import { fieldOf } from '../thrown-value.ts'
 
 const texts = {
   // Node.js
-  noThread: [/\bEAGAIN$/, 'ERR_WORKER_INIT_FAILED'],
-  noDescriptor: [
-    /\bE[MN]FILE$|: too many open files\.$/,
-    'ERR_WORKER_INIT_FAILED',
-    'ERR_INVALID_PACKAGE_CONFIG',
-  ],
   noSource: [/"source".* got null/, 'ERR_INVALID_RETURN_PROPERTY_VALUE'],
   missingPackage: [/^Cannot find package '([^']+)'/, 'ERR_MODULE_NOT_FOUND'],
   missingExport: [/^The requested module .* does not provide an export named '([^']+)'/, 'SyntaxError'],
@@ -64,3 +58,15 @@ export function readDependencyText(error: unknown, text: DependencyText): string
 
 export const hasDependencyText = (error: unknown, text: DependencyText): boolean =>
   readDependencyText(error, text) !== undefined
+
+/** Node.js names a shortage only in words if a worker cannot start, or a package.json cannot be read. Browsers load this without the table. */
+export function shortageInText(error: unknown): 'threads' | 'descriptors' | undefined {
+  const [text, code] = [fieldOf(error, 'message'), fieldOf(error, 'code')]
+  if (
+    typeof text !== 'string' ||
+    (code !== 'ERR_WORKER_INIT_FAILED' && code !== 'ERR_INVALID_PACKAGE_CONFIG')
+  )
+    return undefined
+  if (/\bEAGAIN$/.test(text)) return 'threads'
+  return /\bE[MN]FILE$|: too many open files\.$/.test(text) ? 'descriptors' : undefined
+}

@@ -49,27 +49,22 @@ export const isStoreLine = (text: string): boolean => text.startsWith('glyn.db')
 /** Whether a note of `status` is about a build. The notes of all releases are plain strings. */
 export const isBuildNote = (note: string): boolean => /^(on [^:]+: )?query \S+ is being built on /.test(note)
 
-const ofProcess = (words: string): RegExp =>
-  new RegExp(`^(\\$process\\S+: handle\\(\\w+\\) threw: )?(${words})`)
-const ofStore = (words: string): RegExp => new RegExp(`^((store|data directory) \\S+: )?${words}`)
-
+// These are literals, so that a bundler can drop them.
 const faults: readonly (readonly [Fault, RegExp])[] = [
   [
     'archive',
     /^(old events|partition \d+: the events of the entries \d+ to \d+) rest in the archive (\S+ )?only, and /,
   ],
-  ['version', ofProcess('the instance waits for another version of the code: ')],
+  ['version', /^(\$process\S+: handle\(\w+\) threw: )?the instance waits for another version of the code: /],
   [
     'level',
-    ofProcess(
-      "(moving a timer|catchUp|skipAfter|on: \\S+|every\\(…\\)|again\\(\\)) waits for the cluster's level: ",
-    ),
+    /^\$process\S+: handle\(\w+\) threw: (moving a timer|on: \S+|[\w(…)]+) waits for the cluster's level: /,
   ],
-  ['misfit', ofProcess('the stored instance does not fit the code: ')],
-  ['descriptors', ofStore('(too few file descriptors are left|E[MN]FILE: )')],
-  ['threads', ofStore('the system allows no more threads')],
-  ['space', ofStore('the disk is full')],
-  ['readOnly', ofStore('the volume is read-only')],
+  ['misfit', /^\$process\S+: handle\(\w+\) threw: the stored instance does not fit the code: /],
+  ['descriptors', /^(store \S+: )?(too few file descriptors are left|E[MN]FILE: )/],
+  ['threads', /^(store \S+: )?the system allows no more threads/],
+  ['space', /^store \S+: the disk is full/],
+  ['readOnly', /^store \S+: the volume is read-only/],
 ]
 
 /** Adds the cause to an error that an older release has sent. */
