@@ -30,7 +30,7 @@ import { exposedPartitions, type OffloadWatchInit } from './offload-watch.ts'
 import { createOffloadingDisk, type OffloadingDisk } from './offloading-disk.ts'
 import { createRestoreWatch } from './restore-watch.ts'
 import { createStorageFaults } from './storage-faults.ts'
-import type { TrialRestore } from './trial-restore.ts'
+import { findLostKey, type TrialRestore } from './trial-restore.ts'
 
 const locations = { archive: 's3://archive', keys: 's3://keys' }
 /** The names of archive objects start with a UUID. */
@@ -198,7 +198,10 @@ export function createArchiveWorld(archivePlan: ArchivePlan, init: ArchiveWorldI
     restoreInsteadOf(backup) {
       const isBefore = ({ positions }: TrialRestore): boolean =>
         [...positions].every(([partition, index]) => index <= (backup?.positions.get(partition) ?? 0))
-      const restore = goodRestores.findLast(isBefore)
+      // After `completeUntil`, the archive may have events whose keys have not been copied yet. They would stall every reader.
+      const restore = goodRestores.findLast(
+        one => isBefore(one) && findLostKey(one, one.positions, oracle) === null,
+      )
       if (backup === null || restore === undefined) return null
       const { bytes, positions } = restore
       const entries = oracle.committedThrough(positions)
