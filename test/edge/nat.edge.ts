@@ -9,7 +9,7 @@ import { createControlClient } from '../../src/client/control-client.ts'
 import { createWorkplace, eventually, type RealNode, run, runHere } from '../e2e/real-node.ts'
 import { withoutTapHooks } from '../support/without-tap-hooks.ts'
 import { createNatNetwork, type Host } from './nat-network.ts'
-import { repairEach } from './repairs.ts'
+import { repairEach, withoutQueries } from './repairs.ts'
 
 const timeoutMs = 120_000
 const accounts = Array.from({ length: 8 }, (_, number) => `acc-${number}`)
@@ -171,6 +171,7 @@ t.test('a client at a forwarded port outlasts the disk of each member, and a rot
   await office.forward(14_001, hosts[forwarded])
   const flags = [
     ...['--listen', '0.0.0.0:4001', '--partitions', '2', '--expect', '3'],
+    ...withoutQueries(place.folder),
     ...hosts.flatMap(({ address }) => ['--bootstrap', `${address}:4001`]),
   ]
   const start = (index: number, secretFlags: readonly string[]) =>

@@ -1,8 +1,15 @@
 // Replaces the disks of three real nodes and rotates their secret, as the manual says.
-import { rmSync } from 'node:fs'
+import { mkdirSync, rmSync, symlinkSync } from 'node:fs'
 import { join } from 'node:path'
-import { askInWords, type RealNode, settled } from '../e2e/real-node.ts'
+import { askInWords, type RealNode, repository, settled } from '../e2e/real-node.ts'
 import { secretPasses } from '../support/secret-passes.ts'
+
+/** Returns the flags for the example's aggregates without its queries, whose threads would slow down each start. */
+export function withoutQueries(folder: string): string[] {
+  mkdirSync(join(folder, 'config'))
+  symlinkSync(join(repository, 'config/aggregates'), join(folder, 'config/aggregates'))
+  return ['--config', join(folder, 'config')]
+}
 
 /**
  * Restarts each node in each pass of a rotation. To save starts, each also loses its disk in the first pass. After each

@@ -9,7 +9,7 @@ import { createNetwork } from '../chaos/network.ts'
 import { refusal, shell } from '../chaos/shell.ts'
 import { createWorkplace, eventually, run, runHere, settled } from '../e2e/real-node.ts'
 import { snippetsOf } from '../support/snippets.ts'
-import { repairEach } from './repairs.ts'
+import { repairEach, withoutQueries } from './repairs.ts'
 
 const prefix = `gw${process.pid % 100_000}`
 const hosts = ['n1', 'n2', 'n3']
@@ -74,12 +74,13 @@ async function stopNginx(host: string): Promise<void> {
   if (proxy.kill('SIGKILL')) await once(proxy, 'exit')
 }
 
+const config = withoutQueries(place.folder)
 const through = (host: string) => [...network.enter(host), 'env', `NODE_EXTRA_CA_CERTS=${certificate}`]
 const start = (host: string, ...more: string[]) =>
   place.start(
     host,
     [
-      ...['--partitions', '4', ...more],
+      ...['--partitions', '2', ...config, ...more],
       ...['--listen', 'ws://127.0.0.1:4001', '--announce', `wss://${host}.example.org/glyn`],
     ],
     { through: through(host) },
