@@ -72,8 +72,6 @@ export interface ControlServerOptions {
   readonly accessLog?: boolean
   /** How long an idle connection is kept open. */
   readonly keepAliveMs?: number | undefined
-  /** The memory from which the listeners' shares are computed. Defaults to that of the machine or the container. */
-  readonly memoryBytes?: number
   readonly log: Log
 }
 
@@ -176,7 +174,7 @@ export async function createControlServer(options: ControlServerOptions): Promis
   ) {
     const { host, tls: files, trustedProxies = [] } = at
     track(app, true)
-    const share = createListenerShare(name, log, options.memoryBytes)
+    const share = createListenerShare(name, log)
     shares.push(share)
     closers.push(guardListener(app.server, share, trustProxies(trustedProxies)))
     if (files !== undefined && first !== undefined)

@@ -18,7 +18,7 @@ export interface PoolLimits {
 export interface Holder {
   /** Its wait is over. */
   start(): void
-  /** Its wait has failed. The place must still be released. */
+  /** Its wait has failed. After `overflow`, there is no room even for an answer. The place must still be released. */
   refuse(why: 'timeout' | 'overflow'): void
   /** It must end soon, and then release its place. */
   drop(): void
@@ -266,8 +266,9 @@ export class FairPool {
     place.holder.drop()
   }
 
-  #refuse(place: Place, why: 'timeout' | 'overflow'): void {
-    // After a timeout, the holder stays for as long as its client takes to read the refusal.
+  #refuse(place: Place, cause: 'timeout' | 'overflow'): void {
+    // After a timeout, the holder stays until its client has read the refusal. That must not displace anybody.
+    const why = this.used + place.cost > this.limits.max + this.limits.reserve / 2 ? 'overflow' : cause
     this.#move(place, why === 'timeout' ? 'held' : 'released')
     this.#onDropped('refused', place.group.key)
     place.holder.refuse(why)

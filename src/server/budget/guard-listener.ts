@@ -6,7 +6,7 @@ import {
   type ServerResponse,
   setMaxIdleHTTPParsers,
 } from 'node:http'
-import type { Http2ServerRequest, ServerHttp2Session } from 'node:http2'
+import type { ServerHttp2Session, ServerHttp2Stream } from 'node:http2'
 import type { Socket } from 'node:net'
 import { type TLSSocket, Server as TlsServer } from 'node:tls'
 import { addressGroupOf, withoutIpv4Prefix } from '../../core/address-group.ts'
@@ -73,7 +73,7 @@ export function guardListener(server: Server, share: ListenerShare, isProxy: IsP
   }
 
   function onRequest(request: IncomingMessage, response: ServerResponse, handle: RequestListener): void {
-    const { stream } = request as Partial<Http2ServerRequest>
+    const { stream } = request as { readonly stream?: ServerHttp2Stream }
     const connection = connections.get((stream?.session as ServerHttp2Session | undefined) ?? request.socket)
     if (connection === undefined) return void request.socket.destroy()
     if (connection.isExempt) return void handle(request, response)

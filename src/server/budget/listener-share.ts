@@ -38,12 +38,9 @@ const ownBytes = 256 * mib
 /** An open file, with the chunks that are being read and sent. */
 const fileBytes = 192 * kib
 
-/** docs/reference/limits.md states these for users. Without `memoryBytes`, the share follows the memory of the machine. */
-export function createListenerShare(
-  name: ListenerShare['name'],
-  log: Log,
-  memoryBytes = Math.min(totalmem(), process.constrainedMemory() || totalmem()),
-): ListenerShare {
+/** docs/reference/limits.md states these for users. */
+export function createListenerShare(name: ListenerShare['name'], log: Log): ListenerShare {
+  const memoryBytes = Math.min(totalmem(), process.constrainedMemory() || totalmem())
   const heapBytes = getHeapStatistics().heap_size_limit
   const ofWeb = Math.max(32 * mib, Math.min(((memoryBytes - ownBytes) * 3) / 8, heapBytes / 2, 2048 * mib))
   const max = Math.floor(name === 'web' ? ofWeb : ofWeb / 4)
