@@ -17,6 +17,11 @@ npm run check && npm test
 npx glyn-node send-command organisation acme Add user=ann role=admin   # key=string, key:=JSON
 npx glyn-node events organisation acme
 npx glyn-node query portal members org=acme`,
+  minimal: `npm run dev                           # runs a node that serves the page in web/, and reloads files when they are saved
+npm run check && npm test
+npx glyn-node send-command show premiere Reserve seat:=7   # key=string, key:=JSON
+npx glyn-node events show premiere
+npx glyn-node query seats list show=premiere`,
 }
 
 type Template = keyof typeof commands
@@ -24,7 +29,7 @@ type Template = keyof typeof commands
 /** Writes the guide into a project. Returns false, and changes nothing, if the project already has such a file. */
 export async function writeAgentsGuide(project: string, template: Template): Promise<boolean> {
   // A web project installs a copy of its own.
-  const found = template === 'web' ? null : findPackage(project)
+  const found = template === 'bank' ? findPackage(project) : null
   const packagePath = relative(project, found ?? join(project, installedPath))
   return await writeNewFile(join(project, agentsFileName), guide(packagePath.replaceAll(sep, '/'), template))
 }
@@ -102,7 +107,7 @@ npx glyn-node status                  # says what is wrong, and what to do
 | read data | ${page('Queries', 'build/queries.md')}, ${page('Global order', 'build/global-order.md')}, ${page('Read models in your database', 'connect/projections.md')}, ${page('Subscriptions', 'connect/subscriptions.md')} |
 | react to events | ${page('Event handlers', 'build/handlers.md')}, ${page('Calling outside services', 'build/activities.md')}, ${page('Process managers', 'build/process-managers.md')}, ${page('Timers', 'build/timers.md')} |
 | test | ${page('Testing', 'build/testing.md')}, ${page('Checking new code', 'operate/check.md')} |
-| connect an application | ${page('Library', 'connect/library.md')}, ${page('HTTP', 'connect/http.md')}, ${page('Users and tenants', 'connect/users.md')}, ${page('Browsers and React', 'connect/browsers.md')}, ${page('Next.js and NestJS', 'connect/frameworks.md')}, ${page('Consumers', 'connect/consumers.md')} |
+| connect an application | ${page('Library', 'connect/library.md')}, ${page('HTTP', 'connect/http.md')}, ${page('Users and tenants', 'connect/users.md')}, ${page('Browsers and React', 'connect/browsers.md')}, ${page('Pages without sign-in', 'connect/tickets.md')}, ${page('Routes', 'connect/routes.md')}, ${page('Next.js and NestJS', 'connect/frameworks.md')}, ${page('Consumers', 'connect/consumers.md')} |
 | change a live system | ${page('Deploying', 'operate/deploying.md')}, ${page('Versioning events', 'build/event-versions.md')}, ${page('Renaming and backfilling', 'build/changing-an-application.md#rename-correct-and-backfill')}, ${page('Erasing personal data', 'build/erasure.md')} |
 | fix a problem | ${page('Troubleshooting', 'runbooks/troubleshooting.md')}, ${page('Failed events', 'runbooks/failed-events.md')}, ${page('Error codes', 'reference/errors.md')} |
 | look up | ${page('Command line', 'reference/cli.md')}, ${page('Settings', 'reference/settings.md')}, ${page('Limits', 'reference/limits.md')}, [Examples](${packagePath}/examples/README.md), ${page('Older ways', 'reference/older-ways.md')}, ${page('all pages', 'README.md')} |

@@ -1,4 +1,4 @@
-// The project that `init --web` creates: examples/subscriptions, with the contents of its folder `project` at the top.
+// The projects that `init --web` and `init --minimal` create from the examples of the package.
 
 import { existsSync } from 'node:fs'
 import { readdir, readFile } from 'node:fs/promises'
@@ -13,17 +13,33 @@ interface Manifest {
 }
 
 const ownPackage = dirname(fileURLToPath(ownFileUrl('../package.json')))
-const example = join(ownPackage, 'examples', 'subscriptions')
+
+/** For each project, the folders in `examples` that it consists of, and the folder that each is copied to. */
+const folders = {
+  web: {
+    'subscriptions/project': '.',
+    'subscriptions/config': 'config',
+    'subscriptions/release-1': 'release-1',
+    'subscriptions/test': 'test',
+    'subscriptions/web': 'web',
+  },
+  minimal: { minimal: '.' },
+}
+
+export type WebTemplate = keyof typeof folders
 
 /** Returns the text of each file, by its path in the project. */
-export async function webTemplate(project: string): Promise<Map<string, string>> {
+export async function webTemplate(
+  project: string,
+  template: WebTemplate = 'web',
+): Promise<Map<string, string>> {
   const files = new Map<string, string>()
-  for (const name of ['project', 'config', 'release-1', 'test', 'web']) {
-    const folder = join(example, name)
+  for (const [name, target] of Object.entries(folders[template])) {
+    const folder = join(ownPackage, 'examples', name)
     for (const entry of await readdir(folder, { recursive: true, withFileTypes: true })) {
       if (!entry.isFile() || isClutter(entry.name)) continue
       const source = join(entry.parentPath, entry.name)
-      const path = relative(name === 'project' ? folder : example, source)
+      const path = join(target, relative(folder, source))
       // npm does not pack a file that is named .gitignore.
       files.set(path === 'gitignore' ? '.gitignore' : path, await readFile(source, 'utf8'))
     }

@@ -1,0 +1,26 @@
+// Runs the whole application in memory, and calls it as a visitor does.
+import assert from 'node:assert/strict'
+import test from 'node:test'
+import { createTestCluster } from 'glyn-node/testing'
+import seats from '../config/queries/seats.ts'
+
+test('a visitor reserves a seat once, and everybody sees it', async t => {
+  const cluster = await createTestCluster({
+    configDirectory: new URL('../config', import.meta.url),
+    users: true,
+  })
+  t.after(() => cluster.close())
+  const reserve = async (body: string) =>
+    (await cluster.fetch('/api/reservations', { method: 'POST', body })).status
+
+  assert.equal(await reserve('{"seat":1}'), 200)
+  assert.equal(await reserve('{"seat":1}'), 409)
+  assert.equal(await reserve('{"seat":99}'), 400)
+  assert.equal(await reserve('not JSON'), 400)
+
+  await cluster.settle()
+  const visitor = cluster.as(null)
+  const [first, second] = await visitor.query(seats, 'list', { show: 'premiere' })
+  assert.deepEqual(first, { seat: 1, isTaken: true })
+  assert.deepEqual(second, { seat: 2, isTaken: false })
+})
