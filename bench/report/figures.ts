@@ -25,6 +25,7 @@ export const tableHeadings = {
   readers: 'readers',
   'reader-ratios': 'ratio of readers',
   watch: 'watchers',
+  visitors: 'visitors',
   'stalled-watchers': 'stalled watchers of a 900 KiB answer',
   'large-answers': 'concurrent answers of 200 MB',
   visibility: 'query',
@@ -70,7 +71,7 @@ export type Bound = { readonly min: number } | { readonly max: number }
 export interface Figure {
   readonly value: number
   /** Empty for counts and ratios. */
-  readonly unit: '' | 's' | 'ms' | 'µs' | 'MB' | '%'
+  readonly unit: '' | 's' | 'ms' | 'µs' | 'kB' | 'MB' | '%'
   /** The least that a release must reach. The goal is more ambitious. */
   readonly required?: Bound
   readonly goal?: Bound
@@ -93,6 +94,7 @@ export const plain = (value: number): Figure => ({ value, unit: '' })
 export const inSeconds = (value: number): Figure => ({ value, unit: 's' })
 export const inMs = (value: number): Figure => ({ value, unit: 'ms' })
 export const inMicros = (value: number): Figure => ({ value, unit: 'µs' })
+export const inKilobytes = (bytes: number): Figure => ({ value: bytes / 1e3, unit: 'kB' })
 export const inMegabytes = (bytes: number): Figure => ({ value: bytes / 1e6, unit: 'MB' })
 export const inPercent = (share: number): Figure => ({ value: share * 100, unit: '%' })
 
