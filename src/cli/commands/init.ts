@@ -10,7 +10,7 @@ import { asCalled } from '../as-called.ts'
 import { copyTemplate, templateFiles } from '../config-template.ts'
 import { type CommandContext, writeData, writeJson } from '../io.ts'
 import { quoted } from '../quoted.ts'
-import { webTemplate } from '../web-template.ts'
+import { type WebTemplate, webTemplate } from '../web-template.ts'
 
 const examples = `
 Examples:
@@ -20,12 +20,16 @@ Examples:
   # Create ./my-bank/config
   $ glyn-node init my-bank
 
-  # Create a web application in ./portal
+  # Create a small public page in ./seats
+  $ glyn-node init --minimal seats
+
+  # Create a web application with sign-in in ./portal
   $ glyn-node init --web portal
 
-\`init\` also writes tsconfig.json, .vscode/launch.json and AGENTS.md, a guide for
-coding assistants, unless they exist. It never overwrites your files. A
-tsconfig.json of your own needs allowImportingTsExtensions.`
+\`init\` also writes tsconfig.json, AGENTS.md (a guide for coding assistants) and,
+except with --minimal, .vscode/launch.json, unless they exist. It never
+overwrites your files. A tsconfig.json of your own needs
+allowImportingTsExtensions.`
 
 const nextSteps = {
   bank: (enter: string) => `${enter}glyn-node dev
@@ -36,6 +40,8 @@ and in another terminal:
   web: (enter: string) => `${enter}npm install && npm run dev`,
 }
 
+type InitFlags = Readonly<Partial<Record<'web' | 'minimal' | 'json', boolean>>>
+
 export function createInitCommand({ io }: CommandContext): Command {
   return new Command('init')
     .description('Creates an example config directory, with a bank account aggregate, a query and glyn.yaml.')
@@ -44,21 +50,28 @@ export function createInitCommand({ io }: CommandContext): Command {
       '--web',
       'create a whole project instead: a billing portal with users, tests, and a Vite and React page',
     )
+    .option(
+      '--minimal',
+      'create a small whole project instead: one live React page and one route, without sign-in',
+    )
     .option('--json', 'print the result as JSON')
     .addHelpText('after', examples)
-    .action(async (dir: string, flags: { readonly web?: boolean; readonly json?: boolean }) => {
+    .action(async (dir: string, flags: InitFlags) => {
       const project = resolve(io.cwd, dir)
       const config = join(project, 'config')
-      const template = flags.web === true ? 'web' : 'bank'
-      const paths = template === 'web' ? await writeWeb(io.cwd, project) : await writeBank(io.cwd, config)
+      const template = flags.minimal === true ? 'minimal' : flags.web === true ? 'web' : 'bank'
+      const paths =
+        template === 'bank' ? await writeBank(io.cwd, config) : await writeWeb(io.cwd, project, template)
       if (await writeAgentsGuide(project, template)) paths.push(join(project, agentsFileName))
-      const launch = join(project, '.vscode', 'launch.json')
-      makeDirectory(dirname(launch), { what: 'the folder' })
-      if (await writeNewFile(launch, launchConfiguration(devCommands[template]))) paths.push(launch)
+      if (template !== 'minimal') {
+        const launch = join(project, '.vscode', 'launch.json')
+        makeDirectory(dirname(launch), { what: 'the folder' })
+        if (await writeNewFile(launch, launchConfiguration(devCommands[template]))) paths.push(launch)
+      }
       const files = paths.map(path => relative(io.cwd, path))
       if (flags.json === true) return await writeJson(io.stdout, { config, files })
       const enter = project === io.cwd ? '' : `cd ${quoted(dir.startsWith('-') ? `./${dir}` : dir)} && `
-      const next = asCalled(io, nextSteps[template](enter), project)
+      const next = asCalled(io, nextSteps[template === 'bank' ? 'bank' : 'web'](enter), project)
       // The advice is already spelt for the new folder.
       await writeData(io.stdout, `wrote ${files.join('\n      ')}\n\nNext:\n  ${next}\n`)
     })
@@ -81,8 +94,8 @@ async function writeBank(cwd: string, config: string): Promise<string[]> {
 }
 
 /** Returns the paths of the new files. */
-async function writeWeb(cwd: string, project: string): Promise<string[]> {
-  const files = await webTemplate(project)
+async function writeWeb(cwd: string, project: string, template: WebTemplate): Promise<string[]> {
+  const files = await webTemplate(project, template)
   const paths = [...files.keys()].map(file => join(project, file)).sort()
   await refuseExisting(cwd, paths)
   for (const [file, text] of files) {
