@@ -33,3 +33,8 @@ t.test('the advice for a query follows the cause of its error, whatever the mess
   ])
     t.match(textsOf({ shortages, queries: [{ ...query, fault }] }), [advice])
 })
+
+t.test('a route whose thread cannot start needs no fix', async t => {
+  const problems = [{ name: 'home', text: 'its thread cannot start', isServed: false, fault: 'threads' }]
+  t.match(textsOf({ web: { routes: [], problems } }), [/Raise the limit of threads.*; the node reloads it/])
+})

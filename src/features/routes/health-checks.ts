@@ -1,6 +1,8 @@
 // Checks that the routes of a node load and work.
+
 import { type Finding, type HealthCheck, healthCheckIntervalMs } from '../../api/health-check.ts'
 import type { RouteStatus } from '../../api/routes-api.ts'
+import { remedyOr } from '../../machine/machine-faults.ts'
 import type { RouteProblem } from './serve-routes.ts'
 
 /** A failed request is reported for this long. */
@@ -20,11 +22,12 @@ export interface RoutesHealthSources {
 
 function checkRoutes({ self, nowMs, web }: RoutesHealthSources): Finding[] {
   const findings = (web?.problems ?? []).map(
-    ({ name, text, isServed }): Finding => ({
+    ({ name, text, isServed, fault }): Finding => ({
       id: `${self} ${name}`,
       what: `this node ${isServed ? 'still serves an earlier version of' : 'does not serve'} route ${name}`,
       because: text,
-      todo: 'fix the file; the node reloads it',
+      fault,
+      todo: `${remedyOr(fault, 'fix the file')}; the node reloads it`,
     }),
   )
   for (const { name, lastError } of web?.routes ?? [])

@@ -131,7 +131,8 @@ export async function openRouteFolder(
       ...files.flatMap(({ file, newest, serving, conflict }) => {
         const text = serving?.problem() ?? conflict ?? newest.problem()
         const isServed = serving?.problem() === null
-        return text === null ? [] : [{ name: stemOf(file), text, isServed, stack: newest.stack() }]
+        const fault = text === newest.problem() ? newest.fault() : undefined
+        return text === null ? [] : [{ name: stemOf(file), text, isServed, stack: newest.stack(), fault }]
       }),
     ],
     isLoading: () => isLoading,

@@ -2,6 +2,7 @@
 
 import type { Cancel, Clock } from '../../core/clock.ts'
 import { GlynError } from '../../core/errors.ts'
+import type { Fault } from '../../core/faults.ts'
 import type { Log, LogFields } from '../../core/log.ts'
 import { hints } from '../../core/terminal-hints.ts'
 import { createErrorMemory, type ErrorText } from '../../plugin/error-text.ts'
@@ -42,6 +43,8 @@ export interface RouteThread {
   problem(): string | null
   /** The stack of the last error. */
   stack(): string | null
+  /** The cause of the last error, if it is known. */
+  fault(): Fault | undefined
   /** Fails the requests in progress. */
   stop(): Promise<void>
 }
@@ -136,6 +139,7 @@ export function startRouteThread(
     started: thread.start(),
     loaded: () => loaded,
     stack: () => lastError.last?.stack ?? null,
+    fault: () => lastError.last?.fault,
     problem: () => (thread.phase === 'open' ? null : (lastError.last?.message ?? null)),
     stop() {
       lastError.remember({ message: 'it has stopped', stack: null })

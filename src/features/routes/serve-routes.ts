@@ -1,4 +1,5 @@
 // Finds the route of a request, admits the request, and records how it ended. These records outlast a reload.
+
 import type {
   MatchedRoute,
   NodeRoutes,
@@ -8,6 +9,7 @@ import type {
 } from '../../api/routes-api.ts'
 import type { Clock } from '../../core/clock.ts'
 import { GlynError, isGlynError } from '../../core/errors.ts'
+import type { Fault } from '../../core/faults.ts'
 import type { Log } from '../../core/log.ts'
 import { createTimings } from '../../core/timings.ts'
 import { traced } from '../../platform/tracing.ts'
@@ -34,6 +36,7 @@ export interface RouteProblem {
   readonly name: string
   readonly text: string
   readonly stack?: string | null
+  readonly fault?: Fault | undefined
   /** True if an earlier version of the file still serves. */
   readonly isServed: boolean
 }
