@@ -1,4 +1,4 @@
-// The files of `init --web`, and the stored token of `dev`. test/manual/starter.edge.ts installs and runs such a project.
+// The files of `init --web` and `init --minimal`, and the stored token of `dev`. test/manual/starter.edge.ts installs and runs such a project.
 import { mkdirSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import t from 'tap'
@@ -12,7 +12,7 @@ t.test('init --web copies the example as a project that depends on this glyn-nod
   const read = (file: string) => readFileSync(join(cwd, 'my portal', file), 'utf8')
   t.match(await runCli(cwd, ['init', '--web', 'my portal']), {
     code: 0,
-    out: /cd "my portal" && npm install && npm run dev/,
+    out: /cd 'my portal' && npm install && npm run dev/,
   })
   for (const file of ['config/users.ts', 'web/main.tsx', 'test/users.test.ts'])
     t.equal(read(file), readFileSync(join(checkout, 'examples/subscriptions', file), 'utf8'))
@@ -23,6 +23,22 @@ t.test('init --web copies the example as a project that depends on this glyn-nod
   t.notMatch(read('AGENTS.md'), 'bank_account')
   const source = JSON.parse(read('package.json')).dependencies['glyn-node']
   t.equal(resolve(cwd, 'my portal', source.replace('file:', '')), resolve(checkout))
+})
+
+t.test('init --minimal creates at most 15 files, also together with --web', async t => {
+  for (const flags of [['--minimal'], ['--web', '--minimal']]) {
+    const cwd = await createFolder(t)
+    const read = (file: string) => readFileSync(join(cwd, file), 'utf8')
+    t.match(await runCli(cwd, ['init', ...flags]), { code: 0, out: /npm install && npm run dev/ })
+    const files = readdirSync(cwd, { recursive: true, withFileTypes: true }).filter(entry => entry.isFile())
+    t.ok(files.length <= 15, `${files.length} files`)
+    t.match(read('config/routes/reserve.ts'), 'defineRoute')
+    t.match(read('.gitignore'), /^data\/$/m)
+    t.match(read('AGENTS.md'), 'send-command show premiere')
+    const source = JSON.parse(read('package.json')).dependencies['glyn-node']
+    t.equal(resolve(cwd, source.replace('file:', '')), resolve(checkout))
+    t.match(await runCli(cwd, ['init', ...flags]), { code: 2, err: /nothing was written/ })
+  }
 })
 
 t.test('init --web writes nothing into an existing project', async t => {

@@ -1,19 +1,19 @@
-// Follows the React pages of the manual with the installed package and a real Chromium.
+// Uses the project of `init --minimal` with the installed package and a real Chromium, as the manual and its README.md describe.
 import { cpSync, existsSync, realpathSync, rmSync, symlinkSync } from 'node:fs'
 import { join } from 'node:path'
+import type { Page } from 'playwright-core'
 import t, { type Test } from 'tap'
+import { inspectPage } from '../edge/inspect-page.ts'
 import { startBrowser } from '../edge/start-browser.ts'
+import { eventually } from '../support/eventually.ts'
 import { checkout } from '../support/test-files.ts'
-import { check, follow, type Rules } from './support/follow.ts'
-import { blockWith, stepsOf } from './support/page.ts'
+import { check, follow } from './support/follow.ts'
+import { stepsOf } from './support/page.ts'
 import { createProject, type Project } from './support/project.ts'
 
 t.setTimeout(1_200_000)
+const soonMs = 90_000
 const browser = await startBrowser(t)
-
-const installed: Rules = {
-  'npm install': { skip: 'The project links the packages of the checkout instead.' },
-}
 
 async function createReactProject(t: Test): Promise<Project> {
   const project = await createProject(t)
@@ -24,64 +24,75 @@ async function createReactProject(t: Test): Promise<Project> {
   const shared = realpathSync(own)
   rmSync(own)
   cpSync(shared, own, { recursive: true })
-  for (const name of ['react', 'react-dom', 'esbuild'])
+  for (const name of ['.bin', '@types']) rmSync(join(modules, name))
+  for (const name of ['react', 'react-dom', 'esbuild', '@types'])
     symlinkSync(join(checkout, 'node_modules', name), join(modules, name))
-  symlinkSync(join(checkout, 'node_modules/.bin/esbuild'), join(project.folder, '../bin/esbuild'))
+  const bin = join(project.folder, '../bin')
+  symlinkSync(join(checkout, 'node_modules/.bin/tsc'), join(bin, 'tsc'))
+  symlinkSync(join(own, 'bin/glyn-node.js'), join(bin, 'glyn-node'))
+  rmSync(join(project.folder, 'package.json'))
+  project.replace(/^npx --yes --package \S+ /g, '')
   return project
-}
-
-async function openPage(url: string) {
-  const page = await browser.newPage()
-  page.setDefaultTimeout(90_000)
-  await page.goto(url)
-  return page
 }
 
 t.test('docs/connect/browsers.md builds a React page', async t => {
   const project = await createReactProject(t)
-  await project.succeed('npx glyn-node init')
-  const steps = stepsOf('docs/connect/browsers.md', 'Build a React page')
-  const serving = steps.at(-1)
-  await follow(t, project, steps.slice(0, -1), installed)
-  // esbuild stops when its input is closed, and the test has no terminal.
-  await project
-    .background(`tail -f /dev/null | ${serving && 'command' in serving ? serving.command : ''}`)
-    .waitFor('Local:')
-
   const url = project.adapt('http://127.0.0.1:3000')
-  const [page, second] = [await openPage(url), await openPage(url)]
-  await page.getByRole('button', { name: 'Open' }).click()
-  await page.getByText('Balance: 0').waitFor()
-  await page.getByRole('button', { name: 'Deposit' }).click()
-  for (const each of [page, second]) await t.resolves(each.getByText('Balance: 100').waitFor())
-  await page.getByRole('button', { name: 'Withdraw' }).click()
-  await t.resolves(page.getByRole('alert').getByText('500').waitFor(), 'the rejection is shown')
-  await Promise.all([page.close(), second.close()])
+  const errors: string[] = []
+  const seat = (page: Page, name: number, disabled: boolean) =>
+    page.getByRole('button', { name: String(name), exact: true, disabled })
 
-  project.save(
-    'ask.ts',
-    `const url = 'http://127.0.0.1:8080'
-     const signIn = { method: 'POST', headers: { 'content-type': 'application/json' }, body: '{"subject":"ann"}' }
-     const jwt = async () => (await (await fetch(url + '/v1/dev/sign-in', signIn)).json()).jwt
-     ${blockWith('docs/connect/browser-client.md', 'createClient(').text}
-     console.log(account?.amount)`,
-  )
-  await check(t, project, 'node ask.ts', { output: '100' })
-
-  const compiler = `node ${join(checkout, 'node_modules/typescript/bin/tsc')}`
-  const types = join(checkout, 'node_modules/@types')
-  const compilerOptions = {
-    strict: true,
-    noEmit: true,
-    skipLibCheck: true,
-    allowImportingTsExtensions: true,
-    module: 'preserve',
-    jsx: 'react-jsx',
-    paths: { 'react/*': [`${types}/react/*.d.ts`], 'react-dom/*': [`${types}/react-dom/*.d.ts`] },
+  /** Each page has a browser context of its own, as a separate visitor has. */
+  async function visit(): Promise<Page> {
+    const page = await browser.newPage()
+    page.setDefaultTimeout(soonMs)
+    page.on('pageerror', error => errors.push(error.message))
+    page.on('console', line => /Content Security Policy/i.test(line.text()) && errors.push(line.text()))
+    const response = await page.goto(url)
+    t.match(response.headers()['content-security-policy'], /^default-src 'self'; /)
+    return page
   }
-  project.save(
-    'tsconfig.json',
-    JSON.stringify({ compilerOptions, files: ['web/app.tsx', 'config/users.ts', 'ask.ts'] }),
-  )
-  await check(t, project, `${compiler} -p .`, { output: '', timeoutMs: 300_000 })
+
+  async function reserveAndWatch(number: number, how: string): Promise<Page> {
+    const [ann, bob] = [await visit(), await visit()]
+    await seat(bob, number, false).waitFor()
+    await seat(ann, number, false).click()
+    await ann.getByText(`Seat ${number} is yours.`).waitFor()
+    await t.resolves(seat(bob, number, true).waitFor(), `another visitor sees the change under ${how}`)
+    await ann.close()
+    return bob
+  }
+
+  await follow(t, project, stepsOf('docs/connect/browsers.md', 'Build a React page'), {
+    // Saving the file again replaces its port.
+    'init --minimal': { after: () => project.save('config/glyn.yaml', project.read('config/glyn.yaml')) },
+    'npm install': { skip: 'The project links the packages of the checkout instead.' },
+    'npm run dev': { background: true },
+  })
+  const dev = project.job('npm run dev')
+  await dev.waitFor('application at')
+  const bundle = 'web/public/app.js'
+  const isBundled = (text: string) =>
+    existsSync(join(project.folder, bundle)) && project.read(bundle).includes(text)
+  await eventually(() => isBundled('Choose a seat.'), project.logs, soonMs)
+  await (await reserveAndWatch(9, 'dev')).close()
+  project.save('web/app.tsx', project.read('web/app.tsx').replace('Choose a seat.', 'Pick a seat.'))
+  await eventually(() => isBundled('Pick a seat.'), project.logs, soonMs)
+  const signIn = await fetch(`${url}/v1/dev/sign-in`, { method: 'POST' })
+  t.equal(signIn.status, 404, 'the public listener has no development sign-in')
+  await dev.stop()
+  t.notOk(existsSync(join(project.folder, 'data/control.sock')), 'Ctrl-C stops the node in order')
+
+  await follow(t, project, stepsOf('examples/minimal/README.md'), { 'npm start': { background: true } })
+  const node = project.job('npm start')
+  await node.waitFor('application at')
+  const page = await reserveAndWatch(10, 'start')
+  t.equal(await seat(page, 9, true).count(), 1, 'the earlier reservation is kept')
+  await inspectPage(t, page, 'seats')
+  await page.close()
+  t.same(errors, [])
+  t.notMatch(node.output(), /"level":[456]0/)
+  await node.stop()
+
+  await check(t, project, 'npm run check && npm test', { output: /pass 1\n/, timeoutMs: 300_000 })
 })

@@ -1,4 +1,4 @@
-// Follows the page about restricted tickets with a real Chromium.
+// Follows the page about visitors and restricted tickets with a real Chromium.
 import t from 'tap'
 import { startBrowser } from '../edge/start-browser.ts'
 import { eventually } from '../support/eventually.ts'
@@ -16,7 +16,8 @@ t.test('docs/connect/tickets.md', async t => {
   const shows = (text: string) => t.resolves(page.getByText(text).waitFor(), text)
 
   await follow(t, project, stepsOf(t.name), {
-    OpenAccount: {
+    'get?id=acc-1': { exitCode: 0 },
+    'acc-1 OpenAccount': {
       async before() {
         project.background(quotedIn(t.name, 'node server.mjs'))
         const url = project.adapt('http://localhost:3000')

@@ -55,14 +55,17 @@ async function followSecondPart(t: Test, project: Project): Promise<void> {
   const line = quotedIn(page, 'handle(book, command) {')
   project.save(book, project.read(book).replace(line, blockWith(page, 'const borrower').text))
   pinVersions(project, 'react react-dom esbuild @types/react @types/react-dom')
-  // esbuild stops when its input is closed, and the test has no terminal.
-  project.replace(/^npx esbuild/g, 'tail -f /dev/null | npx esbuild')
   await follow(t, project, stepsOf(page), {
     'npm install': { timeoutMs },
     'npm test': { output: /^\S* ?pass 5/m },
     'npx tsc': { timeoutMs },
-    '--servedir': { background: true, after: () => project.job('--servedir').waitFor('Local:') },
   })
+  const signIn = await fetch(project.adapt('http://127.0.0.1:3000/v1/dev/sign-in'), {
+    method: 'POST',
+    headers: { 'content-type': 'application/json' },
+    body: '{"subject":"ann"}',
+  })
+  t.equal(signIn.status, 404, 'the public listener has no development sign-in')
 
   const browser = await startBrowser(t)
   async function duneAs(member: string) {

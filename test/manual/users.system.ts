@@ -1,7 +1,7 @@
 // The pages about signed-in users.
 import t from 'tap'
 import { check, follow } from './support/follow.ts'
-import { stepsOf } from './support/page.ts'
+import { blockWith, stepsOf } from './support/page.ts'
 import { createProject } from './support/project.ts'
 import { quotedIn } from './support/prose.ts'
 
@@ -27,6 +27,31 @@ t.test('docs/connect/users.md', async t => {
   const ask = `curl -s '127.0.0.1:8080/v1/queries/desk/open?org=acme' -H "authorization: Bearer $(node session.ts)"`
   // The node needs a moment to reload the rules.
   await check(t, project, ask, { output: '[{"id":"acme/17","title":"No coffee"}]', poll: true })
+})
+
+t.test('docs/connect/browser-client.md', async t => {
+  const project = await createProject(t)
+  project.copy('config')
+  project.save(
+    'config/users.ts',
+    `import { defineUsers } from 'glyn-node'
+     import balance from './queries/balance.ts'
+     export default defineUsers({
+       jwt: { issuer: 'https://login.example.org', audience: 'bank' },
+       may: (user, allow) => [allow.query(balance, 'get', { id: user.sub })],
+     })`,
+  )
+  await project.start('npx glyn-node dev --users --http 127.0.0.1:8080')
+  await project.succeed('npx glyn-node send-command bank_account ann OpenAccount')
+  project.save(
+    'ask.ts',
+    `const url = 'http://127.0.0.1:8080'
+     const signIn = { method: 'POST', headers: { 'content-type': 'application/json' }, body: '{"subject":"ann"}' }
+     const jwt = async () => (await (await fetch(url + '/v1/dev/sign-in', signIn)).json()).jwt
+     ${blockWith(t.name, 'createClient(').text}
+     console.log(account?.amount)`,
+  )
+  await check(t, project, 'node ask.ts', { output: /^0$/m, poll: true })
 })
 
 t.test('docs/connect/members.md', async t => {
