@@ -1,5 +1,4 @@
 // Reports a failed command: the error, the next step and the exit code.
-
 import { CommanderError } from 'commander'
 import { type ErrorCode, exitCodeOf, GlynError, isGlynError, messageOf, toErrorBody } from '../core/errors.ts'
 import { faultOf } from '../core/faults.ts'
@@ -10,6 +9,7 @@ import { toMachineError } from '../machine/diagnose-file.ts'
 import { machineFaultNamed } from '../machine/machine-faults.ts'
 import { asCalled } from './as-called.ts'
 import { createPaint, type Io, isGone, writeJson, writeLine } from './io.ts'
+import { quoted } from './quoted.ts'
 import { indentStack } from './show-value.ts'
 import { withSourcePositions } from './source-positions.ts'
 
@@ -146,10 +146,6 @@ function toKnown(error: unknown): unknown {
   if (isGone(error)) return null
   return toMachineError(error)
 }
-
-/** Quotes a string for the shell, if necessary. */
-export const quoted = (text: string): string =>
-  /^[\w@%+=:,./-]+$/.test(text) ? text : `'${text.replaceAll("'", `'\\''`)}'`
 
 function exitCodeFor(error: unknown, command: string | undefined): number {
   if (!isGlynError(error)) return 1

@@ -82,7 +82,11 @@ t.test('the CLI gives no advice about the data directory for an error of the dat
   for (const code of ['ALREADY_RUNNING', 'STORE_READ_ONLY', 'STORE_FULL'])
     for (const store of ['store postgres://db/bank', 'key store postgres://db/keys', 'store /data/glyn.db']) {
       const io = createMemoryIo('.')
-      await reportFailure(io, new GlynError(code, `${store}: it failed`), { isJson: false, command: 'store' })
+      const fault = store.includes('/data') ? undefined : 'database'
+      await reportFailure(io, new GlynError(code, `${store}: it failed`, { fault }), {
+        isJson: false,
+        command: 'store',
+      })
       t.equal(io.err().includes('What to do'), store.includes('/data'), `${code} of ${store}`)
     }
 })

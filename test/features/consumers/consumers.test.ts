@@ -82,6 +82,7 @@ t.test('a consumer cannot be reset in place while a leader does not know its pos
     clock: systemClock,
     partitions: 2,
     dataPartitions: () => [1, 2],
+    state: () => ({ nodes: new Map() }),
     list: {
       find: async () => consumer,
       known: async () => ({ byName: { mail: consumer } }),
