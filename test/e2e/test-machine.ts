@@ -26,7 +26,7 @@ export interface Running {
 export const asUser = `setpriv --reuid=${ordinaryUser} --regid=${ordinaryUser} --clear-groups`
 
 /** The test's group goes below this one, so that the limits of the test run still apply. */
-function ownGroup(controller: string): string | undefined {
+export function ownGroup(controller: string): string | undefined {
   const line = new RegExp(`[:,]${controller}(?:,[^:]*)?:(.*)`).exec(
     fs.readFileSync('/proc/self/cgroup', 'utf8'),
   )

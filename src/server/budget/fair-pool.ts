@@ -58,8 +58,8 @@ const stalledPerCheckMax = 128
 const stalledMs = 2000
 /** A client that holds less than every waiter has not caused the shortage, and may pause for longer. */
 const bystanderStalledMs = 10_000
-/** How long a group waits without any admission before it displaces another. */
-const patienceMs = 1000
+/** For this part of `waitMs`, no waiter must have been admitted before one group displaces another. */
+const patience = 1 / 5
 /** A displaced group holds at least this many times as much as the waiting one. Ordinary visitors differ by less. */
 const displacingRatio = 16
 
@@ -73,6 +73,8 @@ export class FairPool {
   readonly #totals = { waiting: 0, held: 0, leaving: 0, released: 0 }
   #cancelCheck: Cancel | undefined
   #isShedding = false
+  /** When a waiter was last admitted, or this process resumed after a pause. */
+  #movedMs = Number.NEGATIVE_INFINITY
 
   constructor(
     limits: PoolLimits,
@@ -165,6 +167,7 @@ export class FairPool {
       const [place] = group.waiters
       if (place === undefined || this.used + place.cost > this.#limitFor(group.held)) return
       group.servedMs = this.#clock.now()
+      this.#movedMs = group.servedMs
       this.#move(place, 'held')
       place.holder.start()
     }
@@ -209,6 +212,7 @@ export class FairPool {
         else demand += place.cost
     // After a pause of this process, every client looks stalled.
     if (nowMs - dueMs < stalledMs / 2) this.#dropStalled(max - demand, stalledPerCheckMax)
+    else this.#movedMs = nowMs
     this.#displace(nowMs)
     this.#admit()
     this.#enforce()
@@ -230,7 +234,9 @@ export class FairPool {
   }
 
   #displace(nowMs: number): void {
-    const starved = [...this.#waiting].filter(({ servedMs }) => nowMs - servedMs >= patienceMs)
+    const starved = [...this.#waiting].filter(
+      ({ servedMs }) => nowMs - Math.max(servedMs, this.#movedMs) >= patience * this.limits.waitMs,
+    )
     const victims = this.#largestFirst()
     let wanted = 0
     for (const group of starved.sort((a, b) => a.held - b.held)) {
