@@ -4,7 +4,9 @@ import { join } from 'node:path'
 import fastify from 'fastify'
 import t, { type Test } from 'tap'
 import type { NodeStatus } from '../../src/api/node-api.ts'
+import { silentLog } from '../../src/core/log.ts'
 import { healthChecks } from '../../src/diagnosis/health-checks.ts'
+import { createListenerShare } from '../../src/server/budget/listener-share.ts'
 import { createMetrics } from '../../src/server/metrics.ts'
 import { anchorsOf } from '../support/anchors.ts'
 import { startMemoryNode } from '../support/memory-node.ts'
@@ -42,7 +44,10 @@ async function scrape(t: Test): Promise<string> {
     })),
     consumers: [reader],
   } as unknown as NodeStatus
-  const metrics = createMetrics(() => ({ ...node, status: async () => status }))
+  const metrics = createMetrics(
+    () => ({ ...node, status: async () => status }),
+    [createListenerShare('web', silentLog)],
+  )
   t.teardown(() => metrics.close())
   const app = fastify()
   t.teardown(() => app.close())
