@@ -1,7 +1,9 @@
 // Takes snapshots of aggregates. A snapshot is only a cache; the events are the source of truth.
+
 import { isDeepStrictEqual } from 'node:util'
 import { aggregateName } from '../core/aggregate-name.ts'
 import type { Clock } from '../core/clock.ts'
+import { faultOf } from '../core/faults.ts'
 import type { Log } from '../core/log.ts'
 import { copyState } from '../core/own-state.ts'
 import type { Snapshot } from '../store/store.ts'
@@ -90,7 +92,7 @@ function textOf({ key, committedState }: Snapped, log: Log): string | undefined 
     throw new TypeError('the state changes when it is serialized to JSON and parsed again')
   } catch (error) {
     log.warn(
-      { aggregate: aggregateName(key), error: String(error) },
+      { aggregate: aggregateName(key), error: String(error), fault: faultOf(error) },
       'aggregate: no snapshot, because the state is not JSON',
     )
     return undefined

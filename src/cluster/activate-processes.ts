@@ -1,6 +1,8 @@
 // Activates the versions of process managers. Each member keeps its loaded code in its record. The controller's leader
 // activates a version once the cluster level allows it and the record of every full member has it.
+
 import type { Cancel, Clock } from '../core/clock.ts'
+import { faultOf } from '../core/faults.ts'
 import type { Log } from '../core/log.ts'
 import { throttledLog } from '../time/throttled-log.ts'
 import { repeat } from '../time/waiting.ts'
@@ -93,7 +95,7 @@ export function createProcessActivator(init: {
     start() {
       stop = repeat(clock, pollIntervalMs, () =>
         poll().catch((error: unknown) =>
-          throttledLog(log, clock, failed).warn({ error: String(error) }, failed),
+          throttledLog(log, clock, failed).warn({ error: String(error), fault: faultOf(error) }, failed),
         ),
       )
     },

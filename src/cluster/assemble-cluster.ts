@@ -2,6 +2,7 @@
 
 import type { Clock } from '../core/clock.ts'
 import { type GlynError, hasCode } from '../core/errors.ts'
+import { faultOf } from '../core/faults.ts'
 import { firstLevel, type ReleaseLevels, releaseTooOld, thisRelease } from '../core/level.ts'
 import type { Log } from '../core/log.ts'
 import { controllerPartition } from '../core/partition-of.ts'
@@ -267,7 +268,10 @@ export function assembleCluster(init: {
     try {
       await store.write({ partitions: [], snapshots: [], settings: { [levelSetting]: String(level) } })
     } catch (error) {
-      log.warn({ level, error: String(error) }, 'node: the cluster level could not be saved')
+      log.warn(
+        { level, error: String(error), fault: faultOf(error) },
+        'node: the cluster level could not be saved',
+      )
     }
   }
 

@@ -1,7 +1,9 @@
 // Cluster membership: the hello handshake, this node's own record, and which peers may connect. It also wires up joining,
 // admission and goodbyes.
+
 import type { Clock } from '../core/clock.ts'
 import { GlynError, hasCode } from '../core/errors.ts'
+import { faultOf } from '../core/faults.ts'
 import { decodeJson, encodeJson } from '../core/json.ts'
 import { levelOf } from '../core/level.ts'
 import type { Log } from '../core/log.ts'
@@ -197,7 +199,7 @@ export function createMembership(init: MembershipInit): Membership {
       .submit({ type: 'put-node', node: { ...self, state: listed.state } }, { timeoutMs: putSelfTimeoutMs })
       .catch((error: unknown) => {
         log.warn(
-          { error: String(error) },
+          { error: String(error), fault: faultOf(error) },
           'cluster: the record of this node could not be updated yet; retrying',
         )
       })
@@ -246,7 +248,11 @@ export function createMembership(init: MembershipInit): Membership {
       else if (isTransientClusterError(error)) {
         log.debug({ peer: peerId, error: String(error) }, 'cluster: a hello went unanswered')
         return false
-      } else log.error({ peer: peerId, error: String(error) }, 'cluster: a peer refused this node')
+      } else
+        log.error(
+          { peer: peerId, error: String(error), fault: faultOf(error) },
+          'cluster: a peer refused this node',
+        )
     }
     return true
   }

@@ -1,8 +1,10 @@
 // Detects a second cluster that was formed by mistake. A node that loses its disk and is started alone begins a second
 // history without any visible error. Members therefore probe the addresses of a missing member, and notify a newer
 // cluster that they find there.
+
 import type { Clock } from '../core/clock.ts'
 import { GlynError } from '../core/errors.ts'
+import { faultOf } from '../core/faults.ts'
 import type { Log } from '../core/log.ts'
 import { isLoopbackAddress } from '../mesh/listen-address.ts'
 import type { Mesh } from '../mesh/mesh.ts'
@@ -135,7 +137,7 @@ export function createOtherClusters(init: {
         log.error({ ours, theirs, peer: node.peerId }, `cluster: ${refusal.message}`)
         init.secondCluster.remember(refusal.message).catch((error: unknown) => {
           log.warn(
-            { error: String(error) },
+            { error: String(error), fault: faultOf(error) },
             'cluster: could not save that this node has formed a second cluster; after a restart it accepts commands until the older cluster contacts it',
           )
         })

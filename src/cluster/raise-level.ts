@@ -1,7 +1,9 @@
 // Maintains the cluster's feature level. The controller's leader raises it once every member has run a newer release
 // for a while, and none holds the level. It first corrects the levels in the log: a member that was downgraded to the
 // first release knows no levels, and leaves its newer record unchanged.
+
 import type { Cancel, Clock } from '../core/clock.ts'
+import { faultOf } from '../core/faults.ts'
 import { levelOf, type ReleaseLevels } from '../core/level.ts'
 import type { Log } from '../core/log.ts'
 import { repeat } from '../time/waiting.ts'
@@ -84,7 +86,10 @@ export function createLevelRaiser(init: {
     start() {
       stop = repeat(clock, pollIntervalMs, () =>
         poll().catch((error: unknown) =>
-          log.warn({ error: String(error) }, 'cluster: the level could not be raised yet; retrying'),
+          log.warn(
+            { error: String(error), fault: faultOf(error) },
+            'cluster: the level could not be raised yet; retrying',
+          ),
         ),
       )
     },

@@ -1,6 +1,7 @@
 // Moves the groups that this node leads towards the controller's desired placement, one committed step at a time.
 
 import type { Cancel, Clock } from '../core/clock.ts'
+import { faultOf } from '../core/faults.ts'
 import type { GroupStatus } from '../core/group-status.ts'
 import type { Log } from '../core/log.ts'
 import { controllerPartition } from '../core/partition-of.ts'
@@ -297,7 +298,10 @@ export function createReconciler(init: ReconcilerInit): Reconciler {
     controller
       .submit({ type: 'place', wanted }, { timeoutMs: submitTimeoutMs })
       .catch((error: unknown) =>
-        log.warn({ error: String(error) }, 'controller: the placement was not recorded; retrying'),
+        log.warn(
+          { error: String(error), fault: faultOf(error) },
+          'controller: the placement was not recorded; retrying',
+        ),
       )
       .finally(() => {
         isPlacing = false

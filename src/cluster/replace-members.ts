@@ -10,7 +10,9 @@
 // cannot reach it. A voter that does not answer counts for neither side, and the timers pause while the result is
 // undecided. The timers also run only while this node leads the controller and polls without a gap, because a node that
 // was cut off or paused knows nothing about the others.
+
 import type { Cancel, Clock } from '../core/clock.ts'
+import { faultOf } from '../core/faults.ts'
 import { formatDuration } from '../core/format.ts'
 import type { Log } from '../core/log.ts'
 import type { Placement } from '../core/placement.ts'
@@ -213,7 +215,10 @@ export function createMemberReplacing(init: {
     start() {
       stop = repeat(clock, pollIntervalMs, () =>
         poll().catch((error: unknown) =>
-          log.warn({ error: String(error) }, 'cluster: a missing member could not be marked; retrying'),
+          log.warn(
+            { error: String(error), fault: faultOf(error) },
+            'cluster: a missing member could not be marked; retrying',
+          ),
         ),
       )
     },

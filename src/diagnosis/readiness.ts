@@ -9,6 +9,7 @@ import type { Membership } from '../cluster/membership.ts'
 import type { MissingReplicas } from '../cluster/missing-replicas.ts'
 import { isReadyBefore, rememberReady } from '../cluster/node-settings.ts'
 import { awaitedReplicas } from '../cluster/wanted-placement.ts'
+import { faultOf } from '../core/faults.ts'
 import { peerIdOf } from '../core/replica-id.ts'
 import type { QueryStatus } from '../readers/query/query.ts'
 import type { LeaderTable } from '../registry/leader-table.ts'
@@ -74,7 +75,10 @@ export function watchReadiness(needs: ReadinessNeeds): ReadinessWatch {
     if (reason() !== null || wasReady) return
     wasReady = true
     rememberReady(store).catch((error: unknown) =>
-      log.warn({ error: String(error) }, 'node: could not record that it has become ready'),
+      log.warn(
+        { error: String(error), fault: faultOf(error) },
+        'node: could not record that it has become ready',
+      ),
     )
   }
 

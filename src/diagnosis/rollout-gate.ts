@@ -2,9 +2,11 @@
 // that a rolling deployment waits, and a broken release stops at its first node. One file must never take commands away
 // from the whole cluster (G6), so the gate stays closed only while enough other members are ready: half of the voting
 // members, or one if a database commits the log.
+
 import { type ClusterNode, type ClusterState, members } from '../cluster/cluster-state.ts'
 import type { MemberCalls, MemberReply } from '../cluster/member-calls.ts'
 import type { Clock } from '../core/clock.ts'
+import { faultOf } from '../core/faults.ts'
 import { levelOf } from '../core/level.ts'
 import type { Log } from '../core/log.ts'
 import type { PartitionEngine } from '../replication/partition-engine.ts'
@@ -79,7 +81,10 @@ export function createRolloutGate(needs: RolloutGateNeeds, isReady: () => boolea
     surveyedAtMs = clock.now()
     void survey()
       .catch((error: unknown) =>
-        log.warn({ error: String(error) }, 'node: cannot ask members if they are ready'),
+        log.warn(
+          { error: String(error), fault: faultOf(error) },
+          'node: cannot ask members if they are ready',
+        ),
       )
       .finally(() => {
         isSurveying = false

@@ -1,4 +1,5 @@
 // The controller's leader copies the table of nodes into its log. That replaces joining and the replacement of members.
+
 import {
   type ClusterNode,
   type ControllerCommand,
@@ -7,6 +8,7 @@ import {
 } from '../cluster/cluster-state.ts'
 import { type ControllerLog, isTransientClusterError } from '../cluster/controller-log.ts'
 import { lastNodeObstacle } from '../cluster/decommission/removal-obstacle.ts'
+import { faultOf } from '../core/faults.ts'
 import { levelOf } from '../core/level.ts'
 import { peerIdOf, type ReplicaId } from '../core/replica-id.ts'
 import type { EngineContext } from './engine-context.ts'
@@ -75,7 +77,10 @@ export function createMemberMirror(
     mirror()
       .catch((error: unknown) => {
         const level = isTransientClusterError(error) ? 'debug' : 'warn'
-        log[level]({ error: String(error) }, 'cluster: the list of members could not be updated; retrying')
+        log[level](
+          { error: String(error), fault: faultOf(error) },
+          'cluster: the list of members could not be updated; retrying',
+        )
       })
       .finally(() => {
         isRunning = false

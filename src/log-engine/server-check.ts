@@ -1,6 +1,8 @@
 // Notices that the database's server has changed. Empty nodes have no cache that could reveal a restore, so a new server
 // is trusted only if it continues the cache of a member that followed the old one. Otherwise an operator decides.
+
 import { messageOf } from '../core/errors.ts'
+import { faultOf } from '../core/faults.ts'
 import type { ServerChange } from '../core/system-types.ts'
 import type { LocalStore } from '../store/store.ts'
 import type { EngineContext } from './engine-context.ts'
@@ -61,7 +63,10 @@ export function createServerCheck(
     followed = server
     // Without the setting, the next failover merely needs another node or an operator.
     rememberFollowed(init.store, server).catch((error: unknown) =>
-      log.warn({ error: messageOf(error) }, "store: could not record the database's server"),
+      log.warn(
+        { error: messageOf(error), fault: faultOf(error) },
+        "store: could not record the database's server",
+      ),
     )
   }
 

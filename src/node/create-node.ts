@@ -7,6 +7,7 @@ import { controlSocketName } from '../api/control-socket.ts'
 import type { GlynNode } from '../api/glyn-node.ts'
 import { warnOfUnknownFields } from '../api/warn-unknown-fields.ts'
 import { GlynError } from '../core/errors.ts'
+import { faultOf } from '../core/faults.ts'
 import { silentLog } from '../core/log.ts'
 import { createSeenFields, type UnknownField } from '../core/unknown-fields.ts'
 import { checkNodeOptions } from '../options/check-node-options.ts'
@@ -60,7 +61,7 @@ async function startAndServe(options: StartOptions): Promise<GlynNode> {
   /** Closes the server after the node has closed itself. */
   const closeServer = (): void => {
     served?.close().catch((error: unknown) => {
-      log.warn({ error: String(error) }, 'node: its HTTP server could not be closed')
+      log.warn({ error: String(error), fault: faultOf(error) }, 'node: its HTTP server could not be closed')
     })
   }
   const served: ServedNode<GlynNode> | undefined = await serveNode({

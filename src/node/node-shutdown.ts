@@ -65,7 +65,7 @@ export function createNodeShutdown(
   }
 
   const logCloseError = (error: unknown): void =>
-    log.error({ error: String(error) }, 'node: some parts could not be closed')
+    log.error({ error: String(error), fault: faultOf(error) }, 'node: some parts could not be closed')
 
   async function delayStop(): Promise<void> {
     log.info({}, `node: no longer ready; serving for another ${stopDelayMs / 1000} s before it stops`)
@@ -187,7 +187,10 @@ export async function storeCommitIndexes(
     node.dataPartitions().map(partition => [partition, node.feed.readableThrough(partition)]),
   )
   const written = rememberCommitted(node.store, committed).catch((error: unknown) =>
-    node.log.warn({ error: String(error) }, 'node: the commit indexes could not be stored'),
+    node.log.warn(
+      { error: String(error), fault: faultOf(error) },
+      'node: the commit indexes could not be stored',
+    ),
   )
   await within(node.clock, lastWriteMsMax, written)
 }

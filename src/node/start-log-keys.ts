@@ -1,5 +1,7 @@
 // Connects a node to its key database, if a database commits the log.
+
 import { GlynError, messageOf } from '../core/errors.ts'
+import { faultOf } from '../core/faults.ts'
 import {
   checkNoSubjects,
   type ExternalKeys,
@@ -70,7 +72,7 @@ export async function connectLogKeys(
         await (opened === undefined ? open() : opened.sync?.catchUp(known => store.join(known)))
       } catch (error) {
         log.error(
-          { error: messageOf(error) },
+          { error: messageOf(error), fault: faultOf(error) },
           'keys: the key store may lack keys or erasures that this node has. Start the node once more to write them back',
         )
       }

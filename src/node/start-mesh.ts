@@ -3,6 +3,7 @@
 import { rememberedListen, rememberListen } from '../cluster/node-settings.ts'
 import type { Clock } from '../core/clock.ts'
 import { GlynError } from '../core/errors.ts'
+import { faultOf } from '../core/faults.ts'
 import { createLibp2pMesh, type Libp2pMeshInit } from '../mesh/libp2p/libp2p-mesh.ts'
 import {
   isLoopbackAddress,
@@ -33,7 +34,7 @@ export async function startMesh(init: {
       return await listenOn(remembered, init)
     } catch (error) {
       options.log.warn(
-        { listen: remembered, error: String(error) },
+        { listen: remembered, error: String(error), fault: faultOf(error) },
         'mesh: the previous port is in use; choosing another',
       )
     }

@@ -20,6 +20,7 @@ import {
 } from '../cluster/node-settings.ts'
 import { removedError } from '../cluster/removed-peers.ts'
 import { GlynError, hasCode } from '../core/errors.ts'
+import { faultOf } from '../core/faults.ts'
 import { thisRelease } from '../core/level.ts'
 import { checkName } from '../core/names.ts'
 import { startStallDetector } from '../core/stall-detector.ts'
@@ -331,7 +332,10 @@ async function startParts(
     onRemoved(error, { hasLeft }) {
       // Closing the store waits for this write.
       rememberRemoval(store, start.settings?.clusterId ?? '').catch((reason: unknown) =>
-        log.warn({ error: String(reason) }, 'node: could not record its removal from the cluster'),
+        log.warn(
+          { error: String(reason), fault: faultOf(reason) },
+          'node: could not record its removal from the cluster',
+        ),
       )
       ports.onClosing?.(error, 'removed')
       shutdown.removed(error, { hasLeft })

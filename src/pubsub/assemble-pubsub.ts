@@ -3,6 +3,7 @@
 import type { ClusterLookup } from '../cluster/cluster-lookup.ts'
 import { readNewestRead, rememberNewestRead } from '../cluster/node-settings.ts'
 import type { Clock } from '../core/clock.ts'
+import { faultOf } from '../core/faults.ts'
 import type { Log } from '../core/log.ts'
 import { peerIdOf } from '../core/replica-id.ts'
 import type { Mesh, TopicHandler } from '../mesh/mesh.ts'
@@ -63,7 +64,7 @@ export function assemblePubsub(init: {
           saveNewestRead(newest) {
             rememberNewestRead(store, newest).catch((error: unknown) =>
               log.warn(
-                { error: String(error) },
+                { error: String(error), fault: faultOf(error) },
                 'node: the newest positions that were read could not be saved',
               ),
             )

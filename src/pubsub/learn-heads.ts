@@ -1,7 +1,9 @@
 // Fetches the head of each partition from its leader at startup. Without that, `now` would mean the beginning wherever
 // this node has no replica or a new one, and an empty query would seem caught up.
+
 import type { Clock } from '../core/clock.ts'
 import { isGlynError } from '../core/errors.ts'
+import { faultOf } from '../core/faults.ts'
 import type { Log } from '../core/log.ts'
 import { pause, within } from '../time/waiting.ts'
 import type { Feed } from './feed.ts'
@@ -62,7 +64,10 @@ export async function learnHeads(
     signal?.removeEventListener('abort', end)
   }
   learning.catch((error: unknown) =>
-    log.warn({ error: String(error) }, 'node: the heads of the partitions could not be requested'),
+    log.warn(
+      { error: String(error), fault: faultOf(error) },
+      'node: the heads of the partitions could not be requested',
+    ),
   )
   return { unknown: () => unknown.size, stop: () => ending.abort() }
 }

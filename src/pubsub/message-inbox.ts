@@ -1,4 +1,5 @@
 // Receives published messages for queries. It drops duplicates and messages that cannot be parsed.
+import { faultOf } from '../core/faults.ts'
 import type { Log } from '../core/log.ts'
 import type { QueryMessage } from '../core/query-message.ts'
 import type { WireMessage } from './topic-message.ts'
@@ -35,7 +36,7 @@ export function createMessageInbox({ log }: { readonly log: Log }): MessageInbox
           message = toQueryMessage(publisher, wire)
         } catch (error) {
           log.warn(
-            { peer: publisher, id: wire.id, error: String(error) },
+            { peer: publisher, id: wire.id, error: String(error), fault: faultOf(error) },
             'pubsub: a message of a member cannot be read',
           )
           continue

@@ -3,8 +3,10 @@
 // It sends few, large messages, because a signed message costs every node about a millisecond of CPU time. It sends
 // even fewer while many other nodes publish, or while all subscribers are replicas, which learn of commits through
 // Raft. Beyond the byte budget, a message carries only the heads.
+
 import type { Cancel, Clock } from '../core/clock.ts'
 import { GlynError, hasCode } from '../core/errors.ts'
+import { faultOf } from '../core/faults.ts'
 import type { Log } from '../core/log.ts'
 import type { Mesh } from '../mesh/mesh.ts'
 import type { Entry } from '../raft/entry.ts'
@@ -177,7 +179,7 @@ export function createPublisher(init: PublisherInit): Publisher {
       (error: unknown) => {
         // Gossip only wakes readers. They also find new entries through their watchdog, and fetch them.
         throttledLog(log, clock, 'pubsub: publish').warn(
-          { topic: init.topic, bytes: message.length, error: String(error) },
+          { topic: init.topic, bytes: message.length, error: String(error), fault: faultOf(error) },
           'pubsub: a message could not be published',
         )
         for (const queued of taken) queued.reject(error)

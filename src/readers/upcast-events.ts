@@ -7,6 +7,7 @@ import { aggregateNameOfRow } from '../core/aggregate-name.ts'
 import type { Clock } from '../core/clock.ts'
 import { messageOf } from '../core/errors.ts'
 import type { RenamedTypes } from '../core/event-filter.ts'
+import { faultOf } from '../core/faults.ts'
 import type { Log } from '../core/log.ts'
 import type { StoredEvent } from '../core/record.ts'
 import { hasUpcasters, renamedTypes, upcastRow } from '../core/upcast.ts'
@@ -70,7 +71,7 @@ export function createEventUpcaster(init: {
         warned.add(kind)
         const fields = { aggregate: aggregateNameOfRow(row), sequence: row.sequence }
         log.warn(
-          { ...fields, error: messageOf(error) },
+          { ...fields, error: messageOf(error), fault: faultOf(error) },
           `history: ${kind} cannot be upcast; queries, handlers and process managers receive it as stored`,
         )
       }

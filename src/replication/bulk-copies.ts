@@ -7,6 +7,7 @@
 
 import type { Clock } from '../core/clock.ts'
 import { hasCode } from '../core/errors.ts'
+import { faultOf } from '../core/faults.ts'
 import type { Log } from '../core/log.ts'
 import { controllerPartition } from '../core/partition-of.ts'
 import { peerIdOf } from '../core/replica-id.ts'
@@ -165,7 +166,10 @@ export function createBulkCopies(init: {
       // Any other error is a store failure, which the next write reports.
       if (!hasCode(error, 'STORE_CORRUPT')) return 'stop'
       if (chunk.isOvertaken()) return 'more'
-      log.warn({ partition, peer, error: String(error) }, 'raft: history of another member could not be used')
+      log.warn(
+        { partition, peer, error: String(error), fault: faultOf(error) },
+        'raft: history of another member could not be used',
+      )
       return 'skip'
     } finally {
       guard(() => raft.tookCommitted(end))

@@ -1,6 +1,8 @@
 // Sends and receives Raft messages. Frames from non-members, or for another cluster or database, are dropped. A turn's
 // messages travel in one frame per peer, on the channel that suits their size.
+
 import type { Clock } from '../core/clock.ts'
+import { faultOf } from '../core/faults.ts'
 import type { Log } from '../core/log.ts'
 import { peerIdOf, type ReplicaId, replicaId, storageIdOf } from '../core/replica-id.ts'
 import type { Channel, Mesh } from '../mesh/mesh.ts'
@@ -44,7 +46,10 @@ export function createRaftInbox(init: {
       frame = decodeRaftFrame(bytes, { fromPeer, toPeer: peerId })
     } catch (error) {
       const text = 'raft: a frame could not be read and was dropped'
-      throttledLog(log, clock, `${fromPeer}: ${text}`).warn({ peer: fromPeer, error: String(error) }, text)
+      throttledLog(log, clock, `${fromPeer}: ${text}`).warn(
+        { peer: fromPeer, error: String(error), fault: faultOf(error) },
+        text,
+      )
       return
     }
     if (frame.clusterId !== clusterId() || frame.toStorage !== storageId) {

@@ -8,6 +8,7 @@ import { standingOf } from '../api/cluster-standing.ts'
 import { bindSocket } from '../api/control-socket.ts'
 import type { NodeApi } from '../api/node-api.ts'
 import { GlynError, isGlynError } from '../core/errors.ts'
+import { faultOf } from '../core/faults.ts'
 import { concealIdentity } from '../core/history-identity.ts'
 import type { Log } from '../core/log.ts'
 import { startStallDetector } from '../core/stall-detector.ts'
@@ -199,7 +200,10 @@ export async function createControlServer(options: ControlServerOptions): Promis
       for (const { sockets } of listeners) sockets.close()
       for (const certificate of certificates) certificate.stop()
       await releaseSocket?.().catch((error: unknown) =>
-        log.warn({ error: String(error) }, 'the control socket stays until the next start'),
+        log.warn(
+          { error: String(error), fault: faultOf(error) },
+          'the control socket stays until the next start',
+        ),
       )
       await Promise.all(closing)
     } finally {

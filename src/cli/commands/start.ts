@@ -7,6 +7,7 @@ import { Command } from 'commander'
 import { controlSocketName } from '../../api/control-socket.ts'
 import type { NodeApi } from '../../api/node-api.ts'
 import { GlynError } from '../../core/errors.ts'
+import { faultOf } from '../../core/faults.ts'
 import type { Log } from '../../core/log.ts'
 import { hints } from '../../core/terminal-hints.ts'
 import { nodeDefaults } from '../../options/node-defaults.ts'
@@ -255,7 +256,11 @@ async function runNode(
 function notifySystemd({ env }: Io, log: Log): void {
   if (env['NOTIFY_SOCKET'] === undefined) return
   execFile('systemd-notify', ['--ready'], { env, timeout: notifyMsMax }, error => {
-    if (error !== null) log.warn({ error: String(error) }, 'could not notify systemd that this node is ready')
+    if (error !== null)
+      log.warn(
+        { error: String(error), fault: faultOf(error) },
+        'could not notify systemd that this node is ready',
+      )
   })
 }
 

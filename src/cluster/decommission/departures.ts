@@ -3,6 +3,7 @@
 // leader only causes a delay.
 
 import type { Cancel, Clock } from '../../core/clock.ts'
+import { faultOf } from '../../core/faults.ts'
 import type { Log } from '../../core/log.ts'
 import { controllerPartition } from '../../core/partition-of.ts'
 import { peerIdOf } from '../../core/replica-id.ts'
@@ -55,7 +56,10 @@ export function createDepartures(init: {
     start() {
       stop = repeat(clock, pollIntervalMs, () =>
         poll().catch((error: unknown) =>
-          log.warn({ error: String(error) }, 'cluster: a leaving node could not be removed; retrying'),
+          log.warn(
+            { error: String(error), fault: faultOf(error) },
+            'cluster: a leaving node could not be removed; retrying',
+          ),
         ),
       )
     },

@@ -6,6 +6,7 @@
 // has all its replicas on other nodes, its log is deleted to free the disk space.
 
 import type { Cancel, Clock } from '../../core/clock.ts'
+import { faultOf } from '../../core/faults.ts'
 import type { Log } from '../../core/log.ts'
 import { controllerPartition } from '../../core/partition-of.ts'
 import type { ReplicaId } from '../../core/replica-id.ts'
@@ -100,7 +101,7 @@ export function createLeftReplicas(init: {
       stop = repeat(clock, pollIntervalMs, () =>
         poll().catch((error: unknown) =>
           log.warn(
-            { error: String(error) },
+            { error: String(error), fault: faultOf(error) },
             'cluster: replicas that moved to other nodes could not be cleaned up',
           ),
         ),

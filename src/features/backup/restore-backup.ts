@@ -9,6 +9,7 @@ import { clusterSettingsRow, readClusterSettings } from '../../cluster/node-sett
 import { aggregateName } from '../../core/aggregate-name.ts'
 import type { AggregateKey } from '../../core/command.ts'
 import { GlynError, isGlynError } from '../../core/errors.ts'
+import { faultOf } from '../../core/faults.ts'
 import { isClutter } from '../../core/folder-clutter.ts'
 import type { Log } from '../../core/log.ts'
 import { levelForLosses } from '../../core/lost-events.ts'
@@ -169,7 +170,10 @@ async function rollBack(directory: string, log: Log): Promise<void> {
     await clear(directory)
     await finish(directory)
   } catch (error) {
-    log.warn({ error: String(error) }, `restore: the incomplete files in ${directory} could not be removed`)
+    log.warn(
+      { error: String(error), fault: faultOf(error) },
+      `restore: the incomplete files in ${directory} could not be removed`,
+    )
   }
 }
 

@@ -1,9 +1,11 @@
 // Writes a tombstone into an aggregate's log when one of its keys is destroyed. Queries and other readers receive it
 // like any event, in order and exactly once. The aggregate's current leader writes it, so the original request need not
 // be remembered.
+
 import type { Cancel, Clock } from '../../core/clock.ts'
 import type { AggregateKey, CommandEnvelope } from '../../core/command.ts'
 import { hasCode } from '../../core/errors.ts'
+import { faultOf } from '../../core/faults.ts'
 import type { Log } from '../../core/log.ts'
 import { type Forgotten, forgetIdPrefix } from '../../core/system-types.ts'
 import type { KeyStore, SubjectKey } from '../../store/key-store.ts'
@@ -58,7 +60,10 @@ export function createTombstones(init: {
     clock.soon(() => {
       run()
         .catch((error: unknown) => {
-          log.warn({ error: String(error) }, 'forgetting: the keys cannot be read; retrying')
+          log.warn(
+            { error: String(error), fault: faultOf(error) },
+            'forgetting: the keys cannot be read; retrying',
+          )
           return false
         })
         .then(isDone => {

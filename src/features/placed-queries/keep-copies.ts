@@ -3,10 +3,12 @@
 // The node's view of the placement may be stale, so the placement alone never deletes a complete read model. Every holder
 // must first confirm that its own copy has caught up with this one. A node confirms only while it regards itself as a
 // holder, and abandons a drop if its view changes meanwhile. Two nodes can therefore not drop their copies in favour of each other.
+
 import { type ClusterState, levelForPlacedQueries, type QueryPlacement } from '../../cluster/cluster-state.ts'
 import type { MemberCalls } from '../../cluster/member-calls.ts'
 import type { Clock } from '../../core/clock.ts'
 import { messageOf } from '../../core/errors.ts'
+import { faultOf } from '../../core/faults.ts'
 import type { Log } from '../../core/log.ts'
 import type { QueryStatus } from '../../readers/query/query.ts'
 import type { LocalCopy } from '../../readers/query/query-copies.ts'
@@ -96,7 +98,9 @@ export function createCopyKeeper(
         const text = `query ${copy.name}: its copy on this node could not be changed; retrying`
         changing.add(copy.formerly)
         void change(copy)
-          .catch((error: unknown) => throttledLog(log, clock, text).warn({ error: messageOf(error) }, text))
+          .catch((error: unknown) =>
+            throttledLog(log, clock, text).warn({ error: messageOf(error), fault: faultOf(error) }, text),
+          )
           .finally(() => changing.delete(copy.formerly))
       }
       return (

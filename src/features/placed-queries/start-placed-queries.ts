@@ -1,6 +1,8 @@
 // Connects the parts of placed queries to the query host of a node.
+
 import type { ControllerLog } from '../../cluster/controller-log.ts'
 import { fromErrorBody, messageOf } from '../../core/errors.ts'
+import { faultOf } from '../../core/faults.ts'
 import { decodeJson } from '../../core/json.ts'
 import type { AskOptions } from '../../readers/query/host/ask-queue.ts'
 import type { QueryStatus } from '../../readers/query/query.ts'
@@ -98,7 +100,8 @@ export function startPlacedQueries(
       if (keeper.reconcile()) await placer.request()
       await placer.poll()
     } catch (error) {
-      if (!closed.aborted) throttledLog(log, clock, failed).warn({ error: messageOf(error) }, failed)
+      if (!closed.aborted)
+        throttledLog(log, clock, failed).warn({ error: messageOf(error), fault: faultOf(error) }, failed)
     }
   })
   closed.addEventListener('abort', stop)

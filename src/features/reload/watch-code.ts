@@ -9,6 +9,7 @@ import { nameLinkedCode } from '../../aggregates/name-linked-code.ts'
 import type { AnyAggregate } from '../../core/aggregate.ts'
 import type { Clock } from '../../core/clock.ts'
 import { messageOf } from '../../core/errors.ts'
+import { faultOf } from '../../core/faults.ts'
 import { hints } from '../../core/terminal-hints.ts'
 import type { ErrorText } from '../../plugin/error-text.ts'
 import { createFolderReader } from '../../plugin/folder-view.ts'
@@ -229,7 +230,10 @@ async function reloadAggregates(
       )
     else
       void replayAggregates(needs, type, isStale).catch((error: unknown) =>
-        log.warn({ error: String(error) }, `${type}: the new code is live, but its history was not replayed`),
+        log.warn(
+          { error: String(error), fault: faultOf(error) },
+          `${type}: the new code is live, but its history was not replayed`,
+        ),
       )
   }
   return next.parts

@@ -1,8 +1,10 @@
 // Applies removals: each replica scans its log for committed tombstones and marks the affected events in its store. The
 // tombstone is the only source of truth. The scan position is saved occasionally, and after a crash the same removals
 // are marked again.
+
 import type { MemberCalls } from '../../cluster/member-calls.ts'
 import type { Clock } from '../../core/clock.ts'
+import { faultOf } from '../../core/faults.ts'
 import type { Log } from '../../core/log.ts'
 import { removedEventType } from '../../core/system-types.ts'
 import type { PartitionEngine } from '../../replication/partition-engine.ts'
@@ -205,7 +207,7 @@ export function createRemovalMarks(needs: RemovalMarksNeeds): RemovalMarks {
         } catch (error) {
           if (stopped.signal.aborted) return
           const text = 'removed events: the log cannot be scanned; retrying in a minute'
-          log.warn({ error: String(error) }, text)
+          log.warn({ error: String(error), fault: faultOf(error) }, text)
         }
       }
       clock.soon(() => void scanInBackground())

@@ -1,10 +1,12 @@
 // Tracks the backups and exports in progress on this node. They read the history up to a fixed position, and a deletion
 // beyond that position would leave an unexplained hole in them. So a deletion first asks every member for its copies
 // and waits for them. A copy that starts just after that request waits for the deletion instead.
+
 import type { MemberCalls } from '../../cluster/member-calls.ts'
 import type { Clock } from '../../core/clock.ts'
 import { fullMessage, GlynError } from '../../core/errors.ts'
 import type { EventFilter } from '../../core/event-filter.ts'
+import { faultOf } from '../../core/faults.ts'
 import type { Log } from '../../core/log.ts'
 import type { Positions } from '../../core/position.ts'
 import { withHardDeadline } from '../../time/waiting.ts'
@@ -67,7 +69,7 @@ export function createRunningCopies(needs: {
     } catch (error) {
       if (outer?.aborted === true) return
       log.warn(
-        { peer: peerId, error: fullMessage(error) },
+        { peer: peerId, error: fullMessage(error), fault: faultOf(error) },
         `${name} is starting, but a node has not confirmed that its deletions have finished. It fails if a deletion leaves it with only some events of an aggregate`,
       )
     }

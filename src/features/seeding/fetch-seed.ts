@@ -1,4 +1,5 @@
 // The side of a new node: downloads a member's snapshot of a read model, verifies it, and renames it into place.
+
 import { createHash } from 'node:crypto'
 import { existsSync, renameSync } from 'node:fs'
 import { mkdir, open, rm, statfs } from 'node:fs/promises'
@@ -6,6 +7,7 @@ import { dirname, join } from 'node:path'
 import { type ClusterState, members } from '../../cluster/cluster-state.ts'
 import type { Clock } from '../../core/clock.ts'
 import { messageOf } from '../../core/errors.ts'
+import { faultOf } from '../../core/faults.ts'
 import type { Log } from '../../core/log.ts'
 import type { Feed } from '../../pubsub/feed.ts'
 import type { SeedReadModel } from '../../readers/query/query.ts'
@@ -147,7 +149,7 @@ export function createSeedFetcher(needs: FetchNeeds, calls: SeedCalls): SeedRead
         .then(() => withLinkedSignal([ended, needs.closed], signal => seed(request, path, signal)))
         .catch((error: unknown) =>
           log.warn(
-            { error: messageOf(error) },
+            { error: messageOf(error), fault: faultOf(error) },
             `query ${request.identity.name}: its read model could not be copied`,
           ),
         )

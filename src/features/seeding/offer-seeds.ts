@@ -1,4 +1,5 @@
 // The side of a member: decides whether its read model may be copied, takes a snapshot of it, and serves that in chunks.
+
 import { once } from 'node:events'
 import { existsSync } from 'node:fs'
 import { mkdir, open, rm } from 'node:fs/promises'
@@ -8,6 +9,7 @@ import type { MemberCalls, MemberMethod } from '../../cluster/member-calls.ts'
 import type { Cancel, Clock } from '../../core/clock.ts'
 import { entryPointUrl } from '../../core/entry-points.ts'
 import { GlynError, messageOf } from '../../core/errors.ts'
+import { faultOf } from '../../core/faults.ts'
 import type { Log } from '../../core/log.ts'
 import { forgottenEventType, removedEventType } from '../../core/system-types.ts'
 import type { Feed } from '../../pubsub/feed.ts'
@@ -114,7 +116,10 @@ export function serveSeeds(needs: OfferNeeds): SeedCalls {
       await worker?.terminate()
       for (const suffix of ['', '-journal']) await rm(`${path}${suffix}`, { force: true })
     } catch (error) {
-      log.warn({ error: messageOf(error) }, `${path} could not be removed; the next start removes it`)
+      log.warn(
+        { error: messageOf(error), fault: faultOf(error) },
+        `${path} could not be removed; the next start removes it`,
+      )
     }
   }
 

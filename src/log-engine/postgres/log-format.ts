@@ -1,5 +1,7 @@
 // The formats of the log's tables, and the step from one to the next. README.md in this folder describes them.
+
 import { messageOf } from '../../core/errors.ts'
+import { faultOf } from '../../core/faults.ts'
 import { levelForLockingCommits } from '../../core/level.ts'
 import type { Log } from '../../core/log.ts'
 
@@ -40,7 +42,7 @@ export function createFormatRaise(raise: (clusterId: string) => Promise<unknown>
       // The old format keeps working, so a failure must not make the node unhealthy.
       await raise(clusterId).catch((error: unknown) =>
         log.warn(
-          { error: messageOf(error) },
+          { error: messageOf(error), fault: faultOf(error) },
           'store: could not raise the format, so a long snapshot still slows commits; retrying',
         ),
       )

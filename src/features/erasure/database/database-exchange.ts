@@ -1,7 +1,9 @@
 // Shares keys and erasures through the key database instead of between members. A key in the local store is therefore
 // durable, and no majority is ever needed.
+
 import type { Cancel, Clock } from '../../../core/clock.ts'
 import { GlynError, isGlynError, messageOf } from '../../../core/errors.ts'
+import { faultOf } from '../../../core/faults.ts'
 import type { Log } from '../../../core/log.ts'
 import { type KnownKeys, subjectsToForget } from '../../../store/key-store.ts'
 import { repeat } from '../../../time/waiting.ts'
@@ -42,7 +44,10 @@ export function createDatabaseExchange(init: DatabaseExchangeInit, { sync }: Ext
       problem = null
     } catch (error) {
       if (problem === null && !isStopped)
-        log.warn({ error: messageOf(error) }, 'keys: the key store cannot be read; retrying')
+        log.warn(
+          { error: messageOf(error), fault: faultOf(error) },
+          'keys: the key store cannot be read; retrying',
+        )
       problem = messageOf(error)
       throw error
     }
