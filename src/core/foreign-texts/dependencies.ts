@@ -31,6 +31,13 @@ const texts = {
   ],
   noTls: [/^The server does not support SSL/],
   noPassword: [/^(?:SASL|password must be)|client password must be a string/],
+  // libp2p
+  dialledSelf: [/dial self/],
+  /** This is how an HTTP response fails to parse as a mesh message. */
+  otherProtocol: [/missing newline/i],
+  hungUp: [/ECONNRESET|unexpected end|closed|reset/i],
+  /** The message lists each address with a stack trace. */
+  listenError: [/Error: (listen .*)/],
   // Object stores
   objectLock: [/object ?lock|\bWORM\b|retention|legal hold/i],
   // Commander

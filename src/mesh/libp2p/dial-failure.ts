@@ -1,5 +1,6 @@
 // Explains a failed dial.
 import { messageOf } from '../../core/errors.ts'
+import { hasDependencyText } from '../../core/foreign-texts/dependencies.ts'
 
 /** Adds the likely cause, because a peer with another secret cannot report the mismatch. */
 export function explainDialFailure(
@@ -11,9 +12,8 @@ export function explainDialFailure(
   // A listener hangs up on such a peer, because libp2p cannot parse the zone of its address.
   if (/\/ip6\/fe80:/i.test(address))
     return `${text}. Link-local IPv6 addresses are not supported; use another address of that node`
-  // This is how an HTTP response fails to parse as a mesh message.
-  if (/missing newline/i.test(text))
+  if (!isLate && hasDependencyText(cause, 'otherProtocol'))
     return 'the server there is not a cluster member. If this is the HTTP port of a node, start the address with http://'
-  const isHungUp = /ECONNRESET|unexpected end|closed|reset/i.test(text)
+  const isHungUp = !isLate && hasDependencyText(cause, 'hungUp')
   return isHungUp || isAnswered ? `${text}. Check that both sides use the same cluster secret` : text
 }

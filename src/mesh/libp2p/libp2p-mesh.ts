@@ -5,6 +5,7 @@ import { peerIdFromPrivateKey, peerIdFromString } from '@libp2p/peer-id'
 import { multiaddr } from '@multiformats/multiaddr'
 import type { Clock, Random } from '../../core/clock.ts'
 import { GlynError, messageOf } from '../../core/errors.ts'
+import { hasDependencyText, readDependencyText } from '../../core/foreign-texts/dependencies.ts'
 import { type Log, silentLog } from '../../core/log.ts'
 import { assembleDialling } from '../dialling/assemble-dialling.ts'
 import type { RedialInit } from '../dialling/member-dialer.ts'
@@ -172,7 +173,7 @@ async function assembleMesh(init: Libp2pMeshInit): Promise<Libp2pMesh> {
       await links.whenUp(peer, signal)
       return peer
     } catch (cause) {
-      if (/dial self/.test(textOf(cause))) return peerId
+      if (hasDependencyText(cause, 'dialledSelf')) return peerId
       const isAnswered = race.isAnswered() && (peer === '' || signal.aborted)
       const reason = explainDialFailure(address, cause, { isLate: signal.aborted, isAnswered })
       throw new GlynError('PEER_UNREACHABLE', `cannot connect to ${address}: ${reason}`, { cause })
@@ -217,7 +218,8 @@ async function assembleMesh(init: Libp2pMeshInit): Promise<Libp2pMesh> {
       try {
         await libp2p.start()
       } catch (cause) {
-        const text = `cannot listen on ${listen.join(', ')}: ${listenErrorIn(cause)}`
+        const reason = readDependencyText(cause, 'listenError') ?? messageOf(cause)
+        const text = `cannot listen on ${listen.join(', ')}: ${reason}`
         throw new GlynError('INVALID_CONFIGURATION', text, { cause })
       }
       phase = 'running'
@@ -310,14 +312,6 @@ async function resolveHosts(address: string): Promise<readonly string[]> {
     const tail = rest.map(({ name, value }) => `/${name}/${value}`).join('')
     return hosts.map(found => `/ip${found.family}/${found.address}${tail}`)
   } catch (cause) {
-    throw new GlynError('PEER_UNREACHABLE', `cannot resolve ${host.value}: ${textOf(cause)}`, { cause })
+    throw new GlynError('PEER_UNREACHABLE', `cannot resolve ${host.value}: ${messageOf(cause)}`, { cause })
   }
-}
-
-const textOf = (cause: unknown): string => messageOf(cause)
-
-/** Extracts the listen error from libp2p's message, which lists each address with a stack trace. */
-function listenErrorIn(cause: unknown): string {
-  const text = textOf(cause)
-  return /Error: (listen .*)/.exec(text)?.[1] ?? text
 }
