@@ -13,7 +13,11 @@ import {
   defineHandler,
   defineProcess,
   defineQuery,
+  defineRoute,
+  defineUsers,
 } from '../../src/index.ts'
+import { createTestCluster } from '../../src/testing/index.ts'
+import { createMemoryDatabase, startInstance } from '../features/projections/memory-database.ts'
 import { createMemoryIo } from '../support/memory-io.ts'
 import { checkout } from '../support/test-files.ts'
 import { onVirtualTime } from '../support/virtual-cluster.ts'
@@ -58,10 +62,12 @@ const ours = globSync('src/**/*.ts', { cwd: checkout })
   ])
   .map(([, , text]) => text.replaceAll(/\$\{[^}]*\}?/g, '7'))
 
+const throwing = (text: string) => (): never => {
+  throw new Error(text)
+}
+
 function definitionsFor(text: string) {
-  const fail = (): never => {
-    throw new Error(text)
-  }
+  const fail = throwing(text)
   const filter = { eventTypes: ['Opened'] }
   const query = (name: string, fields: object) =>
     defineQuery({ name, init() {}, handle() {}, answer: { all: () => [] }, ...fields })
@@ -104,11 +110,29 @@ function definitionsFor(text: string) {
   }
 }
 
-/** Returns what an operator sees, with a placeholder for the text. */
-async function observe(text: string): Promise<unknown> {
-  const seen: unknown[] = []
+/** Returns what the command line makes of an error. */
+async function report(error) {
+  const cli = createMemoryIo(checkout)
+  const exitCode = await reportFailure(cli, error, { isJson: false, command: 'query' })
+  return { code: error.code, exitCode, shown: cli.err() }
+}
+
+function healthOf({ problemDetails, notes, queries, reactions }) {
+  const readers = [...queries, ...reactions].map(({ name, state, lag, parked, refused }) => ({
+    name,
+    state,
+    lag,
+    parked,
+    refused,
+  }))
+  return { problemDetails, notes, readers }
+}
+
+async function observeReaders(text: string) {
   const io = createMemoryIo(checkout)
   const log = createStderrLog(io, { level: 'warn' })
+  const results: unknown[] = []
+  let seen: object = {}
   await onVirtualTime(t, async world => {
     const options = { ...definitionsFor(text), partitions: 1 }
     const leader = await world.start('a', { ...options, log })
@@ -128,30 +152,62 @@ async function observe(text: string): Promise<unknown> {
             other.query(name, 'all', {}, { after: 'now', timeoutMs: 2000 }),
       ),
     ]
-    for (const call of calls)
-      seen.push(
-        await call().catch(async error => {
-          const cli = createMemoryIo(checkout)
-          const exitCode = await world.outside(() =>
-            reportFailure(cli, error, { isJson: false, command: 'query' }),
-          )
-          return { code: error.code, exitCode, shown: cli.err() }
-        }),
-      )
+    for (const call of calls) results.push(await call().catch(error => world.outside(() => report(error))))
+    const projection = startInstance(other, createMemoryDatabase(), { handle: throwing(text) })
     await world.advance(40_000)
-    const { problemDetails, notes, queries, reactions } = await leader.status()
-    const readers = [...queries, ...reactions].map(({ name, state, lag, parked, refused }) => ({
-      name,
-      state,
-      lag,
-      parked,
-      refused,
-    }))
-    seen.push(problemDetails, notes, readers)
+    const projectionErrors = projection.errors.map(String)
+    seen = { ...healthOf(await leader.status()), projectionErrors }
+    await projection.stop()
   })
-  seen.push(io.err().match(/What to do.*/g))
+  return { ...seen, results, advice: io.err().match(/What to do.*/g) }
+}
+
+/** A release adds an upcaster that fails on a stored event, a route that fails, and rules for users that fail. */
+async function observeRelease(text: string) {
+  const fail = throwing(text)
+  const { aggregates } = definitionsFor(text)
+  const cluster = await createTestCluster({ aggregates, partitions: 1 })
+  try {
+    await cluster.nodes[0].execute('ticket', text, { type: 'Open', data: { title: text } })
+    await cluster.deploy({
+      aggregates: [defineAggregate({ ...aggregates[0], upcast: { Opened: [fail] } })],
+      queries: [defineQuery({ name: 'reading', init() {}, handle() {} })],
+      routes: {
+        failing: defineRoute({ path: '/failing', access: 'anyone', handle: fail }),
+        calling: defineRoute({
+          path: '/calling',
+          access: 'anyone',
+          handle: async (_, { asApplication }) =>
+            Response.json(await asApplication.execute('ticket', 'next', { type: 'Close' })),
+        }),
+      },
+      users: defineUsers({ jwt: { issuer: 'https://login.example.org', audience: 'desk' }, may: fail }),
+    })
+    const responses = []
+    for (const path of ['/failing', '/calling']) {
+      const response = await cluster.fetch(path)
+      responses.push({ status: response.status, headers: [...response.headers], body: await response.text() })
+    }
+    const user = await cluster.as({ sub: 'ann' }).loadAggregate('ticket', 'next').catch(report)
+    const upcast = await cluster.nodes[0].loadAggregate('ticket', text).catch(report)
+    await cluster.advance('40s')
+    // The fields of a line are omitted, because they hold stacks.
+    const logged = cluster.logs
+      .filter(line => /^\d+ a (warn|error) /.test(line))
+      .map(line => line.slice(0, line.lastIndexOf(' {"')))
+    return { responses, user, upcast, logged, ...healthOf(await cluster.nodes[0].status()) }
+  } finally {
+    await cluster.close()
+  }
+}
+
+/** Returns what an operator sees, with a placeholder for the text. */
+async function observe(text: string) {
+  const seen = { readers: await observeReaders(text), release: await observeRelease(text) }
+  // A message quotes an id as JSON.
+  const escaped = JSON.stringify(text).slice(1, -1)
   return JSON.parse(JSON.stringify(seen), (_, value) =>
-    typeof value === 'string' ? value.replaceAll(text, '<text>') : value,
+    typeof value === 'string' ? value.replaceAll(text, '<text>').replaceAll(escaped, '<text>') : value,
   )
 }
 
@@ -160,7 +216,7 @@ const neutral = await observe('a neutral title')
 
 t.test('with a neutral text, each definition fails', async t => {
   t.ok(ours.length > 300, `${ours.length} sentences of our own`)
-  const subjects = neutral.at(-4).map(({ subject }) => `${subject?.kind} ${subject?.name}`)
+  const subjects = neutral.readers.problemDetails.map(({ subject }) => `${subject?.kind} ${subject?.name}`)
   for (const subject of [
     'query parking',
     'query retrying',
@@ -174,8 +230,20 @@ t.test('with a neutral text, each definition fails', async t => {
     'process retrying',
     'process lost',
     'consumer worker',
+    'consumer revenue',
   ])
     t.ok(subjects.includes(subject), subject)
+  t.equal(neutral.readers.projectionErrors[0], 'Error: <text>')
+  t.match(neutral.release, {
+    responses: [{ status: 500 }, { status: 500 }],
+    user: { code: 'PLUGIN_FAILED', shown: /may failed: <text>/ },
+    upcast: { code: 'AGGREGATE_QUARANTINED', shown: /upcast of Opened v1 to v2 threw: <text>/ },
+  })
+  for (const part of ['cannot be upcast', 'GET /failing failed: <text>', 'handle(Close) threw: <text>'])
+    t.ok(
+      neutral.release.logged.some(line => line.includes(part)),
+      part,
+    )
 })
 
 const sentences = fc.oneof(fc.constantFrom(...ours), fc.constantFrom(...ofDependencies, ...deciding))
