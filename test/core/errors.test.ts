@@ -37,6 +37,17 @@ In the library, the code is \`error.code\` of a \`GlynError\`. With \`--json\` a
 \`{"error":{"code","message","retryable","details"}}\`. A rejection by an aggregate is not an error but an [outcome](../build/commands.md#outcomes), with
 HTTP status ${statusOfRejection} and exit code 3. \`glyn-node start\` has some [exit codes of its own](cli.md#exit-codes).
 
+If the cause lies outside your code, the JSON also has the field \`fault\`. So do \`lastError\` of a reader and \`problemDetails\` in \`status\`. The cause comes from error codes,
+so a text in an id, an event or one of your errors never changes it. Later releases may add values.
+
+| \`fault\` | cause |
+| --- | --- |
+| \`descriptors\`, \`threads\`, \`memory\`, \`cpu\`, \`space\`, \`readOnly\`, \`vanished\`, \`owner\` | A [limit or fault of the machine](../runbooks/node-and-disk-faults.md#limits-of-the-machine). |
+| \`timeout\` | A reader missed a deadline. |
+| \`archive\`, \`source\` | Events could not be read from the archive, or from another source such as a member. |
+| \`database\` | PostgreSQL is full or read-only, or the role lacks a privilege. |
+| \`version\`, \`level\`, \`misfit\` | A process manager waits for another version of its code or for the cluster's level, or a stored instance does not fit its code. |
+
 The column "retry" shows the field \`retryable\`: whether the same call may succeed later. Retry with exponential backoff. A command that failed with
 such an error may have taken effect, so resend it [with the same command id, marked as a retry](../build/commands.md#retry).
 

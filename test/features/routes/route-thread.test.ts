@@ -11,7 +11,11 @@ t.test('a crash is reported until the same code has loaded again', async t => {
     starts.push({ kept, events })
     return { post() {}, terminate: () => events.onExit(null) }
   }
-  const thread = startRouteThread({ clock, log: recordLog().log, startThread }, { file: 'hook.js' }, () => {})
+  const thread = startRouteThread(
+    { clock, log: recordLog().log, startThread },
+    { file: 'hook.js' },
+    { onLoaded() {}, hasPredecessor: () => false },
+  )
   const loaded = { type: 'loaded', settings: { path: '/hook' }, code: 'the code', hash: '1' }
   await clock.advance(1)
   t.equal(thread.problem(), null)
