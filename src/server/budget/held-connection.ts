@@ -182,9 +182,9 @@ export class HeldConnection implements Holder {
   /** An idle connection pays for its next request, which therefore never waits. */
   #cost(): number {
     const own = bytesByPhase[this.#phase] + (this.requests.size === 0 ? requestBytes : 0)
-    // The parser copies an incomplete header whenever it grows.
+    // The parser copies an incomplete header whenever it grows, and the allocator cannot reuse the smaller copies.
     const buffered =
-      3 * this.#headBytes + copies * (this.#debt?.bytes ?? 0) + (this.uploads?.reservedBytes ?? 0)
+      6 * this.#headBytes + copies * (this.#debt?.bytes ?? 0) + (this.uploads?.reservedBytes ?? 0)
     return Math.max(own + buffered, this.share.connectionBytesMin)
   }
 

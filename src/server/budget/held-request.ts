@@ -17,6 +17,8 @@ import { increase, kib, mib, type Payer } from './listener-share.ts'
 const furtherRequestsMax = { pipelined: 2048, multiplexed: 16_384 }
 /** A body that was read is assumed to be kept, up to the default limit of a route. A longer one is usually streamed. */
 const keptBytesMax = mib
+/** A body exists on the main thread and in the route's thread, and both collect it long after its request was cut. */
+const bodyCopies = 6
 /** The objects of one chunk or one header. */
 const itemBytes = 128
 /** The longest write to a stream of HTTP/2. */
@@ -191,7 +193,7 @@ export class HeldRequest implements Holder, Payer, RouteTransfer {
     const responseBytes = this.isFile ? 0 : this.#responseBytes
     this.connection.share.memory.resize(
       this.#place,
-      this.#ownBytes + copies * (this.#bodyBytes + responseBytes),
+      this.#ownBytes + bodyCopies * this.#bodyBytes + copies * responseBytes,
     )
   }
 

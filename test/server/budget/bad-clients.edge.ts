@@ -37,16 +37,18 @@ writeFileSync(
 
 const member = (name: string, bootstrap: string[] = []) => ({
   ...{ topic: 't', name, dataDirectory: path(name), configDirectory: path('config') },
-  ...{ partitions: 3, timing, bootstrap, listen: ['/ip4/127.0.0.1/tcp/0'] },
+  ...{ partitions: 4, timing, bootstrap, listen: ['/ip4/127.0.0.1/tcp/0'] },
 })
 const [http, web] = [
   { port: 0, token },
   { port: 0, static: path('dist') },
 ]
 const witness = await startMember(t, member('witness'))
-const nodes = await Promise.all([
+// HTTP/2 has a node of its own. The allocator keeps the peak of each flood, and all of them together leave no margin.
+const [a, b, c] = await Promise.all([
   startMember(t, { ...member('a', witness.addresses), http, web: { ...web, tls } }, limitBytes),
   startMember(t, { ...member('b', witness.addresses), http: { ...http, tls }, web }, limitBytes),
+  startMember(t, { ...member('c', witness.addresses), web: { ...web, tls } }, limitBytes),
 ])
 
 const control = createControlClient({ socketPath: witness.control })
@@ -57,7 +59,7 @@ let settled: Awaited<ReturnType<typeof leaderships>> = []
 await eventually(
   async () => {
     settled = await leaderships()
-    return new Set(settled.slice(1).flatMap(({ leader }) => leader ?? [])).size === 3
+    return new Set(settled.slice(1).flatMap(({ leader }) => leader ?? [])).size === 4
   },
   () => `each node leads a partition: ${JSON.stringify(settled)}`,
   120_000,
@@ -77,17 +79,19 @@ async function visit(t: Test, url: string, listener: string, protocol: Protocol)
 
 type Row = [Protocol, string, (flood: ReturnType<typeof createFlood>) => Promise<void>]
 
-for (const node of nodes)
-  for (const listener of ['web', 'http'] as const) {
+for (const node of [a, b, c])
+  for (const listener of node === c ? ['web'] : ['web', 'http']) {
     const url: string = node[listener]
     const isTls = url.startsWith('https')
     const metric = (name: string) => metricsAt(node.control)(`glyn_listener_${name}{listener="${listener}"`)
     const shareBytes = (listener === 'web' ? 96 : 24) * 1024 ** 2
     const countFor = (bytes: number): number => Math.ceil((10 * shareBytes) / bytes)
-    const rows: Row[] = [['HTTP/1.1', 'stay idle', flood => flood.idle(countFor((isTls ? 180 : 25) * 1024))]]
-    for (const [name, how] of Object.entries(overHttp1))
+    const rows: Row[] = []
+    if (node !== c)
+      rows.push(['HTTP/1.1', 'stay idle', flood => flood.idle(countFor((isTls ? 180 : 25) * 1024))])
+    for (const [name, how] of Object.entries(node === c ? {} : overHttp1))
       rows.push(['HTTP/1.1', name, flood => flood.http1(countFor(how.bytes), how)])
-    for (const [name, how] of Object.entries(isTls && listener === 'web' ? overHttp2 : {}))
+    for (const [name, how] of Object.entries(node === c ? overHttp2 : {}))
       rows.push(['HTTP/2', name, flood => flood.http2(countFor(how.bytes), how)])
 
     for (const [protocol, name, run] of rows) {
@@ -116,7 +120,7 @@ t.test(
   { timeout: 300_000 },
   async t => {
     const visitors = Array.from({ length: 50 }, (_, index) =>
-      createVisitor(t, nodes[0].web, 'HTTP/2', { localAddress: `127.0.1.${index + 1}` }),
+      createVisitor(t, c.web, 'HTTP/2', { localAddress: `127.0.1.${index + 1}` }),
     )
     const pictures = visitors.flatMap(({ fetch }) =>
       Array.from({ length: 100 }, async (_, index) => (await (await fetch(`/${index}.jpg`)).bytes()).length),
@@ -125,12 +129,12 @@ t.test(
     for (const reason of ['stalled', 'displaced', 'refused'])
       t.comment(
         reason,
-        await metricsAt(nodes[0].control)(
+        await metricsAt(c.control)(
           `glyn_listener_dropped_total{listener="web",bound="files",reason="${reason}"`,
         ),
       )
     t.same(new Set(results.map(({ value, reason }) => value ?? String(reason))), new Set([30_000]))
-    t.ok(nodes[0].peakBytes() <= limitBytes, `the peak is ${nodes[0].peakBytes()} bytes`)
+    t.ok(c.peakBytes() <= limitBytes, `the peak is ${c.peakBytes()} bytes`)
     t.same(await leaderships(), settled)
   },
 )

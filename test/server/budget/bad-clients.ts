@@ -28,9 +28,9 @@ const unfinishedBody = Buffer.alloc(900 * kib)
 
 export const overHttp1: Record<string, Behaviour<Socket>> = {
   'stop reading': { bytes: 250 * 20 * kib, act: (socket, { long }) => socket.write(get(long).repeat(250)) },
-  'send headers slowly': { bytes: 3 * 120 * kib, act: socket => socket.write(unfinishedHead) },
+  'send headers slowly': { bytes: 6 * 120 * kib, act: socket => socket.write(unfinishedHead) },
   'send a body slowly': {
-    bytes: 2 * 900 * kib,
+    bytes: 6 * 900 * kib,
     act(socket, { upload }) {
       socket.write(`POST ${upload} HTTP/1.1\r\nhost: localhost\r\ncontent-length: 1000000\r\n\r\n`)
       socket.write(unfinishedBody)
@@ -57,7 +57,7 @@ export const overHttp2: Record<string, Behaviour<ClientHttp2Session>> = {
     act: session => Array.from({ length: 100 }, () => request(session, '/film.mp4')),
   },
   'send a body slowly': {
-    bytes: 8 * 2 * 900 * kib,
+    bytes: 8 * 6 * 900 * kib,
     act: (session, { upload }) =>
       Array.from({ length: 8 }, () => request(session, upload, 'POST').write(unfinishedBody)),
   },
