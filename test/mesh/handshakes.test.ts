@@ -3,7 +3,7 @@ import { PassThrough } from 'node:stream'
 import t from 'tap'
 import { silentLog } from '../../src/core/log.ts'
 import { createHandshakes, handshakeLimits } from '../../src/mesh/libp2p/handshakes.ts'
-import type { InboundOptions } from "../../src/mesh/libp2p/patches/noise.ts"
+import type { InboundOptions } from '../../src/mesh/libp2p/patches/noise.ts'
 import { createManualClock } from './manual-clock.ts'
 
 const { connectionsMax, stalledMs, msMax, strangerBytesMax, bytesMax } = handshakeLimits

@@ -6,7 +6,8 @@ const code = /\.([cm]?js|css|wasm)(\.map)?$/
 /** Such as `31dec2026` and `20260101a`. */
 const hexDate = /^(\d*(feb|dec)\d+|[a-f]?\d+[a-f]?)$/
 /** Consists of pronounceable words, numbers and separate abbreviations, such as `SemiBold`, `iPhone15` and `v2-en-US`. */
-const onlyWords = /^((i?(?=[AEIOUS]|.[aeiouyhlr])[A-Z])?[a-z]{2,}|(?<![a-zA-Z])([A-Z]{2,}|[vx])(?![a-zA-Z])|[-_\d])+$/
+const onlyWords =
+  /^((i?(?=[AEIOUS]|.[aeiouyhlr])[A-Z])?[a-z]{2,}|(?<![a-zA-Z])([A-Z]{2,}|[vx])(?![a-zA-Z])|[-_\d])+$/
 /** Contains a syllable, a year or a repeated separator, such as `iPadPro2`, `H1FY2026` and `A4-v2-DE`. */
 const someWord = /[A-Za-z][aeiou][a-z]{2}|[A-Za-z][a-z][aeiouy][a-z]|[A-Z][aeiou][a-z]|\d{4}|([-_]).*\1/
 
