@@ -12,7 +12,7 @@ export interface SourcePosition {
   readonly column: number
 }
 
-const positionsMax = 3
+const callersMax = 2
 const fileBytesMax = 4 * 1024 ** 2
 /** How many lines of a template literal, such as an SQL statement, are shown. */
 const literalLinesMax = 8
@@ -36,7 +36,6 @@ export function findPositions(stack: string, message: string): readonly SourcePo
       const isOwn = file.startsWith(ownFolder) || file.split(sep).includes('node_modules')
       return isAbsolute(file) && !isOwn ? [{ file, line: Number(line), column: Number(column) }] : []
     })
-    .slice(0, positionsMax)
 }
 
 function pathOf(where: string): string {
@@ -78,7 +77,7 @@ export function formatExcerpt(
   return [
     `at ${paint('cyan', nameOf(first))}`,
     ...rows,
-    ...callers.map(caller => paint('dim', `called from ${nameOf(caller)}`)),
+    ...callers.slice(0, callersMax).map(caller => paint('dim', `called from ${nameOf(caller)}`)),
   ]
 }
 

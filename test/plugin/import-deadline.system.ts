@@ -20,7 +20,7 @@ t.test('a file that was kept from the processor until after its deadline still l
   t.equal(await load(t, source), 'loaded')
 })
 
-t.test('a file that waits for ever fails', async t => {
+t.test('a file that never finishes loading fails', async t => {
   await t.rejects(load(t, 'await new Promise(() => {})'), {
     code: 'PLUGIN_FAILED',
     message: /did not finish/,

@@ -1,15 +1,15 @@
 // `query` asks a read model a question.
-
+import { basename } from 'node:path'
 import { Command } from 'commander'
 import type { NodeApi } from '../../api/node-api.ts'
 import { suggesting } from '../../api/suggest.ts'
 import type { WatchUpdate } from '../../api/watch-api.ts'
 import { GlynError } from '../../core/errors.ts'
 import { tableOf } from '../../core/format.ts'
-import { locatedMessage } from '../../core/located-message.ts'
 import { type CommandContext, createPaint, type Io, isGone, write, writeJson, writeLine } from '../io.ts'
 import { parseDuration, parsePairs } from '../parse-arguments.ts'
 import { showText } from '../show-value.ts'
+import { findPositions } from '../source-excerpt.ts'
 import { formatTable } from '../table.ts'
 import { addPeerOptions, addTargetOptions, type TargetFlags, withEverydayClient } from '../target.ts'
 
@@ -96,10 +96,15 @@ function warnIfFailing(io: Io, client: Pick<NodeApi, 'status'>, name: string): (
   const timer = setTimeout(async () => {
     // The access token may not allow `status`. A fault of the node is reported by the question itself.
     const status = await client.status().catch(() => undefined)
-    const { state, lastError } = status?.queries.find(query => query.name === name) ?? {}
+    const { state, lastError, file } = status?.queries.find(query => query.name === name) ?? {}
     if (!isWaiting || state !== 'retrying' || !lastError) return
-    const text = `query ${name} is failing: ${showText(locatedMessage(Object.assign(new Error(), lastError)))}; waiting for it to recover`
-    io.stderr.write(`${createPaint(io, io.stderr)('yellow', 'warning:')} ${text}\n`)
+    // The node may run another installation of glyn-node, whose frames this one cannot recognise.
+    const own = findPositions(lastError.stack ?? '', lastError.message).find(
+      position => position.file === file,
+    )
+    const where = own === undefined ? '' : ` (${basename(own.file)}:${own.line})`
+    const text = `query ${name} is failing: ${showText(lastError.message + where)}; waiting for it to recover`
+    await writeLine(io.stderr, `${createPaint(io, io.stderr)('yellow', 'warning:')} ${text}`)
   }, warnAfterMs)
   return () => {
     isWaiting = false

@@ -78,7 +78,7 @@ t.test('with reload, what lies in the folders is what runs', async t => {
 
   await t.test('a file that does not load: commands say why, and where', async t => {
     write('aggregates/counter.ts', 'export default {\n  type: (((\n}')
-    await told('counter: no file defines it any more')
+    await told('counter: no file that loads defines it')
     await t.rejects(add(node, 'a', 1), {
       code: 'UNKNOWN_AGGREGATE_TYPE',
       message: /counter\.ts: syntax error at line 3/,
@@ -251,7 +251,7 @@ t.test('an event that waited for a broken aggregate is delivered only if the fil
   await told('named: the new code is live')
   for (const type of ['Unwanted', 'Wanted']) await node.execute('named', 'n', { type, data: { by: 1 } })
   write('aggregates/named.ts', 'export default (((')
-  await told('named: no file defines it')
+  await told('named: no file that loads defines it')
   write(
     'handlers/picky.ts',
     `export default { name: 'picky', startFrom: 'beginning', filter: { eventTypes: ['Wanted'] }, handle: ({ type }) => console.log('got', type) }`,
@@ -275,7 +275,7 @@ t.test('an event that waited for a broken aggregate arrives upcast by the correc
   await told('named: the new code is live')
   await node.execute('named', 'n', { type: 'Add', data: { by: 3 } })
   write('aggregates/named.ts', 'export default (((')
-  await told('named: no file defines it')
+  await told('named: no file that loads defines it')
   write(
     'handlers/picky.ts',
     `export default { name: 'picky', startFrom: 'beginning', filter: { aggregateTypes: ['named'], eventTypes: ['Added'] },

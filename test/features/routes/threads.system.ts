@@ -229,10 +229,14 @@ t.test('anonymous requests at ten times their bound fail no user, page or other 
   ]
   const served = ['accepted', 'accepted', 'accepted', 'page']
   const flood = Array.from({ length: 640 }, () => hold('/flooded'))
+  // On a slow machine, early requests count as stalled, and give their slots to later ones.
+  const answers = Promise.all(
+    flood.map(({ answer }) => answer.catch(({ code }) => (code === 'ECONNRESET' ? 429 : code))),
+  )
   t.same(await others(), served, 'while they arrive')
   await until('all have arrived', async () => (await status()).routes[0].requests === 641)
   t.same(await others(), served, 'while the route is full')
-  const answers = Promise.all(flood.map(({ end }) => end()))
+  for (const { end } of flood) void end()
   t.same(await others(), served, 'while their commands run')
   const counts = Object.entries(Object.groupBy(await answers, String)).map(([key, all]) => [key, all.length])
   t.same(Object.fromEntries(counts), { accepted: 64, 429: 576 })

@@ -40,7 +40,9 @@ function start(
         if (commandId.includes('/full-'))
           return Promise.reject(new GlynError('AGGREGATE_FAILED', 'a thousand events wait already'))
         if (commandId.includes('/held-'))
-          return Promise.reject(new GlynError('UNAVAILABLE', wrongVersion('version 2 is active').message))
+          return Promise.reject(
+            new GlynError('UNAVAILABLE', 'it waits', { cause: wrongVersion('version 2 is active') }),
+          )
         left -= 1
         if (left >= 0) return Promise.reject(new GlynError('OVERLOADED', 'not now'))
         fired.push(commandId)
