@@ -136,7 +136,7 @@ t.test(
     await t.rejects(cut.text(), { name: 'TypeError' }, 'a response that the node has cut ends')
     rmSync(join(project.folder, 'config/routes/cut.ts'))
     await t.resolves(dev.waitFor('handling Accept'), 'console.log is shown')
-    t.match(dev.output(), /^[\d:]{8} \S/m)
+    t.match(dev.output(), /^\[[\d:]{8}\] INFO: /m)
     t.notMatch(dev.output(), '{"level"')
     t.equal((await fetch(`${url}/@fs${project.folder}/data/dev-token`)).status, 403, 'Vite serves no data')
     await dev.stop()

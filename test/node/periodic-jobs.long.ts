@@ -49,6 +49,8 @@ const exempt = [
   /series-objects\.ts$/,
   // This file stands in for PostgreSQL.
   /memory-key-database\.ts$/,
+  // This file only forwards the calls of ports, which are metered by their names.
+  /refuse-after-close\.ts$/,
 ]
 /** The archive's hourly check must cover everything, too. */
 const ofArchiveCheck = /^(s3:\/\/archive\.list|features\/archive\/(format\/|writer\/archive-health))/
