@@ -6,6 +6,7 @@ import { isDeepStrictEqual } from 'node:util'
 import Database from 'better-sqlite3'
 import t from 'tap'
 import type { GlynError } from '../../src/core/errors.ts'
+import { closableStore } from '../../src/store/closable-stores.ts'
 import { checkBlockIndexes } from '../../src/store/sqlite/block-check.ts'
 import type { PackingFault } from '../../src/store/sqlite/packer.ts'
 import { openReadConnection } from '../../src/store/sqlite/sqlite-connection.ts'
@@ -27,7 +28,7 @@ t.test('with a block for each entry, the SQLite store keeps the promises of a lo
         packsAll: true,
       })
       t.teardown(() => store.close())
-      return store
+      return closableStore(store)
     },
   }),
 )
@@ -40,7 +41,7 @@ t.test('with all that is in blocks elsewhere, and fetched for whoever reads it, 
         leaves: true,
       })
       t.teardown(() => store.close())
-      return store
+      return closableStore(store)
     },
     isArchived: true,
   }),
