@@ -131,7 +131,7 @@ t.test('the majority is gone: nothing is acknowledged, and everybody is told who
   await c.kill('SIGKILL')
   await eventually(
     async () =>
-      (await status(a)).problems.some(text => /commands are blocked\. .*glyn-node recover/.test(text)),
+      (await status(a)).problems.some(text => /commands are blocked[.;] .*glyn-node recover/.test(text)),
     'status tells of the majority',
   )
   await eventually(async () => (await probe(a, '/readyz')) === 503, 'calls are sent elsewhere')
