@@ -36,8 +36,8 @@ export interface NodeHeartbeats {
   received(id: ReplicaId, greeting: Greeting | undefined): void
   /** Whether quiescent groups trust this node, and its next frame should have arrived. */
   isOverdue(id: ReplicaId): boolean
-  /** Must be called once per tick, before the groups tick. */
-  tick(): void
+  /** Must be called once per tick, before the groups tick. Lost ticks make frames due, but make no other node look silent. */
+  tick(ticksLost?: number): void
 }
 
 interface TrustedNode {
@@ -147,9 +147,10 @@ export function createNodeHeartbeats(init: {
         suspect.silentTicks = electionTicks - 1
       }
     },
-    tick() {
-      ticks += 1
-      const isDue = ticks % watcherTicks === 0
+    tick(ticksLost = 0) {
+      ticks += 1 + ticksLost
+      const hasPassed = (interval: number): boolean => ticks % interval <= ticksLost
+      const isDue = hasPassed(watcherTicks)
       const watchers = isDue ? findWatchers() : []
       for (const [id, other] of [...others]) {
         other.silentTicks += 1
@@ -164,7 +165,7 @@ export function createNodeHeartbeats(init: {
         }
         if (!isDue) continue
         const nextTicks = nextTicksOf.has(id) && !watchers.includes(id) ? otherTicks : watcherTicks
-        if (other.announcedTicks === nextTicks && ticks % nextTicks !== 0) continue
+        if (other.announcedTicks === nextTicks && !hasPassed(nextTicks)) continue
         other.announcedTicks = nextTicks
         init.greet(id, { nextTicks, silent: [] })
       }

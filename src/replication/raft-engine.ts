@@ -235,13 +235,14 @@ export function createRaftEngine(init: RaftEngineInit): RaftEngine {
     groups: awake,
     writeMsAt: disk.waitedMs,
     heartbeats: {
-      tick() {
+      tick(ticksLost) {
         lateHeartbeats.tick()
-        heartbeats.tick()
+        heartbeats.tick(ticksLost)
       },
     },
     guard,
     schedule,
+    sendNow: gather,
   })
   // An idle node would otherwise look healthy until its next write.
   void store.whenFailed?.().then(failStore)

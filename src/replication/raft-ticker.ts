@@ -25,6 +25,8 @@ export function createRaftTicker(init: {
   readonly guard: (action: () => void) => void
   /** Schedules the group for the next turn. */
   readonly schedule: (group: RaftGroup) => void
+  /** Sends the messages of the scheduled groups without waiting for the next turn. */
+  readonly sendNow: () => void
 }): RaftTicker {
   const { clock, log, timing, groups, guard, schedule } = init
   let cancelTick: Cancel = () => {}
@@ -42,7 +44,7 @@ export function createRaftTicker(init: {
 
   function tick(): void {
     const now = clock.now()
-    const ticksLost = Math.floor((now - lastTickAt) / timing.tickMs) - 1
+    const ticksLost = Math.max(0, Math.floor((now - lastTickAt) / timing.tickMs) - 1)
     lastTickAt = now
     const isStalled = ticksLost >= timing.electionTicks
     if (isStalled)
@@ -51,13 +53,15 @@ export function createRaftTicker(init: {
         'raft: this process was stalled; its leaderships are checked again',
       )
     if (!isStalled) watchDisk(now)
-    if (!isStalled) init.heartbeats.tick()
+    if (!isStalled) init.heartbeats.tick(ticksLost)
     for (const group of groups.values()) {
       if (isStalled) group.raft.stalled()
       else if (group.raft.isQuiescent) continue
       else group.raft.tick()
       if (isStalled || group.raft.hasReady()) schedule(group)
     }
+    // The turns of the event loop are long, and one more of them could cost the leaderships.
+    if (ticksLost > 0 && !isStalled) init.sendNow()
   }
 
   /** A leader with a stalled disk can commit but not reply, so other nodes should lead until it recovers. */

@@ -228,3 +228,20 @@ t.test('outcomes survive a crash of all nodes', t =>
     t.equal(entriesOf(node, partition).length, entriesOf(required(membersOf(world)[0]), partition).length)
   }),
 )
+
+t.test('a node keeps its leaderships while each turn of its event loop takes half a second', t =>
+  onVirtualTime(t, async world => {
+    await startCluster(world, 3, { partitions })
+    const leader = required(leaderOf(world, partition))
+    const terms = async () => (await leader.status()).partitions.map(({ term }) => term)
+    const before = await terms()
+    for (let turn = 0; turn < 20; turn += 1) {
+      world.processOf(leader.peerId).pause()
+      await world.advance(500)
+      world.processOf(leader.peerId).resume()
+      await world.advance(1)
+    }
+    await world.advance(2000)
+    t.same(await terms(), before)
+  }),
+)
