@@ -141,7 +141,7 @@ async function followOutsideCause(t: Test, cluster: Cluster): Promise<void> {
   // The number of waiting entries includes those that Raft has written for itself.
   await follow(t, first, stepsIn([blockWith(stalledReader, 'is failing on an event')]), {
     status: {
-      masks: [/(?<=on )node-\d/g, /on an event[^:]*/g, /(?<=no such mailbox).*/g],
+      masks: [/(?<=on )node-\d(, node-\d)*/g, /on an event[^:]*/g, /(?<=no such mailbox).*/g],
     },
   })
   // Leaderships are still being balanced after the restarts, so each poll asks the current leader.
