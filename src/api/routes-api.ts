@@ -25,7 +25,7 @@ export interface RouteRequest {
   /** The IP address of the client, which may be behind a trusted proxy. Undefined if the connection has closed. */
   readonly clientAddress: string | undefined
   /** The raw body, or null if there is none. It may be left unread, or read only in part. It is never destroyed. */
-  readonly body: AsyncIterable<Uint8Array> | null
+  readonly body: AsyncIterable<Uint8Array> | Iterable<Uint8Array> | null
   /** The listener has verified the JWT, checked the origin and counted the request. */
   readonly session: UserSession | undefined
   /** Aborted when the client disconnects before the response is complete. */

@@ -99,7 +99,8 @@ export function createApp(context: ServerContext, options: AppOptions): FastifyI
     if (status === 503 || status === 429) reply.header('retry-after', retryAfterOf(known))
     if (status === 401) reply.header('www-authenticate', 'Bearer realm="glyn-node"')
     if (status === 401 && request.method !== 'OPTIONS') exposeRefusal(reply, options)
-    return reply.code(status).send({ error: context.errorBodyFor(request, known) })
+    // Fastify would await a returned reply, which creates one more error for each client that has left.
+    void reply.code(status).send({ error: context.errorBodyFor(request, known) })
   })
   app.setNotFoundHandler(answerNoRoute)
   const refuseIfClosing = watchClosing(app, context.closing, options.isTcp)

@@ -85,14 +85,12 @@ const strangers = [
     name: 'stay idle',
     on: ['tcp', 'ws', 'wss'],
     bound: 'connections',
-    count: 10 * connectionsMax,
     sends: [],
   },
   {
     name: 'send slowly',
     on: ['tcp', 'ws'],
     bound: 'connections',
-    count: 10 * connectionsMax,
     sends: ['G'],
     drips: 'E',
   },
@@ -103,9 +101,11 @@ const strangers = [
   { name: 'pipeline', on: ['ws'], bound: 'bytes', sends: [requests] },
 ]
 
-for (const { name, on, bound, count = 2 * connectionsMax, sends, drips } of strangers)
+for (const { name, on, bound, sends, drips } of strangers)
   for (const listener of on)
     t.test(`strangers ${name} on ${listener}`, async t => {
+      // The others send ten times the bound on bytes.
+      const count = (bound === 'connections' ? 10 : 2) * connectionsMax
       const dropped = () => metric(`handshakes_dropped_total{bound="${bound}"}`)
       const [droppedBefore, led] = [await dropped(), await leaderships()]
       const member = await startMesh(t, { secret: readFileSync(secretFile), mode: 'client' })

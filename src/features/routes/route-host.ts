@@ -121,7 +121,7 @@ export class RouteHost {
     await this.#idle.promise
   }
 
-  async #upload(exchange: Exchange, body: AsyncIterable<Uint8Array>): Promise<void> {
+  async #upload(exchange: Exchange, body: NonNullable<RouteRequest['body']>): Promise<void> {
     const { maxBodyBytes } = this.settings
     let bytes = 0
     for await (const chunk of body) {

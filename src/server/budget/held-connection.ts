@@ -9,7 +9,7 @@ import { UploadWindow } from './upload-window.ts'
 
 /** Estimates of the resident memory. A handshake includes the longest greeting that OpenSSL accepts. */
 const bytesByPhase = { plain: 5 * kib, handshake: 160 * kib, tls: 56 * kib, http2: 88 * kib }
-const handshakeWeight = 16
+const handshakeWeight = 8
 const waitingBytes = 3 * kib
 /** A request in progress, without its headers and bodies. */
 export const requestBytes = 20 * kib

@@ -4,6 +4,7 @@ import { getHeapStatistics } from 'node:v8'
 import type { Log } from '../../core/log.ts'
 import type { StreamKind } from '../../core/unsent-bytes.ts'
 import { readDescriptorLimit } from '../../machine/descriptor-reserve.ts'
+import { returnFreedMemory } from '../../machine/return-freed-memory.ts'
 import { systemClock } from '../../platform/system-clock.ts'
 import { throttledLog } from '../../time/throttled-log.ts'
 import { type DropReason, FairPool, type PoolLimits } from './fair-pool.ts'
@@ -37,6 +38,8 @@ export interface ListenerShare {
 const ownBytes = 256 * mib
 /** An open file, with the chunks that are being read and sent. */
 const fileBytes = 192 * kib
+/** Returning freed memory takes 10 to 40 ms. */
+const returnIntervalMs = 250
 
 /** docs/reference/limits.md states these for users. */
 export function createListenerShare(name: ListenerShare['name'], log: Log): ListenerShare {
@@ -47,8 +50,17 @@ export function createListenerShare(name: ListenerShare['name'], log: Log): List
   const connectionBytesMin = Math.ceil(max / (0.7 * readDescriptorLimit()))
   const filesMax = Math.min(512, Math.floor(max / 2 / fileBytes))
   const dropped = { memory: new Map(), files: new Map() }
+  let returnedMs = Number.NEGATIVE_INFINITY
+
+  /** Dropped clients leave holes that the next ones may not fit into, and that would add up to more than the share. */
+  function returnMemoryIfShort(): void {
+    if (systemClock.now() - returnedMs < returnIntervalMs) return
+    if (process.memoryUsage.rss() > memoryBytes / 2) returnFreedMemory()
+    returnedMs = systemClock.now()
+  }
 
   const noteDropped: ListenerShare['noteDropped'] = (bound, reason, client) => {
+    returnMemoryIfShort()
     increase(dropped[bound], reason, 1)
     throttledLog(log, systemClock, `${name} ${bound} ${reason}`).warn(
       { listener: name, bound, reason, client },

@@ -1,7 +1,8 @@
 // Limits the work that strangers start in one turn of the event loop, so that a burst cannot delay Raft's heartbeats.
 import { nativeImmediate } from '../../time/native-timers.ts'
 
-const weightPerTurnMax = 256
+/** A heartbeat needs three turns to leave, so a turn must stay far below a third of the election timeout. */
+const weightPerTurnMax = 64
 
 interface Runnable {
   /** The CPU time of its start, compared to that of a request. */

@@ -8,12 +8,13 @@ const file = ownFileUrl('server/dashboard/dashboard.html')
 
 /** `GET /`. */
 export function addDashboardRoute(app: FastifyInstance): void {
-  let page: Promise<string> | null = null
+  let page: Promise<{ readonly html: Buffer; readonly headers: Readonly<Record<string, string>> }> | null =
+    null
   app.get('/', async (_request, reply) => {
-    // The file is read on first use, so that startup does not pay for it.
-    page ??= readFile(file, 'utf8')
-    const html = await page
-    return reply.headers(headersOf(html)).type('text/html; charset=utf-8').send(html)
+    // Startup does not pay for the page. Strangers may ask for it, so it is hashed and encoded only once.
+    page ??= readFile(file).then(html => ({ html, headers: headersOf(html.toString()) }))
+    const { html, headers } = await page
+    return reply.headers(headers).type('text/html; charset=utf-8').send(html)
   })
 }
 

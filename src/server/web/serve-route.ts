@@ -1,8 +1,8 @@
 // Passes a request to a route of the application: finds its user, applies CORS, and sends the route's response.
-import type { OutgoingHttpHeaders } from 'node:http'
+import type { IncomingMessage, OutgoingHttpHeaders } from 'node:http'
 import type { FastifyReply, FastifyRequest } from 'fastify'
 import type { NodeApi } from '../../api/node-api.ts'
-import { type MatchedRoute, routesOf } from '../../api/routes-api.ts'
+import { type MatchedRoute, type RouteRequest, routesOf } from '../../api/routes-api.ts'
 import type { UserSession } from '../../api/users-api.ts'
 import { GlynError, hasCode } from '../../core/errors.ts'
 import { checkUserOrigin } from '../access.ts'
@@ -53,7 +53,7 @@ export async function serveRoute(
   const session = users && (await findUser(request, route, users))
   const signal = createCallSignal(reply)
   const isRead = hasBody(raw) && method !== 'GET' && method !== 'HEAD'
-  const body = isRead ? raw.iterator({ destroyOnReturn: false }) : null
+  const body = isRead ? bodyOf(raw) : null
   const response = await route.serve({
     id,
     method,
@@ -78,6 +78,16 @@ export async function serveRoute(
   const guard = session === undefined || isWhole ? undefined : guardResponse(reply, session)
   await sendResponse(reply, { ...response, headers }, { node, signal }).finally(() => guard?.abort())
   return true
+}
+
+/** A short body has usually arrived with its headers, and then needs no iterator. On HTTP/2, a reset also sets `complete`. */
+function bodyOf(raw: IncomingMessage): RouteRequest['body'] {
+  if (raw.httpVersionMajor === 2 || !raw.complete) return raw.iterator({ destroyOnReturn: false })
+  return {
+    *[Symbol.iterator]() {
+      if (raw.readableLength > 0) yield raw.read() as Buffer
+    },
+  }
 }
 
 /** Cuts the response when its user loses access, which also aborts the route's request. Abort the result to stop. */

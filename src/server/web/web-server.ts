@@ -12,6 +12,8 @@ import { toOriginForm } from './request-target.ts'
 const streamsMax = 256
 /** How long the rest of a refused body is discarded. A client that is cut while it sends may never read the response. */
 const lingerMs = 2000
+/** A lost connection ends hundreds of streams at once, and a stack trace for each would stall the node. */
+const aborted = new Error('aborted')
 
 export function createWebServer(
   handle: RequestListener,
@@ -66,7 +68,7 @@ function adapt(request: Http2ServerRequest): ServerHttp2Stream {
   if (!stream.endAfterHeaders && headers['content-length'] === undefined)
     headers['transfer-encoding'] = 'chunked'
   // Node would end the body of a reset stream as if it were complete. The reader of the body has a listener of its own.
-  request.on('error', () => {}).once('aborted', () => request.destroy(new Error('aborted')))
+  request.on('error', () => {}).once('aborted', () => request.destroy(aborted))
   // As in `watchIdleSockets`, a call that awaits its response has a deadline of its own.
   stream.setTimeout(idleMsMax)
   stream.on('timeout', () => {

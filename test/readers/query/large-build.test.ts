@@ -1,8 +1,9 @@
 // The interval and the cache of a build grow with its read model, within its share of the memory and the disk space.
 import Sqlite from 'better-sqlite3'
 import t from 'tap'
+import { returnFreedMemory } from '../../../src/machine/return-freed-memory.ts'
 import { spawnInThread } from '../../../src/readers/query/host/spawn-runner.ts'
-import { growPlan, returnFreedMemory } from '../../../src/readers/query/thread/build-settings.ts'
+import { growPlan } from '../../../src/readers/query/thread/build-settings.ts'
 import { ask, close, heads, openRunner } from './open-runner.ts'
 
 const mib = 1024 ** 2

@@ -1,13 +1,15 @@
 // Each listener and protocol meets each kind of bad client, who asks for ten times the listener's share, on a member of a
 // cluster with 512 MiB. The node lives, keeps its leaderships, and serves a good client from another address.
+// If nothing else runs, set QUIET_MACHINE=1. The nodes then have the default election timeout, and one takes all floods with TLS.
 import { mkdirSync, writeFileSync } from 'node:fs'
+import { setPriority } from 'node:os'
 import { join } from 'node:path'
 import t, { type Test } from 'tap'
 import { createControlClient } from '../../../src/client/control-client.ts'
 import { eventually } from '../../support/eventually.ts'
 import { createFolder } from '../../support/memory-io.ts'
 import { createVisitor, type Protocol, tls } from '../web/visitor.ts'
-import { createFlood, overHttp1, overHttp2 } from './bad-clients.ts'
+import { createFlood, deafHttp2, overHttp1, overHttp2 } from './bad-clients.ts'
 import { metricsAt } from './metrics-at.ts'
 import { startMember } from './start-member.ts'
 
@@ -15,8 +17,9 @@ t.setTimeout(1_200_000)
 
 const limitBytes = 512 * 1024 ** 2
 const token = 'a-token-that-is-long-enough'
-/** The bad clients and other tests take the nodes' CPU time, and may stall them for the default election timeout. */
-const timing = { tickMs: 1000, electionTicks: 8, heartbeatTicks: 1 }
+const isQuiet = process.env['QUIET_MACHINE'] === '1'
+/** Other tests take the nodes' CPU time, and may stall them for the default election timeout. */
+const timing = isQuiet ? undefined : { tickMs: 1000, electionTicks: 8, heartbeatTicks: 1 }
 const paths = {
   web: { short: '/healthz', long: '/app/list', upload: '/app/echo' },
   http: { short: '/healthz', long: '/', upload: '/v1/commands' },
@@ -44,12 +47,15 @@ const [http, web] = [
   { port: 0, static: path('dist') },
 ]
 const witness = await startMember(t, member('witness'))
-// HTTP/2 has a node of its own. The allocator keeps the peak of each flood, and all of them together leave no margin.
-const [a, b, c] = await Promise.all([
+const [a, b, spare] = await Promise.all([
   startMember(t, { ...member('a', witness.addresses), http, web: { ...web, tls } }, limitBytes),
   startMember(t, { ...member('b', witness.addresses), http: { ...http, tls }, web }, limitBytes),
   startMember(t, { ...member('c', witness.addresses), web: { ...web, tls } }, limitBytes),
 ])
+/** It takes the floods over HTTP/2. */
+const c = isQuiet ? a : spare
+// Real clients have machines of their own.
+if (isQuiet) setPriority(15)
 
 const control = createControlClient({ socketPath: witness.control })
 t.teardown(() => control.close())
@@ -79,41 +85,51 @@ async function visit(t: Test, url: string, listener: string, protocol: Protocol)
 
 type Row = [Protocol, string, (flood: ReturnType<typeof createFlood>) => Promise<void>]
 
-for (const node of [a, b, c])
-  for (const listener of node === c ? ['web'] : ['web', 'http']) {
-    const url: string = node[listener]
-    const isTls = url.startsWith('https')
-    const metric = (name: string) => metricsAt(node.control)(`glyn_listener_${name}{listener="${listener}"`)
-    const shareBytes = (listener === 'web' ? 96 : 24) * 1024 ** 2
-    const countFor = (bytes: number): number => Math.ceil((10 * shareBytes) / bytes)
-    const rows: Row[] = []
-    if (node !== c)
-      rows.push(['HTTP/1.1', 'stay idle', flood => flood.idle(countFor((isTls ? 180 : 25) * 1024))])
-    for (const [name, how] of Object.entries(node === c ? {} : overHttp1))
-      rows.push(['HTTP/1.1', name, flood => flood.http1(countFor(how.bytes), how)])
-    for (const [name, how] of Object.entries(node === c ? overHttp2 : {}))
-      rows.push(['HTTP/2', name, flood => flood.http2(countFor(how.bytes), how)])
+for (const [node, listener, isHttp2] of [
+  [a, 'web'],
+  [c, 'web', true],
+  [a, 'http'],
+  [b, 'web'],
+  [b, 'http'],
+]) {
+  const url: string = node[listener]
+  const isTls = url.startsWith('https')
+  const metric = (name: string) => metricsAt(node.control)(`glyn_listener_${name}{listener="${listener}"`)
+  const shareBytes = (listener === 'web' ? 96 : 24) * 1024 ** 2
+  const countFor = (bytes: number): number => Math.ceil((10 * shareBytes) / bytes)
+  const rows: Row[] = []
+  if (!isHttp2) rows.push(['HTTP/1.1', 'stay idle', flood => flood.idle(countFor((isTls ? 180 : 25) * 1024))])
+  for (const [name, how] of Object.entries(isHttp2 ? {} : overHttp1))
+    rows.push(['HTTP/1.1', name, flood => flood.raw(countFor(how.bytes), how)])
+  for (const [name, how] of Object.entries(isHttp2 ? overHttp2 : {}))
+    rows.push(['HTTP/2', name, flood => flood.http2(countFor(how.bytes), how)])
+  if (isHttp2)
+    rows.push([
+      'HTTP/2',
+      'stop reading their socket',
+      flood => flood.raw(countFor(deafHttp2.bytes), deafHttp2, 'h2'),
+    ])
 
-    for (const [protocol, name, run] of rows) {
-      const title = `--${listener}${isTls ? ' with TLS' : ''}, ${protocol}: clients ${name}`
-      t.test(title, { timeout: 300_000 }, async t => {
-        const flood = createFlood({ url, paths: paths[listener] })
-        t.teardown(flood.close)
-        t.equal(await metric('share_bytes'), shareBytes)
-        await run(flood)
-        await visit(t, url, listener, protocol)
-        t.comment(
-          `${await metric('used_bytes')} bytes are in use, and ${await metric('dropped_total')} were dropped so far`,
-        )
-        flood.close()
-        // Node.js may notice the loss of an HTTP/2 connection only at its idle timeout.
-        if (protocol === 'HTTP/1.1')
-          await eventually(async () => (await metric('used_bytes')) === 0, 'the share is free again')
-        t.ok(node.peakBytes() <= limitBytes, `the peak is ${node.peakBytes()} bytes`)
-        t.same(await leaderships(), settled)
-      })
-    }
+  for (const [protocol, name, run] of rows) {
+    const title = `--${listener}${isTls ? ' with TLS' : ''}, ${protocol}: clients ${name}`
+    t.test(title, { timeout: 300_000 }, async t => {
+      const flood = createFlood({ url, paths: paths[listener] })
+      t.teardown(flood.close)
+      t.equal(await metric('share_bytes'), shareBytes)
+      await run(flood)
+      await visit(t, url, listener, protocol)
+      t.comment(
+        `${await metric('used_bytes')} bytes are in use, and ${await metric('dropped_total')} were dropped so far`,
+      )
+      flood.close()
+      // Node.js may notice the loss of an HTTP/2 connection only at its idle timeout.
+      if (protocol === 'HTTP/1.1')
+        await eventually(async () => (await metric('used_bytes')) === 0, 'the share is free again')
+      t.ok(node.peakBytes() <= limitBytes, `the peak is ${node.peakBytes()} bytes`)
+      t.same(await leaderships(), settled)
+    })
   }
+}
 
 t.test(
   'fifty visitors load a page with 100 pictures at once, and lose none',

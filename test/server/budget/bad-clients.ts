@@ -69,6 +69,30 @@ export const overHttp2: Record<string, Behaviour<ClientHttp2Session>> = {
   },
 }
 
+function frame(type: number, flags: number, stream: number, payload: Buffer): Buffer {
+  const head = Buffer.from([0, 0, 0, type, flags, 0, 0, 0, 0])
+  head.writeUIntBE(payload.length, 0, 3)
+  head.writeUInt32BE(stream, 5)
+  return Buffer.concat([head, payload])
+}
+
+/** Node's client always reads its socket, so this one writes the frames itself. It opens its windows wide. */
+export const deafHttp2: Behaviour<Socket> = {
+  bytes: 128 * 140 * kib,
+  act(socket, { long }) {
+    const headers = Buffer.from(
+      `\x82\x87\x04${String.fromCharCode(long.length)}${long}\x01\x09localhost`,
+      'latin1',
+    )
+    socket.write('PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n')
+    socket.write(frame(4, 0, 0, Buffer.from('000440000000', 'hex')))
+    socket.write(frame(8, 0, 0, Buffer.from('40000000', 'hex')))
+    socket.write(
+      Buffer.concat(Array.from({ length: 128 }, (_, index) => frame(1, 5, 2 * index + 1, headers))),
+    )
+  },
+}
+
 export function createFlood({ url, paths }: Target) {
   const { protocol, hostname: host, port } = new URL(url)
   const open = new Set<Socket | ClientHttp2Session>()
@@ -101,10 +125,10 @@ export function createFlood({ url, paths }: Target) {
   return {
     /** With TLS, these connections never begin their handshakes. They read, so that they notice being closed. */
     idle: (count: number) => each(count, socket => socket.resume()),
-    http1: (count: number, { act }: Behaviour<Socket>) =>
+    raw: (count: number, { act }: Behaviour<Socket>, name = 'http/1.1') =>
       each(count, socket => {
         if (protocol === 'http:') return void act(socket, paths)
-        const secure = tls(socket, 'http/1.1')
+        const secure = tls(socket, name)
         when(secure, 'secureConnect', () => act(secure, paths))
       }),
     http2: (count: number, { act }: Behaviour<ClientHttp2Session>) =>

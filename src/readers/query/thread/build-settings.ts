@@ -1,5 +1,5 @@
 // The settings with which a large build writes less.
-import Sqlite, { type Database } from 'better-sqlite3'
+import type { Database } from 'better-sqlite3'
 
 export interface BuildPlan {
   /** How long a transaction stays open. */
@@ -49,16 +49,4 @@ export function useBuildSettings(db: Database): (plan: Omit<BuildPlan, 'openMs'>
     // Once one savepoint has overflowed into a temporary file, all later ones of the transaction are written there too.
     else write(-Math.ceil(Math.max(ownBytes, plan.cacheBytes) / 1024), plan.logPages, tempStoreInMemory)
   }
-}
-
-/** glibc keeps a freed cache until `malloc_trim`. Node.js cannot call that, but SQLite can, as an extension's entry point. */
-export function returnFreedMemory(): void {
-  const db = new Sqlite(':memory:') as Database & { loadExtension(file: string, entry: string): void }
-  try {
-    if (process.platform === 'linux') db.loadExtension('libc.so.6', 'malloc_trim')
-  } catch (error) {
-    // SQLite reports an error if memory was released, or if the C library is not glibc.
-    if (!(error instanceof Sqlite.SqliteError)) throw error
-  }
-  db.close()
 }
