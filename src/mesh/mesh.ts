@@ -35,6 +35,8 @@ export interface TopicHandler {
   /** Called before a message is forwarded or handled. `from` is the verified author. Must not throw. */
   validate(from: string, data: Uint8Array): 'accept' | 'reject' | 'ignore'
   handle(from: string, data: Uint8Array): void
+  /** Whether the author of an accepted message says that it has sent it to this peer. See `spare-copy.ts`. */
+  isSentTo?(data: Uint8Array, peerId: string): boolean
 }
 
 /** The rules for the records under one key prefix, for example `/glyn/<scope>/`. */

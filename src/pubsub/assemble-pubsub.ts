@@ -4,6 +4,7 @@ import type { ClusterLookup } from '../cluster/cluster-lookup.ts'
 import { readNewestRead, rememberNewestRead } from '../cluster/node-settings.ts'
 import type { Clock } from '../core/clock.ts'
 import { faultOf } from '../core/faults.ts'
+import { hash32 } from '../core/hash.ts'
 import type { Log } from '../core/log.ts'
 import { peerIdOf } from '../core/replica-id.ts'
 import type { Mesh, TopicHandler } from '../mesh/mesh.ts'
@@ -79,6 +80,7 @@ export function assemblePubsub(init: {
       log,
       partitions,
       readBudget: init.readBudget,
+      groupOf: partition => engine.group(partition),
       isLocal: init.isLocal,
       isWanted: partition => lookup.replicasOf(partition).includes(mesh.peerId),
       replicasOf: partition => lookup.replicasOf(partition).filter(peerId => peerId !== mesh.peerId),
@@ -96,6 +98,7 @@ export function assemblePubsub(init: {
     // On a shared store, Raft entries hold no events. Readers query the store.
     entries: (partition, { from, to, bytesMax }) =>
       shared === undefined ? (engine.group(partition)?.entries(from, to, bytesMax) ?? []) : [],
+    isMember: lookup.isMember,
     learnsThroughRaft: (partition, peerId) =>
       shared === undefined &&
       engine.status(partition)?.progress.some(({ id, caughtUp }) => caughtUp && peerIdOf(id) === peerId) ===
@@ -162,5 +165,6 @@ function createTopicGate(init: TopicGateInit): TopicHandler {
     handle(from, data) {
       init.receive(from, accepted.get(data) ?? decodeTopicMessage(data))
     },
+    isSentTo: (data, peerId) => accepted.get(data)?.sentTo?.includes(hash32(peerId)) === true,
   }
 }

@@ -11,6 +11,7 @@ import { type EntryRef, type StoredEvent, toStoredEvents } from '../core/record.
 import { isForReaders } from '../core/system-types.ts'
 import type { Rpc } from '../mesh/rpc.ts'
 import type { Entry } from '../raft/entry.ts'
+import type { LogReader } from '../raft/raft.ts'
 import { requireProgress } from '../store/event-page.ts'
 import { readWithFetch } from '../store/read-with-fetch.ts'
 import { decodeRecord } from '../store/record-codec.ts'
@@ -48,6 +49,8 @@ export interface FeedInit {
   readonly readBudget: ReadBudget
   /** Every data partition. */
   readonly partitions: () => readonly number[]
+  /** The group of a local replica, which has the latest entries in memory. */
+  readonly groupOf: (partition: number) => Pick<LogReader, 'entries'> | undefined
   /** True when this node holds a replica that follows the log. */
   readonly isLocal: (partition: number) => boolean
   /** True when this node should hold a replica, even if it is still copying the log. */
@@ -323,9 +326,11 @@ export function createFeed(init: FeedInit): Feed {
       await init.readBudget.nextPage('awaited')
     const throughIndex = init.isLocal(partition) ? (local.get(partition) ?? 0) : 0
     if (afterIndex >= throughIndex) return encodeEntries({ partition, entries: [] })
+    const logOf = (): Pick<LogReader, 'entries'> =>
+      (throughIndex - afterIndex <= liveLagMax ? init.groupOf(partition) : undefined) ?? store.log(partition)
     const entries = await readWithFetch(store, () =>
       filter === undefined
-        ? readEntriesFor(store.log(partition), { afterIndex, throughIndex, limit, bytesMax: fetchBytesMax })
+        ? readEntriesFor(logOf(), { afterIndex, throughIndex, limit, bytesMax: fetchBytesMax })
         : chosenEntries(partition, { afterIndex, limit, filter, withOwn }),
     )
     return encodeEntries({ partition, entries })

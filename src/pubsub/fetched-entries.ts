@@ -2,7 +2,7 @@
 import type { Entry } from '../raft/entry.ts'
 import { entryBytes } from '../raft/entry-bytes.ts'
 import type { LogReader } from '../raft/raft.ts'
-import { decodeRecord } from '../store/record-codec.ts'
+import { countEvents } from '../store/record-codec.ts'
 
 /** The first entries show how many events an entry holds. */
 const sampleEntries = 16
@@ -30,7 +30,7 @@ export function readEntriesFor(
       if (entries.length > 0 && bytes + entryBytes(entry) > bytesMax) return entries
       entries.push(entry)
       bytes += entryBytes(entry)
-      if (entry.kind === 'command') events += decodeRecord(entry.payload).events.length
+      if (entry.kind === 'command') events += countEvents(entry.payload)
       if (events >= limit) return entries
     }
     if (to === throughIndex || afterIndex + entries.length < to) return entries

@@ -7,6 +7,7 @@
 import type { Cancel, Clock } from '../core/clock.ts'
 import { GlynError, hasCode } from '../core/errors.ts'
 import { faultOf } from '../core/faults.ts'
+import { hash32 } from '../core/hash.ts'
 import type { Log } from '../core/log.ts'
 import type { Mesh } from '../mesh/mesh.ts'
 import type { Entry } from '../raft/entry.ts'
@@ -51,6 +52,7 @@ export interface PublisherInit {
     partition: number,
     range: { readonly from: number; readonly to: number; readonly bytesMax: number },
   ) => readonly Entry[]
+  readonly isMember: (peerId: string) => boolean
   /** Whether the peer learns of this partition's commits through Raft. The partition is led here. */
   readonly learnsThroughRaft: (partition: number, peerId: string) => boolean
 }
@@ -166,11 +168,14 @@ export function createPublisher(init: PublisherInit): Publisher {
       groups.push({ partition, entries })
     }
     const taken = takeMessages()
+    // A lost message to queries cannot be fetched, so it keeps every spare path.
+    const sentTo = taken.length === 0 ? mesh.subscribers(init.topic).filter(init.isMember).map(hash32) : []
     const message = encodeTopicMessage({
       clusterId: init.clusterId(),
       heads,
       groups,
       messages: taken.map(queued => queued.message),
+      sentTo,
     })
     mesh.publish(init.topic, message).then(
       ({ recipients }) => {

@@ -35,6 +35,8 @@ export interface TopicMessage {
   readonly heads: readonly PartitionHead[]
   readonly groups: readonly PartitionEntries[]
   readonly messages: readonly WireMessage[]
+  /** The `hash32` of the peer id of each member that the author sends it to. If omitted, the message is forwarded to all. */
+  readonly sentTo?: readonly number[]
 }
 
 export function encodeTopicMessage(message: TopicMessage): Uint8Array {
@@ -45,6 +47,7 @@ export function encodeTopicMessage(message: TopicMessage): Uint8Array {
   }
   for (const group of message.groups) writer.writeMessage(3, writeGroup, group)
   for (const one of message.messages) writer.writeMessage(4, writeWireMessage, one)
+  writer.writePackedFixed32(5, [...(message.sentTo ?? [])])
   return writer.finish()
 }
 
@@ -60,12 +63,13 @@ function readTopicMessage(reader: PbfReader): TopicMessage {
     groups: [] as PartitionEntries[],
     messages: [] as WireMessage[],
   }
-  return reader.readFields((tag, result: typeof message) => {
+  return reader.readFields((tag, result: typeof message & { sentTo?: number[] }) => {
     if (tag === 1) result.clusterId = reader.readString()
     else if (tag === 2) result.heads.push(reader.readMessage(readHead, { partition: 0, term: 0, index: 0 }))
     else if (tag === 3)
       result.groups.push(reader.readMessage(readGroup, { partition: 0, entries: [] as Entry[] }))
     else if (tag === 4) result.messages.push(readWireMessage(reader))
+    else if (tag === 5) result.sentTo = reader.readPackedFixed32(result.sentTo)
   }, message)
 }
 

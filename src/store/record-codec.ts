@@ -80,6 +80,15 @@ export function decodeRecord(bytes: Uint8Array): CommandRecord {
   return { aggregate: { type, id }, commandId, firstSequence, timeMs, metadata, events }
 }
 
+/** Costs far less than decoding, and does not check the record. */
+export function countEvents(bytes: Uint8Array): number {
+  let count = 0
+  new PbfReader(bytes).readFields(tag => {
+    if (tag === 7) count += 1
+  }, undefined)
+  return count
+}
+
 /**
  * Like pbf's `readString` at half the cost, because it needs no view and no TextDecoder. The reader must wrap a Buffer.
  */

@@ -194,3 +194,44 @@ t.test('gossip does not depend on identify, which is tried once and may fail', a
     await untilConnected([a, b])
   }
 })
+
+t.test('each member receives a message twice, and nobody misses it if one link fails unnoticed', async t => {
+  const heard: Heard[] = []
+  // The text of a message lists the members that its author sends it to.
+  const subscribe = (mesh: Libp2pMesh) =>
+    mesh.subscribe('money', {
+      validate: () => 'accept',
+      handle: (from, data) => void heard.push({ by: mesh.peerId, from, text: Buffer.from(data).toString() }),
+      isSentTo: (data, peerId) => Buffer.from(data).includes(peerId),
+    })
+  const [author, ...members] = await startCluster(t, 6, {}, subscribe)
+  const all = [author, ...members]
+  await until('all have subscribed', () => all.every(mesh => mesh.subscribers('money').length === 5))
+  const outsider = await startMesh(t, {}, listen(heard))
+  await outsider.connect(members[0].addresses()[0], { signal: AbortSignal.timeout(60_000) })
+  await until('the outsider is in a mesh', () =>
+    members[0].libp2p.services.pubsub.getMeshPeers(meshNames.topic(scope, 'money')).includes(outsider.peerId),
+  )
+
+  const copies: string[] = []
+  let deaf: string | undefined
+  for (const mesh of [...all, outsider]) {
+    const { pubsub } = mesh.libp2p.services
+    const sendRpc = pubsub.sendRpc.bind(pubsub)
+    // Without announcements, nobody can ask for a message that it has missed.
+    pubsub.emitGossip = () => {}
+    pubsub.sendRpc = (to, rpc) => {
+      if (!(rpc.messages?.length > 0)) return sendRpc(to, rpc)
+      if (mesh === outsider || (mesh === author && to === deaf)) return true
+      if (mesh !== author && members.some(({ peerId }) => peerId === to)) copies.push(to)
+      return sendRpc(to, rpc)
+    }
+  }
+  const ids = members.map(({ peerId }) => peerId).sort()
+  for (deaf of [undefined, ...ids]) {
+    const text = `${heard.length} ${ids.join()}`
+    await author.publish('money', Buffer.from(text))
+    await until('all have it', () => heard.filter(one => one.text === text).length === 6)
+    t.same(copies.splice(0).sort(), ids, 'each gets one spare copy')
+  }
+})

@@ -43,6 +43,7 @@ function withFeed({ isLocal = false, isWanted = true } = {}) {
     partitions: () => [1],
     isLocal: () => isLocal,
     isWanted: () => isWanted,
+    groupOf: () => ({ entries: from => [entryAt(from, 1)] }),
     replicasOf: () => ['down', 'b', 'c'],
     isConnected: peerId => peerId !== 'down',
     checkMember() {},
@@ -111,6 +112,18 @@ t.test('a fetch of old entries waits for the read budget, unless a router asks',
   ]) {
     await served.get('feed.fetch')('b', encodeJson({ partition: 1, ...firstPage, ...request }))
     t.same(calls.splice(0), expected)
+  }
+})
+
+t.test('a live reader is served from the memory of the group, and one that lags from the store', async t => {
+  const { feed, served } = withFeed({ isLocal: true })
+  feed.committed(1, 5000)
+  for (const [afterIndex, entry] of [
+    [4000, entryAt(4001, 1)],
+    [3999, entryAt(4000)],
+  ]) {
+    const answer = await served.get('feed.fetch')('b', encodeJson({ partition: 1, afterIndex, limit: 1 }))
+    t.same(answer, encodeEntries({ partition: 1, entries: [entry] }))
   }
 })
 

@@ -32,6 +32,7 @@ function setUp() {
       error: undefined,
     }
     const feed = createFeed({
+      groupOf: () => undefined,
       clock,
       log,
       store,

@@ -49,6 +49,7 @@ async function setting(t: Test): Promise<Setting> {
     const feed = createFeed({
       leaderOf: () => ({ leader: null, term: 0 }),
       onLeader() {},
+      groupOf: () => undefined,
       store: isLocal ? store : createMemoryStore(),
       rpc: counting,
       clock: realClock,

@@ -1,6 +1,7 @@
 // The publisher: few and full messages, only of what is committed.
 import t from 'tap'
 import { GlynError } from '../../src/core/errors.ts'
+import { hash32 } from '../../src/core/hash.ts'
 import { limits } from '../../src/core/limits.ts'
 import { silentLog } from '../../src/core/log.ts'
 import { createMemoryNetwork } from '../../src/mesh/memory/memory-mesh.ts'
@@ -30,7 +31,9 @@ interface Setting {
 async function setting({
   entryOf = entryAt,
   isTold = () => false,
+  isMember = () => true,
 }: {
+  readonly isMember?: () => boolean
   readonly entryOf?: (index: number) => Entry
   readonly isTold?: (partition: number, peerId: string) => boolean
 } = {}): Promise<Setting> {
@@ -63,6 +66,7 @@ async function setting({
     log: silentLog,
     topic,
     clusterId: () => 'c1',
+    isMember,
     learnsThroughRaft: isTold,
     entries(_, { from, to, bytesMax }) {
       reads += 1
@@ -231,6 +235,7 @@ t.test('one entry larger than a message is told by its head', async t => {
     heads: [{ partition: 1, term: 1, index: 1 }],
     groups: [],
     messages: [],
+    sentTo: [hash32('b')],
   })
 })
 
@@ -399,5 +404,23 @@ t.test('the queue counts the names of a message, and only while the message wait
     const outcomes = Promise.all([publish(), publish()])
     await clock.advance(1000)
     t.same(await outcomes, [1, 'OVERLOADED'], round)
+  }
+})
+
+t.test('a message names the members that it is sent to, unless it carries a message to queries', async t => {
+  for (const [isMember, hasMessage, expected] of [
+    [true, false, [hash32('b')]],
+    [false, false, undefined],
+    [true, true, undefined],
+  ]) {
+    const { clock, publisher, heard } = await setting({ isMember: () => isMember })
+    publisher.committed(3, { from: 5, to: 6, term: 2 })
+    if (hasMessage)
+      void publisher.publish({ id: 'm', type: 'Typing', data: '{}', aggregate: null, timeMs: 1 })
+    await clock.advance(10)
+    t.strictSame(
+      heard.map(({ message }) => message.sentTo),
+      [expected],
+    )
   }
 })

@@ -7,6 +7,7 @@ import { GlynError } from '../../core/errors.ts'
 import { type Mesh, meshNames, type TopicHandler } from '../mesh.ts'
 import { meshLimits } from '../mesh-limits.ts'
 import { checkGossipSize } from '../size-checks.ts'
+import { type Forwarding, planForwarding } from '../spare-copy.ts'
 import type { Libp2pNode } from './libp2p-node.ts'
 import { internalsOf } from './patches/internals.ts'
 
@@ -37,9 +38,15 @@ interface Internals {
   readonly streamsOutbound: Map<string, { readonly rawStream: Stream }>
   onPeerConnected(peerId: PeerId, connection: Connection): void
   onPeerDisconnected(peerId: PeerId): void
-  sendRpc(peerId: string, rpc: { readonly subscriptions: readonly unknown[] }): boolean
+  sendRpc(
+    peerId: string,
+    rpc: { readonly subscriptions: readonly unknown[]; readonly messages?: unknown },
+  ): boolean
   sendRpcInBatch(peerIds: Set<string>, rpc: unknown): void
+  forwardMessage(id: string, message: RawMessage, source?: string, excluded?: ReadonlySet<string>): void
 }
+
+type RawMessage = Pick<Message, 'topic' | 'data'>
 
 /**
  * Every node subscribes to this topic and none publishes. A peer that is listed for it has a working stream to this
@@ -64,8 +71,16 @@ export function createGossip({ libp2p, scope, mode, isAllowed }: GossipInit): Go
     onPeerDisconnected: 'function',
     sendRpc: 'function',
     sendRpcInBatch: 'function',
+    forwardMessage: 'function',
   })
   skipSlowPeers(internals)
+  forwardSparingly(internals, ({ topic, data }) =>
+    planForwarding(
+      libp2p.peerId.toString(),
+      pubsub.getSubscribers(topic).map(String),
+      peerId => handlers.get(topic)?.isSentTo?.(data, peerId) === true,
+    ),
+  )
   const { streamsInbound, streamsOutbound } = internals
   let isStarted = false
 
@@ -131,6 +146,18 @@ function skipSlowPeers(internals: Internals): void {
   internals.sendRpcInBatch = (peerIds, rpc) => {
     for (const peerId of peerIds) if (!hasRoom(peerId)) peerIds.delete(peerId)
     sendRpcInBatch.call(internals, peerIds, rpc)
+  }
+}
+
+/** gossipsub would forward a message to its whole mesh, although the author has flooded it already. */
+function forwardSparingly(internals: Internals, plan: (message: RawMessage) => Forwarding): void {
+  const { forwardMessage } = internals
+  internals.forwardMessage = (id, message, source, excluded = new Set()) => {
+    const { skipped, spare } = plan(message)
+    forwardMessage.call(internals, id, message, source, new Set([...excluded, ...skipped]))
+    // The next peer of the ring need not be in the mesh.
+    if (spare !== undefined && spare !== source)
+      internals.sendRpc(spare, { subscriptions: [], messages: [message] })
   }
 }
 

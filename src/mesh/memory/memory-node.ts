@@ -10,6 +10,7 @@ import type { Channel, Mesh, PeerAddress, TopicHandler } from '../mesh.ts'
 import { meshLimits } from '../mesh-limits.ts'
 import { createRecordRulesTable, type RecordRulesTable } from '../record-rules-table.ts'
 import { checkFrameSize, checkGossipSize, checkRecordSize } from '../size-checks.ts'
+import { planForwarding } from '../spare-copy.ts'
 import { createMemoryConnection } from './memory-connection.ts'
 import { createMemoryWiring } from './memory-wiring.ts'
 import type { GossipMessage, MemoryConnection, MemoryNode, NetworkView } from './network-view.ts'
@@ -120,9 +121,10 @@ export function createMemoryNode(init: MemoryNodeInit): MemoryNode {
     for (const peer of [...connections.keys()]) self.disconnect(peer)
   }
 
-  const spread = (message: GossipMessage): number => {
+  const spread = (message: GossipMessage, skipped: readonly string[] = []): number => {
     let recipients = 0
     for (const [peer, connection] of connections) {
+      if (skipped.includes(peer)) continue
       const node = network.find(peer)
       if (node === undefined || message.seenBy.has(peer) || !node.isSubscribed(message.topic)) continue
       recipients += 1
@@ -290,7 +292,12 @@ export function createMemoryNode(init: MemoryNodeInit): MemoryNode {
       message.seenBy.add(peerId)
       if (handler.validate(message.author, message.data) !== 'accept') return
       handler.handle(message.author, message.data)
-      spread(message)
+      const isSentTo = (peer: string): boolean => handler.isSentTo?.(message.data, peer) === true
+      const { skipped, spare } = planForwarding(peerId, mesh.subscribers(message.topic), isSentTo)
+      spread(
+        message,
+        skipped.filter(peer => peer !== spare),
+      )
     },
     storeRecord: records.store,
     recordOf: records.local,

@@ -50,6 +50,7 @@ export function createSimulatedMesh(init: SimulatedMeshInit): Mesh {
       mesh.handle(channel, (from, frame) => process.deliver(() => handler(from, frame))),
     subscribe: (topic, handler) =>
       mesh.subscribe(topic, {
+        ...handler,
         validate: (from, data) => (process.state === 'running' ? handler.validate(from, data) : 'accept'),
         handle(from, data) {
           for (const delayMs of init.gossipDelaysMs()) {
