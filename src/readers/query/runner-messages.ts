@@ -26,8 +26,8 @@ export interface Head {
   }
 }
 
-/** The limits on the routed events that wait for one runner. Beyond them, it reads the log. */
-export const routedEventsMax = 2000
+/** The limits on the routed events that wait for one runner. Beyond them, it reads the log, or fetches them a second time. */
+export const routedEventsMax = 20_000
 export const routedCharactersMax = 1024 * 1024
 
 /**

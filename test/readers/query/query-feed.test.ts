@@ -19,7 +19,8 @@ t.test(
   'a filling queue is sent at once, a full one is dropped, and the next batch is paced again',
   async t => {
     for (const [count, characters, routed] of [
-      [routedEventsMax / 4, 0, routedEventsMax / 4],
+      [500, 0, 500],
+      [5000, 0, 5000],
       [1, routedCharactersMax / 4, 1],
       [routedEventsMax + 1, 0, 0],
       [1, routedCharactersMax, 0],

@@ -5,7 +5,7 @@ import { silentLog } from '../../../src/core/log.ts'
 import { type AnyQuery, defineQuery } from '../../../src/readers/query/define-query.ts'
 import { createQueryHost } from '../../../src/readers/query/query-host.ts'
 import { queryLimits } from '../../../src/readers/query/query-limits.ts'
-import { routedEventsMax } from '../../../src/readers/query/runner-messages.ts'
+import { routedCharactersMax } from '../../../src/readers/query/runner-messages.ts'
 import { assertExactlyOnce, type Batch } from '../../../src/readers/query/thread/batch.ts'
 import { createManualClock } from '../../mesh/manual-clock.ts'
 import { createMemorySource } from './memory-source.ts'
@@ -138,11 +138,12 @@ t.test('a failure in one partition neither loses nor repeats the events of the o
 })
 
 t.test('a queue that overflows is dropped, and its events are read from the log', async t => {
-  const { clock, source, seen, append } = await setUp(t)
-  for (let count = 0; count <= routedEventsMax; count += 1) append(1, 'Paid')
+  const { clock, source, seen } = await setUp(t)
+  const data = 'x'.repeat(routedCharactersMax / 100)
+  for (let count = 0; count < 200; count += 1) source.append(1, { id: 'o-1', events: [['Paid', data]] })
   await clock.advance(100)
-  t.equal(new Set(seen.ids).size, routedEventsMax + 1)
-  t.equal(seen.ids.length, routedEventsMax + 1)
+  t.equal(new Set(seen.ids).size, 200)
+  t.equal(seen.ids.length, 200)
   t.ok(source.reads.count > 0)
 })
 

@@ -63,31 +63,34 @@ t.test('routed events after a gap are not applied with those of another partitio
   t.same([await send(heads(route(1), route(1, 2))), seen.handled], [['progress', 'read'], [1]])
 })
 
-t.test('routed events are taken once, in order, and only where they continue', async t => {
-  const head = (indexes, data = '') => ({
-    partition: 1,
-    index: indexes.at(-1),
-    routed: { afterIndex: indexes[0] - 1, events: indexes.map(index => ({ index, data, metadata: '' })) },
-  })
-  const large = 'x'.repeat(2 * routedCharactersMax + 1)
-  for (const [name, added, afterIndexes, expected] of [
-    ['continued', [head([1]), head([2, 3])], [0, 2, 2], [[1, 2], [3], undefined]],
-    ['after a gap', [head([1]), head([3])], [0, 2], [undefined, [3]]],
-    ['partly read', [head([1, 2])], [1], [[2]]],
-    ['wholly read', [head([1, 2])], [2], [undefined]],
-    ['dropped by the host', [head([1]), { partition: 1, index: 2 }], [0], [undefined]],
-    ['one large page', [head([1], large)], [0], [[1]]],
-    ['too large to collect', [head([1]), head([2], large)], [0], [undefined]],
-  ]) {
-    const pages = new RoutedPages()
-    for (const one of added) pages.add([one], undefined)
-    t.strictSame(
-      afterIndexes.map(after => pages.take(1, after, 2)?.events.map(({ index }) => index)),
-      expected,
-      name,
-    )
-  }
-})
+t.test(
+  'routed events are taken in order and only where they continue, and again if they were not applied',
+  async t => {
+    const head = (indexes, data = '') => ({
+      partition: 1,
+      index: indexes.at(-1),
+      routed: { afterIndex: indexes[0] - 1, events: indexes.map(index => ({ index, data, metadata: '' })) },
+    })
+    const large = 'x'.repeat(2 * routedCharactersMax + 1)
+    for (const [name, added, afterIndexes, expected] of [
+      ['continued', [head([1]), head([2, 3])], [0, 1, 3, 1], [[1, 2], [2, 3], undefined, undefined]],
+      ['after a gap', [head([1]), head([3])], [0, 2], [undefined, [3]]],
+      ['partly read', [head([1, 2])], [1], [[2]]],
+      ['wholly read', [head([1, 2])], [2], [undefined]],
+      ['dropped by the host', [head([1]), { partition: 1, index: 2 }], [0], [undefined]],
+      ['one large page', [head([1], large)], [0], [[1]]],
+      ['too large to collect', [head([1]), head([2], large)], [0], [undefined]],
+    ]) {
+      const pages = new RoutedPages()
+      for (const one of added) pages.add([one], undefined)
+      t.strictSame(
+        afterIndexes.map(after => pages.take(1, after, 2)?.events.map(({ index }) => index)),
+        expected,
+        name,
+      )
+    }
+  },
+)
 
 t.test(
   'turns of the global order share a transaction up to a limit, and come again if they were not handled',

@@ -1,8 +1,10 @@
 // A runner receives the messages of its host at awkward moments: while it opens, reads, applies a batch or answers.
+
 import { hash } from 'node:crypto'
 import t from 'tap'
 import { GlynError } from '../../../src/core/errors.ts'
 import { decodeJson } from '../../../src/core/json.ts'
+import { routedEventsMax } from '../../../src/readers/query/runner-messages.ts'
 import { ask, close, heads, localLog, openRunner, raise, routeEach, watch } from './open-runner.ts'
 
 t.test('messages that arrive during a read start no second batch', async t => {
@@ -237,20 +239,25 @@ t.test('a message is handled once, even if it fails', async t => {
   t.same([outcomes.length, reports('end').length], [6, 6])
 })
 
-t.test('a transaction takes no further aggregate or partition once its time is used up', async t => {
-  for (const ids of [
-    ['a', 'b'],
-    ['a', 'b', 'c'],
+t.test('a transaction ends once its time is used up, and the next one needs no second read', async t => {
+  for (const [ids, expected] of [
+    [
+      ['a', 'b'],
+      [0, 0, 2],
+    ],
+    [
+      ['a', 'b', 'c'],
+      [0, 0, 2, 3],
+    ],
   ]) {
+    const checkpoints = []
     const handle = () => {
+      checkpoints.push(seen.databases[0].prepare('select total(position) from glyn_checkpoint').pluck().get())
       seen.workedMs += 30
     }
     const { send, route, source, seen, reports } = await openRunner(t, { query: { handle } })
     await send(heads(routeEach(source, ids), route(1, 2)))
-    t.same(
-      reports('progress').map(({ partition, index }) => `${partition}:${index}`),
-      ['1:2'],
-    )
+    t.same([checkpoints, reports('read')], [expected, []])
   }
 })
 
@@ -262,7 +269,7 @@ t.test('a function query is checkpointed every 10 ms, and its batch ends after 5
   }
   const { send, source, seen, reports } = await openRunner(t, { query: notify })
   await send(heads(routeEach(source, [...'abcdefghi'])))
-  t.same([checkpoints, reports('progress')[0].index], [[0, 0, 2, 2, 4, 4, 6], 7])
+  t.same([checkpoints, reports('progress')[0].index], [[0, 0, 2, 2, 4, 4, 6, 7, 7], 7])
 })
 
 t.test('a failed entry is rolled back, and those before it are kept', async t => {
@@ -294,12 +301,14 @@ t.test('a handler that leaves its transaction fails, and makes no progress', asy
 })
 
 t.test('a held runner collects routed events up to a limit, and reads the log beyond it', async t => {
-  for (const [count, expected] of [
+  for (const [copies, expected] of [
     [1, ['progress', 'idle']],
-    [4000, ['read']],
+    [2 * routedEventsMax, ['read']],
   ]) {
     const { send, route } = await openRunner(t)
-    await send({ type: 'hold' }, heads(route(1)), heads(route(count)))
+    const [first, second] = [route(1), route(1)]
+    second.routed.events = Array(copies).fill(second.routed.events[0])
+    await send({ type: 'hold' }, heads(first), heads(second))
     t.same(await send({ type: 'release' }), expected)
   }
 })

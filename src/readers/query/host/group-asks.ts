@@ -1,6 +1,7 @@
 // Sends the requests of one turn of the event loop to a query's thread in one message. Waking the thread costs more
 // than a typical answer.
 import type { ThreadHandle } from '../../../plugin/start-thread.ts'
+import { packEvents } from '../packed-events.ts'
 import type { ToRunner } from '../runner-messages.ts'
 
 /** A full group is sent at once, so that the thread answers it while the main thread reads more requests. */
@@ -20,7 +21,7 @@ export function groupAsks(
   }
   return {
     post(message) {
-      group.push(message)
+      group.push(packEvents(message))
       if (message.type !== 'ask' || group.length === groupAsksMax) flush()
       else if (group.length === 1) soon(flush)
     },

@@ -9,6 +9,9 @@ import { charactersOf } from '../../../store/event-page.ts'
 import type { EventSource } from '../query.ts'
 import { type Head, routedCharactersMax, routedEventsMax } from '../runner-messages.ts'
 
+/** Far below the limit, because the events of remote partitions arrive in bursts, up to half a second apart. */
+const fillingEventsMin = 500
+
 export interface RoutedQueueInit {
   readonly source: Pick<EventSource, 'heads' | 'router' | 'renamed' | 'own' | 'isUnclear'>
   readonly filter: EventFilter
@@ -66,7 +69,7 @@ export class RoutedQueue {
 
   /** Whether the events should be sent now, because waiting for more might overflow the queue. */
   get isFilling(): boolean {
-    return this.#events >= routedEventsMax / 4 || this.#characters >= routedCharactersMax / 4
+    return this.#events >= fillingEventsMin || this.#characters >= routedCharactersMax / 4
   }
 
   /** See {@link Route.skip}. */

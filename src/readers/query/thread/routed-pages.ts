@@ -41,7 +41,10 @@ export class RoutedPages {
     return [...this.#pages.keys()]
   }
 
-  /** Removes and returns about `limit` events in whole entries. Returns undefined if no page continues at this index. */
+  /**
+   * Returns about `limit` events in whole entries, or undefined if no page continues at this index. They stay until the next call,
+   * because a batch may run out of time before it has applied them.
+   */
   take(partition: number, afterIndex: number, limit: number): RoutedPage | undefined {
     const page = this.#pages.get(partition)
     if (page === undefined || afterIndex < page.afterIndex) return undefined
@@ -51,9 +54,8 @@ export class RoutedPages {
     const unread = page.events.filter(({ index }) => index > afterIndex)
     const events = firstEntries(unread, { rowsMax: limit, charactersMax: routedCharactersMax })
     const end = events.length < unread.length ? events.at(-1)?.index : undefined
-    if (end === undefined) return { ...page, afterIndex, events }
-    this.#pages.set(partition, { ...page, afterIndex: end, events: unread.slice(events.length) })
-    return { ...page, afterIndex, events, throughIndex: end }
+    this.#pages.set(partition, { ...page, afterIndex, events: unread })
+    return { ...page, afterIndex, events, throughIndex: end ?? page.throughIndex }
   }
 
   clear(): void {

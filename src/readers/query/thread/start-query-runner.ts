@@ -3,6 +3,7 @@ import { nonJsonSchemasOfQuery } from '../../../core/non-json-schemas.ts'
 import { toErrorText } from '../../../plugin/error-text.ts'
 import { findDefinitionFields } from '../../definition-fields.ts'
 import type { NormalQuery } from '../define-query.ts'
+import { unpackEvents } from '../packed-events.ts'
 import { describeQuestions } from './answer-question.ts'
 import { describeUpcasters } from './load-upcasters.ts'
 import { QueryRunner, type RunnerInit } from './query-runner.ts'
@@ -13,7 +14,7 @@ export function startQueryRunner(init: RunnerInit): void {
   let runner: QueryRunner | undefined
   let query: NormalQuery | undefined
   port.onMessage(message => {
-    if (runner !== undefined) runner.receive(message)
+    if (runner !== undefined) runner.receive(unpackEvents(message))
     else if (message.type === 'close') port.close()
     else if (message.type === 'open' && query !== undefined) {
       runner = new QueryRunner(init, query, message)
