@@ -14,6 +14,8 @@ export interface Clock {
   soon(action: () => void): Cancel
   /** Like `now`, but it stops while the process is paused. Only a real clock has it, for `codeDeadlines`. */
   readonly activeTime?: () => number
+  /** The share of the last moments in which the event loop was busy, from 0 to 1. Only a real clock has it. */
+  readonly utilization?: () => number
   /** Only the clock of a test cluster skips idle time. */
   readonly skips?: TimeSkips
 }

@@ -18,11 +18,25 @@ const probeMs = 1000
 
 let timers: TimerFunctions = globalThis
 
+/** The shortest time over which the utilization is measured. */
+const sampleMs = 20
+let sample = { atMs: 0, totals: performance.eventLoopUtilization(), share: 0 }
+
+function utilization(): number {
+  const atMs = performance.now()
+  if (atMs - sample.atMs >= sampleMs) {
+    const totals = performance.eventLoopUtilization()
+    sample = { atMs, totals, share: performance.eventLoopUtilization(totals, sample.totals).utilization }
+  }
+  return sample.share
+}
+
 /** A timer keeps the process alive until it has fired or is cancelled. */
 export const systemClock: Clock = {
   now: () => performance.now(),
   wallTime: () => Date.now(),
   activeTime,
+  utilization,
   after: (delayMs, action) => startTimer(delayMs, action, timers),
   soon(action) {
     const { setImmediate, clearImmediate } = timers

@@ -156,7 +156,7 @@ export class RaftLog {
   }): Entry {
     const { term, kind, payload } = draft
     const linked = { index: this.#lastIndex + 1, term, kind, payload }
-    const entry = { ...linked, hash: this.#hashEntry(this.#lastHash, linked) }
+    const entry = { index: linked.index, term, kind, payload, hash: this.#hashEntry(this.#lastHash, linked) }
     this.#push(entry)
     return entry
   }

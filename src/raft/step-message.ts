@@ -184,7 +184,18 @@ function respond(
   },
 ): void {
   const { id, term } = state
-  state.outbox.sendAfterWrite({ type: 'append-response', from: id, to: message.from, term, ...response })
+  const { accepted, index, hintIndex, hintTerm } = response
+  const to = message.from
+  state.outbox.sendAfterWrite({
+    type: 'append-response',
+    from: id,
+    to,
+    term,
+    accepted,
+    index,
+    hintIndex,
+    hintTerm,
+  })
 }
 
 function handleHeartbeat(state: ReplicaState, message: Heartbeat): void {

@@ -31,6 +31,7 @@ import { createRaftInbox, createRaftOutbox } from './raft-transport.ts'
 import { createRaftWrites } from './raft-writes.ts'
 import { createRoleHistory } from './role-history.ts'
 import { createStaleDirectoryWatch } from './stale-directory.ts'
+import { createTurnPace } from './turn-pace.ts'
 
 export type { GroupListener } from './raft-groups.ts'
 
@@ -154,11 +155,12 @@ export function createRaftEngine(init: RaftEngineInit): RaftEngine {
   /** The number of proposals in this turn, and the recent peak of proposals in flight. */
   let touches = 0
   let inFlightPeak = 0
-  let isTurnScheduled = false
   let isStopped = false
   let isStoreFailed = false
   let stopping: Promise<void> | undefined
   let revision = 0
+  const hasPeers = (): boolean => mesh.connectedPeers().length > 0
+  const turns = createTurnPace({ clock, hasPeers, turn: () => guard(turn) })
   const history = createRoleHistory({ clock, log, nameOf: init.nameOf ?? (one => one) })
   const inbox = createRaftInbox({
     mesh,
@@ -191,7 +193,7 @@ export function createRaftEngine(init: RaftEngineInit): RaftEngine {
     members: init.memberReplicas,
     greet(to, greeting) {
       outbox.greet(to, greeting)
-      scheduleTurn()
+      turns.schedule()
     },
     schedule,
   })
@@ -251,6 +253,7 @@ export function createRaftEngine(init: RaftEngineInit): RaftEngine {
     if (isStopped) return
     isStopped = true
     ticker.stop()
+    turns.stop()
     init.onFatal(error instanceof Error ? error : new Error(String(error)))
   }
 
@@ -278,17 +281,10 @@ export function createRaftEngine(init: RaftEngineInit): RaftEngine {
 
   function schedule(group: RaftGroup): void {
     dirty.add(group)
-    scheduleTurn()
-  }
-
-  function scheduleTurn(): void {
-    if (isTurnScheduled || isStopped) return
-    isTurnScheduled = true
-    clock.soon(() => guard(turn))
+    turns.schedule()
   }
 
   function turn(): void {
-    isTurnScheduled = false
     touches = 0
     gather()
     const due = notices
@@ -349,7 +345,7 @@ export function createRaftEngine(init: RaftEngineInit): RaftEngine {
     }
     // An already scheduled turn takes this work along, because fewer frames and writes help a busy node (measured: 5 %
     // more commands).
-    if (!isTurnScheduled) turn()
+    turns.runEarly()
   }
 
   /**
@@ -361,7 +357,7 @@ export function createRaftEngine(init: RaftEngineInit): RaftEngine {
     touches += 1
     inFlightPeak = Math.max(inFlight, inFlightPeak * inFlightDecay)
     const early = Math.max(earlyTouchesMin, Math.ceil(inFlightPeak / 2))
-    if (disk.count() === 0 && touches >= early && mesh.connectedPeers().length === 0) guard(gather)
+    if (disk.count() === 0 && touches >= early && !hasPeers()) guard(gather)
   }
 
   function notify(group: RaftGroup, ready: Ready): void {
@@ -402,6 +398,7 @@ export function createRaftEngine(init: RaftEngineInit): RaftEngine {
     copies.stop()
     staleDirectory.stop()
     ticker.stop()
+    turns.stop()
     history.stop()
     return disk.ended()
   }
@@ -459,6 +456,7 @@ export function createRaftEngine(init: RaftEngineInit): RaftEngine {
     touch(partition, { inFlight } = { inFlight: 0 }) {
       const group = awake.get(partition)
       if (group === undefined) return
+      turns.proposed(inFlight)
       schedule(group)
       if (inFlight > 0) maybeGatherEarly(inFlight)
     },

@@ -5,6 +5,7 @@ import type { ReplicaId } from '../core/replica-id.ts'
 import type { Entry } from '../raft/entry.ts'
 import type { RaftMessage } from '../raft/message.ts'
 import { readEntry, writeEntry } from '../store/entry-codec.ts'
+import { pooledBytes } from '../store/pooled-bytes.ts'
 import { readProtobuf } from '../store/read-protobuf.ts'
 import type { Greeting } from './node-heartbeats.ts'
 
@@ -23,14 +24,19 @@ export interface RaftFrame {
   readonly greeting?: Greeting | undefined
 }
 
+/** Without it, a writer would allocate a buffer for each doubling of its frame. */
+const scratch = new Uint8Array(64 * 1024)
+
 export function encodeRaftFrame(frame: RaftFrame): Uint8Array {
-  const writer = new PbfWriter()
+  const writer = new PbfWriter(scratch)
   writer.writeStringField(1, frame.clusterId)
   writer.writeStringField(2, frame.fromStorage)
   writer.writeStringField(3, frame.toStorage)
   for (const message of frame.messages) writer.writeMessage(4, writeMessage, message)
   if (frame.greeting !== undefined) writer.writeMessage(5, writeGreeting, frame.greeting)
-  return writer.finish()
+  const bytes = pooledBytes(writer.pos)
+  bytes.set(writer.finish())
+  return bytes
 }
 
 /**

@@ -39,7 +39,8 @@ export function readEntry(pbf: PbfReader): Entry {
   if (pbf.pos !== end || !(draft.index >= 1) || draft.hash.length !== 32) {
     throw new GlynError('INVALID_ARGUMENT', 'entry: it is truncated, or lacks its index or its 32-byte hash')
   }
-  return { ...draft, kind: kindOfNumber(draft.kind) }
+  const { index, term, kind, payload, hash } = draft
+  return { index, term, kind: kindOfNumber(kind), payload, hash }
 }
 
 interface EntryDraft {

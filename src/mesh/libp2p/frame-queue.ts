@@ -54,7 +54,7 @@ export function createFrameQueue(
       if (total + size > writeBytesMax) break
       total += size
     }
-    const write = Buffer.allocUnsafeSlow(total)
+    const write = Buffer.allocUnsafe(total)
     for (let at = 0; next < end; next += 1) {
       const frame = frames[next] as Uint8Array
       writeLength(write, at, frame.length)
