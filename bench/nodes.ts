@@ -9,7 +9,7 @@ import { fileURLToPath } from 'node:url'
 import type { NodeApi, NodeStatus } from '../src/api/node-api.ts'
 import { type ControlClient, createControlClient } from '../src/client/control-client.ts'
 import { silentLog } from '../src/core/log.ts'
-import { partitionOf } from '../src/core/partition-of.ts'
+import { controllerPartition, partitionOf } from '../src/core/partition-of.ts'
 import { createNode } from '../src/node/create-node.ts'
 import type { NodeOptions } from '../src/options/node-options.ts'
 import { executable } from '../test/support/executable.ts'
@@ -88,19 +88,25 @@ export async function startChildNode(
     readonly flags?: readonly string[]
     /** The path of `bin/glyn-node.js`. Defaults to that of the package under test. */
     readonly executable?: string | undefined
+    /** Flags of Node.js. */
+    readonly nodeFlags?: readonly string[]
     /** Further environment variables. */
     readonly environment?: NodeJS.ProcessEnv
   } = {},
 ): Promise<ChildNode> {
   const { bootstrap = [], config = createConfig(folder), flags = [] } = options
   const launch = () =>
-    launchNode(options.executable ?? executable, { ...process.env, ...options.environment }, [
-      ...['--topic', names.topic, '--scope', names.scope],
-      ...['--partitions', `${options.partitions ?? partitions}`],
-      ...['--config', config, '--data-dir', join(folder, name), '--name', name, '--log-level', 'error'],
-      ...bootstrap.flatMap(address => ['--bootstrap', address]),
-      ...flags,
-    ])
+    launchNode(
+      [...(options.nodeFlags ?? []), options.executable ?? executable],
+      { ...process.env, ...options.environment },
+      [
+        ...['--topic', names.topic, '--scope', names.scope],
+        ...['--partitions', `${options.partitions ?? partitions}`],
+        ...['--config', config, '--data-dir', join(folder, name), '--name', name, '--log-level', 'error'],
+        ...bootstrap.flatMap(address => ['--bootstrap', address]),
+        ...flags,
+      ],
+    )
   let { child, ready } = await launch()
   cleanUp(() => endProcess(child, 'SIGKILL'))
   return {
@@ -138,11 +144,11 @@ interface ReadyLine {
 }
 
 function launchNode(
-  program: string,
+  program: readonly string[],
   env: NodeJS.ProcessEnv,
   options: readonly string[],
 ): Promise<{ readonly child: ChildProcess; readonly ready: ReadyLine }> {
-  const child = spawn(process.execPath, [program, 'start', '--json', ...options], {
+  const child = spawn(process.execPath, [...program, 'start', '--json', ...options], {
     stdio: ['ignore', 'pipe', 'inherit'],
     env,
   })
@@ -212,11 +218,12 @@ export async function settled(node: Pick<NodeApi, 'status'>, voters: number): Pr
     const present = new Set(members.filter(member => member.reachable).map(({ peerId }) => peerId))
     present.add(self.peerId)
     const waiting = all.filter(
-      ({ leader, voters: found }) =>
+      ({ id, leader, voters: found }) =>
         leader === null ||
         !present.has(leader) ||
-        found.length !== voters ||
-        !found.every(id => present.has(id)),
+        // The controller has up to five voters.
+        (id === controllerPartition ? found.length < voters : found.length !== voters) ||
+        !found.every(voter => present.has(voter)),
     )
     return waiting.length === 0 && problems.length === 0
       ? null

@@ -116,6 +116,13 @@ export const parts: readonly Part[] = [
     summary: 'the rates of three nodes, against another checkout (--against)',
   },
   {
+    name: 'scale-out',
+    isOptIn: true,
+    obstacle: linuxIsMissing,
+    summary:
+      'costs and estimated capacity of 1, 3, 6 and 9 nodes, also --against (12 minutes for each checkout)',
+  },
+  {
     name: 'aged',
     page: 'manual',
     isOptIn: true,

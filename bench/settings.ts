@@ -33,6 +33,8 @@ export const fullSizes = {
   /** `restMs` passes before idle nodes are measured, because new nodes still publish their leaderships. */
   partitions: { counts: [1, 32, 256, 1024], restMs: 45_000 },
   simulatedNodes: [10, 50, 100],
+  /** The sizes of the clusters, which begin with 1, and the commands for each node before it is measured. */
+  scaleOut: { sizes: [1, 3, 6, 9], warmUpCommands: 8000 },
   /** The share of their full sizes at which costs are measured. */
   costsShare: 1,
   /** The history that `check` is timed on, and the shorter of the two aggregate lengths at which its memory is measured. */
@@ -72,6 +74,7 @@ export const quickSizes: Sizes = {
   timers: [100, 10_000],
   partitions: { counts: [1, 64], restMs: 1000 },
   simulatedNodes: [3, 6],
+  scaleOut: { sizes: [1, 4], warmUpCommands: 1 },
   costsShare: 0.1,
   check: { orders: 500, eventsPerAggregate: 50 },
   activities: { calls: 400, limitMs: 11_000, fanOut: 2000 },

@@ -36,6 +36,8 @@ export interface Sample extends Measurement {
 export interface Driver {
   /** Opens new accounts. */
   openAccounts(count?: number): Promise<readonly string[]>
+  /** Deposits once in each account. */
+  depositInAll(ids: readonly string[]): Promise<void>
   /** Runs the workload until the code of the system is compiled. */
   warmUp(durationMs?: number): Promise<void>
   /** The rate includes the time that the read model needs to catch up. */
@@ -80,6 +82,11 @@ export function createDriver(bank: Bank, workload: Workload): Driver {
     return ids
   }
 
+  async function deposit(id: string): Promise<void> {
+    await bank.deposit(id)
+    acknowledged.set(id, (acknowledged.get(id) ?? 0) + 1)
+  }
+
   async function sample(ids: readonly string[], inFlight: number, durationMs = workload.durationMs) {
     // An account has one deposit in flight at a time, so that optimistic concurrency never fails. Only a load above
     // the number of accounts shares them.
@@ -87,8 +94,7 @@ export function createDriver(bank: Bank, workload: Workload): Driver {
     const send = async (): Promise<void> => {
       const id = free.shift()
       if (id === undefined) throw new Error('no account is free')
-      await bank.deposit(id)
-      acknowledged.set(id, (acknowledged.get(id) ?? 0) + 1)
+      await deposit(id)
       free.push(id)
     }
     const nodeMicrosBefore = meanCpuMicros(bank.pids)
@@ -110,6 +116,7 @@ export function createDriver(bank: Bank, workload: Workload): Driver {
   return {
     openAccounts,
     sample,
+    depositInAll: ids => forEach(ids, deposit),
     async warmUp(durationMs = workload.compileMs) {
       const ids = await openAccounts()
       await sample(ids, Math.max(...workload.inFlight), durationMs * 0.8)

@@ -41,9 +41,11 @@ export interface ClusterOptions {
   readonly flags?: readonly string[]
   /** As for `startChildNode`. */
   readonly executable?: string
+  readonly nodeFlags?: readonly string[]
 }
 
 const type = 'bank_account'
+const replicas = 3
 const catchUpTimeoutMs = 120_000
 
 /** Reads the balance from the account's last stored event, because the state may come from memory. */
@@ -67,7 +69,7 @@ export const libraryBank = (node: Pick<NodeApi, 'execute' | 'loadAggregate' | 'l
 export async function startHttpCluster(
   folder: string,
   cleanUp: CleanUp,
-  { nodes: count, queries, partitions = defaultPartitions, flags = [], executable }: ClusterOptions,
+  { nodes: count, queries, partitions = defaultPartitions, flags = [], ...launch }: ClusterOptions,
 ): Promise<HttpCluster> {
   const config = createConfig(folder)
   for (const file of queries)
@@ -77,7 +79,7 @@ export async function startHttpCluster(
   const options = {
     partitions,
     config,
-    executable,
+    ...launch,
     flags: ['--http', '127.0.0.1:0', '--http-token-file', tokenFile, ...flags],
   }
   const first = await startChildNode(folder, 'node-1', cleanUp, options)
@@ -86,7 +88,7 @@ export async function startHttpCluster(
   )
   const nodes = [first, ...(await Promise.all(others))]
   const control = clientOf(first, cleanUp)
-  await settled(control, count)
+  await settled(control, Math.min(count, replicas))
   await ledAsWanted(control)
 
   // `connect` needs the permission `status` to find the leaders.

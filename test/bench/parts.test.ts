@@ -29,11 +29,19 @@ t.test('the flags select parts', async t => {
     'log-throughput',
     'log-snapshot',
     'paired',
+    'scale-out',
     'aged',
     'large-build',
     'history',
   ])
-  t.same(leftOut(selected({ peers: true })), ['log-snapshot', 'paired', 'aged', 'large-build', 'history'])
+  t.same(leftOut(selected({ peers: true })), [
+    'log-snapshot',
+    'paired',
+    'scale-out',
+    'aged',
+    'large-build',
+    'history',
+  ])
 })
 
 t.test('a NATS server that cannot sync every write is refused', async t => {
