@@ -134,8 +134,10 @@ t.test('a partition that starts empty is paused too, and reuses no idempotency k
 t.test('voters that start before the holder do not continue without the pause', t =>
   onVirtualTime(t, async world => {
     const { keys, options } = shop({ partitions: 8 })
-    await start(world, 'abcdef', options)
-    const survivors = survivorsOf(world, 'abcd')
+    const first = await start(world, 'abcdef', options)
+    const { voters } = (await first.status()).partitions.find(({ id }) => id === 1)
+    const names = [...new Set([...voters, ...'abcd'])].slice(0, 4).sort().join('')
+    const survivors = survivorsOf(world, names)
     const plan = planRecovery(survivors, { pausesActivities: true })
     const whole = plan.groups.filter(({ partition, votersLeft }) => partition > 0 && votersLeft === 3)
     t.ok(whole.length > 0 && whole.every(({ action }) => action === 'recover'))
@@ -154,7 +156,7 @@ t.test('voters that start before the holder do not continue without the pause', 
         `all voters of partition ${partition} know the recovery`,
       )
     }
-    const [node] = await Promise.all([...'abcd'].map(name => startMember(world, name, options)))
+    const [node] = await Promise.all([...names].map(name => startMember(world, name, options)))
     await payAll(node, ids(40))
     await world.advance(3000)
     t.same(keys, [])

@@ -44,7 +44,8 @@ for (const how of ['abort', 'rollback'])
 t.test('a handler that rolls back also undoes the entries that its batch has held', async t => {
   const { send, route, list } = await withParked(t, { handle: (_id, _events, { db }) => db.exec('rollback') })
   await send(heads(route(1), route(1, 2)))
-  t.same((await list()).counts, { failed: 1, held: 0 })
+  // The entry is held again by the next batch, and must count once.
+  t.match(await list(), { counts: { failed: 1, held: 1 }, entries: { length: 2 } })
 })
 
 t.test('a retry fails as a whole if the read model is the cause', async t => {
@@ -111,9 +112,9 @@ t.test(
 t.test('a damaged read model is replaced, and the events are not blamed', async t => {
   for (const path of [':memory:', join(directoryOf(t), 'counts.db')]) {
     const databases = []
-    const handle = (_id, _events, { db }) => databases.push(db) && raise(sqliteError('CORRUPT'))
+    const handle = (_id, _events, { db }) => databases.push(db) === 1 && raise(sqliteError('CORRUPT'))
     const { send, route, reports } = await openRunner(t, { query: { handle }, settings: { path } })
-    t.same(await send(heads(route(1), route(1, 2))), ['failed', 'opened', 'read'])
+    t.same(await send(heads(route(1), route(1, 2))), ['failed', 'opened', 'progress', 'idle'])
     t.match([reports('failed')[0].by, reports('opened')[1].note], ['read-model', /was damaged/])
     t.same([databases[0].open, existsSync(`${path}.damaged`)], [false, path !== ':memory:'])
   }
@@ -155,7 +156,11 @@ t.test('if the last commit of a build fails, the other partitions are read again
     settings: { batchEventsMax: 4 },
   })
   await send(heads(route(4)))
-  t.same(await send(heads(route(1, 2), route(1, 3))), ['failed', 'opened', 'read'])
+  t.same(await send(heads(route(1, 2), route(1, 3))), ['failed', 'opened', 'progress', 'read'])
+  t.match(
+    [reports('progress').at(-1), reports('read')],
+    [{ partition: 3 }, [{ partition: 1, afterIndex: 0 }]],
+  )
   t.match(reports('failed'), [{ partition: 2, by: 'read-model', error: { message: /FOREIGN KEY/ } }])
 })
 
