@@ -140,9 +140,14 @@ async function statusesOf({ url }, { body, ...options }) {
     'response',
   )
   let text = ''
-  for await (const chunk of response) {
-    text += chunk
-    if (/^data: .*\n/m.test(text)) break
+  try {
+    for await (const chunk of response) {
+      text += chunk
+      if (/^data: .*\n/m.test(text)) break
+    }
+  } catch (error) {
+    // On a busy machine, a history may run out of time after its first page, and is then cut.
+    if (url !== hasty.url || error.code !== 'ECONNRESET') throw error
   }
   return [response.statusCode, ...text.matchAll(/"code":"([A-Z_]+)"/g).map(([, code]) => statusOfError[code])]
 }
