@@ -5,6 +5,7 @@ import t from 'tap'
 import { run } from '../../src/cli/main.ts'
 import { eventually } from '../support/eventually.ts'
 import { createFolder, createMemoryIo, runCli } from '../support/memory-io.ts'
+import { withoutStalls } from '../support/without-stalls.ts'
 
 t.setTimeout(180_000)
 const root = join(import.meta.dirname, '../..')
@@ -33,9 +34,9 @@ async function start(cwd, args) {
       await eventually(() => io.err().slice(seen).includes(text), text)
       const lines = io.err().slice(seen)
       seen += lines.length
-      return lines
+      return withoutStalls(lines)
         .replaceAll(/^\d\d:\d\d:\d\d /gm, '')
-        .replaceAll(/^(forming cluster|query ids: ids\.ts has changed: the).*\n/gm, '')
+        .replaceAll(/^(forming cluster|waiting for a leader|query ids: ids\.ts has changed: the).*\n/gm, '')
         .replaceAll(/after [\d.]+ s/g, 'after 0.1 s')
     },
     stop() {

@@ -138,20 +138,27 @@ async function followOutsideCause(t: Test, cluster: Cluster): Promise<void> {
   const [first] = cluster
   await openAccount(first, 'acc-0')
   await waitForProblem(first, /handler mail is failing/)
-  // The number of waiting entries includes those that Raft has written for itself.
-  await follow(t, first, stepsIn([blockWith(stalledReader, 'is failing on an event')]), {
-    status: {
-      masks: [/(?<=on )node-\d(, node-\d)*/g, /on an event[^:]*/g, /(?<=no such mailbox).*/g],
+  // Leaderships are still being balanced after the restarts, so each poll chooses its node again.
+  const nodeThat = (role: 'leads' | 'follows'): Machine => ({
+    ...first,
+    async run(command) {
+      const status = await waitForStatus(first, () => true)
+      const leader = status.partitions.find(({ id }) => id === partition('acc-0'))?.leader
+      const name = status.members.find(({ peerId }) => peerId === leader)?.name
+      return await (cluster.find(machine => (machine.name === name) === (role === 'leads')) ?? first).run(
+        command,
+      )
     },
   })
-  // Leaderships are still being balanced after the restarts, so each poll asks the current leader.
-  const run: Machine['run'] = async command => {
-    const status = await waitForStatus(first, () => true)
-    const leader = status.partitions.find(({ id }) => id === partition('acc-0'))?.leader
-    const name = status.members.find(({ peerId }) => peerId === leader)?.name
-    return await (cluster.find(machine => machine.name === name) ?? first).run(command)
-  }
-  await check(t, { ...first, run }, mentioned(stalledReader, 'handlers'), {
+  // The number of waiting entries includes those that Raft has written for itself.
+  const masks = [/(?<=on )node-\d(, node-\d)*/g, /on an event[^:]*/g, /(?<=no such mailbox).*/g]
+  await follow(t, nodeThat('leads'), stepsIn([blockWith(stalledReader, 'is failing on an event')]), {
+    status: { masks },
+  })
+  await check(t, nodeThat('follows'), 'npx glyn-node status', {
+    output: /^problem: on node-\d.*: handler mail is failing on an event.*: no such mailbox/m,
+  })
+  await check(t, nodeThat('leads'), mentioned(stalledReader, 'handlers'), {
     output: /^mail +retrying .*no such mailbox.*1 event waiting for the next attempt/ms,
   })
 

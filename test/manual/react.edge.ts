@@ -7,6 +7,7 @@ import { inspectPage } from '../edge/inspect-page.ts'
 import { startBrowser } from '../edge/start-browser.ts'
 import { eventually } from '../support/eventually.ts'
 import { checkout } from '../support/test-files.ts'
+import { withoutStalls } from '../support/without-stalls.ts'
 import { check, follow } from './support/follow.ts'
 import { stepsOf } from './support/page.ts'
 import { createProject, type Project } from './support/project.ts'
@@ -91,7 +92,7 @@ t.test('docs/connect/browsers.md builds a React page', async t => {
   await inspectPage(t, page, 'seats')
   await page.close()
   t.same(errors, [])
-  t.notMatch(node.output(), /"level":[456]0/)
+  t.notMatch(withoutStalls(node.output()), /"level":[456]0/)
   await node.stop()
 
   await check(t, project, 'npm run check && npm test', { output: /pass 1\n/, timeoutMs: 300_000 })

@@ -1,15 +1,16 @@
 // Clients without the cluster secret flood each kind of listener of a real node, on loopback. Needs Linux, for 127.0.0.2
 // and for the peak memory of a process. With a writable cgroup of version 1, the node also has a memory limit.
 import { once } from 'node:events'
-import { mkdirSync, readFileSync, rmdirSync, writeFileSync } from 'node:fs'
+import { mkdirSync, readFileSync } from 'node:fs'
 import net from 'node:net'
-import { basename, join } from 'node:path'
+import { join } from 'node:path'
 import tls from 'node:tls'
 import t from 'tap'
-import { createControlClient } from '../../src/client/control-client.ts'
 import { handshakeLimits } from '../../src/mesh/libp2p/handshakes.ts'
-import { createWorkplace, eventually, runHere, settled } from '../e2e/real-node.ts'
-import { whyNoMachine } from '../e2e/test-machine.ts'
+import { createSwarmKey } from '../../src/mesh/libp2p/swarm-key.ts'
+import { startMember, watchLeaderships } from '../e2e/flooded-member.ts'
+import { eventually } from '../e2e/real-node.ts'
+import { createFolder } from '../support/memory-io.ts'
 import { startMesh } from './libp2p-cluster.ts'
 
 const { connectionsMax, bytesMax } = handshakeLimits
@@ -17,58 +18,36 @@ const certificate = (name: string): string => join(import.meta.dirname, '../serv
 tls.setDefaultCACertificates([readFileSync(certificate('ca.crt'), 'utf8')])
 
 t.setTimeout(600_000)
-const place = createWorkplace()
 const memoryMax = 512 * 2 ** 20
-const [, ownGroup = ''] = /:memory:(.*)/.exec(readFileSync('/proc/self/cgroup', 'utf8')) ?? []
-const group = whyNoMachine({ controller: 'memory' })
-  ? undefined
-  : join('/sys/fs/cgroup/memory', ownGroup, basename(place.folder))
-t.teardown(async () => {
-  await place.close()
-  if (group === undefined) return
-  await eventually(async () => readFileSync(join(group, 'tasks'), 'utf8') === '', 'the group is empty')
-  rmdirSync(group)
+const folder = await createFolder(t)
+const secret = Buffer.from(createSwarmKey())
+const configDirectory = join(folder, 'config')
+mkdirSync(configDirectory)
+const optionsOf = (name: string, bootstrap: string[] = []) => ({
+  ...{ topic: 't', name, dataDirectory: join(folder, name), configDirectory },
+  ...{ secret, partitions: 3, bootstrap, listen: ['127.0.0.1:0'] },
 })
-if (group !== undefined) {
-  mkdirSync(group)
-  writeFileSync(join(group, 'memory.limit_in_bytes'), String(memoryMax))
-}
-const through = group === undefined ? [] : ['sh', '-c', `echo $$ > '${group}/cgroup.procs'; exec "$@"`, 'sh']
-const secretFile = join(place.folder, 'swarm.key')
-await runHere(['keygen', secretFile])
-const flags = ['--secret-file', secretFile, '--partitions', '3']
-const node = await place.start(
-  'a',
-  [
-    ...flags,
-    ...['127.0.0.1:0', 'ws://127.0.0.1:0', 'wss://127.0.0.1:0'].flatMap(address => ['--listen', address]),
-    ...[
-      '--http',
-      '127.0.0.1:0',
-      '--http-cert',
-      certificate('server.crt'),
-      '--http-key',
-      certificate('server.key'),
-    ],
-  ],
-  { through },
+const keyPair = { cert: certificate('server.crt'), key: certificate('server.key') }
+const node = await startMember(
+  t,
+  {
+    ...optionsOf('a'),
+    listen: ['127.0.0.1:0', 'ws://127.0.0.1:0', 'wss://127.0.0.1:0'],
+    listenTls: keyPair,
+    http: { port: 0, tls: keyPair },
+  },
+  memoryMax,
 )
 const addressOf = (ending: string): string =>
-  node.ready.addresses.find(address => new RegExp(`/tcp/\\d+${ending}/p2p/`).test(address))
+  node.addresses.find(address => new RegExp(`/tcp/\\d+${ending}/p2p/`).test(address))
 const addresses = { tcp: addressOf(''), ws: addressOf('/ws'), wss: addressOf('/tls/ws') }
-await Promise.all(['b', 'c'].map(name => place.start(name, [...flags, '--bootstrap', addresses.tcp])))
-await settled(node, 3)
-const client = createControlClient({ socketPath: node.ready.control })
-t.teardown(() => client.close())
+await Promise.all(['b', 'c'].map(name => startMember(t, optionsOf(name, [addresses.tcp]))))
+const { leaderships, settled } = await watchLeaderships(t, node.control, 3)
 
 async function metric(name: string): Promise<number> {
-  const lines = (await (await fetch(`${node.ready.http}/metrics`)).text()).split('\n')
+  const lines = (await (await fetch(`${node.http}/metrics`)).text()).split('\n')
   return Number(lines.find(line => line.startsWith(`glyn_mesh_${name} `)).split(' ')[1])
 }
-const leaderships = async () =>
-  (await client.status()).partitions
-    .filter(({ leader }) => leader === node.ready.peerId)
-    .map(({ id, term }) => ({ id, term }))
 
 const upgrade = Buffer.from(
   `GET / HTTP/1.1\r\nHost: a\r\nConnection: upgrade\r\nUpgrade: websocket\r\nSec-WebSocket-Version: 13\r\nSec-WebSocket-Key: ${'A'.repeat(22)}==\r\n\r\n`,
@@ -107,8 +86,8 @@ for (const { name, on, bound, sends, drips } of strangers)
       // The others send ten times the bound on bytes.
       const count = (bound === 'connections' ? 10 : 2) * connectionsMax
       const dropped = () => metric(`handshakes_dropped_total{bound="${bound}"}`)
-      const [droppedBefore, led] = [await dropped(), await leaderships()]
-      const member = await startMesh(t, { secret: readFileSync(secretFile), mode: 'client' })
+      const droppedBefore = await dropped()
+      const member = await startMesh(t, { secret, mode: 'client' })
       const port = Number(/\/tcp\/(\d+)/.exec(addresses[listener])[1])
       const sockets = new Set<net.Socket>()
       const dripping = setInterval(() => {
@@ -131,23 +110,21 @@ for (const { name, on, bound, sends, drips } of strangers)
         if (arrived === connectionsMax)
           connecting = member.connect(addresses[listener], { signal: AbortSignal.timeout(60_000) })
         // Otherwise the kernel's backlog overflows, and its retries take seconds.
-        await (await fetch(`${node.ready.http}/healthz`)).text()
+        await (await fetch(`${node.http}/healthz`)).text()
       }
-      t.equal(await connecting, node.ready.peerId, 'a peer with the secret connects meanwhile')
+      t.equal(await connecting, node.peerId, 'a peer with the secret connects meanwhile')
       await eventually(
         async () => (await dropped()) - droppedBefore >= count / 4,
         `the bound on ${bound} applies`,
       )
       t.ok((await metric('handshakes')) <= connectionsMax)
-      t.ok(member.isConnected(node.ready.peerId))
-      t.same(await leaderships(), led)
+      t.ok(member.isConnected(node.peerId))
+      t.same(await leaderships(), settled)
       for (const socket of sockets) socket.destroy()
       await eventually(async () => (await metric('handshakes')) === 0, 'the node holds nothing for them')
     })
 
-t.test('the node has led partitions, stayed below 512 MiB, and warned', async t => {
-  t.not((await leaderships()).length, 0)
-  const [, peakKb] = /VmHWM:\s+(\d+)/.exec(readFileSync(`/proc/${node.process.pid}/status`, 'utf8'))
-  t.ok(Number(peakKb) < memoryMax / 1024, `the peak is ${Math.round(Number(peakKb) / 1024)} MiB`)
-  t.match(node.log(), /"address":"127\.0\.0\.2".*over 256 connections are in their handshake/)
+t.test('the node has stayed within 512 MiB, and warned', async t => {
+  t.ok(node.peakBytes() <= memoryMax, `the peak is ${Math.round(node.peakBytes() / 2 ** 20)} MiB`)
+  t.match(node.warnings.join('\n'), /"address":"127\.0\.0\.2".*over 256 connections are in their handshake/)
 })

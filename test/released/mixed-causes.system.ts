@@ -100,8 +100,9 @@ t.test('a mixed cluster waits and advises as before', { skip }, async t => {
   const flags = (name: string) => [
     '--config',
     writeConfig(place.folder, name),
+    // With few partitions, the hash may give all of them to one node.
     '--partitions',
-    '4',
+    '16',
     '--replicas',
     '1',
   ]
@@ -111,32 +112,32 @@ t.test('a mixed cluster waits and advises as before', { skip }, async t => {
   })
   const statusOf = (node: RealNode) => ask(['status', '--data-dir', node.dataDir])
   await eventually(async () => {
-    const leaders = (await statusOf(newer)).partitions.filter(({ id }) => id > 0).map(({ leader }) => leader)
-    return [newer, older].every(({ ready }) => leaders.filter(leader => leader === ready.peerId).length > 0)
+    const { asWanted, nodes } = await ask(['placement', '--data-dir', newer.dataDir])
+    return asWanted && nodes.filter(({ leads }) => leads > 0).length === 2
   }, 'both nodes lead')
   const open = (id: number) =>
     runHere(['send-command', 'ticket', `t-${id}`, 'Open', '--data-dir', newer.dataDir])
-  await Promise.all(Array.from({ length: 32 }, (_, id) => open(id)))
+  await Promise.all(Array.from({ length: 64 }, (_, id) => open(id)))
 
   for (const [node, other] of [
     [newer, 'older'],
     [older, 'newer'],
   ] as const) {
-    const problemOf = async () =>
-      (await statusOf(node)).problemDetails.find(({ what }) => what.startsWith(`query ${other} is retrying`))
-    await eventually(
-      async () => (await problemOf()) !== undefined,
-      `the query of the ${other} node is reported`,
-    )
-    t.match(await problemOf(), {
+    let problem: unknown
+    await eventually(async () => {
+      const { problemDetails } = await statusOf(node)
+      problem = problemDetails.find(({ what }) => what.startsWith(`query ${other} is retrying`))
+      return problem !== undefined
+    }, `the query of the ${other} node is reported`)
+    t.match(problem, {
       todo: /^correct its code/,
       ...(node === newer && { subject: { kind: 'query', name: other } }),
     })
   }
-  const billing = async () => (await statusOf(newer)).reactions[0]
-  await eventually(
-    async () => /waits for another version/.test((await billing()).lastError?.message),
-    'the older node refuses an input',
-  )
-  t.match(await billing(), { lastError: { fault: 'version' }, refused: 0 })
+  let billing: unknown
+  await eventually(async () => {
+    billing = (await statusOf(newer)).reactions[0]
+    return /waits for another version/.test(billing.lastError?.message)
+  }, 'the older node refuses an input')
+  t.match(billing, { lastError: { fault: 'version' }, refused: 0 })
 })

@@ -6,6 +6,7 @@ import { dirname, join } from 'node:path'
 import t from 'tap'
 import { createClient } from '../../../src/client/fetch/index.ts'
 import { createNode } from '../../../src/index.ts'
+import { HeldRequest } from '../../../src/server/budget/held-request.ts'
 import { eventually } from '../../support/eventually.ts'
 import { ann, application, rules } from '../users/help-desk.ts'
 import { recordLog } from '../users/record-log.ts'
@@ -228,11 +229,10 @@ t.test('anonymous requests at ten times their bound fail no user, page or other 
     await ask('/'),
   ]
   const served = ['accepted', 'accepted', 'accepted', 'page']
+  // On a slow machine, early requests would count as stalled, and give their slots to later ones.
+  t.capture(HeldRequest.prototype, 'stalledMs', () => 0)
   const flood = Array.from({ length: 640 }, () => hold('/flooded'))
-  // On a slow machine, early requests count as stalled, and give their slots to later ones.
-  const answers = Promise.all(
-    flood.map(({ answer }) => answer.catch(({ code }) => (code === 'ECONNRESET' ? 429 : code))),
-  )
+  const answers = Promise.all(flood.map(({ answer }) => answer))
   t.same(await others(), served, 'while they arrive')
   await until('all have arrived', async () => (await status()).routes[0].requests === 641)
   t.same(await others(), served, 'while the route is full')

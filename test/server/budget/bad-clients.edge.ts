@@ -5,21 +5,17 @@ import { mkdirSync, writeFileSync } from 'node:fs'
 import { setPriority } from 'node:os'
 import { join } from 'node:path'
 import t, { type Test } from 'tap'
-import { createControlClient } from '../../../src/client/control-client.ts'
+import { isQuiet, startMember, watchLeaderships } from '../../e2e/flooded-member.ts'
 import { eventually } from '../../support/eventually.ts'
 import { createFolder } from '../../support/memory-io.ts'
 import { createVisitor, type Protocol, tls } from '../web/visitor.ts'
 import { createFlood, deafHttp2, overHttp1, overHttp2 } from './bad-clients.ts'
 import { metricsAt } from './metrics-at.ts'
-import { startMember } from './start-member.ts'
 
 t.setTimeout(1_200_000)
 
 const limitBytes = 512 * 1024 ** 2
 const token = 'a-token-that-is-long-enough'
-const isQuiet = process.env['QUIET_MACHINE'] === '1'
-/** Other tests take the nodes' CPU time, and may stall them for the default election timeout. */
-const timing = isQuiet ? undefined : { tickMs: 1000, electionTicks: 8, heartbeatTicks: 1 }
 const paths = {
   web: { short: '/healthz', long: '/app/list', upload: '/app/echo' },
   http: { short: '/healthz', long: '/', upload: '/v1/commands' },
@@ -40,7 +36,8 @@ writeFileSync(
 
 const member = (name: string, bootstrap: string[] = []) => ({
   ...{ topic: 't', name, dataDirectory: path(name), configDirectory: path('config') },
-  ...{ partitions: 4, timing, bootstrap, listen: ['/ip4/127.0.0.1/tcp/0'] },
+  // With few partitions, the hash may give a member no replica.
+  ...{ partitions: 8, bootstrap, listen: ['/ip4/127.0.0.1/tcp/0'] },
 })
 const [http, web] = [
   { port: 0, token },
@@ -57,19 +54,7 @@ const c = isQuiet ? a : spare
 // Real clients have machines of their own.
 if (isQuiet) setPriority(15)
 
-const control = createControlClient({ socketPath: witness.control })
-t.teardown(() => control.close())
-const leaderships = async () =>
-  (await control.status()).partitions.map(({ leader, term }) => ({ leader, term }))
-let settled: Awaited<ReturnType<typeof leaderships>> = []
-await eventually(
-  async () => {
-    settled = await leaderships()
-    return new Set(settled.slice(1).flatMap(({ leader }) => leader ?? [])).size === 4
-  },
-  () => `each node leads a partition: ${JSON.stringify(settled)}`,
-  120_000,
-)
+const { leaderships, settled } = await watchLeaderships(t, witness.control, 4)
 
 async function visit(t: Test, url: string, listener: string, protocol: Protocol): Promise<void> {
   const { fetch, close } = createVisitor(t, url, protocol, { localAddress: '127.0.0.2' })
