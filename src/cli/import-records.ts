@@ -46,7 +46,7 @@ export async function importRecords(
 ): Promise<void> {
   const options = recordOptionsOf(flags)
   const { formats } = options
-  const found = createRecordWarnings(await definitionsIn(io, flags))
+  const found = createRecordWarnings(await definitionsIn(io, flags), { isCheck: flags.check === true })
   const warnings = (): readonly RecordWarning[] => [
     ...formats
       .list()

@@ -16,6 +16,8 @@ export interface Io {
   readonly cwd: string
   /** The script that this process runs. Tests that call the CLI in their own process have none. */
   readonly executable?: string | undefined
+  /** A node sets this once it has read its settings. It extends the deadline for exiting after a stop signal. */
+  stopDelayMs?: number | undefined
   /** Calls the listener on `signals` (by default SIGINT, SIGTERM and SIGHUP) until the returned function is called. */
   onStopSignal(listener: (signal: NodeJS.Signals) => void, signals?: readonly NodeJS.Signals[]): () => void
 }

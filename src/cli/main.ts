@@ -66,7 +66,18 @@ const isMisuse = (error: unknown): boolean =>
 const runsNode = ([command]: readonly string[]): boolean => command === 'start' || command === 'dev'
 
 /** The stdout of these commands holds the user's data or a script, in which a command line is not advice. */
-const dataCommands = ['send-command', 'state', 'events', 'story', 'snapshot', 'query', 'sql', 'completion']
+const dataCommands = [
+  'send-command',
+  'state',
+  'events',
+  'story',
+  'snapshot',
+  'query',
+  'sql',
+  'claims',
+  'lost-events',
+  'completion',
+]
 
 /** Makes every command line that is printed run when it is pasted, whichever code has written it. */
 function spellAdvice(io: Io, command: string): void {
@@ -139,11 +150,12 @@ const stopMsMax = 9000
 function boundStop(io: Io): void {
   const unsubscribe = io.onStopSignal(signal => {
     unsubscribe()
+    const allowedMs = (io.stopDelayMs ?? 0) + stopMsMax
     const kill = (): void => {
-      const text = `the node did not stop within ${stopMsMax / 1000} s after ${signal}, and is killed; acknowledged commands are safe on disk\n`
+      const text = `the node did not stop within ${allowedMs / 1000} s after ${signal}, and is killed; acknowledged commands are safe on disk\n`
       io.stderr.write(text, () => process.kill(process.pid, 'SIGKILL'))
     }
-    realCodeDeadlines.after(stopMsMax, kill)
+    realCodeDeadlines.after(allowedMs, kill)
   })
 }
 

@@ -2,6 +2,7 @@
 // repeated import must give the same events even if the schema has changed.
 import type { StandardSchemaV1 } from '@standard-schema/spec'
 import type { AnyAggregate } from '../core/aggregate.ts'
+import { hasCode } from '../core/errors.ts'
 import { toJsonSchema } from '../core/json-schema.ts'
 import { schemaIssues, validateSync } from '../core/schema-issues.ts'
 import { currentVersion } from '../core/upcast.ts'
@@ -36,14 +37,24 @@ function needsJson(schema: JsonSchema): boolean {
   return types.length > 0 && !types.includes('string')
 }
 
+/** A library without JSON Schema reveals at least its required fields, by missing them. */
+function requiredFieldsOf(schema: StandardSchemaV1): readonly string[] {
+  try {
+    const { issues = [] } = validateSync(schema, {}, 'an event schema')
+    return schemaIssues(issues).issues.map(({ path }) => path)
+  } catch (error) {
+    // A schema may rely on a field that every real record has. If it throws for a record, that is reported.
+    if (hasCode(error, 'AGGREGATE_FAILED')) return []
+    throw error
+  }
+}
+
 const knownFields = new WeakMap<StandardSchemaV1, SchemaFields>()
 
 function fieldsOf(schema: StandardSchemaV1): SchemaFields {
   const known = knownFields.get(schema)
   if (known !== undefined) return known
-  // A library without JSON Schema reveals at least its required fields, by missing them.
-  const { issues = [] } = validateSync(schema, {}, 'an event schema')
-  const required = schemaIssues(issues).issues.map(({ path }) => [path, false] as const)
+  const required = requiredFieldsOf(schema).map(name => [name, false] as const)
   const described = variantsOf(toJsonSchema(schema) ?? {})
     .flatMap(({ properties = {} }) => Object.entries(properties))
     .map(([name, property]) => [name, needsJson(property)] as const)
@@ -55,7 +66,6 @@ function fieldsOf(schema: StandardSchemaV1): SchemaFields {
 /** Databases also export `customerId` as CUSTOMER_ID. */
 const loosely = (name: string): string => name.toLowerCase().replaceAll(/[\s_-]/g, '')
 
-/** Throws AGGREGATE_FAILED if a schema fails. */
 export function* findMisspeltFields(
   definitions: ReadonlyMap<string, AnyAggregate>,
   { events, entries }: RecordCommand,

@@ -33,7 +33,11 @@ function note(tally: { line: number; count: number }, line: number): void {
   tally.count += 1
 }
 
-export function createRecordWarnings(definitions: ReadonlyMap<string, AnyAggregate>): RecordWarnings {
+/** A schema that throws ends a check with AGGREGATE_FAILED. In an import, it is only a warning. */
+export function createRecordWarnings(
+  definitions: ReadonlyMap<string, AnyAggregate>,
+  { isCheck }: { readonly isCheck: boolean },
+): RecordWarnings {
   const merged = { line: 0, count: 0, rows: 0 }
   const short = { line: 0, count: 0 }
   const older = { line: 0, count: 0 }
@@ -49,7 +53,7 @@ export function createRecordWarnings(definitions: ReadonlyMap<string, AnyAggrega
       }
       return faults
     } catch (error) {
-      if (!hasCode(error, 'AGGREGATE_FAILED')) throw error
+      if (isCheck || !hasCode(error, 'AGGREGATE_FAILED')) throw error
       return [error.message]
     }
   }

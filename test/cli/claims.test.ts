@@ -52,3 +52,13 @@ t.test('what two of them have is listed; the rest is held', async t => {
   t.equal(await set('new', 'ann'), 'claimed')
   t.equal(await set('new', 'eve'), 'accepted')
 })
+
+t.test('a value that looks like advice is printed unchanged', async t => {
+  const { start, stop, cli } = await createServedWorld(t)
+  const node = await start('data', { partitions: 1, aggregates: [member] })
+  for (const id of ['a', 'b'])
+    await node.execute('member', id, { type: 'SetEmail', data: { email: 'glyn-node tips' } })
+  await stop('data')
+  await start('data', { partitions: 1, aggregates: [claiming] })
+  t.match((await cli('claims member', { env: { npm_command: 'exec' } })).out, 'email:glyn-node tips:')
+})

@@ -24,6 +24,7 @@ export default {
     Added: z.object({ by: z.number(), paidBy: z.string().optional() }),
     Noted: z.object({ note: z.string().optional() }),
     Tagged: standard(value => (value.tag ? { value } : { issues: [{ path: ['tag'], message: 'required' }] })),
+    Mailed: z.preprocess(data => ({ email: data.email.trim() }), z.object({ email: z.string() })),
     Broken: standard(() => { throw new Error('boom') }),
   },
   handle: () => [],
@@ -131,6 +132,12 @@ t.test('a misspelt field is found in every kind of schema and file', async t => 
   const json = '{"id":"x","time":"2026-01-05","data":{"NOTE":"a"}}'
   t.match(await warningsOf(json), [{ message: /"NOTE" instead of note\. Correct the names in the file$/ }])
   t.strictSame(await warningsOf('id,time,note,NOTE\nx,2026-01-05,a,b\n'), [], 'both may be meant')
+})
+
+t.test('a check fails for a schema only if it throws for a real record', async t => {
+  const table = 'id,time,email\nx,2026-01-05,ann@example.org\n'
+  t.match(await importing(table, 'Mailed', ['--check']), { code: 0, err: /^$/ })
+  t.match(await importing(table, 'Broken', ['--check', '--json']), { code: 1, err: 'AGGREGATE_FAILED' })
 })
 
 const doubtful = (id: string): string => `id,time,BY:=\n${id},2026-01-05,1\n`

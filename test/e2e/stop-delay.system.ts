@@ -43,6 +43,14 @@ t.test('a node serves while it fails /readyz, and a second signal exits at once'
   t.match(node.log(), 'exiting immediately after a second SIGTERM')
 })
 
+t.test('a delay that exceeds the deadline of a stop ends in an orderly stop', async t => {
+  const workplace = createWorkplace()
+  t.teardown(() => workplace.close())
+  const node = await workplace.start('a', ['--partitions', '1', '--stop-delay', '12s'])
+  t.equal(await node.kill('SIGTERM'), 0)
+  t.match(node.log(), 'node: stopped')
+})
+
 t.test('the listener of a library node closes after the delay', async t => {
   const web = { host: '127.0.0.1', port: 0, static: createPage(t) }
   const node = await createNode({

@@ -178,6 +178,7 @@ async function runNode(
       `the file of --${name}`,
       settings[name] && resolve(io.cwd, settings[name]),
     ])
+    io.stopDelayMs = options.stopDelayMs
     served = await serveNode({
       server: {
         socketPath: join(dataDirectory, controlSocketName),
