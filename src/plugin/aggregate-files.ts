@@ -7,7 +7,7 @@ import { type CodePart, hashBytes } from './plugin-parts.ts'
 export type AggregateFile = {
   /** The absolute path in the config directory. */
   readonly file: string
-  /** The file under its real path, followed by its imports. */
+  /** The file under its real path, followed by its imports. Below `node_modules`, only the file as it was named. */
   readonly parts: readonly Pick<CodePart, 'file' | 'hash'>[]
 } & (
   | { readonly aggregateType: string; readonly hasUpcasters: boolean }
@@ -16,7 +16,8 @@ export type AggregateFile = {
 
 /** Whether the file and its imports still have the contents that the node has loaded, and no link leads elsewhere. */
 export const isUnchanged = ({ file, parts }: AggregateFile): boolean =>
-  realPathOf(file) === parts[0]?.file &&
+  parts[0] !== undefined &&
+  realPathOf(file) === realPathOf(parts[0].file) &&
   parts.every(part => ifReadable(() => hashBytes(readFileSync(part.file))) === part.hash)
 
 /** For code that cannot be run, its text is the only sign of upcasters. */

@@ -1,5 +1,5 @@
 // A deployment replaces the files before it restarts the node. No handler of the new release may get the old shape of an event.
-import { writeFileSync } from 'node:fs'
+import { mkdirSync, renameSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
 import { eventually } from '../../support/eventually.ts'
@@ -98,4 +98,23 @@ t.test('a reload reads the file as it is now, under the same name only', async t
   await hold(node, 40)
   await eventually(() => place.notes('mail').length > 0, 'the event is handled')
   t.strictSame([place.notes('mail'), place.notes('moved')], [['second'], []])
+})
+
+t.test('an application that is installed as a linked package does not count as replaced', async t => {
+  const place = createPlace(t)
+  const noted = JSON.stringify(join(place.folder, 'notes/mail'))
+  place.write({
+    'aggregates/order.mjs': order(inCents),
+    'handlers/mail.mjs': `import { appendFileSync } from 'node:fs'
+      export default { name: 'mail', handle: ({ data }) => appendFileSync(${noted}, JSON.stringify(data)) }`,
+  })
+  const installed = (name: string): string => join(place.folder, 'node_modules', name)
+  mkdirSync(installed(''))
+  renameSync(join(place.folder, 'config'), installed('shop@1'))
+  symlinkSync(installed('shop@1'), installed('shop'))
+  const node = await place.start({ partitions: 1, configDirectory: installed('shop') })
+  await untilState(node, 'mail', 'running')
+  await hold(node, 40)
+  await eventually(() => place.notes('mail').length > 0, 'the event is handled')
+  t.strictSame(place.notes('mail'), ['{"cents":40}'])
 })

@@ -239,3 +239,15 @@ t.test('a handler that closes the database is blamed, even if its batch has an e
   await send(heads(head))
   t.match(reports('failed'), [{ error: { message: /handle ended the transaction/ } }])
 })
+
+t.test(
+  'an entry that succeeds while the host decides to park it does not get the next one parked',
+  async t => {
+    const { send, append, route, serveRead, seen } = await openRunner(t, { query: { onError: 'park' } })
+    await send(heads(append(1)))
+    await send(park(1))
+    await serveRead()
+    await send(heads(route(1)))
+    t.same(seen.handled, [1, 2])
+  },
+)

@@ -74,7 +74,12 @@ export function createRunnerPartitions(init: RunnerPartitionsInit): RunnerPartit
   /** Events per batch: 1 after a failure, doubled by each success. A missing entry means the maximum. */
   const batchEvents = new Map<number, number>()
   const suspects = new Map(init.suspects)
-  const toPark = new Map<number, ParkedFailure>()
+  const parking = new Map<number, { readonly afterIndex: number; readonly failure: ParkedFailure }>()
+  /** Only the entry that failed may be parked. An early retry can apply it after the host has decided to park it. */
+  const toPark = (partition: number): ParkedFailure | undefined => {
+    const wanted = parking.get(partition)
+    return wanted?.afterIndex === positionOf(partition) ? wanted.failure : undefined
+  }
   /** `total` is the sum of all checkpoints when the entry failed. */
   const deferred = new Map<number, DeferredEntry & { readonly partition: number; readonly total: number }>()
   /** The deferred partitions that are being retried within their backoff. Another deferral is not reported again. */
@@ -157,7 +162,7 @@ export function createRunnerPartitions(init: RunnerPartitionsInit): RunnerPartit
     count: () => heads.size,
     readableOf: partition => heads.get(partition)?.readable ?? 0,
     limitOf(partition) {
-      if (toPark.has(partition) || positionOf(partition) < (suspects.get(partition) ?? 0)) return 1
+      if (toPark(partition) !== undefined || positionOf(partition) < (suspects.get(partition) ?? 0)) return 1
       suspects.delete(partition)
       return eventsOf(partition)
     },
@@ -177,11 +182,10 @@ export function createRunnerPartitions(init: RunnerPartitionsInit): RunnerPartit
     findStuck: () =>
       backingOff.size > 0 ? undefined : [...deferred.values()].sort((a, b) => a.timeMs - b.timeMs)[0],
     park(partition, afterIndex, failure) {
-      // Only the entry that failed may be parked.
-      if (afterIndex === positionOf(partition)) toPark.set(partition, failure)
+      if (afterIndex === positionOf(partition)) parking.set(partition, { afterIndex, failure })
       wake(partition)
     },
-    toPark: partition => toPark.get(partition),
-    forgetToPark: partition => void toPark.delete(partition),
+    toPark,
+    forgetToPark: partition => void parking.delete(partition),
   }
 }
