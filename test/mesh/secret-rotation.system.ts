@@ -42,3 +42,16 @@ t.test('a node that skips a pass names the member that refuses its secret, and n
   await behind.stop()
   await until('a member that is down is not blamed', () => hidden.secretRefusedBy().length === 0, 60_000)
 })
+
+t.test('a node keeps the secret that has worked, however short the connection was', async t => {
+  const [dialler, member] = await Promise.all([passes[1], passes[0]].map(one => startMesh(t, one)))
+  for (let attempt = 0; attempt < 3; attempt += 1) {
+    dialler.setGate(() => true)
+    t.equal(
+      await dialler.connect(member.addresses()[0], { signal: AbortSignal.timeout(60_000) }),
+      member.peerId,
+    )
+    dialler.setGate(() => false)
+    await until('the connection has closed', () => !member.isConnected(dialler.peerId), 60_000)
+  }
+})

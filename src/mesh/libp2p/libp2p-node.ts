@@ -188,11 +188,6 @@ interface Cipher {
 const writeBytesMax = 65_536
 
 /**
- * A connection that closes within this time may have used the wrong secret. The peer cannot report that, because it
- * receives only garbage.
- */
-const handshakeMsMax = 15_000
-/**
  * A peer that misread the handshake waits silently for more data. Without this limit, the dial would hang until its
  * deadline.
  */
@@ -225,7 +220,6 @@ function privateNetwork(
         const index = connection.direction === 'outbound' ? (secretIndexes.get(address) ?? 0) : 0
         const protector = protectors[index]
         if (protector === undefined) throw new InvariantError(`there is no secret ${index}`)
-        const startedAt = performance.now()
         const stream = await protector.protect(connection, options)
         const box = internalsOf<BoxStream>('a stream of @libp2p/pnet', stream, {
           inboundXor: 'object',
@@ -246,14 +240,15 @@ function privateNetwork(
         const onReply = (): void => {
           clearTimeout(silence)
           silentAfterNonce.delete(connection)
+          if (mayBeWrong) secretIndexes.set(address, index)
         }
         connection.addEventListener('message', onReply, { once: true })
         stream.addEventListener('close', () => {
           clearTimeout(silence)
           for (const cipher of ciphers) finalize(cipher)
-          if (!mayBeWrong) return
-          const isShort = performance.now() - startedAt < handshakeMsMax
-          secretIndexes.set(address, isShort ? (index + 1) % protectors.length : index)
+          // A peer with another secret cannot report that, because it receives only garbage.
+          if (mayBeWrong && silentAfterNonce.has(connection))
+            secretIndexes.set(address, (index + 1) % protectors.length)
         })
         return stream
       },
