@@ -19,12 +19,14 @@ export function checkPositive(field: string, value: number): number {
 
 /** Validates some or all of the cluster-wide settings. Throws INVALID_ARGUMENT. */
 export function checkSharedSettings(settings: unknown): Partial<SharedSettings> {
-  const allowed: Readonly<Record<string, readonly [string, (value: number) => boolean]>> = {
+  const isCount = (value: unknown): value is number => Number.isSafeInteger(value) && Number(value) >= 0
+  const allowed: Readonly<Record<string, readonly [string, (value: unknown) => boolean]>> = {
     replicas: [
       `an odd number from 1 to ${limits.replicasMax}`,
-      value => value >= 1 && value <= limits.replicasMax && value % 2 === 1,
+      value => isCount(value) && value <= limits.replicasMax && value % 2 === 1,
     ],
-    replaceAfterMs: ['0 (never), or milliseconds', value => value >= 0],
+    replaceAfterMs: ['0 (never), or milliseconds', isCount],
+    placement: ['hash, ring', value => value === 'hash' || value === 'ring'],
   }
   const entries = typeof settings === 'object' && settings !== null ? Object.entries(settings) : []
   if (entries.length === 0)
@@ -39,7 +41,7 @@ export function checkSharedSettings(settings: unknown): Partial<SharedSettings> 
         'INVALID_ARGUMENT',
         `${name} is not a setting that can be changed; allowed: ${Object.keys(allowed).join(', ')}`,
       )
-    if (!Number.isSafeInteger(value) || !isValid(value))
+    if (!isValid(value))
       throw new GlynError('INVALID_ARGUMENT', `${name} is ${showValue(value)}; allowed: ${what}`)
   }
   return settings as Partial<SharedSettings>

@@ -9,6 +9,9 @@ const sharedSettings = z.object({
   replaceAfterMs: count().describe(
     'How long a member may be down before its replicas are reassigned. 0 disables reassignment.',
   ),
+  placement: z
+    .enum(['hash', 'ring'])
+    .describe('How replicas are placed. A change moves data, and the first one ends a rollback to 0.8.0.'),
 })
 
 export const clusterOperations = {
@@ -66,7 +69,7 @@ export const clusterOperations = {
     id: 'changeSettings',
     group: 'cluster',
     right: 'operate',
-    audited: ['replicas', 'replaceAfterMs'],
+    audited: ['replicas', 'replaceAfterMs', 'placement'],
     summary: 'Changes cluster-wide settings, and returns the new settings',
     body: { json: named('SettingsToChange', sharedSettings.partial()) },
     answers: { 200: { json: 'SharedSettings' } },

@@ -78,6 +78,8 @@ export interface SharedSettings {
   readonly replicas: number
   /** How long a member may be down before its replicas are reassigned. 0 disables reassignment. @count */
   readonly replaceAfterMs: number
+  /** How replicas are placed. A change moves data, and the first one ends a rollback to 0.8.0, which omits this field. */
+  readonly placement?: 'hash' | 'ring'
 }
 
 /** The leader and replicas of a partition. */
@@ -347,4 +349,8 @@ export interface PlacementStatus {
   }[]
   /** True if every replica and leader is on its assigned node. */
   readonly asWanted: boolean
+  /** The setting `placement`. It is absent if a database holds the log, and up to 0.8.0. */
+  readonly strategy?: 'hash' | 'ring'
+  /** The number of replicas that a switch to the other strategy would copy. @count */
+  readonly copiesToSwitch?: number
 }

@@ -51,6 +51,7 @@ const schemas: Readonly<Record<ControllerCommand['type'], z.ZodType>> = {
   'change-settings': z.looseObject({
     settings: z.looseObject({ replicas: count.optional(), replaceAfterMs: z.int().min(0).optional() }),
   }),
+  'choose-placement': z.looseObject({ strategy: name }),
   'group-type': z.looseObject({ aggregateType: name, isGrouped: z.boolean() }),
   'begin-cuts': z.looseObject({ list: name, replaces: name.optional() }),
   'fork-history': z.looseObject({ history: name }),

@@ -1,8 +1,8 @@
 // The state in the controller's log: the cluster's settings, its nodes, and the desired replicas of every partition. It
 // is a pure fold over the committed entries of group 0, so every node has the same state at the same index.
 import { GlynError } from '../core/errors.ts'
-import { firstLevel, levelOf } from '../core/level.ts'
-import type { Placement } from '../core/placement.ts'
+import { firstLevel, levelForRing, levelOf } from '../core/level.ts'
+import type { Placement, PlacementStrategy } from '../core/placement.ts'
 import type { ReplicaId } from '../core/replica-id.ts'
 import { type AccessToken, isExpired } from '../core/rights.ts'
 
@@ -129,6 +129,7 @@ export type ControllerCommand =
   /** Drains a node: its replicas move away, and it gets no new ones. `isDraining: false` cancels that. */
   | { readonly type: 'drain-node'; readonly peerId: string; readonly isDraining: boolean }
   | { readonly type: 'place'; readonly wanted: Readonly<Record<string, Placement>> }
+  | { readonly type: 'choose-placement'; readonly strategy: PlacementStrategy }
   /** Replaces only the settings that are present. */
   | {
       readonly type: 'change-settings'
@@ -210,6 +211,7 @@ export const commandLevels: Readonly<Record<ControllerCommand['type'], number>> 
   'begin-cuts': levelForCuts,
   'activate-process': levelForProcessVersions,
   'place-query': levelForPlacedQueries,
+  'choose-placement': levelForRing,
 }
 
 /**
@@ -263,6 +265,8 @@ export interface ClusterState {
   readonly nodes: ReadonlyMap<string, ClusterNode>
   /** The desired placement of each partition, as replica ids. */
   readonly wanted: ReadonlyMap<number, Placement>
+  /** It is not part of `settings`, because a restored cluster keeps those, and starts below `levelForRing`. */
+  readonly strategy: PlacementStrategy
   /** The access tokens of the HTTP API, by name. */
   readonly tokens: ReadonlyMap<string, AccessToken>
   /** The most recent backups, newest first. */
@@ -282,6 +286,7 @@ export const emptyClusterState: ClusterState = {
   settings: undefined,
   nodes: new Map(),
   wanted: new Map(),
+  strategy: 'hash',
   tokens: new Map(),
   backups: [],
   locations: {},
@@ -325,6 +330,8 @@ export function applyControllerCommand(state: ClusterState, command: ControllerC
         wanted.set(Number(partition), placement)
       return { ...state, wanted }
     }
+    case 'choose-placement':
+      return { ...state, strategy: command.strategy }
     case 'change-settings': {
       if (state.settings === undefined) return state
       const { replicas = state.settings.replicas, replaceAfterMs = state.settings.replaceAfterMs } =

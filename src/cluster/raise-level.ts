@@ -3,6 +3,7 @@
 // first release knows no levels, and leaves its newer record unchanged.
 
 import type { Cancel, Clock } from '../core/clock.ts'
+import { type ErrorCode, GlynError } from '../core/errors.ts'
 import { faultOf } from '../core/faults.ts'
 import { levelOf, type ReleaseLevels } from '../core/level.ts'
 import type { Log } from '../core/log.ts'
@@ -23,6 +24,11 @@ export interface LevelRaiser {
    * yet.
    */
   leftMs(): number | null
+  /**
+   * Raises the level at once, for a feature that an operator has chosen. Any member may call it. Throws INVALID_ARGUMENT if a
+   * member runs an older release or holds the level, and UNAVAILABLE if one does not answer.
+   */
+  raiseFor(what: string, level: number, options: { readonly timeoutMs: number }): Promise<void>
 }
 
 export function createLevelRaiser(init: {
@@ -71,12 +77,27 @@ export function createLevelRaiser(init: {
     }
   }
 
-  /** Asks every member again first, because a member may have been downgraded, or begun to hold the level, since its last report. */
+  /** Asks every member again, because a member may have been downgraded, or begun to hold the level, since its last report. */
+  async function findObstacle(
+    level: number,
+  ): Promise<{ readonly code: ErrorCode; readonly text: string } | undefined> {
+    const all = members(controller.state())
+    const own = { level: release.understood, holdsLevel: init.holdsLevel }
+    const answers = await Promise.all(all.map(({ peerId }) => (peerId === self ? own : init.ask(peerId))))
+    for (const [index, { name }] of all.entries()) {
+      const answer = answers[index] ?? null
+      if (answer === null)
+        return { code: 'UNAVAILABLE', text: `${name} does not answer: start it, or remove it` }
+      if (levelOf(answer) < level)
+        return { code: 'INVALID_ARGUMENT', text: `${name} runs an older release: upgrade all members first` }
+      if (answer.holdsLevel === true)
+        return { code: 'INVALID_ARGUMENT', text: `${name} holds the level: restart it without --hold-level` }
+    }
+    return undefined
+  }
+
   async function raise(level: number): Promise<void> {
-    const asked = members(controller.state()).filter(({ peerId }) => peerId !== self)
-    const answers = await Promise.all(asked.map(({ peerId }) => init.ask(peerId)))
-    const isAgreed = answers.every(one => one !== null && levelOf(one) >= level && one.holdsLevel !== true)
-    if (!isAgreed || !controller.isLeader()) return
+    if ((await findObstacle(level)) !== undefined || !controller.isLeader()) return
     await controller.submit({ type: 'raise-level', level }, { timeoutMs: submitTimeoutMs })
     if (controller.state().level === level)
       log.info({ level }, 'cluster: every member runs the new release, and the cluster level has risen')
@@ -94,6 +115,13 @@ export function createLevelRaiser(init: {
       )
     },
     stop: () => stop(),
+    async raiseFor(what, level, options) {
+      if (controller.state().level >= level) return
+      const obstacle = await findObstacle(level)
+      if (obstacle !== undefined)
+        throw new GlynError(obstacle.code, `${what} needs the cluster level ${level}, but ${obstacle.text}`)
+      await controller.submit({ type: 'raise-level', level }, options)
+    },
     leftMs: () => (common === undefined ? null : Math.max(0, common.since + release.wayBackMs - clock.now())),
   }
 }

@@ -1,7 +1,14 @@
 // Computes the desired placement of every partition, and of the controller's own group, on the active nodes.
 import { invariant } from '../core/assert.ts'
 import { controllerPartition } from '../core/partition-of.ts'
-import { type NodeTraits, oddAtMost, type Placement, rankNodes, toPlacement } from '../core/placement.ts'
+import {
+  type NodeTraits,
+  oddAtMost,
+  type Placement,
+  rankByTraits,
+  rankNodes,
+  toPlacement,
+} from '../core/placement.ts'
 import { peerIdOf, type ReplicaId } from '../core/replica-id.ts'
 import type { Configuration } from '../raft/configuration.ts'
 import { balanceLeaders, balancesLeaders } from './balance-leaders.ts'
@@ -13,6 +20,7 @@ import {
   replicaIdOfNode,
 } from './cluster-state.ts'
 import { missingKeeper, placesFullCopies, rankWithFullCopy } from './full-copy.ts'
+import { orderOnRing } from './ring-placement.ts'
 
 /** The maximum number of voters in the controller's group. All other nodes are learners. */
 const controllerVotersMax = 5
@@ -43,6 +51,15 @@ export function placementChanges(state: ClusterState): Readonly<Record<string, P
   return changes
 }
 
+/** Counts the replicas that a switch to the other strategy would copy. */
+export function countCopiesToSwitch(state: ClusterState): number {
+  const changes = placementChanges({ ...state, strategy: state.strategy === 'ring' ? 'hash' : 'ring' })
+  return Object.entries(changes).flatMap(([partition, next]) => {
+    const { voters = [], learners = [] } = state.wanted.get(Number(partition)) ?? {}
+    return [...next.voters, ...next.learners].filter(id => !voters.includes(id) && !learners.includes(id))
+  }).length
+}
+
 /** Ranks the nodes for this partition as the controller does before it balances the leaders. */
 export const rankPlaceable = (state: ClusterState, partition: number): readonly ReplicaId[] =>
   placer(state).rank(partition)
@@ -54,8 +71,12 @@ function placer(state: ClusterState): {
   readonly retained: (current: Placement | undefined, chosen: readonly ReplicaId[]) => readonly ReplicaId[]
 } {
   const { nodes, traitsOf } = placeable(state)
-  const byHash = (partition: number): readonly ReplicaId[] => rankNodes(partition, nodes, traitsOf)
-  if (!placesFullCopies(state)) return { nodes, rank: byHash, retained: () => [] }
+  const onRing = state.strategy === 'ring' ? orderOnRing(state) : []
+  const byStrategy = (partition: number): readonly ReplicaId[] => {
+    const order = onRing[partition - 1]
+    return order === undefined ? rankNodes(partition, nodes, traitsOf) : rankByTraits(order, traitsOf)
+  }
+  if (!placesFullCopies(state)) return { nodes, rank: byStrategy, retained: () => [] }
   const nodeOf = (id: ReplicaId): ClusterNode => {
     const node = state.nodes.get(peerIdOf(id))
     invariant(node !== undefined, () => `${id} is placeable, but no member`)
@@ -63,7 +84,7 @@ function placer(state: ClusterState): {
   }
   return {
     nodes,
-    rank: partition => rankWithFullCopy(byHash(partition), state.settings?.replicas ?? 0, nodeOf),
+    rank: partition => rankWithFullCopy(byStrategy(partition), state.settings?.replicas ?? 0, nodeOf),
     retained(current, chosen) {
       const before = [...(current?.voters ?? []), ...(current?.learners ?? [])].filter(id =>
         nodes.includes(id),

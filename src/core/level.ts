@@ -42,6 +42,9 @@ export const levelForProcessPauses = 8
 /** Members that understand this level let a migration move a timer. Earlier releases can read the result. */
 export const levelForMovedTimers = 8
 
+/** Earlier releases would move the replicas of a ring back. Only an operator's choice of the ring raises a cluster to this level. */
+export const levelForRing = 9
+
 /** Returns the error for a member whose release is too old for the cluster's data. */
 export function releaseTooOld(
   who: string,

@@ -8,6 +8,9 @@ export interface Placement {
   readonly learners: readonly string[]
 }
 
+/** `hash` moves the least data when the number of nodes changes. `ring` gives each node few peers and an even share. */
+export type PlacementStrategy = 'hash' | 'ring'
+
 /** The node properties that affect placement, in addition to the hash. */
 export interface NodeTraits {
   /** The failure domain, such as a room or a data centre. If omitted, the node is its own zone. */
@@ -26,16 +29,24 @@ export function rankNodes(
   traitsOf: (node: string) => NodeTraits = () => ({}),
 ): readonly string[] {
   const byHash = nodes
+    .map(node => ({ node, weight: hash32(`${partition}\u0000${node}`) }))
+    .sort((a, b) => b.weight - a.weight || (a.node < b.node ? -1 : 1))
+    .map(({ node }) => node)
+  return rankByTraits(byHash, traitsOf)
+}
+
+/** Like {@link rankNodes}, but the order of the input takes the place of the hash. */
+export function rankByTraits(
+  nodes: readonly string[],
+  traitsOf: (node: string) => NodeTraits,
+): readonly string[] {
+  const taken = new Map<string, number>()
+  return nodes
     .map(node => {
       const { zone, isMissing = false } = traitsOf(node)
-      return { node, weight: hash32(`${partition}\u0000${node}`), zone, isMissing }
+      return { node, zone, isMissing }
     })
-    .sort(
-      (a, b) =>
-        Number(a.isMissing) - Number(b.isMissing) || b.weight - a.weight || (a.node < b.node ? -1 : 1),
-    )
-  const taken = new Map<string, number>()
-  return byHash
+    .sort((a, b) => Number(a.isMissing) - Number(b.isMissing))
     .map(one => {
       // A zone's second node ranks after the first node of every other zone.
       const round = one.zone === undefined ? 0 : (taken.get(one.zone) ?? 0)

@@ -223,8 +223,12 @@ function explainPlacement(
   if (first === undefined) return ['The controller has not placed this partition yet.']
   const [leader = ''] = state.wanted.get(partition)?.voters ?? []
   const preferred = chosen.find(({ peerId }) => peerId === peerIdOf(leader)) ?? first
+  const criterion =
+    state.strategy === 'ring'
+      ? 'their distance from its position on a ring (placement=ring)'
+      : 'a hash of its number and their ids (rendezvous hashing)'
   const ranks =
-    `Partition ${partition} ranks the nodes by a hash of its number and their ids (rendezvous hashing): ` +
+    `Partition ${partition} ranks the nodes by ${criterion}: ` +
     `${ranking.map(({ rank, name }) => `${rank} ${name}`).join(', ')}.`
   const leads =
     preferred === first

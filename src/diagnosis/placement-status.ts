@@ -2,7 +2,7 @@
 // pending moves.
 
 import type { PlacementStatus } from '../api/node-api.ts'
-import { placementChanges } from '../cluster/wanted-placement.ts'
+import { countCopiesToSwitch, placementChanges } from '../cluster/wanted-placement.ts'
 import { controllerPartition } from '../core/partition-of.ts'
 import { peerIdOf } from '../core/replica-id.ts'
 import { movesOf, partitionStatuses } from './node-status.ts'
@@ -33,5 +33,14 @@ export function placementStatus(sources: StatusSources): PlacementStatus {
   const isLedAsWanted = nodes.every(({ leads, wantedLeads }) => leads === wantedLeads)
   // After a node joins, the controller may not have recorded the new placement yet.
   const isPlanned = Object.keys(placementChanges(sources.state)).length === 0
-  return { partitions, nodes, moves, asWanted: isPlanned && moves.length === 0 && isLedAsWanted }
+  return {
+    partitions,
+    nodes,
+    moves,
+    asWanted: isPlanned && moves.length === 0 && isLedAsWanted,
+    ...(sources.state.settings?.engine !== 'database' && {
+      strategy: sources.state.strategy,
+      copiesToSwitch: countCopiesToSwitch(sources.state),
+    }),
+  }
 }

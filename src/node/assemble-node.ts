@@ -78,6 +78,7 @@ export function assembleNode(init: NodePartsInit): NodeParts {
     controller,
     membership,
     reconciler: cluster.reconciler,
+    levelRaiser: cluster.levelRaiser,
     leaving: cluster.leaving,
     catchUp: cluster.catchUp,
     slowDisks: cluster.slowDisks,

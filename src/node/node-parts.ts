@@ -14,6 +14,7 @@ import type { PaceLimits } from '../cluster/disk-pace.ts'
 import type { MemberCalls } from '../cluster/member-calls.ts'
 import type { MemberContacts } from '../cluster/member-contacts.ts'
 import type { Membership } from '../cluster/membership.ts'
+import type { LevelRaiser } from '../cluster/raise-level.ts'
 import type { Reconciler } from '../cluster/reconciler.ts'
 import type { ReplacingTimes } from '../cluster/replace-members.ts'
 import type { SlowDisks } from '../cluster/slow-disks.ts'
@@ -197,6 +198,7 @@ export interface NodeParts extends Kernel, EventParts {
   readonly controller: ControllerLog
   readonly membership: Membership
   readonly reconciler: Reconciler
+  readonly levelRaiser: LevelRaiser
   readonly leaving: Leaving
   /** Catches up with cluster changes that were made through other nodes. */
   readonly catchUp: CatchUp

@@ -48,7 +48,7 @@ export function checkLogOptions(input: NodeOptions): void {
 export async function refuseSettings(): Promise<never> {
   throw new GlynError(
     'INVALID_ARGUMENT',
-    'replicas and replaceAfterMs cannot be changed, because a database holds the log of this cluster. Every full node caches all of it, and a node that is down for a minute is removed automatically',
+    'replicas, replaceAfterMs and placement cannot be changed, because a database holds the log of this cluster. Every full node caches all of it, and a node that is down for a minute is removed automatically',
   )
 }
 

@@ -47,6 +47,7 @@ export const simulateFields = {
   watches: true,
   forgets: true,
   reloads: true,
+  switchesPlacement: true,
   nat: true,
   clockJumps: true,
   upgrades: true,

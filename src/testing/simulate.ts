@@ -164,6 +164,8 @@ export interface SimulateOptions {
    * before it has handled it. Defaults to false.
    */
   readonly reloads?: boolean
+  /** Switches the setting `placement` every few seconds during the faults. It excludes `upgrades`. Defaults to false. */
+  readonly switchesPlacement?: boolean
   /**
    * Puts most nodes behind NAT routers, so that members relay their connections. The first node stays reachable. Defaults
    * to false.
@@ -374,6 +376,8 @@ function checkOptions(options: SimulateOptions): void {
   for (const name of ['clockJumps', 'upgrades'] as const)
     if (options.archive !== undefined && options[name] === true)
       refuse(name, true, 'false, together with archive')
+  if (options.switchesPlacement === true && options.upgrades === true)
+    refuse('upgrades', true, 'false, together with switchesPlacement')
   checkEngine(options, refuse)
   if (options.releases !== undefined) checkReleases(options.processes, options.releases)
   if (options.aggregates !== undefined && options.workload === undefined)
@@ -399,6 +403,7 @@ function checkEngine(
     recovers,
     upgrades,
     standstill,
+    switchesPlacement: options.switchesPlacement,
     'keepLocal of archive': archive?.keepLocal,
     'replicas of growth': growth?.find(step => step.replicas !== undefined)?.replicas,
   }
@@ -459,6 +464,7 @@ function drawPlan(options: SimulateOptions, dice: Dice): SimulationPlan {
     consumers: options.consumers ?? (hasOnlySeed(options) && dice.apart('consumers').chance(0.25)),
     ...(options.bytesPerSecond === undefined ? {} : { bytesPerSecond: options.bytesPerSecond }),
     reloads: options.reloads ?? false,
+    switchesPlacement: options.switchesPlacement ?? false,
     slowReads: options.slowReads ?? false,
     pauses: options.pauses ?? false,
     nat: options.nat ?? false,
@@ -491,7 +497,7 @@ function drawForOrder(
     (usesBuiltIns && plan.isFree && options.archive === undefined && dice.apart(name).chance(0.3))
   return {
     clockJumps: draw('clockJumps'),
-    upgrades: draw('upgrades'),
+    upgrades: options.switchesPlacement !== true && draw('upgrades'),
     standstill: draw('standstill'),
     // Reactions and unique values need restore points.
     restorePoints:

@@ -82,6 +82,25 @@ export async function* withArchiveFaults(
   yield* reports
 }
 
+/** Switches between the placement strategies before each fault, which then meets replicas that are moving. */
+export async function* withPlacementSwitches(
+  { cluster }: ChaosWorld,
+  plan: AsyncIterable<FaultReport>,
+): AsyncGenerator<FaultReport> {
+  let placement: 'hash' | 'ring' = 'hash'
+  const switchOnce = () => {
+    placement = placement === 'ring' ? 'hash' : 'ring'
+    return cluster.until(`the placement is ${placement}`, agreeMsMax, async () =>
+      (await cluster.busiest()).client.changeSettings({ placement }),
+    )
+  }
+  await switchOnce()
+  for await (const report of plan) {
+    yield report
+    await switchOnce()
+  }
+}
+
 /** Fisher and Yates. */
 function shuffle<Value>(values: readonly Value[], random: () => number): Value[] {
   const shuffled = [...values]

@@ -3,16 +3,17 @@
 import { exitWithUsageError, parseFlags } from '../support/parse-flags.ts'
 import { type FaultKind, faultKinds } from './nemesis.ts'
 import { missingForNetwork } from './network.ts'
-import { forSoLong, once, split, withArchiveFaults } from './plans.ts'
+import { forSoLong, once, split, withArchiveFaults, withPlacementSwitches } from './plans.ts'
 import { storyOf, summaryOf } from './report.ts'
 import { type ChaosResult, type ChaosWorld, defaultOptions, runChaos } from './run-chaos.ts'
 import { namePrefixOf } from './sweep.ts'
 
-const usage = `npm run chaos -- [--minutes 30] [--seed N] [--nodes 3] [--clients 5] [--fault KIND,KIND …] [--split SECONDS] [--archive]
+const usage = `npm run chaos -- [--minutes 30] [--seed N] [--nodes 3] [--clients 5] [--fault KIND,KIND …] [--split SECONDS] [--archive] [--ring]
 
 Real nodes in network namespaces, a nemesis, and a checker. Needs Linux, root, iproute2 (ip, tc) and tmpfs.
   --fault   only these, once each, instead of --minutes of all: ${faultKinds.join(', ')}
   --split   nothing but two sides that do not hear each other for so long
+  --ring    switches between placement=ring and placement=hash before each fault; use it with --nodes 5
   --archive tiny blocks, and old events that rest in an archive only, which is slow, full, damaged, and away for half of the time`
 
 const values = parseFlags(usage, {
@@ -22,6 +23,7 @@ const values = parseFlags(usage, {
   clients: { type: 'string', default: String(defaultOptions.clients) },
   fault: { type: 'string' },
   split: { type: 'string' },
+  ring: { type: 'boolean', default: false },
   archive: { type: 'boolean', default: false },
 })
 
@@ -68,7 +70,7 @@ async function main(): Promise<number> {
   try {
     result = await runChaos(
       { ...defaultOptions, seed, nodes, clients, archive, print, signal: stop.signal },
-      plan,
+      world => (values.ring ? withPlacementSwitches(world, plan(world)) : plan(world)),
     )
   } catch (error) {
     if (!stop.signal.aborted) throw error

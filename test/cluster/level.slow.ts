@@ -147,8 +147,11 @@ t.test('members can be downgraded until an hour after the last upgrade', async t
 })
 
 t.test('this release needs the highest level that any of its features waits for', async t => {
+  // The choice of a placement raises the level itself.
+  const { 'choose-placement': chosen, ...waiting } = commandLevels
+  t.ok(chosen <= thisRelease.understood)
   const written = [
-    ...Object.values(commandLevels),
+    ...Object.values(waiting),
     ...migrations.filter(({ sql }) => sql !== '').map(levelOf),
     packedLevel,
   ]

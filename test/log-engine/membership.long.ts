@@ -52,6 +52,8 @@ t.test(
     await t.rejects(start(world, 'old', {}, atLevel(5)), { code: 'STORE_FORMAT' })
     t.equal(world.database.tables.nodes.size, 1)
     const [node] = world.nodes()
+    await t.rejects(required(node).changeSettings({ placement: 'ring' }), { code: 'INVALID_ARGUMENT' })
+    t.equal((await required(node).placement()).strategy, undefined)
     await t.rejects(required(node).changeSettings({ replicas: 5 }), {
       code: 'INVALID_ARGUMENT',
       message: /database/,

@@ -6,6 +6,7 @@ export const excludedFiles: Readonly<Record<string, readonly string[]>> = {
     [
       'replication/',
       'cluster/bulk-copy',
+      'cluster/choose-placement',
       'cluster/damaged-leader',
       'cluster/lost-majority',
       'cluster/moving',

@@ -1,6 +1,7 @@
 // `placement` draws a chart of which node holds which partition.
 import { Command } from 'commander'
 import type { PlacementStatus } from '../../api/node-api.ts'
+import { counted } from '../../core/counted.ts'
 import { type CommandContext, createPaint, type Io, write, writeJson } from '../io.ts'
 import { addPeerOptions, addTargetOptions, type TargetFlags, withMemberClient } from '../target.ts'
 
@@ -28,7 +29,12 @@ export function createPlacementCommand({ io }: CommandContext): Command {
         if (flags.json === true) return await writeJson(io.stdout, placement)
         const { members } = await client.status()
         const unreachable = members.filter(({ state, reachable }) => state !== 'removed' && !reachable)
-        await write(io.stdout, formatPlacement(io, placement) + formatMoves(io, placement, unreachable))
+        await write(
+          io.stdout,
+          formatPlacement(io, placement) +
+            formatStrategy(placement) +
+            formatMoves(io, placement, unreachable),
+        )
       })
     },
   )
@@ -84,6 +90,16 @@ function formatSpread(io: Io, { nodes }: PlacementStatus): string {
       return `${name.padEnd(width)}  ${bar}${space}  ${replicas}, ${leaderships}\n`
     })
     .join('')
+}
+
+/** The strategy matters only with more nodes than replicas. */
+function formatStrategy({ strategy, copiesToSwitch = 0 }: PlacementStatus): string {
+  if (copiesToSwitch === 0 && strategy !== 'ring') return ''
+  const [how, other] =
+    strategy === 'ring'
+      ? ["Followers are their leader's neighbours on a ring. Zones and full copies come first.", 'hash']
+      : ['A hash places the replicas. A ring would give each node fewer peers and an even share.', 'ring']
+  return `${how}\n\`glyn-node settings placement=${other}\` would copy ${counted(copiesToSwitch, 'replica')}.\n\n`
 }
 
 function formatMoves(

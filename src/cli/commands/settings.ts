@@ -1,11 +1,12 @@
 // `settings` shows and changes the cluster-wide settings at runtime.
 import { Command } from 'commander'
+import { checkSharedSettings } from '../../api/check-arguments.ts'
 import type { SharedSettings } from '../../api/node-api.ts'
-import type { ControlClient } from '../../client/control-client.ts'
 import { GlynError } from '../../core/errors.ts'
 import { fullCopyLostWithReplicas, statusIfAllowed, writeWarning } from '../full-copy-warning.ts'
 import { type CommandContext, type Io, isNotStopped, writeJson, writeLine } from '../io.ts'
 import { fromPairs } from '../parse-arguments.ts'
+import { describeSwitch } from '../placement-warning.ts'
 import { parseSetting } from '../settings.ts'
 import { addTargetOptions, type TargetFlags, withControlClient } from '../target.ts'
 
@@ -22,17 +23,21 @@ move while commands continue.
 
 replace-after is how long a member may be down before its replicas move to other
 nodes, if there are more nodes than replicas. 0 means never. See
-docs/operate/routine-operations.md.`
+docs/operate/routine-operations.md.
+
+placement is hash or ring. A ring gives a large cluster more capacity. Choosing
+it moves data, and ends a rollback. See docs/operate/large-clusters.md.`
 
 const change: Readonly<Record<string, (value: string) => Partial<SharedSettings>>> = {
   replicas: value => ({ replicas: parseSetting('replicas', value) }),
   'replace-after': value => ({ replaceAfterMs: parseSetting('replace-after', value) ?? 0 }),
+  placement: value => checkSharedSettings({ placement: value }),
 }
 
 export function createSettingsCommand({ io }: CommandContext): Command {
   const command = new Command('settings')
     .description('Shows or changes the cluster-wide settings.')
-    .argument('[name=value...]', 'replicas=<count>, replace-after=<time>')
+    .argument('[name=value...]', 'replicas=<count>, replace-after=<time>, placement=<hash|ring>')
     .option('--json', 'print the result as JSON')
     .addHelpText('after', examples)
   return addTargetOptions(command).action(
@@ -40,13 +45,25 @@ export function createSettingsCommand({ io }: CommandContext): Command {
       const changes = fromPairs(pairs, text => [text.split('=')[0] ?? '', parseChange(text)])
       const changed = Object.assign({}, ...Object.values(changes)) as Partial<SharedSettings>
       await withControlClient(io, flags, async client => {
-        if (changed.replicas !== undefined)
-          await warn(io, client, { replicas: changed.replicas, isJson: flags.json === true })
-        const { replicas, replaceAfterMs } =
-          pairs.length === 0 ? (await client.status()).cluster : await client.changeSettings(changed)
-        if (flags.json === true) return await writeJson(io.stdout, { replicas, replaceAfterMs })
+        const isJson = flags.json === true
+        if (changed.replicas !== undefined) {
+          const status = await statusIfAllowed(client)
+          const lost = status === null ? null : fullCopyLostWithReplicas(status, changed.replicas)
+          await warn(io, lost, { action: 'This lowers the number of replicas', isJson })
+        }
+        if (changed.placement !== undefined)
+          await warn(io, await describeSwitch(client, changed.placement), {
+            action: 'This changes the placement',
+            isJson,
+          })
+        const { replicas, replaceAfterMs, placement } =
+          pairs.length === 0
+            ? { ...(await client.status()).cluster, placement: (await client.placement()).strategy }
+            : await client.changeSettings(changed)
+        if (isJson) return await writeJson(io.stdout, { replicas, replaceAfterMs, placement })
         const after = replaceAfterMs === 0 ? '0 (never)' : `${replaceAfterMs / 1000}s`
         await writeLine(io.stdout, `replicas       ${replicas}\nreplace-after  ${after}`)
+        if (placement !== undefined) await writeLine(io.stdout, `placement      ${placement}`)
       })
     },
   )
@@ -55,14 +72,12 @@ export function createSettingsCommand({ io }: CommandContext): Command {
 /** Scripts continue and find the warning on stderr. On a terminal, the change can be declined. */
 async function warn(
   io: Io,
-  client: Pick<ControlClient, 'status'>,
-  { replicas, isJson }: { readonly replicas: number; readonly isJson: boolean },
+  warning: string | null,
+  { action, isJson }: { readonly action: string; readonly isJson: boolean },
 ): Promise<void> {
-  const status = await statusIfAllowed(client)
-  const lost = status === null ? null : fullCopyLostWithReplicas(status, replicas)
-  if (lost === null) return
-  await writeWarning(io, lost)
-  if (!(await isNotStopped(io, 'This lowers the number of replicas', { isJson })))
+  if (warning === null) return
+  await writeWarning(io, warning)
+  if (!(await isNotStopped(io, action, { isJson })))
     throw new GlynError('INVALID_ARGUMENT', 'nothing was changed, because you did not confirm')
 }
 

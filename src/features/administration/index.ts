@@ -2,6 +2,7 @@
 
 import { checkSharedSettings } from '../../api/check-arguments.ts'
 import type { NodeApi } from '../../api/node-api.ts'
+import type { CatchUp } from '../../cluster/catch-up.ts'
 import {
   type ClusterSettings,
   type ClusterState,
@@ -11,7 +12,10 @@ import type { ControllerLog } from '../../cluster/controller-log.ts'
 import type { Leaving } from '../../cluster/decommission/leaving.ts'
 import { forgetEarlierClusters, readEarlierClusters } from '../../cluster/earlier-clusters.ts'
 import type { Membership } from '../../cluster/membership.ts'
+import type { LevelRaiser } from '../../cluster/raise-level.ts'
 import { GlynError } from '../../core/errors.ts'
+import { levelForRing } from '../../core/level.ts'
+import type { PlacementStrategy } from '../../core/placement.ts'
 import type { LocalStore } from '../../store/store.ts'
 
 const changeTimeoutMs = 10_000
@@ -20,6 +24,8 @@ export interface AdministrationNeeds {
   readonly state: () => ClusterState
   readonly settings: ClusterSettings
   readonly controller: Pick<ControllerLog, 'submit'>
+  readonly catchUp: CatchUp
+  readonly levelRaiser: Pick<LevelRaiser, 'raiseFor'>
   readonly store: LocalStore
   readonly membership: Pick<Membership, 'refusal' | 'keepCluster'>
   readonly leaving: Pick<Leaving, 'leave' | 'cancel'>
@@ -31,6 +37,16 @@ export function startAdministration(
   needs: AdministrationNeeds,
 ): Pick<NodeApi, 'keepCluster' | 'changeSettings' | 'removeMember' | 'leave' | 'cancelLeave'> {
   const { state, settings, controller, membership, leaving } = needs
+
+  async function choosePlacement(strategy: PlacementStrategy): Promise<void> {
+    const deadline = { timeoutMs: changeTimeoutMs }
+    await needs.catchUp(deadline)
+    // Confirming the default must not end a rollback.
+    if (strategy === 'hash' && state().level < levelForRing) return
+    await needs.levelRaiser.raiseFor(`placement=${strategy}`, levelForRing, deadline)
+    await controller.submit({ type: 'choose-placement', strategy }, deadline)
+  }
+
   return {
     async keepCluster() {
       if (membership.refusal() === null && readEarlierClusters(needs.store).type !== 'found')
@@ -42,11 +58,16 @@ export function startAdministration(
       await forgetEarlierClusters(needs.store)
     },
     async changeSettings(input) {
-      const changed = checkSharedSettings(input)
-      await controller.submit({ type: 'change-settings', settings: changed }, { timeoutMs: changeTimeoutMs })
+      const { placement, ...changed } = checkSharedSettings(input)
+      if (placement !== undefined) await choosePlacement(placement)
+      if (Object.keys(changed).length > 0)
+        await controller.submit(
+          { type: 'change-settings', settings: changed },
+          { timeoutMs: changeTimeoutMs },
+        )
       // The change is committed, but this node's copy of the log may get it a moment later.
       const { replicas, replaceAfterMs = replaceAfterMsDefault } = state().settings ?? settings
-      return { replicas, replaceAfterMs, ...changed }
+      return { replicas, replaceAfterMs, placement: placement ?? state().strategy, ...changed }
     },
     async removeMember(peerId) {
       const { nodes } = state()

@@ -75,6 +75,7 @@ export interface SimulationPlan {
   readonly nat?: boolean
   /** Whether code is reloaded during the faults. */
   readonly reloads?: boolean
+  readonly switchesPlacement?: boolean
   /** Whether wall clocks jump by seconds, hours and years under load. */
   readonly clockJumps: boolean
   /** Whether the nodes start on a release without global order, and are upgraded before the fault phase. */

@@ -10,6 +10,7 @@ import { forkedReaders, hasForkedReaders } from './forked-readers.ts'
 import { limitBandwidth } from './limit-bandwidth.ts'
 import { hashOrder } from './order-watch.ts'
 import { convergenceMsMax } from './phases.ts'
+import { startPlacementSwitches } from './placement-switches.ts'
 import { startProber } from './prober.ts'
 import { runRecovery } from './recovery.ts'
 import { runRemovalPhases } from './removal-phases.ts'
@@ -208,6 +209,15 @@ async function injectFaults(
         isOver: () => stage.isEnding,
       })
   const liftLimits = limitBandwidth(run, present())
+  if (plan.switchesPlacement === true)
+    startPlacementSwitches({
+      time,
+      trace,
+      violated,
+      dice: dice.apart('placement'),
+      nodes: ready,
+      isOver: () => stage.isEnding,
+    })
   nemesis.start()
   checks.database?.start()
   rollouts.start(plan.faultsMs)
