@@ -119,8 +119,7 @@ export const parts: readonly Part[] = [
     name: 'scale-out',
     isOptIn: true,
     obstacle: linuxIsMissing,
-    summary:
-      'costs and estimated capacity of 1, 3, 6 and 9 nodes, also --against (12 minutes for each checkout)',
+    summary: 'costs and estimated capacity of 1, 3, 6 and 9 nodes, also --against (about half an hour)',
   },
   {
     name: 'aged',

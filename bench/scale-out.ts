@@ -1,12 +1,16 @@
 // Estimates what more machines give, from the CPU time that a command costs the busiest node of a cluster on this machine.
-// One node takes turns with every size, as does the other checkout. README.md has the method and its limits.
-import { availableParallelism } from 'node:os'
+// One node runs beside every size, as does the other checkout. README.md has the method and its limits.
 import { join } from 'node:path'
 import { executable } from '../test/support/executable.ts'
 import { type Figure, inMicros, plain, type Row, row } from './report/figures.ts'
 import { createScope, runPart } from './run-part.ts'
 import { type Sample, type Summary, summarize } from './scale-out/estimate.ts'
-import { type MeasuredCluster, startMeasuredCluster, type Target } from './scale-out/measured-cluster.ts'
+import {
+  firstClockFactor,
+  type MeasuredCluster,
+  startMeasuredCluster,
+  type Target,
+} from './scale-out/measured-cluster.ts'
 import type { BenchSettings } from './settings.ts'
 
 const targetsOf = (size: number): readonly Target[] => (size === 1 ? ['leaders'] : ['leaders', 'any'])
@@ -14,20 +18,36 @@ const labelOf = (size: number, target: Target): string =>
   size === 1 ? '1 node' : `${size} nodes, to ${target === 'any' ? 'any node' : 'the leaders'}`
 
 /**
- * Compilers count calls, so each node gets the same number of commands. Returns how much slower the clusters run here than
- * on separate machines. Their clocks are slowed by that factor, or heartbeats and gossip would weigh too much.
+ * Loads all clusters at once and without a rest. They then share the machine's changes of speed, keep their compiled code,
+ * and save no gossip budget. Returns the samples of each target, by cluster.
  */
-async function warmUp(clusters: readonly MeasuredCluster[], size: number, commands: number): Promise<number> {
-  let factor = Math.max(1, (1.5 * size) / availableParallelism())
-  for (let count = 0; count < commands * Math.max(3, size) * clusters.length; )
-    for (const target of targetsOf(size))
-      for (const cluster of clusters) {
-        const sample = await cluster.sample(target, factor, { drains: false })
-        const { estimate, perSecond } = summarize([sample])
-        factor = Math.max(1, Math.sqrt((factor * estimate) / perSecond))
-        count += sample.count
-      }
-  return factor
+async function loadTogether(
+  clusters: readonly MeasuredCluster[],
+  size: number,
+  settings: BenchSettings,
+): Promise<ReadonlyMap<Target, readonly Sample[][]>> {
+  const nodes = clusters.reduce((sum, cluster) => sum + cluster.size, 0)
+  const durationMs = settings.durationMs * Math.max(2, nodes / 2)
+  // How much slower the nodes run here than on separate machines. Their clocks are slowed by that factor, or heartbeats
+  // and gossip would weigh too much.
+  let factor = firstClockFactor(nodes)
+  const sampleAll = (target: Target): Promise<Sample[]> =>
+    Promise.all(clusters.map(cluster => cluster.sample(target, factor, durationMs)))
+
+  // Compilers count calls, so the warm-up is a number of commands for each node.
+  for (let count = 0; count < settings.scaleOut.warmUpCommands * Math.max(3, size); )
+    for (const target of targetsOf(size)) {
+      const own = (await sampleAll(target)).slice(0, 1)
+      const { estimate, perSecond } = summarize(own)
+      factor = Math.max(1, Math.sqrt((factor * estimate) / perSecond))
+      count += own[0]?.count ?? 0
+    }
+
+  const runs = new Map(targetsOf(size).map(target => [target, clusters.map((): Sample[] => [])]))
+  for (const [target, samples] of runs)
+    for (let turn = 0; turn <= settings.samples; turn += 1)
+      for (const [index, sample] of (await sampleAll(target)).entries()) samples[index]?.push(sample)
+  return runs
 }
 
 const costsOf = ({ bytes, frames, syncs, busiestThreadMicros }: Summary): Record<string, Figure> => ({
@@ -56,31 +76,32 @@ function compare(size: number, target: Target, own: Summary, other: Summary): Ro
   ]
 }
 
-async function measureSize(
-  size: number,
-  [own, other]: readonly MeasuredCluster[],
-  single: MeasuredCluster,
-  settings: BenchSettings,
-): Promise<Row[]> {
-  const sides = [own, other].filter(side => side !== undefined)
-  const factor = await warmUp(sides, size, settings.scaleOut.warmUpCommands)
-  const runs = targetsOf(size).map(target => ({ target, samples: sides.map((): Sample[] => []) }))
-  const ofSingle: Sample[] = []
-  for (let turn = 0; turn <= settings.samples; turn += 1) {
-    const order = turn % 2 === 0 ? [...sides.entries()] : [...sides.entries()].reverse()
-    for (const { target, samples } of runs)
-      for (const [index, side] of order) samples[index]?.push(await side.sample(target, factor))
-    if (size > 1) ofSingle.push(await single.sample('leaders', 1))
-  }
-  return runs.flatMap(({ target, samples }) => {
-    const [ours, theirs] = samples.map(summarize)
-    if (ours === undefined) return []
-    const capacity = size === 1 ? 1 : ours.estimate / summarize(ofSingle).estimate
+interface Sides {
+  readonly own: MeasuredCluster
+  readonly other: MeasuredCluster | undefined
+  readonly ring: MeasuredCluster | undefined
+  readonly single: MeasuredCluster
+}
+
+async function measureSize({ own, other, ring, single }: Sides, settings: BenchSettings): Promise<Row[]> {
+  const { size } = own
+  const clusters = [...new Set([own, other, ring, single])].filter(cluster => cluster !== undefined)
+  const runs = await loadTogether(clusters, size, settings)
+  const rows = [...runs].flatMap(([target, samples]) => {
+    const of = (cluster: MeasuredCluster): Summary => summarize(samples[clusters.indexOf(cluster)] ?? [])
+    const rowOf = (cluster: MeasuredCluster, suffix: string): Row =>
+      row('scale-out', labelOf(size, target) + suffix, {
+        ...costsOf(of(cluster)),
+        'estimated capacity': plain(of(cluster).estimate / of(single).estimate),
+      })
     return [
-      row('scale-out', labelOf(size, target), { ...costsOf(ours), 'estimated capacity': plain(capacity) }),
-      ...(theirs === undefined ? [] : compare(size, target, ours, theirs)),
+      rowOf(own, ''),
+      ...(ring === undefined ? [] : [rowOf(ring, ', on a ring')]),
+      ...(other === undefined ? [] : compare(size, target, of(own), of(other))),
     ]
   })
+  for (const cluster of clusters) if (cluster !== single) await cluster.verify()
+  return rows
 }
 
 await runPart(async (settings, cleanUp) => {
@@ -92,17 +113,22 @@ await runPart(async (settings, cleanUp) => {
     const scope = createScope(cleanUp)
     const start = (name: string, program: string, ending = scope.cleanUp): Promise<MeasuredCluster> =>
       startMeasuredCluster(
-        { folder: join(settings.folder, `${name}${size}`), size, executable: program },
+        {
+          folder: join(settings.folder, `${name}${size}`),
+          size,
+          executable: program,
+          onRing: name === 'ring',
+        },
         settings,
         ending,
       )
     // The first size is one node, which stays.
     const own = await start('own', executable, single === undefined ? cleanUp : scope.cleanUp)
     single ??= own
-    const sides =
-      otherPackage === null ? [own] : [own, await start('other', join(otherPackage, 'bin/glyn-node.js'))]
-    rows.push(...(await measureSize(size, sides, single, settings)))
-    for (const side of sides) if (side !== single) await side.verify()
+    const other =
+      otherPackage === null ? undefined : await start('other', join(otherPackage, 'bin/glyn-node.js'))
+    const ring = size > 3 ? await start('ring', executable) : undefined
+    rows.push(...(await measureSize({ own, other, ring, single }, settings)))
     await scope.end()
   }
   await single?.verify()

@@ -11,6 +11,7 @@ import {
   clientOf,
   createConfig,
   partitions as defaultPartitions,
+  eventually,
   ledAsWanted,
   settled,
   startChildNode,
@@ -38,6 +39,7 @@ export interface ClusterOptions {
   /** File names in `config/queries`. */
   readonly queries: readonly string[]
   readonly partitions?: number
+  readonly onRing?: boolean
   readonly flags?: readonly string[]
   /** As for `startChildNode`. */
   readonly executable?: string
@@ -69,7 +71,14 @@ export const libraryBank = (node: Pick<NodeApi, 'execute' | 'loadAggregate' | 'l
 export async function startHttpCluster(
   folder: string,
   cleanUp: CleanUp,
-  { nodes: count, queries, partitions = defaultPartitions, flags = [], ...launch }: ClusterOptions,
+  {
+    nodes: count,
+    queries,
+    partitions = defaultPartitions,
+    flags = [],
+    onRing = false,
+    ...launch
+  }: ClusterOptions,
 ): Promise<HttpCluster> {
   const config = createConfig(folder)
   for (const file of queries)
@@ -89,6 +98,12 @@ export async function startHttpCluster(
   const nodes = [first, ...(await Promise.all(others))]
   const control = clientOf(first, cleanUp)
   await settled(control, Math.min(count, replicas))
+  if (onRing) {
+    await control.changeSettings({ placement: 'ring' })
+    await eventually('the ring', async () =>
+      (await control.placement()).strategy === 'ring' ? null : 'it is not applied',
+    )
+  }
   await ledAsWanted(control)
 
   // `connect` needs the permission `status` to find the leaders.

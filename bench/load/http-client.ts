@@ -17,7 +17,8 @@ interface Connection {
   waiting: PromiseWithResolvers<string> | null
 }
 
-const timeoutMs = 30_000
+/** The slowed nodes of the part `scale-out` need the longest. */
+const timeoutMs = 300_000
 const readBuffer = Buffer.alloc(64 * 1024)
 
 /** Returns null while the response is incomplete. `text` has one character per byte. */

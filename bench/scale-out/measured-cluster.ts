@@ -1,9 +1,9 @@
 // A cluster of real nodes with the bank, which reports what each of its nodes spends on a load.
 import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { connect } from 'node:net'
+import { availableParallelism, setPriority } from 'node:os'
 import { join } from 'node:path'
 import { json } from 'node:stream/consumers'
-import { setTimeout as sleep } from 'node:timers/promises'
 import { createSwarmKey } from '../../src/mesh/libp2p/swarm-key.ts'
 import { createDriver } from '../load/driver.ts'
 import { startHttpCluster } from '../load/glyn-bank.ts'
@@ -15,6 +15,12 @@ export type Target = 'leaders' | 'any'
 export type MeasuredCluster = Awaited<ReturnType<typeof startMeasuredCluster>>
 
 const inFlightPerNode = 64
+const nodeNiceness = 10
+
+const tasksOf = (node: ChildNode): readonly string[] => readdirSync(`/proc/${node.pid()}/task`)
+
+/** A guess for this many loaded nodes, which the warm-up corrects. */
+export const firstClockFactor = (size: number): number => Math.max(1, (1.5 * size) / availableParallelism())
 
 /** Also sets the node's clock factor. */
 async function costsOf(node: ChildNode, clockFactor: number): Promise<Costs> {
@@ -22,7 +28,7 @@ async function costsOf(node: ChildNode, clockFactor: number): Promise<Costs> {
   socket.write(String(clockFactor))
   const counts = (await json(socket)) as Pick<Costs, 'frames' | 'bytes'>
   const micros = { main: 0, store: 0, query: 0, other: 0 }
-  for (const task of readdirSync(`/proc/${node.pid()}/task`)) {
+  for (const task of tasksOf(node)) {
     const read = (file: string): string => readFileSync(`/proc/${node.pid()}/task/${task}/${file}`, 'utf8')
     const kind = Number(task) === node.pid() ? 'main' : (/store|query/.exec(read('comm'))?.[0] ?? 'other')
     micros[kind as keyof typeof micros] += Number.parseInt(read('schedstat'), 10) / 1000
@@ -35,7 +41,13 @@ export async function startMeasuredCluster(
     folder,
     size,
     executable,
-  }: { readonly folder: string; readonly size: number; readonly executable: string },
+    onRing,
+  }: {
+    readonly folder: string
+    readonly size: number
+    readonly executable: string
+    readonly onRing: boolean
+  },
   settings: BenchSettings,
   cleanUp: CleanUp,
 ) {
@@ -46,14 +58,18 @@ export async function startMeasuredCluster(
     nodes: size,
     queries: ['balance.ts'],
     executable,
-    flags: ['--secret-file', secretFile],
+    onRing,
+    // This timeout is not slowed, and would close idle connections between the samples.
+    flags: ['--secret-file', secretFile, '--http-keep-alive', '10m'],
     nodeFlags: ['--require', join(import.meta.dirname, 'probe.cjs')],
   })
   const measureAll = (clockFactor: number) => Promise.all(nodes.map(node => costsOf(node, clockFactor)))
-  const drainMs = (clockFactor: number): number => 200 + (size > 3 ? 600 : 300) * clockFactor
   const terms = async (): Promise<string> =>
     (await control.status()).partitions.map(({ term }) => term).join()
-  const termsAtStart = await terms()
+  // Real clients have machines of their own, and the load generator must not be the limit.
+  for (const node of nodes) for (const task of tasksOf(node)) setPriority(Number(task), nodeNiceness)
+  // At full speed, starved nodes would hold elections during the first load.
+  await measureAll(firstClockFactor(size))
   // A question would shrink the query's batches, so only the final check asks one.
   const { readModelTotals, ...unread } = bank
   const driver = createDriver(unread, settings)
@@ -69,20 +85,17 @@ export async function startMeasuredCluster(
   const accounts = { leaders, any: await openAccounts() }
 
   return {
-    /** With `drains`, the sample includes the work that the load has left: folds, the last gossip and the read models. */
-    async sample(target: Target, clockFactor: number, { drains = true } = {}): Promise<Sample> {
-      // The first load after a rest costs more.
-      if (drains) await driver.sample(accounts[target], inFlightPerNode * size, settings.warmUpMs)
-      if (drains) await sleep(drainMs(clockFactor))
+    size,
+    async sample(target: Target, clockFactor: number, durationMs: number): Promise<Sample> {
+      const termsBefore = await terms()
       const before = await measureAll(clockFactor)
-      const durationMs = settings.durationMs * Math.sqrt(size)
       const { count, seconds } = await driver.sample(accounts[target], inFlightPerNode * size, durationMs)
-      if (drains) await sleep(drainMs(clockFactor))
-      return { count, seconds, before, after: await measureAll(clockFactor) }
+      const after = await measureAll(clockFactor)
+      if ((await terms()) !== termsBefore)
+        process.stderr.write(`A leadership moved during a sample of ${size} nodes, which raises its costs.\n`)
+      return { count, seconds, before, after }
     },
     async verify(): Promise<void> {
-      if ((await terms()) !== termsAtStart)
-        process.stderr.write(`A leadership moved among ${size} nodes, which raises their costs.\n`)
       await measureAll(1)
       Object.assign(unread, { readModelTotals })
       await driver.verify()
