@@ -230,7 +230,11 @@ t.test('anonymous requests at ten times their bound fail no user, page or other 
   ]
   const served = ['accepted', 'accepted', 'accepted', 'page']
   // On a slow machine, early requests would count as stalled, and give their slots to later ones.
-  t.capture(HeldRequest.prototype, 'stalledMs', () => 0)
+  const { stalledMs } = HeldRequest.prototype
+  HeldRequest.prototype.stalledMs = () => 0
+  t.teardown(() => {
+    HeldRequest.prototype.stalledMs = stalledMs
+  })
   const flood = Array.from({ length: 640 }, () => hold('/flooded'))
   const answers = Promise.all(flood.map(({ answer }) => answer))
   t.same(await others(), served, 'while they arrive')
