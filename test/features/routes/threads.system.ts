@@ -210,7 +210,11 @@ t.test('anonymous requests at ten times their bound fail no user, page or other 
   const { node, ask, hold, status, until } = await start(
     t,
     {
-      'flooded.js': file('/flooded', send('(context.user ? context : context.asApplication)', "'acme/1'")),
+      'flooded.js': file(
+        '/flooded',
+        send('(context.user ? context : context.asApplication)', "'acme/1'"),
+        'timeoutMs: 120_000,',
+      ),
       'other.js': file('/other', send('context.asApplication', "'acme/2'")),
     },
     { users },
