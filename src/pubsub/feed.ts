@@ -384,6 +384,7 @@ export function createFeed(init: FeedInit): Feed {
 
   function scheduleWatchdog(): void {
     cancelWatchdog = clock.after(watchdogMs, () => {
+      recent.dropOutdated(headOf)
       watch()
       notifyAdvance()
       scheduleWatchdog()

@@ -1,5 +1,7 @@
 // A bounded cache of the latest contiguous entries that gossip delivered, for partitions without a local replica.
+// Only replicas apply removals, so it keeps no entry that a later one may have removed.
 import type { Entry } from '../raft/entry.ts'
+import { removingTypes } from '../store/removed-events.ts'
 
 /** The limits apply per partition. A reader that lags further fetches from a replica. */
 const entriesMax = 1000
@@ -10,17 +12,25 @@ interface Run {
   bytes: number
 }
 
+const removalMarkers: readonly Buffer[] = removingTypes.map(type => Buffer.from(type))
+
+/** Costs far less than decoding. If the name of such a type occurs in an event's data, a reader merely has to fetch. */
+function mayRemoveEvents({ payload }: Entry): boolean {
+  const bytes = Buffer.from(payload.buffer, payload.byteOffset, payload.length)
+  return removalMarkers.some(marker => bytes.includes(marker))
+}
+
 export class RecentEntries {
   readonly #runs = new Map<number, Run>()
 
-  /** Ignores known entries, and starts a new run after a gap. */
+  /** Ignores known entries, and starts a new run after a gap and at a removal. */
   add(partition: number, entries: readonly Entry[]): void {
     const run = this.#runs.get(partition) ?? { entries: [], bytes: 0 }
     this.#runs.set(partition, run)
     for (const entry of entries) {
       const last = run.entries.at(-1)
       if (last !== undefined && entry.index <= last.index) continue
-      if (last !== undefined && entry.index !== last.index + 1) {
+      if (last !== undefined && (entry.index !== last.index + 1 || mayRemoveEvents(entry))) {
         run.entries = []
         run.bytes = 0
       }
@@ -30,6 +40,12 @@ export class RecentEntries {
     while (run.entries.length > entriesMax || (run.bytes > bytesMax && run.entries.length > 1)) {
       run.bytes -= run.entries.shift()?.payload.length ?? 0
     }
+  }
+
+  /** Drops the runs that end before their partition's head, because gossip may have left out a removal. */
+  dropOutdated(headOf: (partition: number) => number): void {
+    for (const [partition, { entries }] of this.#runs)
+      if ((entries.at(-1)?.index ?? 0) < headOf(partition)) this.#runs.delete(partition)
   }
 
   /** Returns the entries that directly follow `afterIndex`. Empty if the first of them is not cached. */

@@ -157,7 +157,7 @@ t.test(
 
 t.test('the entries from gossip are bounded by number and size, and have no gap', async t => {
   const recent = new RecentEntries()
-  const add = (index, bytes = 1) => recent.add(1, [{ index, payload: { length: bytes } }])
+  const add = (index, bytes = 1) => recent.add(1, [{ index, payload: new Uint8Array(bytes) }])
   const countsAfter = (...indexes) => indexes.map(index => recent.after(1, index).length)
   for (let index = 1; index <= 1001; index += 1) add(index)
   add(500)
@@ -327,3 +327,19 @@ for (const isLocal of [true, false])
       t.same([staying.seen, leaving.seen, routed], [['0-1', '1-2'], [], [1, 2]])
     },
   )
+
+t.test('entries from gossip are dropped if later ones are missing, which may have removed them', async t => {
+  for (const [index, expected] of [
+    [1, []],
+    [2, ['b@1000']],
+  ]) {
+    const { clock, feed, calls } = withFeed()
+    feed.start()
+    feed.receive({ heads: [{ partition: 1, index }], groups: [{ partition: 1, entries: [entryAt(1)] }] })
+    await clock.advance(1000)
+    calls.length = 0
+    await feed.read(1, firstPage, { signal })
+    t.same(calls, expected)
+    feed.stop()
+  }
+})

@@ -93,3 +93,19 @@ t.test('an aggregate is deleted once every reader has handled its events', t =>
     t.same(await node.query('tills', 'all', {}), [{ id: 'b', events: 2 }], 'old and new agree')
   }),
 )
+
+t.test('a node without a replica no longer delivers the events of a deleted aggregate', t =>
+  onVirtualTime(t, async world => {
+    const node = await world.start('a', { aggregates: [till], partitions: 1 })
+    const reader = await world.start('b', { aggregates: [till], role: 'query' })
+    const pay = (id: string) => node.execute('till', id, { type: 'Pay', data: { by: 1 } })
+    await world.advance(2000)
+    const { token } = await pay('kept')
+    await pay('deleted')
+    t.match(await node.deleteAggregate('till', 'deleted'), { isDeleted: true })
+    await world.advance(200)
+
+    const events = await Array.fromAsync(reader.subscribe({ from: token, until: 'now' }))
+    t.match(events, [{ type: 'glyn.Removed' }])
+  }),
+)
