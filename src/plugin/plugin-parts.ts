@@ -1,6 +1,6 @@
 // The files that make up one version of a plugin, and so define its identity: the plugin itself, its relative imports,
 // and the project files that it imports by name (a package of the same repository, or an entry of `imports` in
-// package.json). Files in node_modules are not parts.
+// package.json). Its dependencies in node_modules are not parts.
 import { createHash } from 'node:crypto'
 import { basename, dirname, relative, sep } from 'node:path'
 

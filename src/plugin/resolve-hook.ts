@@ -54,13 +54,16 @@ export function installResolveHook(): void {
       if (requiring !== undefined && isProjectFile(resolved.url)) requiring.unscopedFile = resolved.url
       // Check the specifier too, because a symbolic link makes the resolved URL differ.
       if (!isImported && !pluginParts.has(specifier) && !pluginParts.has(resolved.url)) return resolved
-      if (!isProjectFile(resolved.url)) return resolved
       const isOwn = !isImported || (scope.ownFiles.has(fileURLToPath(parent)) && /^\.{0,2}\//.test(specifier))
+      // An application may be installed as a package, and its queries still need an identity and a copy of their code.
+      const isInstalledPart = isOwn && scope.recorder !== undefined && (!isImported || isInPackage(parent))
+      if (!isProjectFile(resolved.url) && !isInstalledPart) return resolved
       const known = formats.get(extname(new URL(resolved.url).pathname))
       // A package declares the format of its own files.
-      const format = isOwn ? known : known === resolved.format ? known : undefined
+      const hasImpliedFormat = isOwn && !isInPackage(resolved.url)
+      const format = hasImpliedFormat || known === resolved.format ? known : undefined
       if (format === undefined) scope.unscopedFile = resolved.url
-      if (isOwn && format === undefined) return resolved
+      if (hasImpliedFormat && format === undefined) return resolved
       if (isOwn) scope.ownFiles.add(fileURLToPath(resolved.url))
       if (format === undefined) {
         pluginParts.add(resolved.url)

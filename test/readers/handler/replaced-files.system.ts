@@ -100,21 +100,32 @@ t.test('a reload reads the file as it is now, under the same name only', async t
   t.strictSame([place.notes('mail'), place.notes('moved')], [['second'], []])
 })
 
-t.test('an application that is installed as a linked package does not count as replaced', async t => {
-  const place = createPlace(t)
-  const noted = JSON.stringify(join(place.folder, 'notes/mail'))
-  place.write({
-    'aggregates/order.mjs': order(inCents),
-    'handlers/mail.mjs': `import { appendFileSync } from 'node:fs'
-      export default { name: 'mail', handle: ({ data }) => appendFileSync(${noted}, JSON.stringify(data)) }`,
+for (const [how, folder, type] of [
+  ['a linked package', 'shop', 'module'],
+  ['a package', 'shop@1', 'module'],
+  ['a CommonJS package', 'shop@1', 'commonjs'],
+])
+  t.test(`an application that is installed as ${how} runs its readers`, async t => {
+    const place = createPlace(t)
+    const noted = JSON.stringify(join(place.folder, 'notes/mail'))
+    const exporting = type === 'module' ? 'export default' : 'module.exports ='
+    place.write({
+      'package.json': JSON.stringify({ type }),
+      'aggregates/order.js': order(inCents).replace('export default', exporting),
+      'handlers/mail.js': `${exporting} { name: 'mail',
+      handle: ({ data }) => process.getBuiltinModule('fs').appendFileSync(${noted}, JSON.stringify(data)) }`,
+      'queries/cents.js': `${exporting} { name: 'cents', init: db => db.exec('create table if not exists held (cents)'),
+      handle: (_, [{ data }], { db }) => void db.prepare('insert into held values (?)').run(data.cents),
+      answer: { all: db => db.prepare('select * from held').all() } }`,
+    })
+    const installed = (name: string): string => join(place.folder, 'node_modules', name)
+    mkdirSync(installed(''))
+    renameSync(join(place.folder, 'config'), installed('shop@1'))
+    symlinkSync(installed('shop@1'), installed('shop'))
+    const node = await place.start({ partitions: 1, configDirectory: installed(folder) })
+    await untilState(node, 'mail', 'running')
+    const { token } = await hold(node, 40)
+    await eventually(() => place.notes('mail').length > 0, 'the event is handled')
+    t.strictSame(place.notes('mail'), ['{"cents":40}'])
+    t.same(await node.query('cents', 'all', {}, { after: token, timeoutMs: 60_000 }), [{ cents: 40 }])
   })
-  const installed = (name: string): string => join(place.folder, 'node_modules', name)
-  mkdirSync(installed(''))
-  renameSync(join(place.folder, 'config'), installed('shop@1'))
-  symlinkSync(installed('shop@1'), installed('shop'))
-  const node = await place.start({ partitions: 1, configDirectory: installed('shop') })
-  await untilState(node, 'mail', 'running')
-  await hold(node, 40)
-  await eventually(() => place.notes('mail').length > 0, 'the event is handled')
-  t.strictSame(place.notes('mail'), ['{"cents":40}'])
-})
