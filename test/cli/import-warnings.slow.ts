@@ -104,6 +104,7 @@ t.test('a stray quote is named even if it leads to an error', async t => {
 t.test('text of several lines is no reason for a warning', async t => {
   const note = '"Ann Lee\nBuilding A, Room 12\n2026-01-05\nDear Bob, thanks"'
   t.strictSame(await warningsOf(`id,time,note,\nx,2026-01-05,${note}\n`), [])
+  t.strictSame(await warningsOf(`time,id,note\n2026-01-05,x,${note}\n`), [], 'a date alone is no row')
 })
 
 t.test('rows that lack cells are reported, once also if the file is searched for a format', async t => {

@@ -67,3 +67,10 @@ t.test('-h of every command fits 80 by 24, and points to --help', async t => {
     if (!path.includes(' ')) t.match(text, /Examples:\n( {2}#.*\n)* {2}\$ /, path)
   }
 })
+
+t.test('if no example fits the width, -h fills the screen with options', async t => {
+  const io = createMemoryIo('/', { env: {} })
+  await run(['send-command', '-h'], { ...io, executable: `/${'long/'.repeat(11)}glyn-node.js` })
+  t.notMatch(io.out(), 'Examples:')
+  t.ok(io.out().trimEnd().split('\n').length >= 22)
+})

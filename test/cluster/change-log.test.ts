@@ -2,6 +2,7 @@
 import t from 'tap'
 import { type ClusterView, createChangeLog } from '../../src/cluster/change-log.ts'
 import type { LogFields } from '../../src/core/log.ts'
+import { terminalHints } from '../../src/core/terminal-hints.ts'
 import { createManualClock } from '../mesh/manual-clock.ts'
 
 type Member = ClusterView['members'] extends ReadonlyMap<string, infer M> ? M : never
@@ -19,11 +20,12 @@ const view = (partial: Partial<ClusterView> = {}): ClusterView => ({
   ...partial,
 })
 
-function setUp(first: ClusterView = view()) {
+function setUp(first: ClusterView = view(), { hidesRoutine = false } = {}) {
   const clock = createManualClock()
   const lines: string[] = []
-  const tell = (level: string) => (_fields: LogFields, message: string) =>
-    void lines.push(`${level} ${message}`)
+  const tell = (level: string) => (fields: LogFields, message: string) => {
+    if (!(hidesRoutine && fields[terminalHints]?.isRoutine)) lines.push(`${level} ${message}`)
+  }
   const log = { debug: tell('debug'), info: tell('info'), warn: tell('warn'), error: tell('error') }
   let current = first
   const changes = createChangeLog({ clock, log, duties: 'replicas', view: () => current })
@@ -61,6 +63,14 @@ t.test('members: joined, lost, back, leaving, removed', async t => {
   ])
   const removed = member('d', { state: 'removed', isConnected: false })
   t.same(await told({ members: new Map([b, c, removed]) }), ['info cluster: d was removed permanently'])
+})
+
+t.test('only the first contact with a new member is routine', async t => {
+  const { told } = setUp(view({ members: new Map() }), { hidesRoutine: true })
+  const withContact = (isConnected: boolean) => told({ members: new Map([member('b', { isConnected })]) })
+  t.same(await withContact(true), ['info cluster: b has joined'])
+  await withContact(false)
+  t.match(await withContact(true), ['in contact with b again'])
 })
 
 t.test('the first node tells of the second', async t => {

@@ -1,4 +1,4 @@
-// The limits of cgroups of version 2 are read as the kernel's manual describes them. The files are imitated.
+// The limits of cgroups are read as the kernel's manual describes them. The files are imitated.
 import t from 'tap'
 import { countThrottles, readMemoryLimits } from '../../src/machine/control-groups.ts'
 import { measureMemory } from '../../src/machine/watch-machine.ts'
@@ -72,4 +72,16 @@ t.test("the throttling by a parent's CPU limit counts", async t => {
     ),
     7,
   )
+})
+
+t.test('version 1 has a folder for each controller, and Node.js reports its memory limit', async t => {
+  const files = {
+    '/proc/self/cgroup': '5:cpu,cpuacct:/glyn\n4:memory:/glyn\n0::/\n',
+    '/sys/fs/cgroup/cpu/glyn/cpu.stat': 'nr_throttled 7',
+    '/sys/fs/cgroup/memory/glyn/memory.stat': `rss 1\ntotal_rss ${mib(500)}`,
+  }
+  const read = (path: string) => files[path] ?? ''
+  t.capture(process, 'constrainedMemory', () => mib(512))
+  t.equal(countThrottles(read), 7)
+  t.strictSame(readMemoryLimits(read), [{ limitBytes: mib(512), usedBytes: mib(500), effect: 'kills' }])
 })

@@ -1,5 +1,7 @@
 // A node pauses between its turns only while it is saturated and has many commands in flight.
 import t from 'tap'
+import { createTurnPace } from '../../src/replication/turn-pace.ts'
+import { createManualClock } from '../mesh/manual-clock.ts'
 import { counter } from '../support/counter.ts'
 import { add, leaderOf, settle, startMember } from '../support/steering.ts'
 import { onVirtualTime } from '../support/virtual-cluster.ts'
@@ -42,3 +44,18 @@ t.test('a saturated node sends fewer frames, and any other node waits for nothin
     { engine: 'raft' },
   ),
 )
+
+t.test('an early turn joins a scheduled one, and keeps the gap of a saturated node', async t => {
+  const clock = { ...createManualClock(), utilization: () => 1 }
+  const turnsAtMs: number[] = []
+  const pace = createTurnPace({ clock, hasPeers: () => true, turn: () => turnsAtMs.push(clock.now()) })
+  pace.schedule()
+  pace.runEarly()
+  await clock.advance(10)
+  t.strictSame(turnsAtMs.splice(0), [0])
+  pace.proposed(64)
+  pace.runEarly()
+  pace.runEarly()
+  await clock.advance(10)
+  t.strictSame(turnsAtMs, [10, 16])
+})

@@ -40,6 +40,17 @@ t.test('the note names the earlier cluster, survives a restart, and ends with ke
   }),
 )
 
+t.test('a cluster that gets its archive later has no note', t =>
+  onVirtualTime(t, async world => {
+    await archiveOneCluster(world)
+    await world.start('new', { ...options, archive: undefined })
+    await world.stop('new')
+    const node = await world.start('new', options)
+    await world.advance(15_000)
+    t.strictSame(await notesOf(node), [])
+  }),
+)
+
 t.test('an unreachable archive delays only the note', t =>
   onVirtualTime(t, async world => {
     await archiveOneCluster(world)

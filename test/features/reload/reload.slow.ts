@@ -362,3 +362,30 @@ t.test('lagging queries and subscriptions get their events upcast by the reloade
   t.same(await got('paused'), [300, 400], 'paused')
   t.same((await idle.next()).value.data, { by: 4, cents: 400 }, 'subscription')
 })
+
+t.test('a version of a query that is being built starts over with reloaded upcasters', async t => {
+  const { node, write, told } = await startNode(t, true)
+  const query = (
+    field: string,
+  ): string => `export default { name: 'amounts', filter: { aggregateTypes: ['named'] },
+    init: db => db.exec('create table got (amount)'),
+    handle(_, [{ data }], { db }) {
+      if (data.${field} === undefined) throw new Error('it needs ${field}')
+      db.prepare('insert into got values (?)').run(data.${field})
+    },
+    answer: { first: db => db.prepare('select amount from got').pluck().get() ?? null } }`
+  const untilAnswer = (amount: number) =>
+    eventually(
+      async () => (await node.query('amounts', 'first', {}).catch(() => null)) === amount,
+      `it answers ${amount}`,
+    )
+  write('aggregates/named.ts', versioned(''))
+  await told('named: the new code is live')
+  await node.execute('named', 'n', { type: 'Add', data: { by: 3 } })
+  write('queries/amounts.ts', query('by'))
+  await untilAnswer(3)
+  write('queries/amounts.ts', query('cents'))
+  await told('it needs cents')
+  write('aggregates/named.ts', versioned(inCents))
+  await t.resolves(untilAnswer(300))
+})

@@ -1,5 +1,6 @@
 // How both kinds of cursors stop, pace themselves, and behave while a read or a call is in progress.
 import t from 'tap'
+import { silentLog } from '../../../src/core/log.ts'
 import { createConcurrentCursor } from '../../../src/readers/reactions/concurrent-cursor.ts'
 import { createCursor } from '../../../src/readers/reactions/cursor.ts'
 import { Halted } from '../../../src/readers/reactions/lane-turn.ts'
@@ -324,3 +325,18 @@ for (const [onError, message] of [
     t.match((await world.start()).logged, [message])
     t.type(world.cursor.status().lastError.stack, 'string')
   })
+
+test('the log has the stack of a final failure, but not of each retry', async (t, setUp) => {
+  const hasStack = {}
+  for (const onError of ['again', 'stop', 'park']) {
+    const write = fields => (hasStack[onError] = 'stack' in fields)
+    const world = setUp({
+      history: 'a',
+      onError,
+      environment: { log: { ...silentLog, warn: write, error: write } },
+    })
+    world.fail('a1')
+    await world.start()
+  }
+  t.strictSame(hasStack, { again: false, stop: true, park: true })
+})
