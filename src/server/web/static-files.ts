@@ -1,6 +1,6 @@
 // Serves the static folder: chooses the file for a request, and its headers. `@fastify/send` does ETags and ranges.
 import { once } from 'node:events'
-import type { OutgoingHttpHeaders } from 'node:http'
+import type { IncomingHttpHeaders, OutgoingHttpHeaders } from 'node:http'
 import { extname, join } from 'node:path'
 import send from '@fastify/send'
 import type { FastifyReply, FastifyRequest } from 'fastify'
@@ -53,8 +53,11 @@ export async function createStaticFiles(options: StaticFolder & { readonly log: 
       cacheControl: false,
       contentType: false,
       dotfiles: 'allow',
-      // Reproducible builds give all files one modification time, so a new page of the same size would keep its ETag.
-      onFile: (_path, stats) => void Object.assign(stats, { mtime: stats.ctime }),
+      onFile(_path, stats) {
+        // Reproducible builds give all files one modification time, so a new page of the same size would keep its ETag.
+        Object.assign(stats, { mtime: stats.ctime })
+        expireLaterDates(request.raw.headers, stats.ctime)
+      },
     })
     if (sent.type === 'error' && sent.statusCode === 500) throw sent.metadata.error
     const headers = reply.getHeaders() as OutgoingHttpHeaders
@@ -97,6 +100,19 @@ export async function createStaticFiles(options: StaticFolder & { readonly log: 
     } finally {
       transfers.release(reply)
     }
+  }
+}
+
+/**
+ * A rollback may bring back an older file, so a later date belongs to another version. `@fastify/send` would take it for
+ * current, and confirm a stale copy or continue a download with the bytes of this version.
+ */
+function expireLaterDates(headers: IncomingHttpHeaders, changed: Date): void {
+  const ofRange = headers.range === undefined ? [] : ['if-range', 'if-unmodified-since']
+  for (const name of ['if-modified-since', ...ofRange]) {
+    const value = String(headers[name])
+    const isEtag = value.includes('"')
+    if (!isEtag && Date.parse(value) > changed.getTime()) headers[name] = new Date(0).toUTCString()
   }
 }
 

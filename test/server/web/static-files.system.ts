@@ -151,3 +151,18 @@ t.test('a deployment may switch a link to a build with the same sizes and times'
   }, 'the new page is served')
   t.pass()
 })
+
+t.test('after a rollback, the date of the newer file validates neither a copy nor a range', async t => {
+  const { get } = await serve(t, 'HTTP/2')
+  const current = (await get('/'))['last-modified']
+  const newer = new Date(Date.parse(current) + 1000).toUTCString()
+  const range = 'bytes=4-'
+  t.has(await get('/', { 'if-modified-since': newer }), { status: 200, text: 'the page' })
+  t.has(await get('/', { range, 'if-range': newer }), { status: 200, text: 'the page' })
+  t.has(await get('/', { range, 'if-unmodified-since': newer }), { status: 412 })
+  t.has(await get('/', { 'if-unmodified-since': newer }), { status: 200 }, 'a whole file mixes nothing')
+  t.has(await get('/', { 'if-modified-since': current }), { status: 304 })
+  for (const name of ['if-range', 'if-unmodified-since'])
+    t.has(await get('/', { range, [name]: current }), { status: 206, text: 'page' }, name)
+  t.has(await get('/', { range, 'if-range': (await get('/')).etag }), { status: 206 })
+})
