@@ -19,6 +19,8 @@ export interface Gossip extends Pick<Mesh, 'publish' | 'subscribe' | 'subscriber
    * it noticed them.
    */
   addPeer(peerId: string): void
+  /** Reopens the stream to each peer whose own stream is open. A listener with a stock library cannot ask for that. */
+  reopenStreams(): void
   /** Call this when a peer disconnects. gossipsub itself removes only the peers that identify introduced. */
   removePeer(peerId: string): void
   /** Whether streams to and from the peer are open, and the peer has announced its topics. */
@@ -34,10 +36,11 @@ export interface GossipInit {
 
 /** Per-peer members of the gossipsub class that its public interface omits. */
 interface Internals {
-  readonly streamsInbound: ReadonlyMap<string, { readonly rawStream: Stream }>
+  readonly streamsInbound: ReadonlyMap<string, { readonly rawStream: Stream; readonly source: unknown }>
   readonly streamsOutbound: Map<string, { readonly rawStream: Stream }>
   onPeerConnected(peerId: PeerId, connection: Connection): void
   onPeerDisconnected(peerId: PeerId): void
+  pipePeerReadStream(peerId: PeerId, source: AsyncIterable<unknown>): Promise<void>
   sendRpc(
     peerId: string,
     rpc: { readonly subscriptions: readonly unknown[]; readonly messages?: unknown },
@@ -69,11 +72,13 @@ export function createGossip({ libp2p, scope, mode, isAllowed }: GossipInit): Go
     streamsOutbound: 'object',
     onPeerConnected: 'function',
     onPeerDisconnected: 'function',
+    pipePeerReadStream: 'function',
     sendRpc: 'function',
     sendRpcInBatch: 'function',
     forwardMessage: 'function',
   })
   skipSlowPeers(internals)
+  ignoreErrorsOfReplacedStreams(internals)
   forwardSparingly(internals, ({ topic, data }) =>
     planForwarding(
       libp2p.peerId.toString(),
@@ -123,6 +128,16 @@ export function createGossip({ libp2p, scope, mode, isAllowed }: GossipInit): Go
       const connection = libp2p.getConnections(id).find(one => one.status === 'open')
       if (connection !== undefined) internals.onPeerConnected(id, connection)
     },
+    reopenStreams: () => {
+      for (const [peerId, { rawStream }] of streamsInbound) {
+        if (rawStream.status !== 'open' || streamsOutbound.get(peerId)?.rawStream.status === 'open') continue
+        streamsOutbound.delete(peerId)
+        const id = peerIdFromString(peerId)
+        // The other connections of a restarted peer are dead.
+        const connection = libp2p.getConnections(id).find(({ streams }) => streams.includes(rawStream))
+        if (connection !== undefined) internals.onPeerConnected(id, connection)
+      }
+    },
     removePeer: peerId => {
       internals.onPeerDisconnected(peerIdFromString(peerId))
     },
@@ -147,6 +162,20 @@ function skipSlowPeers(internals: Internals): void {
     for (const peerId of peerIds) if (!hasRoom(peerId)) peerIds.delete(peerId)
     sendRpcInBatch.call(internals, peerIds, rpc)
   }
+}
+
+/** When the old connection of a restarted peer fails, gossipsub would forget the subscriptions from its new one. */
+function ignoreErrorsOfReplacedStreams(internals: Internals): void {
+  const { pipePeerReadStream } = internals
+  async function* read(peerId: PeerId, source: AsyncIterable<unknown>): AsyncIterable<unknown> {
+    try {
+      yield* source
+    } catch (error) {
+      if (internals.streamsInbound.get(peerId.toString())?.source === source) throw error
+    }
+  }
+  internals.pipePeerReadStream = (peerId, source) =>
+    pipePeerReadStream.call(internals, peerId, read(peerId, source))
 }
 
 /** gossipsub would forward a message to its whole mesh, although the author has flooded it already. */
@@ -175,11 +204,12 @@ interface GossipWatchdog {
 
 interface GossipWatchdogInit {
   readonly clock: Clock
-  /** The connected members. Other peers, such as clients, need no gossip. */
+  /** The connected members. Other peers, such as clients, need no gossip, and are never disconnected. */
   readonly peers: () => readonly string[]
   readonly isHealthy: (peerId: string) => boolean
   /** Reopens the outbound stream. The peer's watchdog repairs the other direction. */
   readonly repair: (peerId: string) => void
+  readonly reopenStreams: Gossip['reopenStreams']
   readonly hangUp: (peerId: string, reason: string) => void
 }
 
@@ -209,6 +239,7 @@ export function createGossipWatchdog(init: GossipWatchdogInit): GossipWatchdog {
       } else hangUp(peerId, `its gossip stream was missing for ${failedChecksMax * checkIntervalMs} ms`)
     }
     failedChecks = next
+    init.reopenStreams()
   }
 
   return {

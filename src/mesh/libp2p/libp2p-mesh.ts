@@ -189,6 +189,7 @@ async function assembleMesh(init: Libp2pMeshInit): Promise<Libp2pMesh> {
     peers: () => (mode === 'client' ? [] : connectedMembers()),
     isHealthy: gossip.isHealthy,
     repair: gossip.addPeer,
+    reopenStreams: gossip.reopenStreams,
     hangUp,
   })
 
