@@ -98,3 +98,22 @@ t.test('the address that answers is remembered, unless the dialer already knows 
   await clock.advance(10_000)
   t.strictSame(Object.fromEntries(worked), { known: 'earlier', new: '2' })
 })
+
+t.test('the reported error is not that of the loopback address, which leads to this node', async t => {
+  const clock = createManualClock()
+  const addresses = ['/ip4/127.0.0.1/tcp/4001', '/ip6/::1/tcp/4001', '/ip4/10.0.0.5/tcp/4001']
+  const check = createReachCheck({
+    clock,
+    wiring: {
+      isUp: () => true,
+      relayOf: () => undefined,
+      dialledAt: () => [],
+      probe: (_peerId, address) => Promise.reject(new Error(`${address} failed`)),
+    },
+    dialer: { members: () => [{ peerId: 'hidden', addresses }], remember() {}, workedAt: () => undefined },
+  })
+  check.start()
+  t.teardown(check.stop)
+  await clock.advance(25_000)
+  t.equal(check.dialErrorOf('hidden')?.message, '/ip4/10.0.0.5/tcp/4001 failed')
+})

@@ -4,12 +4,11 @@ import type { Cancel, Clock, Random } from '../../core/clock.ts'
 import { GlynError, messageOf } from '../../core/errors.ts'
 import type { Log } from '../../core/log.ts'
 import { backoffMs, withDeadline } from '../../time/waiting.ts'
-import { isLoopbackAddress } from '../listen-address.ts'
 import type { DialError, Mesh, PeerAddress } from '../mesh.ts'
 import { connectPeer } from './connect-peer.ts'
 import { toDialError } from './dial-error.ts'
 import { secretAdvice } from './secret-advice.ts'
-import { isDirect, type Wiring, withoutPeerId } from './wiring.ts'
+import { inDialOrder, isDirect, type Wiring, withoutPeerId } from './wiring.ts'
 
 export interface RedialInit {
   /** The backoff after the first failure, which doubles with each further one. Defaults to 250. */
@@ -105,11 +104,9 @@ export function createMemberDialer(init: MemberDialerInit): MemberDialer {
     worked.set(peerId, withoutPeerId(address))
   }
 
-  /** The address that worked comes first. Loopback comes last, because on another machine it leads to this node. */
+  /** The address that worked comes first. */
   function addressesOf({ peerId, addresses }: PeerAddress): readonly string[] {
-    const announced = addresses
-      .map(withoutPeerId)
-      .toSorted((a, b) => Number(isLoopbackAddress(a)) - Number(isLoopbackAddress(b)))
+    const announced = inDialOrder(addresses)
     const last = worked.get(peerId)
     return [...new Set(last === undefined ? announced : [last, ...announced])]
   }

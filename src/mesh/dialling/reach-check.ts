@@ -7,7 +7,7 @@ import type { DialError, Mesh } from '../mesh.ts'
 import { toDialError } from './dial-error.ts'
 import type { MemberDialer } from './member-dialer.ts'
 import { raceAddresses } from './race-addresses.ts'
-import { isDirect, type Wiring, withoutPeerId } from './wiring.ts'
+import { inDialOrder, isDirect, type Wiring } from './wiring.ts'
 
 const checkIntervalMs = 10_000
 const silentMs = 500
@@ -62,7 +62,7 @@ export function createReachCheck(init: {
   async function check(peerId: string, addresses: readonly string[]): Promise<void> {
     const verdict = verdicts.get(peerId) ?? { failures: 0, unannounced: undefined, isChecking: false }
     verdicts.set(peerId, verdict)
-    const announced = addresses.map(withoutPeerId)
+    const announced = inDialOrder(addresses)
     const dialled = wiring.dialledAt(peerId)
     if (dialled.some(address => announced.includes(address))) verdict.failures = null
     const { failures } = verdict

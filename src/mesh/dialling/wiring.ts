@@ -1,5 +1,6 @@
 // What the files of this folder need from an adapter of the mesh. They decide when and where to connect, and the adapter
 // does it.
+import { isLoopbackAddress } from '../listen-address.ts'
 
 export interface DialOptions {
   readonly signal: AbortSignal
@@ -43,3 +44,7 @@ export const isDirect = (wiring: Pick<Wiring, 'isUp' | 'relayOf'>, peerId: strin
   wiring.isUp(peerId) && wiring.relayOf(peerId) === undefined
 
 export const withoutPeerId = (address: string): string => address.replace(/\/p2p\/[^/]+$/, '')
+
+/** Loopback comes last, because on another machine it leads to this node, and its error would hide the real one. */
+export const inDialOrder = (announced: readonly string[]): readonly string[] =>
+  announced.map(withoutPeerId).toSorted((a, b) => Number(isLoopbackAddress(a)) - Number(isLoopbackAddress(b)))
