@@ -2,14 +2,15 @@ import Sqlite from 'better-sqlite3'
 import t from 'tap'
 import { cachePrepare } from '../../../src/readers/query/thread/cached-prepare.ts'
 
-t.test('the same text is the same statement, unless that could be seen', async t => {
+t.test('the same text is compiled once, unless that could be seen', async t => {
   const db = new Sqlite(':memory:')
   t.teardown(() => void db.close())
+  const compiled = t.capture(db, 'prepare', db.prepare)
   cachePrepare(db)
   db.exec('create table a (n integer)')
   const insert = (): Sqlite.Statement => db.prepare('insert into a values (?)')
-  t.equal(insert(), insert())
   for (const n of [1, 2, 3]) insert().run(n)
+  t.equal(compiled().length, 1)
 
   const select = (): Sqlite.Statement => db.prepare('select n from a order by n')
   t.strictSame(select().pluck().all(), [1, 2, 3])
@@ -34,4 +35,19 @@ t.test('the same text is the same statement, unless that could be seen', async t
   db.exec('alter table a add column m')
   t.strictSame(db.prepare('select * from a').get(), { n: 1n, m: null })
   t.throws(() => db.prepare('nonsense'), { code: 'SQLITE_ERROR' })
+})
+
+t.test('statements with the same text do not affect each other', async t => {
+  const db = new Sqlite(':memory:')
+  t.teardown(() => void db.close())
+  cachePrepare(db)
+  const sql = 'select ? as name'
+  const [kept, plucked, ann, bob, outer] = Array.from({ length: 5 }, () => db.prepare(sql))
+  t.equal(plucked.pluck(), plucked)
+  t.strictSame([plucked.get('ann'), kept.get('ann')], ['ann', { name: 'ann' }])
+  ann.bind('ann')
+  bob.bind('bob')
+  t.strictSame([ann.get(), bob.get()], [{ name: 'ann' }, { name: 'bob' }])
+  for (const row of outer.iterate('ann')) t.strictSame(kept.all('ann'), [row])
+  t.strictSame([kept.source, kept.reader, kept.busy, kept.columns()[0].name], [sql, true, false, 'name'])
 })
