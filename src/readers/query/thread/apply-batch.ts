@@ -95,7 +95,8 @@ export function applyInTurn(run: FullRun, batches: readonly Batch[]): AppliedInT
     if (run.leavesOpen !== true) transaction.commit()
   } catch (error) {
     transaction.rollback()
-    return { reached: new Map(), failure: failureOf(error), lastPartition }
+    // A deferred constraint fails only at the commit, which does not reveal the entry.
+    return afterLostTransaction(run, batches, { failure: failureOf(error), lastPartition })
   }
   for (const [partition, index] of reached) model.positions.set(partition, index)
   return { reached, failure, lastPartition }
