@@ -92,3 +92,18 @@ t.test('only the event that rolls back its batch is parked', t =>
     t.equal(await node.query('visits', 'count', {}, { after: 'now' }), 3)
   }),
 )
+
+for (const [name, writeLater] of [
+  ['an async helper', db => Promise.resolve().then(() => db.prepare(insert).run())],
+  // biome-ignore lint/suspicious/noThenProperty: a query builder executes when it is awaited
+  ['a query builder', db => ({ then: resolve => resolve(db.exec(insert)) })],
+])
+  t.test(`${name} that a handler returns cannot write after the rollback`, async t => {
+    const handle = (_id, _events, { db }) => writeLater(db)
+    const onMessage = (_message, { db }) => writeLater(db)
+    const { send, route, reports, seen } = await openRunner(t, { query: { init, handle, onMessage } })
+    await send(heads(route(1)), { type: 'message', id: 1, message: '{"id":"m","publisher":"a"}' })
+    for (const type of ['failed', 'message-done'])
+      t.match(reports(type), [{ error: { message: /returned a promise/ } }])
+    t.equal(count(seen.databases.at(-1)), 0)
+  })

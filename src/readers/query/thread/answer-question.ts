@@ -4,6 +4,7 @@ import { splitFixed } from '../../../core/fixed-parameters.ts'
 import { toJsonSchema } from '../../../core/json-schema.ts'
 import { schemaIssues } from '../../../core/schema-issues.ts'
 import type { NormalQuery, QueryQuestion } from '../define-query.ts'
+import { explainMismatch } from './full-text-mismatch.ts'
 import type { ReadModel } from './read-model.ts'
 
 /**
@@ -35,7 +36,11 @@ export async function answerQuestion(
   const open = model()
   if (open === undefined) throw new Error('the read model is closed')
   const answer = typeof found === 'function' ? found : found.answer.bind(found)
-  return JSON.stringify(await open.readOnly(() => answer(open.db, checked as never))) ?? 'null'
+  try {
+    return JSON.stringify(await open.readOnly(() => answer(open.db, checked as never))) ?? 'null'
+  } catch (error) {
+    throw explainMismatch(open.db, error)
+  }
 }
 
 /** Describes the questions of a query as plain data that can be sent to another thread. */

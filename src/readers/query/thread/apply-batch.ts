@@ -271,8 +271,6 @@ export function callHandle(
     query.definition?.handle(group.aggregate.id, group.events, { db: model.db }),
   )
   if (typeof result === 'object' && result !== null && 'then' in result) {
-    // Prevent an unhandled rejection. The query fails anyway for returning a promise.
-    Promise.resolve(result).catch(() => undefined)
     throw new Error(`query ${query.name}: handle returned a promise; it must be synchronous`)
   }
   if (!model.db.inTransaction) {

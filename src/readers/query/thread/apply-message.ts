@@ -28,8 +28,6 @@ export function applyMessage(
     forget.run(Number(lastInsertRowid) - rememberedMax)
     const result = model.withinTransaction(() => definition.onMessage?.(message, { db }))
     if (typeof result === 'object' && result !== null && 'then' in result) {
-      // Prevent an unhandled rejection. The message fails anyway, because the handler returned a promise.
-      Promise.resolve(result).catch(() => undefined)
       throw new Error('onMessage returned a promise; it must be synchronous')
     }
     if (!db.inTransaction) throw new Error('onMessage ended the transaction; it must not commit or roll back')

@@ -1,6 +1,11 @@
 // Keeps a query's writes inside the transaction that stores its checkpoint. A write that is committed without the
 // checkpoint would be repeated with every retry.
+import { AsyncLocalStorage } from 'node:async_hooks'
 import type { Database } from 'better-sqlite3'
+import { explainMismatch } from './full-text-mismatch.ts'
+
+/** The call to which the running code belongs. `refused` is its connection, once it has returned a promise. */
+const calls = new AsyncLocalStorage<{ refused?: Database }>()
 
 const quotedOrComment = /'[^']*'|"[^"]*"|`[^`]*`|\[[^\]]*\]|--[^\n]*|\/\*.*?\*\//gs
 const trigger = /\bcreate\s+(?:temp\w*\s+)?trigger\b.*?;\s*end\b/gis
@@ -21,6 +26,8 @@ export function guardTransaction(db: Database): TransactionGuard {
   const iterators: Iterator<unknown>[] = []
 
   function guarded<Result>(isEnding: boolean, execute: () => Result): Result {
+    if (!isEntered && calls.getStore()?.refused === db)
+      throw new Error('a query wrote after its transaction; handle and onMessage must be synchronous')
     if (!isEntered) return execute()
     if (rolledBack !== undefined) throw rolledBack
     if (isEnding)
@@ -63,10 +70,16 @@ export function guardTransaction(db: Database): TransactionGuard {
   return call => {
     isEntered = true
     try {
-      const result = call()
-      // The caller refuses a promise, and must handle its rejection.
-      if (rolledBack !== undefined && !(result instanceof Promise)) throw rolledBack
+      const state: { refused?: Database } = {}
+      const result = calls.run(state, call)
+      if (typeof result === 'object' && result !== null && 'then' in result) {
+        // The caller refuses a promise, but its code continues. A query builder even begins to execute in `then`.
+        state.refused = db
+        calls.run(state, () => Promise.resolve(result).catch(() => undefined))
+      } else if (rolledBack !== undefined) throw rolledBack
       return result
+    } catch (error) {
+      throw explainMismatch(db, error)
     } finally {
       isEntered = false
       rolledBack = undefined
