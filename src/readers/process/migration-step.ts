@@ -3,6 +3,7 @@ import { isPromise } from '../../core/check-definition.ts'
 import { fullMessage } from '../../core/errors.ts'
 import { toJson } from '../../core/json.ts'
 import { limits } from '../../core/limits.ts'
+import { copyState } from '../../core/own-state.ts'
 import { errorLocationOf } from '../../core/upcast.ts'
 import { type ProcessMigration, versionOf } from './define-migrations.ts'
 import type { AnyProcess } from './define-process.ts'
@@ -20,8 +21,12 @@ export function refuseNewerInstance(process: AnyProcess, instance: InstanceState
 }
 
 /** Returns the state that the code sees. A snapshot may hold the `emptyState` of other code. */
-export const stateOf = (process: AnyProcess, { state, hasEmptyState }: InstanceState): unknown =>
-  hasEmptyState === true ? process.emptyState : state
+export function stateOf({ emptyState }: AnyProcess, { state, hasEmptyState }: InstanceState): unknown {
+  // `givenProcess` passes the frozen original, so that it can report a mutation.
+  if (hasEmptyState !== true || (state === emptyState && Object.isFrozen(state))) return state
+  // The code may mutate its state, and all instances share `emptyState`.
+  return copyState(emptyState, true)
+}
 
 /** Whether the instance needs a migration. A new instance starts at the current version, and so does a restarted one. */
 export const isOutdated = (process: AnyProcess, instance: InstanceState): boolean =>
