@@ -160,7 +160,7 @@ const checkDroppedTimers = ({ reactions }: StatusSources): Finding[] =>
         id: `${name} dropped`,
         subject: { kind: 'process', name, hasFailures: false },
         what: `process ${name} dropped ${dropped} the one of ${instance} for ${dueAt}`,
-        todo: "if it is a deadline, send its command yourself and add late: 'forever' to the timer. If dropping is intended, add late: '0s'",
+        todo: "if it is a deadline, send its command yourself and add late: 'forever' to the timer. If dropping is intended, add late: '0s'. If a catchUp schedule was changed, send the commands that it owed from that date",
       },
     ]
   })

@@ -37,7 +37,7 @@ export interface Reacted {
   readonly sends?: readonly Pick<Send, 'aggregate' | 'command'>[]
   /** The timers set in this step. */
   readonly timers?: readonly StoredTimer[]
-  /** Past dates for which no timer was set, in ISO 8601. */
+  /** Past dates for which no timer was set, in ISO 8601. A replaced schedule has only its first lost date here. */
   readonly over?: readonly string[]
   /** The dates in `over` that exceeded a limit which the process chose. Earlier releases omit it. */
   readonly overLimit?: readonly string[]

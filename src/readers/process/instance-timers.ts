@@ -74,6 +74,10 @@ interface TimerStep extends TimerChanges {
 
 /** If two leaders' clocks differ by more, one of them was wrong. */
 const clocksApartMsMax = 3_600_000
+/** The space in one step for the owed occurrences of a replaced schedule. */
+const owedBytesMax = 64 * 1024
+/** Each firing copies all timers of its instance. */
+const owedMax = 100
 
 export const storedSend = ({ aggregate, command }: Send): StoredSend => ({ aggregate, command })
 
@@ -89,14 +93,22 @@ export function setTimers(
   firedMs?: number,
 ): TimerChanges {
   const isOver = ({ moment }: After): boolean => moment !== undefined && moment.atMs + moment.lateMs < timeMs
+  const lost: string[] = []
   const timers = actions.timers.flatMap((action, ordinal) => {
     if (isOver(action)) return []
     // User-defined names cannot have this form, so there are no collisions.
-    const name = action.name ?? `#${instance.sequence + 1}.${ordinal}`
+    const generatedName = `#${instance.sequence + 1}.${ordinal}`
+    const name = action.name ?? generatedName
     const isKept = action.keep === true && !actions.cancelled.includes(name)
-    const running = timerNamed(instance.timers, name)?.every
+    const earlier = timerNamed(instance.timers, name)
+    const running = earlier?.every
     const due = dueOf(action, timeMs, isKept ? running : undefined, running && firedMs)
-    return { name, ...due, ...bodyOf(action, timeMs, event) }
+    const timer = { name, ...due, ...bodyOf(action, timeMs, event) }
+    if (!isKept || !earlier || !running?.catchUp || !action.every) return timer
+    if (isSameSchedule(running.schedule, action.every)) return timer
+    const owed = owedTimers(earlier, running, startOf(action, timeMs, firedMs), timeMs)
+    if (owed.lostFromMs !== undefined) lost.push(new Date(owed.lostFromMs).toISOString())
+    return [...owed.timers.map((one, index) => ({ name: `${generatedName}.${index}`, ...one })), timer]
   })
   const dropped = actions.timers.filter(isOver)
   // A new date replaces the earlier timer, even if the date has passed.
@@ -109,9 +121,32 @@ export function setTimers(
   return {
     ...(timers.length === 0 ? {} : { timers }),
     ...(cancelled.length === 0 ? {} : { cancelled }),
-    ...(dropped.length === 0 ? {} : { over: dropped.map(dateOf) }),
+    ...(dropped.length + lost.length === 0 ? {} : { over: [...dropped.map(dateOf), ...lost] }),
     ...(overLimit.length === 0 ? {} : { overLimit: overLimit.map(dateOf) }),
   }
+}
+
+/**
+ * Returns single timers, which every release can fire, for the occurrences that a schedule missed until another timing
+ * replaced it. `again()` cannot be kept that way, because `react` recognises its timer by the name.
+ */
+function owedTimers(
+  { sends, again, skip }: TimerBody,
+  { schedule, turnMs }: Repeated,
+  replacedMs: number,
+  timeMs: number,
+): { readonly timers: readonly Omit<StoredTimer, 'name'>[]; readonly lostFromMs?: number } {
+  const timers: Omit<StoredTimer, 'name'>[] = []
+  const earliestMs = timeMs - (skip?.afterMs ?? Infinity)
+  let dueMs = turnMs < earliestMs ? nextOccurrence(schedule, earliestMs - 1, turnMs) : turnMs
+  for (let bytes = 0; dueMs <= Math.min(replacedMs, timeMs); dueMs = nextOccurrence(schedule, dueMs, dueMs)) {
+    const timer = { sends, ...dueAt(dueMs, timeMs), ...(skip && { skip: { ...skip, dueMs } }) }
+    bytes += Buffer.byteLength(JSON.stringify(timer))
+    if (again !== undefined || bytes > owedBytesMax || timers.length === owedMax)
+      return { timers, lostFromMs: dueMs }
+    timers.push(timer)
+  }
+  return { timers }
 }
 
 type Due = Pick<StoredTimer, 'delayMs' | 'dated' | 'pastMs' | 'every'>

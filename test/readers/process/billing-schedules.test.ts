@@ -211,6 +211,57 @@ t.test('a backlog of occurrences starves no other timer, and cancel drops the re
   }),
 )
 
+/** Changes the interval of a schedule to ten hours, during a pause of three and a half. */
+async function changeDuringPause(world: World, old: (since: EventEnvelope) => ProcessAction) {
+  const options = optionsWith(since => [
+    since.sequence === 1 ? old(since) : every('10h', tick('new'), { name: 'bill', catchUp: true, since }),
+  ])
+  const first = await world.start('a', options)
+  await add(first, 'input')
+  await world.advance(1000)
+  await first.processes.pause('plan')
+  const node = await restartAfter(world, 3.5, options)
+  await add(node, 'input')
+  await node.processes.resume('plan')
+  await world.advance(5000)
+  const startMs = Date.parse((await eventsAt(node, 'input'))[0]?.time ?? '')
+  const { droppedTimers, timers } = (await reactionOf(node, 'plan')) ?? {}
+  return {
+    billedSeconds: (await datesOf(node, 'old')).map(ms => (ms - startMs) / 1000),
+    droppedFromSecond: droppedTimers && (Date.parse(droppedTimers.dueAt) - startMs) / 1000,
+    timers,
+  }
+}
+
+for (const [what, sends, options, billedSeconds, droppedFromSecond] of [
+  ['sends the owed occurrences with their old commands', tick('old'), {}, [3600, 7200, 10_800], undefined],
+  ['owes only the occurrences within skipAfter', tick('old'), { skipAfter: '2h' }, [7200, 10_800], undefined],
+  ['owes nothing without catchUp', tick('old'), { catchUp: false }, [], undefined],
+  ['reports the lost occurrences of again()', again(), {}, [], 3600],
+] as const) {
+  t.test(`a schedule whose timing changes ${what}`, t =>
+    onVirtualTime(t, async world => {
+      const result = await changeDuringPause(world, since =>
+        every('1h', sends, { name: 'bill', catchUp: true, since, ...options }),
+      )
+      t.same(result, { billedSeconds, droppedFromSecond, timers: 1 })
+    }),
+  )
+}
+
+t.test('a schedule whose timing changes reports the part of a backlog that exceeds one step', t =>
+  onVirtualTime(t, async world => {
+    const result = await changeDuringPause(world, since =>
+      every('10s', send('counter', 'old', { type: 'Add', data: { by: 1, note: 'x'.repeat(20_000) } }), {
+        name: 'bill',
+        catchUp: true,
+        since,
+      }),
+    )
+    t.same(result, { billedSeconds: [10, 20, 30], droppedFromSecond: 40, timers: 1 })
+  }),
+)
+
 for (const [feature, options] of [
   ['catchUp', { catchUp: true }],
   ['on: [31]', { on: [31] }],
