@@ -144,6 +144,8 @@ const causesReadMax = 10_000
 const shownPerEnd = 4
 /** Stored reasons are truncated, so a long wrapper must leave space for its cause. */
 const wrapperCharactersMax = 1000
+/** A message may quote a whole response, but must fit into a command, a status and a log line. */
+const rootCharactersMax = 32_000
 /** The limit on the members of aggregate errors that one message shows. */
 const membersMax = 10
 
@@ -201,7 +203,7 @@ function joinCauses(texts: readonly string[]): string {
   for (const [index, text] of shown.entries()) {
     // Many wrappers repeat the message of their cause.
     if (parts.some(part => quotes(part, text))) continue
-    parts.push(index === shown.length - 1 ? text : truncate(text, wrapperCharactersMax))
+    parts.push(truncate(text, index === shown.length - 1 ? rootCharactersMax : wrapperCharactersMax))
   }
   return parts.join(': ')
 }
