@@ -1,6 +1,7 @@
 // Sends the commands of a recorded step. Each has an id derived from the step and a stored outcome, so sending a step
 // again changes nothing. A rejection goes to `rejected` or on the list of refused commands, and is never only logged.
 import { aggregateName } from '../../core/aggregate-name.ts'
+import { runningTime } from '../../core/clock.ts'
 import type { AggregateKey } from '../../core/command.ts'
 import { hasCode } from '../../core/errors.ts'
 import { locatedMessage } from '../../core/located-message.ts'
@@ -115,7 +116,7 @@ async function sendOne(context: SendContext, sending: Sending, skipsCache: boole
 
 /** Records a failure, and returns whether the aggregate or its whole type has been failing for long enough. */
 function isBroken({ environment, brokenSince }: SendContext, aggregate: AggregateKey): boolean {
-  const nowMs = environment.clock.now()
+  const nowMs = runningTime(environment.clock)
   const keys = [aggregate.type, aggregateName(aggregate)]
   for (const key of keys)
     if (!brokenSince.has(key) && brokenSince.size < brokenMax) brokenSince.set(key, nowMs)
