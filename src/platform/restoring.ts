@@ -11,6 +11,6 @@ export function refuseHalfRestored(directory: string): void {
   if (!existsSync(join(directory, restoringName))) return
   throw new GlynError(
     'STORE_CORRUPT',
-    `${directory} is incomplete, because its restore was interrupted. Run \`glyn-node restore\` on it again, or delete the directory`,
+    `${directory} is incomplete, because its restore was interrupted or is still running. Wait for a running restore. Otherwise run \`glyn-node restore\` on it again, or delete the directory`,
   )
 }

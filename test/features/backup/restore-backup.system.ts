@@ -102,7 +102,7 @@ t.test('half a restore starts no node; it begins anew, or leaves nothing', async
   )
   await t.rejects(starting, {
     code: 'STORE_CORRUPT',
-    message: /is incomplete, because its restore was interrupted/,
+    message: /is incomplete, because its restore was interrupted or is still running\. Wait/,
   })
   await restore(bytes, directory)
   t.notOk(existsSync(join(directory, restoringName)))
