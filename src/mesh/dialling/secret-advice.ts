@@ -2,5 +2,5 @@
 
 export const secretAdvice = {
   what: "is running, but does not seem to accept this node's cluster secret",
-  todo: "compare the secret files. During a rotation, restart this node with that member's --secret-file as its --next-secret-file, and follow the three passes in docs/operate/security.md",
+  todo: 'compare the secret files. During a rotation, restart the node that has missed a pass with the --secret-file and --next-secret-file of the other members, and follow the three passes in docs/operate/security.md',
 } as const
