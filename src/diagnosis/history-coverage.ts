@@ -1,4 +1,4 @@
-// Checks that the loaded aggregates can read the stored history. The check runs at startup and in `doctor`, so that an
+// Checks that the loaded aggregates can read the stored history. The check runs on each node and in `doctor`, so that an
 // unknown event is reported before a command encounters it.
 
 import type { AnyAggregate } from '../core/aggregate.ts'

@@ -5,7 +5,7 @@ import type { AggregateBinding } from '../aggregates/aggregate-code.ts'
 import { gatherAggregates, type LoadedAggregates } from '../aggregates/loaded-aggregates.ts'
 import { nameLinkedCode } from '../aggregates/name-linked-code.ts'
 import { readClusterSettings } from '../cluster/node-settings.ts'
-import type { Clock } from '../core/clock.ts'
+import type { Cancel, Clock } from '../core/clock.ts'
 import { hints } from '../core/terminal-hints.ts'
 import { coverageProblems, uncoveredKinds } from '../diagnosis/history-coverage.ts'
 import { readCodeOnDisk, watchCode } from '../features/reload/index.ts'
@@ -18,7 +18,10 @@ import type { HostedHandler, HostedProcess } from '../readers/reaction-host/host
 import { loadReactions } from '../readers/reaction-host/load-reactions.ts'
 import type { SharedStore } from '../store/shared-store.ts'
 import type { LocalStore } from '../store/store.ts'
+import { repeat } from '../time/waiting.ts'
 import type { NodeParts } from './node-parts.ts'
+
+const historyScanIntervalMs = 30_000
 
 export interface ApplicationCode {
   /** A reload replaces the entries of this map. */
@@ -36,11 +39,11 @@ export interface ApplicationCode {
   readonly unreadableHandlers: number
   /** The error of each file that failed to load. */
   loadErrors(): readonly ErrorText[]
-  /** One line for each kind of stored event that the code cannot read. A reload changes this array in place. */
+  /** One line for each kind of stored event that the code cannot read. This array changes in place. */
   readonly historyProblems: readonly string[]
   /** Identifies the code for the snapshots in this store, and logs the events that it cannot read. */
   bindTo(store: LocalStore): Promise<void>
-  /** Watches the files until the returned function is called. `onProcess` gets each process manager that was reloaded. */
+  /** Watches the files and the history until the returned function is called. `onProcess` gets each process manager that was reloaded. */
   watch(
     context: NodeParts & { readonly parts: NodeParts; readonly clock: Clock; readonly store: LocalStore },
     onProcess: (name: string) => void,
@@ -77,6 +80,20 @@ export async function loadApplicationCode(
   const checkHistory = (store: LocalStore): void =>
     replaceAll(historyProblems, coverageProblems(uncoveredKinds(store, bindings), bindings))
 
+  /** A member with newer code may store events at any time. A new aggregate type is normal during a rollout. */
+  function watchHistory({ clock, store }: { readonly clock: Clock; readonly store: LocalStore }): Cancel {
+    let known = 0
+    return repeat(clock, historyScanIntervalMs, () => {
+      try {
+        const { length } = uncoveredKinds(store, bindings).filter(one => one.misfit !== 'unknown-aggregate')
+        if (length !== known) checkHistory(store)
+        known = length
+      } catch {
+        // Other health checks report a failing store.
+      }
+    })
+  }
+
   return {
     aggregates: bindings,
     handlers,
@@ -96,8 +113,9 @@ export async function loadApplicationCode(
       for (const problem of historyProblems) log.error({}, `history: ${problem}`)
     },
     watch(context, onProcess) {
-      if (configDirectory === null || onDisk === null) return async () => {}
-      return watchCode({
+      const stopHistory = watchHistory(context)
+      if (configDirectory === null || onDisk === null) return async () => stopHistory()
+      const stopFiles = watchCode({
         ...context,
         options,
         log: options.log,
@@ -115,6 +133,7 @@ export async function loadApplicationCode(
           checkHistory(context.store)
         },
       })
+      return () => stopFiles().finally(stopHistory)
     },
   }
 }
