@@ -178,6 +178,12 @@ export function describeMisfit(
   return `${name}, and the aggregate knows ${newest === 1 ? 'version 1 only' : `versions 1 to ${newest}`}`
 }
 
+/** Returns why code with lasting effects must wait at an event: it would misread a version that the aggregate lacks. */
+export const whyNewer = (aggregate: AnyAggregate, event: Required<DomainEvent>): string | undefined =>
+  misfitOf(aggregate, event) === 'unknown-version'
+    ? `the event is ${describeMisfit(aggregate, event)}: deploy the newer file of ${aggregate.type} to every node`
+    : undefined
+
 /**
  * Throws AGGREGATE_FAILED for a promise. It would be mistaken for a state or data without fields, which would defeat
  * the business rules.

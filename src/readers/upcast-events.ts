@@ -34,10 +34,15 @@ const skipPageEvents = 500
 /** The maximum number of event kinds to warn about. Each gets one warning instead of one per event. */
 const warnedMax = 1000
 
+const storedRows = new WeakMap<StoredEvent, StoredEvent>()
+
+/** Returns the row from which this one was upcast, or undefined if it is as stored. */
+export const storedRowOf = (row: StoredEvent): StoredEvent | undefined => storedRows.get(row)
+
 /**
  * An event that cannot be upcast, because its upcaster throws or it is newer than the code, is delivered as stored,
  * with its stored version. Skipping it would lose it permanently, and blocking on it would stall queries that could
- * handle it.
+ * handle it. Handlers and process managers cannot be rebuilt, so they wait at a newer event themselves.
  */
 export function createEventUpcaster(init: {
   readonly aggregates: ReadonlyMap<string, Pick<AggregateBinding, 'definition'>>
@@ -64,7 +69,9 @@ export function createEventUpcaster(init: {
     const definition = aggregates.get(row.aggregateType)?.definition
     if (definition === undefined) return row
     try {
-      return upcastRow(definition, row)
+      const rows = upcastRow(definition, row)
+      for (const one of rows) if (one !== row) storedRows.set(one, row)
+      return rows
     } catch (error) {
       const kind = `${row.aggregateType}/${row.type} v${row.version}`
       if (!warned.has(kind) && warned.size < warnedMax) {

@@ -10,6 +10,7 @@ import { requireLevel, requireLevelToMove } from './action-level.ts'
 import { type Actions, type Firing, noActions, type ProcessAction, sortActions } from './actions.ts'
 import { versionOf } from './define-migrations.ts'
 import type { AnyProcess, ProcessReaction, ProcessRejection } from './define-process.ts'
+import { type EventInput, upcastInput } from './event-input.ts'
 import type { InstanceState, ParkReason, Reacted } from './instance-state.ts'
 import {
   applyTimers,
@@ -71,12 +72,6 @@ export type InstanceCommand =
 
 type DataOf<Type> = Extract<InstanceCommand, { readonly type: Type }>['data']
 
-interface EventInput<Event> {
-  readonly event: Event
-  /** The part number, if upcasting splits the stored event. */
-  readonly part?: number
-}
-
 /** The state and timers of a removed process's instance. */
 export type TakenOver = Pick<Reacted, 'state' | 'timers' | 'version'>
 
@@ -137,6 +132,8 @@ export interface InstanceCluster {
   readonly activeVersion?: (() => number) | undefined
   /** Called with the version of an instance that newer code has stored, before its input is refused. */
   readonly onNewerInstance?: ((version: number) => void) | undefined
+  /** Returns this node's definition of an aggregate, whose upcasters the process is written for. */
+  readonly definitionOf?: (aggregateType: string) => AnyAggregate | undefined
 }
 
 export function processAggregate(
@@ -146,6 +143,7 @@ export function processAggregate(
     membersLevel = () => Number.POSITIVE_INFINITY,
     activeVersion = () => versionOf(process),
     onNewerInstance,
+    definitionOf,
   }: InstanceCluster = {},
 ): AnyAggregate {
   return {
@@ -162,9 +160,10 @@ export function processAggregate(
   /** A migration and the step of its input are events of one command, so both are stored or neither. */
   function handle(
     stored: InstanceState,
-    command: InstanceCommand,
+    sent: InstanceCommand,
     context?: Pick<CommandContext, 'time'> & Partial<Pick<CommandContext, 'id'>>,
   ) {
+    const command = withOwnUpcast(sent)
     if (command.type === 'Unlisted') return { type: unlistedType, data: command.data }
     requireActiveVersion(stored)
     if (command.type === 'TakeOver') return stored.sequence > 0 ? [] : takeOver(command.data)
@@ -185,6 +184,13 @@ export function processAggregate(
     // A first step records the version, or the instance would count as version 1.
     if (instance.sequence > 0 || versionOf(process) === 1 || !('data' in result)) return result
     return { ...result, data: withState(process, result.data) }
+  }
+
+  function withOwnUpcast<Input extends InstanceCommand>(command: Input): Input {
+    const data = command.type === 'React' || command.type === 'Fire' ? command.data : undefined
+    const definition = data?.event && definitionOf?.(data.event.aggregate.type)
+    if (definition === undefined) return command
+    return { ...command, data: { ...data, event: upcastInput(definition, data as EventInput) } }
   }
 
   function requireActiveVersion(instance: InstanceState): void {

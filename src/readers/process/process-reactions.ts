@@ -23,6 +23,7 @@ import {
 import { waitsForLevel } from './action-level.ts'
 import type { AnyProcess } from './define-process.ts'
 import { inputId } from './derived-id.ts'
+import { eventInputOf } from './event-input.ts'
 import { createOwnChains, type OwnChains } from './own-chains.ts'
 import { instanceType, processOf, type Reacted, reactedType, unlistedType } from './process-aggregate.ts'
 import {
@@ -186,12 +187,13 @@ async function deliver(
   { signal, restore, attempt, isParkRequested, isLate }: PerformContext,
 ): Promise<void> {
   const { process, environment, onPassedOver } = context
-  const event = toEventEnvelope(row)
+  const input = eventInputOf(row)
+  const { event } = input
   const instance = instanceOf(process, event)
   if (instance === null) return
   const envelope = {
     aggregate: { type: instanceType(process.name), id: instance },
-    command: { type: 'React', data: { event, ...partIn(row), ...(isLate === true ? { isLate } : {}) } },
+    command: { type: 'React', data: { ...input, ...(isLate === true ? { isLate } : {}) } },
     commandId: inputId(process.name, event.id, restore),
     metadata: metadataOf(event),
   }

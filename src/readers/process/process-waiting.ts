@@ -6,14 +6,14 @@ import type { CommandEnvelope } from '../../core/command.ts'
 import type { EventEnvelope } from '../../core/event.ts'
 import { passesSinceRenamed } from '../../core/event-filter.ts'
 import { reasonNotKept } from '../../core/outcome.ts'
-import { eventIdOf, partIn, type StoredEvent } from '../../core/record.ts'
-import { toEventEnvelope } from '../../store/event-envelope.ts'
+import { eventIdOf, type StoredEvent } from '../../core/record.ts'
 import { keyOf } from '../dead-letters/parked-events.ts'
 import { refusedKey } from '../dead-letters/refused-commands.ts'
 import { causedBy } from '../reactions/cause.ts'
 import type { PerformContext } from '../reactions/reaction.ts'
 import { readRestored, restoresIn, withRestore } from '../reactions/restores.ts'
 import { outputEntry, passedOverId, settledId, waitedId } from './derived-id.ts'
+import { eventInputOf } from './event-input.ts'
 import {
   instanceType,
   type ParkReason,
@@ -55,13 +55,13 @@ export const redeliveryCommands = (
     ? [dropInputCommand(parked)]
     : rows.map((row, at) => {
         const { process, instance, step } = parked
-        const event = toEventEnvelope(row)
+        const input = eventInputOf(row)
         const more = at < rows.length - 1 ? { hasMore: true } : {}
         return {
           aggregate: { type: instanceType(process), id: instance },
-          command: { type: 'React', data: { event, ...partIn(row), waited: step, ...more } },
+          command: { type: 'React', data: { ...input, waited: step, ...more } },
           commandId: waitedId(process, instance, step, at < rows.length - 1 ? row.part : undefined),
-          metadata: metadataOf(event),
+          metadata: metadataOf(input.event),
         }
       })
 

@@ -1,6 +1,6 @@
 // Wires handlers and process managers into a node: it supplies the log that they read and the route for their commands.
 
-import type { AggregateHost } from '../../aggregates/aggregate-host.ts'
+import type { AggregateBinding, AggregateHost } from '../../aggregates/aggregate-host.ts'
 import { type RemoteAggregates, sendCommand } from '../../aggregates/remote-aggregates.ts'
 import { type ClusterState, membersLevel } from '../../cluster/cluster-state.ts'
 import type { MemberCalls } from '../../cluster/member-calls.ts'
@@ -70,7 +70,7 @@ export function assembleReactions(init: {
   /** Whether aggregates of this type have a `subject`. */
   readonly isPersonal: (type: string) => boolean
   readonly upcaster: EventUpcaster
-  readonly aggregates: Pick<ReadonlyMap<string, unknown>, 'has'>
+  readonly aggregates: ReadonlyMap<string, Pick<AggregateBinding, 'definition'>>
   /** One line per aggregate file that failed to load. */
   readonly aggregateProblems?: () => readonly string[]
   readonly aggregateFiles?: () => readonly AggregateFile[]
@@ -125,6 +125,7 @@ export function assembleReactions(init: {
       renamed: upcaster.renamed,
       upcastRevisionOf: upcaster.revisionOf,
       ...(logEngine && { isServerUnconfirmed: logEngine.isServerUnconfirmed }),
+      definitionOf: type => init.aggregates.get(type)?.definition,
       whyUnread: type =>
         type !== undefined && init.aggregates.has(type) ? undefined : init.aggregateProblems?.()[0],
       reasons: createReasons(cipher, init.isPersonal),

@@ -316,6 +316,7 @@ export function createHostedReactions(init: {
     const aggregate = processAggregate(watched, {
       level: environment.level,
       membersLevel: environment.membersLevel,
+      definitionOf: environment.definitionOf,
       activeVersion: () => activeVersions.of(formerly),
       onNewerInstance: version => activeVersions.foundStored(formerly, version),
     })

@@ -1,6 +1,7 @@
 // The interface of reactions, which process the events of the partitions that this node leads, and what they need from
 // the node.
 
+import type { AnyAggregate } from '../../core/aggregate.ts'
 import type { Verdict } from '../../core/blame.ts'
 import type { Clock } from '../../core/clock.ts'
 import type { AggregateKey, CommandEnvelope } from '../../core/command.ts'
@@ -11,6 +12,7 @@ import type { Outcome } from '../../core/outcome.ts'
 import type { Position } from '../../core/position.ts'
 import type { EventLocator, StoredEvent } from '../../core/record.ts'
 import { isLossEvent, isSystemType, pastIdPrefix } from '../../core/system-types.ts'
+import { whyNewer } from '../../core/upcast.ts'
 import type { EventRouter } from '../../pubsub/event-router.ts'
 import type { EventKind } from '../../pubsub/kind-table.ts'
 import type { EventPage } from '../../store/event-page.ts'
@@ -21,7 +23,7 @@ import type { AllEvents } from './all-events.ts'
 import type { BacklogCommands } from './backlog-commands.ts'
 import type { CheckpointPositions, HandlerKey } from './checkpoint-keys.ts'
 import type { Blocker } from './lane-state.ts'
-import type { LaneTurn } from './lane-turn.ts'
+import { type LaneTurn, Postponed } from './lane-turn.ts'
 import type { Reads } from './missed-events.ts'
 import type { ReactionNames } from './names.ts'
 
@@ -173,6 +175,7 @@ export interface ReactionEnvironment {
   readonly upcastRevisionOf: (aggregateTypes: readonly string[] | undefined) => number
   /** Set if the log is in a database. While that may have been restored, all handlers and activities are paused. */
   readonly isServerUnconfirmed?: () => boolean
+  readonly definitionOf: (aggregateType: string) => AnyAggregate | undefined
   /** Returns why the current names of this aggregate type's events are unknown. Without a type, it asks about any. */
   readonly whyUnread: (aggregateType?: string) => string | undefined
   readonly clock: Clock
@@ -268,14 +271,19 @@ export const mayBeUnclear = (
   (aggregateTypes?.includes(aggregateType) ?? !isSystemType(aggregateType)) &&
   whyUnread(aggregateType) !== undefined
 
-/** Wraps a reaction so that such events wait until the aggregate's file has loaded. */
+/** Wraps a reaction so that such events, and those of a newer version, wait for the aggregate's file. */
 export function waitingForFiles(
   reaction: Reaction,
-  environment: Pick<ReactionEnvironment, 'whyUnread'>,
+  environment: Pick<ReactionEnvironment, 'whyUnread' | 'definitionOf'>,
 ): Reaction {
   const { filter } = reaction.reads ?? {}
   if (filter === undefined) return reaction
-  const why = (row: StoredEvent): string | undefined => whyUnclear(filter, row, environment)
+  const why = (row: StoredEvent): string | undefined => {
+    const definition = environment.definitionOf(row.aggregateType)
+    if (definition === undefined) return whyUnclear(filter, row, environment)
+    const text = whyNewer(definition, row)
+    return text !== undefined && mayReactTo(row) && reaction.wantsKind(row) ? text : undefined
+  }
   /** Once the file has loaded, these rows may turn out to be unwanted. */
   const unclearRows = new WeakSet<StoredEvent>()
   return {
@@ -289,7 +297,7 @@ export function waitingForFiles(
     },
     perform(row, context) {
       const text = why(row)
-      if (text !== undefined) throw new Error(text)
+      if (text !== undefined) throw new Postponed(text)
       return unclearRows.has(row) && reaction.laneOf(row) === null
         ? undefined
         : reaction.perform(row, context)

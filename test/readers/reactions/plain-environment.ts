@@ -3,6 +3,7 @@ export const plainEnvironment = {
   level: () => Number.POSITIVE_INFINITY,
   leadingNodes: () => 1,
   upcastRevisionOf: () => 0,
+  definitionOf: () => undefined,
   whyUnread: () => undefined,
   whenReached: () => undefined,
   traceHandler: (_name, _event, call) => call(undefined),

@@ -16,7 +16,10 @@ function setUp() {
     perform: () => 'performed',
     afterFailure: () => 'skip',
   }
-  return { code, reaction: waitingForFiles(inner, { whyUnread: () => code.error }) }
+  return {
+    code,
+    reaction: waitingForFiles(inner, { whyUnread: () => code.error, definitionOf: () => undefined }),
+  }
 }
 
 for (const [wanted, outcome] of [

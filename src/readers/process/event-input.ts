@@ -1,0 +1,41 @@
+// The leader of an event upcasts it, but the leader of the instance calls `react`. During a deployment, the two may have
+// different upcasters. An input therefore carries the stored event too, and the instance's leader upcasts that itself.
+import type { AnyAggregate } from '../../core/aggregate.ts'
+import type { EventEnvelope } from '../../core/event.ts'
+import { partIn, type StoredEvent } from '../../core/record.ts'
+import { isCurrent, upcastRow, whyNewer } from '../../core/upcast.ts'
+import { toEventEnvelope, toStoredEvent } from '../../store/event-envelope.ts'
+import { storedRowOf } from '../upcast-events.ts'
+import { wrongVersion } from './version-errors.ts'
+
+export interface EventInput<Event = EventEnvelope> {
+  readonly event: Event
+  /** The part number, if upcasting splits the stored event. */
+  readonly part?: number
+  /** Set if the sender has upcast the event. Releases up to 0.8.0 neither send nor read it. */
+  readonly stored?: Pick<EventEnvelope, 'type' | 'version' | 'data'>
+}
+
+export function eventInputOf(row: StoredEvent): EventInput {
+  const source = storedRowOf(row)
+  const stored = source && { type: source.type, version: source.version, data: JSON.parse(source.data) }
+  return { event: toEventEnvelope(row), ...partIn(row), ...(stored && { stored }) }
+}
+
+/** Returns the event as this definition reads it. Throws {@link wrongVersion} if the input must wait for other code. */
+export function upcastInput(definition: AnyAggregate, { event, part, stored }: EventInput): EventEnvelope {
+  const why = whyNewer(definition, stored ?? event)
+  if (why !== undefined) throw wrongVersion(why)
+  if (stored === undefined && isCurrent(definition, event)) return event
+  const source = toStoredEvent({ ...event, ...stored }, 0)
+  let rows: readonly StoredEvent[] = [source]
+  try {
+    rows = upcastRow(definition, source)
+  } catch {
+    // Every reader receives such an event as stored.
+  }
+  const row = rows.find(one => one.part === (stored && part))
+  if (row === undefined)
+    throw wrongVersion(`the members split ${source.type} differently: finish the deployment or roll it back`)
+  return { ...event, type: row.type, version: row.version, data: JSON.parse(row.data) }
+}
