@@ -250,3 +250,23 @@ t.test('repair also replaces a missing newest object', t =>
     t.equal((await world.restore('new', locations)).events, 2)
   }),
 )
+
+for (const [flag, options] of [
+  ['--keys-to', { aggregates: [customer], archive: locations.archive }],
+  ['--archive and --keys-to', { aggregates: [customer] }],
+] as const)
+  t.test(`forget stays pending on a writer that was restarted without ${flag}`, t =>
+    onVirtualTime(t, async world => {
+      await note(await world.start('a', withKeyCopy), 'ann')
+      await world.advance(15_000)
+      const key = keyTextOf(world, 'a', 'ann')
+      await world.stop('a')
+      const a = await world.start('a', options)
+      const pending = { complete: false, keyCopy: { location: locations.keys, problem: /without --keys-to/ } }
+      t.match(await a.forget('ann'), pending)
+      t.match(await a.forgetStatus('ann'), pending)
+      t.ok(isInKeyCopy(world, key))
+      await a.archive.confirmOff()
+      t.match(await a.forgetStatus('ann'), { complete: true }, 'until an operator gives up the copy')
+    }),
+  )

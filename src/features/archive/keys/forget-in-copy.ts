@@ -53,7 +53,8 @@ export function createForgetInCopy(
     { reference, complete }: SubjectReport,
     options: Parameters<AddKeyCopy>[1],
   ): Promise<Confirmation | 'unknown'> {
-    const own = copier?.state().location
+    // A member that was started without `--keys-to` still knows that the cluster has a copy.
+    const known = copier?.state().location ?? init.state().locations.keys ?? undefined
     const pending = (location: string, problem: string): KeyCopyReport => ({
       location,
       isRemoved: false,
@@ -65,14 +66,14 @@ export function createForgetInCopy(
       const confirmation = await confirm(reference, {
         timeoutMs,
         signal: options.signal,
-        isOnce: own === undefined && !complete,
+        isOnce: known === undefined && !complete,
       })
-      if (confirmation !== null || own === undefined) return confirmation
-      return pending(own, 'the member that leads the controller runs without --keys-to')
+      if (confirmation !== null || known === undefined) return confirmation
+      return pending(known, 'the member that leads the controller runs without --keys-to')
     } catch (error) {
       options.signal?.throwIfAborted()
       if (!isGlynError(error)) throw error
-      const location = (error.details as { readonly keyLocation?: string } | undefined)?.keyLocation ?? own
+      const location = (error.details as { readonly keyLocation?: string } | undefined)?.keyLocation ?? known
       if (location !== undefined) return pending(location, error.message)
       // A writer of release 0.4.0 cannot be asked, and the rule of that release applies.
       return error.code === 'INVALID_ARGUMENT' ? null : 'unknown'
