@@ -18,7 +18,13 @@ import { createGoodbyes, type Goodbyes } from './goodbyes.ts'
 import { createJoin, type Join } from './joining.ts'
 import { createJoiningRelayCheck } from './joining-relay.ts'
 import { createKnownPeers } from './known-peers.ts'
-import { createOtherClusters, otherCluster, type Replaced, type SecondCluster } from './other-clusters.ts'
+import {
+  createOtherClusters,
+  type OtherClusters,
+  otherCluster,
+  type Replaced,
+  type SecondCluster,
+} from './other-clusters.ts'
 import { createOutdatedPeers } from './outdated-peers.ts'
 import { createPeerClocks } from './peer-clocks.ts'
 import { isSameCode } from './process-versions.ts'
@@ -53,6 +59,7 @@ export interface MembershipInit {
 
 export interface Membership
   extends Omit<Goodbyes, 'peerChanged'>,
+    Pick<OtherClusters, 'foreignNodes'>,
     Pick<Mesh, 'secretRefusedBy' | 'dialErrorOf'> {
   readonly join: Join
   /** Returns this node's current record. */
@@ -242,6 +249,7 @@ export function createMembership(init: MembershipInit): Membership {
       known.record(node)
       outdated.record({ ...node, peerId })
     } catch (error) {
+      if (hasCode(error, 'CLUSTER_MISMATCH')) otherClusters.onMismatch(peerId, error)
       if (hasCode(error, 'MEMBER_REMOVED') && known.maySpeak(peerId))
         becomeRemoved((error.details ?? {}) as Removal)
       else if (hasCode(error, 'STORE_FORMAT') && known.maySpeak(peerId)) init.onOutdated(error)
@@ -329,6 +337,7 @@ export function createMembership(init: MembershipInit): Membership {
     refusal: () => otherClusters.refusal(),
     onRefusal: listener => otherClusters.onRefusal(listener),
     keepCluster: () => otherClusters.keep(),
+    foreignNodes: otherClusters.foreignNodes,
     undialable,
     dialErrorOf: peerId => mesh.dialErrorOf(peerId),
     secretRefusedBy: () => mesh.secretRefusedBy(),

@@ -1,6 +1,6 @@
 // Detects a second cluster that was formed by mistake. A node that loses its disk and is started alone begins a second
 // history without any visible error. Members therefore probe the addresses of a missing member, and notify a newer
-// cluster that they find there.
+// cluster that they find there. Clusters that meet in any other way, as after a restore, continue and report each other.
 
 import type { Clock } from '../core/clock.ts'
 import { GlynError } from '../core/errors.ts'
@@ -24,6 +24,11 @@ export interface Replaced {
   readonly topic: string
 }
 
+/** A node of another cluster. */
+export interface ForeignNode extends Side {
+  readonly name: string
+}
+
 export interface OtherClusters {
   /** Starts probing the addresses of missing members. */
   start(): void
@@ -34,6 +39,10 @@ export interface OtherClusters {
     readonly node: ClusterNode
     readonly replaced?: Replaced | undefined
   }): GlynError
+  /** Handles the error that `onHello` has returned on another node. */
+  onMismatch(peerId: string, error: GlynError): void
+  /** The nodes of other clusters that this node has met, and is still connected to. */
+  foreignNodes(): readonly ForeignNode[]
   /** The error with which this cluster refuses commands, or null if it accepts them. */
   refusal(): GlynError | null
   /** Calls the listener when this node finds out that it must refuse. */
@@ -69,6 +78,7 @@ export function createOtherClusters(init: {
   const logged = new Set<string>()
   /** The peers that were notified on their current connection, or are being notified. */
   const notified = new Set<string>()
+  const foreign = new Map<string, ForeignNode>()
   const reason = init.secondCluster.reason()
   let refusal = reason === undefined ? null : new GlynError('CLUSTER_MISMATCH', reason)
   if (refusal !== null) log.error({}, `cluster: ${refusal.message}`)
@@ -84,6 +94,7 @@ export function createOtherClusters(init: {
 
   function poll(): void {
     for (const peerId of notified) if (!mesh.isConnected(peerId)) notified.delete(peerId)
+    for (const peerId of foreign.keys()) if (!mesh.isConnected(peerId)) foreign.delete(peerId)
     const missing = members(state()).filter(
       ({ peerId }) => peerId !== mesh.peerId && !mesh.isConnected(peerId),
     )
@@ -149,17 +160,27 @@ export function createOtherClusters(init: {
           'cluster: a node of another cluster is in contact with this one; two clusters do not merge',
         )
       }
+      const isReported = refusal === null && (replaced === undefined || replaced.topic === topic)
+      if (isReported) foreign.set(node.peerId, { clusterId: theirs, peerId: node.peerId, name: node.name })
+      const name = isReported ? (state().nodes.get(mesh.peerId)?.name ?? mesh.peerId) : undefined
       return otherCluster(
-        { clusterId: ours, peerId: mesh.peerId },
+        { clusterId: ours, peerId: mesh.peerId, name },
         { clusterId: theirs, peerId: node.peerId },
         refusal === null ? '' : `; node ${mesh.peerId} was started alone, and no longer accepts commands`,
       )
     },
+    onMismatch(peerId, { details }) {
+      const { ours: clusterId, name } = (details ?? {}) as { readonly ours?: string; readonly name?: string }
+      if (clusterId !== undefined && name !== undefined) foreign.set(peerId, { clusterId, peerId, name })
+      else foreign.delete(peerId)
+    },
+    foreignNodes: () => (refusal === null ? [...foreign.values()] : []),
     refusal: () => refusal,
     onRefusal: listener => void listeners.push(listener),
     async keep() {
       await init.secondCluster.keep()
       refusal = null
+      foreign.clear()
     },
   }
 }
@@ -167,6 +188,8 @@ export function createOtherClusters(init: {
 interface Side {
   readonly clusterId: string
   readonly peerId: string
+  /** Present if both clusters should report the meeting. Releases before 0.9.0 do not send it. */
+  readonly name?: string | undefined
 }
 
 export const otherCluster = (ours: Side, theirs: Side, more = ''): GlynError =>
@@ -174,7 +197,7 @@ export const otherCluster = (ours: Side, theirs: Side, more = ''): GlynError =>
     'CLUSTER_MISMATCH',
     `node ${ours.peerId} belongs to cluster ${ours.clusterId}, node ${theirs.peerId} to cluster ${theirs.clusterId}; ` +
       `two clusters do not merge: start one of the nodes with an empty data directory to join the other${more}`,
-    { details: { ours: ours.clusterId, theirs: theirs.clusterId } },
+    { details: { ours: ours.clusterId, theirs: theirs.clusterId, name: ours.name } },
   )
 
 /** Cluster ids start with their creation time (UUID version 7). Ids of any other form cannot be ordered. */

@@ -65,6 +65,7 @@ export interface SourceNeeds extends Pick<StatusSources, 'missingOf' | 'historyP
     Membership,
     | 'shutdownReasonOf'
     | 'reportedLevel'
+    | 'foreignNodes'
     | 'refusal'
     | 'clockOffsetOf'
     | 'undialable'
@@ -171,6 +172,7 @@ export function createSourceCollector(
     unannounced: needs.membership.undialable.unannounced(),
     dialErrorOf: needs.membership.dialErrorOf,
     secretRefusedBy: needs.membership.secretRefusedBy(),
+    foreignNodes: needs.membership.foreignNodes(),
     silent: others?.silent ?? [],
     running: [{ peerId: self, name, ...ownWorkload(needs, ownReactions) }, ...(others?.reports ?? [])],
 

@@ -10,6 +10,7 @@ import type { Contacts } from '../cluster/contacts.ts'
 import type { LostLink, RelayedLink } from '../cluster/member-contacts.ts'
 import type { MissingReplicas } from '../cluster/missing-replicas.ts'
 import type { StalledMove } from '../cluster/move-watch.ts'
+import type { ForeignNode } from '../cluster/other-clusters.ts'
 import type { NonJsonSchema } from '../core/non-json-schemas.ts'
 import type { OwnedFields } from '../core/unknown-fields.ts'
 import type { ArchiveHealthSources } from '../features/archive/index.ts'
@@ -95,6 +96,7 @@ export interface StatusSources
   readonly failure: Error | undefined
   /** Set if the node refuses commands because its cluster was created by mistake. */
   readonly refusal: Error | null
+  readonly foreignNodes: readonly ForeignNode[]
   /** See {@link MemberStatus}. */
   readonly clockOffsetOf: (peerId: string) => number | null
   /** Connected members that this node cannot dial (`here`), and those that cannot dial this node (`there`). */

@@ -128,6 +128,7 @@ export function sources(
     scrubs: [],
     noContact: null,
     refusal: null,
+    foreignNodes: [],
     undialable: { here: [], there: [] },
     unannounced: [],
     secretRefusedBy: [],

@@ -34,6 +34,18 @@ function checkThisNode(sources: StatusSources): Finding[] {
   return found
 }
 
+/** Only an operator knows which of two clusters is the right one. */
+const checkForeignNodes = ({ foreignNodes, state }: StatusSources): Finding[] =>
+  foreignNodes.map(({ peerId, name, clusterId }) => {
+    const isOrigin = clusterId === state.settings?.restoredFrom?.clusterId
+    const which = isOrigin ? 'the cluster that this one was restored from' : 'another cluster'
+    return {
+      id: `${peerId} is foreign`,
+      what: `node ${name} (${peerId}) is running in ${which} (${clusterId}), and shares neither commands nor erasures with this one`,
+      todo: 'before any other repair, decide which cluster stays. Stop the nodes of the other, and let them join with empty data directories. To save their data or keep both, see docs/runbooks/restore.md#two-clusters-are-running',
+    }
+  })
+
 /** Reports unreachable members whose absence stops no partition. The quorum check reports the others. */
 function checkUnreachableMembers(sources: StatusSources): Finding[] {
   const partitions = partitionConditions(sources)
@@ -173,7 +185,7 @@ export const nodeCheck: HealthCheck<StatusSources> = {
   kind: 'node',
   severity: 'critical',
   reportedWithinMs: disconnectDetectionMs + healthCheckIntervalMs,
-  find: sources => [...checkThisNode(sources), ...noteProxy(sources)],
+  find: sources => [...checkForeignNodes(sources), ...checkThisNode(sources), ...noteProxy(sources)],
 }
 
 export const membersCheck: HealthCheck<StatusSources> = {
