@@ -300,7 +300,7 @@ export function processAggregate(
     // The event is recorded, or a redelivery after a crash could reach the restarted instance.
     if (isLate === true || !process.restartOn(event))
       return { type: reactedType, data: { input: inputOf(event), ended: true } }
-    const reaction = process.react(process.emptyState, event)
+    const reaction = process.react(stateOf(process, { ...instance, hasEmptyState: true }), event)
     const { type, data } = step(instance, inputOf(event), reaction, timeMs, referenceTo(result))
     // The state is always recorded, or the state from before the restart would survive.
     return { type, data: withState(process, data) }

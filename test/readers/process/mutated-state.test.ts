@@ -1,6 +1,6 @@
 // Code that mutates its state must not pass one instance's data to another through `emptyState`.
 import t from 'tap'
-import { type AnyProcess, defineProcess, send } from '../../../src/index.ts'
+import { type AnyProcess, defineProcess, end, send } from '../../../src/index.ts'
 import { createTestCluster, eventsOf, givenProcess } from '../../../src/testing/index.ts'
 import { counter } from '../../support/counter.ts'
 
@@ -52,4 +52,14 @@ t.test('a mutation in rejected stays in its instance', async t => {
 t.test('givenProcess reports a mutation of the empty state', async t => {
   const events = eventsOf(counter, 'ann', [{ type: 'Added', data: { by: 1 } }])
   t.throws(() => givenProcess(inReact()).when(events).then([]), { code: 'AGGREGATE_FAILED' })
+})
+
+t.test('a mutation in a restarted instance stays in that instance', async t => {
+  const process = defineProcess({
+    ...base(),
+    correlate: event => event.aggregate.id,
+    restartOn: () => true,
+    react: (state, { aggregate, sequence }) => (sequence === 1 ? [end()] : collect(state, aggregate.id)),
+  })
+  t.same(await stateOfBob(process, ['ann', 'ann', 'bob', 'bob']), { names: ['bob'] })
 })
