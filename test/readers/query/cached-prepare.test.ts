@@ -50,4 +50,16 @@ t.test('statements with the same text do not affect each other', async t => {
   t.strictSame([ann.get(), bob.get()], [{ name: 'ann' }, { name: 'bob' }])
   for (const row of outer.iterate('ann')) t.strictSame(kept.all('ann'), [row])
   t.strictSame([kept.source, kept.reader, kept.busy, kept.columns()[0].name], [sql, true, false, 'name'])
+  db.defaultSafeIntegers()
+  t.equal(kept.pluck().get(1n), 1)
+})
+
+t.test("a cached statement has every member of the library's statements", async t => {
+  const db = new Sqlite(':memory:')
+  t.teardown(() => void db.close())
+  const plain = db.prepare('select 1')
+  cachePrepare(db)
+  const cached = db.prepare('select 1')
+  for (const name of [plain, Object.getPrototypeOf(plain)].flatMap(Object.getOwnPropertyNames))
+    t.equal(typeof cached[name], typeof plain[name], name)
 })

@@ -16,6 +16,7 @@ import {
 import { type EventGroup, entriesOf, groupByAggregate, positionOfEntry } from './event-groups.ts'
 import type { ParkedFailure } from './parked-entries.ts'
 import type { ReadModel } from './read-model.ts'
+import { inOneContext } from './transaction-guard.ts'
 
 export interface Run {
   readonly query: NormalQuery
@@ -79,7 +80,7 @@ export function applyInTurn(run: FullRun, batches: readonly Batch[]): AppliedInT
       const { partition, throughIndex } = batch
       lastPartition = partition
       const start = reached.get(partition) ?? model.positions.get(partition) ?? 0
-      const met = applyGroups(run, batch, { start, untilMs })
+      const met = inOneContext(() => applyGroups(run, batch, { start, untilMs }))
       failure = met.failure
       // Some SQLite errors roll back the whole transaction automatically.
       if (!db.open || !db.inTransaction) {

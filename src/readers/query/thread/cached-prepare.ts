@@ -8,7 +8,13 @@ const statementsMax = 200
 /** Makes `db.prepare` compile each SQL text once. Its results still behave as independent statements. */
 export function cachePrepare(db: Database): void {
   const cache = new LRUCache<string, Statement>({ max: statementsMax })
-  const prepare = db.prepare.bind(db)
+  const original = db.prepare.bind(db)
+  /** A later copy of a statement must get the integer mode of its first compilation. */
+  const preparing =
+    (isSafe: boolean) =>
+    (source: string): Statement =>
+      original(source).safeIntegers(isSafe)
+  let prepare = preparing(false)
   const defaultSafeIntegers = db.defaultSafeIntegers.bind(db)
 
   db.prepare = ((source: string) => {
@@ -17,31 +23,49 @@ export function cachePrepare(db: Database): void {
       shared = prepare(source)
       cache.set(source, shared)
     }
-    return copyOnWrite(shared, prepare)
+    return new CopyOnWrite(shared, prepare) as unknown as Statement
   }) as Database['prepare']
   db.defaultSafeIntegers = (toggle = true) => {
     cache.clear()
+    prepare = preparing(toggle)
     return defaultSafeIntegers(toggle)
   }
 }
 
-const modifiers: ReadonlySet<PropertyKey> = new Set(['pluck', 'raw', 'expand', 'bind', 'safeIntegers'])
+const modifiers = ['pluck', 'raw', 'expand', 'bind', 'safeIntegers'] as const
 
-/** Stands for the shared statement until a call would modify it or finds it busy, and for its own statement from then on. */
-function copyOnWrite(shared: Statement, prepare: (source: string) => Statement): Statement {
-  let current = shared
-  // The target holds only what the query assigns.
-  return new Proxy({} as Statement, {
-    has: (assigned, name) => name in assigned || name in current,
-    get(assigned, name, handle) {
-      if (Object.hasOwn(assigned, name)) return Reflect.get(assigned, name)
-      const value: unknown = Reflect.get(current, name)
-      if (typeof value !== 'function') return value
-      return (...values: unknown[]): unknown => {
-        if (current === shared && (modifiers.has(name) || shared.busy)) current = prepare(shared.source)
-        const result: unknown = Reflect.apply(Reflect.get(current, name), current, values)
-        return result === current ? handle : result
+/**
+ * Stands for the shared statement until a call would modify it or finds it busy, and for its own statement from then on.
+ * A query creates one for each event, so a `Proxy` would slow down rebuilds.
+ */
+class CopyOnWrite {
+  #current: Statement
+  /** Undefined once the statement is no longer shared. */
+  #prepare: ((source: string) => Statement) | undefined
+
+  constructor(shared: Statement, prepare: (source: string) => Statement) {
+    this.#current = shared
+    this.#prepare = prepare
+  }
+
+  static {
+    for (const name of [...modifiers, 'run', 'get', 'all', 'iterate', 'columns', 'toString'] as const) {
+      const modifies = modifiers.some(modifier => modifier === name)
+      function value(this: CopyOnWrite, ...values: unknown[]): unknown {
+        if (this.#prepare !== undefined && (modifies || this.#current.busy)) {
+          this.#current = this.#prepare(this.#current.source)
+          this.#prepare = undefined
+        }
+        const result: unknown = Reflect.apply(this.#current[name], this.#current, values)
+        return modifies ? this : result
       }
-    },
-  })
+      Object.defineProperty(CopyOnWrite.prototype, name, { value, writable: true })
+    }
+    for (const name of ['database', 'source', 'reader', 'readonly', 'busy'] as const)
+      Object.defineProperty(CopyOnWrite.prototype, name, {
+        get(this: CopyOnWrite): unknown {
+          return this.#current[name]
+        },
+      })
+  }
 }

@@ -4,8 +4,20 @@ import { AsyncLocalStorage } from 'node:async_hooks'
 import type { Database } from 'better-sqlite3'
 import { explainMismatch } from './full-text-mismatch.ts'
 
-/** The call to which the running code belongs. `refused` is its connection, once it has returned a promise. */
+/** The calls to which the running code belongs. `refused` is their connection, once one of them has returned a promise. */
 const calls = new AsyncLocalStorage<{ refused?: Database }>()
+let isInContext = false
+
+/** Lets the guarded calls within `action` share one async context, because creating one for each would slow down rebuilds. */
+export function inOneContext<Result>(action: () => Result): Result {
+  if (isInContext) return action()
+  isInContext = true
+  try {
+    return calls.run({}, action)
+  } finally {
+    isInContext = false
+  }
+}
 
 const quotedOrComment = /'[^']*'|"[^"]*"|`[^`]*`|\[[^\]]*\]|--[^\n]*|\/\*.*?\*\//gs
 const trigger = /\bcreate\s+(?:temp\w*\s+)?trigger\b.*?;\s*end\b/gis
@@ -26,7 +38,7 @@ export function guardTransaction(db: Database): TransactionGuard {
   const iterators: Iterator<unknown>[] = []
 
   function guarded<Result>(isEnding: boolean, execute: () => Result): Result {
-    if (!isEntered && calls.getStore()?.refused === db)
+    if (!isInContext && calls.getStore()?.refused === db)
       throw new Error('a query wrote after its transaction; handle and onMessage must be synchronous')
     if (!isEntered) return execute()
     if (rolledBack !== undefined) throw rolledBack
@@ -67,15 +79,15 @@ export function guardTransaction(db: Database): TransactionGuard {
     return statement
   }) as Database['prepare']
 
-  return call => {
+  return function enter(call): unknown {
+    if (!isInContext) return inOneContext(() => enter(call))
     isEntered = true
     try {
-      const state: { refused?: Database } = {}
-      const result = calls.run(state, call)
+      const result = call()
       if (typeof result === 'object' && result !== null && 'then' in result) {
         // The caller refuses a promise, but its code continues. A query builder even begins to execute in `then`.
-        state.refused = db
-        calls.run(state, () => Promise.resolve(result).catch(() => undefined))
+        Object.assign(calls.getStore() ?? {}, { refused: db })
+        Promise.resolve(result).catch(() => undefined)
       } else if (rolledBack !== undefined) throw rolledBack
       return result
     } catch (error) {
