@@ -1,5 +1,6 @@
 // Implements `forget`, `forgetStatus` and the search for lost keys.
 
+import type { AggregateBindings } from '../../aggregates/aggregate-code.ts'
 import type { AggregateHost } from '../../aggregates/aggregate-host.ts'
 import { checkPositive } from '../../api/check-arguments.ts'
 import type { KeysReport, LostKeys, SubjectReport } from '../../api/erasure-reports.ts'
@@ -31,6 +32,7 @@ export interface ErasureApiNeeds {
   readonly state: () => ClusterState
   readonly memberContacts: Pick<MemberContacts, 'isThere'>
   readonly erasure: Erasure
+  readonly aggregates: Pick<AggregateBindings, 'get'>
   readonly engine: Pick<PartitionEngine, 'status'>
   readonly host: Pick<AggregateHost, 'load'>
   readonly partitionOf: (aggregate: AggregateKey) => number
@@ -55,6 +57,7 @@ export function createErasureApi(
       const lines = await listLocalRemainingCopies({
         aggregates: erasure.aggregatesOf(reference),
         ended: keys => findEndedAggregates(needs, needs.store, keys),
+        carries: type => needs.aggregates.get(type)?.definition.carry !== undefined,
         readers: needs.readers,
         plainReasons: needs.findPlainReasons,
       })

@@ -33,6 +33,8 @@ interface Sources {
   readonly aggregates: readonly AggregateKey[]
   /** Returns those that are deleted or have ended, according to their leaders. */
   readonly ended: (aggregates: readonly AggregateKey[]) => Promise<readonly AggregateKey[]>
+  /** Whether an aggregate type declares `carry`. */
+  readonly carries: (type: string) => boolean
   readonly readers: Pick<
     ReaderView,
     'queries' | 'reactions' | 'reportedConsumers' | 'unclaimedReadModels' | 'unloadedFiles'
@@ -81,6 +83,7 @@ export async function findEndedAggregates(
 export async function listLocalRemainingCopies({
   aggregates,
   ended,
+  carries,
   readers,
   plainReasons,
 }: Sources): Promise<string[]> {
@@ -108,6 +111,11 @@ export async function listLocalRemainingCopies({
   if (notNotified.length > 0)
     lines.push(
       `deleted or ended, and so without ${forgottenEventType}: ${notNotified.join(', ')}. On every node, readers keep any data that they did not delete on ${removedEventType}: rebuild such queries, and notify other systems yourself`,
+    )
+  const carrying = aggregates.filter(({ type }) => carries(type)).map(aggregateName)
+  if (carrying.length > 0)
+    lines.push(
+      `carry events of ${carrying.join(', ')}: they copy the whole state, and only those with this subject are erased. If another one has the person's data, carry the state forward without it, or delete the aggregate`,
     )
   for (const path of readers.unclaimedReadModels())
     lines.push(

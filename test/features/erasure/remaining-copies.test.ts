@@ -8,6 +8,7 @@ const copiesWith = (sources: Parameters<typeof viewOver>[0]): Promise<string[]> 
   listLocalRemainingCopies({
     aggregates: [{ type: 'customer', id: '1' }],
     ended: async () => [],
+    carries: () => false,
     readers: viewOver(sources),
     plainReasons: () => [],
   })
