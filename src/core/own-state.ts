@@ -19,6 +19,8 @@ let isPartial = false
 
 /** Copies with more than `replayedMax` values. Counting them each time would cost as much as copying them. */
 const ownLarge = new WeakSet<object>()
+/** The copies that {@link adopt} has made. */
+const adopted = new WeakSet<object>()
 /** The cached sizes of objects with more than `smallMax` values. */
 const sizes = new WeakMap<object, Size>()
 
@@ -31,8 +33,8 @@ export interface Size {
 
 /**
  * Returns a deep copy. Class instances are not copied, because a state is JSON and only their own code could copy them.
- * If the state is not shared, as in a replay, parts that are too large to copy per event are kept. In that case the
- * copy only has to protect objects that the code brought in, as with `return emptyState` or `{ ...fresh }`.
+ * If the state is not shared, as in a replay, parts that are too large to copy per event are copied once. In that case
+ * the copy only has to protect objects that the code brought in, as with `return emptyState` or `{ ...fresh }`.
  */
 export function copyState(state: unknown, isShared: boolean): unknown {
   budget = isShared ? Number.POSITIVE_INFINITY : replayedMax
@@ -89,9 +91,14 @@ function copy(value: unknown): unknown {
   if (Array.isArray(value)) return copyList(value)
   if (!isPlain(value)) return copyOther(value)
   if (budget !== Number.POSITIVE_INFINITY && (budget <= 0 || isKnownLarge(value))) return skip(value)
-  const own = Object.getPrototypeOf(value) === null ? Object.assign(Object.create(null), value) : { ...value }
+  const own = shallowCopy(value)
   copyParts(own, value)
   return own
+}
+
+function shallowCopy(value: Parts): Record<string, unknown> {
+  const prototype: object | null = Object.getPrototypeOf(value)
+  return prototype === Object.prototype ? { ...value } : Object.assign(Object.create(prototype), value)
 }
 
 /** Deepens `own`, which is a shallow copy of `value`. */
@@ -117,7 +124,35 @@ const isKnownLarge = (value: object): boolean => (isWholeWanted ? sizes.has(valu
 function skip<Value>(value: Value): Value {
   isPartial = true
   budget = isWholeWanted ? 0 : budget
-  return value
+  return isWholeWanted ? value : (adopt(value) as Value)
+}
+
+/** Copies a part unless it is a copy already. The original may be a constant, or occur twice in the state. */
+function adopt(value: unknown, isMarked = true): unknown {
+  if (typeof value !== 'object' || value === null) return value
+  if (Array.isArray(value)) return adoptList(value)
+  if (value instanceof ChangedObject) return adopt(value.whole())
+  if (adopted.has(value) || ownLarge.has(value) || !isPlain(value)) return value
+  const own = shallowCopy(value)
+  for (const key in own) if (typeof own[key] === 'object') own[key] = adopt(own[key])
+  if (isMarked) adopted.add(own)
+  return own
+}
+
+/** Searches for new items only from both ends, because a full scan for each event would make a replay quadratic. */
+function adoptList(list: unknown[]): unknown[] {
+  const own = adopted.has(list) && !Object.isFrozen(list) ? list : list.slice()
+  const adoptAt = (index: number): boolean => {
+    const item = own[index]
+    // A mark costs more than a copy, and a few suffice to end the next search.
+    own[index] = adopt(item, index % 64 === 0 || index === own.length - 1)
+    return !Object.is(own[index], item)
+  }
+  let last = own.length - 1
+  while (last >= 0 && adoptAt(last)) last -= 1
+  for (let first = 0; first < last && adoptAt(first); ) first += 1
+  adopted.add(own)
+  return own
 }
 
 function copyList(list: readonly unknown[]): readonly unknown[] {
@@ -125,6 +160,7 @@ function copyList(list: readonly unknown[]): readonly unknown[] {
   budget -= list.length
   const copied = list.slice()
   for (let index = 0; index < copied.length; index += 1) {
+    if (budget <= 0 && !isWholeWanted) return copied.concat(adoptList(copied.splice(index)))
     const part = copied[index]
     if (typeof part === 'object' && part !== null) copied[index] = copy(part)
   }
