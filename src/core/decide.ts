@@ -4,6 +4,7 @@ import type { StandardSchemaV1 } from '@standard-schema/spec'
 import type { AnyAggregate, Rejection } from './aggregate.ts'
 import { isPromise } from './check-definition.ts'
 import type { AggregateKey, Command, CommandContext } from './command.ts'
+import { guardEmptyState } from './empty-state-guard.ts'
 import { fullMessage, GlynError } from './errors.ts'
 import type { DomainEvent } from './event.ts'
 import { noteEventFields } from './event-fields.ts'
@@ -140,7 +141,7 @@ export function applyEvent(aggregate: AnyAggregate, state: unknown, event: Requi
   let next = state
   for (const current of upcastEvent(aggregate, event)) {
     try {
-      next = aggregate.apply(next, current)
+      next = guardEmptyState(aggregate.emptyState, () => aggregate.apply(next, current))
     } catch (cause) {
       throw failedAt(call, cause)
     }
@@ -156,7 +157,7 @@ function applyForgotten(aggregate: AnyAggregate, state: unknown, { type }: Forgo
   let next = state
   for (const name of currentTypes(aggregate, type)) {
     try {
-      next = aggregate.forgotten(next, name)
+      next = guardEmptyState(aggregate.emptyState, () => aggregate.forgotten?.(next, name))
     } catch (cause) {
       throw failedAt(call, cause)
     }
@@ -229,7 +230,7 @@ function callHandle(
   context: CommandContext | undefined,
 ): unknown {
   try {
-    return aggregate.handle(state, command, context) as unknown
+    return guardEmptyState(aggregate.emptyState, () => aggregate.handle(state, command, context))
   } catch (cause) {
     const text = `${aggregate.type}: handle(${command.type}) threw: ${fullMessage(cause)}${errorLocationOf(cause)}`
     throw new GlynError('AGGREGATE_FAILED', text, { cause })

@@ -24,6 +24,9 @@ const adopted = new WeakSet<object>()
 /** The cached sizes of objects with more than `smallMax` values. */
 const sizes = new WeakMap<object, Size>()
 
+/** The classes whose instances are copied like plain objects. See `empty-state-guard.ts`. */
+export const mutablePrototypes: WeakSet<object> = new WeakSet()
+
 export interface Size {
   readonly count: number
   readonly isLarge: boolean
@@ -32,7 +35,7 @@ export interface Size {
 }
 
 /**
- * Returns a deep copy. Class instances are not copied, because a state is JSON and only their own code could copy them.
+ * Returns a deep copy. Most class instances are not copied, because a state is JSON and only their own code could copy them.
  * If the state is not shared, as in a replay, parts that are too large to copy per event are copied once. In that case
  * the copy only has to protect objects that the code brought in, as with `return emptyState` or `{ ...fresh }`.
  */
@@ -89,12 +92,15 @@ export function noteSize(parts: Parts, count: number, hasParts: boolean): Size {
 function copy(value: unknown): unknown {
   if (typeof value !== 'object' || value === null) return value
   if (Array.isArray(value)) return copyList(value)
-  if (!isPlain(value)) return copyOther(value)
+  if (!isCopyable(value)) return copyOther(value)
   if (budget !== Number.POSITIVE_INFINITY && (budget <= 0 || isKnownLarge(value))) return skip(value)
   const own = shallowCopy(value)
   copyParts(own, value)
   return own
 }
+
+const isCopyable = (value: object): value is Parts =>
+  isPlain(value) || mutablePrototypes.has(Object.getPrototypeOf(value))
 
 function shallowCopy(value: Parts): Record<string, unknown> {
   const prototype: object | null = Object.getPrototypeOf(value)
@@ -132,7 +138,7 @@ function adopt(value: unknown, isMarked = true): unknown {
   if (typeof value !== 'object' || value === null) return value
   if (Array.isArray(value)) return adoptList(value)
   if (value instanceof ChangedObject) return adopt(value.whole())
-  if (adopted.has(value) || ownLarge.has(value) || !isPlain(value)) return value
+  if (adopted.has(value) || ownLarge.has(value) || !isCopyable(value)) return value
   const own = shallowCopy(value)
   for (const key in own) if (typeof own[key] === 'object') own[key] = adopt(own[key])
   if (isMarked) adopted.add(own)
@@ -176,6 +182,8 @@ function copyOther(value: object): object {
       ? new Map(Array.from(value, ([key, part]) => [key, copy(part)]))
       : new Set(Array.from(value, copy))
   }
+  // This method copies any typed array, whereas `slice` of a Buffer shares its memory.
+  if (ArrayBuffer.isView(value) && 'length' in value) return Uint8Array.prototype.slice.call(value)
   if (value instanceof ChangedObject) {
     if (isWholeWanted) return skip(value)
     const own = value.copy()

@@ -2,6 +2,7 @@
 import t from 'tap'
 import { applyStored } from '../../src/aggregates/aggregate-code.ts'
 import type { AnyAggregate } from '../../src/core/aggregate.ts'
+import { decide } from '../../src/core/decide.ts'
 import { copyState } from '../../src/core/own-state.ts'
 import type { StoredEvent } from '../../src/core/record.ts'
 
@@ -18,6 +19,12 @@ const mutating = <State>(
     return state
   },
 })
+
+const live = (aggregate: AnyAggregate, types: readonly string[]): unknown =>
+  types.reduce((state, type) => {
+    const decided = decide(aggregate, state, { type, data: {} })
+    return decided.type === 'accepted' ? decided.state : state
+  }, aggregate.emptyState as unknown)
 
 const replayed = (aggregate: AnyAggregate, types: readonly string[]): unknown =>
   types.reduce(
@@ -75,4 +82,64 @@ t.test('a replay copies a long list once', async t => {
   list.push({})
   t.equal(copyState(list, false), list)
   t.equal(list[0], first)
+})
+
+/** Each cart has a class of its own, because a mutation is remembered by class. */
+const newCart = () =>
+  new (class {
+    items: string[] = []
+    add(item: string): void {
+      this.items.push(item)
+    }
+  })()
+
+for (const run of [live, replayed]) {
+  t.test(`aggregates do not share an emptyState that is a class instance (${run.name})`, async t => {
+    const cart = mutating(newCart(), { Added: state => state.add('book') })
+    t.equal(JSON.stringify(run(cart, ['Added', 'Added'])), '{"items":["book","book"]}')
+    t.equal(JSON.stringify(run(cart, ['Added'])), '{"items":["book"]}', 'another cart')
+  })
+
+  t.test(`aggregates do not share nested instances or typed arrays (${run.name})`, async t => {
+    class Customer {
+      cart = newCart()
+    }
+    const shop = mutating(
+      { customer: new Customer(), flags: new Uint8Array(1) },
+      {
+        Added: ({ customer, flags }) => [customer.cart.add('book'), flags.fill(1)],
+      },
+    )
+    t.equal(JSON.stringify(run(shop, ['Added'])), '{"customer":{"cart":{"items":["book"]}},"flags":{"0":1}}')
+    t.equal(JSON.stringify(shop.emptyState), '{"customer":{"cart":{"items":[]}},"flags":{"0":0}}')
+  })
+}
+
+t.test('a handle that mutates an instance and throws leaves no trace', async t => {
+  const emptyState = newCart()
+  const handle = (cart: typeof emptyState): never => {
+    cart.add('book')
+    throw new Error('sold out')
+  }
+  t.throws(() => live({ ...mutating(emptyState, {}), handle }, ['Add']), /sold out/)
+  t.strictSame(emptyState.items, [])
+})
+
+t.test('instances that are not mutated, or have private members, keep their identity', async t => {
+  class Currency {
+    code = 'EUR'
+  }
+  class Rate {
+    readonly #percent = 19
+    cached = 0
+    read(): number {
+      this.cached = this.#percent
+      return this.cached
+    }
+  }
+  const emptyState = { currency: new Currency(), rate: new Rate(), cart: newCart() }
+  const order = mutating(emptyState, { Added: ({ cart, rate }) => cart.add(`tax ${rate.read()}`) })
+  const state = live(order, ['Added', 'Added']) as typeof emptyState
+  t.equal(state.currency, emptyState.currency)
+  t.equal(state.rate, emptyState.rate)
 })

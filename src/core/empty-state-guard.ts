@@ -1,0 +1,55 @@
+// All aggregates of a type share the class instances in its `emptyState`. Code may compare such instances by identity, so
+// they are copied only once the code has mutated one. That first mutation is moved to a copy, and undone in the original.
+import { copyState, isPlain, mutablePrototypes } from './own-state.ts'
+import { differenceOf } from './retention.ts'
+
+/** An instance with its original fields. `path` has the objects that contain it, and the instance itself. */
+type Watched = { readonly instance: object; readonly fields: unknown; readonly path: readonly object[] }
+
+const watchedByState = new WeakMap<object, readonly Watched[]>()
+
+/** Calls an aggregate's code, and leaves the instances in `emptyState` as they were. */
+export function guardEmptyState(emptyState: unknown, code: () => unknown): unknown {
+  if (typeof emptyState !== 'object' || emptyState === null) return code()
+  let watched = watchedByState.get(emptyState)
+  if (watched === undefined) {
+    watched = findInstances(emptyState, [])
+    watchedByState.set(emptyState, watched)
+  }
+  if (watched.length === 0) return code()
+  let result: unknown
+  try {
+    result = code()
+  } finally {
+    const changed = watched.filter(({ instance, fields }) => differenceOf({ ...instance }, fields) !== null)
+    for (const part of changed.flatMap(({ path }) => path))
+      mutablePrototypes.add(Object.getPrototypeOf(part) ?? Object.prototype)
+    if (changed.length > 0) result = copyState(result, true)
+    for (const { instance, fields } of changed) {
+      for (const key of Object.keys(instance)) Reflect.deleteProperty(instance, key)
+      Object.assign(instance, copyState(fields, true))
+    }
+  }
+  return result
+}
+
+/** Lists inner instances first, because restoring an outer one copies them. */
+function findInstances(value: unknown, outer: readonly object[]): readonly Watched[] {
+  if (typeof value !== 'object' || value === null || outer.includes(value)) return []
+  const isInstance = !Array.isArray(value) && !isPlain(value)
+  const parts: readonly unknown[] = Object.values(value)
+  // A function in a field may be bound to the original, and a frozen instance cannot be restored.
+  const isBound = parts.some(part => typeof part === 'function')
+  if (isInstance && (isBound || Object.isFrozen(value) || hasPrivateMembers(Object.getPrototypeOf(value))))
+    return []
+  const path = [...outer, value]
+  const inner = parts.flatMap(part => findInstances(part, path))
+  return isInstance ? [...inner, { instance: value, fields: copyState({ ...value }, true), path }] : inner
+}
+
+/** A copy would lack these members, and only the source of a class reveals them. */
+const hasPrivateMembers = (prototype: object | null): boolean =>
+  prototype !== null &&
+  prototype !== Object.prototype &&
+  (/\.#|__(class)?private|\[native code\]/i.test(String(prototype.constructor)) ||
+    hasPrivateMembers(Object.getPrototypeOf(prototype)))
