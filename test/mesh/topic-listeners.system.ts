@@ -40,6 +40,7 @@ async function start(t) {
   const oldStream = outbound()
   async function expectMessage(listener) {
     await until('the node has opened a new stream', () => ![undefined, oldStream].includes(outbound()))
+    await until('it is subscribed', () => mesh.subscribers('money').length === 1)
     const received = []
     listener.services.pubsub.addEventListener('message', ({ detail }) => received.push(detail.data))
     await mesh.publish('money', Buffer.from('later'))

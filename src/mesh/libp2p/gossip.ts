@@ -77,6 +77,8 @@ export function createGossip({ libp2p, scope, mode, isAllowed }: GossipInit): Go
     sendRpcInBatch: 'function',
     forwardMessage: 'function',
   })
+  /** gossipsub opens one stream at a time, so repeated attempts for a frozen listener would delay the members. */
+  const reopening = new WeakSet<Stream>()
   skipSlowPeers(internals)
   ignoreErrorsOfReplacedStreams(internals)
   forwardSparingly(internals, ({ topic, data }) =>
@@ -130,7 +132,10 @@ export function createGossip({ libp2p, scope, mode, isAllowed }: GossipInit): Go
     },
     reopenStreams: () => {
       for (const [peerId, { rawStream }] of streamsInbound) {
-        if (rawStream.status !== 'open' || streamsOutbound.get(peerId)?.rawStream.status === 'open') continue
+        const isOpen = streamsOutbound.get(peerId)?.rawStream.status === 'open'
+        if (isOpen) reopening.delete(rawStream)
+        if (isOpen || rawStream.status !== 'open' || reopening.has(rawStream)) continue
+        reopening.add(rawStream)
         streamsOutbound.delete(peerId)
         const id = peerIdFromString(peerId)
         // The other connections of a restarted peer are dead.
