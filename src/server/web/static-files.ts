@@ -108,8 +108,7 @@ export async function createStaticFiles(options: StaticFolder & { readonly log: 
  * current, and confirm a stale copy or continue a download with the bytes of this version.
  */
 function expireLaterDates(headers: IncomingHttpHeaders, changed: Date): void {
-  const ofRange = headers.range === undefined ? [] : ['if-range', 'if-unmodified-since']
-  for (const name of ['if-modified-since', ...ofRange]) {
+  for (const name of ['if-modified-since', 'if-range']) {
     const value = String(headers[name])
     const isEtag = value.includes('"')
     if (!isEtag && Date.parse(value) > changed.getTime()) headers[name] = new Date(0).toUTCString()

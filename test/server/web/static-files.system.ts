@@ -159,8 +159,6 @@ t.test('after a rollback, the date of the newer file validates neither a copy no
   const range = 'bytes=4-'
   t.has(await get('/', { 'if-modified-since': newer }), { status: 200, text: 'the page' })
   t.has(await get('/', { range, 'if-range': newer }), { status: 200, text: 'the page' })
-  t.has(await get('/', { range, 'if-unmodified-since': newer }), { status: 412 })
-  t.has(await get('/', { 'if-unmodified-since': newer }), { status: 200 }, 'a whole file mixes nothing')
   t.has(await get('/', { 'if-modified-since': current }), { status: 304 })
   for (const name of ['if-range', 'if-unmodified-since'])
     t.has(await get('/', { range, [name]: current }), { status: 206, text: 'page' }, name)
