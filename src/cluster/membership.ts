@@ -218,10 +218,10 @@ export function createMembership(init: MembershipInit): Membership {
 
   async function sayHello(
     peerId: string,
-    { clusterId }: ClusterSettings,
+    { clusterId, topic }: ClusterSettings,
     { timeoutMs, replaced }: { readonly timeoutMs: number; readonly replaced?: Replaced | undefined },
   ): Promise<Hello> {
-    const body = encodeJson({ clusterId, node: init.self(), replaced } satisfies Hello)
+    const body = encodeJson({ clusterId, topic, node: init.self(), replaced } satisfies Hello)
     return decodeJson<Hello>(await rpc.request(peerId, helloMethod, body, { timeoutMs }))
   }
 
@@ -269,11 +269,11 @@ export function createMembership(init: MembershipInit): Membership {
   serveAdmission({ rpc, controller, outdated, self: init.self, settings: init.settings, isMistaken })
 
   rpc.serve(helloMethod, (from, body) => {
-    const { clusterId, node, replaced } = decodeJson<Hello>(body)
+    const { clusterId, topic, node, replaced } = decodeJson<Hello>(body)
     const settings = init.settings()
     if (settings === undefined) throw new GlynError('UNAVAILABLE', 'this node is joining a cluster itself')
     if (clusterId !== settings.clusterId)
-      throw otherClusters.onHello({ clusterId, node: { ...node, peerId: from }, replaced })
+      throw otherClusters.onHello({ clusterId, topic, node: { ...node, peerId: from }, replaced })
     const listed = controller.state().nodes.get(from)
     if (listed?.state === 'removed') throw removalOf(from, listed)
     known.record({ ...node, peerId: from })
@@ -356,6 +356,8 @@ interface Hello {
   readonly node: ClusterNode
   /** Sent to an unknown peer that answered at the address of this member. */
   readonly replaced?: Replaced | undefined
+  /** Absent in answers, and before 0.9.0. */
+  readonly topic?: string
   /** The sender's wall time, only in answers. Older releases omit it. */
   readonly timeMs?: number
 }

@@ -36,6 +36,7 @@ export interface OtherClusters {
   /** Handles a hello from a node of another cluster, and returns the error to answer with. */
   onHello(other: {
     readonly clusterId: string
+    readonly topic: string | undefined
     readonly node: ClusterNode
     readonly replaced?: Replaced | undefined
   }): GlynError
@@ -125,7 +126,7 @@ export function createOtherClusters(init: {
       stop()
       for (const finder of finders.values()) finder.stop()
     },
-    onHello({ clusterId: theirs, node, replaced }) {
+    onHello({ clusterId: theirs, topic: theirTopic, node, replaced }) {
       const { clusterId: ours = '', topic } = init.settings() ?? {}
       if (replaced !== undefined && state().nodes.size === 0 && init.hasFormedAlone())
         return new GlynError(
@@ -160,7 +161,7 @@ export function createOtherClusters(init: {
           'cluster: a node of another cluster is in contact with this one; two clusters do not merge',
         )
       }
-      const isReported = refusal === null && (replaced === undefined || replaced.topic === topic)
+      const isReported = refusal === null && (theirTopic ?? replaced?.topic) === topic
       if (isReported) foreign.set(node.peerId, { clusterId: theirs, peerId: node.peerId, name: node.name })
       const name = isReported ? (state().nodes.get(mesh.peerId)?.name ?? mesh.peerId) : undefined
       return otherCluster(

@@ -36,3 +36,15 @@ for (const [mistake, name, problem] of [
       t.match(await joined.loadEvents('customer', 'ann'), [{ data: { text: 'secret of ann' } }])
     }),
   )
+
+t.test('clusters with different topics may share a bootstrap list', t =>
+  onVirtualTime(t, async world => {
+    const shop = { topic: 'shop', partitions: 1, bootstrap: [] }
+    await world.start('shop', shop)
+    await world.stop('shop')
+    const bank = await start(world, 'bank')
+    const restarted = await world.start('shop', { ...shop, bootstrap: bank.addresses() })
+    await world.advance(30_000)
+    t.same([await problemsOf(bank), await problemsOf(restarted)], [[], []])
+  }),
+)
