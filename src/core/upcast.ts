@@ -181,7 +181,7 @@ export function describeMisfit(
 /** Returns why code with lasting effects must wait at an event: it would misread a version that the aggregate lacks. */
 export const whyNewer = (aggregate: AnyAggregate, event: Required<DomainEvent>): string | undefined =>
   misfitOf(aggregate, event) === 'unknown-version'
-    ? `the event is ${describeMisfit(aggregate, event)}: deploy the newer file of ${aggregate.type} to every node`
+    ? `the event is ${describeMisfit(aggregate, event)}: deploy the newer file of ${aggregate.type} to every node, or add the missing steps to its upcast`
     : undefined
 
 /**

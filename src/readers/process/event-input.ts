@@ -35,7 +35,7 @@ export function upcastInput(definition: AnyAggregate, { event, part, stored }: E
     // Every reader receives such an event as stored.
   }
   const row = rows.find(one => one.part === (stored && part))
-  if (row === undefined)
+  if (row === undefined || (row.part !== undefined && row.type !== event.type))
     throw wrongVersion(`the members split ${source.type} differently: finish the deployment or roll it back`)
   return { ...event, type: row.type, version: row.version, data: JSON.parse(row.data) }
 }

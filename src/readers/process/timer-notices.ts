@@ -70,7 +70,10 @@ export function createTimerNotices(
         continue
       }
       last = { dropped: { count: (recent()?.count ?? 0) + 1, instance, dueAt }, atMs: clock.wallTime() }
-      log.warn({ process, instance }, `${text}; if it is a deadline, add late: 'forever'`)
+      log.warn(
+        { process, instance },
+        `${text}; if it is a deadline, add late: 'forever'. If a catchUp schedule was changed, send what it owed`,
+      )
     }
   }
 

@@ -89,6 +89,16 @@ for (const [title, names, release] of [
     }),
   )
 
+t.test('a part waits if its number means another type to the other release', t =>
+  onVirtualTime(t, async world => {
+    const reversed = { Placed: { ...split.upcast.Placed, split: data => toParts(data).reverse() } }
+    await startCluster(world, 3, application(split))
+    await restart(world, ['node-1'], application({ ...split, upcast: reversed }))
+    await placeOrders(world)
+    t.match((await world.nodes()[0].status()).problems.join(), /split Placed differently/)
+  }),
+)
+
 t.test('status names a node that has missed the first deployment, and its workflows wait', t =>
   onVirtualTime(t, async world => {
     await deployPartly(world, writingV2)
