@@ -69,7 +69,10 @@ export function createForgetInCopy(
         isOnce: known === undefined && !complete,
       })
       if (confirmation !== null || known === undefined) return confirmation
-      return pending(known, 'the member that leads the controller runs without --keys-to')
+      return pending(
+        known,
+        'the member that leads the controller runs without --keys-to; add the flag again, or run glyn-node archive confirm-off',
+      )
     } catch (error) {
       options.signal?.throwIfAborted()
       if (!isGlynError(error)) throw error
