@@ -43,7 +43,7 @@ import type { MemberReports } from './member-poller.ts'
 import type { StatusSources } from './status-sources.ts'
 
 /** The components from which the sources are read. */
-export interface SourceNeeds extends Pick<StatusSources, 'missingOf' | 'historyProblems'> {
+export interface SourceNeeds extends Pick<StatusSources, 'missingOf' | 'historyProblems' | 'hasNextSecret'> {
   readonly self: string
   readonly name: string
   readonly clock: Clock
@@ -180,6 +180,7 @@ export function createSourceCollector(
     failure: needs.failure(),
     refusal: needs.membership.refusal(),
     noContact: needs.isolationWarning(),
+    hasNextSecret: needs.hasNextSecret,
     proxyNote: needs.proxyNote(),
     certificateExpiresMs: needs.certificateEnds()?.getTime() ?? null,
     users: needs.users?.(),

@@ -128,6 +128,7 @@ export interface StatusSources
   readonly certificateExpiresMs: number | null
   /** Describes a proxied request that this node has accepted without an access token, or is null. */
   readonly proxyNote: string | null
+  readonly hasNextSecret: boolean
   /** Stored event kinds that no loaded aggregate can read, one line each. */
   readonly historyProblems: readonly string[]
   readonly filterNameIssues: readonly FilterNameIssues[]

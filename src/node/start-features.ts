@@ -192,6 +192,7 @@ export function startFeatures(node: BaseContext, inputs: FeatureInputs): Running
     historyProblems: code.historyProblems,
     unknownOptions: options.unknownOptions ?? (() => []),
     certificateEnds: options.certificateEnds ?? (() => null),
+    hasNextSecret: options.nextSecret !== undefined,
     proxyNote: options.proxyNote ?? (() => null),
     archive: archive.state,
     archiveHealth: archive.health,

@@ -142,13 +142,24 @@ const noteRefusedSecrets = (sources: StatusSources): Finding[] =>
     tone: 'note',
   }))
 
+/** A node that was forgotten after the first pass stays connected, although it still accepts the old secret. */
+function noteRotation({ self, hasNextSecret }: StatusSources): Finding[] {
+  const what = 'this node has two cluster secrets, so the old one may still give access'
+  const todo = 'finish the three passes in docs/operate/security.md before you delete the old file'
+  return hasNextSecret ? [{ id: `${self} rotates`, what, todo, tone: 'note' }] : []
+}
+
 export const addressesCheck: HealthCheck<StatusSources> = {
   name: 'addresses',
   holds: 'Each member can be dialled at the addresses that it announces',
   kind: 'member',
   severity: 'warning',
   reportedWithinMs: 60_000,
-  find: sources => [...checkMemberAddresses(sources), ...noteUnannouncedAddresses(sources)],
+  find: sources => [
+    ...checkMemberAddresses(sources),
+    ...noteUnannouncedAddresses(sources),
+    ...noteRotation(sources),
+  ],
 }
 
 export const linksCheck: HealthCheck<StatusSources> = {
