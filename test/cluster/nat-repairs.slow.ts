@@ -186,17 +186,20 @@ onRaft('a leaf that skips a pass is locked out, and names the cause', async (t, 
   await cluster.checkCommands(t)
 })
 
-onRaft('if a rotation forgets a member, the others do not advise a return to the old secret', async (t, world) => {
-  const cluster = await form(world, layouts['one of three behind NAT'])
-  for (const secrets of [['new', 'old'], ['new']])
-    for (const name of ['c', 'a']) {
-      await cluster.stopForSecrets(name, secrets)
-      await cluster.startInTime(name)
-    }
-  await world.advance(35_000)
-  const { notes } = await required(world.nodes().find(({ peerId }) => peerId === 'a')).status()
-  t.match(notes.join('\n'), /^node b .*cluster secret.*restart the node that has missed a pass/m)
-  await cluster.stopForSecrets('b', ['new'])
-  await cluster.startInTime('b')
-  await cluster.checkCommands(t)
-})
+onRaft(
+  'if a rotation forgets a member, the others do not advise a return to the old secret',
+  async (t, world) => {
+    const cluster = await form(world, layouts['one of three behind NAT'])
+    for (const secrets of [['new', 'old'], ['new']])
+      for (const name of ['c', 'a']) {
+        await cluster.stopForSecrets(name, secrets)
+        await cluster.startInTime(name)
+      }
+    await world.advance(35_000)
+    const { notes } = await required(world.nodes().find(({ peerId }) => peerId === 'a')).status()
+    t.match(notes.join('\n'), /^node b .*cluster secret.*restart the node that has missed a pass/m)
+    await cluster.stopForSecrets('b', ['new'])
+    await cluster.startInTime('b')
+    await cluster.checkCommands(t)
+  },
+)

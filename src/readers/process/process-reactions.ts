@@ -198,6 +198,13 @@ async function deliver(
     metadata: metadataOf(event),
   }
   const options = { timeoutMs: sendTimeoutMs, signal }
+  // Before the split was deployed, the instance may have received the whole event, under the id of its first part.
+  if ((row.part ?? 1) > 1) {
+    const commandId = inputId(process.name, eventIdOf({ ...row, part: 1 }), restore)
+    const steps = await environment.readCommand({ aggregate: envelope.aggregate, commandId }, options)
+    const inputs = steps.map(({ data }) => (JSON.parse(data) as Partial<Reacted>).input)
+    if (inputs.some(earlier => earlier?.type === 'event' && earlier.event === input.stored?.type)) return
+  }
   const outcome = await environment.send(envelope, options).catch((error: unknown) => {
     const isOver = isParkRequested === true || hasExhaustedAttempts(process, attempt)
     if (!isFailure(error) || !isOver || !canPark(environment)) throw error

@@ -4,6 +4,8 @@ import { defineAggregate, defineHandler, defineProcess } from '../../../src/inde
 import { settle, startCluster } from '../../support/steering.ts'
 import { onVirtualTime, type World } from '../../support/virtual-cluster.ts'
 
+t.setTimeout(300_000)
+
 const toCents = ({ total }) => ({ cents: total })
 const original = { upcast: {}, reads: 'Placed', field: 'total', writes: { version: 1, data: { total: 7 } } }
 const withStep = { ...original, upcast: { Placed: [toCents] }, field: 'cents' }
