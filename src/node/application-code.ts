@@ -6,6 +6,7 @@ import { gatherAggregates, type LoadedAggregates } from '../aggregates/loaded-ag
 import { nameLinkedCode } from '../aggregates/name-linked-code.ts'
 import { readClusterSettings } from '../cluster/node-settings.ts'
 import type { Cancel, Clock } from '../core/clock.ts'
+import { faultOf } from '../core/faults.ts'
 import { hints } from '../core/terminal-hints.ts'
 import { coverageProblems, uncoveredKinds } from '../diagnosis/history-coverage.ts'
 import { readCodeOnDisk, watchCode } from '../features/reload/index.ts'
@@ -88,8 +89,11 @@ export async function loadApplicationCode(
         const { length } = uncoveredKinds(store, bindings).filter(one => one.misfit !== 'unknown-aggregate')
         if (length !== known) checkHistory(store)
         known = length
-      } catch {
-        // Other health checks report a failing store.
+      } catch (error) {
+        options.log.warn(
+          { error: String(error), fault: faultOf(error) },
+          'history: the stored event types could not be checked',
+        )
       }
     })
   }
