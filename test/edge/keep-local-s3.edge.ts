@@ -48,7 +48,14 @@ t.test('old events leave to a bucket, are refused while it is away, and come bac
   await add('old', 40)
   // The newest entries never leave.
   for (let round = 0; round < 8; round += 1) await add('busy', 125)
-  await eventually(async () => ((await left())?.entries ?? 0) > 50, 'they have left')
+  let archive: unknown
+  await eventually(
+    async () => {
+      archive = (await node.status({ own: true })).archive
+      return archive?.left?.entries > 50
+    },
+    () => `they have left; the archive reports ${JSON.stringify(archive)}`,
+  )
   await node.close()
   await server.stop()
 

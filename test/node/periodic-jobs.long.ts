@@ -317,6 +317,23 @@ t.test('offloading lists only the end of an archive whose newest time holds it b
   t.ok(archivedIn(store) > 0, 'a later restore point lets it continue')
 })
 
+t.test('offloading continues if the archive ends with a merged object', async t => {
+  const [keepMs, { signal }] = [Date.now(), new AbortController()]
+  const clock = { ...systemClock, wallTime: () => 3 * keepMs }
+  const { store, leaving, archive, entries } = await nodeWithArchive(t, { keepMs, clock })
+  const writer = startArchiver(archive, { entries }, { clock })
+  entries.set(3, logOf([added('later', 1)]))
+  await writer.flush(signal)
+  await writer.work()
+  t.match(
+    (await archive.list('', signal)).at(-1).name,
+    /09-0+16$/,
+    'it has merged the new increment with old ones',
+  )
+  await leaving.work()
+  t.ok(archivedIn(store) > 0, 'the newest increment decides what is old')
+})
+
 // A folder, unlike a bucket, cannot be read from a given name. Both sizes are read on the main thread, where the code is metered.
 t.test('idle jobs cost the same with four times the files in a folder', async t => {
   async function measure(count) {

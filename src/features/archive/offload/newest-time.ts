@@ -5,7 +5,7 @@ import { readArchive } from '../format/archive-series.ts'
 import { listOnce } from '../format/list-archive.ts'
 import type { ReadOnlyStore } from '../locations/read-queue.ts'
 
-/** The function returns the time of the first increment in the last object of the newest series, or null if the archive is empty. */
+/** The function returns the time of the last increment of the newest series, or null if the archive is empty. */
 export function trackNewestTime(init: {
   readonly archive: ReadOnlyStore
   readonly clock: Clock
@@ -27,7 +27,12 @@ export function trackNewestTime(init: {
     const archive = await readArchive(init.archive, init.cluster(), options)
     const series = archive.series().at(-1) ?? 0
     const object = archive.objects(series).all.at(-1)
-    known = object && { object, timeMs: Date.parse((await archive.first(series, object)).madeAt) }
+    // A merged object may begin much earlier than it ends. Of any other, the header suffices.
+    const newest =
+      object !== undefined && object.last > object.first
+        ? (await archive.read({ series, number: object.last })).at(-1)
+        : object && (await archive.first(series, object))
+    known = object && newest && { object, timeMs: Date.parse(newest.madeAt) }
     return known?.timeMs ?? null
   }
 }
