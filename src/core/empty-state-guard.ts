@@ -48,7 +48,7 @@ function findInstances(value: unknown, outer: readonly object[]): readonly Watch
 }
 
 /** A copy would lack these members, and only the source of a class reveals them. */
-const hasPrivateMembers = (prototype: object | null): boolean =>
+export const hasPrivateMembers = (prototype: object | null): boolean =>
   prototype !== null &&
   prototype !== Object.prototype &&
   (/\.#|__(class)?private|\[native code\]/i.test(String(prototype.constructor)) ||

@@ -1,5 +1,6 @@
 // Gives aggregate code a state that it may mutate without affecting the original.
 import { lend } from './lent-state.ts'
+import { MutationWatch } from './mutation-watch.ts'
 import { copyState } from './own-state.ts'
 
 /** `name` is the command or event type. Code that enumerates a large state for one type is expected to do so again. */
@@ -26,14 +27,22 @@ export function onLoan(code: object): StateAccess {
   let access = accesses.get(code)
   if (access === undefined) {
     const [handlePaths, applyPaths] = [new Set<string>(), new Set<string>()]
+    const watch = new MutationWatch()
     access = {
+      watch,
       read: (state, name, handle) =>
-        lend(state, handle, { name, enumeratedPaths: handlePaths, isKept: false }) as never,
-      change: (state, name, apply) => lend(state, apply, { name, enumeratedPaths: applyPaths, isKept: true }),
+        watch.run(state, name, () =>
+          lend(state, handle, { name, enumeratedPaths: handlePaths, isKept: false }),
+        ) as never,
+      change: (state, name, apply) =>
+        watch.run(state, name, () => lend(state, apply, { name, enumeratedPaths: applyPaths, isKept: true })),
     }
     accesses.set(code, access)
   }
   return access
 }
 
-const accesses = new WeakMap<object, StateAccess>()
+const accesses = new WeakMap<object, StateAccess & { readonly watch: MutationWatch }>()
+
+/** Returns the command or event type for which the code was seen to change a state in spite of {@link onLoan}. */
+export const mutationBy = (code: object): string | undefined => accesses.get(code)?.watch.found

@@ -16,6 +16,7 @@ import type { Clock } from '../core/clock.ts'
 import { eventFieldsOf } from '../core/event-fields.ts'
 import type { EventFilter } from '../core/event-filter.ts'
 import { nonJsonSchemasOfAggregate } from '../core/non-json-schemas.ts'
+import { mutationBy } from '../core/state-access.ts'
 import type { OwnedFields } from '../core/unknown-fields.ts'
 import type { Erasure } from '../features/erasure/index.ts'
 import type { NodeQueries } from '../features/queries/index.ts'
@@ -196,6 +197,10 @@ export function createSourceCollector(
     commands: { ...needs.counts.commands(), pending: needs.host.pendingCount() },
     quarantined: needs.quarantine.status(),
     slowLoads: needs.host.slowLoads(),
+    mutations: [...needs.aggregates].flatMap(([type, { definition }]) => {
+      const name = mutationBy(definition)
+      return name === undefined ? [] : { type, name }
+    }),
     reactions: ownReactions.map(reaction => ({
       ...reaction,
       refused: refusedOf(reaction, refused),

@@ -122,6 +122,8 @@ export interface StatusSources
   /** Aggregates that this node failed to load. */
   readonly quarantined: QuarantineStatus
   readonly slowLoads: readonly SlowLoad[]
+  /** The aggregate types whose code has mutated a shared state, each with the command or event type. */
+  readonly mutations: readonly { readonly type: string; readonly name: string }[]
   readonly commands: NodeStatus['commands']
   readonly leaderships: number
   /** The expiry time of this node's TLS certificate, or null without TLS. */

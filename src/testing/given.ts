@@ -22,6 +22,7 @@ import type { DomainEvent } from '../core/event.ts'
 import { eventFields } from '../core/event-fields.ts'
 import { NotJson, toJson } from '../core/json.ts'
 import { limits } from '../core/limits.ts'
+import { describeState } from '../core/mutation-watch.ts'
 import { copyState } from '../core/own-state.ts'
 import type { RecordedEvent } from '../core/record.ts'
 import { carriedIn } from '../core/retention.ts'
@@ -29,8 +30,9 @@ import { accessTo, onCopies, type StateAccess } from '../core/state-access.ts'
 import type { FieldNames } from '../core/unknown-fields.ts'
 import { currentVersion } from '../core/upcast.ts'
 import type { User } from '../core/user.ts'
+import { findCarriedData } from './carried-data.ts'
 import { compare, type From, throughJson } from './compare.ts'
-import { commandFields, warnOfArgument, warnOfDefinition, warnOfEvents } from './test-warnings.ts'
+import { commandFields, warnOfArgument, warnOfCode, warnOfDefinition, warnOfEvents } from './test-warnings.ts'
 
 /**
  * An event that an earlier version of the aggregate wrote, possibly under a former name. It is upcast before it is
@@ -123,7 +125,13 @@ export function given<Definition extends AnyAggregate>(
   aggregate: Definition,
   events: readonly GivenEvent<Definition>[] = [],
 ): Given<Definition> {
-  return createGiven(aggregate, { ...memberAfter(aggregate, events), others: new Map() })
+  const member = memberAfter(aggregate, events)
+  const past = events.map(({ type, version = currentVersion(aggregate, type), data }: DomainEvent) => ({
+    type,
+    version,
+    data: JSON.stringify(dataOf({ type, data }) ?? null),
+  }))
+  return createGiven(aggregate, { ...member, past, others: new Map() })
 }
 
 export function memberAfter(definition: AnyAggregate, events: readonly DomainEvent[]): Member {
@@ -178,6 +186,7 @@ type CommandResult = Decided | { readonly type: 'failed'; readonly error: GlynEr
 
 /** The current state of the test scenario. */
 interface Scenario extends Member {
+  readonly past: readonly RecordedEvent[]
   /** The other aggregates of the group, by type and id. */
   readonly others: ReadonlyMap<string, Member>
 }
@@ -228,6 +237,7 @@ function createWhen<Definition extends AnyAggregate>(
   const on = createGiven(aggregate, {
     definition: aggregate,
     state: after,
+    past: result.type === 'accepted' ? [...before.past, ...result.events] : before.past,
     sequence: sequenceAfter(aggregate, before.sequence, result.type === 'accepted' ? result.events : []),
     others,
   })
@@ -321,7 +331,13 @@ function runCommand(
       throw error
     }
   }
+  const described = describeState(state)
   const first = once(accessTo(deepFreeze))
+  if (describeState(state) !== described)
+    warnOfCode(definition, `${command.type} mutates a class instance in the state. Return a new one instead`)
+  if (first.type === 'accepted')
+    for (const text of findCarriedData(definition, id, scenario.past, first.events))
+      warnOfCode(definition, text)
   const second = once(onCopies)
   if (first.type === 'failed' && second.type !== 'failed')
     return { type: 'failed', error: changesState(first.error) }

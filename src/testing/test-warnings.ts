@@ -1,4 +1,5 @@
-// The testing helpers report unknown fields as process warnings. An error would break tests that passed with earlier releases.
+// The testing helpers report unknown fields and unsafe code as process warnings. An error would break tests that passed with
+// earlier releases.
 import { warnOfUnknownFields } from '../api/warn-unknown-fields.ts'
 import type { AnyAggregate } from '../core/aggregate.ts'
 import type { AggregateKey, Command } from '../core/command.ts'
@@ -27,6 +28,9 @@ export function warnOfDefinition(kind: DefinitionKind, definition: object): void
 /** Warns about the unknown fields of the events that the aggregate has returned so far. */
 export const warnOfEvents = (aggregate: AnyAggregate): void =>
   warnOfUnknownFields(`aggregate ${aggregate.type}`, eventFieldsOf(aggregate))
+
+export const warnOfCode = ({ type }: AnyAggregate, text: string): void =>
+  process.emitWarning(`aggregate ${type}: ${text}`, { code: 'GLYN_UNSAFE_CODE' })
 
 /** Returns a process manager that warns about the unknown fields of the actions that it returns. */
 export const warningOfActions = <Process extends AnyProcess>(process: Process): Process =>

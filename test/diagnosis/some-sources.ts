@@ -155,6 +155,7 @@ export function sources(
     reactions: [],
     quarantined: { count: 0, first: [] },
     slowLoads: [],
+    mutations: [],
     commands: { ...createCallCounts().commands(), pending: 0 },
     leaderships: 0,
     historyProblems: [],

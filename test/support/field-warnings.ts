@@ -1,13 +1,13 @@
-// Captures the process warnings about unknown fields.
+// Captures the process warnings about unknown fields, or those with another code.
 import type { Test } from 'tap'
 
 /** Returns the list to which the warnings are added until the test ends. */
-export function captureFieldWarnings(t: Test): readonly string[] {
+export function captureFieldWarnings(t: Test, code = 'GLYN_UNKNOWN_FIELD'): readonly string[] {
   const warnings: string[] = []
   const original = process.emitWarning
   process.emitWarning = (...input: unknown[]): void => {
     const [text, options] = input as [string, { readonly code?: string } | undefined]
-    if (options?.code === 'GLYN_UNKNOWN_FIELD') warnings.push(text)
+    if (options?.code === code) warnings.push(text)
     else Reflect.apply(original, process, input)
   }
   t.teardown(() => {

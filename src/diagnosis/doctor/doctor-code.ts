@@ -78,7 +78,7 @@ export function createCodeWatch(): CodeWatch {
               notOk('code', `${inPlace.join(', ')} mutates its input state`, {
                 state: 'warning',
                 remedy:
-                  'return a new state, such as `{ ...state, items: [...state.items, item] }`. Until then, the node has to copy the state, which is slower',
+                  'return a new state, such as `{ ...state, items: [...state.items, item] }`. Until then, the replay of a large state can change a constant that other aggregates use too',
               }),
             ]),
       ]

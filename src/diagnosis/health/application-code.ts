@@ -104,6 +104,21 @@ export const aggregatesCheck: HealthCheck<StatusSources> = {
   find: sources => [...checkQuarantinedAggregates(sources), ...noteSlowLoads(sources)],
 }
 
+export const statesCheck: HealthCheck<StatusSources> = {
+  name: 'states',
+  holds: 'No sampled command has mutated a shared state',
+  kind: 'plugin',
+  severity: 'warning',
+  reportedWithinMs: healthCheckIntervalMs,
+  find: ({ mutations }) =>
+    mutations.map(({ type, name }) => ({
+      id: `mutation ${type}`,
+      what: `aggregate ${type} may have wrong states, or data of other aggregates`,
+      because: `its code for ${JSON.stringify(name)} mutates a class instance that the node cannot copy`,
+      todo: 'return a new instance instead, or keep plain objects in the state. Then restart each node, and check the events that were decided meanwhile',
+    })),
+}
+
 export const historyCheck: HealthCheck<StatusSources> = {
   name: 'history',
   holds: 'The aggregate code can read each stored event',

@@ -1,6 +1,8 @@
 // A carry event copies the state, including personal data that was encrypted in the earlier events.
 import t from 'tap'
 import type { AnyAggregate } from '../../../src/core/aggregate.ts'
+import { given } from '../../../src/testing/given.ts'
+import { captureFieldWarnings } from '../../support/field-warnings.ts'
 import { onVirtualTime } from '../../support/virtual-cluster.ts'
 import { customer, tell } from './customers.ts'
 
@@ -34,3 +36,34 @@ t.test('forget points out carry events, and erases only those with its subject',
     t.notMatch(await forget('person-1'), /carry events/)
   }),
 )
+
+const named = { type: 'Named', data: { name: 'Ann' } }
+const closeBooks = { type: 'CloseBooks', data: {} }
+const carriedWith = (subject: string | undefined): AnyAggregate => ({
+  ...account,
+  subject: ({ type }) => ({ Named: 'person-1', HolderCarried: subject })[type as string],
+})
+
+for (const subject of [undefined, 'person-2'])
+  t.test(`given warns of a name that is carried with the subject ${subject}`, async t => {
+    const warnings = captureFieldWarnings(t, 'GLYN_UNSAFE_CODE')
+    given(carriedWith(subject), [named]).when(closeBooks)
+    given(carriedWith(subject)).when(named).then(named).when(closeBooks)
+    t.equal(warnings.length, 2, 'for a past event, and for that of an earlier command')
+    t.match(warnings[0], 'aggregate account: HolderCarried copies ["Ann"] out of encrypted events')
+  })
+
+t.test('given accepts data that keeps its subject, was never secret, or is an id', async t => {
+  const warnings = captureFieldWarnings(t, 'GLYN_UNSAFE_CODE')
+  given(carriedWith('person-1'), [named]).when(closeBooks)
+  given(carriedWith(undefined), [named, { ...named, type: 'Published' }]).when(closeBooks)
+  given(carriedWith(undefined), [{ ...named, data: { name: 'person-1' } }]).when(closeBooks)
+  given(carriedWith(undefined), [named]).when(closeBooks, { id: 'Ann' })
+  t.strictSame(warnings, [])
+})
+
+t.test('a test still passes if its shortened events have no valid subject', async t => {
+  const warnings = captureFieldWarnings(t, 'GLYN_UNSAFE_CODE')
+  given(carriedWith(''), [named]).when(closeBooks).thenState({ name: 'Ann' })
+  t.match(warnings, [/not checked for personal data.*subject\(HolderCarried\)/])
+})
