@@ -31,13 +31,11 @@ export function createIsolationWarning(init: {
   readonly dialErrorOf: Mesh['dialErrorOf']
   readonly engine: Pick<PartitionEngine, 'advice'>
   readonly warn: (text: string) => void
-  readonly warnAfterMs?: number
 }): IsolationWarning {
   const { clock, others, isConnected } = init
-  const firstMs = init.warnAfterMs ?? firstWarningMs
   /** The last time at which a member was connected, or at which there were no other members. */
   let lastAt = clock.now()
-  let nextWarningMs = firstMs
+  let nextWarningMs = firstWarningMs
   let hadContact = false
   let stop: Cancel = () => {}
 
@@ -45,7 +43,7 @@ export function createIsolationWarning(init: {
     const known = others()
     if (known.length === 0 || known.some(isConnected)) return null
     const forMs = clock.now() - lastAt
-    if (forMs < firstMs) return null
+    if (forMs < firstWarningMs) return null
     const since = hadContact ? '' : ', since it was started'
     const whom = known.length === 1 ? 'the only other member' : `any of the ${known.length} other members`
     const advice =
@@ -63,7 +61,7 @@ export function createIsolationWarning(init: {
     if (known.length === 0 || known.some(isConnected)) {
       hadContact ||= known.length > 0
       lastAt = clock.now()
-      nextWarningMs = firstMs
+      nextWarningMs = firstWarningMs
       return
     }
     const warning = clock.now() - lastAt >= nextWarningMs ? text() : null

@@ -127,7 +127,7 @@ export interface NodePartsInit {
   /** Called when this node is no longer a member. `hasLeft` is true if it asked to leave. */
   readonly onRemoved?: (error: GlynError, options: { readonly hasLeft: boolean }) => void
   /** How and when to warn that no member is reachable. Defaults to a warning in the log. */
-  readonly isolationWarning?: { readonly warn: (text: string) => void; readonly warnAfterMs?: number }
+  readonly isolationWarning?: { readonly warn: (text: string) => void }
   /** The maximum number of cached actors. */
   readonly actorsMax?: number
   /** The maximum number of entries in one part of the reactions' checkpoints. */

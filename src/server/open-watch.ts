@@ -2,7 +2,6 @@
 import type { FastifyRequest } from 'fastify'
 import { ofVisitor } from '../api/users-api.ts'
 import type { JsonUpdate, WatchOptions } from '../api/watch-api.ts'
-import { coversToken } from '../core/token.ts'
 import { interruptible } from '../time/interruptible.ts'
 import { callerOf, historyFor } from './callers.ts'
 import type { ServerContext } from './server-context.ts'
@@ -12,11 +11,6 @@ import { guardStream } from './users/user-streams.ts'
 
 export interface OpenWatchOptions extends WatchOptions {
   readonly failover?: boolean
-  /**
-   * A position token. Users get no updates of only the token, which would reveal the cluster's write volume, except for the
-   * first one that covers this token.
-   */
-  readonly tokenUpdatesUntil?: string | undefined
 }
 
 /**
@@ -27,7 +21,7 @@ export function openWatch(
   request: FastifyRequest,
   context: Pick<ServerContext, 'node'>,
   asked: AskedQuestion,
-  { tokenUpdatesUntil, ...options }: OpenWatchOptions,
+  options: OpenWatchOptions,
 ): AsyncIterable<JsonUpdate> {
   const caller = callerOf(request)
   const { session } = caller
@@ -42,12 +36,10 @@ export function openWatch(
       guardStream(session, { signal: ended, check, onLost: error => lost.abort(error) })
       limited = { ...limited, signal: lost.signal, timeoutMs: limitTimeout(session, options.timeoutMs) }
     }
-    let awaited = tokenUpdatesUntil
     for await (const update of context.node().watchJson(asked.name, asked.question, parameters, limited)) {
       await check()
-      const isAwaited = awaited !== undefined && coversToken(update.token, awaited)
-      if (isAwaited) awaited = undefined
-      if (update.isChanged || isAwaited || session === undefined)
+      // Users get no updates of only the token, which would reveal the cluster's write volume.
+      if (update.isChanged || session === undefined)
         yield update.history === undefined
           ? update
           : { ...update, history: historyFor(caller, update.history) }

@@ -39,11 +39,7 @@ export interface StoreGate {
   problem(): string | null
 }
 
-export function createStoreGate(init: {
-  readonly store: SharedStore
-  readonly clock: Clock
-  readonly connectMs?: number
-}): StoreGate {
+export function createStoreGate(init: { readonly store: SharedStore; readonly clock: Clock }): StoreGate {
   const { store, clock } = init
   const { location } = store
   let isConnected = false
@@ -102,8 +98,7 @@ export function createStoreGate(init: {
 
   /** Retries while the store is unreachable. The work must be idempotent. */
   async function retryUntilReachable<T>(work: () => Promise<T>, { signal, onProgress }: Waiting): Promise<T> {
-    const connectMs = init.connectMs ?? connectMsMax
-    const deadline = clock.now() + connectMs
+    const deadline = clock.now() + connectMsMax
     for (let attempt = 1; ; attempt += 1) {
       signal.throwIfAborted()
       const left = deadline - clock.now()
@@ -113,7 +108,7 @@ export function createStoreGate(init: {
       } catch (error) {
         if (!hasCode(error, 'UNAVAILABLE')) throw error
         if (clock.now() >= deadline) {
-          const text = `the store could not be reached within ${connectMs} ms: ${error.message}`
+          const text = `the store could not be reached within ${connectMsMax} ms: ${error.message}`
           throw new GlynError('UNAVAILABLE', text, { cause: error })
         }
         onProgress(`waiting for the store, attempt ${attempt}: ${error.message}`)

@@ -11,7 +11,7 @@ import { assembleDialling } from '../dialling/assemble-dialling.ts'
 import type { RedialInit } from '../dialling/member-dialer.ts'
 import { raceAddresses } from '../dialling/race-addresses.ts'
 import { isWebSocketAddress, parseListenAddress } from '../listen-address.ts'
-import type { Channel, Mesh, PeerAddress } from '../mesh.ts'
+import type { Channel, Mesh } from '../mesh.ts'
 import { createRecordRulesTable } from '../record-rules-table.ts'
 import { checkFrameSize } from '../size-checks.ts'
 import { stoppableMesh } from '../stoppable-mesh.ts'
@@ -43,12 +43,8 @@ export interface Libp2pMeshInit {
   readonly nextSecret?: Uint8Array
   /** Needed to listen on a wss:// address. */
   readonly provideCertificate?: WebSocketsInit['provideCertificate']
-  /** Discovers peers on the local network. Off by default. */
+  /** Discovers peers on the local network, and dials each once. Off by default. */
   readonly mdns?: boolean
-  /** Distinguishes clusters on one local network. Defaults to `_glyn._udp.local`. */
-  readonly mdnsServiceTag?: string
-  /** Receives the peers that mDNS finds. If omitted, they are dialled once. */
-  readonly onDiscovered?: (peer: PeerAddress) => void
   readonly clock: Clock
   /** The source of jitter for redials. Defaults to `Math.random`. */
   readonly random?: Random
@@ -96,7 +92,7 @@ async function assembleMesh(init: Libp2pMeshInit): Promise<Libp2pMesh> {
     ],
     handshakes,
     webSockets: { log, hasSecret: init.secret !== undefined, provideCertificate: init.provideCertificate },
-    mdnsServiceTag: init.mdns === true ? (init.mdnsServiceTag ?? '_glyn._udp.local') : undefined,
+    mdnsServiceTag: init.mdns === true ? '_glyn._udp.local' : undefined,
     gater: gate.gater,
     validators: records.validators,
     selectors: records.selectors,
@@ -196,8 +192,7 @@ async function assembleMesh(init: Libp2pMeshInit): Promise<Libp2pMesh> {
   if (init.mdns === true) {
     libp2p.addEventListener('peer:discovery', ({ detail: { id, multiaddrs } }) => {
       const found = { peerId: id.toString(), addresses: multiaddrs.map(String) }
-      if (init.onDiscovered !== undefined) init.onDiscovered(found)
-      else if (phase === 'running') {
+      if (phase === 'running') {
         libp2p.dial(multiaddrs).catch((error: unknown) => {
           log.debug({ ...found, err: error }, 'mesh: a peer that mdns found cannot be reached')
         })

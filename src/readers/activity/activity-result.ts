@@ -17,8 +17,7 @@ export interface CallResult {
 }
 
 /** Another call would return the same, so the event is parked instead of being retried. */
-export const invalidResult = (text: string, cause?: unknown): Error =>
-  withAdvice(new Error(text, cause === undefined ? {} : { cause }), { never: 'invalid-result' })
+export const invalidResult = (text: string): Error => withAdvice(new Error(text), { never: 'invalid-result' })
 
 /** `source` is the function that returned the value. Only `handle` may return a page. Throws {@link invalidResult}. */
 export function toResult(value: unknown, source: 'handle' | 'onGiveUp' | 'rejected'): CallResult {
