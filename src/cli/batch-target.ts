@@ -16,7 +16,6 @@ const backoffMsMax = 2000
 const firstAnswerMsMax = 10_000
 
 export interface BatchTarget {
-  readonly name: string
   send(request: BatchRequest & { readonly timeoutMs: number }): Promise<Outcome>
   /** See `BatchConnection`. */
   readonly sendInOrder?: BatchConnection['sendInOrder']
@@ -28,7 +27,6 @@ export interface BatchTarget {
 export function createControlTarget(client: ControlClient): BatchTarget {
   let connection: BatchConnection | null = null
   return {
-    name: client.name,
     send(request) {
       // Send a retry separately: an older node rejects the retry flag, and then all later lines on the same connection.
       if (request.retry === true) return executeOne(client, request)
@@ -44,9 +42,8 @@ export function createControlTarget(client: ControlClient): BatchTarget {
   }
 }
 
-export function createPeerTarget(name: string, client: PeerClient): BatchTarget {
+export function createPeerTarget(client: PeerClient): BatchTarget {
   return {
-    name,
     send: request => executeOne(client, request),
     isReachable: () => true,
     close: () => client.close(),

@@ -81,7 +81,7 @@ export async function sendBatch(io: Io, file: string, flags: SendFlags): Promise
 
 async function openTargets(io: Io, flags: SendFlags): Promise<BatchTarget[]> {
   const peer = await openPeer(io, flags)
-  if (peer !== null) return [createPeerTarget(flags.peer ?? 'the peer', peer)]
+  if (peer !== null) return [createPeerTarget(peer)]
   return (await openClientsOfOneCluster(io, flags)).map(createControlTarget)
 }
 

@@ -14,7 +14,6 @@ const webSocketSuffix = /^(ws|wss|tls\/ws|tls\/sni\/ws)(\/http-path)?(\/p2p)?$/
 export interface ListenAddress {
   readonly host: string
   readonly port: number
-  readonly isLoopback: boolean
 }
 
 /** Throws INVALID_CONFIGURATION with the address and the allowed forms. */
@@ -31,8 +30,7 @@ export function parseListenAddress(address: string): ListenAddress {
   const suffix = rest.map(({ name }) => name).join('/')
   if (suffix !== '' && suffix !== 'p2p' && !webSocketSuffix.test(suffix))
     return fail(`the port is followed by /${suffix}`)
-  const name = host.value ?? ''
-  return { host: name, port: Number(transport.value), isLoopback: isLoopbackHost(host.name, name) }
+  return { host: host.value ?? '', port: Number(transport.value) }
 }
 
 /** True for a valid multiaddr of a WebSocket, with or without TLS. */

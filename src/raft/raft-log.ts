@@ -50,6 +50,7 @@ export class RaftLog {
   readonly #formerEnd: LogEnd | null
   #commitIndex: number
   #durableIndex: number
+  /** The last index that was handed to the driver for writing and is still part of the log. */
   #handedIndex: number
   #isWriting = false
   #hasReaders = true
@@ -94,11 +95,6 @@ export class RaftLog {
   /** Entries up to this index are on disk and have no pending truncation. */
   get durableIndex(): number {
     return this.#durableIndex
-  }
-
-  /** The last index that was handed to the driver for writing and is still part of the log. */
-  get handedIndex(): number {
-    return this.#handedIndex
   }
 
   /** Bytes of the `command` entries above the commit index that were appended since this replica started. */

@@ -31,12 +31,8 @@ t.test('loopback is 127.0.0.0/8, ::1 and localhost', async t => {
 })
 
 t.test('an address is read, or refused by name', async t => {
-  t.same(parseListenAddress('/ip4/127.0.0.1/tcp/4001'), { host: '127.0.0.1', port: 4001, isLoopback: true })
-  t.same(parseListenAddress(`/dns4/a.example/tcp/1${peer}`), {
-    host: 'a.example',
-    port: 1,
-    isLoopback: false,
-  })
+  t.same(parseListenAddress('/ip4/127.0.0.1/tcp/4001'), { host: '127.0.0.1', port: 4001 })
+  t.same(parseListenAddress(`/dns4/a.example/tcp/1${peer}`), { host: 'a.example', port: 1 })
   const cases: readonly [string, RegExp][] = [
     ['127.0.0.1:4001', /address is "127\.0\.0\.1:4001"/],
     ['/ip4/127.0.0.1', /its transport is missing/],

@@ -35,7 +35,6 @@ interface PendingAppend {
   readonly append: Append
   readonly record: Uint8Array
   readonly deadlineMs: number
-  readonly timeoutMs: number
   readonly resolve: (result: GivenAppendResult) => void
   readonly reject: (error: unknown) => void
   isSettled: boolean
@@ -82,7 +81,7 @@ export function createAppender(init: {
   ): Promise<GivenAppendResult> {
     const { promise, resolve, reject } = Promise.withResolvers<GivenAppendResult>()
     const deadlineMs = clock.now() + timeoutMs
-    const one: PendingAppend = { append, record, deadlineMs, timeoutMs, resolve, reject, isSettled: false }
+    const one: PendingAppend = { append, record, deadlineMs, resolve, reject, isSettled: false }
     count += 1
     bytes += record.length
     const giveUp = (): void =>
