@@ -1,13 +1,13 @@
 // Activates the versions of process managers. Each member keeps its loaded code in its record. The controller's leader
 // activates a version once the cluster level allows it and the record of every full member has it.
 
-import type { Cancel, Clock } from '../core/clock.ts'
+import type { Clock } from '../core/clock.ts'
 import { faultOf } from '../core/faults.ts'
 import type { Log } from '../core/log.ts'
 import { throttledLog } from '../time/throttled-log.ts'
-import { repeat } from '../time/waiting.ts'
 import { type ClusterNode, type ClusterState, levelForProcessVersions } from './cluster-state.ts'
 import type { ControllerLog } from './controller-log.ts'
+import { createPoller, type Poller } from './poller.ts'
 import {
   activeVersionOf,
   fullMembers,
@@ -22,9 +22,7 @@ const pollIntervalMs = 250
 /** This is short, because the members' answers go stale while the command waits. */
 const submitTimeoutMs = 1000
 
-export interface ProcessActivator {
-  start(): void
-  stop(): void
+export interface ProcessActivator extends Poller {
   /**
    * Reports that an instance is stored at this version, which proves that the version was active. A restore, a recovery
    * or a new cluster on an existing shared store loses that fact, and this call records it again.
@@ -44,7 +42,6 @@ export function createProcessActivator(init: {
   readonly ask: (peerId: string) => Promise<ClusterNode | null>
 }): ProcessActivator {
   const { self, clock, log, controller } = init
-  let stop: Cancel = () => {}
   let lastCode: LoadedCode = {}
   /** The last state in which nothing could be activated. States are immutable, so it need not be examined again. */
   let idleState: ClusterState | undefined
@@ -92,14 +89,11 @@ export function createProcessActivator(init: {
   const failed = 'cluster: the version of a process could not be activated yet; retrying'
 
   return {
-    start() {
-      stop = repeat(clock, pollIntervalMs, () =>
-        poll().catch((error: unknown) =>
-          throttledLog(log, clock, failed).warn({ error: String(error), fault: faultOf(error) }, failed),
-        ),
-      )
-    },
-    stop: () => stop(),
+    ...createPoller(clock, pollIntervalMs, () =>
+      poll().catch((error: unknown) =>
+        throttledLog(log, clock, failed).warn({ error: String(error), fault: faultOf(error) }, failed),
+      ),
+    ),
     foundStored(process, version) {
       stored.set(process, Math.max(version, stored.get(process) ?? 1))
     },

@@ -19,8 +19,8 @@ import type { ClusterLookup } from './cluster-lookup.ts'
 import { type ClusterNode, type ClusterSettings, type ClusterState, members } from './cluster-state.ts'
 import { type ControllerLog, createControllerLog } from './controller-log.ts'
 import type { CopyLimits } from './copying.ts'
-import { createLeadershipDecliner, type LeadershipDecliner } from './decline-leaderships.ts'
-import { createDepartures, type Departures } from './decommission/departures.ts'
+import { createLeadershipDecliner } from './decline-leaderships.ts'
+import { createDepartures } from './decommission/departures.ts'
 import { createLeaving, type Leaving } from './decommission/leaving.ts'
 import { createLeftReplicas } from './decommission/left-replicas.ts'
 import { lastNodeObstacle, removalObstacle } from './decommission/removal-obstacle.ts'
@@ -34,6 +34,7 @@ import {
   readSecondCluster,
   rememberSecondCluster,
 } from './node-settings.ts'
+import type { Poller } from './poller.ts'
 import type { LoadedCode } from './process-versions.ts'
 import { createLevelRaiser, type LevelRaiser } from './raise-level.ts'
 import { createReconciler, type Reconciler, type ReconcilerInit } from './reconciler.ts'
@@ -59,12 +60,12 @@ export interface ClusterParts {
   readonly reconciler: Reconciler
   readonly leaving: Leaving
   readonly catchUp: CatchUp
-  readonly departures: Departures
+  readonly departures: Poller
   /** The parts that delete moved replicas and replace lost members. Only Raft needs any. */
   readonly replicaUpkeep: readonly { start(): void; stop(): void }[]
   readonly levelRaiser: LevelRaiser
   readonly processActivator: ProcessActivator
-  readonly leadershipDecliner: LeadershipDecliner
+  readonly leadershipDecliner: Poller
   readonly slowDisks: SlowDisks
   /**
    * Hands over all leaderships and then stops the node, so that a full or broken disk does not take its partitions

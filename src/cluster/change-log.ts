@@ -6,6 +6,7 @@ import { formatDuration, formatIds } from '../core/format.ts'
 import type { Log } from '../core/log.ts'
 import { hints, routine } from '../core/terminal-hints.ts'
 import { repeat } from '../time/waiting.ts'
+import type { Poller } from './poller.ts'
 
 const pollIntervalMs = 1000
 /** An election takes a second or two, so a leaderless partition is logged only after this long. */
@@ -40,18 +41,13 @@ export interface ClusterView {
   readonly behind: ReadonlyMap<number, readonly string[]>
 }
 
-export interface ChangeLog {
-  start(): void
-  stop(): void
-}
-
 export function createChangeLog(init: {
   readonly clock: Clock
   readonly log: Log
   /** The term for what moves between nodes. */
   readonly duties: string
   readonly view: () => ClusterView
-}): ChangeLog {
+}): Poller {
   const { clock, log } = init
   let before: ClusterView | undefined
   let stop: Cancel = () => {}

@@ -1,22 +1,17 @@
 // Release 0.5.0 does not read a member's loaded code from its record, and would hand every leadership straight back to a
 // node that cannot run it. That release does skip members with a slow disk, so such a node tells it that it has one.
-import type { Cancel, Clock } from '../core/clock.ts'
+import type { Clock } from '../core/clock.ts'
 import { levelOf } from '../core/level.ts'
 import type { Log } from '../core/log.ts'
 import type { Rpc } from '../mesh/rpc.ts'
-import { repeat } from '../time/waiting.ts'
 import { type ClusterState, levelForProcessVersions } from './cluster-state.ts'
+import { createPoller, type Poller } from './poller.ts'
 import { codeGapOf, fullMembers } from './process-versions.ts'
 import { slowDiskMethod } from './slow-disks.ts'
 
 /** This is shorter than the time for which a node gets no leadership after it has connected. */
 const intervalMs = 1000
 const timeoutMs = 1000
-
-export interface LeadershipDecliner {
-  start(): void
-  stop(): void
-}
 
 export function createLeadershipDecliner(init: {
   readonly self: string
@@ -25,8 +20,7 @@ export function createLeadershipDecliner(init: {
   readonly log: Log
   readonly state: () => ClusterState
   readonly isConnected: (peerId: string) => boolean
-}): LeadershipDecliner {
-  let stop: Cancel = () => {}
+}): Poller {
   let wasDeclining = false
 
   async function announce(): Promise<void> {
@@ -54,10 +48,5 @@ export function createLeadershipDecliner(init: {
     }
   }
 
-  return {
-    start() {
-      stop = repeat(init.clock, intervalMs, announce)
-    },
-    stop: () => stop(),
-  }
+  return createPoller(init.clock, intervalMs, announce)
 }

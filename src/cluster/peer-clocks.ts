@@ -1,7 +1,7 @@
 // Measures the clock offsets of other members. Consensus does not depend on wall time, but events carry it, and the
 // timers of process managers wait for it. Members report their time in the answer to a hello.
-import type { Cancel, Clock } from '../core/clock.ts'
-import { repeat } from '../time/waiting.ts'
+import type { Clock } from '../core/clock.ts'
+import { createPoller, type Poller } from './poller.ts'
 
 const pollIntervalMs = 1000
 /** The interval between two measurements of one peer. */
@@ -11,9 +11,7 @@ const roundTripMsMax = 500
 /** Measurements expire after this time. */
 const staleMs = 180_000
 
-export interface PeerClocks {
-  start(): void
-  stop(): void
+export interface PeerClocks extends Poller {
   /** How many milliseconds the peer's clock is ahead of this node's. Null if unknown. */
   offsetOf(peerId: string): number | null
 }
@@ -28,7 +26,6 @@ export function createPeerClocks(init: {
   const { clock } = init
   const measured = new Map<string, { readonly offsetMs: number; readonly atMs: number }>()
   const askedAt = new Map<string, number>()
-  let cancel: Cancel = () => {}
 
   async function measure(peerId: string): Promise<void> {
     const sentMs = clock.now()
@@ -51,10 +48,7 @@ export function createPeerClocks(init: {
   }
 
   return {
-    start() {
-      cancel = repeat(clock, pollIntervalMs, poll)
-    },
-    stop: () => cancel(),
+    ...createPoller(clock, pollIntervalMs, poll),
     offsetOf(peerId) {
       const last = measured.get(peerId)
       return last === undefined || clock.now() - last.atMs > staleMs ? null : last.offsetMs

@@ -2,23 +2,20 @@
 // for a while, and none holds the level. It first corrects the levels in the log: a member that was downgraded to the
 // first release knows no levels, and leaves its newer record unchanged.
 
-import type { Cancel, Clock } from '../core/clock.ts'
+import type { Clock } from '../core/clock.ts'
 import { type ErrorCode, GlynError } from '../core/errors.ts'
-import { faultOf } from '../core/faults.ts'
 import { levelOf, type ReleaseLevels } from '../core/level.ts'
 import type { Log } from '../core/log.ts'
-import { repeat } from '../time/waiting.ts'
 import { type ClusterNode, members } from './cluster-state.ts'
 import type { ControllerLog } from './controller-log.ts'
 import { levelHolders } from './level-holders.ts'
+import { createPoller, type Poller, warnOfFailure } from './poller.ts'
 
 const pollIntervalMs = 1000
 /** This is short, because the members' answers go stale while the command waits. */
 const submitTimeoutMs = 1000
 
-export interface LevelRaiser {
-  start(): void
-  stop(): void
+export interface LevelRaiser extends Poller {
   /**
    * On the controller's leader: the milliseconds until the level rises. Null if it will not, or if that is not known
    * yet.
@@ -45,7 +42,6 @@ export function createLevelRaiser(init: {
   readonly ask: (peerId: string) => Promise<Pick<ClusterNode, 'level' | 'holdsLevel'> | null>
 }): LevelRaiser {
   const { self, release, clock, log, controller } = init
-  let stop: Cancel = () => {}
   /** The level that all members understand, and since when this leader has known that. */
   let common: { readonly level: number; readonly since: number } | undefined
 
@@ -104,17 +100,9 @@ export function createLevelRaiser(init: {
   }
 
   return {
-    start() {
-      stop = repeat(clock, pollIntervalMs, () =>
-        poll().catch((error: unknown) =>
-          log.warn(
-            { error: String(error), fault: faultOf(error) },
-            'cluster: the level could not be raised yet; retrying',
-          ),
-        ),
-      )
-    },
-    stop: () => stop(),
+    ...createPoller(clock, pollIntervalMs, () =>
+      poll().catch(warnOfFailure(log, 'cluster: the level could not be raised yet; retrying')),
+    ),
     async raiseFor(what, level, options) {
       if (controller.state().level >= level) return
       const obstacle = await findObstacle(level)

@@ -11,14 +11,12 @@
 // undecided. The timers also run only while this node leads the controller and polls without a gap, because a node that
 // was cut off or paused knows nothing about the others.
 
-import type { Cancel, Clock } from '../core/clock.ts'
-import { faultOf } from '../core/faults.ts'
+import type { Clock } from '../core/clock.ts'
 import { formatDuration } from '../core/format.ts'
 import type { Log } from '../core/log.ts'
 import type { Placement } from '../core/placement.ts'
 import { peerIdOf, type ReplicaId } from '../core/replica-id.ts'
 import { majorityOf } from '../raft/quorum.ts'
-import { repeat } from '../time/waiting.ts'
 import {
   type ClusterNode,
   type ClusterState,
@@ -30,6 +28,7 @@ import {
 } from './cluster-state.ts'
 import type { ControllerLog } from './controller-log.ts'
 import { answersOf, type MemberCalls } from './member-calls.ts'
+import { createPoller, type Poller, warnOfFailure } from './poller.ts'
 import { placementChanges } from './wanted-placement.ts'
 
 const askMsMax = 1000
@@ -135,11 +134,6 @@ function presenceAfter(before: Presence | undefined, view: View, elapsedMs: numb
   return { ...unseen, [name]: before === undefined ? 0 : before[name] + elapsedMs }
 }
 
-export interface MemberReplacing {
-  start(): void
-  stop(): void
-}
-
 export function createMemberReplacing(init: {
   readonly self: string
   readonly clock: Clock
@@ -151,9 +145,8 @@ export function createMemberReplacing(init: {
   readonly isReachable: (peerId: string) => boolean
   readonly isMember: (peerId: string) => boolean
   readonly times?: ReplacingTimes | undefined
-}): MemberReplacing {
+}): Poller {
   const { self, clock, log, controller, isReachable, times = replacingTimes } = init
-  let stop: Cancel = () => {}
   let polledAt = Number.NEGATIVE_INFINITY
   const seen = new Map<string, Presence>()
 
@@ -211,17 +204,7 @@ export function createMemberReplacing(init: {
     else log.warn(fields, `cluster: two running members are called ${name}, so neither replaces the other`)
   }
 
-  return {
-    start() {
-      stop = repeat(clock, pollIntervalMs, () =>
-        poll().catch((error: unknown) =>
-          log.warn(
-            { error: String(error), fault: faultOf(error) },
-            'cluster: a missing member could not be marked; retrying',
-          ),
-        ),
-      )
-    },
-    stop: () => stop(),
-  }
+  return createPoller(clock, pollIntervalMs, () =>
+    poll().catch(warnOfFailure(log, 'cluster: a missing member could not be marked; retrying')),
+  )
 }

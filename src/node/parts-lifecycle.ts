@@ -3,10 +3,8 @@
 
 import type { ProcessActivator } from '../cluster/activate-processes.ts'
 import type { ClusterParts } from '../cluster/assemble-cluster.ts'
-import type { ChangeLog } from '../cluster/change-log.ts'
-import type { LeadershipDecliner } from '../cluster/decline-leaderships.ts'
-import type { Departures } from '../cluster/decommission/departures.ts'
 import type { IsolationWarning } from '../cluster/isolation-warning.ts'
+import type { Poller } from '../cluster/poller.ts'
 import type { LevelRaiser } from '../cluster/raise-level.ts'
 import type { ClaimReservations } from '../features/claims/index.ts'
 import type { Mesh, RecordRules, TopicHandler } from '../mesh/mesh.ts'
@@ -23,12 +21,12 @@ type ManagedParts = Omit<
   readonly recordRules: RecordRules
   readonly claimReservations: ClaimReservations
   readonly reactionLeadership: ReactionLeadership
-  readonly departures: Departures
+  readonly departures: Poller
   readonly replicaUpkeep: ClusterParts['replicaUpkeep']
   readonly levelRaiser: LevelRaiser
   readonly processActivator: ProcessActivator
-  readonly leadershipDecliner: LeadershipDecliner
-  readonly changeLog: ChangeLog
+  readonly leadershipDecliner: Poller
+  readonly changeLog: Poller
   readonly isolationWarning: IsolationWarning
 }
 

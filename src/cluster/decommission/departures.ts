@@ -2,25 +2,19 @@
 // a missing node that was replaced. Any leader can do this from the log alone, so a crash of the leaving node or of a
 // leader only causes a delay.
 
-import type { Cancel, Clock } from '../../core/clock.ts'
-import { faultOf } from '../../core/faults.ts'
+import type { Clock } from '../../core/clock.ts'
 import type { Log } from '../../core/log.ts'
 import { controllerPartition } from '../../core/partition-of.ts'
 import { peerIdOf } from '../../core/replica-id.ts'
 import { routine } from '../../core/terminal-hints.ts'
-import { repeat } from '../../time/waiting.ts'
 import { type ClusterNode, type ClusterState, isLeaving, members, queriesPlacedOn } from '../cluster-state.ts'
 import type { ControllerLog } from '../controller-log.ts'
+import { createPoller, type Poller, warnOfFailure } from '../poller.ts'
 import type { GroupConfigurations, ReplicaSurvey } from '../replica-survey.ts'
 
 /** The interval between surveys of the groups' configurations. */
 const pollIntervalMs = 200
 const submitTimeoutMs = 5000
-
-export interface Departures {
-  start(): void
-  stop(): void
-}
 
 export function createDepartures(init: {
   readonly clock: Clock
@@ -28,9 +22,8 @@ export function createDepartures(init: {
   readonly controller: ControllerLog
   readonly survey: ReplicaSurvey
   readonly isReachable: (peerId: string) => boolean
-}): Departures {
+}): Poller {
   const { clock, log, controller, survey } = init
-  let stop: Cancel = () => {}
 
   /** A replaced node is not removed if it comes back in time. */
   function findDeparting(): readonly ClusterNode[] {
@@ -52,19 +45,9 @@ export function createDepartures(init: {
     log.info({ peer: peerId, name: gone.name, ...routine }, 'cluster: a node has left')
   }
 
-  return {
-    start() {
-      stop = repeat(clock, pollIntervalMs, () =>
-        poll().catch((error: unknown) =>
-          log.warn(
-            { error: String(error), fault: faultOf(error) },
-            'cluster: a leaving node could not be removed; retrying',
-          ),
-        ),
-      )
-    },
-    stop: () => stop(),
-  }
+  return createPoller(clock, pollIntervalMs, () =>
+    poll().catch(warnOfFailure(log, 'cluster: a leaving node could not be removed; retrying')),
+  )
 }
 
 /**

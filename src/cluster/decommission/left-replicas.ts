@@ -5,25 +5,19 @@
 // A passivated replica resumes unchanged if a leader writes to it again. If none does for a while, and the partition
 // has all its replicas on other nodes, its log is deleted to free the disk space.
 
-import type { Cancel, Clock } from '../../core/clock.ts'
-import { faultOf } from '../../core/faults.ts'
+import type { Clock } from '../../core/clock.ts'
 import type { Log } from '../../core/log.ts'
 import { controllerPartition } from '../../core/partition-of.ts'
 import type { ReplicaId } from '../../core/replica-id.ts'
 import { routine } from '../../core/terminal-hints.ts'
 import type { RaftStatus } from '../../raft/raft.ts'
-import { repeat } from '../../time/waiting.ts'
 import type { ClusterState } from '../cluster-state.ts'
+import { createPoller, type Poller, warnOfFailure } from '../poller.ts'
 import type { GroupConfiguration, ReplicaSurvey } from '../replica-survey.ts'
 
 const pollIntervalMs = 1000
 /** The first release would vote without knowing that it once had a log (see `RaftInit.formerEnd`). */
 const levelForDeletingLogs = 2
-
-export interface LeftReplicas {
-  start(): void
-  stop(): void
-}
 
 export function createLeftReplicas(init: {
   readonly clock: Clock
@@ -40,11 +34,10 @@ export function createLeftReplicas(init: {
    * How long a replica stays passivated before deletion, so that all messages to or from it have arrived or are lost.
    */
   readonly restMsMin: number
-}): LeftReplicas {
+}): Poller {
   const { clock, log, self, survey } = init
   /** When each replica was passivated, by partition. */
   const passivatedAt = new Map<number, number>()
-  let stop: Cancel = () => {}
 
   const isUnwanted = (partition: number): boolean => {
     const wanted = init.state().wanted.get(partition)
@@ -96,19 +89,9 @@ export function createLeftReplicas(init: {
     }
   }
 
-  return {
-    start() {
-      stop = repeat(clock, pollIntervalMs, () =>
-        poll().catch((error: unknown) =>
-          log.warn(
-            { error: String(error), fault: faultOf(error) },
-            'cluster: replicas that moved to other nodes could not be cleaned up',
-          ),
-        ),
-      )
-    },
-    stop: () => stop(),
-  }
+  return createPoller(clock, pollIntervalMs, () =>
+    poll().catch(warnOfFailure(log, 'cluster: replicas that moved to other nodes could not be cleaned up')),
+  )
 }
 
 /**
