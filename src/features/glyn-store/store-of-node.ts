@@ -13,6 +13,7 @@ import type { SharedFeed } from '../../pubsub/shared-feed.ts'
 import type { LogCopy } from '../../readers/log-copy.ts'
 import type { Router } from '../../registry/router.ts'
 import type { PartitionEngine } from '../../replication/partition-engine.ts'
+import { byKey } from '../../store/key-order.ts'
 import { readWithFetch } from '../../store/read-with-fetch.ts'
 import type { Append, AppendResult, SharedStore } from '../../store/shared-store.ts'
 import type { LocalStore } from '../../store/store.ts'
@@ -210,7 +211,7 @@ export function replicatedStoreOfNode(
     },
     async aggregates({ type, after, limit }) {
       const all = listed(type)
-      const index = after === undefined ? 0 : all.findIndex(key => isAfter(key, after))
+      const index = after === undefined ? 0 : all.findIndex(key => byKey(key, after) > 0)
       return index === -1 ? [] : all.slice(index, index + limit)
     },
     async statistics() {
@@ -272,10 +273,3 @@ function atomically(appends: readonly Append[], results: readonly AppendResult[]
     details: { append: 0, aggregate, commandId, result },
   })
 }
-
-const isAfter = (
-  key: { readonly type: string; readonly id: string },
-  after: { readonly type: string; readonly id: string },
-): boolean =>
-  (Buffer.compare(Buffer.from(key.type), Buffer.from(after.type)) ||
-    Buffer.compare(Buffer.from(key.id), Buffer.from(after.id))) > 0

@@ -6,6 +6,7 @@ import type { Random } from '../../core/clock.ts'
 import { GlynError, hasCode, isGlynError } from '../../core/errors.ts'
 import { formatIds } from '../../core/format.ts'
 import type { LeaderTable } from '../../registry/leader-table.ts'
+import { byBytes } from '../../store/key-order.ts'
 import { retrying } from '../../time/waiting.ts'
 import {
   type InstancePage,
@@ -76,12 +77,9 @@ export function createInstancePages(
     })
 }
 
-/** Stores order ids by their UTF-8 bytes. */
-const compareIds = (a: string, b: string): number => Buffer.compare(Buffer.from(a), Buffer.from(b))
-
 /** The leaders' pages end at different ids. The merged page ends at the lowest, and the rest is read again with the next. */
 function mergePages(pages: readonly InstancePage[]): InstancePage {
-  const [next = null] = pages.flatMap(page => page.next ?? []).sort(compareIds)
+  const [next = null] = pages.flatMap(page => page.next ?? []).sort(byBytes)
   const instances = pages.flatMap(page => page.instances)
-  return { instances: instances.filter(({ id }) => next === null || compareIds(id, next) <= 0), next }
+  return { instances: instances.filter(({ id }) => next === null || byBytes(id, next) <= 0), next }
 }

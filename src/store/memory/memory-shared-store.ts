@@ -3,6 +3,7 @@ import type { AggregateKey } from '../../core/command.ts'
 import { GlynError } from '../../core/errors.ts'
 import { type StoredEvent, toStoredEvents } from '../../core/record.ts'
 import { checkAppends, rolledBack } from '../check-append.ts'
+import { byKey } from '../key-order.ts'
 import type { Append, AppendResult, SharedSnapshot, SharedStore, StoreBinding } from '../shared-store.ts'
 
 interface Stream {
@@ -171,9 +172,9 @@ export function createMemorySharedStore(options: { readonly memory?: SharedMemor
       return [...memory.streams.values()]
         .filter(
           ({ key }) =>
-            (type === undefined || key.type === type) && (after === undefined || inOrder(after, key) < 0),
+            (type === undefined || key.type === type) && (after === undefined || byKey(after, key) < 0),
         )
-        .sort((a, b) => inOrder(a.key, b.key))
+        .sort((a, b) => byKey(a.key, b.key))
         .slice(0, limit)
         .map(({ key, events }) => ({ ...key, sequence: events.length }))
     },
@@ -188,8 +189,3 @@ export function createMemorySharedStore(options: { readonly memory?: SharedMemor
 }
 
 const keyOf = (aggregate: AggregateKey): string => `${aggregate.type}\u0000${aggregate.id}`
-
-/** Compares UTF-8 bytes, as the databases do. */
-const inOrder = (a: AggregateKey, b: AggregateKey): number =>
-  Buffer.compare(Buffer.from(a.type), Buffer.from(b.type)) ||
-  Buffer.compare(Buffer.from(a.id), Buffer.from(b.id))

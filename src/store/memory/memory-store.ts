@@ -16,6 +16,7 @@ import { type Block, checkBlock, encodeBlock } from '../block.ts'
 import { checkWrite, emptyHardState, storageIdIsReserved, storageIdSetting } from '../check-write.ts'
 import { closableStore } from '../closable-stores.ts'
 import { hashEntry } from '../hash-entry.ts'
+import { byBytes, byKey } from '../key-order.ts'
 import { decodeRecord } from '../record-codec.ts'
 import { removedEntry, shortDigestIn, shortDigestOf } from '../removed-entry.ts'
 import { beginnings, fromRemoval, isWhole } from '../removed-events.ts'
@@ -491,7 +492,4 @@ function createEventKinds() {
 
 const keyOf = (aggregate: AggregateKey): string => `${aggregate.type}\u0000${aggregate.id}`
 
-/** Compares UTF-8 bytes, as SQLite does. */
-const byBytes = (a: string, b: string): number => Buffer.compare(Buffer.from(a), Buffer.from(b))
-const byKey = (a: AggregateKey, b: AggregateKey): number => byBytes(a.type, b.type) || byBytes(a.id, b.id)
 const byTypeAndId = (a: Stream, b: Stream): number => byKey(a.key, b.key)

@@ -10,6 +10,7 @@ import { type Entry, isKnownHash } from '../../raft/entry.ts'
 import type { LogReader } from '../../raft/raft.ts'
 import { storageIdSetting } from '../check-write.ts'
 import { wholeEntries } from '../event-page.ts'
+import { byKey } from '../key-order.ts'
 import { shortDigestIn, shortDigestOf } from '../removed-entry.ts'
 import { fromRemoval, isWhole } from '../removed-events.ts'
 import type { LocalStore, RecoveredPartition, StoreStatistics } from '../store.ts'
@@ -466,10 +467,7 @@ function isJson(text: string): boolean {
 /** Compares UTF-8 bytes, as SQLite does. Undefined sorts last. */
 function compareKeys(a: AggregateKey | undefined, b: AggregateKey | undefined): number {
   if (a === undefined || b === undefined) return Number(a === undefined) - Number(b === undefined)
-  return (
-    Buffer.compare(Buffer.from(a.type), Buffer.from(b.type)) ||
-    Buffer.compare(Buffer.from(a.id), Buffer.from(b.id))
-  )
+  return byKey(a, b)
 }
 
 /** Old aggregates span many blocks, while a page of a partition spans only a few. */
