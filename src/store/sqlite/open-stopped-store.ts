@@ -6,7 +6,7 @@ import { storageIdSetting } from '../check-write.ts'
 import { type DirectoryLock, lockDirectory } from '../directory-lock.ts'
 import type { LocalStore } from '../store.ts'
 import { openReadConnection } from './sqlite-connection.ts'
-import { toStoreError } from './sqlite-errors.ts'
+import { guardedLog, guardOf, toStoreError } from './sqlite-errors.ts'
 import { checkFormat } from './sqlite-log-reader.ts'
 import { createSqliteReader } from './sqlite-reader.ts'
 
@@ -22,6 +22,7 @@ export interface StoppedStore
 export function openStoppedStore(inputPath: string, heldLock?: DirectoryLock): StoppedStore {
   const path = resolve(inputPath)
   if (!existsSync(path)) throw new GlynError('ENTITY_NOT_FOUND', `there is no database ${path}`)
+  const reading = guardOf(path)
   const lock = heldLock === undefined ? lockDirectory(dirname(path)) : undefined
   try {
     const database = openReadConnection(path)
@@ -36,14 +37,7 @@ export function openStoppedStore(inputPath: string, heldLock?: DirectoryLock): S
         storageId: storageId ?? '',
         location: path,
         recover: () => reading(() => reader.recover()),
-        log(partition) {
-          const log = reader.log(partition)
-          return {
-            entries: (from, to, bytesMax) => reading(() => log.entries(from, to, bytesMax)),
-            term: index => reading(() => log.term(index)),
-            hash: index => reading(() => log.hash(index)),
-          }
-        },
+        log: partition => guardedLog(reader.log(partition), reading),
         readPartition: (partition, range) => reading(() => reader.readPartition(partition, range)),
         settings: () => reading(() => reader.settings()),
         close() {
@@ -58,13 +52,5 @@ export function openStoppedStore(inputPath: string, heldLock?: DirectoryLock): S
   } catch (error) {
     lock?.release()
     throw toStoreError(error, path)
-  }
-
-  function reading<Result>(action: () => Result): Result {
-    try {
-      return action()
-    } catch (error) {
-      throw toStoreError(error, path)
-    }
   }
 }

@@ -2,7 +2,7 @@
 import type { LocalStore } from '../store.ts'
 import { checkBlockIndexes } from './block-check.ts'
 import { openReadConnection } from './sqlite-connection.ts'
-import { toStoreError } from './sqlite-errors.ts'
+import { guardedLog, guardOf, toStoreError } from './sqlite-errors.ts'
 import { checkFormat } from './sqlite-log-reader.ts'
 import { createSqliteReader } from './sqlite-reader.ts'
 
@@ -29,13 +29,7 @@ export type StoreReader = Pick<
 
 /** Throws STORE_FORMAT, STORE_CORRUPT, EVENT_STORE_ERROR, or STORE_READ_ONLY if the file is missing. */
 export function openStoreReader(path: string): StoreReader {
-  const guarded = <Result>(action: () => Result): Result => {
-    try {
-      return action()
-    } catch (error) {
-      throw toStoreError(error, path)
-    }
-  }
+  const guarded = guardOf(path)
   return guarded(() => {
     const database = openReadConnection(path)
     try {
@@ -43,14 +37,7 @@ export function openStoreReader(path: string): StoreReader {
       const reader = createSqliteReader(database, path)
       return {
         recover: () => guarded(() => reader.recover()),
-        log(partition) {
-          const log = reader.log(partition)
-          return {
-            entries: (from, to, bytesMax) => guarded(() => log.entries(from, to, bytesMax)),
-            term: index => guarded(() => log.term(index)),
-            hash: index => guarded(() => log.hash(index)),
-          }
-        },
+        log: partition => guardedLog(reader.log(partition), guarded),
         readAggregate: (aggregate, range) => guarded(() => reader.readAggregate(aggregate, range)),
         readPartition: (partition, range) => guarded(() => reader.readPartition(partition, range)),
         latestSnapshot: aggregate => guarded(() => reader.latestSnapshot(aggregate)),

@@ -4,6 +4,7 @@ import { InvariantError } from '../../core/assert.ts'
 import { type ErrorCode, GlynError, isGlynError, messageOf } from '../../core/errors.ts'
 import { type Fault, faultOf } from '../../core/faults.ts'
 import { diagnoseFile, withDiagnosis } from '../../machine/diagnose-file.ts'
+import type { LogReader } from '../../raft/raft.ts'
 import { lockHoldersOf } from './lock-holders.ts'
 
 /** Converts an error to a GlynError or InvariantError. `location` is the path of the database. */
@@ -29,6 +30,26 @@ export function toStoreError(error: unknown, location: string): Error {
     fault: found?.fault,
   })
 }
+
+/** Runs a read, and converts its error. */
+type Guard = <Result>(action: () => Result) => Result
+
+/** Returns a guard that converts errors with {@link toStoreError}. */
+export function guardOf(location: string): Guard {
+  return action => {
+    try {
+      return action()
+    } catch (error) {
+      throw toStoreError(error, location)
+    }
+  }
+}
+
+export const guardedLog = (log: LogReader, guarded: Guard): LogReader => ({
+  entries: (from, to, bytesMax) => guarded(() => log.entries(from, to, bytesMax)),
+  term: index => guarded(() => log.term(index)),
+  hash: index => guarded(() => log.hash(index)),
+})
 
 const explanations: readonly (readonly [prefix: string, code: ErrorCode, explanation: string])[] = [
   ['SQLITE_FULL', 'STORE_FULL', 'the disk is full'],

@@ -4,7 +4,7 @@ import Database from 'better-sqlite3'
 import type { KeyReader, KnownKeys, SubjectKey } from '../key-store.ts'
 import { keyBytes } from '../sealing-key.ts'
 import { keyBytesPath, keyDatabasePath } from './key-files.ts'
-import { toStoreError } from './sqlite-errors.ts'
+import { guardOf } from './sqlite-errors.ts'
 
 /** The writer locks the file briefly during a commit. */
 const busyMs = 5000
@@ -32,13 +32,7 @@ const columns = 'id, subject, aggregate_type as type, aggregate_id as aggregateI
 /** Throws STORE_CORRUPT, EVENT_STORE_ERROR, or STORE_READ_ONLY if the files are missing. */
 export function openSqliteKeyReader(directory: string): SqliteKeyReader {
   const path = keyDatabasePath(directory)
-  const safely = <Result>(action: () => Result): Result => {
-    try {
-      return action()
-    } catch (error) {
-      throw toStoreError(error, path)
-    }
-  }
+  const safely = guardOf(path)
   return safely(() => {
     const database = new Database(path, { readonly: true, fileMustExist: true, timeout: busyMs })
     const file = openSync(keyBytesPath(directory), 'r')

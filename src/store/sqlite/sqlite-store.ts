@@ -3,7 +3,6 @@ import { dirname, resolve } from 'node:path'
 import { GlynError, hasCode } from '../../core/errors.ts'
 import { HistoryOffloaded } from '../../core/history-offloaded.ts'
 import { type Log, silentLog } from '../../core/log.ts'
-import type { LogReader } from '../../raft/raft.ts'
 import { realTimers } from '../../time/waiting.ts'
 import type { ArchivableBlocks } from '../archivable.ts'
 import { archiveSetting } from '../check-write.ts'
@@ -12,7 +11,7 @@ import type { LocalStore } from '../store.ts'
 import type { PackingOptions } from './packer.ts'
 import { createPrefetcher } from './prefetcher.ts'
 import { openReadConnection } from './sqlite-connection.ts'
-import { toStoreError } from './sqlite-errors.ts'
+import { guardedLog, toStoreError } from './sqlite-errors.ts'
 import { createSqliteReader } from './sqlite-reader.ts'
 import { startWriterClient } from './writer-client.ts'
 
@@ -120,15 +119,6 @@ function createStore(components: {
     lastArchived: partition => read(() => reader.archived.last(partition)),
   }
 
-  const logOf = (partition: number): LogReader => {
-    const log = reader.log(partition)
-    return {
-      entries: (from, to, bytesMax) => read(() => log.entries(from, to, bytesMax)),
-      term: index => read(() => log.term(index)),
-      hash: index => read(() => log.hash(index)),
-    }
-  }
-
   async function close(): Promise<void> {
     try {
       database.close()
@@ -148,7 +138,7 @@ function createStore(components: {
     setWriteMode: writer.setWriteMode,
     committed: writer.committed,
     recover: () => read(() => reader.recover()),
-    log: logOf,
+    log: partition => guardedLog(reader.log(partition), read),
     readBlocks: (partition, range) => read(() => reader.readBlocks(partition, range)),
     ...(compresses ? { takeBlocks: writer.takeBlocks } : {}),
     takeEntries: writer.takeEntries,
