@@ -1,4 +1,4 @@
-// A progress bar for work of known size. It is shown only on a terminal.
+// Progress bars. They are shown only on a terminal.
 import { SingleBar } from 'cli-progress'
 import type { Io } from './io.ts'
 
@@ -7,15 +7,16 @@ export interface ProgressBar {
   stop(): void
 }
 
-/** Creates a bar that draws on stderr. */
+/** Creates a bar that draws on stderr. Returns null if stderr is no terminal. */
+export function createTerminalBar(io: Io, format: string): SingleBar | null {
+  if (io.stderr.isTTY !== true) return null
+  return new SingleBar({ format, stream: io.stderr, hideCursor: true, clearOnComplete: true })
+}
+
+/** Creates a bar for work of known size. */
 export function createProgressBar(io: Io, what: string): ProgressBar {
-  if (io.stderr.isTTY !== true) return { update() {}, stop() {} }
-  const bar = new SingleBar({
-    format: `${what} {bar} {percentage} % | {note} | {duration_formatted}`,
-    stream: io.stderr,
-    hideCursor: true,
-    clearOnComplete: true,
-  })
+  const bar = createTerminalBar(io, `${what} {bar} {percentage} % | {note} | {duration_formatted}`)
+  if (bar === null) return { update() {}, stop() {} }
   let isStarted = false
   return {
     update(done, total, note) {

@@ -1,7 +1,6 @@
 // Implements `send-command --batch`: reads the file, sends the commands, and reports progress and a summary.
 import { createReadStream } from 'node:fs'
 import { resolve } from 'node:path'
-import { SingleBar } from 'cli-progress'
 import { v7 as uuidv7 } from 'uuid'
 import { type BatchRequest, parseBatchRequest } from '../api/command-request.ts'
 import { aggregateName } from '../core/aggregate-name.ts'
@@ -18,6 +17,7 @@ import {
 } from './batch-target.ts'
 import { createPaint, type Io, writeJson, writeLine } from './io.ts'
 import { parseCount, parseDuration, parseMetadata } from './parse-arguments.ts'
+import { createTerminalBar } from './progress-bar.ts'
 import { type JsonItem, readJsonItems } from './read-json-items.ts'
 import { showText } from './show-value.ts'
 import { openClientsOfOneCluster, openPeer, type TargetFlags } from './target.ts'
@@ -131,15 +131,7 @@ function createTextReport(io: Io): Report {
   let done = 0
   let shown = 0
   // The length of a stream is unknown in advance, so the bar shows only a count and a rate.
-  const bar =
-    io.stderr.isTTY === true
-      ? new SingleBar({
-          format: '{value} commands | {duration_formatted} | {pace}/s | {problems}',
-          stream: io.stderr,
-          hideCursor: true,
-          clearOnComplete: true,
-        })
-      : null
+  const bar = createTerminalBar(io, '{value} commands | {duration_formatted} | {pace}/s | {problems}')
   const startedAt = performance.now()
   let problems = 0
   bar?.start(0, 0, { pace: 0, problems: 'no problems' })

@@ -1,6 +1,5 @@
 // `doctor` checks an installation and suggests a fix for each problem.
 import { resolve } from 'node:path'
-import { SingleBar } from 'cli-progress'
 import { Command } from 'commander'
 import { controlSocketName } from '../../api/control-socket.ts'
 import type { NodeStatus } from '../../api/node-api.ts'
@@ -12,6 +11,7 @@ import { asCalled } from '../as-called.ts'
 import { checkSettings, configuredDatabase } from '../check-settings.ts'
 import { configuredWeb } from '../configured-web.ts'
 import { type CommandContext, createPaint, type Io, write, writeJson } from '../io.ts'
+import { createTerminalBar } from '../progress-bar.ts'
 import { formatTable } from '../table.ts'
 
 const examples = `
@@ -134,14 +134,9 @@ function formatChecks(io: Io, checks: readonly DoctorCheck[], failed: number): s
 }
 
 function createBar(io: Io): { show(progress: DoctorProgress): void; close(): void } {
-  if (io.stderr.isTTY !== true) return { show() {}, close() {} }
   const paint = createPaint(io, io.stderr)
-  const bar = new SingleBar({
-    stream: io.stderr as NodeJS.WritableStream,
-    format: `{what}  ${paint('cyan', '{bar}')}  {percentage}%  {value} of {total}`,
-    hideCursor: true,
-    clearOnComplete: true,
-  })
+  const bar = createTerminalBar(io, `{what}  ${paint('cyan', '{bar}')}  {percentage}%  {value} of {total}`)
+  if (bar === null) return { show() {}, close() {} }
   let shown = ''
   const close = (): void => {
     if (shown !== '') bar.stop()

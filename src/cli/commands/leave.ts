@@ -1,5 +1,4 @@
 // `leave` moves a node's replicas to other members and then removes the node permanently.
-import { SingleBar } from 'cli-progress'
 import { Command } from 'commander'
 import type { LeaveProgress } from '../../api/node-api.ts'
 import type { ControlClient } from '../../client/control-client.ts'
@@ -7,6 +6,7 @@ import { GlynError } from '../../core/errors.ts'
 import { fewerCopies } from '../copies-left.ts'
 import { fullCopyLostWithout, statusIfAllowed, writeWarning } from '../full-copy-warning.ts'
 import { type CommandContext, createPaint, type Io, isNotStopped, writeJson, writeLine } from '../io.ts'
+import { createTerminalBar } from '../progress-bar.ts'
 import { addTargetOptions, type TargetFlags, withControlClient } from '../target.ts'
 
 const examples = `
@@ -110,15 +110,10 @@ function createJsonReport(io: Io): Report {
 
 function createTextReport(io: Io): Report {
   const paint = createPaint(io, io.stderr)
-  const bar =
-    io.stderr.isTTY === true
-      ? new SingleBar({
-          format: '{bar} {value} of {total} replicas moved | {leads} still led here | {duration_formatted}',
-          stream: io.stderr,
-          hideCursor: true,
-          clearOnComplete: true,
-        })
-      : null
+  const bar = createTerminalBar(
+    io,
+    '{bar} {value} of {total} replicas moved | {leads} still led here | {duration_formatted}',
+  )
   let isStarted = false
   let waitedFor = ''
   let lastPrinted = -1

@@ -1,6 +1,5 @@
 // `queries` shows the status of queries (projections), and rebuilds, pauses and resumes them.
 
-import { SingleBar } from 'cli-progress'
 import { Command } from 'commander'
 import type { QueryStatus } from '../../api/queries-api.ts'
 import { suggesting } from '../../api/suggest.ts'
@@ -21,6 +20,7 @@ import {
   writeLine,
 } from '../io.ts'
 import { describeOneNode } from '../one-node.ts'
+import { createTerminalBar } from '../progress-bar.ts'
 import { formatCount, formatQueries } from '../queries-table.ts'
 import { showText } from '../show-value.ts'
 import { addTargetOptions, type TargetFlags, withControlClient } from '../target.ts'
@@ -329,16 +329,14 @@ function createJsonReport(io: Io): Report {
 }
 
 function createBar(io: Io, name: string): Report {
-  if (io.stderr.isTTY !== true) return { show() {}, close() {} }
   // The bar writes to the stream directly, bypassing `write`.
   const paint = (style: 'cyan' | 'yellow', text: string): string =>
     onTerminal(createPaint(io, io.stderr)(style, text))
-  const bar = new SingleBar({
-    stream: io.stderr as NodeJS.WritableStream,
-    format: `${name}  ${paint('cyan', '{bar}')}  {percentage}%  {done} of {all}  {rate}/s  {trouble}`,
-    hideCursor: true,
-    clearOnComplete: true,
-  })
+  const bar = createTerminalBar(
+    io,
+    `${name}  ${paint('cyan', '{bar}')}  {percentage}%  {done} of {all}  {rate}/s  {trouble}`,
+  )
+  if (bar === null) return { show() {}, close() {} }
   let isStarted = false
   return {
     show({ progress, ratePerSecond, lastError }) {

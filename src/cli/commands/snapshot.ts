@@ -1,5 +1,4 @@
 // `snapshot` shows an aggregate's snapshot, which lets a node load it without replaying from the first event.
-import { SingleBar } from 'cli-progress'
 import { Command } from 'commander'
 import type { SnapshotRebuildProgress, SnapshotRebuildSummary } from '../../api/inspection.ts'
 import { suggesting } from '../../api/suggest.ts'
@@ -8,6 +7,7 @@ import { counted } from '../../core/counted.ts'
 import { GlynError } from '../../core/errors.ts'
 import { type CommandContext, createPaint, type Io, writeJson, writeLine } from '../io.ts'
 import { parseDuration } from '../parse-arguments.ts'
+import { createTerminalBar } from '../progress-bar.ts'
 import { showText } from '../show-value.ts'
 import { addTargetOptions, type TargetFlags, withControlClient } from '../target.ts'
 
@@ -159,14 +159,9 @@ function createReport(io: Io, isJson: boolean): Report {
       close() {},
     }
   }
-  if (io.stderr.isTTY !== true) return { show() {}, close() {} }
   const paint = createPaint(io, io.stderr)
-  const bar = new SingleBar({
-    stream: io.stderr as NodeJS.WritableStream,
-    format: `${paint('cyan', '{bar}')}  {value} of {total}  {current}`,
-    hideCursor: true,
-    clearOnComplete: true,
-  })
+  const bar = createTerminalBar(io, `${paint('cyan', '{bar}')}  {value} of {total}  {current}`)
+  if (bar === null) return { show() {}, close() {} }
   let isStarted = false
   return {
     show({ done, total, current }) {
