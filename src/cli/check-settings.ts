@@ -6,15 +6,9 @@ import { type DoctorCheck, type DoctorOptions, notOk, ok } from '../diagnosis/do
 import { nodeSettingNames } from '../options/node-settings.ts'
 import { findPath } from './clean-value.ts'
 import type { Io } from './io.ts'
+import type { Complaint } from './read-glyn-yaml.ts'
 import { loadSettings } from './settings.ts'
 import { sourcesOf } from './sources-of.ts'
-
-interface Complaint {
-  readonly key: string
-  readonly source: string
-  readonly value: unknown
-  readonly allowed: string
-}
 
 /** A missing setting is not an error here, because it may be passed on the command line of `start`. */
 export function checkSettings(

@@ -1,4 +1,6 @@
 // Generates a client method for each operation that calls a node method.
+
+import type { ReadOptions } from '../api/node-api.ts'
 import { argumentsOf, type Call, type CallShape } from '../api/operation.ts'
 import type { CalledApi } from '../api/operations.ts'
 import { graceMs } from '../api/timeouts.ts'
@@ -7,11 +9,6 @@ import { toPath } from './call-arguments.ts'
 import type { HttpCalls } from './http-calls.ts'
 
 const defaultTimeoutMs = 10_000
-
-interface Options {
-  readonly timeoutMs?: number
-  readonly signal?: AbortSignal
-}
 
 /** Builds a method for each of the operations that has a `call`. `Method` names them. */
 export function createCalledApi<Method extends keyof CalledApi>(
@@ -56,7 +53,7 @@ function createSend(
       signal,
       timeoutMs = call.timeoutMs ?? defaultTimeoutMs,
       ...others
-    } = (input[count] ?? {}) as Options
+    } = (input[count] ?? {}) as ReadOptions
     const options = Object.entries({ ...others, timeoutMs }).filter(([, value]) => value !== undefined)
     const inQuery = options
       .filter(([name]) => isInQuery(name))

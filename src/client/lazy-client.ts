@@ -1,17 +1,13 @@
 // A mesh client that connects on first use, so that an application can start while the cluster is down.
 import { checkPositive } from '../api/check-arguments.ts'
 import { callTimeoutMs } from '../api/glyn-node.ts'
+import type { ReadOptions } from '../api/node-api.ts'
 import { callNode } from '../api/operation.ts'
 import { GlynError } from '../core/errors.ts'
 import { interruptible, untilAborted } from '../time/interruptible.ts'
 import { createMemberApi } from './member-api.ts'
 import type { PeerClient } from './peer-client.ts'
 import { callRetrying } from './retrying.ts'
-
-interface Timed {
-  readonly timeoutMs?: number
-  readonly signal?: AbortSignal
-}
 
 /** How long a subscription waits for the first member. */
 const subscribeMsMax = 60_000
@@ -33,14 +29,14 @@ export function createLazyClient(open: () => Promise<PeerClient>): PeerClient {
     }
   }
   const mayRetry = ({ retryable }: GlynError): boolean => retryable && !isClosed()
-  const joined = ({ timeoutMs = callTimeoutMs, signal }: Timed): Promise<PeerClient> =>
+  const joined = ({ timeoutMs = callTimeoutMs, signal }: ReadOptions): Promise<PeerClient> =>
     callRetrying(() => untilAborted(opened(), signal), {
       timeoutMs: checkPositive('timeoutMs', timeoutMs),
       signal,
       mayRetry,
     })
   /** Connects, and passes the remaining time to the call. */
-  const timed = async <Options extends Timed, Result>(
+  const timed = async <Options extends ReadOptions, Result>(
     options: Options,
     call: (client: PeerClient, options: Options) => Promise<Result>,
   ): Promise<Result> => {

@@ -1,7 +1,7 @@
 // Builds the calls that any member answers from their operations, for both HTTP and mesh clients.
 import { checkPositive } from '../api/check-arguments.ts'
 import { callTimeoutMs } from '../api/glyn-node.ts'
-import type { MemberApi } from '../api/node-api.ts'
+import type { MemberApi, ReadOptions } from '../api/node-api.ts'
 import { memberCalls } from '../api/operations.ts'
 import { type ErrorCode, type GlynError, hasCode } from '../core/errors.ts'
 import type { MemberCall } from './client-calls.ts'
@@ -37,7 +37,7 @@ export function createMemberApi(
     const retryOptions = method === 'query' ? { failover: true } : {}
     const ask = async (...input: readonly unknown[]) => {
       const args = Array.from({ length: count }, (_, index) => input[index])
-      const { signal, ...options } = (input[count] ?? {}) as Options
+      const { signal, ...options } = (input[count] ?? {}) as ReadOptions
       const wanted = checkPositive('timeoutMs', options.timeoutMs ?? call.timeoutMs ?? callTimeoutMs)
       return await callRetrying(
         ({ timeoutMs, isRetry }, signal) =>
@@ -52,9 +52,4 @@ export function createMemberApi(
     api[first] = second === undefined ? ask : { ...api[first], [second]: ask }
   }
   return api as unknown as MemberApi
-}
-
-interface Options {
-  readonly timeoutMs?: number
-  readonly signal?: AbortSignal
 }

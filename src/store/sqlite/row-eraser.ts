@@ -4,6 +4,7 @@
 // There is no work list on disk. After each start, the eraser scans `removals`, which also finds what a crash or an older release left behind.
 import type { Database } from 'better-sqlite3'
 import type { AggregateKey } from '../../core/command.ts'
+import type { Position } from '../../core/position.ts'
 import type { Entry } from '../../raft/entry.ts'
 import { shortDigestIn } from '../removed-entry.ts'
 import { type EntryRow, entriesOfRows } from './log-entries.ts'
@@ -31,11 +32,6 @@ export interface RowEraser {
   step(): boolean
 }
 
-interface EntryPosition {
-  readonly partition: number
-  readonly index: number
-}
-
 export function createRowEraser(components: {
   readonly database: Database
   readonly partitions: ReadonlyMap<number, WrittenPartition>
@@ -56,7 +52,7 @@ export function createRowEraser(components: {
     `select aggregate_type as type, aggregate_id as id from removals
      where (aggregate_type, aggregate_id) > (?, ?) order by aggregate_type, aggregate_id limit ${aggregatesPerStep}`,
   )
-  const readPositions = database.prepare<[string, string, number], EntryPosition>(
+  const readPositions = database.prepare<[string, string, number], Position>(
     plannedOnce(
       `select partition, idx as "index" from log indexed by log_by_aggregate
        where aggregate_type = ? and aggregate_id = ? and sequence <= ? and offset = 0
