@@ -1,20 +1,18 @@
 // Implements `story` and `find` on a node, by asking the leaders of the aggregates involved.
 
-import type { AggregateHost } from '../../aggregates/aggregate-host.ts'
+import type { CommandPath } from '../../aggregates/command-path.ts'
+import { createLeaderReads } from '../../aggregates/leader-reads.ts'
 import { keptOutcomeKey } from '../../aggregates/outcomes.ts'
-import type { RemoteAggregates } from '../../aggregates/remote-aggregates.ts'
 import { checkPositive } from '../../api/check-arguments.ts'
 import type { NodeApi, ReadOptions } from '../../api/node-api.ts'
 import type { Clock } from '../../core/clock.ts'
 import type { AggregateKey } from '../../core/command.ts'
 import { GlynError } from '../../core/errors.ts'
 import type { EventEnvelope } from '../../core/event.ts'
-import type { StoredEvent } from '../../core/record.ts'
 import { isSystemType } from '../../core/system-types.ts'
 import type { Feed } from '../../pubsub/feed.ts'
 import type { Reactions } from '../../readers/reaction-host/reactions.ts'
 import type { EventUpcaster } from '../../readers/upcast-events.ts'
-import type { Router } from '../../registry/router.ts'
 import { toEventEnvelope, toStoredEvent } from '../../store/event-envelope.ts'
 import type { LocalStore } from '../../store/store.ts'
 import type { ReadBudget } from '../../time/read-budget.ts'
@@ -31,11 +29,7 @@ const askMsMax = 1500
 /** The maximum number of prefix matches per type. */
 const prefixMatchesMax = 5
 
-export interface StoryNeeds {
-  readonly router: Pick<Router, 'route'>
-  readonly host: Pick<AggregateHost, 'readCommand' | 'sequenceOf'>
-  readonly remote: Pick<RemoteAggregates, 'readCommand' | 'sequenceOf'>
-  readonly partitionOf: (aggregate: AggregateKey) => number
+export interface StoryNeeds extends CommandPath {
   readonly reactions: Pick<Reactions, 'instancesOf' | 'activityInstancesOf' | 'openStep' | 'reads'>
   readonly feed: Pick<Feed, 'heads' | 'read'>
   readonly upcaster: Pick<EventUpcaster, 'upcast'>
@@ -113,36 +107,7 @@ function leaderSources(
   options: ReadOptions & { readonly timeoutMs: number },
 ): Omit<StorySources, 'unreachable'> {
   const { router, host, remote, partitionOf, reactions, upcaster } = needs
-
-  const onLeader = <Answer>(
-    aggregate: AggregateKey,
-    {
-      here,
-      there,
-    }: {
-      readonly here: (partition: number) => Promise<Answer>
-      readonly there: (peerId: string, partition: number, timeoutMs: number) => Promise<Answer>
-    },
-  ): Promise<Answer> => {
-    const partition = partitionOf(aggregate)
-    return router.route({
-      partition,
-      timeoutMs: options.timeoutMs,
-      signal: options.signal,
-      here: () => here(partition),
-      there: (peerId, { timeoutMs }) => there(peerId, partition, timeoutMs),
-    })
-  }
-
-  /** Reads a command's events from the partition of `near`, which may be a different aggregate. */
-  const readCommand = (
-    near: AggregateKey,
-    command: { readonly aggregate: AggregateKey; readonly commandId: string },
-  ): Promise<readonly StoredEvent[]> =>
-    onLeader(near, {
-      here: partition => host.readCommand(partition, command),
-      there: (peerId, partition, timeoutMs) => remote.readCommand(peerId, partition, command, timeoutMs),
-    })
+  const reads = createLeaderReads({ router, host: () => host, remote, partitionOf })
   return {
     finder,
     async events({ type, id }, { from, limit }) {
@@ -152,18 +117,15 @@ function leaderSources(
         .upcast(stored.map(event => toStoredEvent(event, 0)))
         .map(row => asProcessStep(toEventEnvelope(row), reactions.openStep))
     },
-    sequenceOf: aggregate =>
-      orNothing(
-        onLeader(aggregate, {
-          here: partition => host.sequenceOf(partition, aggregate),
-          there: (peerId, partition, timeoutMs) => remote.sequenceOf(peerId, partition, aggregate, timeoutMs),
-        }),
-        0,
-      ),
+    sequenceOf: aggregate => orNothing(reads.sequenceOf(aggregate, options), 0),
     async resultOf(aggregate, commandId): Promise<CommandResult> {
-      const events = await orNothing(readCommand(aggregate, { aggregate, commandId }), [])
+      const events = await orNothing(reads.readCommand(aggregate, { aggregate, commandId }, options), [])
       if (events.length > 0) return { type: 'accepted', events: upcaster.upcast(events).map(toEventEnvelope) }
-      const [kept] = await readCommand(aggregate, { aggregate: keptOutcomeKey(commandId), commandId })
+      const [kept] = await reads.readCommand(
+        aggregate,
+        { aggregate: keptOutcomeKey(commandId), commandId },
+        options,
+      )
       if (kept === undefined) return { type: 'unknown' }
       if (kept.type !== 'Rejected') return { type: 'accepted', events: [] }
       const { code, message } = JSON.parse(kept.data) as { readonly code: string; readonly message: string }

@@ -1,13 +1,11 @@
 // Finds out which values aggregates hold and whether they are reserved. It only reads, and asks the aggregates' leaders.
-import type { AggregateHost } from '../../aggregates/aggregate-host.ts'
 import { claimAggregate } from '../../aggregates/claims.ts'
-import type { RemoteAggregates } from '../../aggregates/remote-aggregates.ts'
+import { createLeaderReads, type LeaderReadNeeds } from '../../aggregates/leader-reads.ts'
 import type { AnyAggregate } from '../../core/aggregate.ts'
 import { heldBy } from '../../core/claims.ts'
 import type { AggregateKey } from '../../core/command.ts'
 import { GlynError, hasCode } from '../../core/errors.ts'
 import type { Feed } from '../../pubsub/feed.ts'
-import type { Router } from '../../registry/router.ts'
 import type { LocalStore } from '../../store/store.ts'
 
 /** The sample size. If one aggregate in ten is unreserved, a sample rarely misses that. */
@@ -18,14 +16,10 @@ const byIdMax = 16
 const samplePointsMax = 4
 const askTimeoutMs = 5000
 
-export interface ClaimLookupNeeds {
+export interface ClaimLookupNeeds extends LeaderReadNeeds {
   readonly store: Pick<LocalStore, 'aggregates'>
   readonly feed: Pick<Feed, 'heads' | 'read'>
   readonly dataPartitions: () => readonly number[]
-  readonly partitionOf: (aggregate: AggregateKey) => number
-  readonly router: Pick<Router, 'route'>
-  readonly remote: Pick<RemoteAggregates, 'load' | 'sequenceOf'>
-  readonly host: () => Pick<AggregateHost, 'load' | 'sequenceOf'>
   readonly registersOf: (claim: string) => Promise<readonly string[]>
 }
 
@@ -39,29 +33,10 @@ export interface ClaimLookup {
 }
 
 export function createClaimLookup(needs: ClaimLookupNeeds, signal: AbortSignal): ClaimLookup {
-  const { feed, router, remote, partitionOf } = needs
-
-  const load = (key: AggregateKey) => {
-    const partition = partitionOf(key)
-    return router.route({
-      partition,
-      timeoutMs: askTimeoutMs,
-      signal,
-      here: () => needs.host().load(partition, key),
-      there: (peerId, { timeoutMs }) => remote.load(peerId, partition, key, timeoutMs),
-    })
-  }
-
-  const sequenceOf = (key: AggregateKey) => {
-    const partition = partitionOf(key)
-    return router.route({
-      partition,
-      timeoutMs: askTimeoutMs,
-      signal,
-      here: () => needs.host().sequenceOf(partition, key),
-      there: (peerId, { timeoutMs }) => remote.sequenceOf(peerId, partition, key, timeoutMs),
-    })
-  }
+  const { feed } = needs
+  const reads = createLeaderReads(needs)
+  const load = (key: AggregateKey) => reads.load(key, { timeoutMs: askTimeoutMs, signal })
+  const sequenceOf = (key: AggregateKey) => reads.sequenceOf(key, { timeoutMs: askTimeoutMs, signal })
 
   /** Samples the first aggregates by id, and others from the start, the middle and the end of each partition. */
   async function sample(type: string): Promise<readonly AggregateKey[]> {

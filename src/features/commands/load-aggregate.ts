@@ -2,12 +2,8 @@
 
 import { type AggregateBinding, applyStored, findBinding } from '../../aggregates/aggregate-code.ts'
 import type { CommandPath } from '../../aggregates/command-path.ts'
-import {
-  collectPages,
-  type EventPage,
-  type EventRange,
-  readPage,
-} from '../../aggregates/remote-aggregates.ts'
+import { createLeaderReads } from '../../aggregates/leader-reads.ts'
+import { collectPages, type EventPage, type EventRange } from '../../aggregates/remote-aggregates.ts'
 import { checkPositive } from '../../api/check-arguments.ts'
 import { callTimeoutMs, defaultEventsLimit } from '../../api/glyn-node.ts'
 import type { LoadedAggregate, NodeApi, ReadOptions } from '../../api/node-api.ts'
@@ -34,13 +30,13 @@ export interface LoadNeeds extends CommandPath {
 
 export function createLoadApi(needs: LoadNeeds): Pick<NodeApi, 'loadAggregate' | 'loadEvents'> {
   const { clock, aggregates, router, host, remote, partitionOf } = needs
+  const reads = createLeaderReads({ router, host: () => host, remote, partitionOf })
 
   /** Returns a page reader for the aggregate's events. All pages share the deadline of the call. */
   function createPageReader(
     aggregate: AggregateKey,
     options: ReadOptions,
   ): (page: EventRange) => Promise<EventPage> {
-    const partition = partitionOf(aggregate)
     const timeoutMs = checkPositive('timeoutMs', options.timeoutMs ?? callTimeoutMs)
     const until = clock.now() + timeoutMs
     return async page => {
@@ -49,14 +45,7 @@ export function createLoadApi(needs: LoadNeeds): Pick<NodeApi, 'loadAggregate' |
         const text = `the events of ${aggregateName(aggregate)} could not be read within ${timeoutMs} ms`
         throw new GlynError('TIMEOUT', `${text}; increase timeoutMs`)
       }
-      return await router.route({
-        partition,
-        timeoutMs: left,
-        signal: options.signal,
-        here: () => readPage(page, part => host.loadEvents(partition, aggregate, part)),
-        there: (peerId, attempt) =>
-          remote.loadEvents(peerId, partition, { aggregate, ...page }, attempt.timeoutMs),
-      })
+      return await reads.loadEvents(aggregate, page, { timeoutMs: left, signal: options.signal })
     }
   }
 
@@ -111,12 +100,9 @@ export function createLoadApi(needs: LoadNeeds): Pick<NodeApi, 'loadAggregate' |
       checkAggregateKey(aggregate)
       if (options.at !== undefined) return await loadAt(aggregate, parseHistoryPoint(options.at), options)
       const partition = partitionOf(aggregate)
-      const loading = router.route({
-        partition,
+      const loading = reads.load(aggregate, {
         timeoutMs: checkPositive('timeoutMs', options.timeoutMs ?? callTimeoutMs),
         signal: options.signal,
-        here: () => host.load(partition, aggregate),
-        there: (peerId, attempt) => remote.load(peerId, partition, aggregate, attempt.timeoutMs),
       })
       const found = await suggesting({ UNKNOWN_AGGREGATE_TYPE: type }, loading)
       const { sequence, state, index } = found

@@ -1,7 +1,8 @@
 // Exposes a running node as an event store. Appends go to the leaders, and reads return what the leaders have.
 
 import type { AggregateHost } from '../../aggregates/aggregate-host.ts'
-import { collectPages, type RemoteAggregates, readPage } from '../../aggregates/remote-aggregates.ts'
+import { createLeaderReads } from '../../aggregates/leader-reads.ts'
+import { collectPages, type RemoteAggregates } from '../../aggregates/remote-aggregates.ts'
 import type { NodeApi } from '../../api/node-api.ts'
 import { aggregateName } from '../../core/aggregate-name.ts'
 import type { Clock } from '../../core/clock.ts'
@@ -121,19 +122,13 @@ export function replicatedStoreOfNode(
   },
 ): StoreOfNode {
   const { clock, store, logCopy, engine, partitions, partitionOf, router, host, remote } = init
+  const reads = createLeaderReads({ router, host: () => host, remote, partitionOf })
   const commitIndexOf = (partition: number): number => engine.status(partition)?.commitIndex ?? 0
   const append = throughLeaders(init)
   const readStream: StoreOfNode['readStream'] = async (aggregate, range) => {
-    const partition = partitionOf(aggregate)
     try {
       return await collectPages({ ...range, fromSequence: Math.max(1, range.fromSequence) }, page =>
-        router.route({
-          partition,
-          timeoutMs,
-          here: () => readPage(page, part => host.loadEvents(partition, aggregate, part)),
-          there: (peerId, attempt) =>
-            remote.loadEvents(peerId, partition, { aggregate, ...page }, attempt.timeoutMs),
-        }),
+        reads.loadEvents(aggregate, page, { timeoutMs }),
       )
     } catch (error) {
       // To a store, a type without events and without code is an empty stream.
@@ -160,26 +155,9 @@ export function replicatedStoreOfNode(
     },
     readStream,
     sequences: aggregates =>
-      Promise.all(
-        aggregates.map(aggregate => {
-          const partition = partitionOf(aggregate)
-          return router.route({
-            partition,
-            timeoutMs,
-            here: () => host.sequenceOf(partition, aggregate),
-            there: (peerId, attempt) => remote.sequenceOf(peerId, partition, aggregate, attempt.timeoutMs),
-          })
-        }),
-      ),
+      Promise.all(aggregates.map(aggregate => reads.sequenceOf(aggregate, { timeoutMs }))),
     async readCommand(aggregate, commandId) {
-      const partition = partitionOf(aggregate)
-      return await router.route({
-        partition,
-        timeoutMs,
-        here: () => host.readCommand(partition, { aggregate, commandId }),
-        there: (peerId, attempt) =>
-          remote.readCommand(peerId, partition, { aggregate, commandId }, attempt.timeoutMs),
-      })
+      return await reads.readCommand(aggregate, { aggregate, commandId }, { timeoutMs })
     },
     readLog: (partition, range) =>
       withDeadline(clock, timeoutMs, signal => readLog(init, partition, range, signal)),

@@ -1,6 +1,7 @@
 // Wires handlers and process managers into a node: it supplies the log that they read and the route for their commands.
 
 import type { AggregateBinding, AggregateHost } from '../../aggregates/aggregate-host.ts'
+import { createLeaderReads } from '../../aggregates/leader-reads.ts'
 import { type RemoteAggregates, sendCommand } from '../../aggregates/remote-aggregates.ts'
 import { type ClusterState, membersLevel } from '../../cluster/cluster-state.ts'
 import type { MemberCalls } from '../../cluster/member-calls.ts'
@@ -92,6 +93,7 @@ export function assembleReactions(init: {
   readonly host: () => AggregateHost
 }): Reactions {
   const { store, shared, sharedFeed, clock, log, cipher, upcaster, router, remote, host, logEngine } = init
+  const reads = createLeaderReads(init)
   const reactions: Reactions = createReactions({
     startThread: init.startThread,
     activeVersions: init.activeVersions,
@@ -150,13 +152,7 @@ export function assembleReactions(init: {
       whenReached: (position, signal) => init.order()?.whenReached(position, signal),
       leadingNodes: createLeadingNodes(init),
       async readCommand(command, { timeoutMs }) {
-        const partition = init.partitionOf(command.aggregate)
-        return await router.route({
-          partition,
-          timeoutMs,
-          here: () => host().readCommand(partition, command),
-          there: (peerId, attempt) => remote.readCommand(peerId, partition, command, attempt.timeoutMs),
-        })
+        return await reads.readCommand(command.aggregate, command, { timeoutMs })
       },
       readEvent: (...event) => readEvent({ ...init, host: host() }, ...event),
       // The function is async so that it rejects instead of throwing while the partitions are unknown.

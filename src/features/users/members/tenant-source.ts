@@ -1,6 +1,7 @@
 // Reads the aggregates of tenants from their leaders. Unlike `loadAggregate`, it reports whether one has ended.
 import type { AggregateBinding } from '../../../aggregates/aggregate-code.ts'
 import type { CommandPath } from '../../../aggregates/command-path.ts'
+import { createLeaderReads } from '../../../aggregates/leader-reads.ts'
 import type { TenantSource } from './tenant-states.ts'
 
 /** Long enough for an election. */
@@ -11,26 +12,11 @@ export function createTenantSource(
   aggregates: ReadonlyMap<string, AggregateBinding>,
   onForgotten: TenantSource['onForgotten'],
 ): TenantSource {
+  const reads = createLeaderReads({ router, host: () => host, remote, partitionOf })
   return {
     onForgotten,
     definitionOf: type => aggregates.get(type)?.definition,
-    load(tenant) {
-      const partition = partitionOf(tenant)
-      return router.route({
-        partition,
-        timeoutMs: readMsMax,
-        here: () => host.load(partition, tenant),
-        there: (peerId, { timeoutMs }) => remote.load(peerId, partition, tenant, timeoutMs),
-      })
-    },
-    sequenceOf(tenant) {
-      const partition = partitionOf(tenant)
-      return router.route({
-        partition,
-        timeoutMs: readMsMax,
-        here: () => host.sequenceOf(partition, tenant),
-        there: (peerId, { timeoutMs }) => remote.sequenceOf(peerId, partition, tenant, timeoutMs),
-      })
-    },
+    load: tenant => reads.load(tenant, { timeoutMs: readMsMax }),
+    sequenceOf: tenant => reads.sequenceOf(tenant, { timeoutMs: readMsMax }),
   }
 }

@@ -1,0 +1,69 @@
+// Reads an aggregate on the leader of its partition, local or remote.
+import type { AggregateKey } from '../core/command.ts'
+import type { StoredEvent } from '../core/record.ts'
+import type { Route } from '../registry/router.ts'
+import type { AggregateHost } from './aggregate-host.ts'
+import type { CommandPath } from './command-path.ts'
+import type { LoadedState } from './journal.ts'
+import { type EventPage, type EventRange, readPage } from './remote-aggregates.ts'
+
+type Deadline = Pick<Route<unknown>, 'timeoutMs' | 'signal'>
+
+export interface LeaderReadNeeds extends Omit<CommandPath, 'host'> {
+  /** A getter, because some callers are created before the host. */
+  readonly host: () => AggregateHost
+}
+
+export interface LeaderReads {
+  load(aggregate: AggregateKey, deadline: Deadline): Promise<LoadedState>
+  sequenceOf(aggregate: AggregateKey, deadline: Deadline): Promise<number>
+  loadEvents(aggregate: AggregateKey, page: EventRange, deadline: Deadline): Promise<EventPage>
+  /** Reads a command's events from the partition of `near`, which may be a different aggregate. */
+  readCommand(
+    near: AggregateKey,
+    command: { readonly aggregate: AggregateKey; readonly commandId: string },
+    deadline: Deadline,
+  ): Promise<readonly StoredEvent[]>
+}
+
+export function createLeaderReads({ router, host, remote, partitionOf }: LeaderReadNeeds): LeaderReads {
+  return {
+    load(aggregate, deadline) {
+      const partition = partitionOf(aggregate)
+      return router.route({
+        partition,
+        ...deadline,
+        here: () => host().load(partition, aggregate),
+        there: (peerId, { timeoutMs }) => remote.load(peerId, partition, aggregate, timeoutMs),
+      })
+    },
+    sequenceOf(aggregate, deadline) {
+      const partition = partitionOf(aggregate)
+      return router.route({
+        partition,
+        ...deadline,
+        here: () => host().sequenceOf(partition, aggregate),
+        there: (peerId, { timeoutMs }) => remote.sequenceOf(peerId, partition, aggregate, timeoutMs),
+      })
+    },
+    loadEvents(aggregate, page, deadline) {
+      const partition = partitionOf(aggregate)
+      return router.route({
+        partition,
+        ...deadline,
+        here: () => readPage(page, part => host().loadEvents(partition, aggregate, part)),
+        there: (peerId, { timeoutMs }) =>
+          remote.loadEvents(peerId, partition, { aggregate, ...page }, timeoutMs),
+      })
+    },
+    readCommand(near, command, deadline) {
+      const partition = partitionOf(near)
+      return router.route({
+        partition,
+        ...deadline,
+        here: () => host().readCommand(partition, command),
+        there: (peerId, { timeoutMs }) => remote.readCommand(peerId, partition, command, timeoutMs),
+      })
+    },
+  }
+}
