@@ -7,6 +7,7 @@ import type { RowOptions } from '../features/export/index.ts'
 import { checkMoment } from '../time/moment.ts'
 import type { StoreFlags } from './direct-store.ts'
 import { addFlags } from './option-flags.ts'
+import { collect } from './parse-arguments.ts'
 import type { ProgressBar } from './progress-bar.ts'
 
 export interface HistoryFlags extends StoreFlags {
@@ -18,8 +19,6 @@ export interface HistoryFlags extends StoreFlags {
   readonly since?: string
   readonly until?: string
 }
-
-const collect = (value: string, before: readonly string[] = []): string[] => [...before, value]
 
 /** `timeNote` is appended to the help of the time filters. */
 export function addHistoryOptions(command: Command, timeNote = ''): void {

@@ -1,7 +1,7 @@
 // Maps API options to CLI flags. Each option declares its own flag; see `Option` in src/api/operation.ts.
 import { type Command, Option as Flag } from 'commander'
 import type { Option } from '../api/operation.ts'
-import { parseJsonArgument } from './parse-arguments.ts'
+import { collect, parseJsonArgument } from './parse-arguments.ts'
 
 type Options = Readonly<Record<string, Option>>
 
@@ -12,8 +12,7 @@ export const flagsOf = (
   Object.entries(options).flatMap(([name, option]) => {
     if (option.flag === undefined) return []
     const flag = new Flag(...option.flag)
-    if (option.schema['type'] === 'array')
-      flag.argParser((value: string, before: readonly string[] = []) => [...before, value])
+    if (option.schema['type'] === 'array') flag.argParser(collect)
     return [{ name, option, flag }]
   })
 

@@ -11,6 +11,9 @@ import { isOwnMetadata, systemPrefix } from '../core/system-types.ts'
 import { findPath } from './clean-value.ts'
 import type { Io } from './io.ts'
 
+/** Collects the values of a repeatable flag. */
+export const collect = (value: string, before: readonly string[] = []): string[] => [...before, value]
+
 /**
  * Parses `key=text` and `key:=json`, as HTTPie does. Throws INVALID_ARGUMENT naming the invalid pair or the duplicate
  * key.

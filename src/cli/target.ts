@@ -14,6 +14,7 @@ import { withoutLogin } from '../core/without-secrets.ts'
 import { connectionValues } from '../options/text-values.ts'
 import { findPath } from './clean-value.ts'
 import { type Io, writeLine } from './io.ts'
+import { collect } from './parse-arguments.ts'
 import { readSettings } from './read-settings.ts'
 import { readClientTls, readSecret, readToken } from './secret-files.ts'
 import { sourcesOf } from './sources-of.ts'
@@ -30,8 +31,6 @@ export interface TargetFlags {
   readonly secretFile?: string
   readonly json?: boolean
 }
-
-const collect = (value: string, before: readonly string[] | undefined): string[] => [...(before ?? []), value]
 
 /** The heading in `--help` of the options that select a node. */
 export const connectionHeading = 'Connection options:'

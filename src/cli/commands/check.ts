@@ -14,6 +14,7 @@ import { toFileError } from '../../machine/file-error.ts'
 import { type ArchivedFlags, openArchived, openLocation } from '../archived.ts'
 import { findPath } from '../clean-value.ts'
 import { type CommandContext, createPaint, type Io, writeJson, writeLine } from '../io.ts'
+import { collect } from '../parse-arguments.ts'
 import { createReadProgress, type ReadProgress } from '../read-progress.ts'
 import { showText } from '../show-value.ts'
 import { untilStopped } from '../stopping.ts'
@@ -120,8 +121,6 @@ function keepYoungHeapSmall(): () => void {
   setFlagsFromString('--semi-space-growth-factor=1')
   return () => setFlagsFromString('--semi-space-growth-factor=2')
 }
-
-const collect = (value: string, before: readonly string[] = []): string[] => [...before, value]
 
 function directoryOf(io: Io, flag: string, input: string): string {
   const path = resolve(io.cwd, findPath(input, io))

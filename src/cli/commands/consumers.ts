@@ -8,7 +8,7 @@ import { formatDuration } from '../../core/format.ts'
 import { addDeadLetterCommands, type DeadLetterCommandSpec } from '../dead-letters.ts'
 import { type CommandContext, isNotStopped, write, writeJson, writeLine } from '../io.ts'
 import { addFlags } from '../option-flags.ts'
-import { parseCount } from '../parse-arguments.ts'
+import { collect, parseCount } from '../parse-arguments.ts'
 import { showText } from '../show-value.ts'
 import { formatTable } from '../table.ts'
 import { addTargetOptions, type TargetFlags, withControlClient } from '../target.ts'
@@ -149,8 +149,6 @@ function tableOf({ io }: CommandContext, found: readonly ConsumerStatus[]): stri
   const head = ['consumer', 'state', 'behind', 'delay', 'in flight', 'parked', 'last poll', 'last error']
   return formatTable(io, head, rows)
 }
-
-const collect = (value: string, before: readonly string[] | undefined): string[] => [...(before ?? []), value]
 
 const filterOf = ({ type, event }: Record<'type' | 'event', readonly string[] | undefined>) => ({
   ...(type === undefined ? {} : { aggregateTypes: type }),

@@ -15,7 +15,7 @@ import { openInput, resumeAdvice, withBar } from '../import-input.ts'
 import { describeImportReactions } from '../import-reactions.ts'
 import { type ImportFlags, importRecords } from '../import-records.ts'
 import { type CommandContext, type Io, writeJson, writeLine } from '../io.ts'
-import { parseDuration } from '../parse-arguments.ts'
+import { collect, parseDuration } from '../parse-arguments.ts'
 import { showText } from '../show-value.ts'
 import { untilStopped } from '../stopping.ts'
 import { addTargetOptions, withControlClient } from '../target.ts'
@@ -62,7 +62,7 @@ export function createImportCommand({ io }: CommandContext): Command {
     .option(
       '--column <field=header>',
       'with --records: read this field from the column with this header; field:=header for JSON values; repeatable',
-      (value: string, before: readonly string[] = []) => [...before, value],
+      collect,
     )
     .option(
       '--date-order <order>',

@@ -9,6 +9,7 @@ import { GlynError, isGlynError, messageOf } from '../../core/errors.ts'
 import type { ObjectStore } from '../../features/archive/locations/object-store.ts'
 import type { GroupPlan, RecoveryPlan, RecoveryProposal } from '../../features/recovery/index.ts'
 import { type CommandContext, createPaint, type Io, write, writeJson, writeLine } from '../io.ts'
+import { collect } from '../parse-arguments.ts'
 import { createReadProgress } from '../read-progress.ts'
 import { describeArchive, recoveryWarnings } from '../recover-report.ts'
 import { createStderrLog } from '../stderr-log.ts'
@@ -47,8 +48,6 @@ export interface RecoverFlags {
   readonly iAcceptDataLoss?: boolean
   readonly json?: boolean
 }
-
-const collect = (value: string, before: readonly string[] = []): string[] => [...before, value]
 
 export function createRecoverCommand({ io }: CommandContext): Command {
   return new Command('recover')

@@ -12,7 +12,7 @@ import { GlynError } from '../../core/errors.ts'
 import type { Outcome } from '../../core/outcome.ts'
 import { type CommandContext, createPaint, type Io, writeJson, writeLine } from '../io.ts'
 import { addFlags, flagsOf, readFlags } from '../option-flags.ts'
-import { parseDuration, parseMetadata, readData } from '../parse-arguments.ts'
+import { collect, parseDuration, parseMetadata, readData } from '../parse-arguments.ts'
 import type { SendFlags } from '../send-batch.ts'
 import { showText } from '../show-value.ts'
 import { addPeerOptions, addTargetOptions, withEverydayClient } from '../target.ts'
@@ -48,7 +48,6 @@ const defaultTimeoutMs = 10_000
 const rejectedExitCode = 3
 
 export function createSendCommandCommand(context: CommandContext): Command {
-  const collect = (value: string, before: readonly string[] = []): string[] => [...before, value]
   const command = new Command('send-command')
     .description(
       'Sends a command to an aggregate, and prints the outcome. With --batch, it sends a file of commands.',

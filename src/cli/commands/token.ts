@@ -4,6 +4,7 @@ import { suggesting } from '../../api/suggest.ts'
 import type { TokenStatus } from '../../api/tokens-api.ts'
 import { checkMoment } from '../../time/moment.ts'
 import { type CommandContext, createPaint, write, writeJson, writeLine } from '../io.ts'
+import { collect } from '../parse-arguments.ts'
 import { formatTable } from '../table.ts'
 import { addTargetOptions, type TargetFlags, withControlClient } from '../target.ts'
 
@@ -46,7 +47,6 @@ export function createTokenCommand({ io }: CommandContext): Command {
     .option('--json', 'print the result as JSON')
     .addHelpText('after', examples)
   addTargetOptions(token)
-  const collect = (value: string, before: readonly string[] = []): string[] => [...before, value]
 
   token
     .command('create')
