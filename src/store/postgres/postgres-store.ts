@@ -2,6 +2,7 @@
 
 import { GlynError } from '../../core/errors.ts'
 import { findUnknownFields, noteDroppedFields } from '../../core/unknown-fields.ts'
+import { untilAborted } from '../../time/interruptible.ts'
 import { checkAppends } from '../check-append.ts'
 import type { SharedStore, StoreBinding } from '../shared-store.ts'
 import { clusterOf } from './cluster-of.ts'
@@ -82,7 +83,7 @@ export function createPostgresStore(
       // The caller does the batching. One call's appends share a statement, and the server groups the commits of
       // concurrent calls.
       const written = confirmations.watch(writeAppends(connections, { schema, appends, isAtomic }))
-      return await (signal === undefined ? written : unlessAborted(written, signal))
+      return await untilAborted(written, signal)
     },
     readStream: (aggregate, range) => read(session => readStream(session, { schema, aggregate, ...range })),
     sequences: aggregates =>
@@ -136,12 +137,4 @@ export function createPostgresStore(
       await closing
     },
   }
-}
-
-/** Rejects when the signal aborts. The work itself continues. */
-function unlessAborted<T>(work: Promise<T>, signal: AbortSignal): Promise<T> {
-  const { promise, reject } = Promise.withResolvers<never>()
-  const giveUp = (): void => reject(signal.reason)
-  signal.addEventListener('abort', giveUp, { once: true })
-  return Promise.race([work, promise]).finally(() => signal.removeEventListener('abort', giveUp))
 }
