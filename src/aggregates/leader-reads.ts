@@ -28,41 +28,45 @@ export interface LeaderReads {
 
 export function createLeaderReads({ router, host, remote, partitionOf }: LeaderReadNeeds): LeaderReads {
   return {
-    load(aggregate, deadline) {
+    load(aggregate, { timeoutMs, signal }) {
       const partition = partitionOf(aggregate)
       return router.route({
         partition,
-        ...deadline,
+        timeoutMs,
+        signal,
         here: () => host().load(partition, aggregate),
-        there: (peerId, { timeoutMs }) => remote.load(peerId, partition, aggregate, timeoutMs),
+        there: (peerId, attempt) => remote.load(peerId, partition, aggregate, attempt.timeoutMs),
       })
     },
-    sequenceOf(aggregate, deadline) {
+    sequenceOf(aggregate, { timeoutMs, signal }) {
       const partition = partitionOf(aggregate)
       return router.route({
         partition,
-        ...deadline,
+        timeoutMs,
+        signal,
         here: () => host().sequenceOf(partition, aggregate),
-        there: (peerId, { timeoutMs }) => remote.sequenceOf(peerId, partition, aggregate, timeoutMs),
+        there: (peerId, attempt) => remote.sequenceOf(peerId, partition, aggregate, attempt.timeoutMs),
       })
     },
-    loadEvents(aggregate, page, deadline) {
+    loadEvents(aggregate, page, { timeoutMs, signal }) {
       const partition = partitionOf(aggregate)
       return router.route({
         partition,
-        ...deadline,
+        timeoutMs,
+        signal,
         here: () => readPage(page, part => host().loadEvents(partition, aggregate, part)),
-        there: (peerId, { timeoutMs }) =>
-          remote.loadEvents(peerId, partition, { aggregate, ...page }, timeoutMs),
+        there: (peerId, attempt) =>
+          remote.loadEvents(peerId, partition, { aggregate, ...page }, attempt.timeoutMs),
       })
     },
-    readCommand(near, command, deadline) {
+    readCommand(near, command, { timeoutMs, signal }) {
       const partition = partitionOf(near)
       return router.route({
         partition,
-        ...deadline,
+        timeoutMs,
+        signal,
         here: () => host().readCommand(partition, command),
-        there: (peerId, { timeoutMs }) => remote.readCommand(peerId, partition, command, timeoutMs),
+        there: (peerId, attempt) => remote.readCommand(peerId, partition, command, attempt.timeoutMs),
       })
     },
   }
