@@ -22,13 +22,7 @@ import { endsAllowedCheck, endsCheck } from '../features/retention/index.ts'
 import { routesCheck } from '../features/routes/index.ts'
 import { sharedStoreCheck } from '../features/shared-store/index.ts'
 import { identityProviderCheck, userRulesCheck } from '../features/users/index.ts'
-import {
-  aggregatesCheck,
-  filesCheck,
-  filtersCheck,
-  historyCheck,
-  statesCheck,
-} from './health/application-code.ts'
+import { aggregatesCheck, filesCheck, filtersCheck, historyCheck } from './health/application-code.ts'
 import { sameCodeCheck } from './health/code-versions.ts'
 import { databaseCheck, databaseSnapshotsCheck } from './health/database.ts'
 import { diskSpaceCheck, diskSpeedCheck, ownStoreCheck } from './health/disks.ts'
@@ -97,7 +91,6 @@ export const healthChecks: readonly HealthCheck<StatusSources>[] = [
   oldEventsCheck,
   fullCopyCheck,
   aggregatesCheck,
-  statesCheck,
   historyCheck,
   endsAllowedCheck,
   endsCheck,

@@ -22,7 +22,7 @@ import type { DomainEvent } from '../core/event.ts'
 import { eventFields } from '../core/event-fields.ts'
 import { NotJson, toJson } from '../core/json.ts'
 import { limits } from '../core/limits.ts'
-import { describeState } from '../core/mutation-watch.ts'
+import { contentOf, hasChanged } from '../core/mutation-watch.ts'
 import { copyState } from '../core/own-state.ts'
 import type { RecordedEvent } from '../core/record.ts'
 import { carriedIn } from '../core/retention.ts'
@@ -331,9 +331,9 @@ function runCommand(
       throw error
     }
   }
-  const described = describeState(state)
+  const content = contentOf(state)
   const first = once(accessTo(deepFreeze))
-  if (describeState(state) !== described)
+  if (hasChanged(state, content))
     warnOfCode(definition, `${command.type} mutates a class instance in the state. Return a new one instead`)
   if (first.type === 'accepted')
     for (const text of findCarriedData(definition, id, scenario.past, first.events))

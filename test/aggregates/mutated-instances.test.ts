@@ -33,12 +33,12 @@ class WithGetter {
 }
 
 class WithJson {
-  #total: bigint | undefined
+  #total = 0
   toJSON() {
     return { total: this.#total }
   }
   add() {
-    this.#total = (this.#total ?? 0n) + 1n
+    this.#total += 1
   }
 }
 
@@ -55,13 +55,9 @@ class Ordinary {
 }
 
 class WithCache {
-  #total: number | undefined
-  get total() {
-    this.#total ??= 7
-    return this.#total
-  }
+  cached: number | undefined
   add() {
-    return this.total
+    this.cached ??= 7
   }
 }
 
@@ -82,7 +78,7 @@ const unsafe = () => [
   shop('created', () => new Ordinary(), false),
 ]
 const harmless = () => [
-  shop('cache', () => new WithCache()),
+  shop('cache', () => new WithCache(), false),
   shop('unreadable', () => new Unreadable(), false),
 ]
 const opened = { type: 'Opened', data: {} }
@@ -95,12 +91,12 @@ t.test('status names each aggregate whose mutation reaches a shared state', t =>
     const node = await world.start('a', { aggregates })
     for (const { type } of aggregates)
       for (const command of [opened, added, added]) await node.execute(type, '1', command)
-    const problems = (await node.status()).problemDetails.filter(({ promise }) => promise === 'states')
+    const notes = (await node.status()).notes.filter(note => note.includes('class instance'))
     t.strictSame(
-      problems.map(({ what }) => what.split(':')[0]),
+      notes.map(note => note.split(':')[0]),
       unsafe().map(({ type }) => `aggregate ${type} may have wrong states, or data of other aggregates`),
     )
-    t.match(problems[0]?.what, 'its code for "Added" mutates a class instance')
+    t.match(notes[0], 'changed during "Added"')
   }),
 )
 
@@ -131,4 +127,32 @@ t.test('given warns of a mutated instance', async t => {
         `aggregate ${type}: Added mutates a class instance in the state. Return a new one instead`,
     ),
   )
+})
+
+t.test('the check follows getters one level deep, and soon gives up on a large instance', async t => {
+  let reads = 0
+  class Money {
+    readonly #parts: readonly number[]
+    constructor(parts: readonly number[]) {
+      this.#parts = parts
+    }
+    get negated() {
+      reads += 1
+      return new Money(this.#parts)
+    }
+    get parts() {
+      return this.#parts
+    }
+    add() {
+      return this
+    }
+  }
+  const readsOfTenCommands = (size: number) => {
+    reads = 0
+    const aggregate = shop('money', () => new Money(Array(size).fill(1)))
+    for (let done = 0; done < 10; done += 1) decide(aggregate, aggregate.emptyState, added)
+    return reads
+  }
+  t.equal(readsOfTenCommands(1), 40, 'before and after both handle and apply')
+  t.equal(readsOfTenCommands(5000), 1)
 })

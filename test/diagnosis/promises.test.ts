@@ -187,7 +187,6 @@ const losses: Readonly<Record<string, Parameters<typeof sources>[0]>> = {
       { field: 'commands.Book.from', what: 'z.date() can never succeed', todo: 'use z.coerce.date()' },
     ],
   },
-  states: { mutations: [{ type: 'cart', name: 'Added' }] },
   history: { historyProblems: ['account: nobody reads Opened v1'] },
   files: { pluginProblems: ['queries/x.ts: oops'] },
 }

@@ -40,6 +40,15 @@ const noteSlowLoads = ({ slowLoads }: StatusSources): Finding[] =>
     tone: 'note',
   }))
 
+const noteMutations = ({ mutations }: StatusSources): Finding[] =>
+  mutations.map(({ type, name }) => ({
+    id: `mutation ${type}`,
+    what: `aggregate ${type} may have wrong states, or data of other aggregates`,
+    because: `a class instance that the node cannot copy changed during ${JSON.stringify(name)}`,
+    todo: 'unless that is a cache or a clock, return a new instance instead. Then restart each node, and check the events that were decided meanwhile',
+    tone: 'note',
+  }))
+
 const checkHistoryReadable = ({ historyProblems }: StatusSources): Finding[] =>
   historyProblems.map(text => ({ id: text, what: text, todo: null }))
 
@@ -101,22 +110,11 @@ export const aggregatesCheck: HealthCheck<StatusSources> = {
   kind: 'aggregate',
   severity: 'warning',
   reportedWithinMs: healthCheckIntervalMs,
-  find: sources => [...checkQuarantinedAggregates(sources), ...noteSlowLoads(sources)],
-}
-
-export const statesCheck: HealthCheck<StatusSources> = {
-  name: 'states',
-  holds: 'No sampled command has mutated a shared state',
-  kind: 'plugin',
-  severity: 'warning',
-  reportedWithinMs: healthCheckIntervalMs,
-  find: ({ mutations }) =>
-    mutations.map(({ type, name }) => ({
-      id: `mutation ${type}`,
-      what: `aggregate ${type} may have wrong states, or data of other aggregates`,
-      because: `its code for ${JSON.stringify(name)} mutates a class instance that the node cannot copy`,
-      todo: 'return a new instance instead, or keep plain objects in the state. Then restart each node, and check the events that were decided meanwhile',
-    })),
+  find: sources => [
+    ...checkQuarantinedAggregates(sources),
+    ...noteSlowLoads(sources),
+    ...noteMutations(sources),
+  ],
 }
 
 export const historyCheck: HealthCheck<StatusSources> = {
