@@ -24,6 +24,8 @@ export interface Reacted {
     /** A waiting input had no effect, or was dropped. */
     | { readonly type: 'none' }
     | { readonly type: 'migration'; readonly from: number }
+  /** Identifies the stored event, if the input is a part of it other than the first. Release 0.8.0 ignores it. */
+  readonly partOf?: string
   /** The version of `state`, unless it is 1. A step that creates, restarts or migrates an instance has both. */
   readonly version?: number
   /** Set if the input must wait, because it or an earlier one was parked. */
@@ -66,6 +68,8 @@ export interface InstanceState {
   readonly ended: boolean
   /** The sequence of the step that restarted the instance after its end, if any. */
   readonly restartedBy?: number
+  /** The most recent values of `partOf`. After the rollback of a split, these events may be redelivered whole. */
+  readonly splitEvents?: readonly string[]
   /** The inputs that wait, in order, starting with the parked one. Omitted if there are none. */
   readonly waiting?: readonly QueuedInput[]
 }

@@ -1,6 +1,7 @@
 // Each process instance is an aggregate, in the partition of its correlation id. Each input becomes one event, a step,
 // that holds the new state and the actions, so no decision is ever made twice.
 import type { AnyAggregate } from '../../core/aggregate.ts'
+import { aggregateName } from '../../core/aggregate-name.ts'
 import { isPromise } from '../../core/check-definition.ts'
 import type { Command, CommandContext } from '../../core/command.ts'
 import type { DomainEvent, EventEnvelope } from '../../core/event.ts'
@@ -112,6 +113,8 @@ export const processOf = (aggregateType: string): string | undefined =>
 const snapshotEvery = 50
 /** Beyond this limit, further inputs fail and are retried at their source. */
 const waitingMax = 1000
+/** A partition redelivers about this many events at most; see `checkpointer.ts`. */
+const splitEventsMax = 1000
 
 /** Returns an instance before its first step. */
 export const emptyInstance = ({ emptyState }: Pick<AnyProcess, 'emptyState'>): InstanceState => ({
@@ -226,20 +229,24 @@ export function processAggregate(
   }
 
   function decide(instance: InstanceState, command: InstanceCommand, timeMs: number): Step | readonly [] {
-    if (instance.ended) return command.type === 'React' ? reactAfterEnd(instance, command.data, timeMs) : []
-    switch (command.type) {
-      case 'React': {
-        const { event } = command.data
-        const about = referenceTo(command.data)
-        return step(instance, inputOf(event), process.react(instance.state, event), timeMs, about)
-      }
-      case 'Rejected':
-        return reactToRejection(instance, command.data, timeMs)
-      case 'Fire':
-        return fire(instance, command.data, timeMs)
-      default:
-        return []
-    }
+    if (command.type === 'React') return reactOnce(instance, command.data, timeMs)
+    if (instance.ended) return []
+    if (command.type === 'Rejected') return reactToRejection(instance, command.data, timeMs)
+    return command.type === 'Fire' ? fire(instance, command.data, timeMs) : []
+  }
+
+  /** A whole event shares its command id only with its first part, so the instance remembers the later parts. */
+  function reactOnce(instance: InstanceState, sent: DataOf<'React'>, timeMs: number): Step | readonly [] {
+    if (sent.part === undefined && instance.splitEvents?.includes(storedIdOf(sent.event)))
+      return instance.ended ? [] : { type: reactedType, data: { input: { type: 'none' } } }
+    const result = instance.ended ? reactAfterEnd(instance, sent, timeMs) : react(instance, sent, timeMs)
+    if ((sent.part ?? 1) === 1 || !('data' in result)) return result
+    return { ...result, data: { ...result.data, partOf: storedIdOf(sent.event) } }
+  }
+
+  function react(instance: InstanceState, sent: DataOf<'React'>, timeMs: number): Step {
+    const { event } = sent
+    return step(instance, inputOf(event), process.react(instance.state, event), timeMs, referenceTo(sent))
   }
 
   function reactToRejection(
@@ -368,6 +375,10 @@ const referenceTo = ({
   ...partIn({ part }),
 })
 
+/** It includes the time, because a restore can give the sequence to another event. */
+const storedIdOf = ({ aggregate, sequence, time }: EventEnvelope): string =>
+  `${aggregateName(aggregate)}/${sequence}@${time}`
+
 const inputOf = ({ id, type }: Pick<EventEnvelope, 'id' | 'type'>): Reacted['input'] => ({
   type: 'event',
   id,
@@ -442,6 +453,9 @@ export function applyStep(
     return { ...rest, ...stored, sequence, waiting: [...before, { ...data.waits, step: sequence }] }
   const waiting = data.next === undefined ? before : before.slice(1)
   const restartedBy = instance.ended && data.ended !== true ? sequence : instance.restartedBy
+  let { splitEvents } = instance
+  if (data.partOf !== undefined && data.partOf !== splitEvents?.at(-1))
+    splitEvents = [...(splitEvents ?? []), data.partOf].slice(-splitEventsMax)
   return {
     ...stored,
     sequence,
@@ -449,5 +463,6 @@ export function applyStep(
     ended: data.ended ?? false,
     ...(waiting.length === 0 ? {} : { waiting }),
     ...(restartedBy === undefined ? {} : { restartedBy }),
+    ...(splitEvents === undefined ? {} : { splitEvents }),
   }
 }
