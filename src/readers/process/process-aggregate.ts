@@ -163,10 +163,9 @@ export function processAggregate(
   /** A migration and the step of its input are events of one command, so both are stored or neither. */
   function handle(
     stored: InstanceState,
-    sent: InstanceCommand,
+    command: InstanceCommand,
     context?: Pick<CommandContext, 'time'> & Partial<Pick<CommandContext, 'id'>>,
   ) {
-    const command = withOwnUpcast(sent)
     if (command.type === 'Unlisted') return { type: unlistedType, data: command.data }
     requireActiveVersion(stored)
     if (command.type === 'TakeOver') return stored.sequence > 0 ? [] : takeOver(command.data)
@@ -189,11 +188,10 @@ export function processAggregate(
     return { ...result, data: withState(process, result.data) }
   }
 
-  function withOwnUpcast<Input extends InstanceCommand>(command: Input): Input {
-    const data = command.type === 'React' || command.type === 'Fire' ? command.data : undefined
-    const definition = data?.event && definitionOf?.(data.event.aggregate.type)
-    if (definition === undefined) return command
-    return { ...command, data: { ...data, event: upcastInput(definition, data as EventInput) } }
+  /** Call this only for an event that the code will read, because it throws if the input must wait. */
+  function ownEvent(input: EventInput): EventEnvelope {
+    const definition = definitionOf?.(input.event.aggregate.type)
+    return definition === undefined ? input.event : upcastInput(definition, input)
   }
 
   function requireActiveVersion(instance: InstanceState): void {
@@ -218,6 +216,8 @@ export function processAggregate(
     const { waited, hasMore } = command.data as Waited
     if (waited === undefined) {
       if (first === undefined && command.type !== 'PutAside') return decide(instance, command, timeMs)
+      // A queued part is read again by its number, which must mean the same to this node.
+      if (command.type === 'React') ownEvent(command.data)
       return wait(instance, command)
     }
     if (first?.step !== waited) return []
@@ -245,7 +245,7 @@ export function processAggregate(
   }
 
   function react(instance: InstanceState, sent: DataOf<'React'>, timeMs: number): Step {
-    const { event } = sent
+    const event = ownEvent(sent)
     return step(instance, inputOf(event), process.react(instance.state, event), timeMs, referenceTo(sent))
   }
 
@@ -283,7 +283,7 @@ export function processAggregate(
     if (event === undefined || event.type === forgottenEventType) return sending
     // If `react` sets the schedule again with `keep`, it continues with the occurrence after this one.
     const timers = applyTimers(instance.timers, withTimer(sending, next).data, instance.sequence + 1)
-    const reaction = process.react(instance.state, event, name, { scheduledFor })
+    const reaction = process.react(instance.state, ownEvent({ ...due, event }), name, { scheduledFor })
     const about = referenceTo({ ...due, event })
     const asked = step(
       { ...instance, timers: { ...instance.timers, ...timers } },
@@ -301,9 +301,10 @@ export function processAggregate(
     result: DataOf<'React'>,
     timeMs: number,
   ): Step | readonly [] {
-    const { event, isLate } = result
+    const { isLate } = result
     // The end is permanent, so a retry gets the same result without a record.
     if (process.restartOn === undefined) return []
+    const event = isLate === true ? result.event : ownEvent(result)
     // The event is recorded, or a redelivery after a crash could reach the restarted instance.
     if (isLate === true || !process.restartOn(event))
       return { type: reactedType, data: { input: inputOf(event), ended: true } }

@@ -153,7 +153,7 @@ async function listParked(
   )
 }
 
-/** Lists an event that has no instance because `correlate` threw. `attempts` counts all failed attempts. */
+/** Lists an event at which `correlate` threw, or which this node cannot read. `attempts` counts all failed attempts. */
 export async function listUncorrelated(
   context: ProcessContext,
   row: StoredEvent,
@@ -166,7 +166,7 @@ export async function listUncorrelated(
     aggregate: keyOf(row),
     command: row.type,
     event: eventIdOf(row),
-    what: `correlate failed at ${row.type} (${eventIdOf(row)}), and its aggregate is waiting`,
+    what: `${row.type} (${eventIdOf(row)}) has not reached an instance, and its aggregate is waiting`,
   }
   const reason = { code: 'AGGREGATE_FAILED', message, attempt: attempts + 1 }
   // Without a list entry, no operator would find the parked event.
