@@ -59,7 +59,9 @@ function formatOf(timeZone: string): Intl.DateTimeFormat {
 }
 
 /** Returns how far the time zone is ahead of UTC. */
-export function offsetMs(timeZone: string, timeMs: number): number {
+export function offsetMs(timeZone: string, atMs: number): number {
+  // `Date.UTC` reads the years before 100 as 19xx. No zone has changed its offset that early.
+  const timeMs = Math.max(atMs, Date.UTC(1600, 0))
   const parts = new Map(
     formatOf(timeZone)
       .formatToParts(timeMs)
