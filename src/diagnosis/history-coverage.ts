@@ -42,6 +42,16 @@ export function uncoveredKinds(store: HistoryReader, aggregates: Definitions): r
   })
 }
 
+/** Returns one message per unreadable event kind of other nodes. A node without replicas need not have every aggregate. */
+export function remoteProblems(kinds: readonly EventKind[], aggregates: Definitions): string[] {
+  const messages = kinds.flatMap(({ aggregateType, eventType: type, version }) => {
+    const definition = aggregates.get(aggregateType)?.definition
+    if (definition === undefined || misfitOf(definition, { type, version }) === null) return []
+    return `${aggregateType}: the history has ${describeMisfit(definition, { type, version })}. Read models may be wrong: deploy the newer file, restart the node, and rebuild its queries`
+  })
+  return [...new Set(messages)]
+}
+
 /** Returns one message per unreadable event kind and one per aggregate type that is not loaded. */
 export function coverageProblems(kinds: readonly UncoveredKind[], aggregates: Definitions): string[] {
   const ofTypes = new Map<string, number>()

@@ -4,11 +4,12 @@ import { join } from 'node:path'
 import type { AggregateBinding } from '../aggregates/aggregate-code.ts'
 import { gatherAggregates, type LoadedAggregates } from '../aggregates/loaded-aggregates.ts'
 import { nameLinkedCode } from '../aggregates/name-linked-code.ts'
+import { answersOf } from '../cluster/member-calls.ts'
 import { readClusterSettings } from '../cluster/node-settings.ts'
 import type { Cancel, Clock } from '../core/clock.ts'
 import { faultOf } from '../core/faults.ts'
 import { hints } from '../core/terminal-hints.ts'
-import { coverageProblems, uncoveredKinds } from '../diagnosis/history-coverage.ts'
+import { coverageProblems, remoteProblems, uncoveredKinds } from '../diagnosis/history-coverage.ts'
 import { readCodeOnDisk, watchCode } from '../features/reload/index.ts'
 import { checkShareable } from '../features/shared-store/index.ts'
 import { type LoadedUsers, loadUsers } from '../features/users/index.ts'
@@ -18,11 +19,12 @@ import type { ErrorText } from '../plugin/error-text.ts'
 import type { HostedHandler, HostedProcess } from '../readers/reaction-host/hosted-reactions.ts'
 import { loadReactions } from '../readers/reaction-host/load-reactions.ts'
 import type { SharedStore } from '../store/shared-store.ts'
-import type { LocalStore } from '../store/store.ts'
+import type { EventKind, LocalStore } from '../store/store.ts'
 import { repeat } from '../time/waiting.ts'
 import type { NodeParts } from './node-parts.ts'
 
 const historyScanIntervalMs = 30_000
+const kindsTimeoutMs = 5000
 
 export interface ApplicationCode {
   /** A reload replaces the entries of this map. */
@@ -78,24 +80,45 @@ export async function loadApplicationCode(
   for (const { message, stack } of loadErrors())
     log.warn(hints({ stack, effect: options.reload ? 'The node runs without this file.' : effect }), message)
 
+  /** The event kinds of other members, while this node has no replica. */
+  let remoteKinds: readonly EventKind[] = []
   const checkHistory = (store: LocalStore): void =>
-    replaceAll(historyProblems, coverageProblems(uncoveredKinds(store, bindings), bindings))
+    replaceAll(historyProblems, [
+      ...coverageProblems(uncoveredKinds(store, bindings), bindings),
+      ...remoteProblems(remoteKinds, bindings),
+    ])
 
   /** A member with newer code may store events at any time. A new aggregate type is normal during a rollout. */
-  function watchHistory({ clock, store }: { readonly clock: Clock; readonly store: LocalStore }): Cancel {
+  function watchHistory({ clock, store, parts }: Parameters<ApplicationCode['watch']>[0]): Cancel {
+    const kinds = parts.members.method('history.kinds', () => store.eventKinds())
+    const stopped = new AbortController()
     let known = 0
-    return repeat(clock, historyScanIntervalMs, () => {
+    const cancel = repeat(clock, historyScanIntervalMs, async () => {
       try {
-        const { length } = uncoveredKinds(store, bindings).filter(one => one.misfit !== 'unknown-aggregate')
-        if (length !== known) checkHistory(store)
-        known = length
+        const partitions = parts.dataPartitions()
+        if (shared !== undefined || partitions.some(parts.isLocal)) remoteKinds = []
+        else {
+          const peerIds = [...new Set(partitions.flatMap(one => parts.replicasOf(one)[0] ?? []))]
+          const call = { peerIds, timeoutMs: kindsTimeoutMs, signal: stopped.signal }
+          const answers = answersOf(await kinds.onAll(undefined, call))
+          if (answers.length > 0) remoteKinds = answers.flat()
+        }
+        const local = uncoveredKinds(store, bindings).filter(one => one.misfit !== 'unknown-aggregate')
+        const count = local.length + remoteProblems(remoteKinds, bindings).length
+        if (count !== known) checkHistory(store)
+        known = count
       } catch (error) {
+        if (stopped.signal.aborted) return
         options.log.warn(
           { error: String(error), fault: faultOf(error) },
           'history: the stored event types could not be checked',
         )
       }
     })
+    return () => {
+      cancel()
+      stopped.abort()
+    }
   }
 
   return {
