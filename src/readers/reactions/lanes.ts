@@ -123,8 +123,9 @@ const firstIndexOf = ({ rows }: OrderedLane): number => rows[0]?.index ?? 0
 function failingOf({
   name,
   rows: [row],
-  attempts: { count: attempts, failure },
+  attempts: { count, postponed, failure },
 }: OrderedLane): readonly FailingEvent[] {
+  const attempts = count + postponed
   if (row === undefined || attempts === 0 || failure === undefined) return []
   const { type, index } = row
   // The unnamed lane is shared by all events.
