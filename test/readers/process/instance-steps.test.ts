@@ -20,14 +20,17 @@ const input = { type: 'event', id: 'order/o/1', event: 'Placed' }
 const fired = { type: 'timer', name, setBy: 1 }
 const dateOf = hour => new Date(hour * hourMs).toISOString()
 
-function setUp(fields = {}) {
-  const aggregate = processAggregate({
-    name: 'p',
-    emptyState: {},
-    react: (_state, { data }) => data,
-    rejected: (_state, { details }) => details,
-    ...fields,
-  })
+function setUp(fields = {}, cluster = {}) {
+  const aggregate = processAggregate(
+    {
+      name: 'p',
+      emptyState: {},
+      react: (_state, { data }) => data,
+      rejected: (_state, { details }) => details,
+      ...fields,
+    },
+    cluster,
+  )
   let state = aggregate.emptyState
   /** Returns the last step that the command stores. */
   function tell(type, data, hour = 0) {
@@ -226,4 +229,41 @@ t.test('the size of a step is blamed on its actions only if they are many', asyn
   t.throws(() => setUp().react({ state, do: many }), { code: 'MESSAGE_TOO_LARGE', message: /100 actions/ })
   t.equal(setUp().react({ state, do: [bill] }).sends.length, 1)
   t.equal(setUp().react(many).sends.length, 100)
+})
+
+t.test('an event of a newer version waits only if the code would read it', async t => {
+  const event = { ...eventWith([]), version: 2 }
+  function given(actions, fields) {
+    const instance = setUp(fields, { definitionOf: type => ({ type }) })
+    instance.tell('React', { event: { ...eventWith(actions), version: 1 } })
+    return instance
+  }
+  const restarting = { restartOn: () => true }
+  t.equal(given([end()]).tell('React', { event }), undefined, 'the instance has ended')
+  t.same(given([end()], restarting).tell('React', { event, isLate: true }), { input, ended: true })
+  t.equal(given([]).fire(1, event), undefined, 'the timer is gone')
+  t.match(given([hourly(again(), { skipAfter: '1s' })]).fire(1.5, event), { skipped: dateOf(1) })
+  t.throws(() => given([]).tell('React', { event }), /deploy the newer file/)
+  t.throws(() => given([end()], restarting).tell('React', { event }), /deploy the newer file/)
+  t.throws(() => given([hourly(again())]).fire(1, event), /deploy the newer file/)
+})
+
+t.test('an instance that has received a later part skips only that event as a whole', async t => {
+  const { tell } = setUp({ restartOn: () => true })
+  const event = { ...eventWith([bill]), time: dateOf(1) }
+  tell('React', { event, part: 2 })
+  t.same(tell('React', { event }), { input: { type: 'none' } })
+  t.match(tell('React', { event, part: 1, isLate: true }), { sends }, 'a backfill of the first part')
+  t.match(tell('React', { event: { ...event, time: dateOf(2) } }), { sends }, 'the same id after a restore')
+  tell('React', { event: { ...event, data: [end()] }, part: 3 })
+  t.equal(tell('React', { event }), undefined, 'it does not restart the instance')
+})
+
+t.test('a time zone applies to the years before 100 too', async t => {
+  for (const [local, timeZone, utc] of [
+    ['0001-01-01T00:00', 'UTC', '0001-01-01T00:00Z'],
+    ['0001-01-01T00:00', 'Etc/GMT-2', '0000-12-31T22:00Z'],
+    ['0099-12-31T23:00', 'Etc/GMT+5', '0100-01-01T04:00Z'],
+  ])
+    t.equal(setUp().react([at(local, bill, { timeZone, late: 'forever' })]).timers[0].pastMs, Date.parse(utc))
 })

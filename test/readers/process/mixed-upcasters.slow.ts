@@ -1,6 +1,12 @@
 // During a deployment or a rollback, the members have different upcasters. No reaction may misread an event.
 import t from 'tap'
-import { defineAggregate, defineHandler, defineProcess } from '../../../src/index.ts'
+import {
+  defineActivity,
+  defineAggregate,
+  defineHandler,
+  defineProcess,
+  defineQuery,
+} from '../../../src/index.ts'
 import { settle, startCluster } from '../../support/steering.ts'
 import { onVirtualTime, type World } from '../../support/virtual-cluster.ts'
 
@@ -141,3 +147,105 @@ t.test('after a rollback that goes too far, a handler and `correlate` wait at ne
     t.same(await billed(world), billedOnce)
   }),
 )
+
+for (const [what, overrides] of Object.entries({
+  filter: { filter: { eventTypes: ['Priced'] } },
+  correlate: { correlate: ({ type, aggregate }) => (type === 'Priced' ? aggregate.id : null) },
+}))
+  t.test(`a rollback repeats no event whose first part was excluded by ${what}`, t =>
+    onVirtualTime(t, async world => {
+      await world.start('node-1', application(split, overrides))
+      await placeOrders(world)
+      for (const options of [application(original), application(split, overrides)]) {
+        world.kill('node-1')
+        await world.start('node-1', options)
+        await world.advance(20_000)
+        t.same(await billed(world), billedOnce)
+      }
+    }),
+  )
+
+t.test('status names a node without replicas whose code is older than the events', t =>
+  onVirtualTime(t, async world => {
+    const totals = []
+    const handle = (_id, events) => void totals.push(...events.map(({ data }) => data.total))
+    const queries = [defineQuery({ name: 'totals', handle })]
+    const leaf = release => ({ ...application(release), processes: [], queries, role: 'query' })
+    const node = await world.start('node-1', application(writingV2))
+    await world.start('leaf', leaf(original))
+    await world.start('without-files', { partitions: 6, aggregates: [], role: 'query' })
+    await placeOrders(world)
+    t.strictSame(new Set(totals), new Set([undefined]), 'its query misreads the events')
+    const problems = async () => (await node.status()).problems.join('\n')
+    const expected = /^on leaf: order: the history has .*Placed v2.*deploy the newer file.*$/
+    t.match(await problems(), expected)
+    await restart(world, ['leaf'], leaf(original))
+    await world.advance(35_000)
+    t.match(await problems(), expected, 'a restart does not hide it')
+    await restart(world, ['leaf'], leaf(writingV2))
+    await world.advance(35_000)
+    t.equal(await problems(), '')
+  }),
+)
+
+/** Stores one event of version 2, and restarts the node with these options. */
+async function meetNewerEvent(world: World, options) {
+  const first = await world.start('node-1', { ...application(writingV2), processes: [] })
+  await first.execute('order', 'o-0', { type: 'Place', data: {} })
+  await restart(world, ['node-1'], options)
+  await world.advance(35_000)
+  return world.nodes()[0]
+}
+
+t.test('parking a newer event does not blame `correlate`, and the deployment delivers it', t =>
+  onVirtualTime(t, async world => {
+    const node = await meetNewerEvent(world, application(original, { startFrom: 'beginning' }))
+    await node.failures.park({ kind: 'process', name: 'billing', of: 'o-0' })
+    await world.advance(35_000)
+    t.match(world.logs.join('\n'), /its aggregate is waiting.*deploy the newer file/)
+    t.notOk(world.logs.some(line => line.includes('correlate failed')))
+    await restart(world, ['node-1'], application(writingV2, { startFrom: 'beginning' }))
+    await world.advance(5000)
+    t.same((await billed(world))[0], [7])
+  }),
+)
+
+t.test('an operator can park the newer event at which a handler waits', t =>
+  onVirtualTime(t, async world => {
+    const handlers = [defineHandler({ name: 'mail', startFrom: 'beginning', handle() {} })]
+    const node = await meetNewerEvent(world, { ...application(original), processes: [], handlers })
+    await node.failures.park({ kind: 'handler', name: 'mail', of: 'o-0' })
+    await world.advance(5000)
+    t.match((await node.failures.list()).owners, [{ failures: [{ state: 'failed', message: /newer file/ }] }])
+  }),
+)
+
+for (const [outcome, giveUpAfter, expected] of [
+  ['makes its first attempt', '1h', { cents: 7, attempt: 1 }],
+  ['gives up, if its time is over,', '2s', { cents: 7, code: 'expired' }],
+])
+  t.test(`an activity waits at a newer event, and ${outcome} only after the deployment`, t =>
+    onVirtualTime(t, async world => {
+      const calls = []
+      const charge = defineActivity({
+        name: 'charge',
+        filter: { eventTypes: ['Placed'] },
+        giveUpAfter,
+        timeoutMs: 1000,
+        handle: ({ data }, { attempt }) => void calls.push({ ...data, attempt }),
+        onGiveUp: ({ data }, { code }) => void calls.push({ ...data, code }),
+      })
+      const withActivity = release => ({ ...application(release), processes: [], handlers: [charge] })
+      await world.start('node-1', withActivity(original))
+      await world.advance(5000)
+      await world.stop('node-1')
+      const node = await meetNewerEvent(world, withActivity(original))
+      t.same(calls, [])
+      t.match((await node.status()).problems.join('\n'), /activity charge .*deploy the newer file/)
+      const retries = world.logs.filter(line => /charge: event .*retrying/.test(line))
+      t.match(retries.at(-1), '"attempt":0')
+      await restart(world, ['node-1'], withActivity(writingV2))
+      await world.advance(35_000)
+      t.same(calls, [expected])
+    }),
+  )
