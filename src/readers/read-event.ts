@@ -32,7 +32,8 @@ export async function readEvent(
     there: async (peerId, { timeoutMs }) =>
       (await remote.loadEvents(peerId, partition, { aggregate, ...range }, timeoutMs)).events,
   })
-  return upcaster
-    .upcast(found)
-    .filter(row => row.sequence === sequence && (part === undefined || part === (row.part ?? 1)))
+  // After the rollback of a split, the whole event stands in for each of its parts.
+  const isWanted = (row: StoredEvent): boolean =>
+    part === undefined || part === (row.part ?? 1) || row.type === found[0]?.type
+  return upcaster.upcast(found).filter(row => row.sequence === sequence && isWanted(row))
 }

@@ -24,7 +24,7 @@ export interface Reacted {
     /** A waiting input had no effect, or was dropped. */
     | { readonly type: 'none' }
     | { readonly type: 'migration'; readonly from: number }
-  /** Identifies the stored event, if the input is a part of it other than the first. Release 0.8.0 ignores it. */
+  /** Identifies a split event; see `split-rollback.ts`. Release 0.8.0 ignores it. */
   readonly partOf?: string
   /** The version of `state`, unless it is 1. A step that creates, restarts or migrates an instance has both. */
   readonly version?: number

@@ -1,7 +1,6 @@
 // Each process instance is an aggregate, in the partition of its correlation id. Each input becomes one event, a step,
 // that holds the new state and the actions, so no decision is ever made twice.
 import type { AnyAggregate } from '../../core/aggregate.ts'
-import { aggregateName } from '../../core/aggregate-name.ts'
 import { isPromise } from '../../core/check-definition.ts'
 import type { Command, CommandContext } from '../../core/command.ts'
 import type { DomainEvent, EventEnvelope } from '../../core/event.ts'
@@ -29,6 +28,7 @@ import {
   refuseNewerInstance,
   stateOf,
 } from './migration-step.ts'
+import { isCovered, markOf } from './split-rollback.ts'
 import { checkNewState } from './state-schema.ts'
 import { checkStepSize } from './step-size.ts'
 import { currentName } from './timer-names.ts'
@@ -235,13 +235,14 @@ export function processAggregate(
     return command.type === 'Fire' ? fire(instance, command.data, timeMs) : []
   }
 
-  /** A whole event shares its command id only with its first part, so the instance remembers the later parts. */
   function reactOnce(instance: InstanceState, sent: DataOf<'React'>, timeMs: number): Step | readonly [] {
-    if (sent.part === undefined && instance.splitEvents?.includes(storedIdOf(sent.event)))
+    if (isCovered(instance, sent))
       return instance.ended ? [] : { type: reactedType, data: { input: { type: 'none' } } }
     const result = instance.ended ? reactAfterEnd(instance, sent, timeMs) : react(instance, sent, timeMs)
-    if ((sent.part ?? 1) === 1 || !('data' in result)) return result
-    return { ...result, data: { ...result.data, partOf: storedIdOf(sent.event) } }
+    const partOf = markOf(instance, sent)
+    return partOf === undefined || !('data' in result)
+      ? result
+      : { ...result, data: { ...result.data, partOf } }
   }
 
   function react(instance: InstanceState, sent: DataOf<'React'>, timeMs: number): Step {
@@ -375,10 +376,6 @@ const referenceTo = ({
   sequence,
   ...partIn({ part }),
 })
-
-/** It includes the time, because a restore can give the sequence to another event. */
-const storedIdOf = ({ aggregate, sequence, time }: EventEnvelope): string =>
-  `${aggregateName(aggregate)}/${sequence}@${time}`
 
 const inputOf = ({ id, type }: Pick<EventEnvelope, 'id' | 'type'>): Reacted['input'] => ({
   type: 'event',

@@ -165,6 +165,38 @@ for (const [what, overrides] of Object.entries({
     }),
   )
 
+async function rollBackWithParked(world: World, failing: string) {
+  function react(_state, { type }) {
+    if (type === failing) throw new Error('a bug of the new release')
+  }
+  await world.start('node-1', application(split, { react }))
+  await placeOrders(world)
+  await world.advance(200_000)
+  await restart(world, ['node-1'], application(original))
+  await world.advance(35_000)
+}
+
+t.test('after a rollback, the whole event replaces a parked first part and those behind it', t =>
+  onVirtualTime(t, async world => {
+    await rollBackWithParked(world, 'Opened')
+    t.same(await billed(world), billedOnce)
+    t.same((await world.nodes()[0].status()).problems, [])
+  }),
+)
+
+t.test('after a rollback, a later part stays parked until the split returns', t =>
+  onVirtualTime(t, async world => {
+    await rollBackWithParked(world, 'Priced')
+    const [node] = world.nodes()
+    t.match((await node.status()).problems.join(), /24 refused commands or parked events/)
+    const retried = await node.failures.retry({ kind: 'process', name: 'billing', of: 'o-0' })
+    t.match(JSON.stringify(retried), /does not split Placed. Deploy the split again/)
+    await restart(world, ['node-1'], application(split))
+    await world.advance(35_000)
+    t.same(await billed(world), billedOnce)
+  }),
+)
+
 t.test('status names a node without replicas whose code is older than the events', t =>
   onVirtualTime(t, async world => {
     const totals = []
