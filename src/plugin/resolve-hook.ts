@@ -130,6 +130,8 @@ export interface KeptCode {
   readonly requested: ReadonlyMap<string, string>
   /** Absent if they are still to be chosen, as in the code that releases up to 0.8.0 stored. */
   readonly companions?: Companions | undefined
+  /** The `includedHash` of a query's fingerprint. Those files are not copied. */
+  readonly includedHash?: string | undefined
 }
 
 /** Files that a thread imports after its plugin. They are kept with its code, but are not part of its identity. */

@@ -70,7 +70,7 @@ async function readModule(path: string): Promise<Module> {
 }
 
 /** Finds a package of the same repository, or an entry of `imports` in package.json. */
-function findByName(specifier: string, importer: string): readonly string[] {
+export function findByName(specifier: string, importer: string): readonly string[] {
   if (/^glyn-node(\/|$)/.test(specifier)) return []
   try {
     return [createRequire(importer).resolve(specifier)].filter(isAbsolute)

@@ -22,9 +22,9 @@ export async function checkQuery(
 ): Promise<readonly ReleaseFinding[]> {
   const { next, old } = context
   const before = old?.queries.get(query.storedName)
-  const why =
-    before &&
-    whyRebuilt(fingerprintOf(before.definition, before.parts), fingerprintOf(query.definition, query.parts))
+  const previous = before && fingerprintOf(before.definition, before.parts)
+  const fingerprint = fingerprintOf(query.definition, query.parts)
+  const why = previous && whyRebuilt(previous, fingerprint)
   const isKept = why === null
   const rebuild =
     old === null || isKept || (before === undefined && hasUnloaded(old, 'query'))
@@ -43,7 +43,9 @@ export async function checkQuery(
   }
 
   const isChanged =
-    before?.hash !== query.hash || hasChangedUpcasts(context, query.definition.definition?.filter)
+    before?.hash !== query.hash ||
+    previous?.includedHash !== fingerprint.includedHash ||
+    hasChangedUpcasts(context, query.definition.definition?.filter)
   const mayDiffer = isKept && isChanged
   const buildOld = async (questions: readonly Question[] = []): Promise<Built | null> => {
     if (old === null || before?.definition.form !== 'definition') return null

@@ -2,6 +2,10 @@
 import { createHash } from 'node:crypto'
 import { hashBytes, hashLinked, hashParts, type PluginPart } from '../../plugin/plugin-parts.ts'
 import type { NormalQuery, QueryNames, QueryReads } from './define-query.ts'
+import { findIncluded } from './included-files.ts'
+
+/** The `includedHash` of kept code whose included files have changed. It keeps its read model, but other code cannot. */
+export const mixedHash = 'mixed'
 
 /** The properties of a query that its read model depends on. */
 export interface QueryFingerprint {
@@ -10,6 +14,8 @@ export interface QueryFingerprint {
   readonly contentHash: string
   /** The hash of the project files that it imports by name. Older read models have none, and are assumed to match. */
   readonly linkedHash?: string | undefined
+  /** The hash of its CommonJS and `.sql` files. Read models of 0.8.0 have none, and are assumed to match. */
+  readonly includedHash?: string | undefined
   /** Its `filter` and `order`. Read models of 0.4.0 have none. See {@link selectionOf}. */
   readonly selection?: string | undefined
   /** Defaults to `code`. Only the value of the new code matters. */
@@ -25,6 +31,12 @@ export function whyRebuilt(built: QueryFingerprint, next: QueryFingerprint): str
     if (built.contentHash !== next.contentHash) return 'the code of the query has changed'
     if (built.linkedHash !== undefined && built.linkedHash !== (next.linkedHash ?? ''))
       return 'project code that the query imports by a package name has changed'
+    if (
+      built.includedHash &&
+      next.includedHash &&
+      ![built.includedHash, mixedHash].includes(next.includedHash)
+    )
+      return 'a CommonJS or .sql file of the query has changed'
   }
   return isSelectionKnown && built.selection !== next.selection
     ? 'the filter or the order of the query has changed'
@@ -37,7 +49,7 @@ export function fingerprintOf(query: NormalQuery, parts: readonly PluginPart[] |
   const hashes =
     parts === null
       ? { contentHash: hashFunctions(query), linkedHash: '' }
-      : hashFiles(parts, query, definition?.copies)
+      : { ...hashFiles(parts, query, definition?.copies), includedHash: hashLinked(findIncluded(parts)) }
   return { version, ...hashes, selection: selectionOf(definition ?? {}), rebuildOn }
 }
 

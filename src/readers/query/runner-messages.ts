@@ -46,6 +46,7 @@ export type ToRunner =
       readonly contentHash: string
       /** The hash of the linked parts of the code. */
       readonly linkedHash: string
+      readonly includedHash: string | undefined
       /** All upcasters that the query's events pass through, on its thread or on the host. */
       readonly upcasters: UpcasterHashes
       readonly history: string

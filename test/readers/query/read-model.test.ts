@@ -14,6 +14,7 @@ const identity = {
   version: 1,
   contentHash: 'a',
   linkedHash: 'a',
+  includedHash: undefined,
   selection: 'all',
   history: 'h',
 }
@@ -75,7 +76,13 @@ t.test('a read model does not move while a reader keeps commits in its write-ahe
 })
 
 t.test('code that continues with a read model is recorded, and unchanged code writes nothing', async t => {
-  for (const changes of [{ contentHash: 'b' }, { linkedHash: 'b' }, { selection: undefined }, {}]) {
+  for (const changes of [
+    { contentHash: 'b' },
+    { linkedHash: 'b' },
+    { includedHash: 'b' },
+    { selection: undefined },
+    {},
+  ]) {
     const db = new Sqlite(open(t).db.serialize())
     const model = open(t, 'sum.db', { ...changes, rebuildOn: 'version' }, { connect: () => db })
     if (Object.keys(changes).length === 0) db.pragma('query_only = on')

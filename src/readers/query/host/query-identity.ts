@@ -1,9 +1,11 @@
 // The identity of one query version: its name, its code, and whether it is the serving version.
 import { hints } from '../../../core/terminal-hints.ts'
+import { hashLinked } from '../../../plugin/plugin-parts.ts'
 import type { KeptCode } from '../../../plugin/resolve-hook.ts'
 import type { QueryNames, QueryReads } from '../define-query.ts'
+import { findIncluded } from '../included-files.ts'
 import { noUpcasters, type OwnUpcasters, type UpcasterHashes } from '../own-upcasters.ts'
-import { hashFiles, type QueryFingerprint, selectionOf } from '../rebuild-rule.ts'
+import { hashFiles, mixedHash, type QueryFingerprint, selectionOf } from '../rebuild-rule.ts'
 
 export interface QueryIdentityInit {
   /** A provisional name, used until the file is loaded. */
@@ -79,6 +81,7 @@ export function createQueryIdentity(init: QueryIdentityInit): QueryIdentity {
   let kept: KeptCode | null = null
   let isTrusted = false
   let linkedHash = ''
+  let includedHash = ''
   let upcasters = noUpcasters.hashes
   let reads: QueryReads | null = null
 
@@ -123,17 +126,27 @@ export function createQueryIdentity(init: QueryIdentityInit): QueryIdentity {
     get reads() {
       return reads
     },
-    fingerprint: () => ({ version, rebuildOn, contentHash, linkedHash, selection: selectionOf(reads ?? {}) }),
+    fingerprint: () => ({
+      version,
+      rebuildOn,
+      contentHash,
+      linkedHash,
+      includedHash,
+      selection: selectionOf(reads ?? {}),
+    }),
     learn(loaded) {
       name = loaded.name
       formerly = loaded.formerly
       version = loaded.version
       rebuildOn = loaded.rebuildOn
       reads = loaded.reads
-      kept = loaded.code
       upcasters = (loaded.upcasters ?? noUpcasters).hashes
       if (loaded.code === null) return
-      learnParts(loaded.code.parts)
+      const included = findIncluded(loaded.code.parts)
+      const onDisk = hashLinked(included)
+      includedHash = (kept?.includedHash ?? onDisk) === onDisk ? onDisk : mixedHash
+      kept = { ...loaded.code, includedHash }
+      learnParts([...loaded.code.parts, ...included])
       const hashes = hashFiles(loaded.code.parts, loaded, loaded.reads.copies)
       contentHash = hashes.contentHash
       linkedHash = hashes.linkedHash

@@ -4,7 +4,7 @@ import type { QueryNames } from '../define-query.ts'
 import type { QueryPlugin } from '../load-queries.ts'
 import { differingTypes, readsType } from '../own-upcasters.ts'
 import type { QueryBuild } from '../query.ts'
-import { whyRebuilt } from '../rebuild-rule.ts'
+import { mixedHash, whyRebuilt } from '../rebuild-rule.ts'
 import type { CodeStore } from './stored-code.ts'
 import type { QuerySupervisor, SupervisorInit } from './supervisor-types.ts'
 
@@ -68,8 +68,8 @@ export function isOnDisk(
   version: QueryVersion,
   { plugin, disk }: { readonly plugin: QueryPlugin; readonly disk: Disk },
 ): boolean {
-  if (version.hasOldUpcasters) return false
   const { supervisor } = version
+  if (version.hasOldUpcasters || supervisor.identity.kept?.includedHash === mixedHash) return false
   const [own, ...others] = supervisor.identity.parts
   const isUnchanged =
     plugin.contentHash === (own?.hash ?? version.plugin?.contentHash) &&
@@ -102,6 +102,7 @@ export const isSame = (one: QuerySupervisor, other: QuerySupervisor): boolean =>
   other.isLoaded() &&
   one.identity.contentHash === other.identity.contentHash &&
   one.identity.linkedHash === other.identity.linkedHash &&
+  one.identity.kept?.includedHash === other.identity.kept?.includedHash &&
   differingTypes(one.identity.upcasters, other.identity.upcasters).length === 0
 
 /** Whether the code of `next` can continue with the read model of `old`. */

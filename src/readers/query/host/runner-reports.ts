@@ -257,6 +257,7 @@ export class RunnerReports {
       ...paths,
       contentHash: identity.contentHash,
       linkedHash: identity.linkedHash,
+      includedHash: identity.fingerprint().includedHash,
       upcasters: new Map([...identity.upcasters, ...(source.upcasterHashes?.(filter) ?? [])]),
       history,
       parkedAlongside: this.#init.parkedAlongside(),

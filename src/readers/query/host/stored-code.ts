@@ -15,9 +15,10 @@ import { fileURLToPath, pathToFileURL } from 'node:url'
 import { messageOf } from '../../../core/errors.ts'
 import type { Log } from '../../../core/log.ts'
 import { urlOf } from '../../../plugin/import-plugin.ts'
-import { hashBytes, type PluginPart } from '../../../plugin/plugin-parts.ts'
+import { hashBytes, hashLinked, type PluginPart } from '../../../plugin/plugin-parts.ts'
 import type { KeptCode } from '../../../plugin/resolve-hook.ts'
 import type { QueryNames } from '../define-query.ts'
+import { findIncluded } from '../included-files.ts'
 import type { QueryPlugin } from '../load-queries.ts'
 import { type QueryFingerprint, whyRebuilt } from '../rebuild-rule.ts'
 import { inspectReadModel, readModelPaths } from '../thread/read-model-files.ts'
@@ -94,8 +95,10 @@ export function openCodeStore(init: {
     const content = JSON.parse(readFileSync(pathOf(plugin.file), 'utf8')) as Content
     if (!content.canAnswer) return null
     const stored = toVersion(content, plugin)
+    const { parts, includedHash } = stored.code
     if (
-      stored.code.parts.every(({ file, hash }) => existsSync(file) && hashBytes(readFileSync(file)) === hash)
+      parts.every(({ file, hash }) => existsSync(file) && hashBytes(readFileSync(file)) === hash) &&
+      (!includedHash || includedHash === hashLinked(findIncluded(parts)))
     )
       return null
     const model = inspectReadModel(readModelPaths(folder, content.formerly).path)
@@ -181,5 +184,6 @@ function toVersion(content: Content, current: QueryPlugin): StoredVersion {
   const plugin = { ...current, contentHash: own.hash }
   const requested = new Map(imports.map(([from, to]) => [toUrl(from), toUrl(to)]))
   requested.set(urlOf(plugin), urlOf({ ...plugin, file: ownFile }))
-  return { name, formerly, plugin, code: { parts, requested, companions } }
+  const { includedHash } = content.fingerprint
+  return { name, formerly, plugin, code: { parts, requested, companions, includedHash } }
 }

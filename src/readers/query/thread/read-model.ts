@@ -192,6 +192,7 @@ export function readIdentity(db: Database): ReadModelIdentity | null {
     return {
       ...identity,
       linkedHash: readText('glyn_linked', 'hash'),
+      includedHash: readText('glyn_included', 'hash'),
       selection: readText('glyn_selection', 'selection'),
     }
   } catch (error) {
@@ -338,7 +339,14 @@ function prepare(
 /** With `rebuildOn: 'version'`, the code may differ from the one that built the read model. */
 function recordIdentity(db: Database, identity: ReadModelIdentity): void {
   const found = readIdentity(db)
-  const { contentHash, linkedHash = '', selection } = identity
+  const { contentHash, linkedHash = '', includedHash = '', selection } = identity
+  if ((found?.includedHash ?? '') !== includedHash)
+    db.transaction(() => {
+      db.exec(
+        'create table if not exists glyn_included (hash text not null) strict; delete from glyn_included',
+      )
+      db.prepare('insert into glyn_included values (?)').run(includedHash)
+    })()
   if (found?.contentHash === contentHash && found.linkedHash === linkedHash && found.selection === selection)
     return
   db.transaction(() => {

@@ -23,6 +23,7 @@ export interface RunnerModelInit {
     | 'nextPath'
     | 'contentHash'
     | 'linkedHash'
+    | 'includedHash'
     | 'upcasters'
     | 'history'
     | 'cacheBytes'
@@ -56,10 +57,10 @@ export interface RunnerModel {
 
 export function createRunnerModel(init: RunnerModelInit): RunnerModel {
   const { query, connect, post } = init
-  const { nextPath, contentHash, linkedHash, history, parkedAlongside } = init.settings
+  const { nextPath, contentHash, linkedHash, includedHash, history, parkedAlongside } = init.settings
   const { name, version, rebuildOn } = query
   const selection = selectionOf(query.definition ?? {})
-  const identity = { name, version, rebuildOn, selection, contentHash, linkedHash, history }
+  const identity = { name, version, rebuildOn, selection, contentHash, linkedHash, includedHash, history }
   let model: ReadModel | undefined
   let hasNext = false
   let changedUpcasters: readonly string[] = []
