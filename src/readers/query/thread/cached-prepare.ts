@@ -5,6 +5,10 @@ import { LRUCache } from 'lru-cache'
 /** The maximum number of cached statements per read model. */
 const statementsMax = 200
 
+/** Only these statements can be busy. Asking the addon is a noticeable part of a short `handle`. */
+const iterated = new WeakSet<Statement>()
+const isBusy = (statement: Statement): boolean => iterated.has(statement) && statement.busy
+
 /** Makes `db.prepare` compile each SQL text once. Its results still behave as independent statements. */
 export function cachePrepare(db: Database): void {
   const cache = new LRUCache<string, Statement>({ max: statementsMax })
@@ -19,7 +23,7 @@ export function cachePrepare(db: Database): void {
 
   db.prepare = ((source: string) => {
     let shared = cache.get(source)
-    if (shared === undefined || shared.busy) {
+    if (shared === undefined || isBusy(shared)) {
       shared = prepare(source)
       cache.set(source, shared)
     }
@@ -52,10 +56,11 @@ class CopyOnWrite {
     for (const name of [...modifiers, 'run', 'get', 'all', 'iterate', 'columns', 'toString'] as const) {
       const modifies = modifiers.some(modifier => modifier === name)
       function value(this: CopyOnWrite, ...values: unknown[]): unknown {
-        if (this.#prepare !== undefined && (modifies || this.#current.busy)) {
+        if (this.#prepare !== undefined && (modifies || isBusy(this.#current))) {
           this.#current = this.#prepare(this.#current.source)
           this.#prepare = undefined
         }
+        if (name === 'iterate') iterated.add(this.#current)
         const result: unknown = Reflect.apply(this.#current[name], this.#current, values)
         return modifies ? this : result
       }
