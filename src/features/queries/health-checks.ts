@@ -15,6 +15,7 @@ import { remedyOr } from '../../machine/machine-faults.ts'
 import { describeQueryStall } from '../../readers/query/host/version-status.ts'
 import type { QueryStatus, ScrubState } from '../../readers/query/query.ts'
 import { describeUnscrubbed, unscrubbedAdvice } from '../../readers/query/thread/scrub/virtual-tables.ts'
+import { unsafeWriteTexts } from '../../readers/query/thread/unsafe-writes.ts'
 
 /** A short history is built within this time, and the callers that wait for it notice no failure. */
 const incompleteMsMax = 5000
@@ -37,6 +38,7 @@ const checkQueryHealth = ({ queries, slowLinks, scrubs }: QueryHealthSources): F
   }),
   ...queries.flatMap(query => findBuild(query) ?? []),
   ...queries.flatMap(findOtherUpcasters),
+  ...queries.flatMap(findUnsafeWrites),
   ...scrubs.flatMap(scrub => findErasedData(scrub).map(about('query', scrub.name, false))),
   ...queries.flatMap(({ name, parked, held }) => {
     if (parked + held === 0) return []
@@ -51,6 +53,13 @@ const checkQueryHealth = ({ queries, slowLinks, scrubs }: QueryHealthSources): F
     ]
   }),
 ]
+
+/** These are notes, because an idempotent write does no harm. */
+const findUnsafeWrites = ({ name, unsafeWrites = [] }: QueryStatus): Finding[] =>
+  unsafeWrites.map(kind => {
+    const { what, todo } = unsafeWriteTexts[kind]
+    return { id: `${name} ${kind} writes`, what: `query ${name} ${what}`, todo, tone: 'note' }
+  })
 
 /** Both are notes: the user has chosen when the query is rebuilt, and its new version ends the second one. */
 function findOtherUpcasters({ name, building, changedUpcasters, newerEvents }: QueryStatus): Finding[] {

@@ -314,6 +314,11 @@ export interface QueryStatus extends Partial<ReaderCost> {
    */
   readonly changedUpcasters?: readonly string[]
   /**
+   * The writes of `handle` or `onMessage` that may not count exactly once: `late` ones after the call has returned, and those
+   * to an `attached` database. Omitted if the read model has had none.
+   */
+  readonly unsafeWrites?: readonly ('late' | 'attached')[]
+  /**
    * While a new version is being built: the kinds of stored events that are newer than the code of the version that
    * answers, such as `order/Held v2`. Omitted if there are none.
    */

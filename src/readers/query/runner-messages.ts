@@ -11,6 +11,7 @@ import type { OwnUpcasters, UpcasterHashes } from './own-upcasters.ts'
 import type { ScrubState } from './query.ts'
 import type { BuildingMark } from './thread/building-mark.ts'
 import type { ParkedCounts, ParkedFailure } from './thread/parked-entries.ts'
+import type { UnsafeWrite } from './thread/unsafe-writes.ts'
 
 /** The head of a partition. `index` is committed, and the runner may read the log file directly up to `readable`. */
 export interface Head {
@@ -174,6 +175,8 @@ export type FromRunner =
       /** The aggregate types whose earlier events may have passed through other upcasters. */
       readonly changedUpcasters: readonly string[]
     }
+  /** Sent once for each kind after `opened`. */
+  | { readonly type: 'unsafe-write'; readonly kind: UnsafeWrite }
   /** One of the query's own upcasters has failed, so the query receives the event as stored. */
   | { readonly type: 'not-upcast'; readonly fields: LogFields; readonly text: string }
   /** The building mark could not be removed from the file. The read model counts as complete until it is reopened. */

@@ -32,6 +32,17 @@ t.test('a question or a watch that finds a missing row fails, and the read model
   t.equal(reports('opened').length, 1)
 })
 
+t.test('damage that looks like a mismatch advises a rebuild', async t => {
+  const handle = (_id, _events, { db }) =>
+    void db.unsafeMode().exec(`create virtual table own using fts5(body);
+      insert into own values ('gone'); delete from own_content`)
+  const answer = { search: db => db.prepare(`select * from own('gone')`).all() }
+  const { send, route, reports } = await openRunner(t, { query: { init, handle, answer }, settings })
+  await send(heads(route(1)))
+  await send(ask('search'))
+  t.match(reports('answer-failed'), [{ error: { message: /rebuild the query/ } }])
+})
+
 t.test('a damaged index that has its own content is still rebuilt', async t => {
   const query = {
     init: db => db.exec('create virtual table words using fts5(body)'),

@@ -95,6 +95,13 @@ t.test('only the event that rolls back its batch is parked', t =>
 
 for (const [name, writeLater] of [
   ['an async helper', db => Promise.resolve().then(() => db.prepare(insert).run())],
+  [
+    'a loop',
+    db =>
+      Promise.resolve().then(() => {
+        while (count(db) === 0) db.exec(insert)
+      }),
+  ],
   // biome-ignore lint/suspicious/noThenProperty: a query builder executes when it is awaited
   ['a query builder', db => ({ then: resolve => resolve(db.exec(insert)) })],
 ])

@@ -10,6 +10,7 @@ import { Alarm } from '../../../time/alarm.ts'
 import type { ScrubState, SeedReadModel } from '../query.ts'
 import type { FromRunner, ToRunner } from '../runner-messages.ts'
 import type { ParkedCounts } from '../thread/parked-entries.ts'
+import { type UnsafeWrite, unsafeWriteTexts } from '../thread/unsafe-writes.ts'
 import type { AskQueue } from './ask-queue.ts'
 import { discardBuild } from './discard-build.ts'
 import type { MessageQueue } from './message-queue.ts'
@@ -60,6 +61,7 @@ export class RunnerReports {
   isTruncated = false
   parked: ParkedCounts = { failed: 0, held: 0 }
   changedUpcasters: readonly string[] = []
+  unsafeWrites: readonly UnsafeWrite[] = []
   /** Undefined until the current runner has reported something. */
   scrub: ScrubState | undefined
   /** Limits how long questions wait for the initial catch-up. */
@@ -129,6 +131,10 @@ export class RunnerReports {
         return
       case 'mark-failed':
         this.#log('warn', `its read model cannot be marked as complete: ${message.error.message}`)
+        return
+      case 'unsafe-write':
+        this.unsafeWrites = [...this.unsafeWrites, message.kind]
+        this.#log('warn', `it ${unsafeWriteTexts[message.kind].what}; ${unsafeWriteTexts[message.kind].todo}`)
         return
       case 'not-upcast':
         this.#init.log.warn({ ...identity.fields(), ...message.fields }, message.text)
@@ -284,6 +290,7 @@ export class RunnerReports {
     const { identity, completion, progress, asks, messages, feed, holds, thread, failures } = this.#parts
     this.hasNext = hasNext
     this.changedUpcasters = opened.changedUpcasters
+    this.unsafeWrites = []
     this.parked = parked
     if (note === null) this.#init.log.debug(identity.fields(), `${identity.label()} runs`)
     else this.#log('warn', note)

@@ -80,13 +80,15 @@ export function applyInTurn(run: FullRun, batches: readonly Batch[]): AppliedInT
       const { partition, throughIndex } = batch
       lastPartition = partition
       const start = reached.get(partition) ?? model.positions.get(partition) ?? 0
-      const met = inOneContext(() => applyGroups(run, batch, { start, untilMs }))
+      const met = inOneContext(db, () => applyGroups(run, batch, { start, untilMs }))
       failure = met.failure
       // Some SQLite errors roll back the whole transaction automatically.
       if (!db.open || !db.inTransaction) {
         transaction.rollback()
         return afterLostTransaction(run, batches, { failure: failure ?? lostTransaction(), lastPartition })
       }
+      // Inside the context, the scrubber's timer would count as one of `handle`.
+      model.scrubber.noteEvents(batch.events)
       if (met.index > start) {
         model.writeCheckpoint(partition, met.index, entryOf(batch, met.index))
         reached.set(partition, met.index)
@@ -142,7 +144,6 @@ function applyGroups(
   // Erase last, to cover entries that this batch has held: a node whose log is ahead of its keys could still decrypt
   // them.
   forgetParked(model, batch)
-  model.scrubber.noteEvents(batch.events)
   const isWhole = failure === null && (groups.length === 0 || index === groups.at(-1)?.lastIndex)
   return { index: isWhole ? batch.throughIndex : index, failure }
 }

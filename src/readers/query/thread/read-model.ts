@@ -23,6 +23,7 @@ import { createParkedEntries, type ParkedEntries, parkedTables } from './parked-
 import { guardAnswers } from './read-only.ts'
 import { Scrubber } from './scrub/scrubber.ts'
 import { guardTransaction, type TransactionGuard } from './transaction-guard.ts'
+import { UnsafeWrites } from './unsafe-writes.ts'
 
 export interface ReadModel {
   readonly db: Database
@@ -37,6 +38,7 @@ export interface ReadModel {
   writeCheckpoint(partition: number, index: number, entry?: EntryRef): void
   readonly parked: ParkedEntries
   readonly scrubber: Scrubber
+  readonly unsafeWrites: UnsafeWrites
   /** Null if the read model is complete. */
   readonly mark: BuildingMark | null
   /** Changes SQLite's settings until the read model is complete, or until the plan is null. */
@@ -286,7 +288,8 @@ function prepare(
         releaseGroup()
       },
     }
-    const withinTransaction = guardTransaction(db)
+    const unsafeWrites = new UnsafeWrites(db)
+    const withinTransaction = guardTransaction(db, kind => unsafeWrites.add(kind))
     const { readOnly, drainIterators } = guardAnswers(db)
     cachePrepare(db)
     return {
@@ -306,6 +309,7 @@ function prepare(
       },
       parked,
       scrubber,
+      unsafeWrites,
       get mark() {
         return mark
       },

@@ -77,6 +77,7 @@ export function createRunnerModel(init: RunnerModelInit): RunnerModel {
       mark: opened.mark,
       changedUpcasters,
     })
+    opened.unsafeWrites.follow(kind => post({ type: 'unsafe-write', kind }))
   }
 
   const activate = (opened: OpenedReadModel): void => {

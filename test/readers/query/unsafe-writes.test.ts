@@ -1,0 +1,95 @@
+// Writes that may not count exactly once keep working, but are reported.
+import { AsyncResource } from 'node:async_hooks'
+import { join } from 'node:path'
+import t from 'tap'
+import { counter } from '../../support/counter.ts'
+import { directoryOf } from '../../support/directory-of.ts'
+import { add } from '../../support/steering.ts'
+import { onVirtualTime } from '../../support/virtual-cluster.ts'
+import { close, heads, openRunner } from './open-runner.ts'
+
+const insert = 'insert into visits values (1)'
+const init = db => db.exec('create table if not exists visits (n)')
+const count = db => db.prepare('select count(*) from visits').pluck().get()
+const kinds = ({ reports }) => reports('unsafe-write').map(({ kind }) => kind)
+const message = { type: 'message', id: 1, message: '{"id":"m","publisher":"a"}' }
+
+for (const [name, origin, sql, result, rows, expected] of [
+  ['a timer of handle is reported', 'handle', insert, undefined, 2, ['late']],
+  ['a timer of onMessage is reported', 'onMessage', insert, undefined, 2, ['late']],
+  ['a timer of a refused call neither writes nor throws', 'handle', insert, Promise.resolve(), 0, ['late']],
+  ['a timer that only reads is not reported', 'handle', 'select 1', undefined, 0, []],
+  ['a timer of init is not reported', 'init', insert, undefined, 2, []],
+])
+  t.test(name, async t => {
+    let fire: () => void
+    function call(caller: string, db) {
+      if (caller !== origin) return undefined
+      fire = AsyncResource.bind(() => db.exec(sql).prepare(sql).run())
+      return result
+    }
+    const query = {
+      init: db => call('init', init(db)),
+      handle: (_id, _events, { db }) => call('handle', db),
+      onMessage: (_message, { db }) => call('onMessage', db),
+    }
+    const runner = await openRunner(t, { query })
+    await runner.send(heads(runner.route(1)), message)
+    fire()
+    t.equal(count(runner.seen.databases.at(-1)), rows)
+    t.strictSame(kinds(runner), expected)
+  })
+
+const trigger =
+  'create temp trigger copy after insert on main.visits begin insert into totals values (1); end'
+
+for (const [sql, expected] of [
+  ['insert into other.visits values (1)', ['attached']],
+  ['UPDATE OR IGNORE "Other" . [Visits] set n = n + 1', ['attached']],
+  ['with one as (select 1) delete from totals', ['attached']],
+  [trigger, ['attached']],
+  ['insert into visits select n from other.totals', []],
+  ['insert into cache.recent values (1)', []],
+])
+  for (const method of ['exec', 'prepare'])
+    t.test(`${method}: ${sql}`, async t => {
+      const file = join(directoryOf(t), 'other.db')
+      const query = {
+        init(db) {
+          if (db.pragma('database_list').some(({ name }) => name === 'other')) return
+          init(db).prepare('attach ? as other').run(file)
+          db.exec(`pragma other.synchronous = off; attach ':memory:' as cache; create table cache.recent (n);
+            create table if not exists other.visits (n); create table if not exists other.totals (n); delete from totals`)
+        },
+        handle: (_id, _events, { db }) => void db[method](sql).run?.(),
+      }
+      const runner = await openRunner(t, { query })
+      await runner.send(heads(runner.route(1)))
+      t.equal(runner.reports('progress').length, 1)
+      t.strictSame(kinds(runner), expected)
+    })
+
+const handle = (_id, _events, { db }) => void Promise.resolve().then(() => db.exec(insert))
+
+t.test('the report outlasts a restart, and ends with a rebuild', async t => {
+  const path = join(directoryOf(t), 'counts.db')
+  const open = (contentHash: string) =>
+    openRunner(t, { query: { init, handle }, settings: { path, contentHash } })
+  const first = await open('old')
+  await first.send(heads(first.route(1)))
+  await first.send(close)
+  const second = await open('old')
+  t.strictSame(kinds(second), ['late'])
+  await second.send(close)
+  t.strictSame(kinds(await open('new')), [])
+})
+
+t.test('the status of the query has the report', t =>
+  onVirtualTime(t, async world => {
+    const queries = [{ name: 'visits', init, handle, answer: { count } }]
+    const node = await world.start('a', { aggregates: [counter], queries, partitions: 1 })
+    await node.execute('counter', 'a', add(1))
+    t.equal(await node.query('visits', 'count', {}, { after: 'now' }), 1)
+    t.match(await node.queries.list(), [{ unsafeWrites: ['late'] }])
+  }),
+)
