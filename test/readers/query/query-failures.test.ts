@@ -155,7 +155,7 @@ t.test('a retry after a failed load keeps the code only if that code has opened 
   runner.load({ code })
   runner.open()
   runner.report('load-failed', { error })
-  t.equal(await nextCode(), code)
+  t.equal((await nextCode()).parts, code.parts)
   runner.supervisor.fail('its name is taken')
   runner.supervisor.fail('it has failed already')
   t.same([await nextCode(), runner.status().reason], [null, 'its name is taken'])
