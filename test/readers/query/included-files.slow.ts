@@ -1,5 +1,5 @@
 // The CommonJS modules and `.sql` files of a query count as its code.
-import { writeFileSync } from 'node:fs'
+import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import Sqlite from 'better-sqlite3'
 import t, { type Test } from 'tap'
@@ -73,6 +73,17 @@ t.test('a rollback removes the rows that the stored version wrote with the new f
   t.equal(await deploy({ '_price.cjs': price(1) }), '1 EUR,1 EUR')
 })
 
+t.test('the version that 0.8.0 has stored answers during the rebuild', async t => {
+  const { directory, restart, ask, running } = await setUp(t)
+  await running().host.close()
+  const file = join(directory, 'data/queries/code/prices.js.json')
+  const stored = JSON.parse(readFileSync(file, 'utf8'))
+  stored.fingerprint.includedHash = undefined
+  writeFileSync(file, JSON.stringify(stored))
+  await restart({ '_price.cjs': price('broken()') })
+  t.equal(await ask(), '1 EUR')
+})
+
 t.test("rebuildOn: 'version' keeps the rows", async t => {
   const { deploy, ask, append } = await setUp(t, `rebuildOn: 'version',`)
   await deploy({ '_price.cjs': price(2) })
@@ -80,13 +91,22 @@ t.test("rebuildOn: 'version' keeps the rows", async t => {
 })
 
 t.test('data, output, packages and comments do not count', async t => {
-  const folder = t.testdir({ 'a.sql': '', 'a.json': '', 'b.js': '', node_modules: { 'c.js': '' } })
+  const folder = t.testdir({
+    'a.sql': '',
+    'a.json': '',
+    'b.js': '',
+    'save.js': 'writeFileSync(path, text)',
+    node_modules: { 'c.js': '', 'c.sql': '' },
+  })
   for (const [code, count] of [
     [`readFileSync(join(import.meta.dirname, 'a.sql'))`, 1],
     [`require('./b')`, 1],
     [`readFileSync(new URL('./a.json', import.meta.url))`, 0],
     [`appendFileSync(new URL('./a.sql', import.meta.url), line)`, 0],
     [`require('c'); require('fs'); require('./missing'); read('missing.sql')`, 0],
+    [`require('./save')('a.sql')`, 1],
+    [`await open('a.sql', 'a')`, 0],
+    [`require('./a.json'); read('node_modules/c.sql')`, 0],
     [`// See 'a.sql'.`, 0],
   ])
     t.equal(findIncluded([{ file: join(folder, 'query.js'), source: Buffer.from(code) }]).length, count, code)

@@ -95,15 +95,17 @@ export function openCodeStore(init: {
     const content = JSON.parse(readFileSync(pathOf(plugin.file), 'utf8')) as Content
     if (!content.canAnswer) return null
     const stored = toVersion(content, plugin)
-    const { parts, includedHash } = stored.code
-    if (
-      parts.every(({ file, hash }) => existsSync(file) && hashBytes(readFileSync(file)) === hash) &&
-      (!includedHash || includedHash === hashLinked(findIncluded(parts)))
-    )
-      return null
+    const { parts } = stored.code
+    const isSame = parts.every(({ file, hash }) => existsSync(file) && hashBytes(readFileSync(file)) === hash)
+    const included = hashLinked(findIncluded(parts))
+    if (isSame && included === (stored.code.includedHash ?? '')) return null
     const model = inspectReadModel(readModelPaths(folder, content.formerly).path)
     if (model === null || model.isBuilding || model.identity.history !== history) return null
-    return whyRebuilt(model.identity, content.fingerprint) === null ? stored : null
+    // Release 0.8.0 stores the code without this hash, but leaves it in the read model.
+    const { includedHash = model.identity.includedHash } = stored.code
+    if (isSame && (!includedHash || includedHash === included)) return null
+    if (whyRebuilt(model.identity, content.fingerprint) !== null) return null
+    return { ...stored, code: { ...stored.code, includedHash } }
   }
 
   function save(file: string, serving: ServingCode): void {
