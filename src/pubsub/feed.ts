@@ -23,6 +23,7 @@ import { createRemoteFetches, type FetchRequest, feedTransfer, fetchMethod } fro
 import { readEntriesFor } from './fetched-entries.ts'
 import { RecentEntries } from './recent-entries.ts'
 import { encodeEntries, type TopicMessage } from './topic-message.ts'
+import { verifyRead } from './verify-read.ts'
 
 const headsMethod = 'feed.heads'
 /** The polling interval for heads, which detects a lost final gossip message. */
@@ -38,7 +39,7 @@ const liveLagMax = 1000
 const fetchBytesMax = 1024 * 1024
 /** The maximum number of events in an answer to a filtered fetch. */
 const fetchEventsMax = 100
-/** The maximum number of entries that one filtered read scans, which takes about a millisecond. */
+/** The maximum number of entries that one filtered or verified read scans. Filtering them takes about a millisecond. */
 const filteredEntriesMax = 2000
 
 export interface FeedInit {
@@ -97,6 +98,8 @@ export interface Feed {
        * network once, and not once more for each reader.
        */
       readonly waitsForCopy?: boolean | undefined
+      /** The replica checks the entries against their hashes, and throws STORE_CORRUPT. A shared store has no hashes. */
+      readonly verifies?: boolean | undefined
     },
     options: { readonly signal: AbortSignal },
   ): Promise<{
@@ -161,6 +164,7 @@ export async function readPage(
     readonly afterIndex: number
     readonly limit: number
     readonly filter?: SubscriptionFilter | undefined
+    readonly verifies?: boolean | undefined
     readonly signal: AbortSignal
   },
   onFailure?: (error: unknown) => void,
@@ -235,19 +239,11 @@ export function createFeed(init: FeedInit): Feed {
     headOf(partition) - afterIndex > liveLagMax &&
     init.isWanted(partition)
 
-  function readLocal(
-    partition: number,
-    range: {
-      readonly afterIndex: number
-      readonly limit: number
-      readonly filter?: SubscriptionFilter | undefined
-      readonly withOwn?: boolean | undefined
-    },
-  ): Page {
+  function readLocal(partition: number, range: ReadRange): Page {
     const committed = local.get(partition) ?? 0
-    const { filter } = range
+    const { filter, verifies = false } = range
     // A filter for one aggregate is fast, because it uses a database index.
-    const isQuick = filter === undefined || filter.aggregateId !== undefined
+    const isQuick = filter === undefined ? !verifies : filter.aggregateId !== undefined
     const throughIndex = isQuick ? committed : Math.min(committed, range.afterIndex + filteredEntriesMax)
     const { afterIndex } = range
     if (throughIndex <= afterIndex) return { events: [], throughIndex: afterIndex }
@@ -256,23 +252,19 @@ export function createFeed(init: FeedInit): Feed {
       afterIndex,
     })
     const events = range.withOwn === true ? page.events : page.events.filter(isForReaders)
+    if (verifies) {
+      // Reading the entries that a filter has skipped would cost far more than the page itself.
+      const chosen = [...new Set(events.map(({ index }) => index))].map(index => [index, index] as const)
+      verifyRead(init, partition, filter === undefined ? [[afterIndex + 1, page.throughIndex]] : chosen)
+    }
     return { events, throughIndex: page.throughIndex }
   }
 
-  async function readRemote(
-    partition: number,
-    range: {
-      readonly afterIndex: number
-      readonly limit: number
-      readonly filter?: SubscriptionFilter | undefined
-      readonly withOwn?: boolean | undefined
-    },
-    signal: AbortSignal,
-  ): Promise<Page> {
+  async function readRemote(partition: number, range: ReadRange, signal: AbortSignal): Promise<Page> {
     const cached = recent.after(partition, range.afterIndex)
     if (cached.length > 0) return toPage(partition, cached, range)
-    const { afterIndex, limit, filter, withOwn } = range
-    const request: FetchRequest = { partition, afterIndex, limit, filter, withOwn }
+    const { afterIndex, limit, filter, withOwn, verifies } = range
+    const request: FetchRequest = { partition, afterIndex, limit, filter, withOwn, verifies }
     let last: unknown
     for (const peerId of init.replicasOf(partition)) {
       if (!init.isConnected(peerId)) continue
@@ -281,9 +273,11 @@ export function createFeed(init: FeedInit): Feed {
         const entries = await fetches.fetch(peerId, request, signal)
         if (entries.length > 0) return toPage(partition, entries, range)
       } catch (error) {
-        last = error
+        if (last === undefined || !hasCode(error, 'STORE_CORRUPT')) last = error
       }
     }
+    // Every replica that has failed is damaged, so a retry cannot help.
+    if (verifies === true && hasCode(last, 'STORE_CORRUPT')) throw last
     const why = last instanceof Error ? `: ${last.message}` : ''
     throw new GlynError(
       'UNAVAILABLE',
@@ -299,7 +293,7 @@ export function createFeed(init: FeedInit): Feed {
    */
   function chosenEntries(
     partition: number,
-    range: Pick<FetchRequest, 'afterIndex' | 'limit' | 'withOwn'> & { readonly filter: SubscriptionFilter },
+    range: Omit<FetchRequest, 'partition'> & { readonly filter: SubscriptionFilter },
   ): readonly Entry[] {
     const page = readLocal(partition, {
       ...range,
@@ -320,7 +314,7 @@ export function createFeed(init: FeedInit): Feed {
 
   rpc.serve(fetchMethod, async (from, body) => {
     init.checkMember(from)
-    const { partition, afterIndex, limit, filter, withOwn } = decodeJson<FetchRequest>(body)
+    const { partition, afterIndex, limit, filter, withOwn, verifies } = decodeJson<FetchRequest>(body)
     // The router of another node asks with `withOwn`, and is live even if it lags.
     if ((local.get(partition) ?? 0) - afterIndex > liveLagMax && withOwn !== true)
       await init.readBudget.nextPage('awaited')
@@ -328,11 +322,13 @@ export function createFeed(init: FeedInit): Feed {
     if (afterIndex >= throughIndex) return encodeEntries({ partition, entries: [] })
     const logOf = (): Pick<LogReader, 'entries'> =>
       (throughIndex - afterIndex <= liveLagMax ? init.groupOf(partition) : undefined) ?? store.log(partition)
-    const entries = await readWithFetch(store, () =>
-      filter === undefined
-        ? readEntriesFor(logOf(), { afterIndex, throughIndex, limit, bytesMax: fetchBytesMax })
-        : chosenEntries(partition, { afterIndex, limit, filter, withOwn }),
-    )
+    const entries = await readWithFetch(store, () => {
+      if (filter !== undefined)
+        return chosenEntries(partition, { afterIndex, limit, filter, withOwn, verifies })
+      const all = readEntriesFor(logOf(), { afterIndex, throughIndex, limit, bytesMax: fetchBytesMax })
+      if (verifies === true) verifyRead(init, partition, [[afterIndex + 1, afterIndex + all.length]])
+      return all
+    })
     return encodeEntries({ partition, entries })
   })
 
@@ -446,6 +442,8 @@ export function createFeed(init: FeedInit): Feed {
 
 /** A replica's head of a partition, and the leader that it knows. */
 type HeadRow = [partition: number, index: number, leader: string | null, term: number]
+
+type ReadRange = Parameters<Feed['read']>[1]
 
 interface Page {
   readonly events: readonly StoredEvent[]
