@@ -5,8 +5,10 @@ import { dirname } from 'node:path'
 import { GlynError } from '../../core/errors.ts'
 import { toFileError } from '../../machine/file-error.ts'
 import { machineFaults } from '../../machine/machine-faults.ts'
+import { refuseForeignPart } from '../../machine/partial-file.ts'
 import { syncDirectory } from '../../store/sync-directory.ts'
 import type { BackupHeader, BackupPart, BackupSummary } from './backup-contents.ts'
+import { backupMagic } from './backup-frames.ts'
 import { partOf } from './backup-series.ts'
 import { type ReadBackupOptions, readBackup } from './read-backup.ts'
 
@@ -32,6 +34,7 @@ export async function saveBackup(
   const part = partOf(file)
   let created: BigIntStats | undefined
   try {
+    await refuseForeignPart(part, 'a backup', [backupMagic.toString()])
     // Always create a new file. A process that still writes the old one detects the replacement when it finishes.
     await rm(part, { force: true })
     const handle = await open(part, 'wx', 0o600)

@@ -60,7 +60,7 @@ export function cloudEventsLines(source: string): ExportFormat {
 }
 
 /** No event line starts with this prefix, because an event's second attribute is `id`. */
-const controlPrefix = (name: ControlName): string =>
+export const controlPrefix = (name: ControlName): string =>
   `{"specversion":"1.0","type":"${controlTypePrefix}${name}",`
 
 function toCloudEvent(event: EventEnvelope, source: string): CloudEvent {

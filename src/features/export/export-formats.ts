@@ -1,6 +1,9 @@
 // Selects an export format by name, or by the first line of a file.
-import { cloudEventsLines, sourceOf } from './cloud-events.ts'
+import { cloudEventsLines, controlPrefix, sourceOf } from './cloud-events.ts'
 import { type ExportFormat, type ExportFormatName, envelopeLines } from './export-format.ts'
+
+/** How a file begins, in each format. */
+export const exportPrefixes: readonly string[] = ['{"export":', controlPrefix('export')]
 
 /** The cluster and its scope form the `source` attribute of CloudEvents. */
 export const createExportFormat = (

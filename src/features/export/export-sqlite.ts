@@ -1,12 +1,12 @@
 // Writes an export as a SQLite database, for SQL and BI tools. It cannot be imported or resumed.
-import { createReadStream, existsSync, statSync } from 'node:fs'
+import { statSync } from 'node:fs'
 import { open, rename, rm } from 'node:fs/promises'
 import { dirname } from 'node:path'
-import { text } from 'node:stream/consumers'
 import Sqlite from 'better-sqlite3'
 import { GlynError } from '../../core/errors.ts'
 import type { Position } from '../../core/position.ts'
 import { toFileError } from '../../machine/file-error.ts'
+import { refuseForeignPart } from '../../machine/partial-file.ts'
 import { createContentHash } from '../../store/content-hash.ts'
 import { createEventsTable } from '../../store/sqlite/events-table.ts'
 import { syncDirectory } from '../../store/sync-directory.ts'
@@ -29,7 +29,8 @@ export async function exportToSqlite(
   const unlock = lockPart(part)
   try {
     await prepareTarget(file)
-    if (existsSync(part)) await removeStalePart(part)
+    await refuseForeignPart(part, 'a SQLite export', [sqliteMagic])
+    await rm(part, { force: true })
     // SQLite would create a file that other users can read.
     const handle = await open(part, 'wx', 0o600)
     try {
@@ -92,15 +93,4 @@ async function fill(source: EventSource, path: string, options: RowOptions): Pro
   } finally {
     db.close()
   }
-}
-
-/** Removes what a killed SQLite export left behind. The part of a text export can be resumed, so it is kept. */
-async function removeStalePart(part: string): Promise<void> {
-  const beginning = await text(createReadStream(part, { end: sqliteMagic.length - 1 }))
-  if (!sqliteMagic.startsWith(beginning))
-    throw new GlynError(
-      'INVALID_ARGUMENT',
-      `${part} is not part of a SQLite export. Move it away, or name another file.`,
-    )
-  await rm(part)
 }

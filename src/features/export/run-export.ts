@@ -11,11 +11,12 @@ import type { EventEnvelope } from '../../core/event.ts'
 import type { Positions } from '../../core/position.ts'
 import { formatToken, orderOf, parseToken } from '../../core/token.ts'
 import { toFileError } from '../../machine/file-error.ts'
+import { refuseForeignPart } from '../../machine/partial-file.ts'
 import { type DirectoryLock, lockDirectory } from '../../store/directory-lock.ts'
 import { syncDirectory } from '../../store/sync-directory.ts'
 import { createProgressMeter, type EventSource } from './event-source.ts'
 import type { ExportFormat, ExportFormatName } from './export-format.ts'
-import { createExportFormat } from './export-formats.ts'
+import { createExportFormat, exportPrefixes } from './export-formats.ts'
 import { differenceOf, type ExportHeader, exportVersion } from './export-header.ts'
 import { readExport, toProgress } from './export-reader.ts'
 import { createExportWriter, type ExportProgress, newProgress } from './export-writer.ts'
@@ -68,6 +69,8 @@ export async function exportToFile(
   const unlock = lockPart(partOf(file))
   try {
     return await writeFile(source, file, options)
+  } catch (error) {
+    throw toFileError(error, partOf(file))
   } finally {
     unlock()
   }
@@ -82,10 +85,13 @@ async function writeFile(source: EventSource, file: string, options: ExportOptio
   refuseExisting(file)
   const part = partOf(file)
   const header = headerOf(source, options)
+  await refuseForeignPart(part, 'a text export', exportPrefixes)
   const prefix = existsSync(part) ? await readPart(part, header) : null
   const found =
     prefix !== null && (await hasSameHistory(source, prefix.lastCommands, options)) ? prefix : null
-  const handle = await openFile(part, found === null ? 'w' : 'r+')
+  // An overwritten file would keep its permissions.
+  if (found === null) rmSync(part, { force: true })
+  const handle = await open(part, found === null ? 'wx' : 'r+', 0o600)
   try {
     let at = found?.progress.bytes ?? 0
     if (found !== null) await handle.truncate(at)
@@ -107,7 +113,7 @@ async function writeFile(source: EventSource, file: string, options: ExportOptio
     return summary
   } catch (error) {
     await handle.close()
-    throw toFileError(error, part)
+    throw error
   }
 }
 
@@ -209,7 +215,7 @@ interface ValidPrefix {
  * another export.
  */
 async function readPart(part: string, wanted: ExportHeader): Promise<ValidPrefix | null> {
-  const handle = await openFile(part, 'r')
+  const handle = await open(part, 'r')
   let format: ExportFormat | null = null
   let valid: ValidPrefix | null = null
   const lastCommands = new Map<number, EventEnvelope>()
@@ -233,19 +239,11 @@ async function readPart(part: string, wanted: ExportHeader): Promise<ValidPrefix
     }
   } catch (error) {
     // An interruption or a power failure damaged the file. The blocks before the damage are valid.
-    if (!hasCode(error, 'FILE_DAMAGED')) throw toFileError(error, part)
+    if (!hasCode(error, 'FILE_DAMAGED')) throw error
   } finally {
     await handle.close()
   }
   return valid
-}
-
-async function openFile(path: string, flags: string): Promise<FileHandle> {
-  try {
-    return await open(path, flags, 0o600)
-  } catch (error) {
-    throw toFileError(error, path)
-  }
 }
 
 async function writeAll(handle: FileHandle, bytes: Buffer, at: number): Promise<void> {

@@ -1,0 +1,40 @@
+// Exports and backups write `<file>.part`, which may be the name of a user's own file.
+import { existsSync, readFileSync, statSync, symlinkSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import t from 'tap'
+import { saveBackup } from '../../../src/features/backup/save-backup.ts'
+import { exportToFile, exportToSqlite } from '../../../src/features/export/index.ts'
+import { bytesOf, pieces, signal } from '../backup/some-backup.ts'
+import { someEvents, sourceOf } from './some-events.ts'
+
+const source = sourceOf(someEvents({ commands: 2 }))
+const all = { from: '', types: null, signal }
+const writers = {
+  ndjson: file => exportToFile(source, file, { ...all, format: 'ndjson' }),
+  cloudevents: file => exportToFile(source, file, { ...all, format: 'cloudevents' }),
+  sqlite: file => exportToSqlite(source, file, all),
+  backup: async file => await saveBackup(pieces(await bytesOf()), file, { signal }),
+}
+const refusal = { code: 'INVALID_ARGUMENT', message: /\.part is not part of .*Move it away/ }
+
+for (const [name, write] of Object.entries(writers)) {
+  t.test(`${name}: a foreign file or a link is left alone`, async t => {
+    const folder = t.testdir({ 'notes.part': '{"my":"notes"}\n' })
+    await t.rejects(write(join(folder, 'notes')), refusal)
+    t.equal(readFileSync(join(folder, 'notes.part'), 'utf8'), '{"my":"notes"}\n')
+    symlinkSync(join(folder, 'target'), join(folder, 'link.part'))
+    await t.rejects(write(join(folder, 'link')), refusal)
+    t.notOk(existsSync(join(folder, 'target')))
+  })
+
+  t.test(`${name}: its own partial file is replaced by a private one`, async t => {
+    const whole = join(t.testdir(), 'whole')
+    await write(whole)
+    for (const bytes of [0, 5, 80]) {
+      const file = `${whole}-${bytes}`
+      writeFileSync(`${file}.part`, readFileSync(whole).subarray(0, bytes), { mode: 0o644 })
+      await write(file)
+      t.equal(statSync(file).mode & 0o777, 0o600)
+    }
+  })
+}
