@@ -47,7 +47,7 @@ async function start(t) {
     await until('a message arrives', () => received.length > 0)
     t.equal(Buffer.concat(received).toString(), 'later')
   }
-  return { first, listen, expectMessage, oldStream, oldConnection: mesh.libp2p.getConnections()[0] }
+  return { mesh, first, listen, expectMessage, oldStream, oldConnection: mesh.libp2p.getConnections()[0] }
 }
 
 t.test('a listener that restarts before its dead connection is noticed gets messages again', async t => {
@@ -68,4 +68,16 @@ t.test('the stream to a listener is reopened after a reset', async t => {
   const { first, expectMessage, oldStream } = await start(t)
   oldStream.abort(new Error('the test resets the stream'))
   await expectMessage(first)
+})
+
+t.test('a listener whose stream cannot be reopened gets only one attempt', async t => {
+  const { mesh, oldStream } = await start(t)
+  const { pubsub } = mesh.libp2p.services
+  // As with a frozen listener, an attempt opens no stream.
+  const attempts = t.capture(pubsub, 'onPeerConnected')
+  // Each check of the watchdog walks the inbound streams.
+  const checks = t.capture(pubsub.streamsInbound, Symbol.iterator, Map.prototype.entries)
+  oldStream.abort(new Error('the test resets the stream'))
+  await until('the watchdog has checked three times', () => checks.calls.length >= 3)
+  t.equal(attempts.calls.length, 1)
 })
