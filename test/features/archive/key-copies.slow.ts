@@ -1,5 +1,10 @@
 // The key copy (`--keys-to`) of running nodes: it keeps up, survives faults, and loses the keys of forgotten subjects.
 import t from 'tap'
+import {
+  encodeKeyObject,
+  keyObjectName,
+  recentGroup,
+} from '../../../src/features/archive/keys/key-objects.ts'
 import { createSubjectKey, referenceOf } from '../../../src/store/event-cipher.ts'
 import { onVirtualTime, type World } from '../../support/virtual-cluster.ts'
 import {
@@ -270,3 +275,26 @@ for (const [flag, options] of [
       t.match(await a.forgetStatus('ann'), { complete: true }, 'until an operator gives up the copy')
     }),
   )
+
+t.test('a node that lacks an erasure of its key copy names the cause, and both repairs work', t =>
+  onVirtualTime(t, async world => {
+    const a = await world.start('a', withKeyCopy)
+    await note(a, 'ann')
+    await a.archive.sync()
+    // The copy is ahead of the node, as if its data directory had been set back.
+    const erasure = encodeKeyObject([{ keys: [], forgotten: [referenceOf('default', 'ann')] }])
+    const name = keyObjectName(a.clusterId, recentGroup, world.clock.wallTime(), 0)
+    world.bucket(locations.keys).objects.set(name, erasure)
+    const advice =
+      /1 subject as forgotten .*was set back.*forget them again, or restore the archive with --keys/
+    await t.rejects(a.archive.sync({ timeoutMs: 5000 }), { message: advice })
+    t.match(await problemsOf(world), advice)
+    await world.advance(90_000)
+    t.match(await problemsOf(world), /Fix that cause/)
+    t.notOk((await copiedKeys(world, a.clusterId)).has('ann'), 'a restore gets no key')
+
+    await a.forget('ann')
+    await a.archive.sync()
+    t.equal(await problemsOf(world), '')
+  }),
+)

@@ -29,7 +29,7 @@ function checkLag({ location, problem, copiedAt }: KeyCopyState, nowMs: number):
       id: 'keys',
       what: `the newest keys are not copied to ${location}${age}, so some encrypted data could not be read after a restore`,
       because: problem ?? undefined,
-      todo: 'check the key location; copying resumes automatically',
+      todo: `${problem === null ? 'check the key location' : 'fix that cause'}; copying resumes automatically`,
     },
   ]
 }

@@ -1,6 +1,7 @@
 // Runs the key copy (`--keys-to`) on the node that writes the archive. It has its own loop, so a slow key location never delays the archive.
 import type { ArchiveState, KeyCopyState } from '../../../api/archive-status.ts'
 import type { Clock } from '../../../core/clock.ts'
+import { counted } from '../../../core/counted.ts'
 import { GlynError, messageOf } from '../../../core/errors.ts'
 import type { SubjectKey } from '../../../store/key-store.ts'
 import { createOneAtATime, repeat, sharingNext } from '../../../time/waiting.ts'
@@ -180,5 +181,5 @@ function followArchive(
 function conflictOf(term: Term | undefined): string | null {
   const count = term?.writer.conflictCount ?? 0
   if (count === 0) return null
-  return `the copy lists ${count} subjects as forgotten whose keys this cluster still has. A member that knows it may be down, or a clone of this cluster may use the same location`
+  return `the copy lists ${counted(count, 'subject')} as forgotten whose keys this cluster still has. If the data directory was set back to an earlier state, forget them again, or restore the archive with --keys, which applies the erasures (see docs/runbooks/data-directory.md). Otherwise a member that knows of them may be down, or a clone of this cluster may use the same location`
 }
