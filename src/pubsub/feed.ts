@@ -23,7 +23,7 @@ import { createRemoteFetches, type FetchRequest, feedTransfer, fetchMethod } fro
 import { readEntriesFor } from './fetched-entries.ts'
 import { RecentEntries } from './recent-entries.ts'
 import { encodeEntries, type TopicMessage } from './topic-message.ts'
-import { verifyRead } from './verify-read.ts'
+import { rangesOf, verifyRead } from './verify-read.ts'
 
 const headsMethod = 'feed.heads'
 /** The polling interval for heads, which detects a lost final gossip message. */
@@ -252,11 +252,9 @@ export function createFeed(init: FeedInit): Feed {
       afterIndex,
     })
     const events = range.withOwn === true ? page.events : page.events.filter(isForReaders)
-    if (verifies) {
-      // Reading the entries that a filter has skipped would cost far more than the page itself.
-      const chosen = [...new Set(events.map(({ index }) => index))].map(index => [index, index] as const)
-      verifyRead(init, partition, filter === undefined ? [[afterIndex + 1, page.throughIndex]] : chosen)
-    }
+    // Verifying the entries that a filter has skipped would cost far more than the page itself.
+    if (verifies)
+      verifyRead(init, partition, filter ? rangesOf(events) : [[afterIndex + 1, page.throughIndex]])
     return { events, throughIndex: page.throughIndex }
   }
 

@@ -5,11 +5,24 @@ import { hashEntry } from '../store/hash-entry.ts'
 import type { LocalStore } from '../store/store.ts'
 import { verifyLog } from '../store/verify-log.ts'
 
+type IndexRange = [from: number, through: number]
+
+/** Returns the entries of ordered events as inclusive ranges, because one read of many entries is cheaper than many reads. */
+export function rangesOf(events: readonly { readonly index: number }[]): readonly IndexRange[] {
+  const ranges: IndexRange[] = []
+  for (const { index } of events) {
+    const last = ranges.at(-1)
+    if (last !== undefined && index <= last[1] + 1) last[1] = index
+    else ranges.push([index, index])
+  }
+  return ranges
+}
+
 /** Throws STORE_CORRUPT if an entry in one of the inclusive ranges is missing or does not match its hash. */
 export function verifyRead(
   { store, log }: { readonly store: LocalStore; readonly log: Log },
   partition: number,
-  ranges: readonly (readonly [from: number, through: number])[],
+  ranges: readonly IndexRange[],
 ): void {
   // A block was verified when it was packed, and has a checksum since then.
   const packedThrough = store.readBlocks?.(partition, { afterIndex: 0, bytesMax: 0 }).lastIndex ?? 0

@@ -20,6 +20,7 @@ t.test('a changed row fails every export that includes it', async t => {
   const dataDirectory = t.testdir()
   const start = () => createNode({ topic: 'damaged', dataDirectory, aggregates: [counter], partitions: 1 })
   const first = await start()
+  await first.execute(counter, 'b', add(1))
   await first.execute(counter, 'a', add(1234))
   const afterDamage = await first.heads()
   await first.execute(counter, 'b', add(1))
