@@ -11,7 +11,8 @@ export async function refuseForeignPart(
 ): Promise<void> {
   const stats = lstatSync(part, { throwIfNoEntry: false })
   if (stats === undefined) return
-  for (const prefix of stats.isFile() ? prefixes : [])
+  // After a power failure, an unsynced file may consist of zeros.
+  for (const prefix of stats.isFile() ? [...prefixes, '\0'.repeat(64)] : [])
     if (prefix.startsWith(await text(createReadStream(part, { end: prefix.length - 1 })))) return
   throw new GlynError(
     'INVALID_ARGUMENT',

@@ -21,7 +21,7 @@ export interface FetchRequest {
   /** Set only if the global order is enabled, which cannot be the case while a member runs 0.3.0. */
   readonly withOwn?: boolean | undefined
   /** Members up to 0.8.0 ignore it. */
-  readonly verifies?: boolean | undefined
+  readonly verifiesThrough?: number | undefined
 }
 
 export interface RemoteFetches {
@@ -42,7 +42,7 @@ const joinAfterMs = 500
 
 const covers = (running: FetchRequest, wanted: FetchRequest): boolean =>
   running.afterIndex === wanted.afterIndex &&
-  (running.verifies === true || wanted.verifies !== true) &&
+  running.verifiesThrough === wanted.verifiesThrough &&
   (running.filter === undefined ||
     (running.withOwn === wanted.withOwn && JSON.stringify(running.filter) === JSON.stringify(wanted.filter)))
 

@@ -98,8 +98,8 @@ export interface Feed {
        * network once, and not once more for each reader.
        */
       readonly waitsForCopy?: boolean | undefined
-      /** The replica checks the entries against their hashes, and throws STORE_CORRUPT. A shared store has no hashes. */
-      readonly verifies?: boolean | undefined
+      /** The replica checks the hashes up to this index, and throws STORE_CORRUPT. A shared store has no hashes. */
+      readonly verifiesThrough?: number | undefined
     },
     options: { readonly signal: AbortSignal },
   ): Promise<{
@@ -164,7 +164,7 @@ export async function readPage(
     readonly afterIndex: number
     readonly limit: number
     readonly filter?: SubscriptionFilter | undefined
-    readonly verifies?: boolean | undefined
+    readonly verifiesThrough?: number | undefined
     readonly signal: AbortSignal
   },
   onFailure?: (error: unknown) => void,
@@ -241,9 +241,9 @@ export function createFeed(init: FeedInit): Feed {
 
   function readLocal(partition: number, range: ReadRange): Page {
     const committed = local.get(partition) ?? 0
-    const { filter, verifies = false } = range
+    const { filter, verifiesThrough } = range
     // A filter for one aggregate is fast, because it uses a database index.
-    const isQuick = filter === undefined ? !verifies : filter.aggregateId !== undefined
+    const isQuick = filter === undefined ? verifiesThrough === undefined : filter.aggregateId !== undefined
     const throughIndex = isQuick ? committed : Math.min(committed, range.afterIndex + filteredEntriesMax)
     const { afterIndex } = range
     if (throughIndex <= afterIndex) return { events: [], throughIndex: afterIndex }
@@ -253,16 +253,21 @@ export function createFeed(init: FeedInit): Feed {
     })
     const events = range.withOwn === true ? page.events : page.events.filter(isForReaders)
     // Verifying the entries that a filter has skipped would cost far more than the page itself.
-    if (verifies)
-      verifyRead(init, partition, filter ? rangesOf(events) : [[afterIndex + 1, page.throughIndex]])
+    if (verifiesThrough !== undefined)
+      verifyRead(
+        init,
+        partition,
+        verifiesThrough,
+        filter ? rangesOf(events) : [[afterIndex + 1, page.throughIndex]],
+      )
     return { events, throughIndex: page.throughIndex }
   }
 
   async function readRemote(partition: number, range: ReadRange, signal: AbortSignal): Promise<Page> {
     const cached = recent.after(partition, range.afterIndex)
     if (cached.length > 0) return toPage(partition, cached, range)
-    const { afterIndex, limit, filter, withOwn, verifies } = range
-    const request: FetchRequest = { partition, afterIndex, limit, filter, withOwn, verifies }
+    const { afterIndex, limit, filter, withOwn, verifiesThrough } = range
+    const request: FetchRequest = { partition, afterIndex, limit, filter, withOwn, verifiesThrough }
     let last: unknown
     for (const peerId of init.replicasOf(partition)) {
       if (!init.isConnected(peerId)) continue
@@ -275,7 +280,7 @@ export function createFeed(init: FeedInit): Feed {
       }
     }
     // Every replica that has failed is damaged, so a retry cannot help.
-    if (verifies === true && hasCode(last, 'STORE_CORRUPT')) throw last
+    if (verifiesThrough !== undefined && hasCode(last, 'STORE_CORRUPT')) throw last
     const why = last instanceof Error ? `: ${last.message}` : ''
     throw new GlynError(
       'UNAVAILABLE',
@@ -312,7 +317,7 @@ export function createFeed(init: FeedInit): Feed {
 
   rpc.serve(fetchMethod, async (from, body) => {
     init.checkMember(from)
-    const { partition, afterIndex, limit, filter, withOwn, verifies } = decodeJson<FetchRequest>(body)
+    const { partition, afterIndex, limit, filter, withOwn, verifiesThrough } = decodeJson<FetchRequest>(body)
     // The router of another node asks with `withOwn`, and is live even if it lags.
     if ((local.get(partition) ?? 0) - afterIndex > liveLagMax && withOwn !== true)
       await init.readBudget.nextPage('awaited')
@@ -322,9 +327,10 @@ export function createFeed(init: FeedInit): Feed {
       (throughIndex - afterIndex <= liveLagMax ? init.groupOf(partition) : undefined) ?? store.log(partition)
     const entries = await readWithFetch(store, () => {
       if (filter !== undefined)
-        return chosenEntries(partition, { afterIndex, limit, filter, withOwn, verifies })
+        return chosenEntries(partition, { afterIndex, limit, filter, withOwn, verifiesThrough })
       const all = readEntriesFor(logOf(), { afterIndex, throughIndex, limit, bytesMax: fetchBytesMax })
-      if (verifies === true) verifyRead(init, partition, [[afterIndex + 1, afterIndex + all.length]])
+      if (verifiesThrough !== undefined)
+        verifyRead(init, partition, verifiesThrough, [[afterIndex + 1, afterIndex + all.length]])
       return all
     })
     return encodeEntries({ partition, entries })

@@ -18,15 +18,17 @@ export function rangesOf(events: readonly { readonly index: number }[]): readonl
   return ranges
 }
 
-/** Throws STORE_CORRUPT if an entry in one of the inclusive ranges is missing or does not match its hash. */
+/** Throws STORE_CORRUPT if an entry in one of the inclusive ranges, up to `lastIndex`, is missing or does not match its hash. */
 export function verifyRead(
   { store, log }: { readonly store: LocalStore; readonly log: Log },
   partition: number,
+  lastIndex: number,
   ranges: readonly IndexRange[],
 ): void {
   // A block was verified when it was packed, and has a checksum since then.
   const packedThrough = store.readBlocks?.(partition, { afterIndex: 0, bytesMax: 0 }).lastIndex ?? 0
-  for (const [from, throughIndex] of ranges) {
+  for (const [from, through] of ranges) {
+    const throughIndex = Math.min(through, lastIndex)
     const fromIndex = Math.max(from, packedThrough + 1)
     if (fromIndex > throughIndex) continue
     const steps = verifyLog(store.log(partition), { fromIndex, throughIndex, hashEntry })

@@ -69,8 +69,6 @@ export class CatchUpReader {
   readonly #init: CatchUpInit
   readonly #open: Map<number, PositionInEntry>
   readonly #ordered: OrderedPages | undefined
-  /** A bounded reader may be making a copy that outlives the hash chain. Live readers do not pay for the check. */
-  readonly #checks: { readonly verifies?: true }
   #filter: CatchUpInit['filter']
   #round = newRound()
   #stalledSince: number | undefined
@@ -81,7 +79,6 @@ export class CatchUpReader {
     this.positions = range.start
     this.#open = new Map(range.open)
     this.#filter = init.filter
-    this.#checks = range.ends === null ? {} : { verifies: true }
     this.#ordered =
       order &&
       createOrderedPages(order, {
@@ -93,7 +90,11 @@ export class CatchUpReader {
         read: async (partition, page) => {
           if ((feed.heads().get(partition) ?? 0) - page.afterIndex > liveEntriesMax)
             await init.turns.nextOldPage()
-          return await feed.read(partition, { ...page, ...this.#checks, filter: this.#filter }, { signal })
+          return await feed.read(
+            partition,
+            { ...page, verifiesThrough: range.ends?.get(partition), filter: this.#filter },
+            { signal },
+          )
         },
       })
   }
@@ -167,7 +168,9 @@ export class CatchUpReader {
       const isOld = head - afterIndex > liveEntriesMax && followed === undefined
       await (isOld ? turns.nextOldPage() : this.#yieldTurn())
       const range = { partition, afterIndex, limit: pageEvents, filter: this.#filter, signal: ended }
-      const page = await readPage(feed, { ...range, ...this.#checks }, this.#onFailure)
+      // A bounded reader may be making a copy that outlives the hash chain. Live readers do not pay for the check.
+      const verifiesThrough = this.#init.range.ends?.get(partition)
+      const page = await readPage(feed, { ...range, verifiesThrough }, this.#onFailure)
       if (ended.aborted) return
       if (page === undefined || page.throughIndex <= afterIndex) continue
       this.#round.isFarBehind ||= page.throughIndex < head

@@ -21,6 +21,7 @@ t.test('a changed row fails every export that includes it', async t => {
   const start = () => createNode({ topic: 'damaged', dataDirectory, aggregates: [counter], partitions: 1 })
   const first = await start()
   await first.execute(counter, 'b', add(1))
+  const beforeDamage = await first.heads()
   await first.execute(counter, 'a', add(1234))
   const afterDamage = await first.heads()
   await first.execute(counter, 'b', add(1))
@@ -34,6 +35,7 @@ t.test('a changed row fails every export that includes it', async t => {
   for (const options of [{}, { types: ['counter'] }, { upcast: true }, { order: 'cluster' }])
     await t.rejects(exported(node, options), corrupt, JSON.stringify(options))
   t.equal((await exported(node, { from: afterDamage })).length, 1)
+  t.equal((await gather(node.subscribe({ from: '', until: beforeDamage }))).length, 1)
   t.strictSame(await exported(node, { types: ['other'] }), [])
 })
 

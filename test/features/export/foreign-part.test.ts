@@ -30,9 +30,12 @@ for (const [name, write] of Object.entries(writers)) {
   t.test(`${name}: its own partial file is replaced by a private one`, async t => {
     const whole = join(t.testdir(), 'whole')
     await write(whole)
-    for (const bytes of [0, 5, 80]) {
-      const file = `${whole}-${bytes}`
-      writeFileSync(`${file}.part`, readFileSync(whole).subarray(0, bytes), { mode: 0o644 })
+    for (const bytes of [
+      ...[0, 5, 80].map(length => readFileSync(whole).subarray(0, length)),
+      Buffer.alloc(100),
+    ]) {
+      const file = `${whole}-${bytes.length}`
+      writeFileSync(`${file}.part`, bytes, { mode: 0o644 })
       await write(file)
       t.equal(statSync(file).mode & 0o777, 0o600)
     }
