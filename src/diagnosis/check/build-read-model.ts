@@ -30,6 +30,8 @@ export interface TableDigest {
 
 export type Build =
   | { readonly type: 'init-failed'; readonly error: unknown }
+  /** The file may be that of a running node, so the build has stopped and rolled its write back. */
+  | { readonly type: 'writes-attached' }
   | {
       readonly type: 'built'
       readonly events: number
@@ -66,6 +68,7 @@ export async function buildReadModel(
       return { type: 'init-failed', error }
     }
     const filled = await fill(context, release, query, model)
+    if (model.unsafeWrites.has('attached')) return { type: 'writes-attached' }
     const tables = wantsDigests ? digestTables(model.db) : new Map()
     const answers = await callAnswers(
       context,
@@ -111,7 +114,9 @@ async function fill(
       failures.set(eventIdOf(entry[0]), error)
       if (query.afterParked === 'hold') blocked.set(aggregateNameOfRow(entry[0]), entry[0])
     }
-    return failures.size < failuresMax
+    if (!model.unsafeWrites.has('attached')) return failures.size < failuresMax
+    if (db.inTransaction) transaction.rollback()
+    return false
   }
 
   async function handleAll(pages: Iterable<readonly StoredEvent[]>): Promise<void> {

@@ -30,17 +30,15 @@ export async function checkQuery(
     old === null || isKept || (before === undefined && hasUnloaded(old, 'query'))
       ? []
       : [rebuildNotice(context, query, why)]
-  if (query.definition.form === 'function') {
-    const text = 'a function query is never called, because it has side effects'
-    const skipped = finding(
-      'skipped',
-      'query',
-      query,
-      text,
-      'With --strict, this fails unless you accept it.',
-    )
-    return [...rebuild, { ...skipped, accept: `query:${query.name}` }]
+  const skip = (text: string): readonly ReleaseFinding[] => {
+    const remedy = 'With --strict, this fails unless you accept it.'
+    return [
+      ...rebuild,
+      { ...finding('skipped', 'query', query, text, remedy), accept: `query:${query.name}` },
+    ]
   }
+  if (query.definition.form === 'function')
+    return skip('a function query is never called, because it has side effects')
 
   const isChanged =
     before?.hash !== query.hash ||
@@ -59,6 +57,8 @@ export async function checkQuery(
   const build = await buildReadModel(context, next, query.definition, { wantsDigests: mayDiffer, questions })
   if (build.type === 'init-failed')
     return [finding('failed', 'init', query, `init throws: ${messageOf(build.error)}`, 'Correct `init`.')]
+  if (build.type === 'writes-attached')
+    return skip('it is not built, because it writes to an attached database')
   const callOld = async (failed: readonly Question[]): Promise<readonly AnswerCall[]> =>
     isChanged ? ((await buildOld(failed))?.answers ?? []) : build.answers
   const answers = callsAnswers ? await checkAnswers(context, query, { build, callOld }) : []

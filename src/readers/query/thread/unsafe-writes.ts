@@ -34,6 +34,10 @@ export class UnsafeWrites {
     for (const kind of this.#kinds) listener(kind)
   }
 
+  has(kind: UnsafeWrite): boolean {
+    return this.#kinds.has(kind)
+  }
+
   add(kind: UnsafeWrite): void {
     if (this.#kinds.has(kind)) return
     this.#kinds.add(kind)

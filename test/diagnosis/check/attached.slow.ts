@@ -1,0 +1,32 @@
+// A query may attach a file that a running node uses too. `check` must not count the events there again.
+import { join } from 'node:path'
+import Database from 'better-sqlite3'
+import t from 'tap'
+import { billing, failuresOf, runBilling } from './billing.ts'
+import { textsOf } from './shop.ts'
+
+t.test('check builds a query that reads an attached file, and skips one that writes to it', async t => {
+  const { checkBackup } = await runBilling(t)
+  await t.test('with a file', async t => {
+    const file = join(t.testdir(), 'report.db')
+    const report = new Database(file).exec('create table seen (id)')
+    t.teardown(() => void report.close())
+    const query = (name: string, statement: string): string => `export default {
+    name: '${name}',
+    init: db => void db.prepare('attach ? as report').run(${JSON.stringify(file)}),
+    handle: (id, events, { db }) => void db.prepare('${statement}').all(id),
+  }`
+    const checked = await checkBackup({
+      ...billing,
+      'queries/reads.ts': query('reads', 'select * from seen where id = ?'),
+      'queries/writes.ts': query('writes', 'insert into seen values (?) returning id'),
+    })
+    t.strictSame(report.prepare('select * from seen').all(), [])
+    t.strictSame(failuresOf(checked), [])
+    t.match(textsOf(checked, 'ok').join('\n'), /reads.*built from/)
+    t.match(
+      textsOf(checked, 'skipped').join('\n'),
+      /writes.*not built, because it writes to an attached database/,
+    )
+  })
+})
