@@ -7,10 +7,10 @@ import type { InstanceState } from './instance-state.ts'
 /** Whether the input must be skipped. Throws for a parked part that the whole event cannot replace. */
 export function isCovered(instance: InstanceState, input: EventInput): boolean {
   if (input.part !== undefined) return false
-  const { splitEvents = [] } = instance
+  const { splitEvents } = instance
   const parked = parkedPart(instance) ?? 1
-  if (parked === 1) return splitEvents.includes(storedIdOf(input))
-  if (instance.ended || splitEvents.includes(wholeIdOf(input))) return true
+  if (parked === 1) return splitEvents?.includes(storedIdOf(input)) ?? false
+  if (instance.ended || splitEvents?.includes(wholeIdOf(input))) return true
   // The earlier parts have had their effects, possibly in another instance.
   throw new Error(
     `part ${parked} of ${input.event.id} is parked, but this release does not split ${input.event.type}. Deploy the split again, or drop the part and send its commands yourself`,
