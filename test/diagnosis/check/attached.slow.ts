@@ -13,7 +13,7 @@ t.test('check builds a query that reads an attached file, and skips one that wri
     t.teardown(() => void report.close())
     const query = (name: string, statement: string): string => `export default {
     name: '${name}',
-    init: db => void db.prepare('attach ? as report').run(${JSON.stringify(file)}),
+    init: db => db.pragma('database_list').some(({ name }) => name === 'report') || db.prepare('attach ? as report').run(${JSON.stringify(file)}),
     handle: (id, events, { db }) => void db.prepare('${statement}').all(id),
   }`
     const checked = await checkBackup({
@@ -22,7 +22,7 @@ t.test('check builds a query that reads an attached file, and skips one that wri
       'queries/writes.ts': query('writes', 'insert into seen values (?) returning id'),
     })
     t.strictSame(report.prepare('select * from seen').all(), [])
-    t.strictSame(failuresOf(checked), [])
+    t.match(failuresOf(checked), [/query:writes: .*unless you accept it/])
     t.match(textsOf(checked, 'ok').join('\n'), /reads.*built from/)
     t.match(
       textsOf(checked, 'skipped').join('\n'),
