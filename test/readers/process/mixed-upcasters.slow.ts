@@ -1,6 +1,8 @@
 // During a deployment or a rollback, the members have different upcasters. No reaction may misread an event.
 import t from 'tap'
 import {
+  after,
+  again,
   defineActivity,
   defineAggregate,
   defineHandler,
@@ -193,6 +195,20 @@ t.test('after a rollback, a later part stays parked until the split returns', t 
     t.match(JSON.stringify(retried), /does not split Placed. Deploy the split again/)
     await restart(world, ['node-1'], application(split))
     await world.advance(35_000)
+    t.same(await billed(world), billedOnce)
+  }),
+)
+
+t.test('after a rollback, the timer of a later part fires with the whole event', t =>
+  onVirtualTime(t, async world => {
+    function react(state, { type, data }, timer) {
+      if (timer === 'bill') return { state: [...state, data.total] }
+      return type === 'Priced' ? [after('2m', again(), { name: 'bill' })] : []
+    }
+    await world.start('node-1', application(split, { react }))
+    await placeOrders(world)
+    await restart(world, ['node-1'], application(original, { react }))
+    await world.advance(120_000)
     t.same(await billed(world), billedOnce)
   }),
 )
