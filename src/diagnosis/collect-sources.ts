@@ -209,6 +209,7 @@ export function createSourceCollector(
     historyProblems: needs.historyProblems,
     pluginProblems: [...needs.loadErrors().map(({ message }) => message), ...queries.problems()],
     loadErrors: needs.loadErrors(),
+    watchProblem: queries.watchProblem(),
     filterNameIssues: findFilterNameIssues(filterReadersOf(needs, consumers), {
       aggregates,
       kinds: gate === undefined ? () => store.eventKinds() : null,

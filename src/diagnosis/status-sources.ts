@@ -27,6 +27,7 @@ import type { UsersHealthSources } from '../features/users/index.ts'
 import type { Shortage } from '../machine/watch-machine.ts'
 import type { DialError } from '../mesh/mesh.ts'
 import type { ErrorText } from '../plugin/error-text.ts'
+import type { WatchProblem } from '../plugin/watch-folder.ts'
 import type { StuckTimers } from '../readers/process/timers.ts'
 import type { ReactionStatus } from '../readers/reaction-host/reaction-status.ts'
 import type { LeaderTable } from '../registry/leader-table.ts'
@@ -142,4 +143,6 @@ export interface StatusSources
   readonly pluginProblems: readonly string[]
   /** Those of them that the main thread loads, with their stacks. */
   readonly loadErrors?: readonly ErrorText[]
+  /** Why the folder of queries is polled. */
+  readonly watchProblem?: WatchProblem | null
 }

@@ -1,7 +1,6 @@
 // Reads what is on disk for a plugin folder: its files, their imports, and the current hashes of the parts that were loaded.
 import { readFile } from 'node:fs/promises'
-import { isShortage } from '../machine/machine-faults.ts'
-import { listPluginFiles, type PluginFiles } from './plugin-files.ts'
+import { hashOfUnreadable, listPluginFiles, type PluginFiles } from './plugin-files.ts'
 import { hashBytes } from './plugin-parts.ts'
 import { type Sources, traceImports } from './trace-imports.ts'
 
@@ -33,15 +32,13 @@ export function createFolderReader(directory: string): (parts: readonly string[]
     const hashes = new Map<string, string>()
     for (const part of parts) {
       const route = routes.get(part)
-      hashes.set(part, (route && sources.get(route.plugin)?.get(route.key)?.hash) ?? (await hashOf(part)))
+      hashes.set(
+        part,
+        (route && sources.get(route.plugin)?.get(route.key)?.hash) ??
+          (await readFile(part).then(hashBytes, hashOfUnreadable)),
+      )
     }
     const helpersHash = hashBytes(Buffer.from(JSON.stringify([listed.helpers, [...imported]])))
     return { ...listed, helpersHash, hashes, sources }
   }
 }
-
-/** An error code counts as a change, and the loader will report the cause. */
-const hashOf = (file: string): Promise<string> =>
-  readFile(file).then(hashBytes, (error: NodeJS.ErrnoException) =>
-    isShortage(error) ? Promise.reject(error) : `${error.code}`,
-  )

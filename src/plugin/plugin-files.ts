@@ -71,7 +71,7 @@ export async function listPluginFiles(directory: string): Promise<PluginFiles> {
       if (why === null) files.push(plugin)
       else helpers.push(plugin)
     } catch (error) {
-      if (why !== null) continue
+      if (why !== null && !isShortage(error)) continue
       if ((error as NodeJS.ErrnoException).code === 'EISDIR') ignored.push({ file, why: 'it is a directory' })
       else failed.push(failureOf(file, 'cannot be read', error))
     }
@@ -109,6 +109,12 @@ export function failureOf(file: string, what: string, error: unknown): FailedFil
   if (isShortage(error)) throw error
   const cause = messageOf(error)
   return { file, message: `${file}: ${what}: ${cause}`, stack: plainStack(error) }
+}
+
+/** The error code stands in for the hash, so it counts as a change, and the loader reports the cause. Rethrows a shortage. */
+export function hashOfUnreadable(error: unknown): string {
+  if (isShortage(error)) throw error
+  return `${(error as NodeJS.ErrnoException).code}`
 }
 
 /** The URL query parameter with which every plugin is imported. See `importPlugin`. */

@@ -3,6 +3,7 @@
 import { readFile, realpath } from 'node:fs/promises'
 import { createRequire } from 'node:module'
 import { dirname, isAbsolute, resolve } from 'node:path'
+import { hashOfUnreadable } from './plugin-files.ts'
 import { hashBytes } from './plugin-parts.ts'
 
 export interface Source {
@@ -64,8 +65,7 @@ async function readModule(path: string): Promise<Module> {
       .filter(one => modulePath.test(one) && !/[\\/]node_modules[\\/]/.test(one))
     return { path, realPath, hash: hashBytes(bytes), imports }
   } catch (error) {
-    // The error code counts as a change, and the loader reports the cause.
-    return { path, realPath: path, hash: `${(error as NodeJS.ErrnoException).code}`, imports: [] }
+    return { path, realPath: path, hash: hashOfUnreadable(error), imports: [] }
   }
 }
 

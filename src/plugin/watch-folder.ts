@@ -3,6 +3,11 @@
 import { resolve } from 'node:path'
 import type { Cancel, Clock } from '../core/clock.ts'
 import { messageOf } from '../core/errors.ts'
+import { type Fault, faultOf } from '../core/faults.ts'
+import type { Log } from '../core/log.ts'
+import { fieldOf } from '../core/thrown-value.ts'
+import { remedyOr } from '../machine/machine-faults.ts'
+import { repeat } from '../time/waiting.ts'
 import { createFolderReader, type FolderView } from './folder-view.ts'
 import { createPathWatchers, type WatchedPaths } from './path-watchers.ts'
 
@@ -12,10 +17,15 @@ export interface WatchInit<View> {
   /** The directory need not exist, now or later. */
   readonly directory: string
   readonly clock: Clock
-  /** Called when the contents have changed and settled. Calls never overlap. */
+  readonly log: Log
+  /** Called when the contents have changed and settled. Calls never overlap, and a call that fails is retried. */
   onChange(view: View): Promise<void>
-  /** Called if the folder cannot be watched or scanned. It is polled from then on. */
-  onTrouble(message: string): void
+}
+
+export interface WatchProblem {
+  readonly what: string
+  readonly fault: Fault | undefined
+  readonly todo: string
 }
 
 export interface FolderWatch {
@@ -23,6 +33,8 @@ export interface FolderWatch {
   readonly ready: Promise<void>
   /** Schedules a scan. Call it if the files or the list of parts may have changed. */
   rescan(): void
+  /** Why the folder cannot be watched or scanned, or null. It is polled while the problem lasts. */
+  problem(): WatchProblem | null
   close(): Promise<void>
 }
 
@@ -57,7 +69,7 @@ export function watchPaths<View>(
   init: WatchInit<View>,
   read: () => Promise<WatchedPaths & { readonly view: View; readonly text: string }>,
 ): FolderWatch {
-  const { clock } = init
+  const { clock, log } = init
   const directory = resolve(init.directory)
   let reportedText = ''
   /** The result of the last scan. `unsettledSinceMs` is the time since which consecutive scans have differed. */
@@ -67,9 +79,11 @@ export function watchPaths<View>(
   let scanning: Promise<void> | undefined
   let isStale = false
   let isClosed = false
-  let isPolling = false
+  let problem: WatchProblem | null = null
+  let stopPolling: Cancel | undefined
 
   const scan = async (): Promise<void> => {
+    const earlierProblem = problem
     const { view, text, ...paths } = await read()
     await watchers.follow(paths)
     if (isClosed) return
@@ -81,10 +95,16 @@ export function watchPaths<View>(
       return
     }
     unsettledSinceMs = undefined
-    if (text === reportedText) return
-    await init.onChange(view)
-    // Set this only afterwards, so that a change is reported again if its handler failed.
-    reportedText = text
+    if (text !== reportedText) {
+      // If the handler fails halfway, it must run again, even if the change is undone meanwhile.
+      reportedText = ''
+      await init.onChange(view)
+      reportedText = text
+    }
+    // Each scan reopens the missing watchers, so a cause that persists has replaced the problem by now.
+    if (problem === null || problem !== earlierProblem) return
+    endPolling()
+    log.info({}, `${directory} is watched again`)
   }
 
   const schedule = (): void => {
@@ -109,18 +129,16 @@ export function watchPaths<View>(
 
   const fallBackToPolling = (error: unknown): void => {
     if (isClosed) return
-    const why = messageOf(error)
-    if (!isPolling) init.onTrouble(`${directory}: ${why}; polling it every ${pollIntervalMs / 1000} s`)
-    if (isPolling) return
-    isPolling = true
-    const poll = (): void => {
-      clock.after(pollIntervalMs, () => {
-        if (isClosed) return
-        schedule()
-        poll()
-      })
-    }
-    poll()
+    const isNew = problem === null
+    problem = describeProblem(directory, error)
+    if (isNew) log.warn({}, `${problem.what}. What to do: ${problem.todo}`)
+    stopPolling ??= repeat(clock, pollIntervalMs, schedule)
+  }
+
+  const endPolling = (): void => {
+    stopPolling?.()
+    stopPolling = undefined
+    problem = null
   }
 
   const watchers = createPathWatchers({ onEvent: schedule, onTrouble: fallBackToPolling })
@@ -130,12 +148,25 @@ export function watchPaths<View>(
   return {
     ready,
     rescan: schedule,
+    problem: () => problem,
     async close() {
       isClosed = true
       cancel?.()
+      endPolling()
       await ready
       await scanning
       watchers.close()
     },
   }
+}
+
+function describeProblem(directory: string, error: unknown): WatchProblem {
+  const fault = faultOf(error)
+  const lacksWatchers =
+    fieldOf(error, 'syscall') === 'watch' && (fault === 'descriptors' || fieldOf(error, 'code') === 'ENOSPC')
+  const remedy = lacksWatchers
+    ? 'raise the limits of file watchers (sysctl fs.inotify) and of open files (ulimit -n)'
+    : remedyOr(fault, 'remove the cause')
+  const what = `${directory}: ${messageOf(error)}; polling it every ${pollIntervalMs / 1000} s`
+  return { what, fault, todo: `${remedy}; watching then resumes automatically` }
 }

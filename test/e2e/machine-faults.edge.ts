@@ -105,7 +105,19 @@ const table: Record<string, Row> = {
     impose: s => limitFiles(s, 3),
     lift: s => (s.node.end === undefined ? limitFiles(s, 1024) : undefined),
     load: { outcome: 'reports' },
-    rebuild: { outcome: 'reports', isMidway: true },
+    rebuild: {
+      outcome: 'reports',
+      isMidway: true,
+      // Otherwise it would depend on timing whether a scan of the folder meets the limit.
+      async provoke(s) {
+        await s.sh('touch config/queries/notes.js')
+        await s.until(async () => /polling it/.test(await s.problems()), 'a scan has failed')
+      },
+      async lift(s) {
+        await limitFiles(s, 1024)
+        await s.until(async () => !/polling it/.test(await sleep(100).then(s.problems)), 'watching resumes')
+      },
+    },
     backup: { outcome: 'works', impose: crowdEveryListener },
     stopping: works,
     starting: { outcome: 6, impose: s => (s.through = 'prlimit --nofile=28') },

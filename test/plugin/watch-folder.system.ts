@@ -2,6 +2,7 @@
 import { mkdirSync, renameSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { basename, join } from 'node:path'
 import t, { type Test } from 'tap'
+import { silentLog } from '../../src/core/log.ts'
 import { systemClock } from '../../src/platform/system-clock.ts'
 import { type FolderView, watchPluginFolder } from '../../src/plugin/watch-folder.ts'
 import { until } from '../readers/query/with-host.ts'
@@ -25,7 +26,7 @@ async function watching(
       }
       views.push(view)
     },
-    onTrouble: message => void troubles.push(message),
+    log: { ...silentLog, warn: (_fields, message) => void troubles.push(message) },
   })
   t.teardown(() => watch.close())
   await watch.ready

@@ -88,12 +88,14 @@ export const checkFilterNames = ({ filterNameIssues, reactions }: StatusSources)
     return findings
   })
 
-const checkConfigFiles = ({ pluginProblems }: StatusSources): Finding[] =>
-  pluginProblems.map(text => ({
+const checkConfigFiles = ({ self, pluginProblems, watchProblem }: StatusSources): Finding[] => [
+  ...(watchProblem ? [{ id: `${self} watch`, ...watchProblem }] : []),
+  ...pluginProblems.map(text => ({
     id: text,
     what: text,
     todo: 'fix the file and restart the node; a query file is reloaded without a restart',
-  }))
+  })),
+]
 
 export const filtersCheck: HealthCheck<StatusSources> = {
   name: 'filters',

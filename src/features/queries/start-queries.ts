@@ -12,6 +12,7 @@ import type { DataDirectory } from '../../platform/data-directory.ts'
 import { isTracing, traceBatch } from '../../platform/tracing.ts'
 import type { AggregateFile } from '../../plugin/aggregate-files.ts'
 import type { StartThread } from '../../plugin/start-thread.ts'
+import type { WatchProblem } from '../../plugin/watch-folder.ts'
 import type { AnyQuery, AnyQueryFunction } from '../../readers/query/define-query.ts'
 import { loadQueries } from '../../readers/query/load-queries.ts'
 import type { QueryStatus } from '../../readers/query/query.ts'
@@ -39,6 +40,7 @@ export interface NodeQueries {
   deliver(message: QueryMessage): void
   /** Returns one line per problem in the folder of queries. */
   problems(): readonly string[]
+  watchProblem(): WatchProblem | null
   readonly api: Pick<QueriesApi, 'list' | 'rebuild' | 'pause' | 'resume'>
   /** Returns the answer as JSON in UTF-8. */
   ask(
@@ -145,6 +147,7 @@ export async function startQueries(needs: QueriesNeeds & SeedingNeeds): Promise<
     status: () => host.status(),
     deliver: message => host.deliver(message),
     problems: () => watch?.problems() ?? [],
+    watchProblem: () => watch?.problem() ?? null,
     api: {
       list: placed.list,
       rebuild: async name => host.rebuild(name),

@@ -127,7 +127,7 @@ function watchSkipped({ configDirectory: directory, clock, log }: ReloadNeeds): 
       if (!logged.has(file)) log.warn({}, `${join(directory, file)} ${what}. ${todo}`)
     logged = new Set(skipped.map(({ file }) => file))
   }
-  return watchPaths({ directory, clock, onChange, onTrouble: message => log.warn({}, message) }, async () => {
+  return watchPaths({ directory, clock, log, onChange }, async () => {
     const { skipped, folders } = await findSkippedDefinitions(directory)
     return { view: skipped, text: JSON.stringify(skipped), folders, files: [] }
   })
@@ -143,6 +143,7 @@ function watchFolder(
   const watch = watchPluginFolder({
     directory: resolve(configDirectory, folder.name),
     clock,
+    log,
     parts: () => parts.map(({ file }) => file),
     async onChange(view) {
       const changed = findChanged(loaded, view, parts)
@@ -166,7 +167,6 @@ function watchFolder(
       // The new code may have other parts.
       watch.rescan()
     },
-    onTrouble: message => log.warn({}, message),
   })
   return watch
 }

@@ -114,10 +114,10 @@ export async function openRouteFolder(
   const watch = watchPluginFolder({
     directory,
     clock,
+    log,
     parts: () => files.flatMap(partsOf).map(({ file }) => file),
     // The new versions may import other files.
     onChange: view => update(view).then(() => watch.rescan()),
-    onTrouble: message => log.warn({}, message),
   })
 
   return {

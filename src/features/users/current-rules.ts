@@ -4,6 +4,7 @@
 import type { UserLimits, VisitorSession } from '../../api/users-api.ts'
 import type { Clock } from '../../core/clock.ts'
 import { GlynError, hasCode, messageOf } from '../../core/errors.ts'
+import { type Fault, faultOf } from '../../core/faults.ts'
 import type { Log } from '../../core/log.ts'
 import type { Rights } from '../../core/rights.ts'
 import { hints } from '../../core/terminal-hints.ts'
@@ -49,7 +50,7 @@ export function createCurrentRules(init: {
   readonly hasSubject: (aggregateType: string) => boolean
 }): CurrentRules {
   const { clock, log } = init
-  let current: Rules | { readonly problem: string } | undefined
+  let current: Rules | { readonly problem: string; readonly fault: Fault | undefined } | undefined
   /** It outlives a reload that keeps the provider, so that the cached keys do. */
   let verifier: Verifier | undefined
   let origins: readonly string[] = []
@@ -109,9 +110,13 @@ export function createCurrentRules(init: {
     },
     set(loaded) {
       if (loaded.type === 'failed') {
+        const fault = faultOf(loaded.cause)
         if (loaded.problem !== problem())
-          log.error(hints({ stack: loaded.stack }), `users: every user is refused: ${loaded.problem}`)
-        current = { problem: loaded.problem }
+          log.error(
+            { ...hints({ stack: loaded.stack }), fault },
+            `users: every user is refused: ${loaded.problem}`,
+          )
+        current = { problem: loaded.problem, fault }
         return
       }
       const { definition } = loaded
@@ -135,6 +140,7 @@ export function createCurrentRules(init: {
     origins: () => origins,
     health: () => ({
       fileProblem: problem(),
+      fileFault: current !== undefined && 'problem' in current ? current.fault : undefined,
       rulesFailure: failure !== null && clock.now() - failure.atMs < failureShownMs ? failure.message : null,
       outage: verifier?.keys.outage() ?? null,
     }),

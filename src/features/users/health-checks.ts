@@ -1,10 +1,13 @@
 // Checks that users can be verified and that their rules work.
 import { type Finding, type HealthCheck, healthCheckIntervalMs } from '../../api/health-check.ts'
+import type { Fault } from '../../core/faults.ts'
+import { remedyOr } from '../../machine/machine-faults.ts'
 import type { ProviderOutage } from './key-set.ts'
 
 export interface UsersHealth {
   /** Why `config/users.ts` does not load. */
   readonly fileProblem: string | null
+  readonly fileFault?: Fault | undefined
   /** The last recent failure of `may` or of the schema of the claims. */
   readonly rulesFailure: string | null
   readonly outage: ProviderOutage | null
@@ -25,7 +28,8 @@ function checkRules({ self, users }: UsersHealthSources): Finding[] {
       id: `${self} file`,
       what: 'this node refuses every user, because the rules for users do not load',
       because: users.fileProblem,
-      todo: 'fix config/users.ts; the node reloads it',
+      fault: users.fileFault,
+      todo: `${remedyOr(users.fileFault, 'fix config/users.ts')}; the node reloads it`,
     })
   if (users.rulesFailure !== null)
     findings.push({

@@ -3,7 +3,9 @@ import { readFile } from 'node:fs/promises'
 import { basename, extname, join } from 'node:path'
 import type { Clock } from '../../core/clock.ts'
 import { messageOf } from '../../core/errors.ts'
+import { faultOf } from '../../core/faults.ts'
 import type { Log } from '../../core/log.ts'
+import { machineFaultNamed } from '../../machine/machine-faults.ts'
 import { checkDefinition, importPlugin, partsOfImported } from '../../plugin/import-plugin.ts'
 import { listPluginFiles, type PluginFile, plainStack } from '../../plugin/plugin-files.ts'
 import { type CodePart, hashBytes } from '../../plugin/plugin-parts.ts'
@@ -12,7 +14,12 @@ import { checkUsers, type UsersDefinition } from './define-users.ts'
 
 export type LoadedUsers = { readonly parts: readonly CodePart[] } & (
   | { readonly type: 'loaded'; readonly definition: UsersDefinition }
-  | { readonly type: 'failed'; readonly problem: string; readonly stack?: string | null }
+  | {
+      readonly type: 'failed'
+      readonly problem: string
+      readonly stack?: string | null
+      readonly cause?: unknown
+    }
 )
 
 const isUsersFile = ({ file }: PluginFile): boolean => basename(file, extname(file)) === 'users'
@@ -58,6 +65,7 @@ export async function loadUsersFile(directory: string | null, generation?: strin
       type: 'failed',
       problem: messageOf(error),
       stack: plainStack(error),
+      cause: error,
       parts: partsOfImported(plugin),
     }
   }
@@ -77,6 +85,7 @@ export function watchUsersFile(init: {
   const watch = watchPluginFolder({
     directory,
     clock,
+    log,
     parts: () => loaded.parts.map(({ file }) => file),
     async onChange({ files, hashes }) {
       const isSame =
@@ -88,10 +97,11 @@ export function watchUsersFile(init: {
       const generation = hashBytes(Buffer.from(JSON.stringify([loads, files, [...hashes]])))
       loaded = await loadUsersFile(directory, generation)
       init.onLoad(loaded)
+      // No change of a file announces that the machine has recovered, so the watcher must retry.
+      if (loaded.type === 'failed' && machineFaultNamed(faultOf(loaded.cause))) throw loaded.cause
       // The new version may import other files.
       watch.rescan()
     },
-    onTrouble: message => log.warn({}, message),
   })
   return watch.close
 }

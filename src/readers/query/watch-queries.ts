@@ -8,7 +8,7 @@ import type { QueryFolder } from './load-queries.ts'
 import type { QueryHost } from './query-host.ts'
 
 export interface QueryWatch extends FolderWatch {
-  /** Problems with the folder or its files, one line each. Errors inside a file appear in that query's status. */
+  /** One line for each file or folder that cannot be read. Errors inside a file appear in that query's status. */
   problems(): readonly string[]
 }
 
@@ -21,7 +21,6 @@ export function watchQueries(init: {
   readonly log: Log
 }): QueryWatch {
   const { host, clock, log } = init
-  const watchProblems: string[] = []
   let failed: readonly FailedFile[] = []
   let ignored: readonly IgnoredFile[] = []
 
@@ -45,6 +44,7 @@ export function watchQueries(init: {
   const watch = watchPluginFolder({
     directory: init.directory,
     clock,
+    log,
     parts: host.parts,
     async onChange(view) {
       logNewProblems(view)
@@ -53,11 +53,7 @@ export function watchQueries(init: {
       const queries = view.files.map(file => ({ ...file, name: stemOf(file.file) }))
       await host.setFiles(queries, { ...view, unreadable })
     },
-    onTrouble(message) {
-      watchProblems.push(message)
-      log.warn({}, message)
-    },
   })
   host.onLoaded(() => watch.rescan())
-  return { ...watch, problems: () => [...watchProblems, ...failed.map(({ message }) => message)] }
+  return { ...watch, problems: () => failed.map(({ message }) => message) }
 }

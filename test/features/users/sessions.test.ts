@@ -215,6 +215,30 @@ t.test('a file that has failed is run again when the same content returns', asyn
   t.equal(health().fileProblem, null)
 })
 
+t.test(
+  'rules that fail to load for lack of descriptors are retried without a change of their files',
+  async t => {
+    const { save, scan, health, signIn } = await startWatching(t)
+    save('.full', 'yes')
+    save(
+      '_id.mjs',
+      `import fs from 'node:fs'
+    if (fs.readFileSync(import.meta.dirname + '/.full', 'utf8') === 'yes')
+      throw Object.assign(new Error('too many open files'), { code: 'EMFILE', syscall: 'open' })
+    export const id = 'globex'`,
+    )
+    await scan()
+    await scan()
+    await t.rejects(signIn(), { code: 'UNAVAILABLE' })
+    t.match(userRulesCheck.find({ self: 'a', users: health() }), [
+      { fault: 'descriptors', todo: /^raise the limit of open files/ },
+    ])
+    save('.full', 'no')
+    await eventually(() => scan().then(() => health().fileProblem === null), 'the rules have loaded')
+    t.equal((await signIn()).current().rights[0].patterns[1][0], 'globex')
+  },
+)
+
 t.test('the file is loaded only on request, and is recognised by its import of defineUsers', async t => {
   const { directory, save } = await createConfig(t)
   t.equal(await loadUsers({ configDirectory: directory }), undefined)

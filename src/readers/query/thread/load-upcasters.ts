@@ -4,6 +4,7 @@ import { type AnyAggregate, checkAggregate } from '../../../core/aggregate.ts'
 import { GlynError, messageOf } from '../../../core/errors.ts'
 import type { EventFilter } from '../../../core/event-filter.ts'
 import { currentVersion, hasUpcasters, renamedTypes } from '../../../core/upcast.ts'
+import { isShortage } from '../../../machine/machine-faults.ts'
 import { isUnchanged, mentionsUpcast, realPathOf } from '../../../plugin/aggregate-files.ts'
 import { checkDefinition } from '../../../plugin/import-plugin.ts'
 import type { CompanionLoader } from '../../../plugin/inside-thread.ts'
@@ -83,6 +84,7 @@ async function loadFromDisk(
     try {
       definition = await importAggregate(file, loader)
     } catch (error) {
+      if (isShortage(error)) throw error
       const mayUpcast = mentionsUpcast([file, ...loader.partsOf(file).map(part => part.file)])
       if (known?.hasUpcasters === true || (mayUpcast && knownType !== null)) throw missing(messageOf(error))
       if (mayUpcast) unknown.push(messageOf(error))
