@@ -111,11 +111,15 @@ export function failureOf(file: string, what: string, error: unknown): FailedFil
   return { file, message: `${file}: ${what}: ${cause}`, stack: plainStack(error) }
 }
 
-/** The error code stands in for the hash, so it counts as a change, and the loader reports the cause. Rethrows a shortage. */
-export function hashOfUnreadable(error: unknown): string {
+/** Returns the result for a file that cannot be read. Rethrows a shortage, which says nothing about the file. */
+export function unlessShortage<Result>(error: unknown, fallback: Result): Result {
   if (isShortage(error)) throw error
-  return `${(error as NodeJS.ErrnoException).code}`
+  return fallback
 }
+
+/** The error code stands in for the hash, so it counts as a change, and the loader reports the cause. */
+export const hashOfUnreadable = (error: unknown): string =>
+  unlessShortage(error, `${(error as NodeJS.ErrnoException).code}`)
 
 /** The URL query parameter with which every plugin is imported. See `importPlugin`. */
 export const contentParameter = 'content'

@@ -2,7 +2,7 @@
 // must not start to load them, because an application may keep retired handlers there.
 import { readdir, readFile, stat } from 'node:fs/promises'
 import { dirname, extname, join, relative, resolve, sep } from 'node:path'
-import { whyIgnored } from './plugin-files.ts'
+import { unlessShortage, whyIgnored } from './plugin-files.ts'
 import { traceImports, withoutComments } from './trace-imports.ts'
 
 export interface SkippedDefinition {
@@ -38,7 +38,7 @@ export async function findSkippedDefinitions(
   for (const file of [...inside.files, ...outside]) {
     if (loadedStems.has(withoutExtension(file))) continue
     // An unreadable file gives no sign of being a definition.
-    const code = withoutComments(await readFile(file, 'utf8').catch(() => ''))
+    const code = withoutComments(await readFile(file, 'utf8').catch(error => unlessShortage(error, '')))
     const signs = [defineCall, defaultExport].filter(sign => sign.test(code)).length
     if (signs >= (outside.includes(file) ? 2 : 1)) candidates.push(file)
   }
@@ -89,7 +89,8 @@ async function listCode(
   const files: string[] = []
   let entriesLeft = entriesMax
   for (const [folder, depthLeft] of folders) {
-    const names = (await readdir(folder).catch(() => [])).sort().slice(0, entriesLeft)
+    const listed = await readdir(folder).catch(error => unlessShortage(error, []))
+    const names = listed.sort().slice(0, entriesLeft)
     entriesLeft -= names.length
     for (const name of names.filter(one => !otherNames.test(one))) {
       const path = join(folder, name)

@@ -111,7 +111,8 @@ const table: Record<string, Row> = {
       // Otherwise it would depend on timing whether a scan of the folder meets the limit.
       async provoke(s) {
         await s.sh('touch config/queries/notes.js')
-        await s.until(async () => /polling it/.test(await s.problems()), 'a scan has failed')
+        for (const failure of [/polling it/, /its new version is stalled/])
+          await s.until(async () => failure.test(await s.problems()), `status matches ${failure}`)
       },
       async lift(s) {
         await limitFiles(s, 1024)

@@ -5,6 +5,7 @@ import { join } from 'node:path'
 import t from 'tap'
 import { faultOf } from '../../src/core/faults.ts'
 import { createFolderReader } from '../../src/plugin/folder-view.ts'
+import { findSkippedDefinitions } from '../../src/plugin/skipped-definitions.ts'
 import { watchPluginFolder } from '../../src/plugin/watch-folder.ts'
 import { loadUpcasters } from '../../src/readers/query/thread/load-upcasters.ts'
 import { recordLog } from '../features/users/record-log.ts'
@@ -38,7 +39,7 @@ async function startWatching(t, directory, onChange) {
   t.teardown(watch.close)
   await watch.ready
   const until = claim => eventually(() => clock.advance(1000).then(claim), String(claim))
-  return { watch, logged, until }
+  return { clock, watch, logged, until }
 }
 
 for (const [owner, name, code, todo] of [
@@ -50,11 +51,17 @@ for (const [owner, name, code, todo] of [
     const path = t.testdir({ 'a.js': '' })
     const refusal = refuse(t, owner, name, { path, error: systemError(code, name) })
     let files = []
-    const { watch, logged, until } = await startWatching(t, path, async view => (files = view.files))
+    const { clock, watch, logged, until } = await startWatching(t, path, async view => (files = view.files))
     await until(() => refusal.count > 5)
     t.match(watch.problem(), { todo })
     refusal.isOn = false
     await until(() => watch.problem() === null)
+    const timers = t.capture(clock, 'after', clock.after)
+    await clock.advance(60_000)
+    t.notOk(
+      timers().some(({ args }) => args[0] === 5000),
+      'polling has ended',
+    )
     fs.writeFileSync(join(path, 'b.js'), '')
     await until(() => files.length === 2)
     t.match(logged, [/^warn .*What to do: raise/, /^info .*is watched again/])
@@ -85,6 +92,16 @@ for (const file of ['queries/a.js', 'queries/_helper.js', 'imported.js', 'part.j
     })
     refuse(t, fs.promises, 'readFile', { path: join(root, file), error: systemError('EMFILE', 'open') })
     await t.rejects(createFolderReader(join(root, 'queries'))([join(root, 'part.js')]), { code: 'EMFILE' })
+  })
+
+for (const [name, path] of [
+  ['readdir', 'queries/old'],
+  ['readFile', 'queries/old/a.js'],
+])
+  t.test(`the search for skipped definitions fails if ${name} has no descriptor`, async t => {
+    const root = t.testdir({ queries: { old: { 'a.js': 'export default {}' } } })
+    refuse(t, fs.promises, name, { path: join(root, path), error: systemError('EMFILE', name) })
+    await t.rejects(findSkippedDefinitions(root), { code: 'EMFILE' })
   })
 
 t.test('a query that has no descriptor for its upcasters fails with that cause', async t => {

@@ -10,6 +10,7 @@ import { checkDefinition, importPlugin, partsOfImported } from '../../plugin/imp
 import { listPluginFiles, type PluginFile, plainStack } from '../../plugin/plugin-files.ts'
 import { type CodePart, hashBytes } from '../../plugin/plugin-parts.ts'
 import { watchPluginFolder } from '../../plugin/watch-folder.ts'
+import { type Backoff, backoffMs } from '../../time/waiting.ts'
 import { checkUsers, type UsersDefinition } from './define-users.ts'
 
 export type LoadedUsers = { readonly parts: readonly CodePart[] } & (
@@ -21,6 +22,9 @@ export type LoadedUsers = { readonly parts: readonly CodePart[] } & (
       readonly cause?: unknown
     }
 )
+
+/** Each attempt stays in Node's module cache, so a lasting fault must cause few of them. */
+const retryBackoff: Backoff = { backoffMsMin: 1000, backoffMsMax: 300_000 }
 
 const isUsersFile = ({ file }: PluginFile): boolean => basename(file, extname(file)) === 'users'
 
@@ -82,6 +86,9 @@ export function watchUsersFile(init: {
   const { directory, clock, log } = init
   let { loaded } = init
   let loads = 0
+  let attempts = 0
+  /** Zero unless the last load failed because of the machine. */
+  let retryAtMs = 0
   const watch = watchPluginFolder({
     directory,
     clock,
@@ -93,12 +100,19 @@ export function watchUsersFile(init: {
         loaded.parts.every(({ file, hash }) => hashes.get(file) === hash)
       // After a failure, any change may be the fix, such as an imported file that was missing.
       if (isSame && loaded.type === 'loaded') return
-      loads += 1
-      const generation = hashBytes(Buffer.from(JSON.stringify([loads, files, [...hashes]])))
-      loaded = await loadUsersFile(directory, generation)
-      init.onLoad(loaded)
-      // No change of a file announces that the machine has recovered, so the watcher must retry.
-      if (loaded.type === 'failed' && machineFaultNamed(faultOf(loaded.cause))) throw loaded.cause
+      if (!isSame || clock.now() >= retryAtMs) {
+        loads += 1
+        attempts = isSame ? attempts + 1 : 1
+        const generation = hashBytes(Buffer.from(JSON.stringify([loads, files, [...hashes]])))
+        loaded = await loadUsersFile(directory, generation)
+        retryAtMs = 0
+        init.onLoad(loaded)
+      }
+      // No change of a file announces that the machine has recovered, so the watcher must call again.
+      if (loaded.type === 'failed' && machineFaultNamed(faultOf(loaded.cause))) {
+        retryAtMs ||= clock.now() + backoffMs(attempts, retryBackoff)
+        throw loaded.cause
+      }
       // The new version may import other files.
       watch.rescan()
     },

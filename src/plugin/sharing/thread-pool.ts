@@ -40,6 +40,9 @@ export interface PoolStatus {
   readonly alone: readonly LoneFile[]
 }
 
+/** A lack of memory does not count, because a file's leak is its usual cause. */
+const lacksResources = ({ fault }: ErrorText): boolean => fault === 'descriptors' || fault === 'threads'
+
 export class ThreadPool {
   readonly #init: ThreadPoolInit
   /** The threads that have not exited. */
@@ -217,20 +220,23 @@ export class ThreadPool {
     if (culprit !== undefined) {
       const { file } = culprit.code.plugin
       const others = `${counted(tenants.length - 1, 'other file')} of its thread will restart`
-      const text = `threads: ${file} failed on a shared thread: ${error.message}; it runs alone until its code changes, and ${others}`
-      log.warn({ file, stack: error.stack }, text)
+      const until = lacksResources(error) ? 'it has passed a new trial' : 'its code changes'
+      const text = `threads: ${file} failed on a shared thread: ${error.message}; it runs alone until ${until}, and ${others}`
+      log.warn({ file, stack: error.stack, fault: error.fault }, text)
       this.#exclude(culprit, error)
       return
     }
     const files = tenants.map(({ code }) => code.plugin.file)
     const text = `threads: a shared thread failed: ${error.message}; its ${counted(files.length, 'file')} will restart in smaller groups, to find the cause`
-    log.warn({ files, stack: error.stack }, text)
+    log.warn({ files, stack: error.stack, fault: error.fault }, text)
     this.#groupsOf(thread.kind).split(files, running?.code.plugin.file)
   }
 
-  /** Keeps this code off the threads of the pool from now on. */
-  #exclude({ code, loaded }: Tenant, { message }: ErrorText): void {
-    this.#init.verdicts.set(code, loaded?.code ?? code.kept ?? null, { type: 'failed', detail: message })
+  /** Keeps this code off the threads of the pool from now on. After a shortage, it only gets a new trial, whose retries back off. */
+  #exclude({ code, loaded }: Tenant, error: ErrorText): void {
+    const { verdicts } = this.#init
+    if (lacksResources(error)) verdicts.revoke(code)
+    else verdicts.set(code, loaded?.code ?? code.kept ?? null, { type: 'failed', detail: error.message })
     const dissolved = this.#groupsOf(code.name).expel(code.plugin.file)
     for (const thread of this.#threads)
       if (thread.kind === code.name && thread.group !== null && dissolved.has(thread.group)) thread.retire()

@@ -215,29 +215,30 @@ t.test('a file that has failed is run again when the same content returns', asyn
   t.equal(health().fileProblem, null)
 })
 
-t.test(
-  'rules that fail to load for lack of descriptors are retried without a change of their files',
-  async t => {
-    const { save, scan, health, signIn } = await startWatching(t)
-    save('.full', 'yes')
-    save(
-      '_id.mjs',
-      `import fs from 'node:fs'
-    if (fs.readFileSync(import.meta.dirname + '/.full', 'utf8') === 'yes')
-      throw Object.assign(new Error('too many open files'), { code: 'EMFILE', syscall: 'open' })
+t.test('rules that lack descriptors are retried with backoff, although no file changes', async t => {
+  const { directory, save } = await createConfig(t)
+  const machine = { isFull: true, loads: 0 }
+  globalThis.machineOfRules = machine
+  t.teardown(() => delete globalThis.machineOfRules)
+  save(
+    '_id.mjs',
+    `machineOfRules.loads += 1
+    if (machineOfRules.isFull) throw Object.assign(new Error('EMFILE'), { code: 'EMFILE', syscall: 'open' })
     export const id = 'globex'`,
-    )
-    await scan()
-    await scan()
-    await t.rejects(signIn(), { code: 'UNAVAILABLE' })
-    t.match(userRulesCheck.find({ self: 'a', users: health() }), [
-      { fault: 'descriptors', todo: /^raise the limit of open files/ },
-    ])
-    save('.full', 'no')
-    await eventually(() => scan().then(() => health().fileProblem === null), 'the rules have loaded')
-    t.equal((await signIn()).current().rights[0].patterns[1][0], 'globex')
-  },
-)
+  )
+  const loaded = await loadUsers({ users: true, configDirectory: directory })
+  const { clock, health, signIn } = start(t, { directory, loaded })
+  const until = claim => eventually(() => clock.advance(5000).then(claim), String(claim))
+  await until(() => machine.loads >= 11)
+  t.ok(clock.now() >= 511_000, 'nine delays have doubled, starting at one second')
+  await t.rejects(signIn(), { code: 'UNAVAILABLE' })
+  t.match(userRulesCheck.find({ self: 'a', users: health() }), [
+    { fault: 'descriptors', todo: /^raise the limit of open files/ },
+  ])
+  machine.isFull = false
+  await until(() => health().fileProblem === null)
+  t.equal((await signIn()).current().rights[0].patterns[1][0], 'globex')
+})
 
 t.test('the file is loaded only on request, and is recognised by its import of defineUsers', async t => {
   const { directory, save } = await createConfig(t)

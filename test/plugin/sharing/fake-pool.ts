@@ -62,10 +62,10 @@ export class FakeWorker implements PoolWorker {
     this.#activity.switches += 1
   }
 
-  exit(message: string | null, { isOutOfMemory = false } = {}): void {
+  exit(message: string | null, { isOutOfMemory = false, fault = undefined } = {}): void {
     if (!this.isAlive) return
     this.isAlive = false
-    this.#events.onExit(message === null ? null : { message, stack: null }, { isOutOfMemory })
+    this.#events.onExit(message === null ? null : { message, stack: null, fault }, { isOutOfMemory })
   }
 
   #soon(action: () => void): void {

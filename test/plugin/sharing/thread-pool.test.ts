@@ -176,3 +176,17 @@ t.test('proven code that no longer loads is retried alone', async t => {
   t.equal(a.thread.state, 'failed')
   t.equal(workerOf('b'), worker)
 })
+
+for (const fault of ['descriptors', 'threads'])
+  t.test(`a file whose thread lacks ${fault} shares one again after a new trial`, async t => {
+    const { clock, addProven, workerOf, layout, alone } = createFakePool()
+    await addProven('a', 'b')
+    for (const thread of ['shared', 'trial']) {
+      workerOf('a').block('a')
+      workerOf('a').exit('none left', { fault })
+      await clock.advance(1000)
+      t.same(alone(), ['a new'], `after the failure of a ${thread} thread`)
+    }
+    await clock.advance(2 * trialMs)
+    t.same(layout(), ['a b'])
+  })
