@@ -68,6 +68,33 @@ async function visit(t: Test, url: string, listener: string, protocol: Protocol)
   close()
 }
 
+// The visitors need the whole share, so they come first. The lost HTTP/2 connections of a flood keep a varying part of it.
+t.test(
+  'fifty visitors load a page with 100 pictures at once, and lose none',
+  { timeout: 300_000 },
+  async t => {
+    const visitors = Array.from({ length: 50 }, (_, index) =>
+      createVisitor(t, c.web, 'HTTP/2', { localAddress: `127.0.1.${index + 1}` }),
+    )
+    const pictures = visitors.flatMap(({ fetch }) =>
+      Array.from({ length: 100 }, async (_, index) => (await (await fetch(`/${index}.jpg`)).bytes()).length),
+    )
+    const results = await Promise.allSettled(pictures)
+    for (const bound of ['memory', 'files'])
+      for (const reason of ['stalled', 'displaced', 'refused'])
+        t.comment(
+          bound,
+          reason,
+          await metricsAt(c.control)(
+            `glyn_listener_dropped_total{listener="web",bound="${bound}",reason="${reason}"`,
+          ),
+        )
+    t.same(new Set(results.map(({ value, reason }) => value ?? String(reason))), new Set([30_000]))
+    t.ok(c.peakBytes() <= limitBytes, `the peak is ${c.peakBytes()} bytes`)
+    t.same(await leaderships(), settled)
+  },
+)
+
 type Row = [Protocol, string, (flood: ReturnType<typeof createFlood>) => Promise<void>]
 
 for (const [node, listener, isHttp2] of [
@@ -115,27 +142,3 @@ for (const [node, listener, isHttp2] of [
     })
   }
 }
-
-t.test(
-  'fifty visitors load a page with 100 pictures at once, and lose none',
-  { timeout: 300_000 },
-  async t => {
-    const visitors = Array.from({ length: 50 }, (_, index) =>
-      createVisitor(t, c.web, 'HTTP/2', { localAddress: `127.0.1.${index + 1}` }),
-    )
-    const pictures = visitors.flatMap(({ fetch }) =>
-      Array.from({ length: 100 }, async (_, index) => (await (await fetch(`/${index}.jpg`)).bytes()).length),
-    )
-    const results = await Promise.allSettled(pictures)
-    for (const reason of ['stalled', 'displaced', 'refused'])
-      t.comment(
-        reason,
-        await metricsAt(c.control)(
-          `glyn_listener_dropped_total{listener="web",bound="files",reason="${reason}"`,
-        ),
-      )
-    t.same(new Set(results.map(({ value, reason }) => value ?? String(reason))), new Set([30_000]))
-    t.ok(c.peakBytes() <= limitBytes, `the peak is ${c.peakBytes()} bytes`)
-    t.same(await leaderships(), settled)
-  },
-)
