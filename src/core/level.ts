@@ -45,6 +45,9 @@ export const levelForMovedTimers = 8
 /** Earlier releases would move the replicas of a ring back. Only an operator's choice of the ring raises a cluster to this level. */
 export const levelForRing = 9
 
+/** From this level on, leaders stamp their entries, and members close heads for the causal order. */
+export const levelForStamps = 10
+
 /** Returns the error for a member whose release is too old for the cluster's data. */
 export function releaseTooOld(
   who: string,

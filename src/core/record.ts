@@ -19,6 +19,8 @@ export interface CommandRecord {
   readonly firstSequence: number
   /** Milliseconds since 1970 UTC, from the clock of the leader that decided. */
   readonly timeMs: number
+  /** The entry's place in the causal order, in microseconds of the stamp clock. Absent in the history of earlier releases. */
+  readonly stamp?: number | undefined
   /** A flat JSON object of strings as text; `{}` when there is none. */
   readonly metadata: string
   readonly events: readonly RecordedEvent[]
@@ -41,6 +43,8 @@ export interface StoredEvent {
   readonly metadata: string
   readonly commandId: string
   readonly timeMs: number
+  /** See {@link CommandRecord.stamp}. */
+  readonly stamp?: number | undefined
   /** For a decrypted event, the id of the key that encrypts the stored `data`. */
   readonly key?: string
   /**

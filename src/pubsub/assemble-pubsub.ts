@@ -14,6 +14,7 @@ import type { PartitionEngine } from '../replication/partition-engine.ts'
 import type { SharedStore } from '../store/shared-store.ts'
 import type { LocalStore } from '../store/store.ts'
 import type { ReadBudget } from '../time/read-budget.ts'
+import { type ClosedHeads, openHeads } from './closed-heads.ts'
 import { createFeed, type Feed } from './feed.ts'
 import { createMessageInbox, type MessageInbox } from './message-inbox.ts'
 import { createPublisher, type Publisher } from './publisher.ts'
@@ -24,6 +25,7 @@ export interface NodePubsub {
   readonly feed: Feed
   /** The same object as `feed` on a shared store, and otherwise undefined. */
   readonly sharedFeed: SharedFeed | undefined
+  readonly closedHeads: ClosedHeads
   readonly publisher: Publisher
   readonly inbox: MessageInbox
   /** Validates and handles incoming topic messages. */
@@ -111,6 +113,7 @@ export function assemblePubsub(init: {
   return {
     feed,
     sharedFeed,
+    closedHeads: openHeads(feed),
     publisher,
     inbox,
     topicGate: createTopicGate({

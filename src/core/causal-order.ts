@@ -1,0 +1,16 @@
+// The default order of readers, in which causes precede their effects. Each entry has a stamp from its leader's stamp
+// clock, and readers merge the partitions by it (`store/partition-merge.ts`).
+import type { StoredEvent } from './record.ts'
+
+/** Above every time that a `Date` can hold. */
+const unstampedShift = 8_640_000_000_000_001
+
+/**
+ * Returns the number by which an entry is merged. The lower partition wins a tie. Entries without a stamp have negative
+ * keys in the order of their times, so a wrong date in old history cannot displace new history.
+ */
+export const mergeKeyOf = ({ stamp, timeMs }: Pick<StoredEvent, 'stamp' | 'timeMs'>): number =>
+  stamp ?? timeMs - unstampedShift
+
+/** How long a live reader waits for an unavailable partition before it continues without that partition. */
+export const unavailableWaitMs = 2000
