@@ -94,25 +94,39 @@ export const partIn = ({ part }: { readonly part?: number | undefined }): Pick<P
 export const nextPartPosition = ({ sequence, part }: PartPosition): PartPosition =>
   part === undefined ? { sequence: sequence + 1 } : { sequence, part: part + 1 }
 
+/** Adds the stamp, if any, to an object that the caller has just created. A copy would slow down every read. */
+export function withStamp<Target extends object>(
+  target: Target & { stamp?: number | undefined },
+  stamp: number | undefined,
+): Target & Pick<CommandRecord, 'stamp'> {
+  if (stamp !== undefined) target.stamp = stamp
+  return target
+}
+
 /** The rows of a record that was committed at (partition, index). */
 export function toStoredEvents(
   record: CommandRecord,
   position: { readonly partition: number; readonly index: number },
 ): StoredEvent[] {
-  return record.events.map((event, offset) => ({
-    partition: position.partition,
-    index: position.index,
-    offset,
-    aggregateType: record.aggregate.type,
-    aggregateId: record.aggregate.id,
-    sequence: record.firstSequence + offset,
-    type: event.type,
-    version: event.version,
-    data: event.data,
-    metadata: record.metadata,
-    commandId: record.commandId,
-    timeMs: record.timeMs,
-  }))
+  return record.events.map((event, offset) =>
+    withStamp(
+      {
+        partition: position.partition,
+        index: position.index,
+        offset,
+        aggregateType: record.aggregate.type,
+        aggregateId: record.aggregate.id,
+        sequence: record.firstSequence + offset,
+        type: event.type,
+        version: event.version,
+        data: event.data,
+        metadata: record.metadata,
+        commandId: record.commandId,
+        timeMs: record.timeMs,
+      },
+      record.stamp,
+    ),
+  )
 }
 
 /** Identifies a log entry. A shared store that lost entries reuses their indexes, so the hash distinguishes them. */

@@ -1,8 +1,10 @@
 // The deterministic protobuf encoding of a `command` entry's payload, as specified in proto/store/record.proto.
 import { PbfReader, PbfWriter } from 'pbf'
+import { invariant } from '../core/assert.ts'
 import { GlynError, messageOf } from '../core/errors.ts'
-import type { CommandRecord, RecordedEvent } from '../core/record.ts'
+import { type CommandRecord, type RecordedEvent, withStamp } from '../core/record.ts'
 import { pooledBytes } from './pooled-bytes.ts'
+import { fromStampDelta, toStampDelta } from './stamp-delta.ts'
 
 /**
  * Encodes canonically, with fields in order and defaults omitted. The caller owns the bytes. `isWithNext` marks that
@@ -21,6 +23,9 @@ export function encodeRecord(
 }
 
 const withNextField = 8
+/** The field gives the sign of the stamp's difference. Zigzag encoding would double it beyond the safe integers. */
+const stampAfterField = 9
+const stampBeforeField = 10
 
 /**
  * Returns whether a `command` payload was encoded with `isWithNext`. That field comes last, and every other payload
@@ -46,6 +51,11 @@ function encodeToScratch(record: CommandRecord): PbfWriter {
   pbf.writeStringField(3, record.commandId)
   pbf.writeVarintField(4, record.firstSequence)
   pbf.writeVarintField(5, record.timeMs)
+  if (record.stamp !== undefined) {
+    invariant(Number.isSafeInteger(record.stamp) && record.stamp >= 0, 'a stamp is a whole number from 0')
+    const delta = toStampDelta(record.stamp, record.timeMs)
+    pbf.writeVarintField(delta < 0 ? stampBeforeField : stampAfterField, Math.abs(delta))
+  }
   if (record.metadata !== '{}') pbf.writeStringField(6, record.metadata)
   for (const event of record.events) pbf.writeMessage(7, writeEvent, event)
   return pbf
@@ -59,6 +69,7 @@ export function decodeRecord(bytes: Uint8Array): CommandRecord {
     commandId: '',
     firstSequence: 0,
     timeMs: 0,
+    stampDelta: undefined,
     metadata: '{}',
     events: [],
   }
@@ -76,8 +87,25 @@ export function decodeRecord(bytes: Uint8Array): CommandRecord {
       cause,
     })
   }
-  const { type, id, commandId, firstSequence, timeMs, metadata, events } = draft
-  return { aggregate: { type, id }, commandId, firstSequence, timeMs, metadata, events }
+  const { type, id, commandId, firstSequence, timeMs, stampDelta, metadata, events } = draft
+  const stamp = stampDelta === undefined ? undefined : fromStampDelta(stampDelta, timeMs)
+  return withStamp({ aggregate: { type, id }, commandId, firstSequence, timeMs, metadata, events }, stamp)
+}
+
+/** Returns the stamp of a `command` payload. It reads only the first fields, and does not check the record. */
+export function stampIn(payload: Uint8Array): number | undefined {
+  const pbf = new PbfReader(payload)
+  let timeMs = 0
+  while (pbf.pos < pbf.length) {
+    const key = pbf.readVarint()
+    const tag = key >> 3
+    if (tag === stampAfterField) return fromStampDelta(pbf.readVarint(), timeMs)
+    if (tag === stampBeforeField) return fromStampDelta(-pbf.readVarint(), timeMs)
+    if (tag === 7) break
+    if (tag === 5) timeMs = pbf.readVarint()
+    else pbf.skip(key)
+  }
+  return undefined
 }
 
 /** Costs far less than decoding, and does not check the record. */
@@ -105,6 +133,7 @@ interface RecordDraft {
   commandId: string
   firstSequence: number
   timeMs: number
+  stampDelta: number | undefined
   metadata: string
   readonly events: RecordedEvent[]
 }
@@ -131,6 +160,12 @@ function readRecordField(tag: number, draft: RecordDraft, pbf: PbfReader): void 
       break
     case 5:
       draft.timeMs = pbf.readVarint()
+      break
+    case stampAfterField:
+      draft.stampDelta = pbf.readVarint()
+      break
+    case stampBeforeField:
+      draft.stampDelta = -pbf.readVarint()
       break
     case 6:
       draft.metadata = readText(pbf)
