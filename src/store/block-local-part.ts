@@ -4,6 +4,7 @@ import { deflateSync, inflateSync } from 'node:zlib'
 import { cutsAggregate } from '../core/event-order.ts'
 import { isSystemType, processPrefix } from '../core/system-types.ts'
 import { type Block, type CommandLine, eventsAt } from './block.ts'
+import { readStamps, stampsLines } from './block-stamps.ts'
 
 /**
  * Checkpoints of handlers and consumers, unique values and outcomes stay local. Process manager steps and cuts do not,
@@ -26,7 +27,11 @@ export function localPartOf(block: Block): Block | null {
   const kept: Buffer[] = []
   let keptBytes = 0
   let hasOffloaded = false
-  const lines = (JSON.parse(bytes.toString('utf8', 0, block.linesBytes)) as readonly unknown[]).map(line => {
+  const linesText = bytes.toString('utf8', 0, block.linesBytes)
+  const stampAt = readStamps(linesText)
+  const all = JSON.parse(linesText) as unknown[]
+  if (stampAt !== undefined) all.pop()
+  const lines = all.map(line => {
     if (!Array.isArray(line)) return line
     const [type] = line as unknown as CommandLine
     if (!staysLocal(type)) {
@@ -45,7 +50,11 @@ export function localPartOf(block: Block): Block | null {
     ]
   })
   if (!hasOffloaded) return null
-  const beginning = Buffer.from(`[\n${lines.map(line => JSON.stringify(line)).join(',\n')}]`)
+  const stamps = lines.map((line, position) =>
+    Array.isArray(line) ? { timeMs: line[4], stamp: stampAt?.(position, line[4]) } : undefined,
+  )
+  const texts = [...lines.map(line => JSON.stringify(line)), ...stampsLines(stamps)]
+  const beginning = Buffer.from(`[\n${texts.join(',\n')}]`)
   const text = Buffer.concat([beginning, ...kept])
   return { ...block, textBytes: text.length, linesBytes: beginning.length, text: deflateSync(text) }
 }

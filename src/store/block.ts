@@ -4,12 +4,13 @@
 // The text starts with a JSON array with one line per entry, so that `sqlite3` can read it and one entry can be found
 // without parsing the others. The raw data of all events follows, because unescaping JSON strings would take longer
 // than decompression. Hashes are omitted: they do not compress, and can be computed from the entries and the previous
-// hash.
+// hash. Stamps have a line of their own, after those of the entries (`block-stamps.ts`).
 import { isAscii } from 'node:buffer'
 import { deflateSync, inflateSync } from 'node:zlib'
 import type { AggregateKey } from '../core/command.ts'
-import type { CommandRecord, RecordedEvent, StoredEvent } from '../core/record.ts'
+import { type CommandRecord, type RecordedEvent, type StoredEvent, withStamp } from '../core/record.ts'
 import type { Entry, EntryKind, HashEntry } from '../raft/entry.ts'
+import { readStamps, type StampAt, stampsLines, type TimedStamp } from './block-stamps.ts'
 import { decodeRecord, encodeRecord, isWithNext } from './record-codec.ts'
 import { isWithinRun, shortDigestIn, shortDigestOf, withinRun } from './removed-entry.ts'
 
@@ -44,12 +45,15 @@ type OtherLine = { readonly kind: EntryKind; readonly payload: string }
 export const eventsAt = 7
 
 /** Returns the entry's line and appends its events' data to `data`. */
-function lineOf(entry: Entry, data: { text: string; bytes: number }): string {
-  if (entry.kind !== 'command') {
+function lineOf(
+  entry: Entry,
+  record: CommandRecord | undefined,
+  data: { text: string; bytes: number },
+): string {
+  if (record === undefined) {
     const line: OtherLine = { kind: entry.kind, payload: Buffer.from(entry.payload).toString('base64') }
     return JSON.stringify(line)
   }
-  const record = decodeRecord(entry.payload)
   const { aggregate, firstSequence, commandId, timeMs, metadata, events } = record
   const line: CommandLine = [
     aggregate.type,
@@ -84,6 +88,7 @@ function payloadItem(record: CommandRecord, payload: Uint8Array): number | strin
  */
 export function encodeBlock(entries: Iterable<Entry>, charactersMin: number): Block | null {
   const lines: string[] = []
+  const stamps: TimedStamp[] = []
   const terms: (readonly [number, number])[] = []
   const data = { text: '', bytes: 0 }
   let characters = 0
@@ -92,11 +97,13 @@ export function encodeBlock(entries: Iterable<Entry>, charactersMin: number): Bl
     if (terms.at(-1)?.[1] !== entry.term) terms.push([entry.index, entry.term])
     if (before?.kind === 'removed' && entry.kind === 'removed') {
       characters -= lines.pop()?.length ?? 0
-      lines.push(lineOf(withinRun(before), data))
+      lines.push(lineOf(withinRun(before), undefined, data))
       characters += lines.at(-1)?.length ?? 0
     }
     before = entry
-    const line = lineOf(entry, data)
+    const record = entry.kind === 'command' ? decodeRecord(entry.payload) : undefined
+    const line = lineOf(entry, record, data)
+    stamps.push(record)
     lines.push(line)
     characters += line.length
     const isWithAnother = entry.kind === 'command' ? isWithNext(entry.payload) : isWithinRun(entry)
@@ -105,7 +112,7 @@ export function encodeBlock(entries: Iterable<Entry>, charactersMin: number): Bl
   return before === undefined || charactersMin < Number.POSITIVE_INFINITY ? null : toBlock(before.index)
 
   function toBlock(lastIndex: number): Block {
-    const beginning = `[\n${lines.join(',\n')}]`
+    const beginning = `[\n${[...lines, ...stampsLines(stamps)].join(',\n')}]`
     const text = Buffer.from(beginning + data.text)
     return {
       firstIndex: terms[0]?.[0] ?? lastIndex,
@@ -113,7 +120,8 @@ export function encodeBlock(entries: Iterable<Entry>, charactersMin: number): Bl
       terms,
       textBytes: text.length,
       linesBytes: text.length - data.bytes,
-      text: deflateSync(text),
+      // With less memory, zlib renews its code tables more often, so the lines and the data each get their own.
+      text: deflateSync(text, { memLevel: 5 }),
     }
   }
 }
@@ -156,12 +164,14 @@ export function openBlock(block: Block): OpenBlock {
   const encoding = isAscii(data) ? 'latin1' : 'utf8'
   const dataOf: DataOf = ([, , at, length]) => data.toString(encoding, at, at + length)
   const count = lastIndex - firstIndex + 1
+  const stampAt = readStamps(text)
   let parsed: readonly (CommandLine | OtherLine)[] | undefined
   let entries: readonly Entry[] | undefined
 
   function all(): readonly (CommandLine | OtherLine)[] {
     if (parsed !== undefined) return parsed
     const lines = JSON.parse(text) as (CommandLine | OtherLine)[]
+    if (stampAt !== undefined) lines.pop()
     if (lines.length !== count) throw new Error(`it holds ${lines.length} entries, not ${count}`)
     parsed = lines
     return lines
@@ -186,7 +196,12 @@ export function openBlock(block: Block): OpenBlock {
       for (let position = from; position < end; position += 1) {
         const line = lines[position]
         if (Array.isArray(line))
-          addEvents(events, line, { partition, index: firstIndex + position, dataOf: views })
+          addEvents(events, line, {
+            partition,
+            index: firstIndex + position,
+            dataOf: views,
+            stamp: stampAt?.(position, line[4]),
+          })
       }
       return events
     },
@@ -202,7 +217,12 @@ export function openBlock(block: Block): OpenBlock {
         }
         const end = text.indexOf('\n', at + 1)
         const line = JSON.parse(text.slice(at + 1, end === -1 ? -1 : end - 1)) as CommandLine
-        addEvents(events, line, { partition, index: firstIndex + position, dataOf })
+        addEvents(events, line, {
+          partition,
+          index: firstIndex + position,
+          dataOf,
+          stamp: stampAt?.(position, line[4]),
+        })
       }
       return events
     },
@@ -211,7 +231,7 @@ export function openBlock(block: Block): OpenBlock {
     memories: () =>
       all().flatMap(line => (!Array.isArray(line) && line.kind === 'removed' ? [bytesOf(line.payload)] : [])),
     entries(previousHash, hashEntry) {
-      entries ??= toEntries(block, all(), { previousHash, hashEntry, dataOf })
+      entries ??= toEntries(block, all(), { previousHash, hashEntry, dataOf, stampAt })
       return entries
     },
   }
@@ -227,13 +247,14 @@ function addEvents(
     partition,
     index,
     dataOf,
-  }: { readonly partition: number; readonly index: number; readonly dataOf: DataOf },
+    stamp,
+  }: Pick<StoredEvent, 'partition' | 'index' | 'stamp'> & { readonly dataOf: DataOf },
 ): void {
   const [aggregateType, aggregateId, firstSequence, commandId, timeMs, metadata] = line
   for (let position = eventsAt; position < line.length; position += 1) {
     const item = line[position] as EventItem
     const offset = position - eventsAt
-    events.push({
+    const event = {
       partition,
       index,
       offset,
@@ -246,7 +267,8 @@ function addEvents(
       metadata,
       commandId,
       timeMs,
-    })
+    }
+    events.push(withStamp(event, stamp))
   }
 }
 
@@ -268,6 +290,7 @@ function toEntries(
     readonly previousHash: Uint8Array
     readonly hashEntry: HashEntry
     readonly dataOf: DataOf
+    readonly stampAt: StampAt | undefined
   },
 ): readonly Entry[] {
   let hash = chain.previousHash
@@ -279,19 +302,20 @@ function toEntries(
       index,
       term: terms[termAt]?.[1] ?? 0,
       kind: Array.isArray(line) ? ('command' as const) : line.kind,
-      payload: payloadOf(line, chain.dataOf),
+      payload: Array.isArray(line)
+        ? payloadOf(line, chain.dataOf, chain.stampAt?.(position, line[4]))
+        : bytesOf(line.payload),
     }
     hash = chain.hashEntry(hash, draft)
     return { ...draft, hash }
   })
 }
 
-function payloadOf(line: CommandLine | OtherLine, dataOf: DataOf): Uint8Array {
-  if (!Array.isArray(line)) return bytesOf(line.payload)
+function payloadOf(line: CommandLine, dataOf: DataOf, stamp: number | undefined): Uint8Array {
   const payload = line[6]
   return typeof payload === 'string'
     ? bytesOf(payload)
-    : encodeRecord(recordOf(line, dataOf), { isWithNext: payload === 1 })
+    : encodeRecord(withStamp(recordOf(line, dataOf), stamp), { isWithNext: payload === 1 })
 }
 
 const bytesOf = (base64: string): Uint8Array => Uint8Array.from(Buffer.from(base64, 'base64'))

@@ -19,6 +19,9 @@ export const storageIdIsReserved = `setting: ${storageIdSetting} is the store's 
 /** The setting that holds the last cluster level known to this node. See `core/level.ts`. */
 export const levelSetting = 'level'
 
+/** The setting in which a store keeps `highestStamp`. */
+export const highestStampSetting = 'highest_stamp'
+
 /** The setting that holds the last known location of the cluster's archive. */
 export const archiveSetting = 'archive'
 

@@ -15,6 +15,7 @@ export function closableStore(store: LocalStore): LocalStore {
     takeBlocks: 'rejects',
     takeEntries: 'rejects',
     removeEvents: 'rejects',
+    highestStamp: 'throws',
     countRemoved: 'throws',
     fetch: 'rejects',
     prefetch: 'passes',

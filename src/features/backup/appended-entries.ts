@@ -43,7 +43,7 @@ const gapSequenceMax = 2 ** 40
  * already deleted.
  */
 export function tombstonePayload(
-  store: Pick<LocalStore, 'readAggregate'>,
+  store: Pick<LocalStore, 'readAggregate' | 'highestStamp'>,
   aggregate: AggregateKey,
   {
     partition,
@@ -92,6 +92,8 @@ export function tombstonePayload(
     commandId: `${removeIdPrefix}${through}`,
     firstSequence: through + 1,
     timeMs,
+    // Readers must see the deletion after the whole restored history.
+    stamp: store.highestStamp() === 0 ? undefined : store.highestStamp() + 1,
     metadata: '{}',
     events: [removedEvent({ through })],
   })

@@ -5,6 +5,7 @@ import { invariant } from '../../core/assert.ts'
 import type { AggregateKey } from '../../core/command.ts'
 import { GlynError } from '../../core/errors.ts'
 import { isOfAggregate, passesStored } from '../../core/event-filter.ts'
+import { levelForStamps } from '../../core/level.ts'
 import { controllerPartition } from '../../core/partition-of.ts'
 import { type CommandRecord, type StoredEvent, toStoredEvents } from '../../core/record.ts'
 import { removedEventType } from '../../core/system-types.ts'
@@ -13,7 +14,14 @@ import { type Entry, genesisHash, isKnownHash } from '../../raft/entry.ts'
 import { entryBytes } from '../../raft/entry-bytes.ts'
 import type { HardState, LogReader } from '../../raft/raft.ts'
 import { type Block, checkBlock, encodeBlock } from '../block.ts'
-import { checkWrite, emptyHardState, storageIdIsReserved, storageIdSetting } from '../check-write.ts'
+import {
+  checkWrite,
+  emptyHardState,
+  highestStampSetting,
+  levelSetting,
+  storageIdIsReserved,
+  storageIdSetting,
+} from '../check-write.ts'
 import { closableStore } from '../closable-stores.ts'
 import { hashEntry } from '../hash-entry.ts'
 import { byBytes, byKey } from '../key-order.ts'
@@ -97,9 +105,14 @@ export function createMemoryStore(options: MemoryStoreOptions = {}): LocalStore 
     }
     for (const [name, value] of Object.entries(batch.settings)) {
       if (value === null) settings.delete(name)
+      else if (name === levelSetting) raise(name, Number(value))
       else settings.set(name, value)
     }
     statistics.commits += 1
+  }
+
+  function raise(setting: string, value: number): void {
+    if (value > Number(settings.get(setting) ?? 0)) settings.set(setting, String(value))
   }
 
   /** Validates the whole batch before anything changes. */
@@ -236,6 +249,9 @@ export function createMemoryStore(options: MemoryStoreOptions = {}): LocalStore 
     kinds.count(toStoredEvents(record, location).filter(isLeft), 1)
     if (!stream.commands.has(record.commandId)) stream.commands.set(record.commandId, location.index)
     statistics.events += record.events.length
+    if (record.stamp === undefined) return
+    raise(highestStampSetting, record.stamp)
+    raise(levelSetting, levelForStamps)
   }
 
   function forget(partition: number, { entry, record }: Row): void {
@@ -420,6 +436,7 @@ export function createMemoryStore(options: MemoryStoreOptions = {}): LocalStore 
       return listed
     },
     eventKinds: () => kinds.list(),
+    highestStamp: () => Number(settings.get(highestStampSetting) ?? 0),
     countRemoved: type => [...removals.keys()].filter(key => key.startsWith(keyOf({ type, id: '' }))).length,
     snapshots: ({ type, after, limit }) =>
       [...snapshots.values()]

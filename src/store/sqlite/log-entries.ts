@@ -3,6 +3,7 @@ import { GlynError } from '../../core/errors.ts'
 import type { Entry, EntryKind } from '../../raft/entry.ts'
 import { entryBytes } from '../../raft/entry-bytes.ts'
 import { encodeRecord } from '../record-codec.ts'
+import { isPackedWithNext, type PayloadColumn, payloadColumn, stampInColumn } from './row-stamps.ts'
 
 export interface EntryRow {
   readonly idx: number
@@ -19,16 +20,21 @@ export interface EntryRow {
   readonly command_id: string | null
   readonly time_ms: number | null
   readonly hash: Buffer | null
-  readonly payload: Buffer | null
+  readonly payload: PayloadColumn
 }
+
+const plainColumns =
+  'idx, offset, term, kind, aggregate_type, aggregate_id, sequence, event_type, event_version, data, metadata, ' +
+  'command_id, time_ms'
+
+/** The columns of {@link EntryRow}. */
+export const entryColumns = `${plainColumns}, hash, ${payloadColumn} as payload`
 
 /**
  * The columns of {@link RawEntryRow}. The driver takes twice as long to build an object as an array, and a Buffer of its
  * own for each hash costs more than decoding its hexadecimal text.
  */
-export const rawEntryColumns =
-  'idx, offset, term, kind, aggregate_type, aggregate_id, sequence, event_type, event_version, data, metadata, ' +
-  'command_id, time_ms, hex(hash), payload'
+export const rawEntryColumns = `${plainColumns}, hex(hash), ${payloadColumn}`
 
 export type RawEntryRow = [
   idx: number,
@@ -45,7 +51,7 @@ export type RawEntryRow = [
   commandId: string | null,
   timeMs: number | null,
   hash: string,
-  payload: Buffer | null,
+  payload: PayloadColumn,
 ]
 
 export const toEntryRow = (raw: RawEntryRow): EntryRow => ({
@@ -118,24 +124,27 @@ function toEntry(rows: readonly EntryRow[], source: LogSource): Entry {
 
 function payloadOf(rows: readonly EntryRow[], { location, partition }: LogSource): Uint8Array {
   const [first] = rows
-  if (first === undefined || first.kind !== 'command') return plainBytes(first?.payload ?? noBytes)
-  if (first.payload !== null) return plainBytes(first.payload)
+  const payload = first?.payload ?? null
+  if (payload !== null && typeof payload !== 'string') return plainBytes(payload)
+  if (first?.kind !== 'command') return noBytes
   const { aggregate_type: type, aggregate_id: id, command_id, sequence, time_ms, metadata } = first
   if (type === null || id === null || command_id === null || sequence === null || metadata === null) {
     throw corrupt(location, `partition ${partition}, index ${first.idx}: a command without its columns`)
   }
-  return encodeRecord({
+  const record = {
     aggregate: { type, id },
     commandId: command_id,
     firstSequence: sequence,
     timeMs: time_ms ?? 0,
+    stamp: stampInColumn(payload, time_ms ?? 0),
     metadata,
     events: rows.map(row => ({
       type: row.event_type ?? '',
       version: row.event_version ?? 1,
       data: row.data ?? '',
     })),
-  })
+  }
+  return encodeRecord(record, { isWithNext: payload !== null && isPackedWithNext(payload) })
 }
 
 export const corrupt = (location: string, message: string): GlynError =>

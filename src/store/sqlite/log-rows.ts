@@ -2,9 +2,9 @@
 import type { Database } from 'better-sqlite3'
 import type { CommandRecord } from '../../core/record.ts'
 import type { Entry } from '../../raft/entry.ts'
-import { isEncodingOf } from '../record-codec.ts'
 import { shortDigestIn } from '../removed-entry.ts'
 import { checkRowIdRange, rowId } from './row-id.ts'
+import { toPayloadColumns } from './row-stamps.ts'
 import { rowColumnNames } from './sqlite-schema.ts'
 
 /** `record` is the entry's decoded payload, or null if it is no command. Must be called in a transaction. */
@@ -27,7 +27,7 @@ export function prepareLogRows(database: Database): InsertLogRows {
       return
     }
     const { aggregate, commandId, firstSequence, metadata, timeMs, events } = record
-    const ownPayload = isEncodingOf(record, payload) ? null : payload
+    const [ofFirst, ofOthers] = toPayloadColumns(record, payload)
     for (const [offset, { type, version, data }] of events.entries()) {
       insertEvent.run(
         partition,
@@ -47,7 +47,7 @@ export function prepareLogRows(database: Database): InsertLogRows {
         commandId,
         timeMs,
         offset === 0 ? hash : null,
-        offset === 0 ? ownPayload : null,
+        offset === 0 ? ofFirst : ofOthers,
       )
     }
   }

@@ -12,11 +12,10 @@ import { hashEntry } from '../hash-entry.ts'
 import type { BlockReader } from './block-reader.ts'
 import { showBlocks } from './block-tables.ts'
 import type { BlockWriter, CheckedBlock } from './block-writer.ts'
-import { corrupt, type EntryRow, entriesOfRows } from './log-entries.ts'
+import { corrupt, type EntryRow, entriesOfRows, entryColumns } from './log-entries.ts'
 import type { Removals } from './removals.ts'
 import { rowsBetween } from './row-id.ts'
 import { sqliteCodeOf } from './sqlite-errors.ts'
-import { rowColumnNames } from './sqlite-schema.ts'
 import { type LockWaiting, prepareTransaction, unsynced } from './write-transaction.ts'
 import type { WrittenPartition } from './written-partition.ts'
 
@@ -83,7 +82,7 @@ export function createPacker(components: {
   const { database, partitions, reader, writer, removals, isAllowed, endOf, onFault } = components
   const { newestEvents = newestEventsDefault, charactersMin = blockCharactersDefault } = components.options
   const readRows = database.prepare<[number, number, number, number], EntryRow>(
-    `select ${rowColumnNames} from log where ${rowsBetween} order by id`,
+    `select ${entryColumns} from log where ${rowsBetween} order by id`,
   )
   const readFirstTime = database
     .prepare<[number, number, number, number], number>(

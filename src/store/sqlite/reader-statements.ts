@@ -2,10 +2,9 @@
 import type { Database, Statement } from 'better-sqlite3'
 import type { AggregateKey } from '../../core/command.ts'
 import type { Snapshot } from '../store.ts'
-import { type EntryRow, type RawEntryRow, rawEntryColumns } from './log-entries.ts'
+import { type EntryRow, entryColumns, type RawEntryRow, rawEntryColumns } from './log-entries.ts'
 import { rowsBetween } from './row-id.ts'
 import { type EventRow, eventColumns } from './sqlite-log-reader.ts'
-import { rowColumnNames } from './sqlite-schema.ts'
 
 /** This type is explicit so that declaration files can refer to it. */
 export interface ReaderStatements {
@@ -38,6 +37,7 @@ export interface ReaderStatements {
   readonly readTailAggregates: Statement<[{ readonly type: string | null }], AggregateRow>
   readonly readSnapshot: Statement<[string, string], Omit<Snapshot, 'aggregate'>>
   readonly readSnapshots: Statement<[string, string, number], AggregateKey & Omit<Snapshot, 'aggregate'>>
+  readonly readSetting: Statement<[string], string>
   readonly readSettings: Statement<[string], { readonly name: string; readonly value: string }>
   readonly readCounts: Statement<[], { readonly events: number; readonly entries: number }>
   readonly readBytes: Statement<[], { readonly bytes: number; readonly freeBytes: number }>
@@ -98,7 +98,7 @@ export function prepareReaderStatements(database: Database): ReaderStatements {
     readEntries: database
       .prepare<unknown[], RawEntryRow>(`select ${rawEntryColumns} from log where ${rowsBetween} order by id`)
       .raw() as Statement<[number, number, number, number], RawEntryRow>,
-    readTailEntry: database.prepare<[number], EntryRow>(`select ${rowColumnNames} from tail where id = ?`),
+    readTailEntry: database.prepare<[number], EntryRow>(`select ${entryColumns} from tail where id = ?`),
     readAggregate: events(
       `select ${eventColumns} from log indexed by log_by_aggregate
        where aggregate_type = ? and aggregate_id = ? and sequence >= ? and partition = ? and idx <= ?
@@ -146,6 +146,7 @@ export function prepareReaderStatements(database: Database): ReaderStatements {
          time_ms as timeMs
        from snapshots where (aggregate_type, aggregate_id) > (?, ?) order by aggregate_type, aggregate_id limit ?`,
     ),
+    readSetting: one<[string], string>('select value from settings where name = ?'),
     readSettings: database.prepare<[string], { readonly name: string; readonly value: string }>(
       'select name, value from settings where name <> ? order by name',
     ),

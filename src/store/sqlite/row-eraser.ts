@@ -7,12 +7,11 @@ import type { AggregateKey } from '../../core/command.ts'
 import type { Position } from '../../core/position.ts'
 import type { Entry } from '../../raft/entry.ts'
 import { shortDigestIn } from '../removed-entry.ts'
-import { type EntryRow, entriesOfRows } from './log-entries.ts'
+import { type EntryRow, entriesOfRows, entryColumns } from './log-entries.ts'
 import { hasRoom, isDamage } from './packer.ts'
 import type { Removals } from './removals.ts'
 import { rowId, rowsBetween } from './row-id.ts'
 import { plannedOnce } from './sqlite-connection.ts'
-import { rowColumnNames } from './sqlite-schema.ts'
 import type { TailFold } from './tail-fold.ts'
 import { type LockWaiting, prepareTransaction, unsynced } from './write-transaction.ts'
 import type { WrittenPartition } from './written-partition.ts'
@@ -60,7 +59,7 @@ export function createRowEraser(components: {
     ),
   )
   const readRows = database.prepare<[number, number, number, number], EntryRow>(
-    `select ${rowColumnNames} from log where ${rowsBetween} order by id`,
+    `select ${entryColumns} from log where ${rowsBetween} order by id`,
   )
   // A deletion makes SQLite merge pages, which can leave copies of the neighbouring rows in unused space despite `secure_delete`.
   // An update does not. So all rows of a step are overwritten in place before any of them is deleted.

@@ -2,13 +2,14 @@
 import type { Database, Statement } from 'better-sqlite3'
 import { GlynError } from '../../core/errors.ts'
 import { type EventFilter, passesStored } from '../../core/event-filter.ts'
-import type { StoredEvent } from '../../core/record.ts'
+import { type StoredEvent, withStamp } from '../../core/record.ts'
 import { staysLocal } from '../block-local-part.ts'
 import type { EventPage } from '../event-page.ts'
 import { type BlockReader, createBlockReader } from './block-reader.ts'
 import { uncountedKind } from './event-kinds.ts'
 import { type Removals, readRemovals } from './removals.ts'
 import { boundedIndex, rowIndexMax, rowOffsetMax, rowsBetween } from './row-id.ts'
+import { type PayloadColumn, payloadColumn, stampInColumn } from './row-stamps.ts'
 import { openReadConnection, readTransaction } from './sqlite-connection.ts'
 import { toStoreError, unlessCorrupt } from './sqlite-errors.ts'
 import { applicationId, formatsOf, migrations, readLevel } from './sqlite-schema.ts'
@@ -288,28 +289,35 @@ export type EventRow = [
   metadata: string,
   commandId: string,
   timeMs: number,
+  payload: PayloadColumn,
 ]
 
 /** The columns in the order of {@link EventRow}. */
 export const eventColumns =
-  'idx, offset, aggregate_type, aggregate_id, sequence, event_type, event_version, data, metadata, command_id, time_ms'
+  'idx, offset, aggregate_type, aggregate_id, sequence, event_type, event_version, data, metadata, command_id, ' +
+  `time_ms, ${payloadColumn}`
 
 /** The index of the sequence in an {@link EventRow}. */
 export const sequenceColumn = 4
 
 export function toEvents(partition: number, rows: readonly EventRow[]): StoredEvent[] {
-  return rows.map(row => ({
-    partition,
-    index: row[0],
-    offset: row[1],
-    aggregateType: row[2],
-    aggregateId: row[3],
-    sequence: row[4],
-    type: row[5],
-    version: row[6],
-    data: row[7],
-    metadata: row[8],
-    commandId: row[9],
-    timeMs: row[10],
-  }))
+  return rows.map(row =>
+    withStamp(
+      {
+        partition,
+        index: row[0],
+        offset: row[1],
+        aggregateType: row[2],
+        aggregateId: row[3],
+        sequence: row[4],
+        type: row[5],
+        version: row[6],
+        data: row[7],
+        metadata: row[8],
+        commandId: row[9],
+        timeMs: row[10],
+      },
+      stampInColumn(row[11], row[10]),
+    ),
+  )
 }

@@ -8,7 +8,7 @@ import { removedEventType } from '../../core/system-types.ts'
 import { type ConfigurationEntry, decodeConfiguration } from '../../raft/configuration.ts'
 import { type Entry, isKnownHash } from '../../raft/entry.ts'
 import type { LogReader } from '../../raft/raft.ts'
-import { storageIdSetting } from '../check-write.ts'
+import { highestStampSetting, storageIdSetting } from '../check-write.ts'
 import { wholeEntries } from '../event-page.ts'
 import { byKey } from '../key-order.ts'
 import { shortDigestIn, shortDigestOf } from '../removed-entry.ts'
@@ -44,6 +44,7 @@ export type SqliteReader = Pick<
   | 'settings'
   | 'aggregates'
   | 'eventKinds'
+  | 'highestStamp'
   | 'countRemoved'
   | 'snapshots'
 > &
@@ -444,6 +445,7 @@ export function createSqliteReader(
     }),
     aggregates,
     eventKinds: prepareEventKinds(database, onDamage),
+    highestStamp: () => Number(statements.readSetting.get(highestStampSetting) ?? 0),
     countRemoved: removals.count,
     snapshots({ type, after, limit }) {
       const rows =

@@ -24,7 +24,7 @@ export const applicationId = 0x676c796e
 /**
  * There is one row per event, and one for each entry without events. An entry's first row (offset 0) has its hash.
  * `payload` holds the bytes of a noop or config entry. For a command, it is set only if encoding the columns would give
- * different bytes, for example because of a field from a newer version.
+ * different bytes, for example because of a field from a newer version, or if it has a stamp (`row-stamps.ts`).
  */
 const firstFormat = `
 create table settings (

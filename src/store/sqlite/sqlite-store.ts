@@ -165,6 +165,7 @@ function createStore(components: {
     problems: () => [...writer.problems(), ...[...damage].map(text => ({ text, stopsWrites: false }))],
     aggregates: filter => read(() => reader.aggregates(filter)),
     eventKinds: () => read(() => reader.eventKinds()),
+    highestStamp: () => read(() => reader.highestStamp()),
     countRemoved: type => read(() => reader.countRemoved(type)),
     snapshots: filter => read(() => reader.snapshots(filter)),
     close() {

@@ -7,7 +7,7 @@ import { GlynError } from '../../core/errors.ts'
 import { HistoryOffloaded } from '../../core/history-offloaded.ts'
 import type { Entry } from '../../raft/entry.ts'
 import { checkWrite, levelSetting, storageIdIsReserved, storageIdSetting } from '../check-write.ts'
-import { decodeRecord, isEncodingOf } from '../record-codec.ts'
+import { decodeRecord } from '../record-codec.ts'
 import { shortDigestIn } from '../removed-entry.ts'
 import type { PartitionWrite, WriteMode } from '../store.ts'
 import { archivedBlocksTables, readArchivedBlocks, writeArchivedBlocks } from './archived-blocks.ts'
@@ -26,6 +26,7 @@ import { readRemovals } from './removals.ts'
 import { createRepairingWriter, type PlainWriter } from './repairing-writer.ts'
 import { createRowEraser } from './row-eraser.ts'
 import { checkRowIdRange, rowIndexMax } from './row-id.ts'
+import { prepareNoteStamps, toPayloadColumns } from './row-stamps.ts'
 import { syncCommits } from './sqlite-connection.ts'
 import { keepOlderReleasesOut, migrate, migrations, readLevel } from './sqlite-schema.ts'
 import { createTailFold } from './tail-fold.ts'
@@ -128,6 +129,9 @@ function createWriter(
   const changed = new Map<number, WrittenPartition>()
   /** The time at which the last transaction had only its commit left to do. */
   let writtenAtMs = 0
+  /** The stamps that the current transaction has added to the tail. */
+  const stamps: { readonly stamp: number | undefined }[] = []
+  const noteStamps = prepareNoteStamps(database)
   const lastSequences = createLastSequences(database)
   const removals = readRemovals(database)
   const kinds = createKindsOfLog(database)
@@ -312,7 +316,8 @@ function createWriter(
     const { aggregate, commandId, firstSequence, metadata, timeMs, events } = record
     checkRowIdRange({ partition, index, rows: events.length })
     lastSequences.take(record, { partition, index })
-    const isCanonical = isEncodingOf(record, payload)
+    const [ofFirst, ofOthers] = toPayloadColumns(record, payload)
+    stamps.push({ stamp: record.stamp })
     for (let offset = 0; offset < events.length; offset += 1) {
       const event = events[offset]
       if (event === undefined) continue
@@ -333,7 +338,7 @@ function createWriter(
         commandId,
         timeMs,
         offset === 0 ? hash : null,
-        offset === 0 && !isCanonical ? payload : null,
+        offset === 0 ? ofFirst : ofOthers,
         commit,
       )
     }
@@ -351,6 +356,7 @@ function createWriter(
     for (const write of group.writes) applyWrite(write)
     for (const [partition, written] of changed) writePartition(partition, written)
     changed.clear()
+    noteStamps(stamps.splice(0))
     for (const snapshot of group.snapshots) {
       const { aggregate, sequence, partition, index, state, definition, timeMs } = snapshot
       statements.writeSnapshot.run(
@@ -366,6 +372,8 @@ function createWriter(
     }
     for (const [name, value] of group.settings) {
       invariant(name !== storageIdSetting, storageIdIsReserved)
+      // A stamp may have raised the level while this write was waiting.
+      if (name === levelSetting && value !== null && Number(value) < readLevel(database, path)) continue
       if (value === null) statements.removeSetting.run(name)
       else statements.writeSetting.run(name, value)
       if (name === levelSetting) keepOlderReleasesOut(database, Number(value))

@@ -12,6 +12,7 @@ import { showBlocks } from './block-tables.ts'
 import type { BlockWriter, CheckedBlock } from './block-writer.ts'
 import type { KindsOfLog } from './event-kinds.ts'
 import { rowId } from './row-id.ts'
+import { prepareNoteStamps } from './row-stamps.ts'
 import { type LockWaiting, prepareTransaction } from './write-transaction.ts'
 import { newPartition, type WrittenPartition } from './written-partition.ts'
 
@@ -40,6 +41,7 @@ export function createTakeBlocks(components: {
   readonly foldAll: (written: WrittenPartition) => void
 }): TakeBlocks {
   const { database, partitions, reader, writer, kinds } = components
+  const noteStamps = prepareNoteStamps(database)
   const readHash = database
     .prepare<[number, number], Buffer | null>(`select hash from log where id = ${rowId('?', '?', '0')}`)
     .pluck() as Statement<[number, number], Buffer | null>
@@ -114,6 +116,7 @@ export function createTakeBlocks(components: {
           const before = reader.lastIndex(partition)
           if (written.lastIndex > before) components.truncate(partition, written, before + 1)
           writer.addBlock(block)
+          noteStamps(block.events)
           kinds.added(partition, block.events)
           written.lastIndex = lastIndex
           written.foldedIndex = written.lastIndex

@@ -9,6 +9,7 @@ import type { BlockReader } from './block-reader.ts'
 import type { KindsOfLog } from './event-kinds.ts'
 import { prepareLogRows } from './log-rows.ts'
 import { rowId } from './row-id.ts'
+import { prepareNoteStamps } from './row-stamps.ts'
 import { type LockWaiting, prepareTransaction } from './write-transaction.ts'
 import { newPartition, type WrittenPartition } from './written-partition.ts'
 
@@ -32,6 +33,7 @@ export function createAppendToLog(components: {
   readonly clearTail: (partition: number) => void
 }): AppendToLog {
   const insertRows = prepareLogRows(components.database)
+  const noteStamps = prepareNoteStamps(components.database)
   return (partition, written, { entries, records }) => {
     invariant(written.tail.length === 0, 'entries bypass the tail while it has earlier ones')
     // Readers assume that a partition's rows in the tail are its newest, even those that are already folded.
@@ -41,6 +43,7 @@ export function createAppendToLog(components: {
       insertRows(partition, entry, record)
       written.foldedEvents += record?.events.length ?? 0
     }
+    noteStamps(records)
     const through = written.lastIndex + entries.length
     components.kinds.folded(partition, { after: written.lastIndex, through })
     written.lastIndex = through
