@@ -1,13 +1,12 @@
 // The global order of events across partitions. It is derived from the logs alone, so it is the same on every node and
 // in every rebuild.
 //
-// The leader of partition 1 writes the commit indexes that it knows of all partitions to its log. Such a record is an
-// ordering barrier, called a cut as in Scalog, which orders its shards the same way. An event belongs to the first cut
-// that covers its index. A cut covers other partitions through the indexes it lists, and partition 1 through its own
-// entry. Events are ordered by cut, partition and index, with partition 1 last.
+// The leader of partition 1 writes to its log how far all partitions have progressed. Such a record is an ordering
+// barrier, called a cut as in Scalog, which orders its shards the same way. A cut is a list of stages, and an event
+// belongs to the first stage that covers its index. Within a stage, events are in the causal order (`causal-order.ts`).
 //
-// No event can arrive late, because a cut lists only committed entries, and commits are permanent. No clock is
-// involved. A cut from a leader with stale knowledge covers nothing new and has no effect.
+// No event can arrive late, because a cut lists only committed entries, and commits are permanent. A cut from a leader
+// with stale knowledge covers nothing new and has no effect.
 import type { AnyAggregate } from './aggregate.ts'
 import type { AggregateKey, Command } from './command.ts'
 import type { DomainEvent } from './event.ts'
@@ -25,16 +24,27 @@ export const cutsPartition = 1
 /** The last index of a partition that a cut covers. */
 export type Reach = readonly [partition: number, index: number]
 
-/** Readers process the unread entries of each reach in turn, and then partition 1 up to the cut's own entry. */
+/**
+ * Partitions whose unread entries are merged. If there are several, the merge keys never fall within any of them, so
+ * neither a filter nor the removal of events can change the order of the rest.
+ */
+export type Stage = readonly Reach[]
+
 export interface Cut {
-  /** The index of the cut's entry in partition 1. */
+  /** The index of the cut's entry in partition 1. No stage goes beyond it. */
   readonly index: number
   readonly reaches: readonly Reach[]
+  readonly stages: readonly Stage[]
 }
 
-interface CutData {
-  readonly reaches: readonly Reach[]
-  /** Present in every {@link markEvery}th cut: the combined reach of all earlier cuts, except in partition 1. */
+export type CutContent =
+  /** From `levelForStamps` on. `end` is how far this cut and the earlier ones cover partition 1. */
+  | { readonly stages: readonly Stage[]; readonly end: number }
+  /** Below that level, each reach is a stage of its own, and partition 1 follows up to the cut's entry. */
+  | { readonly reaches: readonly Reach[] }
+
+type CutData = CutContent & {
+  /** Present in every {@link markEvery}th cut: the combined reach that all earlier cuts have listed. */
   readonly before?: readonly Reach[]
 }
 
@@ -44,9 +54,9 @@ interface CutData {
  */
 export const markEvery = 50
 
-interface CutsState {
+export interface CutsState {
   readonly count: number
-  /** The highest covered index, by partition. */
+  /** The highest listed index, by partition. */
   readonly reached: Readonly<Record<string, number>>
 }
 
@@ -59,24 +69,42 @@ export const cutsAggregate: AnyAggregate = {
   emptyState: { count: 0, reached: {} },
   // Snapshots spare a new leader of partition 1 from reading the whole list.
   snapshotEvery: 1000,
-  handle({ count, reached }: CutsState, { data }: Command<'Cut', CutData>) {
-    // A new leader may repeat what earlier leaders recorded.
-    const reaches = data.reaches.filter(([partition, index]) => index > (reached[partition] ?? 0))
-    const before = Object.entries(reached).map(([partition, index]): Reach => [Number(partition), index])
-    return { type: 'Cut', data: (count + 1) % markEvery === 0 ? { reaches, before } : { reaches } }
+  handle({ count, reached }: CutsState, { data }: Command<'Cut', CutContent>) {
+    // A writer may repeat what an earlier leader, or a cut with an unknown outcome, has recorded.
+    const isNew = ([partition, index]: Reach): boolean => index > (reached[partition] ?? 0)
+    const content =
+      'stages' in data
+        ? { ...data, stages: data.stages.map(stage => stage.filter(isNew)) }
+        : { reaches: data.reaches.filter(isNew) }
+    const isMarked = (count + 1) % markEvery === 0
+    return { type: 'Cut', data: isMarked ? { ...content, before: toReaches(reached) } : content }
   },
   apply: ({ count, reached }: CutsState, { data }: DomainEvent<'Cut', CutData>): CutsState => ({
     count: count + 1,
-    reached: data.reaches.length === 0 ? reached : { ...reached, ...Object.fromEntries(data.reaches) },
+    reached: { ...reached, ...Object.fromEntries('stages' in data ? data.stages.flat() : data.reaches) },
   }),
 }
+
+export const toReaches = (reached: CutsState['reached']): readonly Reach[] =>
+  Object.entries(reached).map(([partition, index]) => [Number(partition), index])
 
 /** This aggregate is not placed by hash. It always lives in partition 1. */
 export const cutsKey = (list: string): AggregateKey => ({ type: cutsAggregate.type, id: list })
 
+/**
+ * Returns the stages of the cut at this index. If entries of partition 1 lie between `end` and the cut, their causes may
+ * be missing, so they wait for the next cut. Otherwise a cut covers itself, which lets an idle cluster stop writing cuts.
+ */
+export function stagesOf(content: CutContent, index: number): readonly Stage[] {
+  const own: Stage = [[cutsPartition, index]]
+  if ('reaches' in content) return [...content.reaches.map(reach => [reach]), own]
+  return content.end === index - 1 ? [...content.stages, own] : content.stages
+}
+
 export const toCut = ({ index, data }: Pick<StoredEvent, 'index' | 'data'>): Cut => ({
   index,
-  reaches: (JSON.parse(data) as CutData).reaches,
+  reaches: JSON.parse(data).reaches ?? [],
+  stages: stagesOf(JSON.parse(data) as CutData, index),
 })
 
 /**

@@ -1,12 +1,13 @@
-// Reads the events of all partitions in the global order, for readers other than queries. See `event-turns.ts`.
+// Reads the events of all partitions in the global order, for readers other than queries. See `ordered-merge.ts`.
+import { cutsPartition } from '../core/event-order.ts'
 import type { Positions } from '../core/position.ts'
 import type { StoredEvent } from '../core/record.ts'
 import type { EventPage } from './event-page.ts'
-import { createEventTurns } from './event-turns.ts'
-import { createKeptPages } from './kept-pages.ts'
+import { OrderedMerge } from './ordered-merge.ts'
+import type { MergedRun } from './partition-merge.ts'
 
-/** The limit on turns per page, because turns without events also take time. */
-const turnsMax = 256
+const readAhead = { bytesMax: 4 * 1024 * 1024, pageEventsMax: 1000 }
+const readsMax = 4
 
 export interface OrderedPage {
   readonly events: readonly StoredEvent[]
@@ -24,9 +25,12 @@ export interface OrderedReader {
     readonly limit: number
     readonly end?: Positions | undefined
   }): Promise<OrderedPage | undefined>
-  /** True if the current positions lie on the global order. See `EventTurns`. */
+  /**
+   * False while a reader that started from positions outside the order still has entries to read from cuts before its
+   * position in partition 1.
+   */
   readonly isInOrder: boolean
-  /** Moves the reader. For `passed`, see `EventTurns`. */
+  /** Moves the reader. For `passed`, see `forget` of `OrderedMerge`. */
   move(positions: Positions, passed?: number): void
   /** Discards the read-ahead cache. */
   forget(): void
@@ -43,63 +47,72 @@ export function createOrderedReader(init: {
   ) => Promise<EventPage>
 }): OrderedReader {
   let positions: Positions = new Map()
-  let kept = createKeptPages()
-  const turns = createEventTurns({
-    positionOf: partition => positions.get(partition) ?? 0,
-    readCuts: init.readCuts,
-  })
+  /** Cuts up to this index must be read, although the reader is already past them in partition 1. */
+  let unorderedThrough = 0
+  /** Counts how often the read-ahead was dropped. */
+  let generation = 0
+  const merge = new OrderedMerge<EventPage>(readAhead, init.readCuts)
 
-  /** Shortens a turn to the partition's `end` if no other partition has entries left to read. */
-  function clip(partition: number, throughIndex: number, end: Positions | undefined): number {
-    const own = end?.get(partition) ?? 0
-    if (end === undefined || own > throughIndex || own <= (positions.get(partition) ?? 0)) return throughIndex
-    return hasPassed(new Map([...positions, [partition, own]]), end) ? own : throughIndex
+  async function nextRuns(eventsMax: number, ends: Positions): Promise<readonly MergedRun<EventPage>[]> {
+    for (;;) {
+      const before = generation
+      const ranges = [...positions].map(([partition, afterIndex]) => ({
+        partition,
+        afterIndex,
+        throughIndex: Number.POSITIVE_INFINITY,
+      }))
+      const runs = await merge.step(ranges, {
+        eventsMax,
+        readsMax,
+        async read({ partition, afterIndex }, limit) {
+          const page = await init.read(partition, { afterIndex, limit: Math.min(limit, eventsMax) })
+          // The entries may not have reached this node.
+          if (page.throughIndex <= afterIndex) return undefined
+          const end = ends.get(partition) ?? 0
+          if (end <= afterIndex || end >= page.throughIndex) return page
+          // The merge then reaches the end together with the last event before it, whatever the size of the pages.
+          return { events: page.events.filter(({ index }) => index <= end), throughIndex: end }
+        },
+      })
+      if (before === generation) return runs
+    }
   }
 
-  /** Returns undefined if there is no next turn, or its entries have not reached this node. */
-  async function takeTurn(
-    limit: number,
-    end: Positions | undefined,
-  ): Promise<readonly StoredEvent[] | undefined> {
-    const reach = await turns.next()
-    if (reach === undefined) return undefined
-    const [partition] = reach
-    const afterIndex = positions.get(partition) ?? 0
-    const throughIndex = clip(...reach, end)
-    const page = await kept.take(partition, { afterIndex, throughIndex, limit }, () =>
-      init.read(partition, { afterIndex, limit }),
-    )
-    if (page.throughIndex <= afterIndex) return undefined
-    positions = new Map(positions).set(partition, page.throughIndex)
-    return page.events
+  function forget(passed: number | undefined): void {
+    generation += 1
+    merge.forget(passed)
   }
 
   return {
     async next({ limit, end }) {
-      const before = positions
+      /** The partitions that have not reached their end. */
+      const open = new Map(
+        [...(end ?? [])].filter(([partition, index]) => (positions.get(partition) ?? 0) < index),
+      )
+      if (end !== undefined && open.size === 0) return undefined
+      const runs = await nextRuns(limit, open)
+      if (runs.length === 0) return undefined
+      const after = new Map(positions)
       const events: StoredEvent[] = []
-      try {
-        for (let count = 0; count < turnsMax && events.length < limit; count += 1) {
-          if (end !== undefined && hasPassed(positions, end)) break
-          const found = await takeTurn(limit, end)
-          if (found === undefined) break
-          events.push(...found)
-        }
-      } catch (error) {
-        // Return the events read so far. The next call meets the error again.
-        if (positions === before) throw error
+      for (const run of runs) {
+        const own = open.get(run.partition) ?? Number.POSITIVE_INFINITY
+        const isLast = own <= run.throughIndex && open.delete(run.partition) && open.size === 0
+        const throughIndex = isLast ? own : run.throughIndex
+        for (const event of run.events) if (event.index <= throughIndex) events.push(event)
+        after.set(run.partition, throughIndex)
+        if (isLast) break
       }
-      return positions === before ? undefined : { events, after: positions }
+      positions = after
+      return { events, after }
     },
     get isInOrder() {
-      return turns.isInOrder
+      return (merge.passed ?? 0) >= unorderedThrough
     },
     move(to, passed) {
       positions = to
-      turns.forget(passed)
+      unorderedThrough = passed === undefined ? 0 : (to.get(cutsPartition) ?? 0)
+      forget(passed)
     },
-    forget() {
-      kept = createKeptPages()
-    },
+    forget: () => forget(merge.passed),
   }
 }

@@ -106,7 +106,7 @@ t.test('later entries change nothing of what was in order before', async t => {
 })
 
 t.test('a cut as it is stored', async t => {
-  t.same(toCut({ index: 7, data: '{"reaches":[[2,5]]}' }), { index: 7, reaches: [[2, 5]] })
+  t.same(toCut({ index: 7, data: '{"reaches":[[2,5]]}' }).stages, [[[2, 5]], [[1, 7]]])
 })
 
 const day = (number: number): number => Date.UTC(2026, 0, number)

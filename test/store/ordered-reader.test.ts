@@ -34,7 +34,8 @@ function randomHistory(dice: Dice) {
     const partition = dice.chance(0.02) ? 4 : dice.integer(1, 3)
     const index = append(partition)
     const count = dice.chance(0.2) ? 0 : dice.integer(1, 2)
-    for (let offset = 0; offset < count; offset += 1) events.push({ partition, index, offset } as StoredEvent)
+    for (let offset = 0; offset < count; offset += 1)
+      events.push({ partition, index, offset, timeMs: step, data: '', metadata: '' } as StoredEvent)
     if (dice.chance(0.7)) heard = new Map(heads)
     if (dice.chance(0.01)) reached = new Map()
     if (!dice.chance(0.5)) continue
