@@ -112,6 +112,7 @@ const callFields: Table<Omit<NodeApi, 'executeNext'>> = {
       store: true,
       handle: true,
       needsEnded: true,
+      order: true,
       until: true,
       max: true,
       timeoutMs: true,
@@ -173,7 +174,11 @@ const callFields: Table<Omit<NodeApi, 'executeNext'>> = {
   },
   projections: {
     open: ['name', { filter: true, progress: true }, { needsEnded: true, mayRebuild: true, ...read }],
-    read: ['name', { filter: true, progress: true }, { max: true, waitMs: true, ...read }],
+    read: [
+      'name',
+      { filter: true, progress: true },
+      { max: true, waitMs: true, order: true, waitsForAll: true, ...read },
+    ],
     report: ['name', { filter: true, progress: true, error: true }, read],
   },
   failures: {

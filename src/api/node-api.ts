@@ -144,16 +144,19 @@ export interface SubscribeOptions {
    */
   readonly history?: string | undefined
   /**
-   * `now` ends the subscription after the events that the node knew to be committed at the call. A token ends it at
-   * that position. If omitted, it continues until `signal`, `break` or shutdown.
+   * `now` ends the subscription after the events that the node knew to be committed at the call, and by default their
+   * causes. A token ends it at that position. If omitted, it continues until `signal`, `break` or shutdown.
    */
   readonly until?: 'now' | (string & {})
   /**
-   * `cluster` delivers events in the global order that all readers and ordered queries share. If omitted, each
-   * partition is ordered. With `until`, it ends once the global order passes that token, so later events of some
-   * partitions may arrive. Resume from `token()`. Requires a local store and 0.4.0 or newer on all members.
+   * By default, causes arrive before their effects. Without `until`, a partition that is unavailable for two seconds is
+   * left out until it returns. `partition` orders only each partition, and waits for none.
+   *
+   * `cluster` delivers events in the global order that all readers and ordered queries share. With `until`, it ends
+   * once the global order passes that token, so later events of some partitions may arrive. Resume from `token()`.
+   * Requires a local store and 0.4.0 or newer on all members.
    */
-  readonly order?: 'cluster'
+  readonly order?: 'cluster' | 'partition'
   /**
    * If true, events of loaded aggregates are upcast to their current version and name, and `filter` uses those names.
    * Otherwise they arrive as stored.

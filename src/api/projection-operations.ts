@@ -81,6 +81,23 @@ export const projectionOperations = {
         description: 'How many milliseconds to wait for events. It is limited to half of `timeoutMs`.',
         schema: { type: 'integer', minimum: 1, default: 2000 },
       },
+      // These are headers, because nodes before 0.10.0 refuse an unknown query parameter.
+      {
+        name: 'Glyn-Order',
+        in: 'header',
+        sameAs: 'order',
+        description:
+          'By default, causes arrive before their effects. `partition` orders only each partition, and waits for none.',
+        schema: { type: 'string', enum: ['partition'] },
+      },
+      {
+        name: 'Glyn-Waits-For-All',
+        in: 'header',
+        sameAs: 'waitsForAll',
+        description:
+          'With `true`, the default order does not continue without a partition that is unavailable for two seconds.',
+        schema: { type: 'boolean', default: false },
+      },
       timeoutMs,
     ],
     answers: {

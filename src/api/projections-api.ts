@@ -58,6 +58,11 @@ export interface ProjectOptions<Transaction, Envelope = EventEnvelope> {
    * the projection blocks their removal, and refuses to start if some that it has not read are gone.
    */
   readonly needsEnded?: boolean
+  /**
+   * By default, causes arrive before their effects. Without `until`, a partition that is unavailable for two seconds is
+   * left out until it returns. `partition` orders only each partition, and waits for none. Both use the same checkpoint.
+   */
+  readonly order?: 'partition'
   /** `now` resolves once everything acknowledged before the call is handled. If omitted, the projection keeps running. */
   readonly until?: 'now'
   /** The maximum number of events per transaction, up to 10,000. Defaults to 1,000. A command is never split. */
@@ -164,7 +169,14 @@ export interface ProjectionsApi {
   read(
     name: string,
     state: ProjectionState,
-    options?: ReadOptions & { readonly max?: number; readonly waitMs?: number },
+    options?: ReadOptions & {
+      readonly max?: number
+      readonly waitMs?: number
+      /** As in `project`. */
+      readonly order?: 'partition'
+      /** If true, the default order never leaves out an unavailable partition. */
+      readonly waitsForAll?: boolean
+    },
   ): Promise<ProjectionPage>
   /** Moves the consumer forward to `progress`. `error` says why the projection is failing. Throws like `read`. */
   report(

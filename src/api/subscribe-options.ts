@@ -36,11 +36,11 @@ export const subscribeOptions: {
   },
   order: {
     description:
-      '`cluster` delivers events in the global order, which is the same for every reader. If omitted, each partition is ordered.',
-    schema: { type: 'string', enum: ['cluster'] },
+      'By default, causes arrive before their effects. `partition` orders only each partition, and waits for none. `cluster` delivers events in the global order, which is the same for every reader.',
+    schema: { type: 'string', enum: ['cluster', 'partition'] },
     flag: [
       '--order <order>',
-      'cluster: deliver events in the global order, which is the same for every reader',
+      'cluster: the global order; partition: order only each partition (default: causes before their effects)',
     ],
   },
   upcast: {

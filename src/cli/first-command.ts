@@ -32,7 +32,8 @@ export async function findFirstCommand(
 async function mayHaveEvents(node: NodeApi): Promise<boolean> {
   const signal = AbortSignal.timeout(firstEventMsMax)
   try {
-    for await (const _ of node.subscribe({ from: 'start', until: 'now', signal })) return true
+    for await (const _ of node.subscribe({ from: 'start', until: 'now', order: 'partition', signal }))
+      return true
     return signal.aborted
   } catch (error) {
     if (signal.aborted || isGlynError(error)) return true

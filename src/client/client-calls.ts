@@ -8,6 +8,7 @@
 // Release 0.1.0 has a separate RPC method for each of four calls. Later releases serve them too, and clients still use
 // them, so that they can ask any member during an upgrade.
 
+import { closedEnd } from '../api/closed-end.ts'
 import type { MemberApi, NodeApi } from '../api/node-api.ts'
 import { type Call, callNode, type MemberMethod } from '../api/operation.ts'
 import { confirm, fromSent } from '../api/subscribe-options.ts'
@@ -248,13 +249,17 @@ async function readPage(
   leaving: AbortController,
 ): Promise<EventsPage> {
   const { from, filter, waitMs, ...others } = call
-  const until = call.until === 'now' ? node.subscribe({ from: 'now' }).token() : call.until
   const leave = (): void => leaving.abort()
-  const options = fromSent({ ...others, from, until: until ?? undefined })
+  const options = fromSent({ ...others, from, until: undefined })
+  const selection = { filter: { ...filter, ...options.filter }, signal: leaving.signal }
+  let { until } = call
+  if (until === 'now')
+    until =
+      options.order === undefined ? await closedEnd(node, selection) : node.subscribe({ from: 'now' }).token()
   const subscription = node.subscribe({
     ...options,
-    filter: { ...filter, ...options.filter },
-    signal: leaving.signal,
+    ...selection,
+    ...(typeof until === 'string' && { until }),
   })
   const batches = subscription.batches?.()
   if (batches === undefined) throw new InvariantError('only a node serves clients, and it has batches')

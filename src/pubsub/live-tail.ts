@@ -2,7 +2,7 @@
 // list of recent ones. A follower that falls behind that list reads the store until it has caught up again.
 //
 // A follower of one aggregate is woken only for that aggregate's events. While all followers are of that kind, only
-// their partitions are read. Followers of the global order use a separate tail.
+// their partitions are read. Each of the three orders has its own tail.
 
 import { aggregateName } from '../core/aggregate-name.ts'
 import type { Clock } from '../core/clock.ts'
@@ -10,8 +10,10 @@ import type { Positions } from '../core/position.ts'
 import type { StoredEvent } from '../core/record.ts'
 import type { EventPage } from '../store/event-page.ts'
 import { createOrderedReader, type OrderedReader } from '../store/ordered-reader.ts'
+import { reaches } from './closed-heads.ts'
 import { type Feed, readPage } from './feed.ts'
 import { createFeedBatch, type FeedBatch, type FollowedAggregate } from './feed-batch.ts'
+import { type MergedFeed, positionsAfter } from './merged-feed.ts'
 import { TailBatches } from './tail-batches.ts'
 import { createTailSchedule } from './tail-schedule.ts'
 import type { Turns } from './turns.ts'
@@ -78,13 +80,15 @@ export function createLiveTail(init: {
   readonly isPacked: () => boolean
   /** Whether all members understand tokens between the parts of an event. */
   readonly hasParts?: () => boolean
-  /** If omitted, events are ordered only within each partition. */
+  /** For the causal order. Without this or `order`, events are ordered only within each partition. */
+  readonly merged?: MergedFeed
+  /** For the global order. */
   readonly order?: {
     name(): Promise<string>
     readCuts(afterIndex: number, options: { readonly signal: AbortSignal }): Promise<EventPage>
   }
 }): LiveTail {
-  const { feed, clock, turns, order } = init
+  const { feed, clock, turns, order, merged } = init
   /** Each `reading` has its own reader of the global order, because an abandoned read still moves its reader. */
   let reader: OrderedReader | undefined
   /** The followers, grouped by the aggregate that they want. */
@@ -109,7 +113,7 @@ export function createLiveTail(init: {
   })
 
   const wantedHeads = (): [partition: number, head: number][] =>
-    [...feed.heads()].filter(([partition]) => wanted?.has(partition) ?? true)
+    [...(merged?.closedHeads ?? feed).heads()].filter(([partition]) => wanted?.has(partition) ?? true)
 
   /** Discards all batches, which makes every follower find its position again. */
   function forget(): void {
@@ -134,7 +138,8 @@ export function createLiveTail(init: {
 
   function listen(): void {
     forget()
-    const stops = [feed.onAdvance(() => schedule.request(0)), feed.onTruncated?.(forget)]
+    const onAdvance = (): void => schedule.request(0)
+    const stops = [merged?.follow(onAdvance) ?? feed.onAdvance(onAdvance), feed.onTruncated?.(forget)]
     stopListening = () => {
       for (const stop of stops) stop?.()
     }
@@ -161,6 +166,7 @@ export function createLiveTail(init: {
   /** Resolves with the delay before the next batch, or with null to wait until the feed advances. */
   async function readBatch(signal: AbortSignal): Promise<number | null> {
     if (order !== undefined) return await readInOrder(order, signal)
+    if (merged !== undefined) return await readMerged(merged, signal)
     const after = new Map<number, number>()
     const rows: StoredEvent[] = []
     let size = 0
@@ -194,6 +200,25 @@ export function createLiveTail(init: {
     }
     if (hasRead) add(rows, { after, size })
     return waitMs
+  }
+
+  async function readMerged(source: MergedFeed, signal: AbortSignal): Promise<number | null> {
+    const heads = source.closedHeads.heads()
+    const step = await source.next(positions, heads, { eventsMax: batchEvents, isTail: true, signal })
+    if (signal.aborted) return 0
+    if (step === undefined) return null
+    if (step.runs.length === 0) return step.hasLeftOut ? retryMs : 0
+    let size = 0
+    const runs = step.runs.filter(({ events }) => {
+      if (size >= batchBytes) return false
+      size += sizeOf(events)
+      return true
+    })
+    add(
+      runs.flatMap(run => run.events),
+      { after: positionsAfter(positions, runs), size },
+    )
+    return reaches(positions, heads) ? null : 0
   }
 
   async function readInOrder(cuts: NonNullable<typeof order>, signal: AbortSignal): Promise<number | null> {

@@ -82,7 +82,7 @@ t.test('clients over HTTP and over the mesh get the order, and go on from any pl
 t.test('HTTP says what is wrong with an order', async t => {
   const answer = await fetch(`${url}/v1/events?order=time`)
   t.equal(answer.status, 400)
-  t.match(await answer.text(), /order is \\"time\\"; allowed: cluster, or nothing/)
+  t.match(await answer.text(), /order is \\"time\\"; allowed: cluster, partition, or nothing/)
 })
 
 t.test('on the command line, and in an export that goes on from the one before', async t => {

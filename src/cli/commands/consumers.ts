@@ -1,13 +1,11 @@
 // `consumers` manages named consumers (external programs that share the events) and shows their lag and parked events.
 import { Command } from 'commander'
 import type { ConsumerStatus } from '../../api/consumers-api.ts'
-import { subscribeOptions } from '../../api/subscribe-options.ts'
 import { suggesting } from '../../api/suggest.ts'
 import { GlynError } from '../../core/errors.ts'
 import { formatDuration } from '../../core/format.ts'
 import { addDeadLetterCommands, type DeadLetterCommandSpec } from '../dead-letters.ts'
 import { type CommandContext, isNotStopped, write, writeJson, writeLine } from '../io.ts'
-import { addFlags } from '../option-flags.ts'
 import { collect, parseCount } from '../parse-arguments.ts'
 import { showText } from '../show-value.ts'
 import { formatTable } from '../table.ts'
@@ -158,7 +156,10 @@ const filterOf = ({ type, event }: Record<'type' | 'event', readonly string[] | 
 function createCreateCommand(context: CommandContext): Command {
   const { io } = context
   const create = new Command('create')
-  addFlags(create, { order: subscribeOptions.order })
+  create.option(
+    '--order <order>',
+    'cluster: deliver events in the global order, which is the same for every reader',
+  )
   return create
     .description('Creates a consumer.')
     .argument('<name>', 'the name of the consumer')

@@ -27,7 +27,7 @@ Examples:
   $ glyn-node events --from 3:17,5:2
 
 The events of one aggregate are printed in sequence, and those of one partition
-in log order. By default, partitions are interleaved in no defined order.`
+in log order. By default, causes are printed before their effects.`
 
 /** The number of events per request. */
 const pageEvents = 500

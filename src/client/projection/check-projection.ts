@@ -17,6 +17,7 @@ const optionNames: OptionNames<Input> = {
   store: true,
   handle: true,
   needsEnded: true,
+  order: true,
   until: true,
   max: true,
   timeoutMs: true,
@@ -36,6 +37,7 @@ export function checkProjection(input: unknown): Projection {
   const { name, filter = {}, store, handle, needsEnded = true, until, onError } = options
   checkReactionName('consumer', name)
   checkProjectionFilter(filter)
+  checkOrder(options.order)
   const missing = (['load', 'transaction', 'save'] as const).find(key => typeof store?.[key] !== 'function')
   if (missing !== undefined)
     throw new GlynError(
@@ -55,6 +57,10 @@ export function checkProjectionFilter(filter: EventFilter): void {
   if (!isObject || Object.keys(filter).some(key => key !== 'aggregateTypes' && key !== 'eventTypes'))
     throw invalid('filter', filter, 'an object with aggregates or aggregateTypes, and eventTypes')
   checkEventFilter(filter)
+}
+
+export function checkOrder(order: unknown): void {
+  if (order !== undefined && order !== 'partition') throw invalid('order', order, "'partition', or nothing")
 }
 
 export function checkPageEvents(max: number = projectionPageEvents.default): number {

@@ -121,7 +121,7 @@ class ProjectionRun {
       if (this.#thrown !== undefined) throw this.#thrown.error
       try {
         if (await this.#step()) return
-        // The pages of other partitions succeed while one command keeps failing.
+        // With `order: 'partition'`, the pages of other partitions succeed while one command keeps failing.
         if (this.#failedBatch?.isNarrowed === true) continue
         failures = 0
         workedAtMs = clock.now()
@@ -147,7 +147,7 @@ class ProjectionRun {
 
   /** Handles one page, or waits as a standby. Returns true when `until` is reached. */
   async #step(): Promise<boolean> {
-    const { name, until } = this.#projection
+    const { name, until, order } = this.#projection
     const stored = this.#stored ?? (await this.#load())
     if (!(await this.#register(stored.state))) return false
     this.#endFailedBatch(stored.state)
@@ -160,7 +160,11 @@ class ProjectionRun {
       return false
     }
     const max = this.#failedBatch?.max ?? this.#projection.max
-    const page = await this.#needs.projections.read(name, stored.state, { max, signal: this.#signal })
+    const page = await this.#needs.projections.read(name, stored.state, {
+      max,
+      ...(order === undefined ? until && { waitsForAll: true } : { order }),
+      signal: this.#signal,
+    })
     if (page.isVerified !== true)
       throw new GlynError(
         'INVALID_ARGUMENT',

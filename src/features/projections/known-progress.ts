@@ -25,6 +25,7 @@ export async function hasPassedEvents(
     for await (const _event of subscribe({
       from: 'start',
       until: token,
+      order: 'partition',
       filter,
       upcast: true,
       signal: ended.signal,

@@ -5,7 +5,11 @@ import type { NodeApi } from '../../api/node-api.ts'
 import { timeoutMsMax } from '../../api/operation.ts'
 import type { PartitionProgress, ProjectionState, ProjectionsApi } from '../../api/projections-api.ts'
 import type { ReadOptions } from '../../api/queries-api.ts'
-import { checkPageEvents, checkProjectionFilter } from '../../client/projection/check-projection.ts'
+import {
+  checkOrder,
+  checkPageEvents,
+  checkProjectionFilter,
+} from '../../client/projection/check-projection.ts'
 import { isProgress, positionsOf } from '../../client/projection/checkpoint.ts'
 import { GlynError } from '../../core/errors.ts'
 import type { EventFilter } from '../../core/event-filter.ts'
@@ -35,7 +39,7 @@ export interface ProjectionsApiNeeds extends PageNeeds, RegistryNeeds, Pick<Node
 export function createProjectionsApi(needs: ProjectionsApiNeeds): ProjectionsApi {
   const { clock, hashes } = needs
   const registry = createRegistry(needs)
-  /** The pages read so far, by projection. Each page starts with another partition, so that a backlog starves none. */
+  /** The pages read so far, by projection. Unmerged pages start with each partition in turn, so that none starves. */
   const pageCounts = new Map<string, number>()
 
   /** Throws UNAVAILABLE if a partition has no leader that this node can reach. */
@@ -79,9 +83,13 @@ export function createProjectionsApi(needs: ProjectionsApiNeeds): ProjectionsApi
       return isRebuild ? { heads, isRebuild } : { heads }
     },
 
-    async read(name, state, { max, waitMs = defaultWaitMs, ...options } = {}) {
+    async read(name, state, { max, waitMs = defaultWaitMs, order, waitsForAll = false, ...options } = {}) {
       const call = checkCall(name, state, options)
+      checkOrder(order)
+      if (typeof waitsForAll !== 'boolean') throw invalid('waitsForAll', waitsForAll, 'true or false')
       const limits = {
+        order,
+        waitsForAll,
         max: checkPageEvents(max),
         waitMs: Math.min(checkPositive('waitMs', waitMs), call.timeoutMs / 2),
       }

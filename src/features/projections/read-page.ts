@@ -28,7 +28,9 @@ export interface PageRequest {
   readonly filter: EventFilter
   readonly max: number
   readonly waitMs: number
-  /** Selects the partition that is read first. */
+  readonly order: 'partition' | undefined
+  readonly waitsForAll: boolean
+  /** With `order: 'partition'`, selects the partition that is read first. */
   readonly rotation: number
   readonly signal: AbortSignal | undefined
 }
@@ -40,7 +42,7 @@ export interface Page {
 
 /** If a missing key or the archive keeps the page from making any progress, throws that failure. */
 export async function readPage({ subscribe, clock, feed }: PageNeeds, request: PageRequest): Promise<Page> {
-  const { from, filter, max, rotation, signal } = request
+  const { from, filter, max, order, waitsForAll, rotation, signal } = request
   signal?.throwIfAborted()
   const leaving = new AbortController()
   const leave = (): void => leaving.abort()
@@ -50,8 +52,8 @@ export async function readPage({ subscribe, clock, feed }: PageNeeds, request: P
     stallError = error
   }
   const batches = subscribe(
-    { from: start, filter, upcast: true, signal: leaving.signal },
-    { rotation, onStall },
+    { from: start, filter, upcast: true, ...(order && { order }), signal: leaving.signal },
+    { rotation, waitsForAll, onStall },
   ).batches?.()
   if (batches === undefined) throw new InvariantError('the subscriptions of a node have batches')
   const events: EventEnvelope[] = []

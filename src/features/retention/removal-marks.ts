@@ -6,7 +6,7 @@ import type { MemberCalls } from '../../cluster/member-calls.ts'
 import type { Clock } from '../../core/clock.ts'
 import { faultOf } from '../../core/faults.ts'
 import type { Log } from '../../core/log.ts'
-import { removedEventType } from '../../core/system-types.ts'
+import { isDeletion, removedEventType } from '../../core/system-types.ts'
 import type { PartitionEngine } from '../../replication/partition-engine.ts'
 import { readWithFetch } from '../../store/read-with-fetch.ts'
 import { removalsOf, removingTypes } from '../../store/removed-events.ts'
@@ -53,6 +53,8 @@ export interface RemovalMarks {
   scan(partition: number): Promise<number>
   /** Like `scan`, for all partitions. */
   scanAll(): Promise<void>
+  /** Calls the listener after the events of a deleted aggregate have left the local store. */
+  onDeleted(listener: () => void): void
   start(): void
   stop(): void
 }
@@ -85,6 +87,7 @@ export function createRemovalMarks(needs: RemovalMarksNeeds): RemovalMarks {
   const { members, clock, log, store, engine } = needs
   const scanned = new Map<number, number>()
   const saved = new Map<number, number>()
+  const listeners: (() => void)[] = []
   const turns = createOneAtATime()
   const stopped = new AbortController()
   let cancel = (): void => {}
@@ -134,6 +137,7 @@ export function createRemovalMarks(needs: RemovalMarksNeeds): RemovalMarks {
     for (let at = 0; at < removals.length; at += marksAtOnce)
       await store.removeEvents(partition, removals.slice(at, at + marksAtOnce))
     if (removals.length > 0) engine.group(partition)?.dropCache()
+    if (page.events.some(isDeletion)) for (const listener of listeners) listener()
     return { throughIndex: page.throughIndex, hasRemovals: removals.length > 0 }
   }
 
@@ -193,6 +197,7 @@ export function createRemovalMarks(needs: RemovalMarksNeeds): RemovalMarks {
   }
 
   return {
+    onDeleted: listener => void listeners.push(listener),
     notify: (partition, index) => notifyReplicas({ partition, index }),
     notifyEntry: (partition, index) => notifyReplicas({ partition, index, isSingle: true }),
     async scan(partition) {

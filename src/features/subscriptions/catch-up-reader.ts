@@ -7,6 +7,7 @@ import type { SubscriptionFilter } from '../../core/event-filter.ts'
 import { isArchiveFailure } from '../../core/history-offloaded.ts'
 import type { Positions } from '../../core/position.ts'
 import type { StoredEvent } from '../../core/record.ts'
+import { reaches } from '../../pubsub/closed-heads.ts'
 import { type Feed, readPage } from '../../pubsub/feed.ts'
 import {
   createFeedBatch,
@@ -14,6 +15,7 @@ import {
   type FollowedAggregate,
   isEventOf,
 } from '../../pubsub/feed-batch.ts'
+import { type MergedFeed, positionsAfter } from '../../pubsub/merged-feed.ts'
 import type { Turns } from '../../pubsub/turns.ts'
 import { liveEntriesMax } from '../../time/read-budget.ts'
 import {
@@ -26,13 +28,17 @@ import { checkPositionExists, type FeedRange, restrictTo } from './feed-range.ts
 
 /** The page size per partition. Processing a page takes about half a millisecond. */
 const pageEvents = 50
-/** A bounded reader fails after stalling this long on a missing key or an unavailable archive. */
-const stallMsMax = 10_000
+/** The size of a merged batch. It is larger with many partitions, because a batch costs some time for each. */
+const mergedEventsFor = (partitions: number): number => Math.max(2 * pageEvents, partitions / 4)
+/** A bounded reader fails after stalling this long on a missing key, an unavailable archive or an unknown end. */
+export const stallMsMax = 10_000
 
 /** For a caller that starts a new subscription for each page, and so keeps no reader between pages. */
 export interface Paging {
-  /** Rounds start this many partitions after the first one, and wrap around. */
+  /** With `order: 'partition'`, rounds start this many partitions after the first one, and wrap around. */
   readonly rotation: number
+  /** If true, the merge leaves out no partition, as in a bounded subscription. */
+  readonly waitsForAll: boolean
   /** Called when a read fails on a missing key or an unavailable archive. The reader still retries. */
   readonly onStall: (error: unknown) => void
 }
@@ -42,9 +48,12 @@ export interface CatchUpInit {
   readonly clock: Clock
   readonly turns: Turns
   readonly range: FeedRange
+  /** The heads at the call of `subscribe`. */
+  readonly heads: Positions
   readonly filter: SubscriptionFilter | undefined
   readonly followed: FollowedAggregate | undefined
   readonly order: OrderSource | undefined
+  readonly merged: MergedFeed | undefined
   readonly paging: Paging | undefined
   readonly isPacked: () => boolean
   readonly hasParts: () => boolean
@@ -72,6 +81,8 @@ export class CatchUpReader {
   #filter: CatchUpInit['filter']
   #round = newRound()
   #stalledSince: number | undefined
+  /** True while the merge has so much left to read that it needs no newer heads. */
+  #hasBacklog = false
 
   constructor(init: CatchUpInit) {
     const { feed, range, order, ended: signal } = init
@@ -118,7 +129,9 @@ export class CatchUpReader {
 
   /** Starts a round, and yields the pages that are available now, up to `goal`. Pass each to `deliver`. */
   readRound(goal: Positions | undefined): AsyncIterable<ReadEvents> {
+    const { merged } = this.#init
     this.#round = newRound()
+    if (merged !== undefined) return this.#readMerged(merged, goal)
     return this.#ordered?.pages(this.positions, goal) ?? this.#readPartitions(goal)
   }
 
@@ -152,6 +165,54 @@ export class CatchUpReader {
 
   close(): void {
     this.#ordered?.close()
+  }
+
+  /** Reads one step of the merge, up to the goal or the closed heads. */
+  async *#readMerged(merged: MergedFeed, goal: Positions | undefined): AsyncGenerator<ReadEvents> {
+    const { feed, range, paging, ended } = this.#init
+    const heads = feed.heads()
+    for (const [partition, index] of this.positions)
+      if ((heads.get(partition) ?? 0) < index) await checkPositionExists(feed, partition, index)
+    const waitsForAll = range.ends !== null || paging?.waitsForAll === true
+    // All entries up to a committed goal are known, so it needs no closing.
+    const through = goal && reaches(heads, goal) ? goal : this.#closedUpTo(merged, goal, waitsForAll)
+    const step = await merged.next(this.positions, through, {
+      filter: this.#filter,
+      verifiesThrough: range.ends ?? undefined,
+      eventsMax: mergedEventsFor(heads.size),
+      waitsForAll,
+      onFailure: (error, forMs) => {
+        this.#onFailure(error)
+        if (range.ends !== null && forMs >= stallMsMax && this.#round.stallError === error) throw error
+      },
+      signal: ended,
+    })
+    const { runs = [], hasLeftOut = false } = step ?? {}
+    // The tokens of a batch name the partly delivered entries that follow it, so such an entry must begin a batch.
+    const openAt = runs.findIndex(
+      (run, at) =>
+        at > 0 && run.throughIndex >= (this.#open.get(run.partition)?.index ?? Number.POSITIVE_INFINITY),
+    )
+    const taken = openAt === -1 ? runs : runs.slice(0, openAt)
+    const after = positionsAfter(this.positions, taken)
+    this.#hasBacklog =
+      !hasLeftOut &&
+      [...through].some(([partition, index]) => index - (after.get(partition) ?? 0) > pageEvents)
+    // The tail begins at the closed heads, which are outdated until a request has been answered.
+    this.#round.isFarBehind = hasLeftOut || this.#hasBacklog || !reaches(through, this.#init.heads)
+    this.#round.hasRead = step !== undefined && !hasLeftOut
+    if (taken.length > 0 && !ended.aborted)
+      yield { events: taken.flatMap(run => run.events), after, order: '' }
+  }
+
+  #closedUpTo({ closedHeads }: MergedFeed, goal: Positions | undefined, waitsForAll: boolean): Positions {
+    if (!this.#hasBacklog) closedHeads.request()
+    if (waitsForAll && closedHeads.leftOut().length > 0) return new Map()
+    const closed = closedHeads.heads()
+    if (goal === undefined) return closed
+    return new Map(
+      [...goal].map(([partition, index]) => [partition, Math.min(index, closed.get(partition) ?? 0)]),
+    )
   }
 
   /** Reads one page of each partition, after its position and up to its goal. */

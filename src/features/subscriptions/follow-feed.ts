@@ -2,6 +2,7 @@
 // is catching up reads its own batches. Once caught up, it shares those of the live tail.
 import type { Clock } from '../../core/clock.ts'
 import type { AggregateKey } from '../../core/command.ts'
+import { type GlynError, isGlynError } from '../../core/errors.ts'
 import {
   checkEventFilter,
   type RenamedTypes,
@@ -14,13 +15,16 @@ import { formatToken } from '../../core/token.ts'
 import type { Feed } from '../../pubsub/feed.ts'
 import type { FeedBatch, FollowedAggregate } from '../../pubsub/feed-batch.ts'
 import type { LiveTail } from '../../pubsub/live-tail.ts'
+import type { MergedFeed } from '../../pubsub/merged-feed.ts'
 import { createTurns, type Turns } from '../../pubsub/turns.ts'
 import { hasPassed } from '../../store/ordered-reader.ts'
 import type { Truncation } from '../../store/shared-log.ts'
 import { interruptible } from '../../time/interruptible.ts'
+import { withLinkedSignal } from '../../time/linked-signal.ts'
 import { createWaker } from '../../time/waker.ts'
 import type { OrderSource } from '../ordering/index.ts'
 import { CatchUpReader, type Paging } from './catch-up-reader.ts'
+import { closeNow } from './close-now.ts'
 import type { ExportGuard, ExportRange } from './export-guard.ts'
 import { type RangeRequest, resolveRange, restrictTo, truncatedError } from './feed-range.ts'
 import { TailConnection } from './tail-connection.ts'
@@ -46,7 +50,9 @@ export interface FollowInit extends RangeRequest {
   readonly turns?: Turns
   /** If omitted, the reader also reads the end of the log on its own. */
   readonly tail?: LiveTail
-  /** Delivers events in the global order. If omitted, only each partition is ordered. */
+  /** Delivers events in the causal order. Without this or `inOrder`, only each partition is ordered. */
+  readonly causal?: { readonly merged: MergedFeed; readonly tail: LiveTail } | undefined
+  /** Delivers events in the global order. */
   readonly inOrder?: OrderSource | undefined
   readonly paging?: Paging | undefined
   /** Whether all members can read packed tokens. */
@@ -63,9 +69,9 @@ export interface FollowedFeed extends AsyncGenerator<FeedBatch, void, undefined>
   history(): string | undefined
 }
 
-/** Ends without an error when the signal is aborted. Slow readers get backpressure: at most one page is read ahead. */
+/** Ends without an error when the signal is aborted. Slow readers get backpressure. */
 export function followFeed(feed: Feed, init: FollowInit): FollowedFeed {
-  const { from } = init
+  const { from, clock } = init
   const followed = followedAggregate(
     init.filter,
     init.partitionOf ?? (key => partitionOf(key, init.partitions.length)),
@@ -77,7 +83,17 @@ export function followFeed(feed: Feed, init: FollowInit): FollowedFeed {
   const onResolved = (): void => {
     history = init.currentHistory
   }
-  const batches = interruptible(ended => iterate(feed, init, { followed, heads, ended, onResolved }), init)
+  const causal = followed === undefined ? init.causal : undefined
+  const closing =
+    causal !== undefined && init.until === 'now'
+      ? withLinkedSignal([init.signal, init.closed], signal =>
+          closeNow(causal.merged.closedHeads, heads, { clock, signal }),
+        )
+      : undefined
+  const batches = interruptible(
+    ended => iterate(feed, init, { followed, causal, closing, heads, ended, onResolved }),
+    init,
+  )
   return Object.assign(batches, {
     start: from === 'start' ? '' : from === 'now' ? formatToken(heads) : (from.split('+')[0] ?? ''),
     history: () => history,
@@ -86,6 +102,9 @@ export function followFeed(feed: Feed, init: FollowInit): FollowedFeed {
 
 interface Scope {
   readonly followed: FollowedAggregate | undefined
+  readonly causal: FollowInit['causal']
+  /** The end, if it is `now` in the causal order. */
+  readonly closing: Promise<Positions | GlynError> | undefined
   readonly heads: Positions
   /** Aborted when the subscription ends for any reason. */
   readonly ended: AbortSignal
@@ -96,18 +115,21 @@ interface Scope {
 async function* iterate(
   feed: Feed,
   init: FollowInit,
-  { followed, heads, ended, onResolved }: Scope,
+  { followed, causal, closing, heads, ended, onResolved }: Scope,
 ): AsyncGenerator<FeedBatch, void, undefined> {
   const { filter, renamed, clock } = init
   const { turns = createTurns(clock), isPacked = () => false, hasParts = () => false } = init
   if (filter !== undefined) checkEventFilter(filter)
   const storedFilter = filter && toStoredFilter(filter, renamed ?? new Map())
-  const range = resolveRange(init, heads, followed)
+  const requested = resolveRange(init, heads, followed)
   onResolved()
-  const { ends } = range
+  const ends = closing === undefined ? requested.ends : await Promise.race([closing, whenAborted(ended)])
+  if (ended.aborted) return
+  if (isGlynError(ends)) throw ends
+  const range = { ...requested, ends }
   // The events of a single aggregate are already totally ordered.
   const order = followed === undefined ? init.inOrder : undefined
-  const tail = order === undefined ? init.tail : order.tail
+  const tail = (order ?? causal ?? init).tail
   const isCancelled = (): boolean => ended.aborted
   const select = (batch: FeedBatch): FeedBatch => {
     const own = followed === undefined ? batch : batch.ofAggregate(followed)
@@ -115,12 +137,17 @@ async function* iterate(
   }
 
   const waker = createWaker(ended, clock)
-  const connection = new TailConnection(feed, waker.wake)
+  const connection = new TailConnection(
+    causal === undefined ? [feed] : [feed, causal.merged.closedHeads],
+    waker.wake,
+  )
   const reader = new CatchUpReader({
     feed,
     clock,
     turns,
     range,
+    heads,
+    merged: causal?.merged,
     filter: storedFilter,
     followed,
     order,
@@ -173,7 +200,11 @@ async function* iterate(
         return
       }
       if (ends !== null) reader.throwIfStalled()
-      const mayJoin = ends === null && tail !== undefined && connection.kind === 'detached'
+      const mayJoin =
+        ends === null &&
+        init.paging?.waitsForAll !== true &&
+        tail !== undefined &&
+        connection.kind === 'detached'
       if (meetingPoint !== undefined && reader.isAt(meetingPoint.positions)) connection.goLive(meetingPoint)
       else if (mayJoin && reader.isNearEnd) connection.join(tail, followed, reader.positions)
       else if (!reader.hasRead) await waker.next(retryMs)
@@ -187,6 +218,9 @@ async function* iterate(
     waker.close()
   }
 }
+
+const whenAborted = (signal: AbortSignal): Promise<null> =>
+  new Promise(resolve => signal.addEventListener('abort', () => resolve(null)))
 
 /** Returns undefined unless the filter selects exactly one aggregate. */
 function followedAggregate(

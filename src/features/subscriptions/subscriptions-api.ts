@@ -2,7 +2,7 @@
 // feed, their live tails, and one time budget.
 
 import type { AggregateHost } from '../../aggregates/aggregate-host.ts'
-import type { NodeApi, Subscription } from '../../api/node-api.ts'
+import type { NodeApi, SubscribeOptions, Subscription } from '../../api/node-api.ts'
 import type { ClusterState } from '../../cluster/cluster-state.ts'
 import type { Clock } from '../../core/clock.ts'
 import type { AggregateKey } from '../../core/command.ts'
@@ -12,14 +12,17 @@ import type { SubscriptionFilter } from '../../core/event-filter.ts'
 import { noOrder } from '../../core/event-order.ts'
 import { showValue } from '../../core/format.ts'
 import { packedLevel } from '../../core/token.ts'
+import type { ClosedHeads } from '../../pubsub/closed-heads.ts'
 import type { Feed } from '../../pubsub/feed.ts'
 import { createLiveTail, type LiveTail } from '../../pubsub/live-tail.ts'
+import { createMergedFeed } from '../../pubsub/merged-feed.ts'
 import { createTurns } from '../../pubsub/turns.ts'
 import { decryptingFeed } from '../../readers/decrypt-events.ts'
 import { type EventUpcaster, upcastingFeed } from '../../readers/upcast-events.ts'
 import type { SubjectCipher } from '../../store/subject-cipher.ts'
 import type { ReadBudget } from '../../time/read-budget.ts'
 import type { OrderSource } from '../ordering/index.ts'
+import type { RemovalMarks } from '../retention/index.ts'
 import type { Paging } from './catch-up-reader.ts'
 import { type ExportGuardNeeds, guardExport } from './export-guard.ts'
 import { subscribeToFeed } from './subscription.ts'
@@ -27,9 +30,11 @@ import { subscribeToFeed } from './subscription.ts'
 export interface SubscriptionsNeeds extends ExportGuardNeeds {
   readonly clock: Clock
   readonly feed: Feed
+  readonly pubsub: { readonly closedHeads: ClosedHeads }
   readonly readBudget: ReadBudget
   readonly host: Pick<AggregateHost, 'pendingCount'>
   readonly erasure: { readonly cipher: SubjectCipher; onForgotten(listener: () => void): void }
+  readonly removalMarks: Pick<RemovalMarks, 'onDeleted'>
   readonly upcaster: EventUpcaster
   /** Undefined with a shared store, which has no global order. */
   readonly order: Pick<OrderSource, 'name' | 'readCuts' | 'findPassed'> | undefined
@@ -56,25 +61,28 @@ export function createSubscriptionsApi(needs: SubscriptionsNeeds): Subscriptions
   const turns = createTurns(clock, () => needs.host.pendingCount() > 0, needs.readBudget)
   const isPacked = (): boolean => needs.state().level >= packedLevel
   const hasParts = (): boolean => needs.state().level >= partsLevel
-  const shareFeed = (feed: Feed) => ({
-    feed,
-    options: {
-      clock,
-      turns,
-      isPacked,
-      hasParts,
-      renamed: needs.upcaster.renamed,
-      tail: createLiveTail({ feed, clock, turns, isPacked, hasParts }),
-    },
-    /** The tail for subscriptions in the global order. */
-    ordered: needs.order && createLiveTail({ feed, clock, turns, isPacked, hasParts, order: needs.order }),
-  })
+  function shareFeed(feed: Feed) {
+    const common = { clock, turns, isPacked, hasParts }
+    const merged = createMergedFeed({ feed, clock, turns, closedHeads: needs.pubsub.closedHeads })
+    needs.removalMarks.onDeleted(merged.forget)
+    feed.onTruncated?.(merged.forget)
+    closed.addEventListener('abort', merged.forget)
+    return {
+      feed,
+      options: { ...common, renamed: needs.upcaster.renamed, tail: createLiveTail({ ...common, feed }) },
+      causal: { merged, tail: createLiveTail({ ...common, feed, merged }) },
+      /** The tail for subscriptions in the global order. */
+      ordered: needs.order && createLiveTail({ ...common, feed, order: needs.order }),
+    }
+  }
   const decrypted = decryptingFeed(needs.feed, needs.erasure.cipher)
   const stored = shareFeed(decrypted)
   const current = needs.upcaster.isNeeded ? shareFeed(upcastingFeed(decrypted, needs.upcaster)) : stored
   const readingAhead = new Set<() => void>()
   function discardReads(): void {
-    for (const { options, ordered } of [stored, current]) {
+    for (const { options, causal, ordered } of [stored, current]) {
+      causal.merged.forget()
+      causal.tail.forget()
       options.tail.forget()
       ordered?.forget()
     }
@@ -83,12 +91,12 @@ export function createSubscriptionsApi(needs: SubscriptionsNeeds): Subscriptions
   needs.erasure.onForgotten(discardReads)
   needs.upcaster.onCodeChanged(discardReads)
 
-  function orderFor(order: 'cluster' | undefined, tail: LiveTail | undefined): OrderSource | undefined {
-    if (order === undefined) return undefined
+  function orderFor(order: SubscribeOptions['order'], tail: LiveTail | undefined): OrderSource | undefined {
+    if (order === undefined || order === 'partition') return undefined
     if (order !== 'cluster')
       throw new GlynError(
         'INVALID_ARGUMENT',
-        `order is ${showValue(order, 80)}; allowed: cluster, or nothing`,
+        `order is ${showValue(order, 80)}; allowed: cluster, partition, or nothing`,
       )
     if (needs.order === undefined || tail === undefined) throw new GlynError('INVALID_ARGUMENT', noOrder)
     return {
@@ -103,12 +111,13 @@ export function createSubscriptionsApi(needs: SubscriptionsNeeds): Subscriptions
 
   return {
     subscribe({ upcast = false, order, ...options }, paging, ended = closed) {
-      const { feed, options: shared, ordered } = upcast ? current : stored
+      const { feed, options: shared, causal, ordered } = upcast ? current : stored
       return subscribeToFeed(feed, {
         ...options,
         ...shared,
         paging,
         currentHistory: needs.history(),
+        causal: order === undefined ? causal : undefined,
         inOrder: orderFor(order, ordered),
         closed: ended,
         followed: needs.followed,

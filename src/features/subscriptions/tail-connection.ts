@@ -16,12 +16,12 @@ type State =
   | { readonly kind: 'live'; readonly cursor: TailCursor; next: number }
 
 export class TailConnection {
-  readonly #feed: Pick<Feed, 'onAdvance'>
+  readonly #sources: readonly Pick<Feed, 'onAdvance'>[]
   readonly #wake: () => void
   #state: State
 
-  constructor(feed: Pick<Feed, 'onAdvance'>, wake: () => void) {
-    this.#feed = feed
+  constructor(sources: readonly Pick<Feed, 'onAdvance'>[], wake: () => void) {
+    this.#sources = sources
     this.#wake = wake
     this.#state = this.#detached()
   }
@@ -73,6 +73,10 @@ export class TailConnection {
   }
 
   #detached(): State {
-    return { kind: 'detached', stopListening: this.#feed.onAdvance(this.#wake) }
+    const stops = this.#sources.map(source => source.onAdvance(this.#wake))
+    const stopListening = (): void => {
+      for (const stop of stops) stop()
+    }
+    return { kind: 'detached', stopListening }
   }
 }

@@ -48,12 +48,12 @@ for (const [cause, error] of [
     }),
   )
 
-t.test('a backlog in one partition does not starve the others', t =>
+t.test("with `order: 'partition'`, a backlog in one partition does not starve the others", t =>
   onVirtualTime(t, async world => {
     const node = await world.start('a', { aggregates: [till], partitions: 2 })
     for (let id = 0; id < 20; id += 1) await node.execute('till', `t-${id}`, pay(1))
     const database = createMemoryDatabase()
-    await catchUp(node, database, { max: 1 })
+    await catchUp(node, database, { max: 1, order: 'partition' })
     const partitions = database.events().map(({ position }) => position.partition)
     t.same(partitions.slice(0, 4), [1, 2, 1, 2])
     t.equal(database.cents(), 20)

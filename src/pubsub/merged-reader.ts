@@ -1,0 +1,203 @@
+// Merges the partitions of a feed for one stream, and decides how long the stream waits for a partition that it cannot read.
+import type { LRUCache } from 'lru-cache'
+import { unavailableWaitMs } from '../core/causal-order.ts'
+import type { Clock } from '../core/clock.ts'
+import type { SubscriptionFilter } from '../core/event-filter.ts'
+import type { Positions } from '../core/position.ts'
+import type { EventPage } from '../store/event-page.ts'
+import { type MergedRun, type MergeRange, PartitionMerge } from '../store/partition-merge.ts'
+import { liveEntriesMax } from '../time/read-budget.ts'
+import { within } from '../time/waiting.ts'
+import { type Feed, readPage } from './feed.ts'
+import type { Turns } from './turns.ts'
+
+/** Reading a page takes about a millisecond. */
+const pageEventsMax = 100
+const readsMax = 32
+/** The delay before a failed read is repeated. A read also gets this long if the stream has already waited. */
+const retryMs = 250
+
+export interface MergeRequest {
+  readonly filter?: SubscriptionFilter | undefined
+  /** The replicas check the hashes up to these positions. */
+  readonly verifiesThrough?: Positions | undefined
+  readonly eventsMax: number
+  /** A live tail does not wait for the read budget, even if it lags. */
+  readonly isTail?: boolean
+  /** If true, no partition is ever left out. */
+  readonly waitsForAll?: boolean
+  /** Called while a read keeps failing. If it throws, so does the step. */
+  readonly onFailure?: (error: unknown, forMs: number) => void
+  readonly signal: AbortSignal
+}
+
+export interface Merged {
+  /** Empty also if the step was interrupted. The caller can then ask again at once. */
+  readonly runs: readonly MergedRun<EventPage>[]
+  readonly hasLeftOut: boolean
+}
+
+export interface MergedReaderNeeds {
+  readonly feed: Pick<Feed, 'read'>
+  readonly clock: Clock
+  readonly turns: Turns
+  /** Since when a position has been unreadable. Readers share it, because a stream changes between them. */
+  readonly outages: LRUCache<string, number>
+}
+
+/** A read outlives the step that gives up on it, so a slow partition still advances. */
+interface PendingRead {
+  readonly afterIndex: number
+  readonly sinceMs: number
+  readonly leaveOutAtMs: number
+  readonly cancel: AbortController
+  lastError?: unknown
+  state:
+    | { readonly type: 'due'; readonly atMs: number }
+    | { readonly type: 'running'; readonly ended: Promise<void> }
+    | { readonly type: 'done'; readonly page: EventPage }
+    | { readonly type: 'broken'; readonly error: unknown }
+}
+
+interface Step {
+  readonly request: MergeRequest
+  readonly interruption: PromiseWithResolvers<void>
+  isInterrupted: boolean
+  hasWaited: boolean
+  hasLeftOut: boolean
+}
+
+const nameOf = ({ partition, afterIndex }: MergeRange): string => `${partition}:${afterIndex}`
+const isOld = ({ afterIndex, throughIndex }: MergeRange, { isTail }: MergeRequest): boolean =>
+  isTail !== true && throughIndex - afterIndex > liveEntriesMax
+
+export class MergedReader {
+  readonly #needs: MergedReaderNeeds
+  readonly #limits = { bytesMax: 0, pageEventsMax }
+  readonly #merge = new PartitionMerge<EventPage>(this.#limits)
+  readonly #pending = new Map<number, PendingRead>()
+  #step: Step | undefined
+
+  constructor(needs: MergedReaderNeeds) {
+    this.#needs = needs
+  }
+
+  /** Sets the size of the read-ahead. Shrinking discards it, and so waits until the size has halved. */
+  resize(bytesMax: number): void {
+    const hasHalved = 2 * bytesMax < this.#limits.bytesMax
+    if (hasHalved) this.#merge.forget()
+    if (hasHalved || bytesMax > this.#limits.bytesMax) this.#limits.bytesMax = bytesMax
+  }
+
+  close(): void {
+    this.#interrupt()
+    for (const { cancel } of this.#pending.values()) cancel.abort()
+  }
+
+  async step(ranges: readonly MergeRange[], request: MergeRequest): Promise<Merged> {
+    const { turns } = this.#needs
+    const { signal, eventsMax } = request
+    const interruption = Promise.withResolvers<void>()
+    const step = { request, interruption, isInterrupted: signal.aborted, hasWaited: false, hasLeftOut: false }
+    const read = (range: MergeRange, limit: number): Promise<EventPage | undefined> =>
+      this.#read(range, limit, step).catch((error: unknown) => {
+        this.#interrupt()
+        throw error
+      })
+    this.#step = step
+    signal.addEventListener('abort', this.#interrupt)
+    try {
+      // Delivering events that were read ahead takes time too.
+      if (ranges.some(range => isOld(range, request))) await turns.nextOldPage()
+      else if (turns.isOver()) await turns.next()
+      const runs = await this.#merge.step(ranges, { eventsMax, readsMax, read })
+      return step.isInterrupted ? { runs: [], hasLeftOut: false } : { runs, hasLeftOut: step.hasLeftOut }
+    } finally {
+      this.#step = undefined
+      signal.removeEventListener('abort', this.#interrupt)
+    }
+  }
+
+  readonly #interrupt = (): void => {
+    if (this.#step === undefined) return
+    this.#step.isInterrupted = true
+    this.#step.interruption.resolve()
+  }
+
+  /** Returns undefined if the partition is left out, or the step is interrupted. */
+  async #read(range: MergeRange, limit: number, step: Step): Promise<EventPage | undefined> {
+    const { clock, turns, outages } = this.#needs
+    const { request, interruption } = step
+    let read = this.#pending.get(range.partition)
+    if (read?.afterIndex !== range.afterIndex) {
+      read?.cancel.abort()
+      this.#pending.delete(range.partition)
+      if (isOld(range, request) && !step.isInterrupted) await turns.nextOldPage()
+      else while (turns.isOver() && !step.isInterrupted) await turns.next()
+      if (step.isInterrupted) return undefined
+      read = this.#begin(range, step)
+    }
+    for (let hasWaited = false; !step.isInterrupted; hasWaited = true) {
+      if (read.state.type === 'due' && read.state.atMs <= clock.now())
+        this.#attempt(read, range, limit, request)
+      const { state, lastError, sinceMs } = read
+      if (state.type === 'broken') throw state.error
+      if (state.type === 'done') {
+        this.#pending.delete(range.partition)
+        return state.page
+      }
+      if (hasWaited || lastError !== undefined)
+        outages.set(nameOf(range), outages.get(nameOf(range)) ?? sinceMs)
+      if (lastError !== undefined) request.onFailure?.(lastError, clock.now() - sinceMs)
+      const leftMs = request.waitsForAll === true ? retryMs : read.leaveOutAtMs - clock.now()
+      if (leftMs <= 0) {
+        step.hasLeftOut = true
+        step.hasWaited ||= hasWaited
+        break
+      }
+      const ended = state.type === 'running' ? [state.ended] : []
+      await within(
+        clock,
+        Math.min(Math.ceil(leftMs), retryMs),
+        Promise.race([...ended, interruption.promise]),
+      )
+    }
+    return undefined
+  }
+
+  #begin(range: MergeRange, { hasWaited }: Step): PendingRead {
+    const { clock, outages } = this.#needs
+    const nowMs = clock.now()
+    // More partitions can be unavailable than are read at once, and their waits must not add up.
+    const endMs = hasWaited ? nowMs : (outages.get(nameOf(range)) ?? nowMs) + unavailableWaitMs
+    const read: PendingRead = {
+      afterIndex: range.afterIndex,
+      sinceMs: nowMs,
+      leaveOutAtMs: Math.max(endMs, nowMs + retryMs),
+      cancel: new AbortController(),
+      state: { type: 'due', atMs: nowMs },
+    }
+    this.#pending.set(range.partition, read)
+    return read
+  }
+
+  #attempt(read: PendingRead, range: MergeRange, limit: number, request: MergeRequest): void {
+    const { feed, clock, outages } = this.#needs
+    const { partition, afterIndex } = range
+    const verifiesThrough = request.verifiesThrough?.get(partition)
+    const wanted = { partition, afterIndex, limit, filter: request.filter, verifiesThrough }
+    const ended = readPage(feed, { ...wanted, signal: read.cancel.signal }, error => {
+      read.lastError = error
+    }).then(
+      page => {
+        const isDone = page !== undefined && page.throughIndex > afterIndex
+        if (isDone) outages.delete(nameOf(range))
+        read.state = isDone ? { type: 'done', page } : { type: 'due', atMs: clock.now() + retryMs }
+      },
+      (error: unknown) => {
+        read.state = { type: 'broken', error }
+      },
+    )
+    read.state = { type: 'running', ended }
+  }
+}
