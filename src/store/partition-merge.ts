@@ -87,13 +87,13 @@ export class PartitionMerge<Page extends EventPage> {
   }
 
   /**
-   * Returns the next runs. Each range goes from the reader's checkpoint to a head that the runs never pass. Rejects if
-   * `read` does. Steps must not overlap.
+   * Returns the next runs. Each range goes from the reader's checkpoint to a head that the runs never pass. Only
+   * the partitions with a range, even an empty one, keep their read-ahead. Rejects if `read` does. Steps must not overlap.
    */
   async step(allRanges: readonly MergeRange[], step: MergeStep<Page>): Promise<readonly MergedRun<Page>[]> {
     const generation = this.#generation
     const ranges = allRanges.filter(({ afterIndex, throughIndex }) => afterIndex < throughIndex)
-    const share = Math.min(pageBytesMax, this.#limits.bytesMax / ranges.length)
+    const share = Math.min(pageBytesMax, this.#limits.bytesMax / allRanges.length)
     const queue = createPriorityQueue(isBefore<Page>)
     const runs: MergedRun<Page>[] = []
     let room = step.eventsMax
@@ -117,7 +117,7 @@ export class PartitionMerge<Page extends EventPage> {
       return kept !== undefined
     }
 
-    this.#dropPassed(ranges)
+    this.#dropPassed(allRanges)
     await eachLimited(
       ranges.filter(range => !resume(range)),
       step.readsMax,

@@ -8,6 +8,7 @@ import type { StoredEvent } from '../../core/record.ts'
 import { hasUpcasters } from '../../core/upcast.ts'
 import { hashOfDefinition } from '../../plugin/code-hash.ts'
 import { budgetedFeed } from '../../pubsub/budgeted-feed.ts'
+import type { ClosedHeads } from '../../pubsub/closed-heads.ts'
 import type { EventRouter } from '../../pubsub/event-router.ts'
 import type { Feed } from '../../pubsub/feed.ts'
 import type { SharedFeed } from '../../pubsub/shared-feed.ts'
@@ -26,6 +27,7 @@ export interface EventSourceNeeds extends AggregateFiles {
   readonly clock: Clock
   readonly readBudget: ReadBudget
   readonly feed: Feed
+  readonly pubsub: { readonly closedHeads: ClosedHeads }
   /** Undefined if the nodes store the events. */
   readonly sharedFeed: SharedFeed | undefined
   readonly erasure: { readonly cipher: SubjectCipher }
@@ -67,6 +69,7 @@ export function eventSource(
     isUnclear: (filter, kind) => isUnclear(files, filter, kind),
     forgottenSubjects: filter => (mayReadSubjects(needs, filter) ? needs.keys.countForgotten() : null),
     heads: feed.heads,
+    closedHeads: needs.pubsub.closedHeads,
     onAdvance: feed.onAdvance,
     isFetching: partition => needs.feed.isFetching?.(partition) === true,
     router: needs.eventRouter,

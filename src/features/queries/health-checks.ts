@@ -11,6 +11,7 @@ import {
   secondsBehindMax,
   slowLinkAdvice,
 } from '../../api/reader-health.ts'
+import { counted } from '../../core/counted.ts'
 import { remedyOr } from '../../machine/machine-faults.ts'
 import { describeQueryStall } from '../../readers/query/host/version-status.ts'
 import type { QueryStatus, ScrubState } from '../../readers/query/query.ts'
@@ -39,6 +40,7 @@ const checkQueryHealth = ({ queries, slowLinks, scrubs }: QueryHealthSources): F
   ...queries.flatMap(query => findBuild(query) ?? []),
   ...queries.flatMap(findOtherUpcasters),
   ...queries.flatMap(findUnsafeWrites),
+  ...queries.flatMap(findLateEntries),
   ...scrubs.flatMap(scrub => findErasedData(scrub).map(about('query', scrub.name, false))),
   ...queries.flatMap(({ name, parked, held }) => {
     if (parked + held === 0) return []
@@ -53,6 +55,19 @@ const checkQueryHealth = ({ queries, slowLinks, scrubs }: QueryHealthSources): F
     ]
   }),
 ]
+
+/** This is a note, because the rows of most queries do not depend on the order. */
+function findLateEntries({ name, building, lateEntries }: QueryStatus): Finding[] {
+  if (lateEntries === undefined || building !== null) return []
+  return [
+    {
+      id: `${name} late entries`,
+      what: `query ${name} has handled ${counted(lateEntries, 'entry', 'entries')} out of order, after a partition was unavailable or an event had failed`,
+      todo: `if its rows depend on the order across aggregates, run \`glyn-node queries rebuild ${name}\` on this node; otherwise add \`order: 'partition'\` to it`,
+      tone: 'note',
+    },
+  ]
+}
 
 /** These are notes, because an idempotent write does no harm. */
 const findUnsafeWrites = ({ name, unsafeWrites = [] }: QueryStatus): Finding[] =>

@@ -140,7 +140,8 @@ export function checkQuery(value: unknown): asserts value is AnyQuery {
     throw invalid('copies', copies, 'a positive integer, or nothing to run the query on every node')
   if (rebuildOn !== undefined && rebuildOn !== 'code' && rebuildOn !== 'version')
     throw invalid('rebuildOn', rebuildOn, 'code, version')
-  if (order !== undefined && order !== 'cluster') throw invalid('order', order, "'cluster', or nothing")
+  if (order !== undefined && order !== 'cluster' && order !== 'partition')
+    throw invalid('order', order, "'cluster', 'partition', or nothing for the causal order")
   if (needsEnded !== undefined && typeof needsEnded !== 'boolean')
     throw invalid('needsEnded', needsEnded, 'true or false')
   if (handlesRemoved !== undefined && typeof handlesRemoved !== 'boolean')
@@ -173,7 +174,7 @@ export interface QueryReads {
   readonly form: 'definition' | 'function'
   readonly filter: EventFilter
   /** See {@link QueryDefinition}. */
-  readonly order?: 'cluster' | undefined
+  readonly order?: 'cluster' | 'partition' | undefined
   readonly needsEnded?: boolean | undefined
   readonly handlesRemoved?: boolean | undefined
   readonly copies?: number | undefined

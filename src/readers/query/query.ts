@@ -7,6 +7,7 @@ import type { EventFilter, RenamedTypes } from '../../core/event-filter.ts'
 import type { Fault } from '../../core/faults.ts'
 import type { QueryMessage } from '../../core/query-message.ts'
 import type { EntryRef, StoredEvent } from '../../core/record.ts'
+import type { ClosedHeads } from '../../pubsub/closed-heads.ts'
 import type { EventRouter } from '../../pubsub/event-router.ts'
 import type { EventKind } from '../../pubsub/kind-table.ts'
 import type { EventPage } from '../../store/event-page.ts'
@@ -21,7 +22,7 @@ export interface QueryDatabase extends Database {}
 
 /**
  * The function form of a query, as in the original Glyn. It is called with consecutive events of one aggregate at a
- * time, in partition order, and awaited.
+ * time, in the causal order, and awaited.
  *
  * It has a checkpoint but no read model. The checkpoint is written after each slow call, and every few milliseconds if
  * calls are fast. Side effects therefore happen at least once: after a crash, the calls since the last checkpoint are
@@ -56,16 +57,18 @@ export interface QueryDefinition<
    * - `code` (the default): any change of the query's file, or of a project file that it imports.
    * - `version`: only a new `version`. Changed code continues with the existing read model.
    *
-   * A changed `filter` or `order` always rebuilds it. Adding this field does not.
+   * A changed `filter` or `order` always rebuilds it, except for adding `order: 'partition'`. Adding this field does not.
    */
   readonly rebuildOn?: 'code' | 'version'
   readonly filter?: { readonly aggregateTypes?: readonly string[]; readonly eventTypes?: readonly string[] }
   /**
-   * `cluster` delivers the events of all aggregates in one global order, which is the same on every node and in every
-   * rebuild. It adds about 100 ms of latency, and is not available on a shared store. If omitted, events are ordered
-   * only within a partition.
+   * If omitted, causes precede their effects: an event comes after those that were acknowledged before its command was
+   * sent. The query continues without a partition that is failing or unavailable, and counts its `lateEntries`.
+   * - `cluster` never gives way, so its order is the same on every node and in every rebuild. It adds about 100 ms of
+   *   latency, and is not available on a shared store.
+   * - `partition` orders events only within a partition, and waits for no other.
    */
-  readonly order?: 'cluster'
+  readonly order?: 'cluster' | 'partition'
   /**
    * Runs the query on this many nodes, which the cluster chooses across zones. The other nodes forward its questions and
    * watches. If omitted, every node runs it. Changing the number rebuilds no existing copy.
@@ -86,7 +89,7 @@ export interface QueryDefinition<
   /** Creates tables. Runs at every start, before any event. */
   init?(db: QueryDatabase): void
   /**
-   * Handles consecutive events of one aggregate, in partition order. Its writes commit atomically with the checkpoint,
+   * Handles consecutive events of one aggregate, in the query's `order`. Its writes commit atomically with the checkpoint,
    * so it must be synchronous. If it throws, it is called again with the same events. If it runs longer than
    * `batchMsMax` (10 s), its thread is terminated and it is called again.
    */
@@ -267,7 +270,7 @@ export interface QueryStatus extends Partial<ReaderCost> {
   readonly reason?: string
   /** The cause of that error, if it is known and lies outside the query's logic. */
   readonly fault?: Fault
-  /** Present while a query without `order` retries an entry that violates a constraint of its tables. */
+  /** Present while a query without `order: 'cluster'` retries an entry that violates a constraint of its tables. */
   readonly violatesConstraint?: true
   /** The number of committed entries that the query has not processed yet, across all partitions. @count */
   readonly lag: number
@@ -313,6 +316,11 @@ export interface QueryStatus extends Partial<ReaderCost> {
    * until it is rebuilt. Omitted if there are none.
    */
   readonly changedUpcasters?: readonly string[]
+  /**
+   * The number of entries that the query has handled out of their causal order, because a partition was unavailable or an
+   * event had failed. A rebuild resets it. Omitted if there are none, and for a query with an `order`. @count
+   */
+  readonly lateEntries?: number
   /**
    * The writes of `handle` or `onMessage` that may not count exactly once: `late` ones after the call has returned, and those
    * to an `attached` database. Omitted if the read model has had none.
@@ -377,6 +385,8 @@ export interface EventSource {
   }>
   /** Whether entries of the partition are on their way from another node. A read then has no deadline of its own. */
   isFetching?(partition: number): boolean
+  /** How far a query in the causal order may read. */
+  readonly closedHeads: ClosedHeads
   /** Delivers new events. `read` serves catching up, and whatever the router could not deliver. */
   readonly router: EventRouter
   /** The renamed event types. The map changes when the aggregates are reloaded. */

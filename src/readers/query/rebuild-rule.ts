@@ -38,10 +38,13 @@ export function whyRebuilt(built: QueryFingerprint, next: QueryFingerprint): str
     )
       return 'a CommonJS or .sql file of the query has changed'
   }
-  return isSelectionKnown && built.selection !== next.selection
+  return isSelectionKnown && ![next.selection, inCausalOrder(next.selection)].includes(built.selection)
     ? 'the filter or the order of the query has changed'
     : null
 }
+
+/** Rows that were built in the causal order are also right for `order: 'partition'`. The reverse is not true. */
+const inCausalOrder = (selection: string): string => selection.replace(/"partition"\]$/, 'null]')
 
 /** `parts` are the files that the query was loaded from, its own file first. Pass null for a query that is given in code. */
 export function fingerprintOf(query: NormalQuery, parts: readonly PluginPart[] | null): QueryFingerprint {
@@ -49,7 +52,7 @@ export function fingerprintOf(query: NormalQuery, parts: readonly PluginPart[] |
   const hashes =
     parts === null
       ? { contentHash: hashFunctions(query), linkedHash: '' }
-      : { ...hashFiles(parts, query, definition?.copies), includedHash: hashLinked(findIncluded(parts)) }
+      : { ...hashFiles(parts, query, definition ?? {}), includedHash: hashLinked(findIncluded(parts)) }
   return { version, ...hashes, selection: selectionOf(definition ?? {}), rebuildOn }
 }
 
@@ -59,13 +62,14 @@ export function selectionOf({ filter = {}, order }: Partial<Pick<QueryReads, 'fi
   return JSON.stringify([sorted(filter.aggregateTypes), sorted(filter.eventTypes), order])
 }
 
-/** Hashes the files of a query. Renaming the query, declaring `rebuildOn` or changing `copies` does not change the result. */
+/** Hashes the files of a query. Renaming the query, declaring `rebuildOn` or `order: 'partition'`, or changing `copies` does not change the result. */
 export function hashFiles(
   parts: readonly PluginPart[],
   names: QueryNames,
-  copies?: number,
+  { copies, order }: Pick<QueryReads, 'copies' | 'order'> = {},
 ): { readonly contentHash: string; readonly linkedHash: string } {
-  const contentHash = hashParts(withoutCopies(withoutRebuildOn(underFirstName({ parts }, names)), copies))
+  const counted = withoutCopies(withoutRebuildOn(underFirstName({ parts }, names)), copies)
+  const contentHash = hashParts(order === 'partition' ? withoutOrder(counted) : counted)
   return { contentHash, linkedHash: hashLinked(parts) }
 }
 
@@ -77,7 +81,7 @@ export function hashFiles(
 export function hashFunctions({ formerly, definition, call }: NormalQuery): string {
   const { filter = null, init, handle, onMessage, order } = definition ?? {}
   // These fields were added in a later release. A query without them must keep its hash.
-  const later = [onMessage, order].filter(part => part !== undefined)
+  const later = [onMessage, order].filter(part => part !== undefined && part !== 'partition')
   const parts = [formerly, filter, init, handle, call, ...later]
   const texts = parts.map(part => (typeof part === 'function' ? String(part) : JSON.stringify(part ?? null)))
   return createHash('sha256').update(JSON.stringify(texts)).digest('hex')
@@ -102,6 +106,9 @@ export function underFirstName(
 
 const withoutRebuildOn = (parts: readonly PluginPart[]): readonly PluginPart[] =>
   editOwnPart(parts, text => text.replace(/\s*\brebuildOn\s*:\s*(['"`])(?:version|code)\1(?:\s*,)?/, ''))
+
+const withoutOrder = (parts: readonly PluginPart[]): readonly PluginPart[] =>
+  editOwnPart(parts, text => text.replace(/\s*\border\s*:\s*(['"`])partition\1(?:\s*,)?/, ''))
 
 /** The word may also occur in the code of a query that is not placed, whose hash must not change. */
 const withoutCopies = (parts: readonly PluginPart[], copies: number | undefined): readonly PluginPart[] =>

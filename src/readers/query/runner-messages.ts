@@ -70,8 +70,14 @@ export type ToRunner =
       readonly readsSubjects: boolean
     }
   /** Heads that changed, with their events. Sent when the runner is idle. */
-  | { readonly type: 'heads'; readonly heads: readonly Head[]; readonly renamed?: RenamedTypes }
-  /** The runner drops the routed events that it still holds, because they may contain erased data. */
+  | {
+      readonly type: 'heads'
+      readonly heads: readonly Head[]
+      readonly renamed?: RenamedTypes
+      /** How long the host has waited for the events of a partition. */
+      readonly waitedMs?: number
+    }
+  /** The runner drops the events that it still holds, because they may contain erased data. */
   | { readonly type: 'discard' }
   /** The number of subjects that this node has forgotten. If it has changed, the runner scrubs its read model. */
   | { readonly type: 'forgotten'; readonly subjects: number }
@@ -175,6 +181,8 @@ export type FromRunner =
       /** The aggregate types whose earlier events may have passed through other upcasters. */
       readonly changedUpcasters: readonly string[]
     }
+  /** The number of entries that the read model has received out of order. It is 0 after `opened`. */
+  | { readonly type: 'late-entries'; readonly count: number }
   /** Sent once for each kind after `opened`. */
   | { readonly type: 'unsafe-write'; readonly kind: UnsafeWrite }
   /** One of the query's own upcasters has failed, so the query receives the event as stored. */
@@ -236,15 +244,15 @@ export type FromRunner =
       readonly partition: number
       /** `handler` means that one entry failed. `read-model` means a full disk or too many dead letters. */
       readonly by: 'handler' | 'source' | 'read-model'
-      /** Present if a query without an order has violated a constraint. */
+      /** Present if a query outside the global order has violated a constraint. */
       readonly violatesConstraint?: true
       readonly error: ErrorText
     }
   /**
    * The runner has processed all known heads and wants new ones. `isEarly` means that it is waiting in the middle of a
-   * cut, or for the first cut.
+   * cut, for the first cut, or for a partition of its merge. `leftOut` has the partitions for which it no longer waits.
    */
-  | { readonly type: 'idle'; readonly isEarly?: boolean }
+  | { readonly type: 'idle'; readonly isEarly?: boolean; readonly leftOut?: readonly number[] }
   | {
       readonly type: 'message-done'
       readonly id: number

@@ -3,6 +3,7 @@ import type { Clock } from '../../../src/core/clock.ts'
 import { silentLog } from '../../../src/core/log.ts'
 import type { StoredEvent } from '../../../src/core/record.ts'
 import { systemClock } from '../../../src/platform/system-clock.ts'
+import { openHeads } from '../../../src/pubsub/closed-heads.ts'
 import { createEventRouter } from '../../../src/pubsub/event-router.ts'
 import type { EventSource, LocalLog } from '../../../src/readers/query/query.ts'
 
@@ -69,6 +70,10 @@ export function createMemorySource(
   })
   const source: MemorySource = {
     router,
+    closedHeads: openHeads({
+      heads: () => source.heads(),
+      onAdvance: listener => source.onAdvance(listener),
+    }),
     renamed,
     reads,
     failure: null,

@@ -6,7 +6,7 @@ import { hashFiles, selectionOf, whyRebuilt } from '../../../src/readers/query/r
 function hashOf(text: string, copies?: number): string {
   const source = Buffer.from(text)
   const parts = [{ file: '/queries/books.ts', source, hash: hashBytes(source) }]
-  return hashFiles(parts, { name: 'books', formerly: 'books' }, copies).contentHash
+  return hashFiles(parts, { name: 'books', formerly: 'books' }, { copies }).contentHash
 }
 
 t.test('the number of copies is not part of the code, but the same word elsewhere is', async t => {

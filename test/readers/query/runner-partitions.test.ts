@@ -37,5 +37,5 @@ t.test('partitions take turns, and batches grow back to their limit but not beyo
     partitions.grow(partition)
     return limit
   })
-  t.same([turns, partitions.isDue(3)], [[1, 5, 2, 5, 4, 5, 5, 5], false])
+  t.same(turns, [1, 5, 2, 5, 4, 5, 5, 5])
 })

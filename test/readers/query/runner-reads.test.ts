@@ -3,7 +3,6 @@ import t from 'tap'
 import { GlynError } from '../../../src/core/errors.ts'
 import { HistoryOffloaded } from '../../../src/core/history-offloaded.ts'
 import { routedCharactersMax } from '../../../src/readers/query/runner-messages.ts'
-import { createClusterOrder, turnsMax } from '../../../src/readers/query/thread/cluster-order.ts'
 import { RoutedPages } from '../../../src/readers/query/thread/routed-pages.ts'
 import { heads, localLog, openRunner, raise } from './open-runner.ts'
 
@@ -58,7 +57,7 @@ t.test('a suspect entry is handled alone, even if the source returns more', asyn
 })
 
 t.test('routed events after a gap are not applied with those of another partition', async t => {
-  const { send, append, route, seen } = await openRunner(t)
+  const { send, append, route, seen } = await openRunner(t, { query: { order: 'partition' } })
   append(1, 2)
   t.same([await send(heads(route(1), route(1, 2))), seen.handled], [['progress', 'read'], [1]])
 })
@@ -96,34 +95,24 @@ t.test(
   'turns of the global order share a transaction up to a limit, and come again if they were not handled',
   async t => {
     const reaches = Array.from({ length: 300 }, (_, index) => [2, index + 1])
-    for (const [name, { size = 0, limit = 10, failsAt }, count] of [
-      ['turns', {}, turnsMax],
-      ['events', { size: 4 }, 3],
-      ['a suspect entry', { limit: 1 }, 1],
-      ['a failed read', { failsAt: 3 }, 2],
+    for (const [name, { settings, failsAt }, count] of [
+      ['turns', {}, 256],
+      ['events', { settings: { batchEventsMax: 3 } }, 3],
+      ['a suspect entry', { settings: { suspects: [[2, 1]] } }, 1],
+      ['a failed entry', { failsAt: 3 }, 2],
     ]) {
-      const read = async ([partition, throughIndex]) =>
-        throughIndex === failsAt
-          ? raise(new Error('no replica'))
-          : { partition, throughIndex, events: Array(size) }
-      const order = createClusterOrder({
-        positionOf: () => 0,
-        partitions: () => ({
-          headOf: () => 1,
-          isDue: () => true,
-          isBackingOff: () => false,
-          limitOf: () => limit,
-        }),
-        readCuts: async () => ({
-          events: [{ index: 1, data: JSON.stringify({ reaches }) }],
-          throughIndex: 1,
-        }),
-        read,
-        eventsMax: () => 10,
-      })
-      const batches = await order.gather(await read(await order.next()))
-      order.settle(batches)
-      t.same([batches.length, await order.next()], [count, [2, 1]], name)
+      const failing = new Set([failsAt])
+      const handle = (_id, [{ position }]) => failing.delete(position.index) && raise(new Error('once'))
+      const { send, route, reports } = await openRunner(t, { query: { order: 'cluster', handle }, settings })
+      // Without events, only the number of turns limits a transaction.
+      const head =
+        name === 'turns' ? { ...route(300, 2), routed: { afterIndex: 0, events: [] } } : route(300, 2)
+      await send(heads({ partition: 1, index: 1, readable: 0, routed: { afterIndex: 0, events: [] } }, head))
+      const events = [{ index: 1, data: JSON.stringify({ reaches }) }]
+      await send({ type: 'events', id: reports('read-cuts')[0].id, events, throughIndex: 1 })
+      await send({ type: 'retry', partition: 2 })
+      const reached = reports('progress').flatMap(({ partition, index }) => (partition === 2 ? index : []))
+      t.same([reached[0], reached.at(-1)], [count, 300], name)
     }
   },
 )

@@ -12,6 +12,7 @@ import type { EventSource } from '../query.ts'
 import type { QueryLimits } from '../query-limits.ts'
 import type { Head, ToRunner } from '../runner-messages.ts'
 import type { AskQueue } from './ask-queue.ts'
+import { MergeBound } from './merge-bound.ts'
 import type { QueryProgress } from './query-progress.ts'
 import { RoutedQueue } from './routed-queue.ts'
 
@@ -21,7 +22,7 @@ const askedWithinMs = 1000
 export interface QueryFeedInit {
   readonly source: Pick<
     EventSource,
-    'heads' | 'router' | 'renamed' | 'own' | 'localLog' | 'isUnclear' | 'forgottenSubjects'
+    'heads' | 'closedHeads' | 'router' | 'renamed' | 'own' | 'localLog' | 'isUnclear' | 'forgottenSubjects'
   >
   readonly mayReadLog: boolean
   readonly progress: Pick<QueryProgress, 'checkpointOf' | 'hasCaughtUp' | 'skipRange'>
@@ -61,6 +62,10 @@ export class QueryFeed {
   #state: State = 'closed'
   /** Invariant: it is defined unless the state is `closed`. */
   #queue: RoutedQueue | undefined
+  /** Defined for an open query in the causal order. */
+  #bound: MergeBound | undefined
+  /** True until the runner has received all that was committed when the feed opened. */
+  #isOpening = false
   #isOrdered = false
   #checkpointMs = 0
   /** Whether ranges were skipped since all heads were last sent, and whether the delay of their checkpoint is over. */
@@ -68,6 +73,7 @@ export class QueryFeed {
   /** Whether a live query has run since the last progress. It runs again after each progress while it has watchers. */
   #isWatched = false
   #stopListening: Cancel | undefined
+  #stopAwaitingBound: Cancel | undefined
   #catchingUp: CatchUp | undefined
   #sentAtMs = Number.NEGATIVE_INFINITY
   #askedAtMs = Number.NEGATIVE_INFINITY
@@ -89,9 +95,10 @@ export class QueryFeed {
   /** Subscribes, and sends all heads, even an empty list. The runner reads the log up to them. */
   open(name: string, { filter, order }: Pick<QueryReads, 'filter' | 'order'>): void {
     invariant(this.#state === 'closed', 'a feed is closed before it opens again')
-    const { source, mayReadLog, progress, limits, post, onWork } = this.#init
+    const { source, mayReadLog, progress, clock, limits, post, onWork } = this.#init
     const localLog = mayReadLog ? source.localLog : null
     this.#isOrdered = order === 'cluster'
+    this.#bound = order === undefined ? new MergeBound(source, clock) : undefined
     // Different delays keep the queries from all waking at the same moment.
     this.#checkpointMs = limits.checkpointMs - ((hash32(name) >>> 0) % Math.ceil(limits.checkpointMs / 2))
     const sendForgotten = (): void => {
@@ -109,12 +116,16 @@ export class QueryFeed {
         this.#listen()
       },
       onDiscard: () => {
-        if (this.#state === 'busy' || this.#isOrdered) post({ type: 'discard' })
+        // The heads of a shared store may have fallen.
+        this.#bound?.restart()
+        if (this.#state === 'busy' || order !== 'partition') post({ type: 'discard' })
         sendForgotten()
       },
     })
     this.#queue = queue
-    this.#send(queue.take('all'))
+    const bound = this.#bound?.find()
+    this.#isOpening = this.#bound?.isSearching === true
+    this.#send(this.#isOpening && bound === undefined ? [] : queue.take('all', bound?.heads))
     sendForgotten()
     this.#listen()
   }
@@ -131,7 +142,8 @@ export class QueryFeed {
     const isWaitedFor = this.#init.asks.isWaitedFor()
     const needsAllHeads = this.#needsAllHeads(queue, isWaitedFor)
     if (this.#state === 'idle') this.#maybeSend(queue, { isWaitedFor, needsAllHeads })
-    if (isWaitedFor || needsAllHeads || this.#skipped === 'none') this.#listen()
+    if (isWaitedFor || needsAllHeads || this.#skipped === 'none' || this.#bound?.isSearching === true)
+      this.#listen()
   }
 
   /**
@@ -144,9 +156,11 @@ export class QueryFeed {
     if (isUnread) source.router.flush()
     const hasCollected = isUnread && this.#queue?.isDue === true
     this.#askedAtMs = clock.now()
+    if (this.#bound !== undefined) source.closedHeads.anticipate(askedWithinMs)
     if (hasCollected && this.#catchingUp === undefined) {
       const cancelDeadline = clock.after(limits.batchMs, () => this.#endCatchUp())
       this.#catchingUp = { ...Promise.withResolvers<void>(), cancelDeadline, isSent: false }
+      this.#bound?.restart()
       this.update()
     }
     return this.#catchingUp?.promise
@@ -162,13 +176,14 @@ export class QueryFeed {
     this.#isWatched = false
   }
 
-  /** Records that the runner has processed all that it can. Returns whether it stays idle. */
-  becomeIdle(): boolean {
+  /** Records that the runner has processed all that it can. Returns whether it has caught up, and stays idle. */
+  becomeIdle(leftOut: readonly number[] = []): boolean {
     if (this.#state === 'closed') return false
+    if (this.#bound !== undefined) this.#bound.leftOut = leftOut
     this.#state = 'idle'
     if (this.#catchingUp?.isSent === true) this.#endCatchUp()
     this.update()
-    return this.isIdle
+    return this.isIdle && !this.#isOpening
   }
 
   /** Call this when the runner has exited. */
@@ -176,6 +191,9 @@ export class QueryFeed {
     this.#state = 'closed'
     this.#queue?.close()
     this.#queue = undefined
+    this.#bound = undefined
+    this.#stopAwaitingBound?.()
+    this.#stopAwaitingBound = undefined
     this.#stopListening?.()
     this.#stopListening = undefined
     this.#paceAlarm.cancel()
@@ -187,15 +205,11 @@ export class QueryFeed {
   /** Waits for the next pass of the router. A query that has nothing to do does not listen, and so costs nothing. */
   #listen(): void {
     this.#stopListening ??= this.#init.source.router.onRouted(() => {
-      const { asks, limits } = this.#init
       this.#stopListening?.()
       this.#stopListening = undefined
-      if (this.#skipped === 'none') {
-        this.#skipped = 'waiting'
-        this.#checkpointAlarm.within(this.#isWatched ? limits.watchedCheckpointMs : this.#checkpointMs)
-      }
+      this.#noteSkipped()
       // A request may be waiting for a position that was just skipped.
-      asks.maybeSend()
+      this.#init.asks.maybeSend()
       this.update()
     })
   }
@@ -206,7 +220,7 @@ export class QueryFeed {
    */
   #needsAllHeads(queue: RoutedQueue, isWaitedFor: boolean): boolean {
     const { progress, asks } = this.#init
-    if (this.#init.isBuilding()) return true
+    if (this.#init.isBuilding() || this.#isOpening) return true
     if (!this.#isOrdered) return isWaitedFor && asks.isWaitedFor('watch')
     return isWaitedFor || !progress.hasCaughtUp || !queue.isHandled(progress.checkpointOf)
   }
@@ -217,30 +231,67 @@ export class QueryFeed {
   ): void {
     invariant(this.#state === 'idle', 'only an idle runner receives heads')
     const scope = demand.needsAllHeads || this.#skipped === 'due' ? 'all' : 'due'
-    if (scope === 'due' && !queue.isDue) return
-    const isUrgent = demand.isWaitedFor || this.#catchingUp !== undefined || queue.isFilling
+    if (scope === 'due' && !queue.isDue) {
+      this.#bound?.restart()
+      return
+    }
+    const isUrgent =
+      demand.isWaitedFor || this.#catchingUp !== undefined || queue.isFilling || this.#isOpening
     const waitMs = isUrgent ? 0 : this.#sentAtMs + this.#paceMs() - this.#init.clock.now()
     if (waitMs > 0) {
       // A timer that fires a fraction of a millisecond early would only set another timer.
       this.#paceAlarm.within(Math.ceil(waitMs))
       return
     }
-    const heads = queue.take(scope)
+    const bound = this.#bound?.find()
+    if (this.#bound?.isSearching === true) {
+      this.#awaitBound()
+      // A request may wait for a position that is closed already.
+      const heads = bound !== undefined && demand.isWaitedFor ? queue.take(scope, bound.heads) : []
+      if (heads.length > 0) this.#send(heads, bound?.waitedMs)
+      return
+    }
+    const heads = queue.take(scope, bound?.heads)
     if (scope === 'all') {
       this.#skipped = 'none'
       this.#checkpointAlarm.cancel()
+      if (bound?.isBehind === true) this.#noteSkipped()
     }
-    if (heads.length > 0) this.#send(heads)
+    // The runner's next report of being idle ends these two waits.
+    const needsReport = this.#isOpening || (bound !== undefined && this.#catchingUp !== undefined)
+    this.#isOpening = false
+    if (heads.length > 0 || needsReport) {
+      if (this.#catchingUp !== undefined) this.#catchingUp.isSent = true
+      this.#send(heads, bound?.waitedMs)
+    } else if (bound?.isBehind === true) this.#paceAlarm.within(0)
   }
 
-  #send(heads: readonly Head[]): void {
+  #awaitBound(): void {
+    this.#stopAwaitingBound ??= this.#init.source.closedHeads.onAdvance(() => {
+      this.#stopAwaitingBound?.()
+      this.#stopAwaitingBound = undefined
+      this.update()
+    })
+  }
+
+  #noteSkipped(): void {
+    if (this.#skipped !== 'none') return
+    this.#skipped = 'waiting'
+    this.#checkpointAlarm.within(this.#isWatched ? this.#init.limits.watchedCheckpointMs : this.#checkpointMs)
+  }
+
+  #send(heads: readonly Head[], waitedMs = 0): void {
     const { source, clock, post, onWork } = this.#init
     const { renamed } = source
     this.#state = 'busy'
     this.#sentAtMs = clock.now()
     this.#paceAlarm.cancel()
-    if (this.#catchingUp !== undefined) this.#catchingUp.isSent = true
-    post({ type: 'heads', heads, ...(renamed.size === 0 ? {} : { renamed }) })
+    post({
+      type: 'heads',
+      heads,
+      ...(waitedMs === 0 ? {} : { waitedMs }),
+      ...(renamed.size === 0 ? {} : { renamed }),
+    })
     onWork()
   }
 

@@ -147,7 +147,7 @@ export function createQueryIdentity(init: QueryIdentityInit): QueryIdentity {
       includedHash = (kept?.includedHash ?? onDisk) === onDisk ? onDisk : mixedHash
       kept = { ...loaded.code, includedHash }
       learnParts([...loaded.code.parts, ...included])
-      const hashes = hashFiles(loaded.code.parts, loaded, loaded.reads.copies)
+      const hashes = hashFiles(loaded.code.parts, loaded, loaded.reads)
       contentHash = hashes.contentHash
       linkedHash = hashes.linkedHash
     },

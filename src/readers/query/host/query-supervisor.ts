@@ -165,10 +165,11 @@ class Supervisor implements QuerySupervisor {
   }
 
   status(): VersionStatus {
-    const { parked, changedUpcasters, unsafeWrites } = this.#reports
+    const { parked, changedUpcasters, unsafeWrites, lateEntries } = this.#reports
     return {
       ...versionStatus(this.#aspects(), { parked, messages: this.#messages }),
       ...(changedUpcasters.length === 0 ? {} : { changedUpcasters }),
+      ...(lateEntries === 0 ? {} : { lateEntries }),
       ...(unsafeWrites.length === 0 ? {} : { unsafeWrites }),
       ...(this.#failures.violatesConstraint() ? { violatesConstraint: true } : {}),
     }

@@ -101,6 +101,7 @@ export function needsReloaded(
 export const isSame = (one: QuerySupervisor, other: QuerySupervisor): boolean =>
   other.isLoaded() &&
   one.identity.contentHash === other.identity.contentHash &&
+  one.identity.reads?.order === other.identity.reads?.order &&
   one.identity.linkedHash === other.identity.linkedHash &&
   one.identity.kept?.includedHash === other.identity.kept?.includedHash &&
   differingTypes(one.identity.upcasters, other.identity.upcasters).length === 0

@@ -1,7 +1,8 @@
 // The events that the router has delivered for one query version, until they are sent to its runner.
 import { invariant } from '../../../core/assert.ts'
 import { type EventFilter, passesSinceRenamed, type RenamedTypes } from '../../../core/event-filter.ts'
-import type { StoredEvent } from '../../../core/record.ts'
+import type { Positions } from '../../../core/position.ts'
+import { entryRefOf, type StoredEvent } from '../../../core/record.ts'
 import { forgottenEventType, isForReaders } from '../../../core/system-types.ts'
 import type { Delivery, RangeEnd, Route } from '../../../pubsub/event-router.ts'
 import type { EventKind } from '../../../pubsub/kind-table.ts'
@@ -84,27 +85,46 @@ export class RoutedQueue {
     return true
   }
 
-  /** Empties the queue. `all` adds the partitions that have advanced without a match. */
-  take(scope: 'due' | 'all'): readonly Head[] {
+  /**
+   * Empties the queue, or only the part up to `bound`. A head then equals the bound, even if the router has not reached
+   * it. `all` adds the partitions that have advanced without a match.
+   */
+  take(scope: 'due' | 'all', bound?: Positions): readonly Head[] {
+    const { source } = this.#init
     const heads: Head[] = []
-    for (const partition of scope === 'all' ? this.#init.source.heads().keys() : this.#due) {
+    for (const partition of scope === 'all' ? source.heads().keys() : (bound?.keys() ?? [...this.#due])) {
       const queue = this.#queueOf(partition)
-      const { afterIndex, events, delivered } = queue
       // The router's own end may cover a delivery that is about to arrive, so only `skip` is safe here.
-      const index = this.skip(partition, delivered.throughIndex)
-      if (index === queue.sentIndex && !this.#due.has(partition)) continue
-      const { last } =
-        index === delivered.throughIndex ? delivered : this.#init.source.router.endOf(partition)
-      const head = { partition, index, readable: this.#init.readableOf(partition) }
-      heads.push(index > afterIndex ? { ...head, routed: { afterIndex, events, last } } : head)
-      queue.afterIndex = index
-      queue.events = []
-      queue.sentIndex = index
+      const routedIndex = this.skip(partition, queue.delivered.throughIndex)
+      const index = bound === undefined ? routedIndex : (bound.get(partition) ?? 0)
+      const wasDue = this.#due.has(partition)
+      if (scope === 'due' && !wasDue && index <= routedIndex) continue
+      const isCut = index < queue.delivered.throughIndex
+      if (isCut) this.#due.add(partition)
+      else this.#due.delete(partition)
+      if (index === queue.sentIndex && (isCut || !wasDue)) continue
+      heads.push(this.#takeHead(partition, index, routedIndex))
     }
-    this.#due.clear()
-    this.#events = 0
-    this.#characters = 0
     return heads
+  }
+
+  #takeHead(partition: number, index: number, routedIndex: number): Head {
+    const queue = this.#queueOf(partition)
+    const { afterIndex, delivered } = queue
+    const head = { partition, index, readable: this.#init.readableOf(partition) }
+    queue.sentIndex = index
+    if (index <= afterIndex) return head
+    const events = queue.events.splice(0, queue.events.findLastIndex(event => event.index <= index) + 1)
+    this.#uncount(events)
+    queue.afterIndex = Math.min(index, routedIndex)
+    if (index > routedIndex) return head
+    const { last } = index === delivered.throughIndex ? delivered : this.#init.source.router.endOf(partition)
+    if (last === undefined || last.index === index) return { ...head, routed: { afterIndex, events, last } }
+    // On a store that can lose entries, a checkpoint needs an entry that is known.
+    const event = events.at(-1)
+    queue.afterIndex = event?.index ?? afterIndex
+    const known = { ...head, index: queue.afterIndex }
+    return event === undefined ? known : { ...known, routed: { afterIndex, events, last: entryRefOf(event) } }
   }
 
   close(): void {
@@ -145,10 +165,14 @@ export class RoutedQueue {
   }
 
   #restartAfter(queue: PartitionQueue, index: number): void {
-    this.#events -= queue.events.length
-    for (const event of queue.events) this.#characters -= charactersOf(event)
+    this.#uncount(queue.events)
     queue.events = []
     queue.afterIndex = index
+  }
+
+  #uncount(events: readonly StoredEvent[]): void {
+    this.#events -= events.length
+    for (const event of events) this.#characters -= charactersOf(event)
   }
 }
 

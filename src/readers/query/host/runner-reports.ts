@@ -61,6 +61,7 @@ export class RunnerReports {
   isTruncated = false
   parked: ParkedCounts = { failed: 0, held: 0 }
   changedUpcasters: readonly string[] = []
+  lateEntries = 0
   unsafeWrites: readonly UnsafeWrite[] = []
   /** Undefined until the current runner has reported something. */
   scrub: ScrubState | undefined
@@ -132,6 +133,9 @@ export class RunnerReports {
       case 'mark-failed':
         this.#log('warn', `its read model cannot be marked as complete: ${message.error.message}`)
         return
+      case 'late-entries':
+        this.lateEntries = message.count
+        return
       case 'unsafe-write':
         this.unsafeWrites = [...this.unsafeWrites, message.kind]
         this.#log('warn', `it ${unsafeWriteTexts[message.kind].what}; ${unsafeWriteTexts[message.kind].todo}`)
@@ -154,7 +158,7 @@ export class RunnerReports {
         return
       case 'idle':
         thread.endTurn()
-        if (feed.becomeIdle() && message.isEarly !== true) {
+        if (feed.becomeIdle(message.leftOut) && message.isEarly !== true) {
           progress.catchUp()
           this.#takeQuestions()
         }
@@ -291,6 +295,7 @@ export class RunnerReports {
     this.hasNext = hasNext
     this.changedUpcasters = opened.changedUpcasters
     this.unsafeWrites = []
+    this.lateEntries = 0
     this.parked = parked
     if (note === null) this.#init.log.debug(identity.fields(), `${identity.label()} runs`)
     else this.#log('warn', note)

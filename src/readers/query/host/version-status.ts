@@ -94,7 +94,7 @@ const sourceAdvice =
   'its code is not the cause, and it continues when the events can be read. If another member does not answer, see docs/runbooks/node-and-disk-faults.md#network-faults'
 
 const orderAdvice =
-  "if a row needs one from another aggregate, add `order: 'cluster'` to the query; otherwise "
+  "if a row needs one from another aggregate, that event must be committed first, and the query must not have `order: 'partition'`; otherwise "
 
 /** Describes a stalled query and what to do about it. Returns null if the query is running or soon will be. */
 export function describeQueryStall({

@@ -3,15 +3,18 @@
 import { InvariantError } from '../../../core/assert.ts'
 import { passesFilter } from '../../../core/event-filter.ts'
 import { type Forgotten, forgottenEventType } from '../../../core/system-types.ts'
-import type { AnyQuery, AnyQueryFunction, NormalQuery } from '../define-query.ts'
+import type { AnyQuery, NormalQuery } from '../define-query.ts'
+import { applyCalls } from './apply-calls.ts'
 import {
   type Applied,
+  type AppliedInTurn,
   assertExactlyOnce,
   type Batch,
   type BatchFailure,
   type Budget,
   entryOf,
   failureOf,
+  writeCheckpoints,
 } from './batch.ts'
 import { type EventGroup, entriesOf, groupByAggregate, positionOfEntry } from './event-groups.ts'
 import type { ParkedFailure } from './parked-entries.ts'
@@ -36,30 +39,16 @@ export interface Run {
  * the function form, see {@link applyCalls}.
  */
 export async function applyBatch(run: Run, batch: Batch): Promise<Applied> {
-  const { definition, call } = run.query
-  if (definition !== null) return applyInTransaction({ ...run, definition }, batch)
-  if (call === null) throw new InvariantError('a query is a definition or a function')
-  return await applyCalls({ model: run.model, budget: run.budget, call }, batch)
+  const { definition } = run.query
+  const { reached, failure } =
+    definition === null ? await applyCalls(run, [batch]) : applyInTurn({ ...run, definition }, [batch])
+  return { index: reached.get(batch.partition) ?? batch.afterIndex, failure }
 }
 
 export interface FullRun extends Run {
   readonly definition: AnyQuery
   /** If true, the caller has begun the transaction, and commits it. */
   readonly leavesOpen?: boolean
-}
-
-function applyInTransaction(run: FullRun, batch: Batch): Applied {
-  const start = run.model.positions.get(batch.partition) ?? 0
-  const { reached, failure } = applyInTurn(run, [batch])
-  return { index: reached.get(batch.partition) ?? start, failure }
-}
-
-export interface AppliedInTurn {
-  /** The new checkpoints of the partitions that advanced. */
-  readonly reached: ReadonlyMap<number, number>
-  readonly failure: BatchFailure | null
-  /** The partition of the last batch that was attempted. */
-  readonly lastPartition: number
 }
 
 /**
@@ -76,25 +65,25 @@ export function applyInTurn(run: FullRun, batches: readonly Batch[]): AppliedInT
   try {
     if (run.leavesOpen !== true) transaction.begin()
     const untilMs = budget.now() + budget.batchMs
-    for (const batch of batches) {
-      const { partition, throughIndex } = batch
-      lastPartition = partition
-      const start = reached.get(partition) ?? model.positions.get(partition) ?? 0
-      const met = inOneContext(db, () => applyGroups(run, batch, { start, untilMs }))
-      failure = met.failure
-      // Some SQLite errors roll back the whole transaction automatically.
-      if (!db.open || !db.inTransaction) {
-        transaction.rollback()
-        return afterLostTransaction(run, batches, { failure: failure ?? lostTransaction(), lastPartition })
+    const attempted: Batch[] = []
+    inOneContext(db, () => {
+      for (const batch of batches) {
+        attempted.push(batch)
+        lastPartition = batch.partition
+        const met = applyGroups(run, batch, untilMs)
+        failure = met.failure
+        if (met.index > batch.afterIndex) reached.set(batch.partition, met.index)
+        if (met.index < batch.throughIndex || met.isTimeUp) break
       }
-      // Inside the context, the scrubber's timer would count as one of `handle`.
-      model.scrubber.noteEvents(batch.events)
-      if (met.index > start) {
-        model.writeCheckpoint(partition, met.index, entryOf(batch, met.index))
-        reached.set(partition, met.index)
-      }
-      if (met.index < throughIndex || budget.now() > untilMs) break
+    })
+    // Some SQLite errors roll back the whole transaction automatically.
+    if (!db.open || !db.inTransaction) {
+      transaction.rollback()
+      return afterLostTransaction(run, batches, { failure: failure ?? lostTransaction(), lastPartition })
     }
+    // Inside the context, the scrubber's timer would count as one of `handle`.
+    for (const batch of attempted) model.scrubber.noteEvents(batch.events)
+    writeCheckpoints(model, attempted, reached, run.definition.filter)
     if (run.leavesOpen !== true) transaction.commit()
   } catch (error) {
     transaction.rollback()
@@ -125,27 +114,25 @@ function afterLostTransaction(
 }
 
 /** Runs in the caller's transaction. The caller must check afterwards that the transaction is still open. */
-function applyGroups(
-  run: FullRun,
-  batch: Batch,
-  { start, untilMs }: { readonly start: number; readonly untilMs: number },
-): Applied {
+function applyGroups(run: FullRun, batch: Batch, untilMs: number): Applied & { readonly isTimeUp: boolean } {
   const { model, definition, budget } = run
   const groups = groupsFor(definition, batch)
-  let index = start
+  let index = batch.afterIndex
+  let isTimeUp = false
   let failure: Applied['failure'] = null
   for (const group of groups) {
     const met = applyGroup(run, group)
     failure = met.failure
-    if (!model.db.open || !model.db.inTransaction) return { index: start, failure }
+    if (!model.db.open || !model.db.inTransaction) return { index: batch.afterIndex, failure, isTimeUp }
     index = met.lastIndex
-    if (failure !== null || budget.now() > untilMs) break
+    isTimeUp = budget.now() > untilMs
+    if (failure !== null || isTimeUp) break
   }
   // Erase last, to cover entries that this batch has held: a node whose log is ahead of its keys could still decrypt
   // them.
   forgetParked(model, batch)
   const isWhole = failure === null && (groups.length === 0 || index === groups.at(-1)?.lastIndex)
-  return { index: isWhole ? batch.throughIndex : index, failure }
+  return { index: isWhole ? batch.throughIndex : index, failure, isTimeUp }
 }
 
 /** Parked entries are copies of events, so they are erased with the originals, regardless of the query's filter. */
@@ -248,11 +235,14 @@ const isFull = ({ model, parkedMax }: Run): boolean => {
   return failed + held >= parkedMax
 }
 
+/** Unlike the other failures of the read model, it holds up only its partition. */
+export class ParkedLimitError extends Error {}
+
 function parkedLimitFailure({ query, parkedMax }: Run): BatchFailure {
   const text =
     `${parkedMax} entries are parked, which is the limit, so the query is waiting; see \`glyn-node ` +
     `queries parked ${query.name}\`, then retry or drop them`
-  return { error: new Error(text), by: 'read-model' }
+  return { error: new ParkedLimitError(text), by: 'read-model' }
 }
 
 const lostTransaction = (): BatchFailure => ({
@@ -285,59 +275,3 @@ const groupsFor = ({ filter }: AnyQuery, { events, renamed }: Batch): readonly E
   groupByAggregate(
     filter === undefined ? events : events.filter(event => passesFilter(filter, event, renamed)),
   )
-
-// The following code applies a batch to the function form: sequential awaited calls, followed by checkpoints.
-
-/** The work since the last checkpoint is limited to this time, or to one call. */
-const checkpointMs = 10
-
-/**
- * Writes the checkpoint after each slow call, and every few milliseconds if calls are fast. Returns the function's
- * errors instead of throwing them.
- */
-async function applyCalls(
-  run: { readonly call: AnyQueryFunction; readonly model: ReadModel; readonly budget: Budget },
-  batch: Batch,
-): Promise<Applied> {
-  const { call, model, budget } = run
-  const { partition } = batch
-  assertExactlyOnce([batch], model.positions)
-  let saved = model.positions.get(partition) ?? 0
-  let index = saved
-  const save = (): void => {
-    if (index === saved) return
-    model.writeCheckpoint(partition, index, entryOf(batch, index))
-    model.positions.set(partition, index)
-    saved = index
-  }
-  let failure: Applied['failure'] = null
-  try {
-    const groups = groupByAggregate(batch.events)
-    let nowMs = budget.now()
-    let savedAtMs = nowMs
-    const untilMs = nowMs + budget.batchMs
-    let done = 0
-    for (const { aggregate, events, lastIndex } of groups) {
-      const result = call(aggregate.id, events)
-      // A needless await costs as much as a fast call.
-      if (result !== undefined) await result
-      done += 1
-      index = lastIndex
-      nowMs = budget.now()
-      if (nowMs > untilMs) break
-      if (nowMs - savedAtMs > checkpointMs) {
-        save()
-        savedAtMs = nowMs
-      }
-    }
-    if (done === groups.length) index = batch.throughIndex
-  } catch (error) {
-    failure = failureOf(error)
-  }
-  try {
-    save()
-  } catch (error) {
-    return { index: saved, failure: failureOf(error) }
-  }
-  return { index, failure }
-}

@@ -2,9 +2,11 @@
 import { InvariantError, invariant } from '../../../core/assert.ts'
 import type { EventEnvelope } from '../../../core/event.ts'
 import { type EventFilter, passesFilter, type RenamedTypes } from '../../../core/event-filter.ts'
-import { type EntryRef, entryRefOf } from '../../../core/record.ts'
+import { type EntryRef, entryRefOf, type StoredEvent } from '../../../core/record.ts'
 import { isShortage } from '../../../machine/machine-faults.ts'
-import { isReadModelFailure } from './read-model.ts'
+import { toEventEnvelope } from '../../../store/event-envelope.ts'
+import type { EventPage } from '../../../store/event-page.ts'
+import { isReadModelFailure, type ReadModel } from './read-model.ts'
 
 export interface Batch {
   readonly partition: number
@@ -17,6 +19,28 @@ export interface Batch {
   readonly renamed?: RenamedTypes | undefined
   /** The last entry that was read. Present only if the source can lose entries. */
   readonly last?: EntryRef | undefined
+  /** The stored form of `events`, with their stamps. Present only in the causal order. */
+  readonly merged?: readonly StoredEvent[] | undefined
+}
+
+/** With `isAlone`, the batch is cut to one entry even if the source returned more. */
+export function toBatch(
+  { partition, afterIndex }: Pick<Batch, 'partition' | 'afterIndex'>,
+  { events, throughIndex, renamed, last }: EventPage & Pick<Batch, 'renamed' | 'last'>,
+  { isAlone, isMerged }: { readonly isAlone: boolean; readonly isMerged?: boolean },
+): Batch {
+  const firstIndex = events[0]?.index
+  const isCut = isAlone && firstIndex !== undefined
+  const own = isCut ? events.filter(({ index }) => index === firstIndex) : events
+  return {
+    partition,
+    afterIndex,
+    events: own.map(toEventEnvelope),
+    throughIndex: isCut ? firstIndex : throughIndex,
+    renamed,
+    last,
+    merged: isMerged === true ? own : undefined,
+  }
 }
 
 /**
@@ -55,6 +79,29 @@ export interface Applied {
   /** The new checkpoint. It is below `throughIndex` after a failure, or if the time budget ran out. */
   readonly index: number
   readonly failure: BatchFailure | null
+}
+
+export interface AppliedInTurn {
+  /** The new checkpoints of the partitions that advanced. */
+  readonly reached: ReadonlyMap<number, number>
+  readonly failure: BatchFailure | null
+  /** The partition of the last batch that was attempted. */
+  readonly lastPartition: number
+}
+
+/** Writes each partition's checkpoint once, however many of the batches belong to it. It runs in the caller's transaction. */
+export function writeCheckpoints(
+  model: ReadModel,
+  batches: readonly Batch[],
+  reached: ReadonlyMap<number, number>,
+  filter: EventFilter | undefined,
+): void {
+  for (const batch of batches) {
+    const index = reached.get(batch.partition) ?? 0
+    if (index > batch.afterIndex && index <= batch.throughIndex)
+      model.writeCheckpoint(batch.partition, index, entryOf(batch, index))
+  }
+  model.lateEntries.record(batches, { before: model.positions, after: reached }, filter)
 }
 
 export interface BatchFailure {

@@ -153,6 +153,7 @@ export function createParkedOperations(init: ParkedOperationsInit): ParkedOperat
       init.guard(() =>
         inTransaction(model, () => {
           if (events.length > 0) callHandle({ query, model }, { aggregate, events })
+          if (events.length > 0 && query.definition?.order === undefined) model.lateEntries.recordReleased()
           model.scrubber.noteEvents(events)
           model.parked.remove(entry)
         }),

@@ -3,7 +3,6 @@
 
 import type { Cancel } from '../../../core/clock.ts'
 import { messageOf } from '../../../core/errors.ts'
-import { cutsPartition, type Reach } from '../../../core/event-order.ts'
 import { withDiagnosis } from '../../../machine/diagnose-file.ts'
 import { type ErrorText, toErrorText } from '../../../plugin/error-text.ts'
 import type { KeptCode } from '../../../plugin/resolve-hook.ts'
@@ -11,11 +10,10 @@ import { createEventUpcaster } from '../../upcast-events.ts'
 import type { NormalQuery } from '../define-query.ts'
 import type { LogFileReader } from '../query.ts'
 import type { FromRunner, RunnerPort, ToRunner } from '../runner-messages.ts'
-import type { FullRun } from './apply-batch.ts'
 import type { Batch } from './batch.ts'
 import { type BuildLimits, BuildTransaction } from './build-transaction.ts'
-import { type ClusterOrder, createClusterOrder, turnsMax } from './cluster-order.ts'
 import type { UpcastingAggregate } from './load-upcasters.ts'
+import { MergedOrder } from './merged-order.ts'
 import type { ConnectReadModel, ReadModel } from './read-model.ts'
 import { RoutedPages } from './routed-pages.ts'
 import { type AskMessage, createRunnerAsks, type RunnerAsks } from './runner-asks.ts'
@@ -48,6 +46,9 @@ export interface RunnerInit {
 /** A runner that reads the log file applies batches for this long before it looks for new messages. */
 const turnMs = 1
 
+/** After a crash, this many batches get a transaction each, if the query reads its partitions in turn. */
+const turnsMax = 256
+
 type Open = Extract<ToRunner, { type: 'open' }>
 
 export class QueryRunner {
@@ -63,14 +64,16 @@ export class QueryRunner {
   readonly #build: BuildTransaction
   readonly #scrubs: ScrubSchedule
   #forgottenSubjects = 0
-  /** Undefined if the query reads its partitions independently. */
-  readonly #order: ClusterOrder | undefined
+  /** Undefined with `order: 'partition'`. */
+  readonly #merged: MergedOrder | undefined
   /** The slices of watched questions that are running. No batch is applied meanwhile, so each sees one state. */
   readonly #slices = new Set<Promise<unknown>>()
   /** Async answers may overlap, and their time counts once. */
   #calls = { running: 0, countedUntilMs: 0 }
   #lastId = 0
   #isPumping = false
+  /** Whether work may have become due since the pump last looked for some. */
+  #isPumpDue = false
   #isClosed = false
   /** The number of batches that must still get a transaction each. */
   #steps: number
@@ -81,7 +84,9 @@ export class QueryRunner {
     this.#init = init
     this.#query = query
     this.#settings = settings
-    this.#steps = settings.suspects.length > 0 ? turnsMax : 0
+    const order = query.definition?.order
+    const batchesMax = order === 'partition' ? turnsMax : settings.batchEventsMax
+    this.#steps = settings.suspects.length > 0 ? batchesMax : 0
     const post = (message: FromRunner): void => this.#post(message)
     // After a crash, short transactions find the entry that caused it.
     const staysShort = settings.path === ':memory:' || settings.suspects.length > 0
@@ -109,13 +114,13 @@ export class QueryRunner {
       diagnose: this.#diagnose,
       onOpened: ({ scrubber }) => {
         this.#scrubs.follow(scrubber)
-        this.#order?.forget()
+        this.#merged?.forget()
         void this.#asks.resume()
       },
     })
     this.#partitions = createRunnerPartitions({
       ...settings,
-      positionOf: partition => (this.#order ?? this.#model).positionOf(partition),
+      positionOf: partition => this.#model.positionOf(partition),
     })
     this.#reads = createRunnerReads({
       post,
@@ -130,13 +135,15 @@ export class QueryRunner {
           log: { warn: (fields, text) => post({ type: 'not-upcast', fields, text }) },
         }),
     })
-    if (query.definition?.order === 'cluster')
-      this.#order = createClusterOrder({
-        positionOf: partition => this.#model.positionOf(partition),
-        partitions: () => this.#partitions,
-        readCuts: afterIndex => this.#reads.readCuts(afterIndex),
-        read: (reach, limit) => this.#read(reach, limit),
-        eventsMax: this.#reads.eventsMax,
+    if (order !== 'partition')
+      this.#merged = new MergedOrder({
+        isGlobal: order === 'cluster',
+        after: init.after,
+        now: init.now,
+        partitions: this.#partitions,
+        reads: this.#reads,
+        onUnreadable: (partition, cause) => this.#failToRead(partition, cause),
+        onDue: () => void this.#pump(),
       })
     const time = (): string => new Date(init.wallTime()).toISOString()
     this.#writes = new RunnerWrites({
@@ -151,6 +158,7 @@ export class QueryRunner {
       build: this.#build,
       post,
       begin: what => this.#begin(what),
+      onUnwritable: partition => this.#merged?.failedToWrite(partition),
     })
     this.#asks = createRunnerAsks({
       query,
@@ -197,10 +205,13 @@ export class QueryRunner {
       case 'heads':
         this.#partitions.learn(message.heads)
         this.#routed.add(message.heads, message.renamed)
+        this.#merged?.hasWaited(message.waitedMs ?? 0)
         void this.#pump()
         break
       case 'discard':
         this.#routed.clear()
+        this.#merged?.forget()
+        if (this.#merged !== undefined && this.#partitions.hasWork()) void this.#pump()
         break
       case 'forgotten':
         this.#forgottenSubjects = message.subjects
@@ -254,17 +265,18 @@ export class QueryRunner {
 
   /** Invariant: at most one call runs at a time, so the batches of a query never overlap. */
   async #pump(): Promise<void> {
+    this.#isPumpDue = true
     if (this.#isPumping || this.#isClosed || this.#isHeld || this.#model.current === undefined) return
     this.#isPumping = true
     let turnBeganMs = this.#init.now()
     for (;;) {
-      const reach = await this.#nextReach()
+      this.#isPumpDue = false
+      const hasWorked = await (this.#merged === undefined ? this.#takeTurn() : this.#takeStep(this.#merged))
       if (this.#isClosed) return
-      if (reach === undefined || this.#isHeld) {
-        if (this.#build.commit()) break
+      if (!hasWorked) {
+        if (this.#build.commit() && !this.#isPumpDue) break
         continue
       }
-      await this.#advance(...reach)
       const isTurnOver = this.#settings.localLog === null || this.#init.now() - turnBeganMs >= turnMs
       // If no work is left, report `idle` without yielding. Waking the host again costs more than the message.
       if (isTurnOver && this.#partitions.hasWork()) {
@@ -277,12 +289,54 @@ export class QueryRunner {
     if (!this.#isHeld) this.#writes.failStuck()
     this.#noteForgotten()
     // What is left belongs to partitions that have failed or are done. Only the global order waits with routed events.
-    if (this.#order === undefined) this.#routed.clear()
+    if (this.#query.definition?.order !== 'cluster') this.#routed.clear()
+    const leftOut = this.#merged?.leftOut() ?? []
     this.#post(
       this.#isHeld
         ? { type: 'held' }
-        : { type: 'idle', ...(this.#order?.isEarly === true ? { isEarly: true } : {}) },
+        : {
+            type: 'idle',
+            ...(this.#merged?.isEarly === true ? { isEarly: true } : {}),
+            ...(leftOut.length > 0 ? { leftOut } : {}),
+          },
     )
+  }
+
+  /** Applies the next entries of the merge. Returns false if there are none. */
+  async #takeStep(merged: MergedOrder): Promise<boolean> {
+    const model = this.#model.current
+    if (this.#isHeld || model === undefined) return false
+    const isStep = this.#steps > 0
+    const [first, ...others] = await merged.gather(model, isStep ? 1 : this.#reads.eventsMax())
+    if (first === undefined) return false
+    if (isStep && first.events.length > 0) this.#steps -= 1
+    const parking = this.#partitions.toPark(first.partition)
+    while (this.#slices.size > 0) await Promise.all(this.#slices)
+    const { definition } = this.#query
+    const isAlone = isStep || this.#partitions.limitOf(first.partition) === 1
+    const leavesOpen = !isAlone && definition !== null && this.#build.isWanted(model)
+    if (!leavesOpen) this.#build.commit()
+    if (!this.#isCurrent(model)) return true
+    if (parking !== undefined) this.#writes.park(model, first, parking)
+    else if (isAlone || (others.length === 0 && !leavesOpen)) await this.#writes.apply(model, first)
+    else if (definition === null) await this.#writes.callTogether(model, first, others)
+    else this.#writes.applyTogether({ ...this.#writes.runOn(model), definition, leavesOpen }, first, others)
+    return true
+  }
+
+  /** Applies the next entries with `order: 'partition'`. Returns false if there are none. */
+  async #takeTurn(): Promise<boolean> {
+    const partition = this.#isHeld || this.#model.current === undefined ? undefined : this.#partitions.next()
+    if (partition === undefined) return false
+    await this.#advance(partition)
+    return true
+  }
+
+  #failToRead(partition: number, cause: unknown): void {
+    // Progress that is reported later would cancel the retry.
+    this.#build.commit()
+    const error = new Error(`cannot read partition ${partition}: ${messageOf(cause)}`, { cause })
+    this.#writes.fail(partition, { by: 'source', error })
   }
 
   /** A query that is held or failing may not have deleted the data yet. A function query stores none here. */
@@ -296,34 +350,23 @@ export class QueryRunner {
     }
   }
 
-  /** Returns the range to read next. Without a global order, that is the whole rest of a partition. */
-  #nextReach(): Reach | undefined | Promise<Reach | undefined> {
-    if (this.#isHeld || this.#model.current === undefined) return undefined
-    if (this.#order !== undefined) return this.#nextInOrder(this.#order)
-    const partition = this.#partitions.next()
-    return partition === undefined ? undefined : [partition, Number.POSITIVE_INFINITY]
-  }
-
-  async #nextInOrder(order: ClusterOrder): Promise<Reach | undefined> {
-    try {
-      return await order.next()
-    } catch (error) {
-      this.#writes.fail(cutsPartition, { by: 'source', error })
-      return undefined
-    }
-  }
-
-  async #advance(partition: number, throughIndex: number): Promise<void> {
+  async #advance(partition: number): Promise<void> {
     const model = this.#model.current
     if (model === undefined) return
     const parking = this.#partitions.toPark(partition)
     const limit = this.#partitions.limitOf(partition)
     let batch: Batch
     try {
-      batch = await this.#read([partition, throughIndex], limit)
+      const afterIndex = this.#model.positionOf(partition)
+      const readable = this.#partitions.readableOf(partition)
+      batch = await this.#reads.read(partition, {
+        afterIndex,
+        readable,
+        limit,
+        last: model.lastEntryOf(partition),
+      })
     } catch (cause) {
-      const error = new Error(`cannot read partition ${partition}: ${messageOf(cause)}`, { cause })
-      this.#writes.fail(partition, { by: 'source', error })
+      this.#failToRead(partition, cause)
       return
     }
     while (this.#slices.size > 0) await Promise.all(this.#slices)
@@ -334,8 +377,6 @@ export class QueryRunner {
     if (parking !== undefined) this.#writes.park(model, batch, parking)
     else if (definition === null || limit === 1 || this.#isTakingSteps(leavesOpen))
       await this.#writes.apply(model, batch)
-    else if (this.#order !== undefined)
-      await this.#applyInOrder({ ...this.#writes.runOn(model), definition, leavesOpen }, batch, this.#order)
     else {
       const others = this.#takeRouted(batch)
       if (others.length === 0 && !leavesOpen) await this.#writes.apply(model, batch)
@@ -364,27 +405,10 @@ export class QueryRunner {
     return batches
   }
 
-  #read([partition, throughIndex]: Reach, limit: number): Promise<Batch> {
-    const afterIndex = (this.#order ?? this.#model).positionOf(partition)
-    const readable = this.#partitions.readableOf(partition)
-    const last = this.#model.current?.lastEntryOf(partition)
-    const turn = this.#order && { throughIndex, partitions: this.#partitions.count() }
-    return this.#reads.read(partition, { afterIndex, readable, limit, last, turn })
-  }
-
   /** Each batch gets its own transaction while it is unknown which batch crashed the thread, or for tracing outside a build. */
   #isTakingSteps(isBuild: boolean): boolean {
     this.#steps -= 1
     return this.#steps >= 0 || (this.#settings.isTracing && !isBuild)
-  }
-
-  /** Turns in the global order are short, so many of them share a transaction and a progress report. */
-  async #applyInOrder(run: FullRun, first: Batch, order: ClusterOrder): Promise<void> {
-    const batches = await order.gather(first)
-    while (this.#slices.size > 0) await Promise.all(this.#slices)
-    const [head = first, ...others] = batches
-    if (this.#isCurrent(run.model)) this.#writes.applyTogether(run, head, others)
-    order.settle(batches)
   }
 
   async #reply(message: AskMessage): Promise<void> {
@@ -417,6 +441,7 @@ export class QueryRunner {
   #close(isUrgent: boolean): void {
     this.#isClosed = true
     this.#scrubs.stop()
+    this.#merged?.close()
     this.#reads.cancel()
     this.#writes.close(() => this.#release(), isUrgent)
   }

@@ -18,6 +18,7 @@ import {
   writeMark,
 } from './building-mark.ts'
 import { cachePrepare } from './cached-prepare.ts'
+import { LateEntries, lateEntriesTable } from './late-entries.ts'
 import { limitGrowth } from './limit-growth.ts'
 import { createParkedEntries, type ParkedEntries, parkedTables } from './parked-entries.ts'
 import { guardAnswers } from './read-only.ts'
@@ -37,6 +38,7 @@ export interface ReadModel {
    */
   writeCheckpoint(partition: number, index: number, entry?: EntryRef): void
   readonly parked: ParkedEntries
+  readonly lateEntries: LateEntries
   readonly scrubber: Scrubber
   readonly unsafeWrites: UnsafeWrites
   /** Null if the read model is complete. */
@@ -228,6 +230,7 @@ function prepare(
         create table if not exists glyn_linked (hash text not null) strict;
         create table if not exists glyn_selection (selection text not null) strict;
         ${parkedTables}
+        ${lateEntriesTable}
       `)
       if (db.prepare('select count(*) from glyn_query').pluck().get() === 0) {
         db.prepare('insert into glyn_query values (@name, @version, @contentHash, @history)').run(identity)
@@ -253,6 +256,7 @@ function prepare(
     const writeEntry = db.prepare('insert or replace into glyn_last_entry values (?, ?, ?)')
     const positions = new Map(rows)
     const parked = createParkedEntries(db)
+    const lateEntries = new LateEntries(db)
     const scrubber = new Scrubber(db)
     let mark = readMark(db)
     let tune: ReturnType<typeof useBuildSettings> | undefined
@@ -308,6 +312,7 @@ function prepare(
         lastEntries.set(partition, entry)
       },
       parked,
+      lateEntries,
       scrubber,
       unsafeWrites,
       get mark() {

@@ -77,6 +77,8 @@ export function createRunnerModel(init: RunnerModelInit): RunnerModel {
       mark: opened.mark,
       changedUpcasters,
     })
+    const count = query.definition?.order === undefined ? opened.lateEntries.count() : 0
+    if (count > 0) post({ type: 'late-entries', count })
     opened.unsafeWrites.follow(kind => post({ type: 'unsafe-write', kind }))
   }
 

@@ -1,6 +1,7 @@
 // Schedules a runner's work. It tracks which partitions have new entries, which are backing off, and which use smaller
 // batches after a failure.
 
+import type { MergeRange } from '../../../store/partition-merge.ts'
 import type { Head } from '../runner-messages.ts'
 import type { ParkedFailure } from './parked-entries.ts'
 
@@ -25,17 +26,14 @@ export interface RunnerPartitions {
   learn(heads: readonly Head[]): void
   /** Records how far the log file has grown, as it does while a new node copies its replicas. */
   learnReadable(ends: readonly (readonly [partition: number, throughIndex: number])[]): void
-  /** Returns a partition that is due. It picks round-robin, so that no partition starves, but prefers old history that is on this node to old history that is not. */
+  /** Returns the unread range of every partition, or of those that are due. Deferred entries are due after any progress. */
+  ranges(scope: 'due' | 'all'): readonly MergeRange[]
+  /** For `order: 'partition'`: returns a partition that is due. It picks round-robin, so that no partition starves, but prefers old history that is on this node to old history that is not. */
   next(): number | undefined
   /** Whether any partition is due. */
   hasWork(): boolean
-  /** Whether this partition has unprocessed entries and is not backing off. */
-  isDue(partition: number): boolean
-  /** Whether any partition is backing off. */
-  isBackingOff(): boolean
-  /** The last head that was received for the partition. */
-  headOf(partition: number): number
-  count(): number
+  /** Whether this partition, or any, is backing off. */
+  isBackingOff(partition?: number): boolean
   /** The index up to which the partition can be read from the log file. */
   readableOf(partition: number): number
   /** The number of events for the next batch. A limit of 1 means one entry. */
@@ -130,6 +128,16 @@ export function createRunnerPartitions(init: RunnerPartitionsInit): RunnerPartit
           heads.set(partition, { ...head, readable: Math.min(throughIndex, head.index) })
       }
     },
+    ranges(scope) {
+      if (deferred.size > 0) retryDeferred()
+      return [...heads.values()]
+        .filter(head => scope === 'all' || isDue(head))
+        .map(({ partition, index }) => ({
+          partition,
+          afterIndex: positionOf(partition),
+          throughIndex: index,
+        }))
+    },
     next() {
       if (deferred.size > 0 && !heads.values().some(isDue)) retryDeferred()
       turns += 1
@@ -153,13 +161,7 @@ export function createRunnerPartitions(init: RunnerPartitionsInit): RunnerPartit
       return first
     },
     hasWork: () => heads.values().some(isDue),
-    isDue(partition) {
-      const head = heads.get(partition)
-      return head !== undefined && isDue(head)
-    },
-    isBackingOff: () => backingOff.size > 0,
-    headOf: partition => heads.get(partition)?.index ?? 0,
-    count: () => heads.size,
+    isBackingOff: partition => (partition === undefined ? backingOff.size > 0 : backingOff.has(partition)),
     readableOf: partition => heads.get(partition)?.readable ?? 0,
     limitOf(partition) {
       if (toPark(partition) !== undefined || positionOf(partition) < (suspects.get(partition) ?? 0)) return 1

@@ -6,12 +6,10 @@ import { type EventFilter, type RenamedTypes, toStoredFilter } from '../../../co
 import { withFault } from '../../../core/faults.ts'
 import { HistoryOffloaded } from '../../../core/history-offloaded.ts'
 import type { EntryRef, StoredEvent } from '../../../core/record.ts'
-import { toEventEnvelope } from '../../../store/event-envelope.ts'
-import { createKeptPages } from '../../../store/kept-pages.ts'
 import type { EventUpcaster } from '../../upcast-events.ts'
 import type { LogFileReader } from '../query.ts'
 import type { FromRunner, ToRunner } from '../runner-messages.ts'
-import type { Batch } from './batch.ts'
+import { type Batch, toBatch } from './batch.ts'
 import { createBatchSize } from './batch-size.ts'
 import type { RoutedPages } from './routed-pages.ts'
 
@@ -30,10 +28,10 @@ export interface RunnerReads {
       readonly limit: number
       /** The entry at `afterIndex`, if the source can lose entries. */
       readonly last: EntryRef | undefined
-      /** Set only for a query that reads in global order. */
-      readonly turn?: Turn | undefined
     },
   ): Promise<Batch>
+  /** Like `read`, but returns the stored form. The result is a promise only if the host must be asked. */
+  readPage(partition: number, range: Parameters<RunnerReads['read']>[1]): Range | Promise<Range>
   /** Like `read`, but returns undefined unless the routed events continue at `afterIndex`. */
   readRouted(
     partition: number,
@@ -50,14 +48,7 @@ export interface RunnerReads {
   close(): void
 }
 
-export interface Turn {
-  /** The last index of this turn. */
-  readonly throughIndex: number
-  /** The number of partitions. They share the memory for events that are read ahead for later turns. */
-  readonly partitions: number
-}
-
-interface Range {
+export interface Range {
   readonly events: readonly StoredEvent[]
   readonly throughIndex: number
   readonly renamed?: RenamedTypes | undefined
@@ -66,11 +57,6 @@ interface Range {
 
 /** The maximum number of events per request to the host, which may have to fetch them from another node. */
 const askedEventsMax = 500
-
-/** The minimum read-ahead per partition in global order, subject to `keptBatchesMax`. */
-const keptEventsMin = 20
-/** The approximate limit of the read-ahead of all partitions together, in batches. It matters for large events. */
-const keptBatchesMax = 16
 
 /** The maximum number of entries that one filtered read scans. */
 const filteredEntriesMax = 100_000
@@ -94,7 +80,6 @@ export function createRunnerReads(init: {
       : { ...range, events: upcaster.upcast(range.events), renamed: range.renamed ?? upcaster.renamed }
   const size = createBatchSize({ eventsMax: init.eventsMax })
   const waiting = new Map<number, { resolve(range: Range): void; reject(error: unknown): void }>()
-  const kept = createKeptPages()
   let reader: LogFileReader | undefined
 
   const ask = (id: number, question: FromRunner): Promise<Range> => {
@@ -103,10 +88,10 @@ export function createRunnerReads(init: {
     return range
   }
 
-  const readRange = async (
+  const readRange = (
     partition: number,
     { afterIndex, readable, limit, last }: Parameters<RunnerReads['read']>[1],
-  ): Promise<Range> => {
+  ): Range | Promise<Range> => {
     const routed = init.routed.take(partition, afterIndex, limit)
     if (routed !== undefined) return routed
     if (reader !== undefined && readable > afterIndex) {
@@ -125,10 +110,14 @@ export function createRunnerReads(init: {
     return ask(id, { type: 'read', id, ...asked })
   }
 
-  const readMore = async (partition: number, range: Parameters<typeof readRange>[1]): Promise<Range> => {
-    const found = await readRange(partition, range)
-    size.learn(found.events)
-    return found
+  const readPage: RunnerReads['readPage'] = (partition, range) => {
+    const finish = (found: Range): Range => {
+      size.learn(found.events)
+      if (found.throughIndex > range.afterIndex) return upcast(found)
+      throw new Error(`nothing beyond ${range.afterIndex} can be read, though more is committed`)
+    }
+    const found = readRange(partition, { ...range, limit: Math.min(range.limit, size.limit()) })
+    return found instanceof Promise ? found.then(finish) : finish(found)
   }
 
   return {
@@ -136,23 +125,15 @@ export function createRunnerReads(init: {
       reader = opened
     },
     async read(partition, range) {
-      const { turn } = range
-      const limit = Math.min(range.limit, size.limit())
-      const share = size.limit() / (turn?.partitions ?? 1)
-      const keptLimit = Math.ceil(Math.min(Math.max(keptEventsMin, share), keptBatchesMax * share))
-      const found =
-        turn === undefined
-          ? await readMore(partition, { ...range, limit })
-          : await kept.take(partition, { ...range, ...turn, limit }, () =>
-              readMore(partition, { ...range, limit: keptLimit }),
-            )
-      const batch = toBatch({ partition, afterIndex: range.afterIndex }, upcast(found), limit)
-      if (batch.throughIndex > range.afterIndex) return batch
-      throw new Error(`nothing beyond ${range.afterIndex} can be read, though more is committed`)
+      const isAlone = Math.min(range.limit, size.limit()) === 1
+      return toBatch({ partition, afterIndex: range.afterIndex }, await readPage(partition, range), {
+        isAlone,
+      })
     },
+    readPage,
     readRouted(partition, { afterIndex, limit }) {
       const page = init.routed.take(partition, afterIndex, limit)
-      return page && toBatch({ partition, afterIndex }, upcast(page), limit)
+      return page && toBatch({ partition, afterIndex }, upcast(page), { isAlone: limit === 1 })
     },
     eventsMax: size.limit,
     readCuts(afterIndex) {
@@ -170,24 +151,5 @@ export function createRunnerReads(init: {
       waiting.clear()
     },
     close: () => reader?.close(),
-  }
-}
-
-/** With a limit of 1, the batch is cut to one entry even if the source returned more. */
-function toBatch(
-  { partition, afterIndex }: Pick<Batch, 'partition' | 'afterIndex'>,
-  { events, throughIndex, renamed, last }: Range,
-  limit: number,
-): Batch {
-  const firstIndex = events[0]?.index
-  const isCut = limit === 1 && firstIndex !== undefined
-  const own = isCut ? events.filter(({ index }) => index === firstIndex) : events
-  return {
-    partition,
-    afterIndex,
-    events: own.map(toEventEnvelope),
-    throughIndex: isCut ? firstIndex : throughIndex,
-    renamed,
-    last,
   }
 }

@@ -5,9 +5,17 @@ import type { QueryMessage } from '../../../core/query-message.ts'
 import { type ErrorText, toError, toErrorText } from '../../../plugin/error-text.ts'
 import { reportToPreload } from '../../../plugin/thread-preload.ts'
 import type { FromRunner, ToRunner } from '../runner-messages.ts'
-import { applyBatch, applyInTurn, type FullRun, parkBatch, type Run } from './apply-batch.ts'
+import {
+  applyBatch,
+  applyInTurn,
+  type FullRun,
+  ParkedLimitError,
+  parkBatch,
+  type Run,
+} from './apply-batch.ts'
+import { applyCalls } from './apply-calls.ts'
 import { applyMessage } from './apply-message.ts'
-import { type Batch, type BatchFailure, handledOf, traceparentsOf } from './batch.ts'
+import { type AppliedInTurn, type Batch, type BatchFailure, handledOf, traceparentsOf } from './batch.ts'
 import type { BuildTransaction } from './build-transaction.ts'
 import type { ParkedFailure } from './parked-entries.ts'
 import { nameOf } from './parked-operations.ts'
@@ -26,6 +34,8 @@ export interface RunnerWritesInit extends Omit<Run, 'model'> {
   post(message: FromRunner): void
   diagnose(error: unknown): ErrorText
   begin(what: Work): () => void
+  /** Called if a batch has failed for a reason that would fail any other. */
+  onUnwritable(partition: number): void
 }
 
 export class RunnerWrites {
@@ -53,20 +63,41 @@ export class RunnerWrites {
     const { partition, throughIndex } = first
     if (run.leavesOpen === true && !this.#init.build.begin(run.model, partition)) return
     const end = this.#init.begin({ batch: { partition, throughIndex, isAlone: false }, ask: null })
-    const { parked, db } = run.model
-    const { held } = parked.counts()
+    const { held } = run.model.parked.counts()
     const begunAt = run.budget.now()
-    const { reached, failure, lastPartition } = applyInTurn(run, batches)
+    const applied = applyInTurn(run, batches)
     end()
-    for (const [id, index] of reached) {
-      const own = batches.filter(batch => batch.partition === id)
-      this.#report(own, id, index, begunAt)
-    }
+    this.#settle(run.model, batches, applied, { held, begunAt })
+  }
+
+  /** Like `applyTogether`, for the function form. */
+  async callTogether(model: ReadModel, first: Batch, others: readonly Batch[]): Promise<void> {
+    const batches = [first, ...others]
+    const { partition, throughIndex } = first
+    const end = this.#init.begin({ batch: { partition, throughIndex, isAlone: false }, ask: null })
+    this.#isApplying = true
+    const begunAt = this.#init.budget.now()
+    const applied = await applyCalls(this.runOn(model), batches)
+    this.#isApplying = false
+    if (this.#release !== undefined) return this.#release()
+    end()
+    if (this.#init.model.current === model) this.#settle(model, batches, applied, { held: 0, begunAt })
+  }
+
+  #settle(
+    model: ReadModel,
+    batches: readonly Batch[],
+    { reached, failure, lastPartition }: AppliedInTurn,
+    { held, begunAt }: { readonly held: number; readonly begunAt: number },
+  ): void {
+    const { parked, db } = model
+    const byPartition = Map.groupBy(batches, batch => batch.partition)
+    for (const [id, index] of reached) this.#report(byPartition.get(id) ?? [], id, index, begunAt)
     // The host blames the entry after the checkpoint that it knows.
     if (failure !== null && !this.#init.build.commit(failure.error)) return
     if (db.open && parked.counts().held !== held) this.reportParked()
     if (failure === null) for (const id of reached.keys()) this.#init.partitions.grow(id)
-    else if (!this.#waitsForOthers(run.model, lastPartition, undefined, failure))
+    else if (!this.#waitsForOthers(model, lastPartition, undefined, failure))
       this.failAt(lastPartition, failure)
   }
 
@@ -91,8 +122,8 @@ export class RunnerWrites {
   }
 
   /**
-   * A build reads the partitions in another order than their events happened, so a row may arrive before the row that it
-   * refers to. That is no failure yet. `alone` is the batch if it has one entry. Returns false if the failure must be reported.
+   * A row may arrive before the row that it refers to: it was sent first, or old history has a tie, or the query reads its
+   * partitions in turn. In a build, that is no failure yet. `alone` is the batch if it has one entry. Returns false if the failure must be reported.
    */
   #waitsForOthers(
     model: ReadModel,
@@ -111,7 +142,7 @@ export class RunnerWrites {
 
   #mayDependOnOrder(error: unknown): boolean {
     const { definition } = this.#init.query
-    return definition !== null && definition.order === undefined && isConstraintError(error)
+    return definition !== null && definition.order !== 'cluster' && isConstraintError(error)
   }
 
   /** Call this when nothing is due. It reports an entry that no other partition has helped. */
@@ -145,7 +176,14 @@ export class RunnerWrites {
     const traceparents = isTracing ? traceparentsOf(batches, index) : []
     const traces =
       traceparents.length === 0 ? {} : { traces: { traceparents, tookMs: budget.now() - begunAt } }
+    this.#reportLate()
     build.report({ type: 'progress', partition, index, ...this.#handledOf(batches, index), ...traces })
+  }
+
+  #reportLate(): void {
+    const model = this.#init.model.current
+    const count = model?.db.open === true ? model.lateEntries.takeChange() : undefined
+    if (count !== undefined) this.#init.post({ type: 'late-entries', count })
   }
 
   #handledOf(batches: readonly Batch[], index: number): ReturnType<typeof handledOf> {
@@ -185,6 +223,7 @@ export class RunnerWrites {
   fail(partition: number, { by, error }: { by: 'handler' | 'source' | 'read-model'; error: unknown }): void {
     if (by === 'handler') reportToPreload(error)
     this.#init.partitions.backOff(partition)
+    if (by === 'read-model' && !(error instanceof ParkedLimitError)) this.#init.onUnwritable(partition)
     const cause = this.#mayDependOnOrder(error) ? { violatesConstraint: true as const } : {}
     const found = by === 'handler' ? toErrorText(error) : this.#init.diagnose(error)
     const isUnread = by === 'source' && (found.fault === undefined || found.fault === 'timeout')
@@ -193,6 +232,7 @@ export class RunnerWrites {
   }
 
   reportParked(note: string | null = null): void {
+    this.#reportLate()
     const model = this.#init.model.current
     if (model?.db.open === true) this.#init.post({ type: 'parked', counts: model.parked.counts(), note })
   }

@@ -1,0 +1,72 @@
+// Counts the entries that a query has handled after one with a higher stamp. The count is written in the transaction of
+// the checkpoints, and is kept nowhere else, so a rollback cannot falsify it. Earlier releases ignore the table.
+import type { Database, Statement } from 'better-sqlite3'
+import { type EventFilter, passesFilter } from '../../../core/event-filter.ts'
+import type { Batch } from './batch.ts'
+
+/** `stamp` and `partition` belong to the handled entry that comes last in the causal order. */
+type Row = [stamp: number, partition: number, late: number]
+
+export const lateEntriesTable = `create table if not exists glyn_order
+  (id integer primary key, stamp integer not null, partition integer not null, late integer not null) strict;`
+
+export class LateEntries {
+  readonly #read: Statement<[], Row>
+  readonly #write: Statement<Row>
+  #mayHaveChanged = false
+
+  constructor(db: Database) {
+    this.#read = db.prepare<[], Row>('select stamp, partition, late from glyn_order').raw()
+    this.#write = db.prepare<Row>('insert or replace into glyn_order values (1, ?, ?, ?)')
+  }
+
+  /** Records the entries of the batches that lie between the old and the new checkpoints. */
+  record(
+    batches: readonly Batch[],
+    checkpoints: {
+      readonly before: ReadonlyMap<number, number>
+      readonly after: ReadonlyMap<number, number>
+    },
+    filter: EventFilter | undefined,
+  ): void {
+    let row: Row | undefined
+    for (const { partition, events, merged, renamed } of batches) {
+      if (merged === undefined) continue
+      let lastIndex = checkpoints.before.get(partition) ?? 0
+      const throughIndex = checkpoints.after.get(partition) ?? 0
+      events.forEach((event, offset) => {
+        const { index } = event.position
+        const stamp = merged[offset]?.stamp
+        if (stamp === undefined || index <= lastIndex || index > throughIndex) return
+        if (filter !== undefined && !passesFilter(filter, event, renamed)) return
+        lastIndex = index
+        row ??= this.#read.get() ?? [0, 0, 0]
+        const [highest, itsPartition, late] = row
+        const isLate = stamp < highest || (stamp === highest && partition < itsPartition)
+        row = isLate ? [highest, itsPartition, late + 1] : [stamp, partition, late]
+        this.#mayHaveChanged ||= isLate
+      })
+    }
+    if (row !== undefined) this.#write.run(...row)
+  }
+
+  /** A parked or held entry has lost its place in the order, so it counts as late when it is handled. */
+  recordReleased(): void {
+    const row = this.#read.get()
+    if (row === undefined) return
+    const [stamp, partition, late] = row
+    this.#write.run(stamp, partition, late + 1)
+    this.#mayHaveChanged = true
+  }
+
+  count(): number {
+    return this.#read.get()?.[2] ?? 0
+  }
+
+  /** Returns the count if it may have changed since the last call. */
+  takeChange(): number | undefined {
+    if (!this.#mayHaveChanged) return undefined
+    this.#mayHaveChanged = false
+    return this.count()
+  }
+}

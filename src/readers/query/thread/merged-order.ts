@@ -1,0 +1,251 @@
+// Decides what a query in the causal or the global order handles next, and how long it waits for a partition that it
+// cannot read. A live query in the causal order waits once, and then leaves that partition out. All others keep waiting.
+import { unavailableWaitMs } from '../../../core/causal-order.ts'
+import type { Cancel, Clock } from '../../../core/clock.ts'
+import { cutsPartition } from '../../../core/event-order.ts'
+import { type EntryRef, entryRefOf } from '../../../core/record.ts'
+import { OrderedMerge } from '../../../store/ordered-merge.ts'
+import { type MergedRun, type MergeRange, PartitionMerge } from '../../../store/partition-merge.ts'
+import { type Batch, toBatch } from './batch.ts'
+import type { ReadModel } from './read-model.ts'
+import type { RunnerPartitions } from './runner-partitions.ts'
+import type { Range, RunnerReads } from './runner-reads.ts'
+
+/** With 1,000 partitions, each one's share is about one block. Larger pages only cost garbage collection. */
+const readAhead = { bytesMax: 32 * 1024 * 1024, pageEventsMax: 500 }
+const readsMax = 16
+/** Once the wait of a step is used up, each further read gets only this long. */
+const graceMs = 100
+
+export interface MergedOrderInit extends Pick<Clock, 'after' | 'now'> {
+  /** True with `order: 'cluster'`. */
+  readonly isGlobal: boolean
+  readonly partitions: RunnerPartitions
+  readonly reads: Pick<RunnerReads, 'readPage' | 'readCuts'>
+  /** Must make the partition back off. */
+  onUnreadable(partition: number, error: unknown): void
+  /** Called when a wait has ended, or a page of a partition that was left out has arrived. */
+  onDue(): void
+}
+
+type Outcome = { readonly page: Range } | { readonly error: unknown }
+
+/** A read through the host. It outlives its step if its partition is left out. */
+interface HostRead {
+  readonly afterIndex: number
+  outcome: Outcome | undefined
+  /** Defined while a step waits for the read. */
+  endWait: (() => void) | undefined
+}
+
+export class MergedOrder {
+  readonly #init: MergedOrderInit
+  readonly #merge: PartitionMerge<Range> | OrderedMerge<Range>
+  readonly #hostReads = new Map<number, HostRead>()
+  /** The partitions whose last read has failed, and for whose retry the merge waits. */
+  readonly #awaited = new Set<number>()
+  /** The partitions whose wait is over. The next read that succeeds in time brings them back. */
+  readonly #leftOut = new Set<number>()
+  /** The partitions whose entries the read model could not store. No other entry could fare better, so none may overtake them. */
+  readonly #unwritten = new Set<number>()
+  /** Defined while a live query waits for reads or retries. */
+  #cancelDeadline: Cancel | undefined
+  #waitMs = unavailableWaitMs
+
+  constructor(init: MergedOrderInit) {
+    this.#init = init
+    this.#merge = init.isGlobal
+      ? new OrderedMerge(readAhead, afterIndex =>
+          init.reads.readCuts(afterIndex).catch((error: unknown) => {
+            init.onUnreadable(cutsPartition, error)
+            return { events: [], throughIndex: afterIndex }
+          }),
+        )
+      : new PartitionMerge(readAhead)
+  }
+
+  /** Whether known entries are unhandled because a cut or a partition is awaited. */
+  get isEarly(): boolean {
+    return (
+      this.#isBlocked() ||
+      this.#hostReads.size > 0 ||
+      (this.#merge instanceof OrderedMerge && this.#merge.isEarly)
+    )
+  }
+
+  leftOut(): readonly number[] {
+    return [...this.#leftOut]
+  }
+
+  /** The time that the host has waited for the next heads counts against the wait of their step. */
+  hasWaited(ms: number): void {
+    this.#waitMs = Math.max(unavailableWaitMs / 2, unavailableWaitMs - ms)
+  }
+
+  /** Stops the merge until this partition is retried. */
+  failedToWrite(partition: number): void {
+    this.#unwritten.add(partition)
+  }
+
+  /** Drops all that was read ahead. A call of `gather` in progress returns nothing, and must be repeated. */
+  forget(): void {
+    this.#merge.forget()
+    for (const read of this.#hostReads.values()) read.endWait?.()
+    this.#hostReads.clear()
+  }
+
+  close(): void {
+    this.#clearDeadline()
+    this.forget()
+  }
+
+  /** Returns the next batches, for one transaction. An entry that must be handled alone is the only batch. */
+  async gather(model: ReadModel, eventsMax: number): Promise<readonly Batch[]> {
+    const { partitions, isGlobal } = this.#init
+    const mayLeaveOut = model.mark === null && !isGlobal
+    if (!mayLeaveOut) this.#leftOut.clear()
+    const runs = this.#isBlocked() ? [] : await this.#step(model, eventsMax, mayLeaveOut)
+    if (mayLeaveOut && this.#awaited.size > 0) this.#setDeadline()
+    else this.#clearDeadline()
+    this.#waitMs = unavailableWaitMs
+    const batches: Batch[] = []
+    for (const run of runs) {
+      const { partition, events, throughIndex, page } = run
+      const isAlone = partitions.limitOf(partition) === 1
+      if (isAlone && batches.length > 0) break
+      const range = { events, throughIndex, renamed: page.renamed, last: page.last }
+      batches.push(toBatch(run, range, { isAlone, isMerged: !isGlobal }))
+      if (isAlone) break
+    }
+    return batches
+  }
+
+  #isBlocked(): boolean {
+    if (this.#init.isGlobal) return this.#init.partitions.isBackingOff()
+    return [...this.#awaited, ...this.#unwritten].some(one => this.#init.partitions.isBackingOff(one))
+  }
+
+  async #step(
+    model: ReadModel,
+    eventsMax: number,
+    mayLeaveOut: boolean,
+  ): Promise<readonly MergedRun<Range>[]> {
+    const { partitions, onUnreadable, isGlobal } = this.#init
+    this.#unwritten.clear()
+    /** Set by a failed read. Only the runs up to `lastRun` are known to precede the entries of that read. */
+    let end: { readonly lastRun: MergedRun<Range> | undefined } | undefined
+    const runs = await this.#merge.step(partitions.ranges(isGlobal ? 'all' : 'due'), {
+      eventsMax,
+      readsMax,
+      read: async (range, limit, previous) => {
+        if (end !== undefined && previous !== undefined) return undefined
+        const { partition } = range
+        const last = previous === undefined ? model.lastEntryOf(partition) : lastEntryOf(previous)
+        const outcome = await this.#read(range, { limit, last, mayLeaveOut })
+        if (outcome === undefined || 'page' in outcome) return outcome?.page
+        // Progress in the partition would cancel its retry, so only a failure at the checkpoint is reported.
+        if (range.afterIndex === (model.positions.get(partition) ?? 0)) {
+          onUnreadable(partition, outcome.error)
+          if (this.#leftOut.has(partition)) return undefined
+          this.#awaited.add(partition)
+        }
+        end ??= { lastRun: previous }
+        return undefined
+      },
+    })
+    if (end === undefined || isGlobal) return runs
+    return end.lastRun === undefined ? [] : runs.slice(0, runs.indexOf(end.lastRun) + 1)
+  }
+
+  /** Returns undefined if the partition is left out, and its page has not arrived. */
+  async #read(
+    { partition, afterIndex }: MergeRange,
+    {
+      mayLeaveOut,
+      ...wanted
+    }: { readonly limit: number; readonly last: EntryRef | undefined; readonly mayLeaveOut: boolean },
+  ): Promise<Outcome | undefined> {
+    const { partitions, reads } = this.#init
+    let read = this.#hostReads.get(partition)
+    if (read?.afterIndex !== afterIndex) {
+      this.#hostReads.delete(partition)
+      try {
+        const page = reads.readPage(partition, {
+          ...wanted,
+          afterIndex,
+          readable: partitions.readableOf(partition),
+        })
+        if (!(page instanceof Promise)) {
+          this.#markReadable(partition)
+          return { page }
+        }
+        read = { afterIndex, outcome: undefined, endWait: undefined }
+        void this.#follow(partition, read, page)
+      } catch (error) {
+        return { error }
+      }
+    }
+    if (read.outcome === undefined && !this.#leftOut.has(partition)) {
+      const wait = Promise.withResolvers<void>()
+      read.endWait = wait.resolve
+      if (mayLeaveOut) this.#setDeadline()
+      await wait.promise
+      read.endWait = undefined
+    }
+    if (read.outcome !== undefined) this.#hostReads.delete(partition)
+    return read.outcome
+  }
+
+  async #follow(partition: number, read: HostRead, reading: Promise<Range>): Promise<void> {
+    const { now, onDue } = this.#init
+    const beganMs = now()
+    this.#hostReads.set(partition, read)
+    const outcome = await reading.then(
+      page => ({ page }),
+      (error: unknown) => ({ error }),
+    )
+    if (this.#hostReads.get(partition) !== read) return
+    read.outcome = outcome
+    if ('page' in outcome && (!this.#leftOut.has(partition) || now() - beganMs < unavailableWaitMs))
+      this.#markReadable(partition)
+    if (read.endWait === undefined) return onDue()
+    read.endWait()
+    // Reads also queue for the node's read budget. While pages keep arriving, the others are slow and not unavailable.
+    if ('page' in outcome && this.#awaited.size === 0 && this.#cancelDeadline !== undefined) {
+      this.#clearDeadline()
+      this.#setDeadline()
+    }
+  }
+
+  #markReadable(partition: number): void {
+    this.#awaited.delete(partition)
+    this.#leftOut.delete(partition)
+  }
+
+  #setDeadline(): void {
+    this.#cancelDeadline ??= this.#init.after(this.#waitMs, () => {
+      this.#cancelDeadline = undefined
+      for (const partition of this.#awaited) this.#leftOut.add(partition)
+      this.#awaited.clear()
+      for (const [partition, { endWait }] of this.#hostReads) {
+        if (endWait === undefined) continue
+        this.#waitMs = graceMs
+        this.#leftOut.add(partition)
+        endWait()
+      }
+      this.#init.onDue()
+    })
+  }
+
+  #clearDeadline(): void {
+    this.#cancelDeadline?.()
+    this.#cancelDeadline = undefined
+  }
+}
+
+/** A store that can lose entries verifies each read against the entry before it. */
+function lastEntryOf({ page: { last }, events, throughIndex }: MergedRun<Range>): EntryRef | undefined {
+  if (last === undefined || last.index === throughIndex) return last
+  const event = events.at(-1)
+  return event?.index === throughIndex ? entryRefOf(event) : undefined
+}
