@@ -135,7 +135,7 @@ async function fill(
     ),
   )
   // A node retries a failed event while other partitions continue, and those may supply a row that it needs.
-  if (order === undefined && query.onError !== 'stop' && failures.size < failuresMax)
+  if (order !== 'cluster' && query.onError !== 'stop' && failures.size < failuresMax)
     for (const [name, event] of [...blocked]) {
       blocked.delete(name)
       failures.delete(eventIdOf(event))

@@ -28,7 +28,7 @@ const ofQueries: Features<NormalQuery> = [
   {
     name: "`order: 'cluster'`",
     level: levelForCuts,
-    isUsed: ({ definition }) => definition?.order !== undefined,
+    isUsed: ({ definition }) => definition?.order === 'cluster',
   },
 ]
 
@@ -120,7 +120,7 @@ export function checkQueryFeatures(
   context: CheckContext,
   query: Definition<NormalQuery>,
 ): readonly ReleaseFinding[] {
-  if (context.facts.cluster.store === 'shared' && query.definition.definition?.order !== undefined)
+  if (context.facts.cluster.store === 'shared' && query.definition.definition?.order === 'cluster')
     return [
       finding(
         'failed',

@@ -1,8 +1,9 @@
 // A copy of the history in a scratch database. A source can be read only once and only in log order, whereas the check
-// needs the events by aggregate, by time and in the global order. SQLite sorts them on disk, so memory stays constant.
+// needs the events by aggregate and in the order of each query. SQLite sorts them on disk, so memory stays constant.
+import { mergeKeyOf } from '../../core/causal-order.ts'
 import type { AggregateKey } from '../../core/command.ts'
 import { hasCode } from '../../core/errors.ts'
-import { cutsAggregate, cutsPartition, type Reach, toCut } from '../../core/event-order.ts'
+import { cutsAggregate, toCut } from '../../core/event-order.ts'
 import { hash32 } from '../../core/hash.ts'
 import { groupOf } from '../../core/partition-of.ts'
 import type { StoredEvent } from '../../core/record.ts'
@@ -36,6 +37,9 @@ type CountedKind = Omit<EventKind, 'events' | 'aggregates'> & { events: number; 
 const columns =
   'partition, entry, offset, aggregate_type, aggregate_id, sequence, type, version, data, metadata, command_id, time_ms'
 
+/** With `order: 'partition'`, a build takes about this many entries of each partition in turn. */
+const turnEntries = 200
+
 const withoutOrigin = { metadata: '{}', commandId: '' }
 
 const toEvent = (row: Row): StoredEvent => ({
@@ -63,8 +67,10 @@ export class ScratchHistory {
   readonly #kinds = new Map<string, CountedKind>()
   /** The number of copied events by aggregate type, including the steps of process instances. */
   readonly #copied = new Map<string, number>()
-  /** The latest time so far in each partition. Sorting by it keeps the log order even if a clock went back. */
-  readonly #latestMs = new Map<number, number>()
+  /** The merge key of the last event in each partition. */
+  readonly #lastKeys = new Map<number, number>()
+  /** True if keys fall within a partition, as when a clock went back. */
+  #hasFallingKeys = false
   readonly #encryptedTypes = new Set<string>()
   #keys: KeyReader = { find: () => undefined }
   #cuts: string | null = null
@@ -77,7 +83,7 @@ export class ScratchHistory {
     this.#db.unsafeMode(true)
     this.#db.exec(`
       pragma journal_mode = off;
-      create table events (${columns}, latest_ms);
+      create table events (${columns}, merge_key);
       create table turns (list, partition, through, turn, primary key (list, partition, through)) without rowid;
       create table cutoffs (aggregate_type, aggregate_id, sequence, primary key (aggregate_type, aggregate_id)) without rowid;
       begin`)
@@ -102,8 +108,9 @@ export class ScratchHistory {
       hash32(`${groupOf(aggregateId)}\nsample`) / 2 ** 32 >= this.#samplePercent / 100
     )
       return
-    const latestMs = Math.max(timeMs, this.#latestMs.get(partition) ?? 0)
-    this.#latestMs.set(partition, latestMs)
+    const mergeKey = mergeKeyOf(event)
+    this.#hasFallingKeys ||= mergeKey < (this.#lastKeys.get(partition) ?? mergeKey)
+    this.#lastKeys.set(partition, mergeKey)
     this.#copied.set(aggregateType, (this.#copied.get(aggregateType) ?? 0) + 1)
     const isEncrypted = isLikeSealed(data)
     if (isEncrypted) this.#encryptedTypes.add(aggregateType)
@@ -123,7 +130,7 @@ export class ScratchHistory {
       metadata,
       commandId,
       timeMs,
-      latestMs,
+      mergeKey,
     )
   }
 
@@ -140,10 +147,10 @@ export class ScratchHistory {
 
   #addCut(event: StoredEvent): void {
     if (event.type !== 'Cut') return
-    const own: Reach = [cutsPartition, event.index]
-    for (const [partition, through] of [...toCut(event).reaches, own]) {
+    for (const stage of toCut(event).stages) {
       this.#turns += 1
-      this.#insertTurn.run(event.aggregateId, partition, through, this.#turns)
+      for (const [partition, through] of stage)
+        this.#insertTurn.run(event.aggregateId, partition, through, this.#turns)
     }
   }
 
@@ -250,16 +257,28 @@ export class ScratchHistory {
     return this.#select(where, [type, id, fromSequence, throughSequence])
   }
 
-  /** The events of these aggregate types in the global order, or else by time, as a reader that keeps up receives them. */
-  inOrder(types: readonly string[] | undefined, order?: 'cluster'): Pages {
+  /** The events of these aggregate types, in the order in which a node would build a query from them. */
+  inOrder(types: readonly string[] | undefined, order?: 'cluster' | 'partition'): Pages {
     // The plus sign avoids the index, because a scan reads the file sequentially.
     const where = '+aggregate_type in (select value from json_each(?))'
     const selected = JSON.stringify(this.#selected(types).filter(type => !isSystemType(type)))
-    if (order === undefined || this.#cuts === null)
-      return this.#select(`${where} order by latest_ms, rowid`, [selected])
-    const turn = `(select turn from turns where list = ? and partition = events.partition and through >= events.entry
-      order by through limit 1)`
-    return this.#select(`${where} order by ${turn} nulls last, latest_ms, rowid`, [selected, this.#cuts])
+    if (order === 'partition')
+      return this.#select(`${where} order by cast(entry / ${turnEntries} as integer), partition, rowid`, [
+        selected,
+      ])
+    const isCut = order === 'cluster' && this.#cuts !== null
+    const turn = isCut
+      ? `(select turn from turns where list = @cuts and partition = events.partition and through >= events.entry
+          order by through limit 1)`
+      : 'null'
+    // A merge equals a sort by the running maximum of each partition, which costs a second sort.
+    const key = this.#hasFallingKeys
+      ? `max(merge_key) over (partition by ${turn}, events.partition order by rowid)`
+      : 'merge_key'
+    return this.#select(`${where} order by ${turn} nulls last, ${key}, partition, rowid`, [
+      selected,
+      { cuts: this.#cuts },
+    ])
   }
 
   #select(where: string, parameters: readonly unknown[]): Pages {
