@@ -1,6 +1,8 @@
 // The schemas and descriptions of subscription options. `GET /v1/events`, the OpenAPI document, clients, mesh paging and the
 // flags of `events` use these tables.
+import { GlynError } from '../core/errors.ts'
 import type { SubscriptionFilter } from '../core/event-filter.ts'
+import { showValue } from '../core/format.ts'
 import { pickOptions } from './check-option-names.ts'
 import type { NodeApi, SubscribeOptions } from './node-api.ts'
 import type { Option } from './operation.ts'
@@ -10,6 +12,15 @@ export { checkConfirmed, confirm, confirmedNames, toSent } from './subscribe-pro
 
 interface StreamOption extends Option {
   readonly description: string
+}
+
+/** Throws INVALID_ARGUMENT. `name` is that of the option or its flag. */
+export function checkStreamOrder(order: unknown, name: string): void {
+  if (order === undefined || order === 'cluster' || order === 'partition') return
+  throw new GlynError(
+    'INVALID_ARGUMENT',
+    `${name} is ${showValue(order, 80)}; allowed: cluster, partition, or nothing`,
+  )
 }
 
 /** Every option except the signal can be serialised. */
@@ -38,6 +49,7 @@ export const subscribeOptions: {
     description:
       'By default, causes arrive before their effects. `partition` orders only each partition, and waits for none. `cluster` delivers events in the global order, which is the same for every reader.',
     schema: { type: 'string', enum: ['cluster', 'partition'] },
+    check: checkStreamOrder,
     flag: [
       '--order <order>',
       'cluster: the global order; partition: order only each partition (default: causes before their effects)',

@@ -13,7 +13,7 @@ import type { ProgressBar } from './progress-bar.ts'
 export interface HistoryFlags extends StoreFlags {
   readonly type?: readonly string[]
   readonly upcast?: boolean
-  readonly order?: 'cluster'
+  readonly order?: 'cluster' | 'partition'
   readonly from?: string
   readonly history?: string
   readonly since?: string

@@ -36,7 +36,7 @@ export async function withEventSource(
   const { order } = readFlags({ order: subscribeOptions.order }, flags) as Pick<HistoryFlags, 'order'>
   const isShared = await withDirectStore(flags, async opened => {
     if (upcast) throw needsNode('a store without a node')
-    if (order !== undefined) throw new GlynError('INVALID_ARGUMENT', noOrder)
+    if (order === 'cluster') throw new GlynError('INVALID_ARGUMENT', noOrder)
     const { sharedSource } = await import('../features/export/shared-store.ts')
     await call(await sharedSource(opened))
   })
@@ -51,7 +51,7 @@ export async function withEventSource(
       const isThere = client.name.endsWith(controlSocketName) && existsSync(join(directory, 'glyn.db'))
       if (!hasCode(error, 'NODE_NOT_RUNNING') || !isThere) throw error
       if (upcast) throw needsNode(`${directory}, where no node runs,`)
-      if (order !== undefined)
+      if (order === 'cluster')
         throw new GlynError(
           'INVALID_ARGUMENT',
           `--order ${order}: no node is running on ${directory}, and the global order needs one. Start the node first`,

@@ -3,6 +3,7 @@
 
 import type { AggregateHost } from '../../aggregates/aggregate-host.ts'
 import type { NodeApi, SubscribeOptions, Subscription } from '../../api/node-api.ts'
+import { checkStreamOrder } from '../../api/subscribe-options.ts'
 import type { ClusterState } from '../../cluster/cluster-state.ts'
 import type { Clock } from '../../core/clock.ts'
 import type { AggregateKey } from '../../core/command.ts'
@@ -10,7 +11,6 @@ import { GlynError } from '../../core/errors.ts'
 import { partsLevel } from '../../core/event-cursor.ts'
 import type { SubscriptionFilter } from '../../core/event-filter.ts'
 import { noOrder } from '../../core/event-order.ts'
-import { showValue } from '../../core/format.ts'
 import { packedLevel } from '../../core/token.ts'
 import type { ClosedHeads } from '../../pubsub/closed-heads.ts'
 import type { Feed } from '../../pubsub/feed.ts'
@@ -92,12 +92,8 @@ export function createSubscriptionsApi(needs: SubscriptionsNeeds): Subscriptions
   needs.upcaster.onCodeChanged(discardReads)
 
   function orderFor(order: SubscribeOptions['order'], tail: LiveTail | undefined): OrderSource | undefined {
-    if (order === undefined || order === 'partition') return undefined
-    if (order !== 'cluster')
-      throw new GlynError(
-        'INVALID_ARGUMENT',
-        `order is ${showValue(order, 80)}; allowed: cluster, partition, or nothing`,
-      )
+    checkStreamOrder(order, 'order')
+    if (order !== 'cluster') return undefined
     if (needs.order === undefined || tail === undefined) throw new GlynError('INVALID_ARGUMENT', noOrder)
     return {
       ...needs.order,
