@@ -87,7 +87,7 @@ npx glyn-node status                  # says what is wrong, and what to do
 6. **Retry a command with the same \`commandId\` and \`retry: true\`.** After a timeout it may have taken effect, and a new id would repeat it.
 7. **Pass \`{ after: outcome.token }\` to a query** to read your own write. Do not sleep.
 8. **A query writes only to its \`db\`.** It is rebuilt from the first event when its file changes. Write \`create table if not exists\` in \`init\`.
-9. **Events are ordered per aggregate.** A reader that needs an order across aggregates must ask for \`order: 'cluster'\`.
+9. **Queries receive causes before their effects.** Handlers and process managers receive the events of two aggregates in either order.
 10. **A handler can receive an event more than once.** Pass its \`idempotencyUuid\` to the service that it calls. For money, derive the key
     from business data with \`deriveUuid\`. If the service's answer must become a command, write an activity.
 11. **A process manager also receives the events that its own commands cause.** Make sure that it cannot loop. Use its timers, not \`setTimeout\`.
@@ -104,7 +104,7 @@ npx glyn-node status                  # says what is wrong, and what to do
 | --- | --- |
 | learn | ${page('Tutorial', 'start/tutorial.md')}, ${page('A page with sign-in', 'start/tutorial-web.md')}, ${page('How it works', 'start/how-it-works.md')}, ${page('Designing an application', 'start/designing-an-application.md')}, ${page('Guarantees', 'start/guarantees.md')}, ${page('Glossary', 'reference/glossary.md')} |
 | write rules | ${page('Aggregates', 'build/aggregates.md')}, ${page('Commands and retries', 'build/commands.md')}, ${page('Unique values', 'build/unique-values.md')}, ${page('Types', 'build/types.md')} |
-| read data | ${page('Queries', 'build/queries.md')}, ${page('Global order', 'build/global-order.md')}, ${page('Read models in your database', 'connect/projections.md')}, ${page('Subscriptions', 'connect/subscriptions.md')} |
+| read data | ${page('Queries', 'build/queries.md')}, ${page('Order of events', 'build/global-order.md')}, ${page('Read models in your database', 'connect/projections.md')}, ${page('Subscriptions', 'connect/subscriptions.md')} |
 | react to events | ${page('Event handlers', 'build/handlers.md')}, ${page('Calling outside services', 'build/activities.md')}, ${page('Process managers', 'build/process-managers.md')}, ${page('Timers', 'build/timers.md')} |
 | test | ${page('Testing', 'build/testing.md')}, ${page('Checking new code', 'operate/check.md')} |
 | connect an application | ${page('Library', 'connect/library.md')}, ${page('HTTP', 'connect/http.md')}, ${page('Users and tenants', 'connect/users.md')}, ${page('Browsers and React', 'connect/browsers.md')}, ${page('Pages without sign-in', 'connect/tickets.md')}, ${page('Routes', 'connect/routes.md')}, ${page('Next.js and NestJS', 'connect/frameworks.md')}, ${page('Consumers', 'connect/consumers.md')} |

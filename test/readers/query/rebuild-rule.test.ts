@@ -3,10 +3,10 @@ import t from 'tap'
 import { hashBytes } from '../../../src/plugin/plugin-parts.ts'
 import { hashFiles, selectionOf, whyRebuilt } from '../../../src/readers/query/rebuild-rule.ts'
 
-function hashOf(text: string, copies?: number): string {
+function hashOf(text: string, copies?: number, order?: string): string {
   const source = Buffer.from(text)
   const parts = [{ file: '/queries/books.ts', source, hash: hashBytes(source) }]
-  return hashFiles(parts, { name: 'books', formerly: 'books' }, { copies }).contentHash
+  return hashFiles(parts, { name: 'books', formerly: 'books' }, { copies, order }).contentHash
 }
 
 t.test('the number of copies is not part of the code, but the same word elsewhere is', async t => {
@@ -34,4 +34,15 @@ t.test('a selection depends on the names in the filter, but not on their order',
   const of = (...eventTypes: string[]) => selectionOf({ filter: { eventTypes } })
   t.equal(of('A', 'B'), of('B', 'A', 'B'))
   t.not(of('A'), of('B'))
+})
+
+t.test("adding order: 'partition' keeps the read model, and removing it does not", async t => {
+  const of = (line: string, order?: string) => ({
+    version: 1,
+    contentHash: hashOf(`{\n  name: 'books',${line}\n  handle,\n}`, undefined, order),
+    selection: selectionOf({ order }),
+  })
+  const inTurn = of("\n  order: 'partition',", 'partition')
+  t.equal(whyRebuilt(of(''), inTurn), null)
+  t.match(whyRebuilt(inTurn, of('')), /the order of the query has changed/)
 })

@@ -44,7 +44,7 @@ t.test('a source that returns nothing fails the partition instead of being asked
 })
 
 t.test('a suspect entry is handled alone, even if the source returns more', async t => {
-  const { send, append, source, reports, seen } = await openRunner(t, { settings: { suspects: [[1, 3]] } })
+  const { send, append, source, reports } = await openRunner(t, { settings: { suspects: [[1, 3]] } })
   await send(heads(append(3)))
   await send({
     type: 'events',
@@ -53,7 +53,10 @@ t.test('a suspect entry is handled alone, even if the source returns more', asyn
     throughIndex: 3,
     readable: [[9, 1]],
   })
-  t.same([seen.handled, reports('begin')[0].batch], [[1], { partition: 1, throughIndex: 1, isAlone: true }])
+  t.same(
+    reports('begin').map(({ batch }) => batch),
+    [1, 2, 3].map(throughIndex => ({ partition: 1, throughIndex, isAlone: true })),
+  )
 })
 
 t.test('routed events after a gap are not applied with those of another partition', async t => {
@@ -103,7 +106,10 @@ t.test(
     ]) {
       const failing = new Set([failsAt])
       const handle = (_id, [{ position }]) => failing.delete(position.index) && raise(new Error('once'))
-      const { send, route, reports } = await openRunner(t, { query: { order: 'cluster', handle }, settings })
+      const { send, route, reports, serveRead } = await openRunner(t, {
+        query: { order: 'cluster', handle },
+        settings,
+      })
       // Without events, only the number of turns limits a transaction.
       const head =
         name === 'turns' ? { ...route(300, 2), routed: { afterIndex: 0, events: [] } } : route(300, 2)
@@ -111,6 +117,7 @@ t.test(
       const events = [{ index: 1, data: JSON.stringify({ reaches }) }]
       await send({ type: 'events', id: reports('read-cuts')[0].id, events, throughIndex: 1 })
       await send({ type: 'retry', partition: 2 })
+      if (failsAt !== undefined) await serveRead()
       const reached = reports('progress').flatMap(({ partition, index }) => (partition === 2 ? index : []))
       t.same([reached[0], reached.at(-1)], [count, 300], name)
     }
@@ -122,13 +129,13 @@ t.test(
   async t => {
     const { send, source, route, serveRead, reports } = await openRunner(t, { query: { order: 'cluster' } })
     const reply = message => send({ id: reports('read-cuts').at(-1).id, ...message })
-    t.same(await send(heads(route(1, 2))), ['idle'])
+    t.same(await send(heads({ partition: 1, index: 0, readable: 0 }, route(1, 2))), ['idle'])
     await send(heads({ partition: 1, index: source.appendNoop(1), readable: 0 }))
     t.same(await reply({ type: 'read-failed', error: { message: 'no replica' } }), ['failed', 'idle'])
     t.same(await send(heads()), ['idle'])
     await send({ type: 'retry', partition: 1 })
     const events = [{ index: 1, data: '{"reaches":[[2,2]]}' }]
-    t.same(await reply({ type: 'events', events, throughIndex: 1 }), ['progress', 'idle'])
+    t.same(await reply({ type: 'events', events, throughIndex: 1 }), ['idle'])
     await send(heads(route(1, 2)))
     await serveRead()
     t.same(

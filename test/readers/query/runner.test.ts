@@ -7,6 +7,8 @@ import { decodeJson } from '../../../src/core/json.ts'
 import { routedEventsMax } from '../../../src/readers/query/runner-messages.ts'
 import { ask, close, heads, localLog, openRunner, raise, routeEach, watch } from './open-runner.ts'
 
+const inTurn = { query: { order: 'partition' } }
+
 t.test('messages that arrive during a read start no second batch', async t => {
   const { send, append, serveRead, seen } = await openRunner(t)
   t.same(await send(heads(append(2))), ['read'])
@@ -22,13 +24,14 @@ t.test('messages that arrive during a read start no second batch', async t => {
 })
 
 t.test('a hold is confirmed after the batch in progress, and no other batch starts', async t => {
-  const { send, append, serveRead } = await openRunner(t)
+  const { send, append, serveRead } = await openRunner(t, inTurn)
   await send(heads(append(1), append(1, 2)))
   t.same(await send({ type: 'hold' }), [])
   t.same(await serveRead(), ['progress', 'held'])
   t.same(await send(heads(append(1)), ask('count')), ['answer'])
   t.same(await send({ type: 'hold' }), ['held'])
-  t.same(await send({ type: 'release' }, { type: 'hold' }), ['held'])
+  t.same(await send({ type: 'release' }, { type: 'hold' }), ['read'])
+  t.same(await serveRead(), ['progress', 'held'])
   t.same(await send({ type: 'release' }), ['read'])
 })
 
@@ -91,7 +94,7 @@ t.test('a runner that reads the log file looks for messages once per millisecond
 })
 
 t.test('a failed partition waits for its retry, and its batches then grow from one entry', async t => {
-  const { send, append, serveRead, reports, seen } = await openRunner(t)
+  const { send, append, serveRead, reports, seen } = await openRunner(t, inTurn)
   await send(heads(append(7)))
   const failure = { type: 'read-failed', id: reports('read')[0].id, error: { message: 'no replica' } }
   t.same(await send(failure), ['failed', 'idle'])
@@ -123,20 +126,22 @@ t.test('only the entry that failed is parked', async t => {
   t.same(seen.handled, [1, 2], 'those of the other partition')
 })
 
-for (const [when, settings, transactions] of [
-  ['normally', {}, 1],
-  ['if they exceed the size of a batch', { batchEventsMax: 4 }, 2],
-  ['while tracing is on', { isTracing: true }, 3],
-  ['after a crash', { suspects: [[9, 1]] }, 3],
-  ['if one of them has crashed the thread', { suspects: [[2, 2]] }, 4],
+for (const [when, settings, transactions, merged] of [
+  ['normally', {}, 1, 1],
+  ['if they exceed the size of a batch', { batchEventsMax: 4 }, 2, 2],
+  ['while tracing is on', { isTracing: true }, 3, 1],
+  ['after a crash', { suspects: [[9, 1]] }, 3, 6],
+  ['if one of them has crashed the thread', { suspects: [[2, 2]] }, 4, 6],
 ] as const)
   t.test(`the events of three partitions take ${transactions} transactions ${when}`, async t => {
-    const { send, route, reports, seen } = await openRunner(t, { settings })
-    await send(heads(route(2, 1), route(2, 2), route(2, 3)))
-    t.same(
-      [reports('begin').length, reports('end').length, seen.handled.length],
-      [transactions, transactions, 6],
-    )
+    for (const [order, count] of [
+      ['partition', transactions],
+      [undefined, merged],
+    ]) {
+      const { send, route, reports, seen } = await openRunner(t, { query: { order }, settings })
+      await send(heads(route(2, 1), route(2, 2), route(2, 3)))
+      t.same([reports('begin').length, reports('end').length, seen.handled.length], [count, count, 6])
+    }
   })
 
 t.test(
@@ -219,10 +224,10 @@ t.test('a batch is read again if its read model was reopened meanwhile', async t
     watch(['breakDatabase']),
     { type: 'message', id: 1, message: '{}' },
   ]) {
-    const { send, append, serveRead, seen } = await openRunner(t, { query })
+    const { send, append, serveRead, seen, reports } = await openRunner(t, { query })
     await send(heads(append(1)))
     t.ok((await send(request)).includes('opened'))
-    t.same([await serveRead(), await serveRead(), seen.handled], [['read'], ['progress', 'idle'], [1]])
+    t.same([reports('read').length, await serveRead(), seen.handled], [2, ['progress', 'idle'], [1]])
   }
 })
 
@@ -247,7 +252,7 @@ t.test('a transaction ends once its time is used up, and the next one needs no s
     ],
     [
       ['a', 'b', 'c'],
-      [0, 0, 2, 3],
+      [0, 0, 2, 2],
     ],
   ]) {
     const checkpoints = []

@@ -22,6 +22,8 @@ export interface MergedOrderInit extends Pick<Clock, 'after' | 'now'> {
   readonly isGlobal: boolean
   readonly partitions: RunnerPartitions
   readonly reads: Pick<RunnerReads, 'readPage' | 'readCuts'>
+  /** Returns a promise if the runner has worked for so long that its messages must go first. */
+  endTurn(): Promise<void> | undefined
   /** Must make the partition back off. */
   onUnreadable(partition: number, error: unknown): void
   /** Called when a wait has ended, or a page of a partition that was left out has arrived. */
@@ -51,6 +53,7 @@ export class MergedOrder {
   /** Defined while a live query waits for reads or retries. */
   #cancelDeadline: Cancel | undefined
   #waitMs = unavailableWaitMs
+  #isClosed = false
 
   constructor(init: MergedOrderInit) {
     this.#init = init
@@ -95,6 +98,7 @@ export class MergedOrder {
   }
 
   close(): void {
+    this.#isClosed = true
     this.#clearDeadline()
     this.forget()
   }
@@ -105,7 +109,7 @@ export class MergedOrder {
     const mayLeaveOut = model.mark === null && !isGlobal
     if (!mayLeaveOut) this.#leftOut.clear()
     const runs = this.#isBlocked() ? [] : await this.#step(model, eventsMax, mayLeaveOut)
-    if (mayLeaveOut && this.#awaited.size > 0) this.#setDeadline()
+    if (mayLeaveOut && !this.#isClosed && this.#awaited.size > 0) this.#setDeadline()
     else this.#clearDeadline()
     this.#waitMs = unavailableWaitMs
     const batches: Batch[] = []
@@ -130,7 +134,7 @@ export class MergedOrder {
     eventsMax: number,
     mayLeaveOut: boolean,
   ): Promise<readonly MergedRun<Range>[]> {
-    const { partitions, onUnreadable, isGlobal } = this.#init
+    const { partitions, onUnreadable, isGlobal, endTurn } = this.#init
     this.#unwritten.clear()
     /** Set by a failed read. Only the runs up to `lastRun` are known to precede the entries of that read. */
     let end: { readonly lastRun: MergedRun<Range> | undefined } | undefined
@@ -138,6 +142,8 @@ export class MergedOrder {
       eventsMax,
       readsMax,
       read: async (range, limit, previous) => {
+        for (let turn = endTurn(); turn !== undefined; turn = endTurn()) await turn
+        if (this.#isClosed) return undefined
         if (end !== undefined && previous !== undefined) return undefined
         const { partition } = range
         const last = previous === undefined ? model.lastEntryOf(partition) : lastEntryOf(previous)

@@ -74,6 +74,8 @@ export class QueryRunner {
   #isPumping = false
   /** Whether work may have become due since the pump last looked for some. */
   #isPumpDue = false
+  #turnBeganMs = 0
+  #nextTurn: Promise<void> | undefined
   #isClosed = false
   /** The number of batches that must still get a transaction each. */
   #steps: number
@@ -115,6 +117,7 @@ export class QueryRunner {
       onOpened: ({ scrubber }) => {
         this.#scrubs.follow(scrubber)
         this.#merged?.forget()
+        this.#isPumpDue = true
         void this.#asks.resume()
       },
     })
@@ -142,6 +145,7 @@ export class QueryRunner {
         now: init.now,
         partitions: this.#partitions,
         reads: this.#reads,
+        endTurn: () => (settings.localLog !== null && this.#isTurnOver() ? this.#endTurn() : undefined),
         onUnreadable: (partition, cause) => this.#failToRead(partition, cause),
         onDue: () => void this.#pump(),
       })
@@ -268,7 +272,7 @@ export class QueryRunner {
     this.#isPumpDue = true
     if (this.#isPumping || this.#isClosed || this.#isHeld || this.#model.current === undefined) return
     this.#isPumping = true
-    let turnBeganMs = this.#init.now()
+    this.#turnBeganMs = this.#init.now()
     for (;;) {
       this.#isPumpDue = false
       const hasWorked = await (this.#merged === undefined ? this.#takeTurn() : this.#takeStep(this.#merged))
@@ -277,12 +281,9 @@ export class QueryRunner {
         if (this.#build.commit() && !this.#isPumpDue) break
         continue
       }
-      const isTurnOver = this.#settings.localLog === null || this.#init.now() - turnBeganMs >= turnMs
+      const isTurnOver = this.#settings.localLog === null || this.#isTurnOver()
       // If no work is left, report `idle` without yielding. Waking the host again costs more than the message.
-      if (isTurnOver && this.#partitions.hasWork()) {
-        await new Promise<void>(resolve => this.#init.soon(resolve))
-        turnBeganMs = this.#init.now()
-      }
+      if (isTurnOver && this.#partitions.hasWork()) await this.#endTurn()
       if (this.#isClosed) return
     }
     this.#isPumping = false
@@ -302,13 +303,29 @@ export class QueryRunner {
     )
   }
 
+  #isTurnOver(): boolean {
+    return this.#init.now() - this.#turnBeganMs >= turnMs
+  }
+
+  /** Resolves after the pending messages have been received. */
+  #endTurn(): Promise<void> {
+    this.#nextTurn ??= new Promise(resolve =>
+      this.#init.soon(() => {
+        this.#nextTurn = undefined
+        this.#turnBeganMs = this.#init.now()
+        resolve()
+      }),
+    )
+    return this.#nextTurn
+  }
+
   /** Applies the next entries of the merge. Returns false if there are none. */
   async #takeStep(merged: MergedOrder): Promise<boolean> {
     const model = this.#model.current
     if (this.#isHeld || model === undefined) return false
     const isStep = this.#steps > 0
     const [first, ...others] = await merged.gather(model, isStep ? 1 : this.#reads.eventsMax())
-    if (first === undefined) return false
+    if (first === undefined || this.#isHeld) return false
     if (isStep && first.events.length > 0) this.#steps -= 1
     const parking = this.#partitions.toPark(first.partition)
     while (this.#slices.size > 0) await Promise.all(this.#slices)

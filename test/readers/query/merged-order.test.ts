@@ -1,0 +1,144 @@
+// How long a query in the causal order waits for a partition, and what it counts as late.
+import t from 'tap'
+import { heads, openRunner, raise, sqliteError } from './open-runner.ts'
+import { ScriptedRunner } from './scripted-runner.ts'
+
+/** `commit` appends an entry whose aggregate has this name, with the next stamp. It returns the head, with its event. */
+async function open(t, { isLive = true, fails = () => false, isFunction = false } = {}) {
+  const names = []
+  const handle = id => void (fails(id) ? raise(new Error('broken')) : names.push(id))
+  const runner = await openRunner(t, { query: isFunction ? handle : { handle } })
+  const { send, source, reports } = runner
+  if (isLive) await send({ type: 'complete', positions: [] })
+  const commit = (partition: number, id: string) => {
+    const index = source.append(partition, { id, events: [['Added', {}]] })
+    const event = source.all().find(({ aggregateId }) => aggregateId === id)
+    event.stamp = source.all().length
+    return { partition, index, readable: 0, routed: { afterIndex: index - 1, events: [event] } }
+  }
+  const failRead = () =>
+    send({ type: 'read-failed', id: reports('read').at(-1).id, error: { message: 'no replica' } })
+  return { ...runner, names, commit, failRead, late: () => reports('late-entries').at(-1)?.count ?? 0 }
+}
+
+const unrouted = head => ({ ...head, routed: undefined })
+
+for (const isFunction of [false, true])
+  for (const read of ['hangs', 'fails'])
+    t.test(
+      `a live ${isFunction ? 'function' : 'query'} waits two seconds for a read that ${read}, once`,
+      async t => {
+        const { clock, send, commit, names, failRead, serveRead, late, reports } = await open(t, {
+          isFunction,
+        })
+        await send(heads(unrouted(commit(2, 'customer')), commit(1, 'order')))
+        if (read === 'fails') await failRead()
+        await clock.advance(1999)
+        t.same(names, [])
+        await clock.advance(1)
+        await send({ type: 'retry', partition: 2 }, heads(commit(1, 'payment')))
+        t.same([names, late(), reports('idle').at(-1).leftOut], [['order', 'payment'], 0, [2]])
+        await serveRead()
+        t.same([names, late()], [['order', 'payment', 'customer'], 1])
+      },
+    )
+
+t.test('the wait of the host counts against the two seconds', async t => {
+  const { clock, send, commit, names } = await open(t)
+  await send({ ...heads(unrouted(commit(2, 'customer')), commit(1, 'order')), waitedMs: 1000 })
+  await clock.advance(1000)
+  t.same(names, ['order'])
+})
+
+for (const [isLive, outageMs] of [
+  [true, 1900],
+  [false, 600_000],
+])
+  t.test(
+    `${isLive ? 'a live query' : 'a build'} keeps the order through an outage of ${outageMs} ms`,
+    async t => {
+      const { clock, send, commit, names, failRead, serveRead, late } = await open(t, { isLive })
+      await send(heads(unrouted(commit(2, 'customer')), commit(1, 'order')))
+      await failRead()
+      await clock.advance(outageMs)
+      await send({ type: 'retry', partition: 2 })
+      await serveRead()
+      t.same([names, late()], [['customer', 'order'], 0])
+    },
+  )
+
+t.test('a failing event holds up only its partition, and is late once', async t => {
+  let failures = 2
+  const { send, commit, names, serveRead, late } = await open(t, {
+    fails: id => id === 'customer' && failures-- > 0,
+  })
+  await send(heads(commit(2, 'customer'), commit(1, 'order')))
+  t.same(names, ['order'])
+  for (const count of [0, 1]) {
+    await send({ type: 'retry', partition: 2 })
+    await serveRead()
+    t.equal(late(), count)
+  }
+})
+
+t.test('nothing overtakes an entry that a full disk has refused', async t => {
+  let failures = 1
+  const fails = () => failures-- > 0 && raise(sqliteError('FULL'))
+  const { clock, send, commit, names } = await open(t, { fails })
+  await send(heads(commit(2, 'customer'), commit(1, 'order')))
+  await clock.advance(60_000)
+  await send({ type: 'retry', partition: 2 })
+  t.same(names, ['customer', 'order'])
+})
+
+t.test('an erasure drops what was read ahead', async t => {
+  const { send, commit, reports } = await open(t)
+  await send(heads(unrouted(commit(2, 'customer')), commit(1, 'order')))
+  await send({ type: 'discard' })
+  t.same(
+    reports('read').map(({ partition }) => partition),
+    [2, 2, 1],
+  )
+})
+
+t.test('a held query applies nothing that it was reading', async t => {
+  const { send, commit, serveRead } = await open(t)
+  await send(heads(unrouted(commit(1, 'order'))), { type: 'hold' })
+  t.same([await serveRead(), await send({ type: 'release' })], [['held'], ['progress', 'idle']])
+})
+
+t.test('a runner receives only closed heads, and asks for them only for events that it wants', async t => {
+  const runner = new ScriptedRunner()
+  let closed = new Map()
+  const listeners = new Set()
+  const request = t.captureFn(() => {})
+  const onAdvance = listener => listeners.add(listener) && (() => listeners.delete(listener))
+  runner.source.closedHeads = { heads: () => closed, request, anticipate() {}, onAdvance }
+  const close = (first: number, second: number) => {
+    closed = new Map().set(1, first).set(2, second)
+    for (const listener of [...listeners]) listener()
+  }
+  const sent = () =>
+    runner.take('heads').flatMap(({ heads }) => heads.map(({ partition, index }) => ({ partition, index })))
+  runner.load()
+  runner.open()
+  runner.report('idle')
+  void runner.ask()
+  t.same(runner.take('ask'), [], 'it has not caught up before the first round')
+  close(1, 1)
+  runner.report('idle')
+  t.equal(runner.take('ask').length, 1)
+
+  await runner.append('Placed', { partition: 2 })
+  await runner.clock.advance(1000)
+  t.equal(request.calls.length, 1)
+  await runner.append()
+  await runner.append()
+  t.same([sent(), request.calls.length], [[], 2])
+  close(2, 2)
+  t.same(sent(), [{ partition: 1, index: 2 }])
+  runner.report('idle')
+  await runner.clock.advance(1000)
+  close(3, 2)
+  t.same(sent(), [{ partition: 1, index: 3 }])
+})
