@@ -1,5 +1,6 @@
 // Hosts partitions on one thread, with the real aggregates, Raft groups and store of a single node. That thread is
 // either the current one, or a worker that receives the commands of each event loop turn in one message.
+
 import { once } from 'node:events'
 import { isMainThread, type MessagePort, parentPort, Worker, workerData } from 'node:worker_threads'
 import { type AggregateHost, createAggregateHost } from '../src/aggregates/aggregate-host.ts'
@@ -13,6 +14,7 @@ import { systemClock as clock } from '../src/platform/system-clock.ts'
 import { createRaftEngine, defaultTiming } from '../src/replication/raft-engine.ts'
 import { openSqliteStore } from '../src/store/sqlite/sqlite-store.ts'
 import type { LocalStore } from '../src/store/store.ts'
+import { noStamps } from '../src/time/stamp-clock.ts'
 import { bankAccount } from '../test/support/bank.ts'
 import { openSharedStore } from './shared-writer.ts'
 
@@ -46,6 +48,8 @@ export async function startHere({ path, partitions, writer }: HostInit): Promise
     timing: defaultTiming,
     clusterId: () => 'bench',
     isPartition: partition => partitions.includes(partition),
+    stamps: noStamps,
+    onAppended() {},
     members: () => [],
     memberReplicas: () => [],
     isLedWithout: () => false,
@@ -59,7 +63,12 @@ export async function startHere({ path, partitions, writer }: HostInit): Promise
     }),
   })
   const host = createAggregateHost({
-    journal: createRaftJournal({ engine, store, clock }),
+    journal: createRaftJournal({
+      stamper: { next: noStamps.next, hold: () => () => {}, proposed() {} },
+      engine,
+      store,
+      clock,
+    }),
     statusOf: engine.status,
     clock,
     log: silentLog,

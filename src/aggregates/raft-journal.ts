@@ -2,8 +2,9 @@
 // deposed leader loses all pending proposals at once, and their outcome is unknown.
 
 import { invariant } from '../core/assert.ts'
-import type { Clock } from '../core/clock.ts'
+import type { Cancel, Clock } from '../core/clock.ts'
 import { GlynError } from '../core/errors.ts'
+import type { CommandRecord } from '../core/record.ts'
 import { subjectsOf } from '../core/subjects-of.ts'
 import type { ConfirmedRead, ProposeResult } from '../raft/raft.ts'
 import type { PartitionEngine } from '../replication/partition-engine.ts'
@@ -26,10 +27,24 @@ interface Pending {
   readonly bytes: number
 }
 
+/** Stamps proposals. No other code may run between `next` and `proposed`. */
+export interface Stamper {
+  /** Returns undefined while the cluster does not stamp. */
+  next(): number | undefined
+  /**
+   * Keeps the partition from being closed any further until the result is called. Meanwhile, a record may bring its own
+   * stamp, which must be above a later result of `next`, and above the partition's last one. Holds must not overlap.
+   */
+  hold(partition: number): Cancel
+  /** Reports the entries of one command, which share a stamp. */
+  proposed(partition: number, firstIndex: number, lastIndex: number, stamp: number | undefined): void
+}
+
 /** The state that all partitions share. */
 interface Shared {
   readonly engine: PartitionEngine
   readonly clock: Clock
+  readonly stamper: Stamper
   readonly cipher: SubjectCipher
   readonly history: LocalHistory
   /** The pending proposals of all partitions. */
@@ -43,10 +58,11 @@ export function createRaftJournal(init: {
   readonly engine: PartitionEngine
   readonly store: LocalStore
   readonly clock: Clock
+  readonly stamper: Stamper
   /** Encrypts the events of aggregates with a `subject`. */
   readonly cipher?: SubjectCipher
 }): Journal {
-  const { engine, store, clock, cipher = noCipher } = init
+  const { engine, store, clock, stamper, cipher = noCipher } = init
   const history = createLocalHistory({ store, clock, cipher })
   const waiting = { count: 0, bytes: 0 }
   const led = new Map<number, RaftPartitionJournal>()
@@ -57,7 +73,7 @@ export function createRaftJournal(init: {
     rounds += 1
     return rounds
   }
-  const shared = { engine, clock, cipher, history, waiting, led, nextRound }
+  const shared = { engine, clock, stamper, cipher, history, waiting, led, nextRound }
 
   return {
     cipher,
@@ -88,7 +104,7 @@ interface RaftPartitionJournal extends PartitionJournal {
 }
 
 function leadPartition(
-  { engine, clock, cipher, history, waiting, led, nextRound }: Shared,
+  { engine, clock, stamper, cipher, history, waiting, led, nextRound }: Shared,
   init: { readonly partition: number; readonly term: number; readonly commitIndex: number },
 ): RaftPartitionJournal {
   const { partition, term } = init
@@ -125,7 +141,7 @@ function leadPartition(
   }
 
   /** Returns the index of the last entry. */
-  function propose(payload: Uint8Array, before?: readonly Uint8Array[]): number {
+  function propose(stamp: number | undefined, payload: Uint8Array, before?: readonly Uint8Array[]): number {
     const raft = engine.group(partition)
     const result = raft?.propose(payload, before) ?? { type: 'refused', reason: 'not-leader' as const }
     if (result.type === 'refused') throw refusal(partition, result.reason)
@@ -133,6 +149,7 @@ function leadPartition(
       result.term === term,
       'a proposal was appended in another term than the leadership it came from',
     )
+    stamper.proposed(partition, result.index - (before?.length ?? 0), result.index, stamp)
     return result.index
   }
 
@@ -157,26 +174,28 @@ function leadPartition(
     load: actor => history.load(actor, { throughIndex: commitIndex, isWanted: () => isLeading }),
     append(proposal) {
       const { record, keys } = seal(proposal)
-      const payload = encodeRecord(record)
+      const stamp = proposal.record.stamp ?? stamper.next()
+      const payload = encodeRecord(stamped(record, stamp))
       const bytes = payload.length
       checkEntrySize(proposal, bytes)
-      const index = propose(payload)
+      const index = propose(stamp, payload)
       proposed(index, { proposal, keys, bytes })
       engine.touch(partition, { inFlight: waiting.count })
       return index
     },
     appendTogether(others, last) {
+      const stamp = stamper.next()
       let total = 0
       // All entries are encoded first, because nothing may fail after they are proposed.
       const entries = [...others, last].map(proposal => {
         const { record, keys } = seal(proposal)
-        const payload = encodeRecord(record, { isWithNext: proposal !== last })
+        const payload = encodeRecord(stamped(record, stamp), { isWithNext: proposal !== last })
         total += payload.length
         checkEntrySize(last, total)
         return { proposal, keys, payload }
       })
       const payloads = entries.map(({ payload }) => payload)
-      const index = propose(payloads[others.length] ?? noBytes, payloads.slice(0, others.length))
+      const index = propose(stamp, payloads[others.length] ?? noBytes, payloads.slice(0, others.length))
       const first = index - others.length
       for (const [offset, { proposal, keys, payload }] of entries.entries())
         proposed(first + offset, { proposal, keys, bytes: payload.length })
@@ -269,6 +288,12 @@ function leadPartition(
     },
     confirmed: barrier.confirmed,
   }
+}
+
+/** Every command passes here, and a spread that adds a field is several times slower. */
+function stamped(record: CommandRecord, stamp: number | undefined): CommandRecord {
+  const { aggregate, commandId, firstSequence, timeMs, metadata, events } = record
+  return { aggregate, commandId, firstSequence, timeMs, metadata, events, stamp }
 }
 
 const noBytes = new Uint8Array(0)

@@ -31,9 +31,9 @@ export interface ReleaseLevels {
  * The first change after a release that needs a gate raises `needed` to `understood`; later ones share that level until the next
  * release, whose `understood` is one higher. CONTRIBUTING.md lists the releases with their levels.
  */
-export const thisRelease: ReleaseLevels = { understood: 10, needed: 6, wayBackMs: 3_600_000 }
+export const thisRelease: ReleaseLevels = { understood: 10, needed: 10, wayBackMs: 3_600_000 }
 
-/** From this level on, a commit to PostgreSQL updates no row. Other stores do not need it, and keep their way back. */
+/** From this level on, a commit to PostgreSQL updates no row. */
 export const levelForLockingCommits = 7
 
 /** Members that understand this level respect the pause of a process manager. The cluster's own level may be lower. */
@@ -42,7 +42,7 @@ export const levelForProcessPauses = 8
 /** Members that understand this level let a migration move a timer. Earlier releases can read the result. */
 export const levelForMovedTimers = 8
 
-/** Earlier releases would move the replicas of a ring back. Only an operator's choice of the ring raises a cluster to this level. */
+/** Earlier releases would move the replicas of a ring back. An operator's choice of the ring raises a cluster to this level at once. */
 export const levelForRing = 9
 
 /** From this level on, leaders stamp their entries, and members close heads for the causal order. */

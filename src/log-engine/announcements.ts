@@ -29,6 +29,8 @@ interface Announcement {
 export interface Announcements {
   start(): void
   announce(row: PartitionRow): void
+  /** Sends rows at once. Returns true if the peer has acted on them, and this node's stamp clock has reached the peer's. */
+  deliver(peerId: string, rows: readonly PartitionRow[]): Promise<boolean>
   /** Called after each heartbeat. */
   probe(): void
   isCutOff(): boolean
@@ -45,7 +47,7 @@ export function createAnnouncements(
     readonly onRow: (row: PartitionRow) => void
   },
 ): Announcements {
-  const { self, clusterId, clock, log } = context
+  const { self, clusterId, clock, stamps, log } = context
   const { mesh, rpc, liveness } = init
   /** The other live nodes as of the last heartbeat. */
   let peers: readonly string[] = []
@@ -65,25 +67,30 @@ export function createAnnouncements(
   }
 
   function send(peerId: string, unsent: Map<number, PartitionRow>): void {
-    const rows = [...unsent.values()].map(
+    const rows = [...unsent.values()]
+    unsent.clear()
+    void deliver(peerId, rows).then(() =>
+      clock.after(pauseMs, () =>
+        context.guard(() => (unsent.size > 0 ? send(peerId, unsent) : sending.delete(peerId))),
+      ),
+    )
+  }
+
+  async function deliver(peerId: string, announced: readonly PartitionRow[]): Promise<boolean> {
+    const rows = announced.map(
       ({ partition, term, leader, end }) =>
         [partition, term, leader, end.index, Buffer.from(end.hash).toString('base64')] as const,
     )
-    unsent.clear()
-    const next = (): void =>
-      void clock.after(pauseMs, () =>
-        context.guard(() => (unsent.size > 0 ? send(peerId, unsent) : sending.delete(peerId))),
-      )
-    rpc.request(peerId, method, encodeJson({ clusterId, rows } satisfies Announcement), { timeoutMs }).then(
-      () => {
-        unanswered = 0
-        next()
-      },
-      (error: unknown) => {
-        log.debug({ peer: peerId, error: String(error) }, 'store: a member did not receive an announcement')
-        next()
-      },
-    )
+    try {
+      const body = encodeJson({ clusterId, rows } satisfies Announcement)
+      const answer = await rpc.request(peerId, method, body, { timeoutMs })
+      unanswered = 0
+      if (answer.length > 0) stamps.observe(decodeJson<number>(answer))
+      return answer.length > 0
+    } catch (error) {
+      log.debug({ peer: peerId, error: String(error) }, 'store: a member did not receive an announcement')
+      return false
+    }
   }
 
   return {
@@ -94,12 +101,13 @@ export function createAnnouncements(
         if (announcement.clusterId !== clusterId) return new Uint8Array()
         for (const [partition, term, leader, index, hash] of announcement.rows)
           init.onRow({ partition, term, leader, end: { index, hash: Buffer.from(hash, 'base64') } })
-        return new Uint8Array()
+        return encodeJson(stamps.reading())
       })
     },
     announce(row) {
       for (const peerId of peers) if (mesh.isConnected(peerId)) unsentTo(peerId).set(row.partition, row)
     },
+    deliver,
     probe() {
       peers = [...liveness.nodes().keys()]
         .filter(id => id !== self && liveness.isAlive(id))

@@ -1,7 +1,9 @@
 // What all parts of the log engine share.
+
 import type { Clock } from '../core/clock.ts'
 import type { Log } from '../core/log.ts'
 import type { ReplicaId } from '../core/replica-id.ts'
+import type { StampClock } from '../time/stamp-clock.ts'
 import type { CommitWatch } from './commit-watch.ts'
 import type { HealthRecord } from './database-health.ts'
 import type { LogGroup } from './log-group.ts'
@@ -13,6 +15,7 @@ export interface EngineContext {
   readonly clusterId: string
   readonly database: LogStore
   readonly clock: Clock
+  readonly stamps: StampClock
   readonly log: Log
   readonly timing: LogTiming
   readonly health: HealthRecord

@@ -1,4 +1,5 @@
 // A PartitionEngine whose logs a database commits. It connects the parts in this folder, and runs their turns.
+
 import type { ClusterNode, ClusterSettings } from '../cluster/cluster-state.ts'
 import { InvariantError } from '../core/assert.ts'
 import type { Clock } from '../core/clock.ts'
@@ -16,6 +17,7 @@ import type { GroupListener } from '../replication/raft-groups.ts'
 import { createRoleHistory } from '../replication/role-history.ts'
 import { encodeRecord } from '../store/record-codec.ts'
 import type { LocalStore } from '../store/store.ts'
+import type { StampClock } from '../time/stamp-clock.ts'
 import { oncePerTurn, pause } from '../time/waiting.ts'
 import { createAnnouncements } from './announcements.ts'
 import { CacheMismatch, resolveMismatch } from './cache-mismatch.ts'
@@ -38,6 +40,7 @@ import type { ConfirmedView, LogStore, NodeReport, NodeRow } from './log-store.t
 import { defaultLogTiming, type LogTiming } from './log-timing.ts'
 import { createMemberMirror, type MirroredController } from './mirror-members.ts'
 import { createPlacements } from './placements.ts'
+import { createReportedStampBound } from './reported-stamp-bound.ts'
 import { createServerCheck } from './server-check.ts'
 
 /** How long a stop waits for the commits in flight, and then again for the release of the rows. */
@@ -52,6 +55,11 @@ export interface LogEngineInit {
   readonly mesh: Mesh
   readonly rpc: Rpc
   readonly clock: Clock
+  readonly stamps: StampClock
+  /** The nodes' rows when the cache was opened, from which the stamp clock continues. */
+  readonly nodesAtStart: readonly NodeRow[]
+  /** Called when another node announces entries of a data partition, before the cache has them. */
+  readonly onAppended: () => void
   readonly log: Log
   readonly timing?: Partial<LogTiming> | undefined
   readonly caughtUpEntriesMax?: number | undefined
@@ -89,7 +97,7 @@ export interface LogEngine extends PartitionEngine {
 }
 
 export function createLogEngine(init: LogEngineInit): LogEngine {
-  const { database, store, mesh, rpc, clock, log, maySpeak, controller } = init
+  const { database, store, mesh, rpc, clock, stamps, log, maySpeak, controller } = init
   const { clusterId } = init.settings
   const self = replicaId({ peerId: mesh.peerId, storageId: store.storageId })
   const timing = { ...defaultLogTiming, ...init.timing }
@@ -115,6 +123,7 @@ export function createLogEngine(init: LogEngineInit): LogEngine {
     clusterId,
     database,
     clock,
+    stamps,
     log,
     timing,
     health,
@@ -155,9 +164,15 @@ export function createLogEngine(init: LogEngineInit): LogEngine {
     maySpeak,
     onRow(row) {
       const group = groups.get(row.partition)
-      if (group !== undefined && liveness.beats() > 0)
-        guard(() => leadership.learn(group, row, 'announcement'))
+      if (group === undefined || liveness.beats() === 0) return
+      if (row.end.index > group.confirmed.index && row.partition !== controllerPartition) init.onAppended()
+      guard(() => leadership.learn(group, row, 'announcement'))
     },
+  })
+  const stampBound = createReportedStampBound(context, {
+    liveness,
+    announcements,
+    nodesAtStart: init.nodesAtStart,
   })
   const heartbeats = createHeartbeats(context, {
     report,
@@ -208,7 +223,8 @@ export function createLogEngine(init: LogEngineInit): LogEngine {
     dirty.clear()
     for (const group of working) {
       const isCached = group.cached.index === group.confirmed.index
-      if (group.phase === 'filling' && isCached) group.start(markerFor(group))
+      if (group.phase === 'filling' && stampBound.isInherited(group) && isCached)
+        group.start(markerFor(group))
       if (group.accepted.index < group.confirmed.index) follower.add(group)
       else if (group.queue.length + group.reads.length > 0) committer.add(group)
       else if (group.phase === 'transferring' && isCached && !committer.isCommitting(group))
@@ -242,6 +258,7 @@ export function createLogEngine(init: LogEngineInit): LogEngine {
       ...(refusal === undefined ? {} : { refusal }),
       ...(watch.isBlocked() && { isBlocked: true }),
       ...(hasStoreFailed && { hasFailed: true }),
+      ...(stamps.reading() > 0 && { stamp: stamps.reading() }),
     }
   }
 
@@ -258,6 +275,7 @@ export function createLogEngine(init: LogEngineInit): LogEngine {
       if (group !== undefined)
         leadership.learn(group, view.halt === null ? row : { ...row, leader: null }, 'heartbeat')
     }
+    stampBound.confirmed(view.nodes, own.report)
     const live = view.nodes.flatMap(({ id, report }) =>
       id !== self && liveness.isAlive(id) ? [report.node] : [],
     )
@@ -337,6 +355,7 @@ export function createLogEngine(init: LogEngineInit): LogEngine {
     leaderships: history.leaderships,
     quorumOf: () => 1,
     advice: logAdvice(health.read),
+    stampBound,
     database: health.read,
     isServerUnconfirmed: serverCheck.isUnconfirmed,
     isCurrent: currency.isCurrent,

@@ -45,6 +45,8 @@ export interface NodeReport {
   readonly isBlocked?: boolean
   /** Set if the node stops because its disk has failed. */
   readonly hasFailed?: boolean
+  /** A reading of the node's stamp clock, once that has started. */
+  readonly stamp?: number
 }
 
 export interface NodeRow {

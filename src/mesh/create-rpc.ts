@@ -55,6 +55,8 @@ interface Pending {
 
 export function createRpc(init: RpcInit): Rpc {
   const { mesh, clock, pendingMax = pendingMaxDefault, log = silentLog, stallDetector, clientQueues } = init
+  const { stamps } = init
+  const reading = (): number => stamps?.clock.reading() ?? 0
   const pending = new Map<number, Pending>()
   const handlers = new Map<string, RpcHandler>()
   let lastId = firstIdOf(clock.wallTime())
@@ -125,7 +127,8 @@ export function createRpc(init: RpcInit): Rpc {
       }
       lastId += 1
       const id = lastId
-      if (!mesh.send(peerId, 'rpc', encodeRequest({ id, method, timeoutMs: Math.ceil(timeoutMs), body }))) {
+      const frame = encodeRequest({ id, method, timeoutMs: Math.ceil(timeoutMs), body, stamp: reading() })
+      if (!mesh.send(peerId, 'rpc', frame)) {
         throw mesh.isConnected(peerId)
           ? new GlynError('OVERLOADED', `${method}: the send queue to ${peerId} is full`)
           : unreachable(method, peerId)
@@ -181,7 +184,7 @@ export function createRpc(init: RpcInit): Rpc {
   ): void => {
     try {
       if (takesParts && body.length > partBytes) answerInParts(to, id, body, untilMs)
-      else answer(to, id, encodeAnswer(id, body))
+      else answer(to, id, encodeAnswer(id, body, 0, reading()))
     } catch (error) {
       answerError(to, id, method, error)
     }
@@ -194,7 +197,7 @@ export function createRpc(init: RpcInit): Rpc {
     const resume = (): void => {
       while (sent < body.length && isWanted()) {
         const part = body.subarray(sent, sent + partBytes)
-        if (!sendAnswer(to, encodeAnswer(id, part, body.length - sent - part.length))) {
+        if (!sendAnswer(to, encodeAnswer(id, part, body.length - sent - part.length, reading()))) {
           clock.after(partRetryMs, resume)
           return
         }
@@ -275,6 +278,7 @@ export function createRpc(init: RpcInit): Rpc {
       )
       return
     }
+    if (frame.stamp > 0 && stamps?.isMember(from) === true) stamps.clock.observe(frame.stamp)
     if (frame.method !== undefined) return serveFrame(from, frame)
     const asked = pending.get(frame.id)
     if (asked?.peerId === from) receiveAnswer(asked, frame)

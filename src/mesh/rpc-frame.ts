@@ -8,6 +8,7 @@
 //     string error = 5;          // answers that failed: the JSON of an ErrorBody
 //     bool takes_parts = 6;      // requests only: an answer that is too large for a frame may come in several
 //     uint64 rest = 7;           // answers in parts: bytes of the body that follow in the next frames
+//     double stamp = 8;          // a reading of the sender's stamp clock, once that has started
 //   }
 import { type PbfReader, PbfWriter } from 'pbf'
 import { readProtobuf } from '../store/read-protobuf.ts'
@@ -20,33 +21,37 @@ export interface RpcFrame {
   error: string | undefined
   takesParts: boolean
   rest: number
+  stamp: number
 }
 
 const empty = new Uint8Array(0)
 /** An upper bound for the size of the tags, numbers and length prefixes. */
-const overheadBytes = 48
+const overheadBytes = 57
 
 export function encodeRequest(request: {
   readonly id: number
   readonly method: string
   readonly timeoutMs: number
   readonly body: Uint8Array
+  readonly stamp?: number
 }): Uint8Array {
-  const { id, method, timeoutMs, body } = request
+  const { id, method, timeoutMs, body, stamp = 0 } = request
   const writer = new PbfWriter(Buffer.allocUnsafe(body.length + method.length * 3 + overheadBytes))
   writer.writeVarintField(1, id)
   writer.writeStringField(2, method)
   writer.writeVarintField(3, timeoutMs)
   writer.writeBytesField(4, body)
   writer.writeBooleanField(6, true)
+  if (stamp > 0) writer.writeDoubleField(8, stamp)
   return writer.finish()
 }
 
-export function encodeAnswer(id: number, body: Uint8Array, rest = 0): Uint8Array {
+export function encodeAnswer(id: number, body: Uint8Array, rest = 0, stamp = 0): Uint8Array {
   const writer = new PbfWriter(Buffer.allocUnsafe(body.length + overheadBytes))
   writer.writeVarintField(1, id)
   writer.writeBytesField(4, body)
   if (rest > 0) writer.writeVarintField(7, rest)
+  if (stamp > 0) writer.writeDoubleField(8, stamp)
   return writer.finish()
 }
 
@@ -71,6 +76,7 @@ function readFrame(reader: PbfReader): RpcFrame {
     error: undefined,
     takesParts: false,
     rest: 0,
+    stamp: 0,
   }
   reader.readFields(readField, frame)
   if (reader.pos !== reader.length) throw new RangeError('the frame ends in the middle of a field')
@@ -85,4 +91,5 @@ function readField(tag: number, frame: RpcFrame, reader: PbfReader): void {
   else if (tag === 5) frame.error = reader.readString()
   else if (tag === 6) frame.takesParts = reader.readBoolean()
   else if (tag === 7) frame.rest = reader.readVarint()
+  else if (tag === 8) frame.stamp = reader.readDouble()
 }

@@ -1,7 +1,9 @@
 // RPC with deadlines over the `rpc` channel of a mesh. It behaves the same on every adapter.
+
 import type { Clock } from '../core/clock.ts'
 import type { Log } from '../core/log.ts'
 import type { StallDetector } from '../core/stall-detector.ts'
+import type { StampClock } from '../time/stamp-clock.ts'
 import type { ClientQueues } from './client-queues.ts'
 import type { Mesh } from './mesh.ts'
 import type { SlowLinks } from './transfer-watch.ts'
@@ -43,4 +45,6 @@ export interface RpcInit {
   readonly stallDetector?: Pick<StallDetector, 'refuseLate'>
   /** Counts the answers that wait for clients. A client has none. */
   readonly clientQueues?: ClientQueues
+  /** Requests and answers carry a reading of this clock, and those of members raise it. A client has none. */
+  readonly stamps?: { readonly clock: StampClock; isMember(peerId: string): boolean }
 }

@@ -129,7 +129,7 @@ export function assembleHost(init: {
   if (shared === undefined || pubsub.sharedFeed === undefined)
     return createAggregateHost({
       ...hosting,
-      journal: createRaftJournal({ engine, store, clock, cipher }),
+      journal: createRaftJournal({ engine, store, clock, cipher, stamper: pubsub.closing.stamper }),
       claims: init.claims,
       // A libp2p client sends its commands directly to the leader.
       whenAllReached: positions =>

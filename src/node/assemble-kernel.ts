@@ -31,6 +31,7 @@ export interface LaterParts {
   readonly host: AggregateHost
   readonly order: EventOrder | undefined
   readonly logCopy: LogCopy
+  readonly onAppended: () => void
   readonly reviewPauses: () => void
   readonly listenerOf: (partition: number) => GroupListener
 }
@@ -149,6 +150,8 @@ function createEngine(
     store,
     mesh,
     clock,
+    stamps: init.stamps,
+    onAppended: () => later().onAppended(),
     log: init.log,
     caughtUpEntriesMax: init.caughtUpEntriesMax,
     maySpeak: (peerId: string) => later().cluster.membership.maySpeak(peerId),
@@ -184,6 +187,7 @@ function createEngine(
     database,
     rpc: kernel.rpc,
     settings: known,
+    nodesAtStart: init.nodesAtStart ?? [],
     role: init.role,
     timing: init.logTiming,
     controller: () => later().cluster.controller,

@@ -49,6 +49,8 @@ export function assembleNode(init: NodePartsInit): NodeParts {
   })
   const { controller, membership } = cluster
   controller.onChange(() => locals.invalidate())
+  const { closing } = events.pubsub
+  controller.onChange(() => closing.stateChanged({ leadsController: controller.isLeader() }))
   let activeVersions = controller.state().processVersions
   controller.onChange(() => {
     if (controller.state().processVersions !== activeVersions) reactions.activeVersionsChanged()
@@ -69,6 +71,7 @@ export function assembleNode(init: NodePartsInit): NodeParts {
     order,
     logCopy,
     listenerOf,
+    onAppended: closing.appended,
     reviewPauses: reactions.reviewPauses,
   }
 

@@ -20,11 +20,11 @@ export function createGroupListeners(parts: {
   readonly erasure: Erasure
   readonly reactions: Reactions
   readonly reactionLeadership: ReactionLeadership
-  readonly pubsub: Pick<NodePubsub, 'feed' | 'sharedFeed' | 'publisher'>
+  readonly pubsub: Pick<NodePubsub, 'feed' | 'sharedFeed' | 'publisher' | 'closing'>
   readonly announcer: Announcer
 }): (partition: number) => GroupListener {
   const { controller, table, locals, host, erasure, reactions, reactionLeadership, announcer } = parts
-  const { feed, sharedFeed, publisher } = parts.pubsub
+  const { feed, sharedFeed, publisher, closing } = parts.pubsub
 
   const controllerListener: GroupListener = {
     committed: range => controller.committed(range),
@@ -51,6 +51,7 @@ export function createGroupListeners(parts: {
       roleChanged(change) {
         term = change.term
         isLeader = change.role === 'leader'
+        closing.roleChanged(partition, change)
         host.roleChanged(partition, change)
         erasure.roleChanged(partition, { isLeader, canServe: change.canServe })
         reactionLeadership.roleChanged(partition, change)

@@ -30,7 +30,7 @@ import type { Erasure, ExternalKeys } from '../features/erasure/index.ts'
 import type { EventOrder } from '../features/ordering/index.ts'
 import type { RemovalMarks } from '../features/retention/index.ts'
 import type { LogEngine } from '../log-engine/log-engine.ts'
-import type { LogStore } from '../log-engine/log-store.ts'
+import type { LogStore, NodeRow } from '../log-engine/log-store.ts'
 import type { LogTiming } from '../log-engine/log-timing.ts'
 import type { Detours } from '../mesh/detours.ts'
 import type { Mesh } from '../mesh/mesh.ts'
@@ -61,6 +61,7 @@ import type { KeyStore } from '../store/key-store.ts'
 import type { SharedStore } from '../store/shared-store.ts'
 import type { LocalStore } from '../store/store.ts'
 import type { ReadBudget } from '../time/read-budget.ts'
+import type { StampClock } from '../time/stamp-clock.ts'
 
 export interface NodePartsInit {
   readonly mesh: Mesh
@@ -75,6 +76,8 @@ export interface NodePartsInit {
   readonly database?: LogStore | undefined
   /** Present with `database`. */
   readonly externalKeys?: ExternalKeys | undefined
+  /** Present with `database`: the nodes' rows when the cache was opened. */
+  readonly nodesAtStart?: readonly NodeRow[] | undefined
   /** Overrides the pace of the log engine in tests and simulations. */
   readonly logTiming?: Partial<LogTiming>
   /** The caller closes it. */
@@ -82,6 +85,7 @@ export interface NodePartsInit {
   /** Generates encryption keys. The default uses `node:crypto`. */
   readonly createSubjectKey?: CreateSubjectKey | undefined
   readonly clock: Clock
+  readonly stamps: StampClock
   readonly random: Random
   readonly log: Log
   readonly timing: RaftTiming

@@ -80,6 +80,7 @@ export function lifecycleOf(parts: ManagedParts): Pick<NodeParts, 'start' | 'sta
       parts.memberContacts.stop()
       parts.announcer.stop()
       parts.publisher.stop()
+      parts.pubsub.closing.stop()
       parts.feed.stop()
       parts.erasure.stop()
       await parts.reactions.close()

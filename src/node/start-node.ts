@@ -56,6 +56,7 @@ import { openPluginThreads, type PluginThreads } from '../plugin/sharing/plugin-
 import { learnHeads } from '../pubsub/learn-heads.ts'
 import { defaultTiming } from '../replication/raft-engine.ts'
 import { levelSetting } from '../store/check-write.ts'
+import { createStampClock, noStamps } from '../time/stamp-clock.ts'
 import { type ApplicationCode, loadApplicationCode } from './application-code.ts'
 import { assembleNode } from './assemble-node.ts'
 import type { NodeParts } from './node-parts.ts'
@@ -283,7 +284,15 @@ async function startParts(
   shutdown.onClose(() => stallDetector?.stop())
   const isMember = (peerId: string): boolean => parts.lookup.isMember(peerId)
   const clientQueues = createClientQueues({ mesh, clock, unsent: start.unsent, isMember })
-  const rpc = createRpc({ mesh, clock, log, clientQueues, ...(stallDetector && { stallDetector }) })
+  const stamps = gate === undefined ? createStampClock(clock) : noStamps
+  const rpc = createRpc({
+    mesh,
+    clock,
+    log,
+    clientQueues,
+    stamps: { clock: stamps, isMember },
+    ...(stallDetector && { stallDetector }),
+  })
   const clients = serveClients(rpc, clock, log, start.unsent)
   mesh.onPeerChange(clients.onPeerChange)
   shutdown.onClose(clients.close)
@@ -294,8 +303,10 @@ async function startParts(
     ...(gate === undefined ? {} : { shared: gate.store }),
     database: startedLog?.database,
     externalKeys: startedLog?.externalKeys,
+    nodesAtStart: startedLog?.view.nodes,
     keys: directory.keys,
     clock,
+    stamps,
     random: ports.random,
     createSubjectKey: ports.createSubjectKey,
     ...(ports.claimSecret === undefined ? {} : { claimSecret: ports.claimSecret }),

@@ -1,6 +1,8 @@
 // Assembles the pubsub components of a node: the publisher, the topic handler and the event feed.
 
 import type { ClusterLookup } from '../cluster/cluster-lookup.ts'
+import type { ClusterState } from '../cluster/cluster-state.ts'
+import type { MemberCalls } from '../cluster/member-calls.ts'
 import { readNewestRead, rememberNewestRead } from '../cluster/node-settings.ts'
 import type { Clock } from '../core/clock.ts'
 import { faultOf } from '../core/faults.ts'
@@ -14,7 +16,9 @@ import type { PartitionEngine } from '../replication/partition-engine.ts'
 import type { SharedStore } from '../store/shared-store.ts'
 import type { LocalStore } from '../store/store.ts'
 import type { ReadBudget } from '../time/read-budget.ts'
+import type { StampClock } from '../time/stamp-clock.ts'
 import { type ClosedHeads, openHeads } from './closed-heads.ts'
+import { assembleClosing, type Closing } from './closing/assemble-closing.ts'
 import { createFeed, type Feed } from './feed.ts'
 import { createMessageInbox, type MessageInbox } from './message-inbox.ts'
 import { createPublisher, type Publisher } from './publisher.ts'
@@ -26,6 +30,7 @@ export interface NodePubsub {
   /** The same object as `feed` on a shared store, and otherwise undefined. */
   readonly sharedFeed: SharedFeed | undefined
   readonly closedHeads: ClosedHeads
+  readonly closing: Closing
   readonly publisher: Publisher
   readonly inbox: MessageInbox
   /** Validates and handles incoming topic messages. */
@@ -45,6 +50,9 @@ export function assemblePubsub(init: {
   readonly topic: string
   readonly engine: PartitionEngine
   readonly table: LeaderTable
+  readonly stamps: StampClock
+  readonly members: MemberCalls
+  readonly state: () => ClusterState
   readonly lookup: ClusterLookup
   readonly clusterId: () => string
   readonly dataPartitions: () => readonly number[]
@@ -106,6 +114,8 @@ export function assemblePubsub(init: {
       engine.status(partition)?.progress.some(({ id, caughtUp }) => caughtUp && peerIdOf(id) === peerId) ===
         true,
   })
+  const { members, state, stamps } = init
+  const closing = assembleClosing({ feed, engine, store, members, state, stamps, clock })
   const inbox = createMessageInbox({ log })
   /** The last published head of each partition of a shared store. */
   const published = new Map<number, number>()
@@ -113,7 +123,8 @@ export function assemblePubsub(init: {
   return {
     feed,
     sharedFeed,
-    closedHeads: openHeads(feed),
+    closedHeads: sharedFeed === undefined ? closing.closedHeads : openHeads(feed),
+    closing,
     publisher,
     inbox,
     topicGate: createTopicGate({

@@ -24,6 +24,13 @@ export interface LeaderNotes {
   read(partition: number): Promise<string | null>
 }
 
+/** A durable bound on the stamps that this node closes. It keeps later leaders above them, even if this node fails. */
+export interface StampBound {
+  /** Whether this node may close a stamp that its clock has reached. If not, the bound will rise. */
+  covers(stamp: number): boolean
+  onRaised(listener: () => void): void
+}
+
 /** The parts of messages that are true of only one engine. */
 export interface EngineAdvice {
   /** The term for the nodes that may lead a partition. */
@@ -72,6 +79,7 @@ export interface PartitionEngine {
   /** Returns how many of a partition's voters must run for it to commit. */
   quorumOf(voters: number): number
   readonly advice: EngineAdvice
+  readonly stampBound: StampBound
   /** Schedules a group that has received external work: a proposal, a read or a change. */
   touch(partition: number, options?: { readonly inFlight: number }): void
   writeSnapshot(snapshot: Snapshot): void

@@ -1,9 +1,11 @@
 // Drives all Raft groups of one node. It carries out each turn's effects in order: persist, send, commit, reply. A turn
 // uses one transaction for all groups and one frame per peer.
+
 import { InvariantError } from '../core/assert.ts'
 import type { Clock, Random } from '../core/clock.ts'
 import { hasCode } from '../core/errors.ts'
 import type { Log } from '../core/log.ts'
+import { controllerPartition } from '../core/partition-of.ts'
 import { peerIdOf, type ReplicaId, replicaId } from '../core/replica-id.ts'
 import type { Mesh } from '../mesh/mesh.ts'
 import type { Rpc } from '../mesh/rpc.ts'
@@ -15,6 +17,7 @@ import type { Raft, RaftOptions, RaftStatus, Ready } from '../raft/raft.ts'
 import { caughtUpEntriesMaxDefault } from '../raft/replication.ts'
 import { hashEntry } from '../store/hash-entry.ts'
 import type { LocalStore, PartitionWrite, RecoveredPartition, Snapshot } from '../store/store.ts'
+import type { StampClock } from '../time/stamp-clock.ts'
 import { createBulkCopies } from './bulk-copies.ts'
 import { createCommitIndexNotifier } from './commit-notifier.ts'
 import type { CopyPace } from './copy-pace.ts'
@@ -28,9 +31,10 @@ import type { PartitionMessage } from './raft-frame.ts'
 import { createRaftGroups, type GroupListener, type RaftGroup } from './raft-groups.ts'
 import { createRaftTicker } from './raft-ticker.ts'
 import { createRaftInbox, createRaftOutbox } from './raft-transport.ts'
-import { createRaftWrites } from './raft-writes.ts'
+import { createRaftWrites, type RaftWrites } from './raft-writes.ts'
 import { createRoleHistory } from './role-history.ts'
 import { createStaleDirectoryWatch } from './stale-directory.ts'
+import { createStoredStampBound } from './stored-stamp-bound.ts'
 import { createTurnPace } from './turn-pace.ts'
 
 export type { GroupListener } from './raft-groups.ts'
@@ -60,6 +64,7 @@ export interface RaftEngineInit {
   readonly mesh: Mesh
   readonly rpc: Rpc
   readonly clock: Clock
+  readonly stamps: StampClock
   readonly random: Random
   readonly log: Log
   readonly timing: RaftTiming
@@ -84,6 +89,8 @@ export interface RaftEngineInit {
    * votes no more. It still talks to other replicas, so that leaderships can be transferred before the node stops.
    */
   readonly onStoreFailed: (error: Error) => void
+  /** Called when entries of a data partition arrive from its leader, before they are committed. */
+  readonly onAppended: () => void
   /** Returns a node's name for log messages. */
   readonly nameOf?: (peerId: string) => string
   /** Called when a group is opened, before it takes its first step. */
@@ -132,7 +139,7 @@ export interface RaftEngine extends PartitionEngine {
 }
 
 export function createRaftEngine(init: RaftEngineInit): RaftEngine {
-  const { peerId, store, mesh, clock, log, timing, clusterId, maySpeak = () => true } = init
+  const { peerId, store, mesh, clock, stamps, log, timing, clusterId, maySpeak = () => true } = init
   const { storageId } = store
   const id = replicaId({ peerId, storageId })
   const droppedLogs = createDroppedLogs({ store, clock })
@@ -170,7 +177,8 @@ export function createRaftEngine(init: RaftEngineInit): RaftEngine {
     storageId,
     clusterId,
     maySpeak: from => maySpeak(from) && staleDirectory.hasAgreed(from),
-    take({ messages, greeting }, from, channel) {
+    take({ messages, greeting, stamp }, from, channel) {
+      stamps.observe(stamp)
       guard(() => {
         if (channel === 'raft') lateHeartbeats.received(from, messages)
         for (const message of messages) outbox.received(message)
@@ -185,7 +193,7 @@ export function createRaftEngine(init: RaftEngineInit): RaftEngine {
     notifyMs: witnessTicks * timing.tickMs,
     onFailed: failStore,
   })
-  const outbox = createRaftOutbox({ mesh, clock, clusterId, storageId })
+  const outbox = createRaftOutbox({ mesh, clock, clusterId, storageId, stamps })
   const heartbeats = createNodeHeartbeats({
     self: id,
     mesh,
@@ -206,8 +214,16 @@ export function createRaftEngine(init: RaftEngineInit): RaftEngine {
       if (maySpeak(peer)) step(messages)
     },
   })
-  const disk = createRaftWrites<Writer>({
+  const stampBound = createStoredStampBound({
     store,
+    stamps,
+    isAlone: () => init.members().length === 0,
+    writeSettings(settings) {
+      if (!isStopped && !isStoreFailed) disk.write({ partitions: [], snapshots: [], settings }, [])
+    },
+  })
+  const disk: RaftWrites<Writer> = createRaftWrites({
+    store: stampBound,
     clock,
     log,
     onDurable: writers => guard(() => written(writers)),
@@ -306,6 +322,8 @@ export function createRaftEngine(init: RaftEngineInit): RaftEngine {
       watchConfiguration(group)
       if (!group.raft.hasReady()) continue
       const ready = group.raft.ready()
+      // Whoever caches terms must see a new one before its vote leaves.
+      if (ready.role !== null) revision += 1
       outbox.post(group.partition, ready.messages)
       if (ready.hasNewCommitIndex) commitNotifier.notifySoon(group)
       copies.follow(group)
@@ -379,6 +397,8 @@ export function createRaftEngine(init: RaftEngineInit): RaftEngine {
       if (group === undefined || bulkCopies.replaces(group, message)) continue
       group.raft.step(message)
       schedule(group)
+      if (message.type === 'append' && message.entries.length > 0 && partition !== controllerPartition)
+        init.onAppended()
     }
   }
 
@@ -392,6 +412,7 @@ export function createRaftEngine(init: RaftEngineInit): RaftEngine {
   }
 
   function stop(): Promise<void> {
+    stampBound.release()
     isStopped = true
     droppedLogs.stop()
     bulkCopies.stop()
@@ -453,6 +474,7 @@ export function createRaftEngine(init: RaftEngineInit): RaftEngine {
     leaderships: history.leaderships,
     quorumOf: majorityOf,
     advice: raftAdvice,
+    stampBound,
     touch(partition, { inFlight } = { inFlight: 0 }) {
       const group = awake.get(partition)
       if (group === undefined) return

@@ -22,6 +22,8 @@ export interface RaftFrame {
   readonly messages: readonly PartitionMessage[]
   /** The node-level heartbeat. Older releases never send it. */
   readonly greeting?: Greeting | undefined
+  /** A reading of the sender's stamp clock. It is absent or 0 until that has started. */
+  readonly stamp?: number
 }
 
 /** Without it, a writer would allocate a buffer for each doubling of its frame. */
@@ -34,6 +36,7 @@ export function encodeRaftFrame(frame: RaftFrame): Uint8Array {
   writer.writeStringField(3, frame.toStorage)
   for (const message of frame.messages) writer.writeMessage(4, writeMessage, message)
   if (frame.greeting !== undefined) writer.writeMessage(5, writeGreeting, frame.greeting)
+  if (frame.stamp) writer.writeDoubleField(6, frame.stamp)
   const bytes = pooledBytes(writer.pos)
   bytes.set(writer.finish())
   return bytes
@@ -50,13 +53,13 @@ export function decodeRaftFrame(
   const frame = readProtobuf('a Raft frame', bytes, readFrame)
   const from = `${ends.fromPeer}/${frame.fromStorage}`
   const to = `${ends.toPeer}/${frame.toStorage}`
-  const { clusterId, fromStorage, toStorage, greeting } = frame
+  const { clusterId, fromStorage, toStorage, greeting, stamp } = frame
   const messages: PartitionMessage[] = []
   for (const raw of frame.raw) {
     const message = toMessage(raw, from, to)
     if (message !== undefined) messages.push({ partition: raw.partition, message })
   }
-  return { clusterId, fromStorage, toStorage, messages, greeting }
+  return { clusterId, fromStorage, toStorage, messages, greeting, stamp }
 }
 
 function readFrame(reader: PbfReader) {
@@ -66,6 +69,7 @@ function readFrame(reader: PbfReader) {
     toStorage: '',
     raw: [] as RawMessage[],
     greeting: undefined as Greeting | undefined,
+    stamp: 0,
   }
   return reader.readFields((tag, result: typeof frame) => {
     if (tag === 1) result.clusterId = reader.readString()
@@ -73,6 +77,7 @@ function readFrame(reader: PbfReader) {
     else if (tag === 3) result.toStorage = reader.readString()
     else if (tag === 4) result.raw.push(reader.readMessage(readMessage, emptyMessage()))
     else if (tag === 5) result.greeting = reader.readMessage(readGreeting, { nextTicks: 0, silent: [] })
+    else if (tag === 6) result.stamp = reader.readDouble()
   }, frame)
 }
 

@@ -7,6 +7,7 @@ import type { Log } from '../core/log.ts'
 import { peerIdOf, type ReplicaId, replicaId, storageIdOf } from '../core/replica-id.ts'
 import type { Channel, Mesh } from '../mesh/mesh.ts'
 import type { Append, RaftMessage } from '../raft/message.ts'
+import type { StampClock } from '../time/stamp-clock.ts'
 import { throttledLog } from '../time/throttled-log.ts'
 import type { Greeting } from './node-heartbeats.ts'
 import { decodeRaftFrame, encodeRaftFrame, type PartitionMessage, type RaftFrame } from './raft-frame.ts'
@@ -105,6 +106,7 @@ export function createRaftOutbox(init: {
   readonly clock: Clock
   readonly clusterId: () => string
   readonly storageId: string
+  readonly stamps: Pick<StampClock, 'reading'>
 }): RaftOutbox {
   const { mesh, clock, clusterId, storageId } = init
   /** This turn's messages by receiver. */
@@ -191,6 +193,7 @@ export function createRaftOutbox(init: {
       toStorage: storageIdOf(to),
       messages,
       greeting,
+      stamp: init.stamps.reading(),
     })
     // Raft tolerates lost messages, so a dropped frame needs no handling.
     mesh.send(peerIdOf(to), channel, frame)

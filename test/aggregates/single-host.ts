@@ -20,6 +20,7 @@ import { createRaftEngine } from '../../src/replication/raft-engine.ts'
 import { createMemoryStore } from '../../src/store/memory/memory-store.ts'
 import type { LocalStore } from '../../src/store/store.ts'
 import { noCipher, type SubjectCipher } from '../../src/store/subject-cipher.ts'
+import { noStamps } from '../../src/time/stamp-clock.ts'
 import { eventually } from '../support/eventually.ts'
 import { testTiming } from '../support/test-timing.ts'
 
@@ -137,6 +138,8 @@ export async function startSingleHost(
     store,
     mesh,
     rpc: createRpc({ mesh, clock: systemClock }),
+    stamps: noStamps,
+    onAppended() {},
     members: () => [],
     memberReplicas: () => [],
     isLedWithout: () => false,
@@ -157,7 +160,13 @@ export async function startSingleHost(
   })
   const { cipher = noCipher } = options
   const host = createAggregateHost({
-    journal: createRaftJournal({ engine, store, clock: systemClock, cipher }),
+    journal: createRaftJournal({
+      stamper: { next: noStamps.next, hold: () => () => {}, proposed() {} },
+      engine,
+      store,
+      clock: systemClock,
+      cipher,
+    }),
     statusOf: engine.status,
     clock: systemClock,
     log: { ...silentLog, warn, error: warn },

@@ -1,10 +1,12 @@
 // The engine of one node as a whole: its turns, its reports, and how it stops and fails.
+
 import t from 'tap'
 import { emptyClusterState } from '../../src/cluster/cluster-state.ts'
 import { InvariantError } from '../../src/core/assert.ts'
 import { decodeJson, encodeJson } from '../../src/core/json.ts'
 import { createLogEngine } from '../../src/log-engine/log-engine.ts'
 import { decodeRecord } from '../../src/store/record-codec.ts'
+import { noStamps } from '../../src/time/stamp-clock.ts'
 import { createChain } from '../store/entries.ts'
 import { memoryScene, nodeOf, reportOf } from './memory-scene.ts'
 import { other, outage, refusal, self } from './scripted-context.ts'
@@ -28,6 +30,9 @@ async function withEngine(prepare = _scene => {}) {
     tables.nodes.set(other, { id: other, counter: clock.now(), report: { ...peer } })
   const engine = createLogEngine({
     ...scene.ports,
+    stamps: noStamps,
+    nodesAtStart: [],
+    onAppended() {},
     settings: cluster.settings,
     mesh: { peerId: 'a', isConnected: () => true },
     rpc: {

@@ -1,10 +1,12 @@
 // What a node accepts from the topic, what it publishes there, and how it follows a shared store.
+
 import t from 'tap'
 import { silentLog as log } from '../../src/core/log.ts'
 import { assemblePubsub } from '../../src/pubsub/assemble-pubsub.ts'
 import { toPage } from '../../src/pubsub/feed.ts'
 import { decodeTopicMessage, encodeTopicMessage } from '../../src/pubsub/topic-message.ts'
 import { createMemoryStore } from '../../src/store/memory/memory-store.ts'
+import { noStamps } from '../../src/time/stamp-clock.ts'
 import { createManualClock } from '../mesh/manual-clock.ts'
 import { entryAt } from './entries.ts'
 
@@ -25,7 +27,10 @@ function setUp({ shared, progress = [] } = {}) {
         return { recipients: 1 }
       },
     },
+    stamps: noStamps,
+    members: { method() {} },
     engine: {
+      stampBound: { onRaised() {} },
       group: () => ({ entries: from => [entryAt(from)] }),
       status: () => ({ progress }),
       leaderOf: () => ({ term: 2 }),

@@ -1,0 +1,207 @@
+// The closed heads of a node. It runs one round at a time for all readers, and only when a reader wants one.
+import { unavailableWaitMs } from '../../core/causal-order.ts'
+import type { Clock } from '../../core/clock.ts'
+import { Alarm } from '../../time/alarm.ts'
+import type { StampClock } from '../../time/stamp-clock.ts'
+import { oncePerTurn } from '../../time/waiting.ts'
+import { type ClosedHeads, reaches } from '../closed-heads.ts'
+import type { Feed } from '../feed.ts'
+import { type MemberReports, retryMs } from './member-reports.ts'
+
+/** While a partition is left out, rounds also run at this interval, to notice its return. */
+const probeMs = 500
+/** A longer gap between two retries means that this node was paused, which does not count against the partitions. */
+const gapMsMax = 5 * retryMs
+
+type Heads = ReadonlyMap<number, number>
+
+/** The part of a round that concerns one stamp. */
+interface Attempt {
+  readonly stamp: number
+  /** The heads of the feed when the stamp was taken. */
+  readonly known: Heads
+  readonly ends: Map<number, number>
+  /** True if a leader has named an end below `overdue`, so that this node's clock must be behind. */
+  isShort: boolean
+}
+
+interface Round {
+  attempt: Attempt
+  /** The partitions that an earlier attempt has closed. */
+  readonly responsive: Set<number>
+  waitedMs: number
+  retriedAtMs: number
+}
+
+export interface ClosingRounds extends ClosedHeads {
+  /** An entry was appended, and will probably reach the feed soon. */
+  appended(): void
+  feedAdvanced(): void
+  /** Must be called after each answer of a member. */
+  review(): void
+  stop(): void
+}
+
+export function createClosingRounds(init: {
+  readonly feed: Pick<Feed, 'heads' | 'updateHead'>
+  readonly reports: MemberReports
+  readonly stamps: StampClock
+  readonly clock: Clock
+  /** Whether this node is the only one that can lead. */
+  readonly isAlone: () => boolean
+  /** As in `ProposalLedger`. */
+  readonly settledEnds: () => Heads
+}): ClosingRounds {
+  const { feed, reports, stamps, clock } = init
+  const listeners = new Set<() => void>()
+  /** Each partition that is left out, and the stamp from which an answer shows that it has returned. */
+  const leftOut = new Map<number, number>()
+  const alarm = new Alarm(clock, () => (round === undefined ? begin() : retry(round)))
+  let closed: Heads = new Map()
+  /** The heads of the feed at the last request. */
+  let wanted: Heads = closed
+  /** What the last round knew. Its answers have raised the clock above those entries, so the next round must reach them. */
+  let overdue: Heads = closed
+  let round: Round | undefined
+  let anticipatesUntilMs = Number.NEGATIVE_INFINITY
+  /** True if an anticipated entry is newer than the last attempt. */
+  let hasAppended = false
+  let isStopped = false
+
+  const isOpen = (): boolean => stamps.reading() === 0
+  const isAnticipating = (): boolean => clock.now() < anticipatesUntilMs
+  const notifySoon = oncePerTurn(clock, notify)
+  const advanceSoon = oncePerTurn(clock, advance)
+
+  function notify(): void {
+    for (const listener of [...listeners]) listener()
+  }
+
+  function publish(ends: Heads, known: Heads): void {
+    if (closed.size === known.size && reaches(closed, ends)) return
+    const next = new Map<number, number>()
+    for (const [partition, head] of known) {
+      const end = Math.max(ends.get(partition) ?? 0, closed.get(partition) ?? 0)
+      next.set(partition, end)
+      if (end > head) feed.updateHead(partition, end)
+    }
+    closed = next
+    notifySoon()
+  }
+
+  const isSatisfied = (): boolean => closed.size >= wanted.size && reaches(closed, wanted)
+
+  function advance(): void {
+    if (isStopped || (!hasAppended && isSatisfied())) return
+    const ends = init.isAlone() && leftOut.size === 0 ? init.settledEnds() : undefined
+    if (ends === undefined || ends.size !== wanted.size) {
+      if (round === undefined) begin()
+      return
+    }
+    // A single node needs a round only to limit the wait for a write that hangs.
+    publish(ends, wanted)
+    hasAppended = false
+    if (round !== undefined) return
+    if (isSatisfied()) alarm.cancel()
+    else alarm.within(retryMs)
+  }
+
+  function newAttempt(): Attempt {
+    hasAppended = false
+    return { known: feed.heads(), stamp: stamps.next() ?? 0, ends: new Map(), isShort: false }
+  }
+
+  function begin(): void {
+    round = { attempt: newAttempt(), responsive: new Set(), waitedMs: 0, retriedAtMs: clock.now() }
+    alarm.within(retryMs)
+    review()
+  }
+
+  function review(): void {
+    for (const [partition, sinceStamp] of leftOut)
+      if (reports.endOf(partition, sinceStamp) !== undefined) leftOut.delete(partition)
+    if (round === undefined) return
+    const { attempt } = round
+    reports.ask(attempt.stamp, { isRetry: false })
+    for (const partition of openIn(attempt)) {
+      const end = reports.endOf(partition, attempt.stamp)
+      if (end === undefined) continue
+      if (Math.max(end, closed.get(partition) ?? 0) < (overdue.get(partition) ?? 0)) attempt.isShort = true
+      else attempt.ends.set(partition, end)
+    }
+    if (openIn(attempt).length === 0) finish(attempt)
+  }
+
+  const openIn = ({ known, ends }: Attempt): readonly number[] =>
+    [...known.keys()].filter(partition => !ends.has(partition) && !leftOut.has(partition))
+
+  function finish({ known, ends }: Attempt): void {
+    for (const partition of leftOut.keys()) ends.set(partition, known.get(partition) ?? 0)
+    round = undefined
+    overdue = known
+    alarm.cancel()
+    if (leftOut.size > 0) alarm.within(probeMs)
+    publish(ends, feed.heads())
+    advanceSoon()
+  }
+
+  function retry(current: Round): void {
+    const { attempt, responsive } = current
+    current.waitedMs += Math.min(gapMsMax, clock.now() - current.retriedAtMs)
+    current.retriedAtMs = clock.now()
+    // The last interval is left for the round without the unavailable partitions.
+    if (current.waitedMs >= unavailableWaitMs - retryMs) {
+      const open = openIn(attempt)
+      const silent = open.filter(partition => !responsive.has(partition))
+      for (const partition of silent.length > 0 ? silent : open) leftOut.set(partition, stamps.reading())
+      begin()
+      return
+    }
+    // Otherwise the stamp stays, because a leader that commits slowly would never catch up with new ones.
+    if (attempt.isShort || reports.isOutdated(attempt.stamp)) {
+      for (const partition of attempt.ends.keys()) responsive.add(partition)
+      current.attempt = newAttempt()
+    }
+    alarm.within(retryMs)
+    reports.ask(current.attempt.stamp, { isRetry: true })
+  }
+
+  function request(): void {
+    wanted = feed.heads()
+    if (isOpen()) closed = wanted
+    else advance()
+  }
+
+  return {
+    heads() {
+      if (isOpen()) closed = feed.heads()
+      return closed
+    },
+    request,
+    anticipate(forMs) {
+      anticipatesUntilMs = Math.max(anticipatesUntilMs, clock.now() + forMs)
+    },
+    onAdvance(listener) {
+      listeners.add(listener)
+      return () => listeners.delete(listener)
+    },
+    leftOut: () => [...leftOut.keys()].sort((a, b) => a - b),
+    appended() {
+      if (hasAppended || init.isAlone() || !isAnticipating() || isOpen()) return
+      hasAppended = true
+      advanceSoon()
+    },
+    feedAdvanced() {
+      if (isOpen()) notify()
+      else if (isAnticipating()) request()
+      else advance()
+    },
+    review,
+    stop() {
+      isStopped = true
+      round = undefined
+      alarm.cancel()
+      listeners.clear()
+    },
+  }
+}
