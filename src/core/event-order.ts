@@ -33,7 +33,6 @@ export type Stage = readonly Reach[]
 export interface Cut {
   /** The index of the cut's entry in partition 1. No stage goes beyond it. */
   readonly index: number
-  readonly reaches: readonly Reach[]
   readonly stages: readonly Stage[]
 }
 
@@ -103,21 +102,8 @@ export function stagesOf(content: CutContent, index: number): readonly Stage[] {
 
 export const toCut = ({ index, data }: Pick<StoredEvent, 'index' | 'data'>): Cut => ({
   index,
-  reaches: JSON.parse(data).reaches ?? [],
   stages: stagesOf(JSON.parse(data) as CutData, index),
 })
-
-/**
- * Yields the reaches of a cut in order, repeating each until the reader has caught up with it. Positions alone describe
- * a reader's progress: it has finished a cut exactly when it has passed the cut's entry.
- */
-export function* unreached(
-  { index, reaches }: Cut,
-  positionOf: (partition: number) => number,
-): Generator<Reach, undefined> {
-  const own: Reach = [cutsPartition, index]
-  for (const reach of [...reaches, own]) while (positionOf(reach[0]) < reach[1]) yield reach
-}
 
 /**
  * For a marked cut (see {@link markEvery}), returns whether a reader at these positions has finished everything before
@@ -132,7 +118,7 @@ export function hasPassedMark(
   return [own, ...before].every(([partition, reached]) => (positions.get(partition) ?? 0) >= reached)
 }
 
-/** Returns the content of the next cut: the partitions that have advanced since the last one. */
+/** Returns the partitions that have advanced since the last cut, apart from partition 1. */
 export const newReaches = (heads: Positions, reached: Positions): readonly Reach[] =>
   [...heads]
     .filter(([partition, index]) => partition !== cutsPartition && index > (reached.get(partition) ?? 0))
@@ -147,7 +133,8 @@ export interface Stretch {
 }
 
 /**
- * Orders history that predates the first cut. It uses the running maximum of each partition's times, because the clocks
+ * Below `levelForStamps`, orders history that predates the first cut.
+ * It uses the running maximum of each partition's times, because the clocks
  * of leaders differ. Future times are ignored, since one wrong date would push all later entries to the end. The
  * stretches of each partition must be passed in log order.
  */

@@ -2,16 +2,17 @@
 // the definition gives.
 import t from 'tap'
 import {
-  type Cut,
   cutsPartition,
   newReaches,
   orderByTime,
   type Reach,
   type Stretch,
+  stagesOf,
   toCut,
-  unreached,
 } from '../../src/core/event-order.ts'
 import { createDice, type Dice } from '../../src/testing/simulator/seeded-random.ts'
+
+type Cut = { readonly index: number; readonly reaches: readonly Reach[] }
 
 /** By partition: the kind of each entry, from index 1 on. Those of partition 1 hold cuts, too. */
 type Logs = Map<number, ('event' | Cut)[]>
@@ -70,13 +71,14 @@ function readInPieces(logs: Logs, dice: Dice): readonly string[] {
   for (;;) {
     const cut = cutsOf(logs).find(({ index }) => index > positionOf(cutsPartition))
     if (cut === undefined) return read
-    for (const [partition, through] of unreached(cut, positionOf)) {
+    for (const [partition, through] of stagesOf(cut, cut.index).flat()) {
       const from = positionOf(partition)
+      if (from >= through) continue
       const to = dice.integer(from + 1, through)
       for (let index = from + 1; index <= to; index += 1)
         if (logs.get(partition)?.[index - 1] === 'event') read.push(`${partition}:${index}`)
       positions.set(partition, to)
-      if (dice.chance(0.2)) break
+      if (to < through || dice.chance(0.2)) break
     }
   }
 }
@@ -107,6 +109,12 @@ t.test('later entries change nothing of what was in order before', async t => {
 
 t.test('a cut as it is stored', async t => {
   t.same(toCut({ index: 7, data: '{"reaches":[[2,5]]}' }).stages, [[[2, 5]], [[1, 7]]])
+})
+
+t.test('a merged cut covers itself only if it leaves out no entry of partition 1', async t => {
+  const data = '{"stages":[[[1,6]]],"end":6}'
+  t.same(toCut({ index: 7, data }).stages, [[[1, 6]], [[1, 7]]])
+  t.same(toCut({ index: 8, data }).stages, [[[1, 6]]])
 })
 
 const day = (number: number): number => Date.UTC(2026, 0, number)

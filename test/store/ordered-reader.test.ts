@@ -1,17 +1,10 @@
 // Readers of all partitions in their one order: wherever they begin, stop and go on, and however little they read at once, each has the events that the
 // definition gives, in that order.
 import t from 'tap'
-import {
-  type Cut,
-  cutsAggregate,
-  cutsPartition,
-  markEvery,
-  newReaches,
-  toCut,
-} from '../../src/core/event-order.ts'
+import { cutsAggregate, cutsPartition, markEvery, newReaches } from '../../src/core/event-order.ts'
 import type { Positions } from '../../src/core/position.ts'
 import type { StoredEvent } from '../../src/core/record.ts'
-import { findPassed } from '../../src/store/event-turns.ts'
+import { findPassed } from '../../src/store/find-passed.ts'
 import { createOrderedReader, type OrderedReader } from '../../src/store/ordered-reader.ts'
 import { createDice, type Dice } from '../../src/testing/simulator/seeded-random.ts'
 
@@ -52,7 +45,7 @@ function randomHistory(dice: Dice) {
 const nameOf = ({ partition, index, offset }: StoredEvent): string => `${partition}:${index}.${offset}`
 
 /** By the definition: the first cut that reaches an event, then the partition, then the index. Those that no cut reaches are not there. */
-function defined(events: readonly StoredEvent[], cuts: readonly Cut[]): readonly StoredEvent[] {
+function defined(events: readonly StoredEvent[], cuts): readonly StoredEvent[] {
   const order = (event: StoredEvent): number =>
     cuts.findIndex(({ index, reaches }) =>
       event.partition === cutsPartition
@@ -78,7 +71,10 @@ t.test('whoever reads the order has its events once, in order, from any place to
   let marks = 0
   for (let run = 0; run < 15; run += 1) {
     const { events, cuts, heads } = randomHistory(dice)
-    const order = defined(events, cuts.map(toCut))
+    const order = defined(
+      events,
+      cuts.map(({ index, data }) => ({ index, ...JSON.parse(data) })),
+    )
     const readerAt = (places: Positions, passed?: number): OrderedReader => {
       const reader = createOrderedReader({
         readCuts: async afterIndex => ({

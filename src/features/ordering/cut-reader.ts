@@ -5,7 +5,7 @@ import type { Positions } from '../../core/position.ts'
 import type { StoredEvent } from '../../core/record.ts'
 import type { Feed } from '../../pubsub/feed.ts'
 import type { EventPage } from '../../store/event-page.ts'
-import { findPassed } from '../../store/event-turns.ts'
+import { findPassed } from '../../store/find-passed.ts'
 import type { OrderSwitch } from './order-switch.ts'
 
 /** How long a local replica gets to learn through Raft that the entries of a cut are committed. */
@@ -20,7 +20,7 @@ export interface CutReader {
    * release does not support cuts.
    */
   readCuts(afterIndex: number, options: { readonly signal: AbortSignal }): Promise<EventPage>
-  /** Locates a resuming reader among the cuts. See `findPassed` in `event-turns.ts`. */
+  /** Locates a resuming reader among the cuts. See `findPassed` in `find-passed.ts`. */
   findPassed(positions: Positions, options: { readonly signal: AbortSignal }): Promise<number>
   stop(): void
 }
@@ -43,7 +43,7 @@ export function createCutReader(init: {
    */
   function advanceHeads(cuts: readonly StoredEvent[]): void {
     for (const cut of cuts)
-      for (const [partition, index] of toCut(cut).reaches)
+      for (const [partition, index] of toCut(cut).stages.flat())
         reached.set(partition, Math.max(index, reached.get(partition) ?? 0))
     if (reached.size === 0 || cancelAdvance !== undefined) return
     const due = [...reached]

@@ -1,6 +1,6 @@
 // Keeps effects after their causes in the global order. A reader acts on an event only after a cut (an ordering
 // barrier) has covered it, so anything committed later falls into a later cut. The wait is bounded: if cuts stop, work
-// continues without them and `status` reports that.
+// continues without them and `status` reports that. From `levelForStamps` on, only commands with `after` wait.
 import type { CallOptions } from '../../cluster/member-calls.ts'
 import type { Cancel, Clock } from '../../core/clock.ts'
 import { GlynError, messageOf } from '../../core/errors.ts'

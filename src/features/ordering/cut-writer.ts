@@ -3,17 +3,31 @@
 
 import type { AggregateHost } from '../../aggregates/aggregate-host.ts'
 import { GlynError } from '../../core/errors.ts'
-import { cutsKey, cutsPartition, newReaches, type Reach } from '../../core/event-order.ts'
+import {
+  type CutContent,
+  type CutsState,
+  cutsKey,
+  cutsPartition,
+  newReaches,
+  type Reach,
+  type Stage,
+  stagesOf,
+  toCut,
+  toReaches,
+} from '../../core/event-order.ts'
 import { HistoryOffloaded } from '../../core/history-offloaded.ts'
-import type { Log } from '../../core/log.ts'
 import type { Positions } from '../../core/position.ts'
 import { ownIdPrefix } from '../../core/system-types.ts'
+import { reaches } from '../../pubsub/closed-heads.ts'
+import type { Feed } from '../../pubsub/feed.ts'
 import type { PartitionEngine } from '../../replication/partition-engine.ts'
 import type { LocalStore } from '../../store/store.ts'
 import { throttledLog } from '../../time/throttled-log.ts'
 import { within } from '../../time/waiting.ts'
 import { CutPacer } from './cut-pacer.ts'
-import { type OrderHistoryNeeds, orderHistory } from './order-history.ts'
+import { CutPlanner, type CutPlannerNeeds } from './cut-planner.ts'
+import type { Unordered } from './cut-waits.ts'
+import { orderHistory } from './order-history.ts'
 
 /** `reach` answers within this time, even without a new cut. */
 const answerMsMax = 1000
@@ -36,63 +50,88 @@ export interface CutWriter {
    * UNAVAILABLE while it is unknown whether an order exists.
    */
   reach(asked: ReachRequest): Promise<readonly Reach[] | null>
+  /** Returns null unless this node writes the cuts, and leaves out a partition that it cannot read. */
+  unordered(): Unordered | null
   stop(): void
 }
 
-export interface CutWriterInit extends OrderHistoryNeeds {
-  readonly log: Log
+export interface CutWriterInit extends CutPlannerNeeds {
+  readonly feed: Pick<Feed, 'heads' | 'read' | 'updateHead'>
+  /** Asks the leader for the head of a partition. */
+  readonly headOf: (partition: number, signal: AbortSignal) => Promise<number>
   readonly engine: Pick<PartitionEngine, 'status'>
   readonly store: Pick<LocalStore, 'readAggregate'>
-  readonly host: () => Pick<AggregateHost, 'execute'>
+  readonly host: () => Pick<AggregateHost, 'execute' | 'load' | 'loadEvents'>
   /** The id of the current list of cuts, or undefined until the order is enabled. */
   readonly list: () => string | undefined
   /** Whether the order is enabled, or may be while its list is still unknown. */
   readonly isOn: () => boolean
+  /** Whether all members can read cuts that merge partitions. */
+  readonly mayMerge: () => boolean
 }
 
-/** What the cuts of one leadership cover. A new leader starts empty, and writes the reach of every partition again. */
-interface Coverage {
-  /** The list and the Raft term, or undefined before this node first leads. */
-  readonly leadership: string | undefined
-  readonly reached: Positions
-  /** The index of the last cut. Later entries of its partition are not covered yet. */
-  readonly lastIndex: number
+/** One term in which this node writes the cuts of one list. */
+interface Leadership {
+  readonly id: string
+  readonly list: string
+  readonly ended: AbortController
+  readonly planner: CutPlanner
+  /** A lower bound of how far the cuts cover each partition. */
+  readonly covered: Map<number, number>
+  /** Whether `covered` includes the cuts of earlier leaders, and those whose outcome was unknown. */
+  isLoaded: boolean
+}
+
+function cover(covered: Map<number, number>, stages: readonly Stage[]): Positions {
+  for (const [partition, index] of stages.flat())
+    covered.set(partition, Math.max(index, covered.get(partition) ?? 0))
+  return covered
 }
 
 export function createCutWriter(init: CutWriterInit): CutWriter {
   const { clock, log, feed, engine } = init
-  const stopped = new AbortController()
   const pacer = new CutPacer(clock, poll)
-  let covered: Coverage = { leadership: undefined, reached: new Map(), lastIndex: 0 }
+  let current: Leadership | undefined
   /** Makes the command ids of cuts unique. */
   let attempts = 0
   let isWriting = false
+  let isStopped = false
   let nextCut = Promise.withResolvers<void>()
-
-  /** A cut does not count as a new entry. */
-  const isAnythingNew = (heads: Positions): boolean =>
-    (heads.get(cutsPartition) ?? 0) > covered.lastIndex || newReaches(heads, covered.reached).length > 0
 
   function poll(): void {
     const list = init.list()
-    if (list === undefined || isWriting || stopped.signal.aborted) return
+    if (list === undefined) return
     const nowMs = clock.now()
     const dueMs = pacer.dueMs(nowMs)
     // This runs on every commit, so return early.
     if (pacer.isPollScheduledBy(dueMs)) return
     const leadership = lead(list)
-    if (leadership === undefined || !isAnythingNew(feed.heads())) return
+    if (leadership === undefined || isWriting || reaches(leadership.covered, feed.heads())) return
     if (dueMs > nowMs) pacer.schedulePoll(dueMs)
-    else void write(list, leadership)
+    else void write(leadership)
   }
 
-  /** Returns the id of this leadership, or undefined if another node writes the cuts. */
-  function lead(list: string): string | undefined {
-    const status = engine.status(cutsPartition)
-    if (status?.role !== 'leader' || !status.canServe) return undefined
-    const leadership = `${list}/${status.term}`
-    if (covered.leadership !== leadership) covered = { leadership, reached: new Map(), lastIndex: 0 }
-    return leadership
+  /** Returns undefined if another node writes the cuts. */
+  function lead(list: string): Leadership | undefined {
+    const status = isStopped ? undefined : engine.status(cutsPartition)
+    const id = status?.role === 'leader' ? `${list}/${status.term}` : undefined
+    if (current?.id !== id) {
+      current?.ended.abort()
+      current = id === undefined ? undefined : begin(id, list)
+    }
+    return status?.canServe === true ? current : undefined
+  }
+
+  function begin(id: string, list: string): Leadership {
+    const ended = new AbortController()
+    return {
+      id,
+      list,
+      ended,
+      planner: new CutPlanner(init, ended.signal),
+      covered: new Map(),
+      isLoaded: false,
+    }
   }
 
   async function reach({ places: positions, committed }: ReachRequest): Promise<readonly Reach[] | null> {
@@ -110,13 +149,11 @@ export function createCutWriter(init: CutWriterInit): CutWriter {
     if (!init.isOn()) return null
     if (list === undefined)
       throw new GlynError('UNAVAILABLE', 'the controller has had no leader since this node started')
-    if (lead(list) === undefined)
+    const leadership = lead(list)
+    if (leadership === undefined)
       throw new GlynError('NOT_LEADER', `this node does not lead partition ${cutsPartition}`)
-    if (!hasBegun(list)) return null
-    return positions.map(([partition]) => [
-      partition,
-      partition === cutsPartition ? covered.lastIndex : (covered.reached.get(partition) ?? 0),
-    ])
+    if (!hasBegun(leadership)) return null
+    return positions.map(([partition]) => [partition, leadership.covered.get(partition) ?? 0])
   }
 
   function markAwaited(): void {
@@ -124,45 +161,74 @@ export function createCutWriter(init: CutWriterInit): CutWriter {
     poll()
   }
 
-  async function write(list: string, leadership: string): Promise<void> {
+  async function load(leadership: Leadership): Promise<void> {
+    const key = cutsKey(leadership.list)
+    const { state, sequence } = await init.host().load(cutsPartition, key)
+    // The state does not say whether the last cut covers its own entry.
+    const last = await init.host().loadEvents(cutsPartition, key, { fromSequence: sequence, limit: 1 })
+    cover(leadership.covered, [
+      toReaches((state as CutsState).reached),
+      ...last.flatMap(cut => toCut(cut).stages),
+    ])
+    leadership.isLoaded = true
+  }
+
+  /** Returns undefined if nothing new can be read. */
+  async function nextContent(leadership: Leadership): Promise<CutContent | undefined> {
+    const { covered, planner, ended } = leadership
+    const isFirst = !hasBegun(leadership)
+    // A node that has just started may have stale heads, and history that the first cut misses is never sorted in.
+    const refresh = async (partition: number): Promise<void> =>
+      feed.updateHead(partition, await init.headOf(partition, ended.signal))
+    if (isFirst) await Promise.all([...feed.heads().keys()].map(refresh))
+    if (!init.mayMerge())
+      return { reaches: isFirst ? await orderHistory(init, ended.signal) : newReaches(feed.heads(), covered) }
+    if (!isFirst && !leadership.isLoaded) await load(leadership)
+    const stages = await planner.plan(covered, { isFirst })
+    const end = cover(new Map(covered), stages).get(cutsPartition) ?? 0
+    return stages.length === 0 ? undefined : { stages, end }
+  }
+
+  async function commit({ id, list, covered }: Leadership, content: CutContent): Promise<void> {
+    attempts += 1
+    const outcome = await init.host().execute(cutsPartition, {
+      aggregate: cutsKey(list),
+      command: { type: 'Cut', data: content },
+      commandId: `${ownIdPrefix}cut/${id}.${attempts}`,
+      metadata: {},
+    })
+    if (outcome.type !== 'accepted') return
+    cover(covered, stagesOf(content, outcome.position.index))
+    nextCut.resolve()
+    nextCut = Promise.withResolvers()
+  }
+
+  async function write(leadership: Leadership): Promise<void> {
     isWriting = true
     pacer.writeStarted()
     try {
-      const reaches = hasBegun(list)
-        ? newReaches(feed.heads(), covered.reached)
-        : await orderHistory(init, stopped.signal)
-      attempts += 1
-      const outcome = await init.host().execute(cutsPartition, {
-        aggregate: cutsKey(list),
-        command: { type: 'Cut', data: { reaches } },
-        commandId: `${ownIdPrefix}cut/${leadership}.${attempts}`,
-        metadata: {},
-      })
-      if (outcome.type === 'accepted') {
-        const reached = new Map([...covered.reached, ...reaches])
-        covered = { ...covered, reached, lastIndex: outcome.position.index }
-        nextCut.resolve()
-        nextCut = Promise.withResolvers()
-      }
+      const content = await nextContent(leadership)
+      if (content !== undefined) await commit(leadership, content)
       pacer.writeSucceeded()
     } catch (error) {
-      if (stopped.signal.aborted) return
+      if (leadership.ended.signal.aborted) return
+      leadership.isLoaded = false
       const failures = pacer.writeFailed()
       const text = `global order: no ordering barrier could be written, so queries with \`order: 'cluster'\` are waiting: ${String(error)}`
       if (failures > 3) throttledLog(log, clock, text).warn({ partition: cutsPartition }, text)
     } finally {
       isWriting = false
       // Retry a failed cut even if nothing else is committed.
-      if (!stopped.signal.aborted) pacer.scheduleNextPoll()
+      if (!isStopped) pacer.scheduleNextPoll()
     }
   }
 
   /** Whether the first cut of the list is committed. */
-  const hasBegun = (list: string): boolean => {
+  const hasBegun = ({ list, covered }: Leadership): boolean => {
     const throughIndex = engine.status(cutsPartition)?.commitIndex ?? 0
     const range = { partition: cutsPartition, fromSequence: 1, throughIndex, limit: 1 }
     try {
-      return covered.lastIndex > 0 || init.store.readAggregate(cutsKey(list), range).length > 0
+      return covered.size > 0 || init.store.readAggregate(cutsKey(list), range).length > 0
     } catch (error) {
       // A first cut exists, but it was offloaded to the archive.
       if (error instanceof HistoryOffloaded) return true
@@ -174,8 +240,10 @@ export function createCutWriter(init: CutWriterInit): CutWriter {
     markAwaited,
     poll,
     reach,
+    unordered: () => current?.planner.unordered() ?? null,
     stop() {
-      stopped.abort()
+      isStopped = true
+      current?.ended.abort()
       pacer.stop()
     },
   }

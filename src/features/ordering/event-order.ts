@@ -6,6 +6,7 @@ import { cutsPartition } from '../../core/event-order.ts'
 import { hash32 } from '../../core/hash.ts'
 import type { Feed } from '../../pubsub/feed.ts'
 import type { LeaderTable } from '../../registry/leader-table.ts'
+import type { StampClock } from '../../time/stamp-clock.ts'
 import { type CutReader, createCutReader } from './cut-reader.ts'
 import { type CutWaits, createCutWaits } from './cut-waits.ts'
 import { type CutWriterInit, createCutWriter } from './cut-writer.ts'
@@ -23,9 +24,10 @@ export interface EventOrder extends CutWaits, CutReader {
   name(clusterId?: string): Promise<string>
 }
 
-export interface EventOrderNeeds extends Omit<CutWriterInit, 'list' | 'isOn'> {
+export interface EventOrderNeeds extends Omit<CutWriterInit, 'list' | 'isOn' | 'mayMerge'> {
   readonly members: Pick<MemberCalls, 'method'>
   readonly feed: Pick<Feed, 'heads' | 'read' | 'updateHead' | 'onAdvance'>
+  readonly stamps: Pick<StampClock, 'reading'>
   readonly table: Pick<LeaderTable, 'leaderOf'>
   readonly controller: OrderSwitchNeeds['controller'] & Pick<ControllerLog, 'onChange'>
 }
@@ -34,7 +36,9 @@ export function createEventOrder(needs: EventOrderNeeds): EventOrder {
   const { members, clock, log, feed, table, controller } = needs
   const orderSwitch = createOrderSwitch(needs)
   const { list, isOn } = orderSwitch
-  const writer = createCutWriter({ ...needs, list, isOn })
+  // Unlike the level, the start of the stamp clock spreads with every message, and so precedes any effect that did not wait.
+  const mayMerge = (): boolean => needs.stamps.reading() > 0
+  const writer = createCutWriter({ ...needs, list, isOn, mayMerge })
   const reach = members.method('order.reach', writer.reach)
   const markAwaited = members.method<undefined, void>('order.awaited', writer.markAwaited)
   const waits = createCutWaits({
@@ -69,6 +73,9 @@ export function createEventOrder(needs: EventOrderNeeds): EventOrder {
   return {
     ...waits,
     ...reader,
+    // An effect has a higher stamp than its cause, so merged cuts order it without a wait.
+    whenReached: (position, signal) => (mayMerge() ? undefined : waits.whenReached(position, signal)),
+    unordered: () => waits.unordered() ?? writer.unordered(),
     async name(clusterId = controller.state().settings?.clusterId) {
       const id = list() ?? (await orderSwitch.enable())
       return `@${hash32(`${clusterId} ${id}`).toString(36)}`

@@ -1,4 +1,4 @@
-// Checks that handlers and process managers wait for the global order, so that effects follow their causes.
+// Checks that effects follow their causes in the global order.
 import {
   type ClusterSources,
   type Finding,
@@ -10,14 +10,10 @@ import { formatIds } from '../../core/format.ts'
 import type { Unordered } from './cut-waits.ts'
 
 export interface OrderingHealthSources extends Pick<ClusterSources, 'self'> {
-  /**
-   * Set while this node's handlers and process managers run without waiting for the global order. Null if they wait, or
-   * if the order is not in use.
-   */
+  /** Set while this node reacts to events that no cut covers in time, or writes cuts without them. */
   readonly unordered: Unordered | null
 }
 
-/** Reports reactions that have stopped waiting for the global order, since that wait has a time limit. */
 function checkCausalOrder({ self, unordered }: OrderingHealthSources): Finding[] {
   if (unordered === null) return []
   const { sinceMs, partitions, why } = unordered
@@ -26,7 +22,7 @@ function checkCausalOrder({ self, unordered }: OrderingHealthSources): Finding[]
   return [
     {
       id: `${self} causes`,
-      what: `since ${since}, handlers and processes on this node do not wait for the global order: the effects of ${events} may appear before those events in queries with \`order: 'cluster'\``,
+      what: `since ${since}, the global order has not reached the ${events}: their effects may appear before them in queries with \`order: 'cluster'\``,
       because: why ?? `the leader of partition ${cutsPartition} has not seen these events`,
       todo: `fix the partition and network problems that glyn-node status reports. Ordering resumes once the leader of partition ${cutsPartition} is reachable and sees these events`,
       sinceMs,

@@ -1,4 +1,4 @@
-// Orders the events that were committed before the global order was enabled. The result becomes the first cut.
+// Below `levelForStamps`, orders the events from before the global order was enabled. The result becomes the first cut.
 import type { Clock } from '../../core/clock.ts'
 import { orderByTime, type Reach, type Stretch } from '../../core/event-order.ts'
 import type { Feed } from '../../pubsub/feed.ts'
@@ -11,19 +11,12 @@ const pageEvents = 200
 
 export interface OrderHistoryNeeds {
   readonly clock: Clock
-  readonly feed: Pick<Feed, 'heads' | 'read' | 'updateHead'>
-  /** Asks the leader for the head of a partition. */
-  readonly headOf: (partition: number, signal: AbortSignal) => Promise<number>
+  readonly feed: Pick<Feed, 'heads' | 'read'>
 }
 
 /** Returns the reaches that interleave the committed entries of all partitions by time. */
 export async function orderHistory(needs: OrderHistoryNeeds, signal: AbortSignal): Promise<readonly Reach[]> {
   const { clock, feed } = needs
-  // A node that has just started may have stale heads, and entries that the first cut misses are never sorted by time.
-  const refreshing = [...feed.heads().keys()].map(async partition =>
-    feed.updateHead(partition, await needs.headOf(partition, signal)),
-  )
-  await Promise.all(refreshing)
   const heads = feed.heads()
   const entries = [...heads.values()].reduce((sum, index) => sum + index, 0)
   const size = Math.ceil(entries / piecesMax)

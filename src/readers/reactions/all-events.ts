@@ -14,9 +14,9 @@ export interface AllEvents {
   /** Returns the last index of each partition known to this node. */
   heads(): Positions
   partitionOf(aggregate: AggregateKey): number
-  /** Reads the ordering barriers (cuts) that `EventTurns` needs. */
+  /** Reads the ordering barriers (cuts) that `OrderedMerge` needs. */
   readCuts(afterIndex: number, options: Options): Promise<EventPage>
-  /** See `findPassed` in `event-turns.ts`. */
+  /** See `findPassed` in `find-passed.ts`. */
   findPassed(positions: Positions, options: Options): Promise<number>
   /** `filter` is a hint, so the result may include other events. */
   read(

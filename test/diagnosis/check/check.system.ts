@@ -198,7 +198,9 @@ t.test('a fault that the old code has too is a warning, unless a rebuild would s
 })
 
 t.test('a query is retried as on a node, and an ordered one receives the global order', async t => {
-  const { check, node, world } = await runShop(t, shop, { orders: 0 })
+  // Below the level of stamps, the global order differs from the default.
+  const tuning = { release: { understood: 9, needed: 9, wayBackMs: 0 } }
+  const { check, node, world } = await runShop(t, shop, { orders: 0, tuning })
   await node.subscribe({ from: 'start', until: 'now', order: 'cluster' })[Symbol.asyncIterator]().next()
   await openOrders(node, 12)
   await world.advance(2000)

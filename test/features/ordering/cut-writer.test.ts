@@ -33,6 +33,7 @@ t.test('a node that has just started asks the leaders how far the old history go
       }),
       list: () => 'list',
       isOn: () => true,
+      mayMerge: () => false,
     })
     writer.poll()
     const { reaches } = (await written.promise) as { readonly reaches: readonly [number, number][] }
@@ -54,6 +55,7 @@ t.test('there is a cut each second, and twenty while somebody waits for them', a
     headOf: unused,
     list: () => 'list',
     isOn: () => true,
+    mayMerge: () => false,
     feed: { heads: () => heads, read: unused, updateHead: unused },
     engine: { status: () => ({ role: 'leader', canServe: true, term: 1 }) as RaftStatus },
     store: { readAggregate: () => [{} as StoredEvent] },

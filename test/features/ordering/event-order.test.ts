@@ -100,7 +100,7 @@ async function firstCutOf(world: World, { parts }: Member): Promise<readonly (re
   const read = async () => (await parts.order?.readCuts(0, new AbortController()))?.events[0]
   await world.until(async () => (await read()) !== undefined, 'there is a cut')
   const first = await read()
-  return first === undefined ? [] : toCut(first).reaches
+  return first === undefined ? [] : toCut(first).stages.flat()
 }
 
 t.test('the first cut names a command once, however many events it has: it has to fit into one entry', t =>
@@ -109,7 +109,7 @@ t.test('the first cut names a command once, however many events it has: it has t
       ...counter,
       handle: () => Array.from({ length: 100 }, () => ({ type: 'Added', data: { by: 1 } })),
     }
-    const one = await startMember(world, 'a', { aggregates: [many] })
+    const one = await startMember(world, 'a', { aggregates: [many] }, atLevel(9))
     for (const id of 'abcd') await one.execute('counter', id, { type: 'Add', data: {} })
     const reaches = (await firstCutOf(world, one)).map(String)
     t.ok(reaches.length >= 4)

@@ -1,0 +1,146 @@
+// Finds the stages of the next cut by reading as a query does: up to closed heads, in the causal order, and without a
+// partition that stays unavailable. The global order is therefore the default order of one node, made permanent.
+import { unavailableWaitMs } from '../../core/causal-order.ts'
+import type { Clock } from '../../core/clock.ts'
+import { GlynError, messageOf } from '../../core/errors.ts'
+import type { Stage } from '../../core/event-order.ts'
+import type { Log } from '../../core/log.ts'
+import type { Positions } from '../../core/position.ts'
+import { type ClosedHeads, reaches } from '../../pubsub/closed-heads.ts'
+import type { Feed } from '../../pubsub/feed.ts'
+import { type EventPage, requireProgress } from '../../store/event-page.ts'
+import { type MergeRange, PartitionMerge } from '../../store/partition-merge.ts'
+import { throttledLog } from '../../time/throttled-log.ts'
+import { backoffMs, nextTurn, pause, withHardDeadline, within } from '../../time/waiting.ts'
+import { CutStages } from './cut-stages.ts'
+import type { Unordered } from './cut-waits.ts'
+
+/** A cut ends once it has this many reaches, so that it fits into one entry. The next cut continues there. */
+const reachesMax = 10_000
+const readAhead = { bytesMax: 16 * 1024 * 1024, pageEventsMax: 200 }
+const stepLimits = { eventsMax: 1000, readsMax: 16 }
+const readBackoff = { backoffMsMin: 50, backoffMsMax: 500 }
+
+export interface CutPlannerNeeds {
+  readonly clock: Clock
+  readonly log: Log
+  readonly feed: Pick<Feed, 'heads' | 'read'>
+  readonly pubsub: { readonly closedHeads: Pick<ClosedHeads, 'heads' | 'request' | 'onAdvance'> }
+}
+
+/** A read outlives the cut that stops waiting for it, so that a partition delays the order only once. */
+interface PendingRead {
+  readonly afterIndex: number
+  readonly arrival: Promise<void>
+  page?: EventPage
+}
+
+/** Serves one leadership, whose end aborts the signal. */
+export class CutPlanner {
+  readonly #needs: CutPlannerNeeds
+  readonly #signal: AbortSignal
+  readonly #reads = new Map<number, PendingRead>()
+  /** The partitions that cuts leave out because they cannot be read, with the wall time at which that began. */
+  readonly #leftOut = new Map<number, number>()
+  #lastFailure: string | undefined
+
+  constructor(needs: CutPlannerNeeds, signal: AbortSignal) {
+    this.#needs = needs
+    this.#signal = signal
+  }
+
+  unordered(): Unordered | null {
+    if (this.#leftOut.size === 0) return null
+    const partitions = [...this.#leftOut.keys()].sort((a, b) => a - b)
+    return { sinceMs: Math.min(...this.#leftOut.values()), partitions, why: this.#lastFailure }
+  }
+
+  /** Returns the stages after these positions. Like the build of a query, the first cut waits for every partition. */
+  async plan(covered: Positions, { isFirst }: { readonly isFirst: boolean }): Promise<readonly Stage[]> {
+    const heads = await this.#closeHeads()
+    const positions = new Map(covered)
+    const merge = new PartitionMerge<EventPage>(readAhead)
+    const stages = new CutStages()
+    while (stages.size < reachesMax) {
+      const ranges = [...heads].map(([partition, throughIndex]) => ({
+        partition,
+        afterIndex: positions.get(partition) ?? 0,
+        throughIndex,
+      }))
+      const runs = await merge.step(ranges, {
+        ...stepLimits,
+        read: (range, limit) =>
+          isFirst ? this.#readWithRetries(range, limit) : this.#readInTime(range, limit),
+      })
+      for (const run of runs) {
+        stages.add(run)
+        positions.set(run.partition, run.throughIndex)
+      }
+      if (runs.length === 0 || reaches(positions, heads)) break
+      await nextTurn(this.#needs.clock)
+    }
+    this.#signal.throwIfAborted()
+    return stages.finish()
+  }
+
+  async #closeHeads(): Promise<Positions> {
+    const { clock, feed, pubsub } = this.#needs
+    const { closedHeads } = pubsub
+    const wanted = feed.heads()
+    const { promise, resolve } = Promise.withResolvers<Positions>()
+    const check = (): void => {
+      if (reaches(closedHeads.heads(), wanted)) resolve(closedHeads.heads())
+    }
+    const stopListening = closedHeads.onAdvance(check)
+    closedHeads.request()
+    check()
+    return await withHardDeadline(clock, 2 * unavailableWaitMs, () => promise, {
+      late: () => new GlynError('TIMEOUT', 'the leaders have not reported the ends of their partitions'),
+      outer: this.#signal,
+    }).finally(stopListening)
+  }
+
+  #startRead(range: MergeRange, limit: number): PendingRead {
+    const read: PendingRead = {
+      afterIndex: range.afterIndex,
+      arrival: this.#readWithRetries(range, limit).then(page => {
+        read.page = page
+      }),
+    }
+    this.#reads.set(range.partition, read)
+    return read
+  }
+
+  async #readInTime(range: MergeRange, limit: number): Promise<EventPage | undefined> {
+    const { clock } = this.#needs
+    const { partition, afterIndex } = range
+    const earlier = this.#reads.get(partition)
+    const read = earlier?.afterIndex === afterIndex ? earlier : this.#startRead(range, limit)
+    if (read !== earlier) await within(clock, unavailableWaitMs, read.arrival)
+    const { page } = read
+    if (page === undefined) this.#leftOut.set(partition, this.#leftOut.get(partition) ?? clock.wallTime())
+    else {
+      this.#reads.delete(partition)
+      this.#leftOut.delete(partition)
+    }
+    return page
+  }
+
+  /** Rejects only when the leadership ends. */
+  async #readWithRetries({ partition, afterIndex }: MergeRange, limit: number): Promise<EventPage> {
+    const { clock, log, feed } = this.#needs
+    const signal = this.#signal
+    for (let attempt = 1; ; attempt += 1) {
+      signal.throwIfAborted()
+      try {
+        const page = await feed.read(partition, { afterIndex, limit }, { signal })
+        return requireProgress(page, { partition, afterIndex })
+      } catch (error) {
+        this.#lastFailure = messageOf(error)
+        const text = `global order: the events of partition ${partition} cannot be read, so they are not ordered yet`
+        if (attempt > 3) throttledLog(log, clock, text).warn({ partition }, `${text}: ${this.#lastFailure}`)
+        await pause(clock, backoffMs(attempt, readBackoff), signal)
+      }
+    }
+  }
+}
