@@ -51,6 +51,7 @@ export const simulateFields = {
   nat: true,
   clockJumps: true,
   upgrades: true,
+  stamps: true,
   standstill: true,
   archive,
   faults: true,

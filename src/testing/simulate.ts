@@ -177,9 +177,15 @@ export interface SimulateOptions {
   readonly clockJumps?: boolean
   /**
    * Performs a rolling upgrade under load. The nodes start at the level of the last release without global order, and
-   * without activities and the queries that need that order. If omitted, it is enabled in some seeds with `ordered`.
+   * without activities and the queries that need that order. In half of the seeds with `ordered`, they lack only stamps.
+   * If omitted, it is enabled in some seeds with `ordered`.
    */
   readonly upgrades?: boolean
+  /**
+   * With false, the cluster stays at the level of 0.9.0, as during an upgrade. Entries then have no stamps, and queries may
+   * see an effect before its cause. Defaults to true.
+   */
+  readonly stamps?: boolean
   /**
    * In a cluster with global order, one partition stalls for some seconds, and the others must keep making progress. If
    * omitted, the seed decides.
@@ -258,6 +264,7 @@ export async function simulate(options: SimulateOptions): Promise<SimulateReport
     ],
     queries: options.queries ?? (options.aggregates === undefined ? queriesOf(plan) : []),
     agreeing: plan.ends && options.queries === undefined ? [current.name] : [],
+    hasBuiltInQueries: options.queries === undefined,
     activities: handlers?.filter(isActivity) ?? [],
     connectOutside: connect,
     handlers: handlers?.filter((one): one is AnyHandler => !isActivity(one)) ?? [
@@ -463,6 +470,7 @@ function drawPlan(options: SimulateOptions, dice: Dice): SimulationPlan {
       (options.ends ?? (hasOnlySeed(options) && dice.apart('what goes').chance(0.1))),
     consumers: options.consumers ?? (hasOnlySeed(options) && dice.apart('consumers').chance(0.25)),
     ...(options.bytesPerSecond === undefined ? {} : { bytesPerSecond: options.bytesPerSecond }),
+    stamps: options.stamps ?? true,
     reloads: options.reloads ?? false,
     switchesPlacement: options.switchesPlacement ?? false,
     slowReads: options.slowReads ?? false,

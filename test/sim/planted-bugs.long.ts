@@ -14,6 +14,9 @@ const names = [
   'timer-outlives-its-node',
   'retries-without-a-pause',
   'reaction-timer-does-not-wait',
+  'merge-takes-whole-pages',
+  'stamps-stand-still',
+  'fresh-heads-count-as-closed',
 ]
 
 t.test('the simulator finds the planted bugs', async t => {

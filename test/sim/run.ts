@@ -14,6 +14,7 @@ const seedsPerThread = 150
 const usage = `  npm run sim -- --seed 123 [--quiet]                one seed, told as it happens
   npm run sim -- --seeds 1000 [--from 1] [--jobs 2]   many, so many at a time
   npm run sim -- --seeds 2000 --world order           small clusters with one order of all events, and all that could disturb it
+  npm run sim -- --seeds 200 --world causal           small clusters whose faults are mostly too short to excuse a late entry
   npm run sim -- --seeds 2000 --world activities      small clusters whose activities call a fake payment provider
   npm run sim -- --seeds 200 --world archive          small clusters with an archive, a key copy and --keep-local
   npm run sim -- --seeds 200 --world ends             small clusters that remove events

@@ -79,6 +79,29 @@ export const worlds = {
       upgrades: dice.chance(0.3),
       standstill: dice.chance(0.3),
       restores: dice.chance(0.3),
+      stamps: dice.chance(0.75),
+    }
+  },
+  /** The default order of queries. Most seeds have only faults that are too short to excuse a late entry. */
+  causal(seed: number): SimulateOptions {
+    const dice = createDice(seed).apart('world')
+    const faults = dice.pick([
+      ['restart'],
+      ['restart', 'gossip', 'join', 'leave'],
+      ['crash', 'late-requests'],
+      null,
+    ] as const)
+    return {
+      ...smallCluster(seed),
+      ...(faults && { faults }),
+      partitions: 3,
+      clients: 3,
+      seconds: 4,
+      clockJumps: true,
+      ordered: dice.chance(0.3),
+      reacts: dice.chance(0.4),
+      ends: dice.chance(0.25),
+      restores: dice.chance(0.3),
     }
   },
   /**
@@ -168,5 +191,6 @@ export function optionsOf(world: WorldName, seed: number, engine: Engine = 'raft
   const options = worlds[world](seed)
   if (engine === 'raft') return options
   const { replicas: _r, recovers: _c, upgrades: _u, standstill: _s, ...rest } = options
-  return { ...rest, engine }
+  // The faults of the database would excuse late entries.
+  return { ...rest, engine, ...(world === 'causal' && rest.faults && { databaseFaults: [] }) }
 }

@@ -2,6 +2,7 @@
 // - The effect of a handler or a process manager follows the event that triggered it.
 // - A compensation follows the event that caused the rejection.
 // - A command follows the position that it was sent `after`.
+// With stamps, the first two need only the higher stamp, without exception. `cut-watch.ts` checks that cuts respect it.
 import type { AggregateKey, Metadata } from '../../core/command.ts'
 import { cutsAggregate } from '../../core/event-order.ts'
 import { eventIdOf, type StoredEvent } from '../../core/record.ts'
@@ -32,6 +33,7 @@ export function createCauseWatch(init: {
 }): CauseWatch {
   const { now, violated } = init
   const committedMs = new Map<string, number>()
+  const stamps = new Map<string, number | undefined>()
   /** By event id, the events that must precede it. */
   const causes = new Map<string, readonly string[]>()
   /** By partition, the last time that a node reported that effects may precede their causes. */
@@ -67,10 +69,10 @@ export function createCauseWatch(init: {
         return event === undefined ? [] : [eventIdOf(event)]
       },
     )
-    return [
-      ...[trigger, refused].flatMap(cause => (cause === undefined || isReported(cause) ? [] : [cause])),
-      ...after,
-    ]
+    const reactedTo = [trigger, refused].filter(cause => cause !== undefined)
+    const later = reactedTo.find(cause => (stamps.get(cause) ?? -1) >= (row.stamp ?? 0))
+    if (later !== undefined) violated(`${eventIdOf(row)} has no higher stamp than its cause ${later}`, row)
+    return [...reactedTo.filter(cause => row.stamp === undefined && !isReported(cause)), ...after]
   }
 
   function checkOrder(cut: StoredEvent): void {
@@ -99,6 +101,7 @@ export function createCauseWatch(init: {
       if (isSystemType(first.aggregateType)) return
       for (const row of rows) {
         committedMs.set(eventIdOf(row), now())
+        stamps.set(eventIdOf(row), row.stamp)
         const found = causesOf(row)
         if (found.length > 0) causes.set(eventIdOf(row), found)
       }

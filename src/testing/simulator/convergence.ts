@@ -14,6 +14,7 @@ import { type CommitOracle, sameBytes } from './commit-oracle.ts'
 import { findMisplacedQuery } from './copy-watch.ts'
 import { dueTo, type FeedReader, handledBy, parkedBy } from './event-watch.ts'
 import type { ReactionWatch } from './reaction-watch.ts'
+import { findSequenceDifference, hasCausalOrder } from './sequence-watch.ts'
 import { decryptRow, decryptSnapshot } from './simulated-keys.ts'
 import type { SimulatedNode } from './simulated-node.ts'
 import type { TraceSubject } from './trace.ts'
@@ -206,7 +207,8 @@ export function findDifference(
       }
     }
   }
-  return null
+  const [text] = queries.filter(hasCausalOrder).flatMap(query => findSequenceDifference(nodes, query) ?? [])
+  return text === undefined ? null : { text, about: {} }
 }
 
 function findLogDifference(

@@ -1,9 +1,11 @@
 // Checks the content and the timing of cuts (ordering barriers) against the rules in `core/event-order.ts`.
 // `order-watch.ts` trusts the cuts.
-import { cutsAggregate, cutsPartition, type Reach, toCut } from '../../core/event-order.ts'
+import { type CutContent, cutsAggregate, cutsPartition, type Reach, toCut } from '../../core/event-order.ts'
 import { controllerPartition } from '../../core/partition-of.ts'
 import { eventIdOf, type StoredEvent } from '../../core/record.ts'
 import type { CommitOracle } from './commit-oracle.ts'
+import { followOrder, inCausalOrder } from './order-watch.ts'
+import type { Outages } from './outages.ts'
 import type { TraceSubject } from './trace.ts'
 
 /** At most twenty cuts are written per second. The margin allows for a fast clock. */
@@ -29,6 +31,9 @@ export function createCutWatch(init: {
   readonly now: () => number
   /** True if a reader needs the global order. */
   readonly isAskedFor: boolean
+  /** False if the level of the cluster never allows merged cuts. */
+  readonly mayMerge: boolean
+  readonly outages: Outages
   /** Returns a member whose release does not support cuts. */
   readonly olderMember: () => string | undefined
   readonly violated: (text: string, about: TraceSubject) => void
@@ -43,6 +48,31 @@ export function createCutWatch(init: {
   let isAsked = false
   /** Statistics of the leader that wrote the last cut. */
   let leadership = { term: 0, sinceMs: 0, count: 0, idle: 0, lastIndex: 0 }
+  let dueInOrder: (() => readonly StoredEvent[]) | undefined
+  /** The number of events that the cuts of the list have ordered. */
+  let orderedCount = 0
+  /** The highest stamp of each merged cut that this cluster has written, and the times between which it was planned. */
+  const merged: { readonly stamp: number; readonly fromMs: number; readonly untilMs: number }[] = []
+
+  function checkMerged({ index }: StoredEvent, events: readonly StoredEvent[]): void {
+    const what = `the cut in entry ${index}`
+    if (!init.mayMerge) report(`${what} merges partitions, which the level of the cluster does not allow`)
+    const misplaced = inCausalOrder(events).find((event, offset) => event !== events[offset])
+    if (misplaced !== undefined)
+      report(`${what} has ${eventIdOf(misplaced)} later than the default order has`)
+    let highest = 0
+    for (const event of events) {
+      const { stamp, partition } = event
+      if (stamp === undefined) continue
+      highest = Math.max(highest, stamp)
+      const early = merged.find(cut => cut.stamp > stamp)
+      if (early !== undefined && !init.outages.excuses(partition, early.fromMs, early.untilMs))
+        report(
+          `${what} has ${eventIdOf(event)}, which an earlier cut left out although its partition was available`,
+        )
+    }
+    merged.push({ stamp: highest, fromMs: merged.at(-1)?.untilMs ?? 0, untilMs: now() })
+  }
 
   function checkCommitted(what: string, reaches: Iterable<Reach>): void {
     for (const [partition, index] of reaches) {
@@ -56,7 +86,10 @@ export function createCutWatch(init: {
     const term = oracle().log(cutsPartition)[index - 1]?.entry.term ?? 0
     if (leadership.term !== term) leadership = { term, sinceMs: now(), count: 0, idle: 0, lastIndex: 0 }
     leadership.count += 1
-    leadership.idle = reaches.length === 0 && index === leadership.lastIndex + 1 ? leadership.idle + 1 : 0
+    leadership.idle =
+      reaches.every(([partition]) => partition === cutsPartition) && index === leadership.lastIndex + 1
+        ? leadership.idle + 1
+        : 0
     leadership.lastIndex = index
     const tookMs = now() - leadership.sinceMs
     if (tookMs < (leadership.count - 2) * paceMsMin)
@@ -71,12 +104,14 @@ export function createCutWatch(init: {
       report(`the cut in entry ${index} goes through the partitions in the order ${partitions.join(', ')}`)
   }
 
-  function checkHistory(cut: StoredEvent, reaches: readonly Reach[]): void {
-    const ends = new Map(reaches)
+  function checkFirst(): void {
     for (const [partition, index] of before)
-      if ((ends.get(partition) ?? 0) < index)
+      if ((reached.get(partition) ?? 0) < index)
         report(`the first cut leaves out ${partition}:${index}, which is from before the order`)
-    if ([...ends.values()].reduce((sum, index) => sum + index, 0) > sortedEntriesMax) return
+  }
+
+  function checkHistory(cut: StoredEvent, reaches: readonly Reach[]): void {
+    if ([...new Map(reaches).values()].reduce((sum, index) => sum + index, 0) > sortedEntriesMax) return
     const events = eventsOf(oracle(), reaches)
     // The exact time of sorting is unknown, and so is which events were in the future then.
     const moments = events
@@ -94,17 +129,26 @@ export function createCutWatch(init: {
         .some(({ record }) => record?.events[0]?.type === 'begin-cuts')
       if (cut !== undefined && !isAsked) before.set(cut.partition, cut.index)
       if (cut?.aggregateType !== cutsAggregate.type) return
-      const { reaches } = toCut(cut)
-      if (cut.aggregateId !== list) reached = new Map()
+      const content = JSON.parse(cut.data) as CutContent
+      const reaches = 'reaches' in content ? content.reaches : content.stages.flat()
+      if (cut.aggregateId !== list) {
+        reached = new Map()
+        orderedCount = 0
+      }
       list = cut.aggregateId
-      reached = new Map([...reached, ...reaches, [cutsPartition, cut.index]])
+      reached = new Map([...reached, ...toCut(cut).stages.flat()])
+      dueInOrder ??= followOrder(oracle(), events => events)
+      const events = dueInOrder().slice(orderedCount)
+      orderedCount += events.length
       if (!hasBegun) return
       if (!init.isAskedFor) report(`entry ${cut.index} is a cut, though no reader uses the global order`)
       const older = init.olderMember()
       if (older !== undefined) report(`entry ${cut.index} is a cut, which ${older} does not understand`)
       checkCommitted(`the cut in entry ${cut.index}`, reaches)
       checkPace(cut, reaches)
-      if (cut.sequence === 1) checkHistory(cut, reaches)
+      if (cut.sequence === 1) checkFirst()
+      if ('stages' in content) checkMerged(cut, events)
+      else if (cut.sequence === 1) checkHistory(cut, reaches)
       else checkLive(cut, reaches)
     },
     begin() {

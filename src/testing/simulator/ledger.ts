@@ -19,12 +19,14 @@ import { forgottenEventType, removedEventType } from '../../core/system-types.ts
 import { ClaimWatch } from './claim-watch.ts'
 import { type AggregateHistory, type CommitOracle, hasEnded } from './commit-oracle.ts'
 import type { EngineWatch } from './engine-watch.ts'
+import type { StampWatch } from './stamp-watch.ts'
 import type { TraceSubject } from './trace.ts'
 
 export interface LedgerInit {
   readonly oracle: CommitOracle
   readonly aggregates: ReadonlyMap<string, AnyAggregate>
   readonly engine: Pick<EngineWatch, 'findNotDurable'>
+  readonly stamps: Pick<StampWatch, 'sent' | 'acknowledged'>
   readonly violated: (text: string, about: TraceSubject) => void
 }
 
@@ -100,6 +102,7 @@ export class Ledger {
     this.#sent.set(key, sent)
     if (this.#isGrouped(aggregate)) this.#groups.add(`${groupOf(aggregate.id)} ${commandId}`)
     sent.attempts += 1
+    this.#init.stamps.sent(aggregate, commandId, of)
     sent.commands.add(JSON.stringify(toDecide(envelope)))
     // A client that resends a command without `retry` asks for a new decision.
     if (this.#final.get(key)?.ofRetry === false) this.#final.delete(key)
@@ -250,6 +253,7 @@ export class Ledger {
     }
     const notDurable = this.#init.engine.findNotDurable(outcome)
     if (notDurable !== null) this.#init.violated(`${subject} ${notDurable}`, { partition })
+    this.#init.stamps.acknowledged(outcome.position, asked.of)
     this.#accepted.set(keyOf(aggregate, commandId), outcome)
     this.saw(aggregate, outcome.sequence)
   }

@@ -13,6 +13,7 @@ export function limitBandwidth(
   const all = nodes.map(({ peerId }) => peerId)
   const slow = dice.chance(0.5) ? all : [dice.pick(all)]
   const limit = (bytesPerSecond: number): void => {
+    network.isLimited = Number.isFinite(bytesPerSecond)
     for (const a of slow)
       for (const b of all) {
         network.mesh.limit(a, b, bytesPerSecond)

@@ -1,9 +1,10 @@
 // The phases that test the global order: an upgrade that orders an existing history, a stalled partition, and a final
 // rebuild.
 import type { Database } from 'better-sqlite3'
+import { unavailableWaitMs } from '../../core/causal-order.ts'
 import { hasCode } from '../../core/errors.ts'
 import { cutsPartition } from '../../core/event-order.ts'
-import { thisRelease } from '../../core/level.ts'
+import { levelForStamps, thisRelease } from '../../core/level.ts'
 import { silentLog } from '../../core/log.ts'
 import type { AnyQuery } from '../../readers/query/define-query.ts'
 import { createQueryHost, type QueryHost } from '../../readers/query/query-host.ts'
@@ -15,6 +16,7 @@ import { convergenceMsMax, type Phases } from './phases.ts'
 import type { ReactionWatch } from './reaction-watch.ts'
 import { secondSource } from './second-source.ts'
 import type { Dice } from './seeded-random.ts'
+import { hasCausalOrder, sequenceDigestOf } from './sequence-watch.ts'
 import type { SimulatedNetwork } from './simulated-network.ts'
 import type { RunningNode } from './simulated-node.ts'
 import type { SimulationPlan } from './simulation-plan.ts'
@@ -24,8 +26,8 @@ import type { VirtualTime } from './virtual-time.ts'
 const noticedMsMax = 2000
 /** Commands to the other partitions are committed within this time. */
 const visitMs = 100
-/** A cut is written at least once per second. */
-const cutMsMax = 1500
+/** A cut is written at least once per second, and waits once for a stalled partition. */
+const cutMsMax = 1500 + unavailableWaitMs
 /** A reader waits half a second for a lagging replica, and then asks another one. */
 const readMsMax = 2000
 /** Handlers wait up to two seconds for a cut. */
@@ -41,6 +43,8 @@ export interface OrderPhases {
   stallPartition(visit: () => void): Promise<void>
   /** Checks that every node, and a newly built read model, has handled the same events in the same order. */
   rebuild(): Promise<void>
+  /** Checks the same for the default order, apart from copies with late or unstamped entries. */
+  rebuildSequences(): Promise<void>
   /** Rebuilds these queries, and checks that the table named after each query has the same rows as on the nodes. */
   rebuildRows(names: readonly string[]): Promise<void>
   /** Checks that a position token from the global order of another cluster is refused. */
@@ -126,7 +130,7 @@ export function createOrderPhases(init: {
 
   async function rebuild(
     isSelected: (query: AnyQuery) => boolean,
-    contentOf: (database: Database, name: string) => string,
+    contentOf: (database: Database, name: string) => string | null,
   ): Promise<void> {
     const built = new Map<string, Database>()
     const queries = init
@@ -147,13 +151,14 @@ export function createOrderPhases(init: {
       await host.start()
     })
     await waitUntil('the nodes and a rebuild agree', () => {
+      if (host?.status().some(({ lag }) => lag > 0)) return 'the rebuild lags'
       for (const { name, copies } of queries)
         for (const node of fleet.present()) {
           if (copies !== undefined && node.database(name) === undefined) continue
           const [live, rebuilt] = [node.database(name), built.get(name)].map(
             one => one && contentOf(one, name),
           )
-          if (live !== rebuilt)
+          if (live !== rebuilt && live !== null)
             return `query ${name} has ${live} on ${node.peerId}, and ${rebuilt} in the rebuild`
         }
       return null
@@ -174,8 +179,9 @@ export function createOrderPhases(init: {
           node.isOlder || node.state !== 'ready' ? `it is ${node.state}` : null,
         )
       }
+      const level = plan.stamps === false ? levelForStamps - 1 : thisRelease.needed
       await waitUntil('the level rises', () =>
-        fleet.ready().some(({ parts }) => parts?.state().level === thisRelease.needed) ? null : 'it has not',
+        fleet.ready().some(({ parts }) => parts?.state().level === level) ? null : 'it has not',
       )
     },
 
@@ -200,6 +206,7 @@ export function createOrderPhases(init: {
     },
 
     rebuild: () => rebuild(hasGlobalOrder, digestOf),
+    rebuildSequences: () => rebuild(hasCausalOrder, sequenceDigestOf),
     rebuildRows: names => rebuild(({ name }) => names.includes(name), rowsOf),
 
     checkRefusesToken: from =>

@@ -1,6 +1,7 @@
 // Derives the global order from the committed logs. Every ordered query must see this order, on each node and in every
 // rebuild.
 import { createHash } from 'node:crypto'
+import { mergeKeyOf } from '../../core/causal-order.ts'
 import { cutsAggregate, cutsPartition, type Reach, toCut } from '../../core/event-order.ts'
 import { eventIdOf, type StoredEvent } from '../../core/record.ts'
 import type { CommitOracle } from './commit-oracle.ts'
@@ -18,13 +19,13 @@ export function followOrder(
   let due: StoredEvent[] = []
   let taken = new Map<number, number>()
 
-  const take = ([partition, throughIndex]: Reach): void => {
+  const take = ([partition, throughIndex]: Reach): readonly StoredEvent[] => {
     const before = taken.get(partition) ?? 0
     const events = oracle.events(partition)
     let count = before
     while ((events[count]?.index ?? Number.POSITIVE_INFINITY) <= throughIndex) count += 1
     taken.set(partition, count)
-    due.push(...wanted(events.slice(before, count)))
+    return events.slice(before, count)
   }
 
   return () => {
@@ -39,13 +40,25 @@ export function followOrder(
         taken = new Map()
       }
       const index = scanned + 1
-      for (const { data } of record.events) {
-        for (const reach of toCut({ index, data }).reaches) take(reach)
-        take([cutsPartition, index])
-      }
+      for (const { data } of record.events)
+        for (const stage of toCut({ index, data }).stages)
+          due.push(...wanted(inCausalOrder(stage.flatMap(take))))
     }
     return due
   }
+}
+
+/** Sorts events, given in the order of their logs, by the highest merge key so far in their partition. */
+export function inCausalOrder(events: readonly StoredEvent[]): readonly StoredEvent[] {
+  const highest = new Map<number, number>()
+  return events
+    .map(event => {
+      const key = Math.max(mergeKeyOf(event), highest.get(event.partition) ?? Number.NEGATIVE_INFINITY)
+      highest.set(event.partition, key)
+      return { event, key }
+    })
+    .sort((a, b) => a.key - b.key || a.event.partition - b.event.partition)
+    .map(({ event }) => event)
 }
 
 /** Hashes the event ids in global order. */

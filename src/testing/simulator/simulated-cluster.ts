@@ -14,6 +14,7 @@ import { createNatLayout, type NatLayout } from './nat-layout.ts'
 import { createNemesis, type NemesisInit } from './nemesis.ts'
 import { createOrderPhases } from './order-phases.ts'
 import { createPhases, type Phases } from './phases.ts'
+import { watchSequence } from './sequence-watch.ts'
 import type { SimulatedWorld } from './simulated-node.ts'
 import { withCheckpointReport } from './simulated-watches.ts'
 import type { Checks } from './simulation-checks.ts'
@@ -176,7 +177,10 @@ function createWorld(
         .map(query => withGapReport(query, oracle, plan.partitions))
         .map(withCountReport)
         .map(query => (plan.watches ? withCheckpointReport(query) : query))
-        .map(query => ends.watch(watchQuery(query, { oracle, violated, mayThrow, on: peerId }), peerId)),
+        .map(query => ends.watch(watchQuery(query, { oracle, violated, mayThrow, on: peerId }), peerId))
+        .map(query =>
+          watchSequence(query, { oracle, violated, outages: checks.outages, now: time.now, on: peerId }),
+        ),
       ...ownQueries.map(query => withGapReport(query, oracle, plan.partitions)),
     ],
     handlersOf: peerId => reactions.handlers(peerId),
@@ -189,6 +193,7 @@ function createWorld(
       replicas: plan.replicas,
       replaceAfterMs: plan.timing.tickMs * plan.timing.electionTicks * 4,
     },
+    stamps: plan.stamps !== false,
     timing: plan.timing,
     clockDriftMax: plan.clockDriftMax,
     actorsMax: plan.actorsMax,

@@ -5,6 +5,9 @@ import { createMemoryNetwork, type MemoryNetwork, type Transfer } from '../../me
 import type { Dice } from './seeded-random.ts'
 import type { VirtualTime } from './virtual-time.ts'
 
+/** The longest delay of a transfer on a healthy link. */
+export const linkMsMax = 1.5
+
 export interface SimulatedNetwork {
   readonly mesh: MemoryNetwork
   /** The probability that a gossip message or a record is lost. */
@@ -12,6 +15,8 @@ export interface SimulatedNetwork {
   gossipDelayMsMax: number
   /** The maximum delay of the client requests that arrive late. */
   requestDelayMsMax: number
+  /** Whether the bandwidth of any link is limited. */
+  isLimited: boolean
   /** The partitions whose replicas cannot reach each other. */
   readonly silent: Set<number>
   /** Adds a delay to every transfer in this direction. A delay of 0 ends the fault. */
@@ -29,6 +34,8 @@ export interface SimulatedNetwork {
   /** Ends all faults between the two nodes. */
   heal(a: string, b: string): void
   isWhole(a: string, b: string): boolean
+  /** Whether transfers in this direction are direct, and neither lost nor delayed. */
+  isFast(from: string, to: string): boolean
   gossipDelaysMs(): readonly number[]
   requestDelayMs(): number
 }
@@ -59,7 +66,7 @@ export function createSimulatedNetwork(init: {
     if (kind === 'dial' && (waitMs > 0 || stalled.has(`${transfer.to}>${transfer.from}`))) {
       if (waitMs > 0 || (stalled.get(`${transfer.to}>${transfer.from}`) ?? 0) > time.now()) return 'lost'
     }
-    return waitMs + (slowed.get(way) ?? 0) + dice.between(0.1, 1.5)
+    return waitMs + (slowed.get(way) ?? 0) + dice.between(0.1, linkMsMax)
   }
   const mesh = createMemoryNetwork({ clock, random: dice.random, redialMs: 100, fate })
 
@@ -68,6 +75,7 @@ export function createSimulatedNetwork(init: {
     gossipLoss: 0,
     gossipDelayMsMax: 0,
     requestDelayMsMax: 0,
+    isLimited: false,
     silent: new Set(),
     slow(from, to, extraMs) {
       if (extraMs === 0) slowed.delete(`${from}>${to}`)
@@ -113,6 +121,11 @@ export function createSimulatedNetwork(init: {
       !cuts.has(pairOf(a, b)) &&
       !swallowed.has(`${a}>${b}`) &&
       !swallowed.has(`${b}>${a}`),
+    isFast: (from, to) =>
+      network.isWhole(from, to) &&
+      !network.isLimited &&
+      !slowed.has(`${from}>${to}`) &&
+      (stalled.get(`${from}>${to}`) ?? 0) <= time.now(),
     gossipDelaysMs() {
       if (network.gossipDelayMsMax === 0) return onceAtOnce
       const delayMs = dice.between(0, network.gossipDelayMsMax)

@@ -10,7 +10,7 @@ import { readClusterSettings } from '../../cluster/node-settings.ts'
 import type { AnyAggregate } from '../../core/aggregate.ts'
 import type { Clock } from '../../core/clock.ts'
 import { GlynError, hasCode, isGlynError, messageOf } from '../../core/errors.ts'
-import { type ReleaseLevels, thisRelease } from '../../core/level.ts'
+import { levelForStamps, type ReleaseLevels, thisRelease } from '../../core/level.ts'
 import type { ObjectStore } from '../../features/archive/index.ts'
 import type { KeyDatabase } from '../../features/erasure/index.ts'
 import type { LogStore } from '../../log-engine/log-store.ts'
@@ -78,6 +78,8 @@ export interface SimulatedWorld {
   /** Called at each start of a node. */
   readonly processesOf: (peerId: string) => readonly AnyProcess[]
   readonly settings: Omit<ClusterSettings, 'clusterId'>
+  /** If false, the newest release of the nodes is the last one without stamps. */
+  readonly stamps: boolean
   readonly timing: RaftTiming
   /** The maximum rate at which a clock runs fast or slow. */
   readonly clockDriftMax: number
@@ -134,8 +136,8 @@ export interface SimulatedNode {
    * `expect` nodes.
    */
   start(bootstrap: readonly string[], expect?: number): void
-  /** Installs the previous release until `upgrade` is called. Call it only before the first start. */
-  installOlder(): void
+  /** Installs the last release without this feature until `upgrade` is called. Call it only before the first start. */
+  installOlder(without: 'cuts' | 'stamps'): void
   /** Installs the current release, which takes effect at the next start. */
   upgrade(): void
   /** The wall clock of its machine, even while the node is starting or down. */
@@ -163,6 +165,11 @@ const replacing = { byNameMs: 1500, backMs: 500 }
 const checkpointsPerPartMax = 3
 /** The previous release is simulated by the current code at a lower level, without ordered queries and activities. */
 const olderRelease: ReleaseLevels = { understood: levelForCuts - 1, needed: levelForCuts - 1, wayBackMs: 0 }
+const unstampedRelease: ReleaseLevels = {
+  understood: levelForStamps - 1,
+  needed: levelForStamps - 1,
+  wayBackMs: 0,
+}
 /** The simulation never downgrades, so it needs no downgrade period. */
 const newRelease: ReleaseLevels = { ...thisRelease, wayBackMs: 0 }
 /** The wall time at which a simulation starts. The clocks of its nodes are off by up to a minute. */
@@ -217,7 +224,8 @@ export function createSimulatedNode(
   const { clockOffsetMsMax = 60_000 } = world
   const wallTimeMs = firstWallTimeMs + dice.between(-clockOffsetMsMax, clockOffsetMsMax)
   let clockOffMs = 0
-  let installed = newRelease
+  const newest = world.stamps ? newRelease : unstampedRelease
+  let installed = newest
   let release = installed
   let incarnation = 0
   let process: SimulatedProcess | undefined
@@ -363,7 +371,7 @@ export function createSimulatedNode(
   }
 
   async function run(own: SimulatedProcess, entry: Entry): Promise<void> {
-    const isSupported = ({ order }: AnyQuery): boolean => order === undefined || release !== olderRelease
+    const isSupported = ({ order }: AnyQuery): boolean => order !== 'cluster' || release !== olderRelease
     const activities = release === olderRelease ? [] : (world.activitiesOf?.(peerId, own) ?? [])
     const options: NodeOptions = {
       topic: world.settings.topic,
@@ -484,11 +492,11 @@ export function createSimulatedNode(
         end(own, 'failed')
       })
     },
-    installOlder() {
-      installed = olderRelease
+    installOlder(without) {
+      installed = without === 'cuts' ? olderRelease : unstampedRelease
     },
     upgrade() {
-      installed = newRelease
+      installed = newest
     },
     wallTime: () => wallTimeMs + clockOffMs + time.turnedMs() + time.now() * rate,
     setClockOff(ms) {

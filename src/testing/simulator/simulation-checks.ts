@@ -27,6 +27,7 @@ import type { Fleet } from './fleet.ts'
 import { statesOf } from './invariant.ts'
 import { Ledger } from './ledger.ts'
 import type { Nemesis } from './nemesis.ts'
+import { type Outages, watchOutages } from './outages.ts'
 import type { Phases } from './phases.ts'
 import { clocksApartMs } from './phases.ts'
 import { createProcessPauses, type ProcessPauses } from './process-pauses.ts'
@@ -41,6 +42,7 @@ import type { SimulatedDisk } from './simulated-disk.ts'
 import { firstWallTimeMs } from './simulated-node.ts'
 import type { SimulationInit } from './simulation-plan.ts'
 import { type SimulationRun, scope } from './simulation-run.ts'
+import { createStampWatch } from './stamp-watch.ts'
 
 export interface Checks {
   /** The application's aggregates and those of the system, by type. */
@@ -49,6 +51,7 @@ export interface Checks {
   readonly database: DatabaseWorld | null
   readonly watch: EngineWatch
   readonly ledger: Ledger
+  readonly outages: Outages
   readonly activities: ActivityWatch
   readonly reactions: ReactionWatch
   readonly causes: ReturnType<typeof createCauseWatch>
@@ -81,6 +84,11 @@ export function createChecks(run: SimulationRun, cluster: () => CheckedCluster):
   const aggregates = new Map(
     [...init.aggregates, ...ownAggregates(init)].map(definition => [definition.type, definition]),
   )
+  const outages: Outages = watchOutages(run, {
+    nodes: () => fleet().present(),
+    isDatabaseFaulty: () => database?.isFaulty() === true,
+  })
+  const stamps = createStampWatch(run, outages)
   const oracle: CommitOracle = new CommitOracle({
     aggregates,
     restoredThrough: restored?.positions,
@@ -98,6 +106,7 @@ export function createChecks(run: SimulationRun, cluster: () => CheckedCluster):
       pauses.committed(rows)
       migrations.committed(history, rows)
       ledger.committed(history, rows)
+      stamps.committed(rows, isWhole)
       cuts.committed(rows)
       causes.committed(rows)
       ends.committed(history, rows)
@@ -112,7 +121,7 @@ export function createChecks(run: SimulationRun, cluster: () => CheckedCluster):
     plan.database && createDatabaseWorld(plan.database, run, { oracle, fleet, converge, elected })
   const disks = (): readonly SimulatedDisk[] => fleet().nodes.map(({ disk }) => disk)
   const watch = database?.watch ?? new RaftWatch({ oracle, trace, violated, elected, disks })
-  const ledger: Ledger = new Ledger({ oracle, aggregates, engine: watch, violated })
+  const ledger: Ledger = new Ledger({ oracle, aggregates, engine: watch, stamps, violated })
   const olderMember = (): string | undefined =>
     fleet()
       .present()
@@ -223,12 +232,14 @@ export function createChecks(run: SimulationRun, cluster: () => CheckedCluster):
     consumers,
     isRestored,
   })
-  const isOrdered = plan.ordered || init.queries.some(({ order }) => order !== undefined)
+  const isOrdered = plan.ordered || init.queries.some(({ order }) => order === 'cluster')
   const cuts = createCutWatch({
     oracle: () => oracle,
     now: time.now,
     violated,
+    outages,
     isAskedFor: isOrdered,
+    mayMerge: plan.stamps !== false,
     olderMember,
   })
   const archive =
@@ -261,6 +272,7 @@ export function createChecks(run: SimulationRun, cluster: () => CheckedCluster):
     database,
     watch,
     ledger,
+    outages,
     activities,
     reactions,
     causes,

@@ -78,7 +78,9 @@ export interface SimulationPlan {
   readonly switchesPlacement?: boolean
   /** Whether wall clocks jump by seconds, hours and years under load. */
   readonly clockJumps: boolean
-  /** Whether the nodes start on a release without global order, and are upgraded before the fault phase. */
+  /** False if the cluster stays at the level before stamps. */
+  readonly stamps?: boolean
+  /** Whether the nodes start on a release without global order or stamps, and are upgraded before the fault phase. */
   readonly upgrades: boolean
   /** Whether one partition stalls for some seconds before the fault phase. */
   readonly standstill: boolean
@@ -103,6 +105,8 @@ export interface SimulationInit {
   readonly queries: readonly AnyQuery[]
   /** The names of the queries whose rows must be the same after a rebuild, even if events were removed. */
   readonly agreeing: readonly string[]
+  /** Only the simulator's own queries are known to survive a rebuild after removals. */
+  readonly hasBuiltInQueries: boolean
   readonly handlers: readonly AnyHandler[]
   readonly activities: readonly AnyActivity[]
   /** Gives the fakes of outside services the time of this cluster. */

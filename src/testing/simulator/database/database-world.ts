@@ -25,6 +25,7 @@ export interface DatabaseWorld extends DatabaseFaults {
   /** What the nodes need to use the database. */
   readonly forNodes: SimulatedDatabase
   readonly watch: LogWatch
+  isFaulty(): boolean
   /** Whether the key database has this key, or the erasure of its subject. */
   knowsKey(id: string): boolean
   copyKeys(): readonly KnownKeys[]
@@ -91,6 +92,7 @@ export function createDatabaseWorld(
       active: connections.faults,
     }),
     watch,
+    isFaulty: () => connections.faults.size > 0 || hasLostCommits,
     forNodes: {
       timing: {
         heartbeatMs,

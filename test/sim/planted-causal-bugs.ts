@@ -1,0 +1,65 @@
+// Planted bugs in the three mechanisms of the causal order: the merge, the stamps and the closed heads.
+import type { PlantedBug } from './planted-bugs.ts'
+
+/** Only queries in the default order can reveal the bug. */
+const world = { ordered: false, reacts: false, ends: false, restores: false } as const
+const search = { inWorld: 'causal', world, seedsMax: 10 } as const
+
+export const causalBugs: readonly PlantedBug[] = [
+  {
+    name: 'merge-takes-whole-pages',
+    what: 'the merge stays with a partition until its page ends',
+    ...search,
+    changes: [
+      {
+        file: 'src/store/partition-merge.ts',
+        find: 'rival !== undefined && isBefore(rival, cursor)',
+        replace: 'false',
+      },
+    ],
+  },
+  {
+    name: 'stamps-stand-still',
+    what: 'a stamp clock stands still after it has heard one that is ahead, as an ordinary hybrid clock does',
+    ...search,
+    changes: [{ file: 'src/time/stamp-clock.ts', find: 'offsetUs = theirs - elapsedUs()', replace: '' }],
+  },
+  {
+    name: 'fresh-heads-count-as-closed',
+    what: 'a round also releases the entries that have arrived since it began',
+    ...search,
+    changes: [
+      {
+        file: 'src/pubsub/closing/closing-rounds.ts',
+        find: 'publish(ends, feed.heads())',
+        replace: 'publish(feed.heads(), feed.heads())',
+      },
+    ],
+  },
+  {
+    name: 'late-entries-in-silence',
+    what: 'a query handles entries late, and does not count them',
+    ...search,
+    world: { ...world, faults: ['plugin'] },
+    changes: [
+      {
+        file: 'src/readers/query/thread/late-entries.ts',
+        find: 'itsPartition, late + 1]',
+        replace: 'itsPartition, late]',
+      },
+    ],
+  },
+  {
+    name: 'cut-of-open-heads',
+    what: 'a merged cut ends at the heads that its writer happens to know',
+    ...search,
+    world: { ...world, ordered: true, clients: 8 },
+    changes: [
+      {
+        file: 'src/features/ordering/cut-planner.ts',
+        find: 'await this.#closeHeads()',
+        replace: 'this.#needs.feed.heads()',
+      },
+    ],
+  },
+]
