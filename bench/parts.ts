@@ -116,6 +116,12 @@ export const parts: readonly Part[] = [
     summary: 'the rates of three nodes, against another checkout (--against)',
   },
   {
+    name: 'causal-order',
+    isOptIn: true,
+    obstacle: postgresIsMissing,
+    summary: 'command rates, and a command with its read, on both engines (--against)',
+  },
+  {
     name: 'scale-out',
     isOptIn: true,
     obstacle: linuxIsMissing,

@@ -29,6 +29,7 @@ t.test('the flags select parts', async t => {
     'log-throughput',
     'log-snapshot',
     'paired',
+    'causal-order',
     'scale-out',
     'aged',
     'large-build',
@@ -37,6 +38,7 @@ t.test('the flags select parts', async t => {
   t.same(leftOut(selected({ peers: true })), [
     'log-snapshot',
     'paired',
+    'causal-order',
     'scale-out',
     'aged',
     'large-build',
