@@ -11,7 +11,7 @@ import type {
   FetchedBlock,
   OffloadableBlock,
 } from '../archivable.ts'
-import type { Block } from '../block.ts'
+import { type Block, blockCharactersDefault } from '../block.ts'
 import { localPartOf } from '../block-local-part.ts'
 import { allEvents, commandBitsDefault, hashOfDigest } from './block-tables.ts'
 import { plainBytes } from './log-entries.ts'
@@ -60,7 +60,15 @@ const fetchedBytesMin = 32 * 1024 ** 2
 /** Eviction frees more than needed, because measuring the cache is slow. */
 const fetchedShareLeft = 31 / 32
 
+export const cacheBytesOf = (hasRoom: boolean, bytesMax = fetchedBytesMax): number =>
+  hasRoom ? bytesMax : Math.min(fetchedBytesMin, bytesMax)
+
 export interface ArchivedBlocks {
+  /**
+   * Returns how many blocks of one partition fit its share of the cache. A merge reads all partitions side by side, and
+   * larger fetches would evict each other's blocks before they are read. Half of the cache is left for uneven progress.
+   */
+  blocksPerPartition(cacheBytes: number): number
   /** Returns undefined if the block is not offloaded. */
   locationOf(block: number): ArchivedBlockLocation | undefined
   /** Returns the cached content of an offloaded block. */
@@ -73,6 +81,7 @@ export interface ArchivedBlocks {
 }
 
 const nothingArchived: ArchivedBlocks = {
+  blocksPerPartition: () => 0,
   locationOf: () => undefined,
   fetched: () => undefined,
   last: () => undefined,
@@ -107,7 +116,14 @@ export function readArchivedBlocks(database: Database, commandBits = commandBits
   const readCommand = database.prepare<[number, number]>(
     'select 1 from block_commands where hash = ? and block = ?',
   )
+  const readRoundBytes = database
+    .prepare<[], number>(
+      `select (select count(*) from partitions) * coalesce(avg(bytes), ${blockCharactersDefault})
+       from (select length(text) as bytes from fetched_blocks order by number desc limit 64)`,
+    )
+    .pluck()
   return {
+    blocksPerPartition: cacheBytes => Math.floor(cacheBytes / 2 / (readRoundBytes.get() as number)),
     hadCommand: (block, { payload }) =>
       readCommand.get(hashOfDigest(payload, commandBits), block) !== undefined,
     locationOf: block => readLocation.get(block),
@@ -141,10 +157,7 @@ export interface ArchivedBlocksWriter {
 
 export function writeArchivedBlocks(
   database: Database,
-  {
-    fetchedMax = fetchedBytesMax,
-    hasRoom,
-  }: { readonly fetchedMax?: number | undefined; readonly hasRoom: () => boolean },
+  { fetchedMax, hasRoom }: { readonly fetchedMax?: number | undefined; readonly hasRoom: () => boolean },
 ): ArchivedBlocksWriter {
   const readBlock = database.prepare<
     [number],
@@ -197,7 +210,7 @@ export function writeArchivedBlocks(
         insertFetched.run(block, textBytes, linesBytes, text)
         bytes += text.length
       }
-      const max = hasRoom() ? fetchedMax : Math.min(fetchedBytesMin, fetchedMax)
+      const max = cacheBytesOf(hasRoom(), fetchedMax)
       if (bytes <= max) return
       bytes = readBytes.get() ?? 0
       while (bytes > max * fetchedShareLeft) {

@@ -29,6 +29,10 @@ export interface BlockReaderOptions {
   readonly location: string
   /** The number of decompressed blocks to cache. Each takes a few hundred kilobytes. */
   readonly openMax: number
+  /** Ends a page before a block that does not fit, because a merge reads other partitions before the next page. */
+  readonly endsAtBlocks?: boolean
+  /** The size of the cache of fetched blocks. Without it, no read-ahead is requested. */
+  readonly cacheBytes?: () => number
   readonly commandBits?: number | undefined
   /** Called for an aggregate that was read from many separate blocks. */
   readonly onScattered?: ((aggregate: AggregateKey) => void) | undefined
@@ -227,8 +231,12 @@ export function createBlockReader(database: Database, options: BlockReaderOption
   /** Returns the following offloaded blocks, which a scan of the partition needs next. */
   function followingOffloaded({ partition, lastIndex }: BlockRow): readonly BlockRow[] {
     const rows: BlockRow[] = []
+    const share = unlessCorrupt(
+      () => archived.blocksPerPartition(options.cacheBytes?.() ?? 0),
+      () => 1,
+    )
     let next = readAfter.get(partition, lastIndex)
-    while (next !== undefined && rows.length < fetchBatchMax && needsFetch(next)) {
+    while (next !== undefined && rows.length < Math.min(fetchBatchMax, share - 1) && needsFetch(next)) {
       rows.push(next)
       next = readAfter.get(partition, next.lastIndex)
     }
@@ -347,6 +355,11 @@ export function createBlockReader(database: Database, options: BlockReaderOption
       ) {
         const current = row
         const through = Math.min(throughIndex, current.lastIndex)
+        if (options.endsAtBlocks === true && scannedThrough > afterIndex) {
+          const expected = (events.length * (through - afterIndex)) / (scannedThrough - afterIndex)
+          if (expected > limit || needsFetch(current))
+            return { events, throughIndex: scannedThrough, isFull: true }
+        }
         const hasRemoved = stateOf(current.number).isDue !== 0
         const read = (after: number, to: number): readonly StoredEvent[] => {
           const range = { partition, afterIndex: after, throughIndex: to }

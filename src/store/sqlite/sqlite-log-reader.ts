@@ -91,7 +91,11 @@ interface HistoryParts {
 export function preparePartitionReader(
   database: Database,
   { blocks, tail, removals }: HistoryParts = {
-    blocks: createBlockReader(database, { location: database.name, openMax: openBlocksMax }),
+    blocks: createBlockReader(database, {
+      location: database.name,
+      openMax: openBlocksMax,
+      endsAtBlocks: true,
+    }),
     tail: createTailIndex(database),
     removals: readRemovals(database),
   },

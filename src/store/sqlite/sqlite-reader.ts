@@ -14,7 +14,7 @@ import { byKey } from '../key-order.ts'
 import { shortDigestIn, shortDigestOf } from '../removed-entry.ts'
 import { fromRemoval, isWhole } from '../removed-events.ts'
 import type { LocalStore, RecoveredPartition, StoreStatistics } from '../store.ts'
-import { type ArchivedBlocks, readArchivedBlocks } from './archived-blocks.ts'
+import { type ArchivedBlocks, cacheBytesOf, readArchivedBlocks } from './archived-blocks.ts'
 import { type BlockReaderOptions, createBlockReader } from './block-reader.ts'
 import { prepareEventKinds } from './event-kinds.ts'
 import {
@@ -25,6 +25,7 @@ import {
   takeEntries,
   toEntryRow,
 } from './log-entries.ts'
+import { hasRoom, type PackingOptions } from './packer.ts'
 import { type AggregateRow, type FindCommand, prepareReaderStatements } from './reader-statements.ts'
 import { readRemovals } from './removals.ts'
 import { boundedIndex, rowIndexMax, rowOffsetMax } from './row-id.ts'
@@ -59,6 +60,7 @@ export function createSqliteReader(
   database: Database,
   location: string,
   options: Pick<BlockReaderOptions, 'commandBits' | 'onScattered' | 'onDamage' | 'onRead'> & {
+    readonly packing?: PackingOptions | undefined
     /** The text of this snapshot is damaged. It counts as missing until the next snapshot of the aggregate replaces it. */
     readonly onUnreadableSnapshot?: (aggregate: AggregateKey) => void
   } = {},
@@ -68,6 +70,7 @@ export function createSqliteReader(
   const blocks = createBlockReader(database, {
     location,
     openMax: openBlocksMax,
+    cacheBytes: () => cacheBytesOf(hasRoom(database), options.packing?.fetchedBytesMax),
     onScattered,
     onDamage,
     onRead,

@@ -50,7 +50,7 @@ export async function openSqliteStore(options: SqliteStoreOptions): Promise<Loca
   try {
     const writer = await startWriterClient({ path, log, packing: options.packing, isCache: options.isCache })
     try {
-      return createStore({ path, log, writer, releaseLock, compresses: options.packing !== undefined })
+      return createStore({ path, log, writer, releaseLock, packing: options.packing })
     } catch (error) {
       await writer.close()
       throw error
@@ -66,12 +66,14 @@ function createStore(components: {
   readonly log: Log
   readonly writer: Awaited<ReturnType<typeof startWriterClient>>
   readonly releaseLock: () => void
-  readonly compresses: boolean
+  readonly packing: PackingOptions | undefined
 }): LocalStore {
-  const { path, log, writer, releaseLock, compresses } = components
+  const { path, log, writer, releaseLock, packing } = components
+  const compresses = packing !== undefined
   const database = openReadConnection(path)
   const prefetcher = createPrefetcher({ path, log, timers: realTimers })
   const reader = createSqliteReader(database, path, {
+    packing,
     onRead: prefetcher.observe,
     onScattered: writer.scattered,
     onDamage: writer.repair,
