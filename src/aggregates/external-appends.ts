@@ -32,6 +32,24 @@ import type { Proposals } from './proposals.ts'
  */
 export type AppendAnswer = AppendResult | { readonly type: 'failed'; readonly error: GlynError }
 
+/** Appends of one partition whose aggregates and keys are in memory, so that all can be proposed at once. */
+export interface PreparedAppends {
+  /**
+   * Makes other proposals of the partition wait, or returns false if all appends were refused. Throws UNAVAILABLE if they
+   * must be prepared again.
+   */
+  hold(): boolean
+  /** Ends the hold, and proposes synchronously in the order of the list, with these stamps if there are any. */
+  write(stamps: readonly number[]): Promise<readonly AppendAnswer[]>
+  /** Must be called once, whether or not anything was written. */
+  release(): void
+}
+
+export interface EventAppender {
+  append(partition: number, appends: readonly Append[]): Promise<readonly AppendAnswer[]>
+  prepare(partition: number, appends: readonly Append[]): Promise<PreparedAppends>
+}
+
 /** This many aggregates take a few milliseconds. */
 const aggregatesPerTurn = 20
 
@@ -50,7 +68,7 @@ export function createEventAppender(init: {
   readonly proposals: Proposals
   /** Whether all members support aggregates whose first events were removed. */
   readonly mayRemove: () => boolean
-}): (partition: number, appends: readonly Append[]) => Promise<readonly AppendAnswer[]> {
+}): EventAppender {
   const { clock, cipher, aggregates, calls, actors, proposals } = init
   /** The number of aggregates started in this turn of the event loop. */
   let begun = 0
@@ -84,7 +102,12 @@ export function createEventAppender(init: {
   }
 
   /** Proposes synchronously, so that the appends of one aggregate stay in order. */
-  function appendOne(leadership: Leadership, actor: AggregateActor, append: Append): Promise<AppendResult> {
+  function appendOne(
+    leadership: Leadership,
+    actor: AggregateActor,
+    append: Append,
+    stamp?: number,
+  ): Promise<AppendResult> {
     const { commandId, expectedSequence, timeMs, metadata, events } = append
     const same = proposals.find(leadership, actor, append)
     if (same?.kind === 'events') return answerOf(leadership, same, true)
@@ -106,6 +129,7 @@ export function createEventAppender(init: {
       const proposal = proposals.propose(leadership, actor, {
         commandId,
         timeMs,
+        stamp,
         metadata,
         events,
         stateAfter: stateAfter(actor.definition, actor.proposedState, events),
@@ -153,7 +177,12 @@ export function createEventAppender(init: {
     if (retryError !== undefined) throw retryError
   }
 
-  return async (partition, appends) => {
+  /** Runs `work` for each aggregate. Returns the answers that it gave, and those of the aggregates that failed. */
+  async function withActors(
+    partition: number,
+    appends: readonly Append[],
+    work: typeof appendGroup,
+  ): Promise<AppendAnswer[]> {
     const answers: AppendAnswer[] = []
     await Promise.all(
       byAggregate(appends).map(async group => {
@@ -170,7 +199,7 @@ export function createEventAppender(init: {
             const isPast = group.some(({ append }) => append.commandId.startsWith(pastIdPrefix))
             const binding = (isPast ? findBinding : findBindingOrOpaque)(aggregates, aggregate.type)
             await actors.use(leadership, aggregate, allowingLoss(binding), actor =>
-              appendGroup(leadership, actor, { group, answers }),
+              work(leadership, actor, { group, answers }),
             )
           })
         } catch (error) {
@@ -181,6 +210,65 @@ export function createEventAppender(init: {
     )
     return answers
   }
+
+  async function prepare(partition: number, appends: readonly Append[]): Promise<PreparedAppends> {
+    const pinned = new Map<string, { readonly leadership: Leadership; readonly actor: AggregateActor }>()
+    const refused = await withActors(partition, appends, async (leadership, actor) => {
+      actor.refCount += 1
+      pinned.set(actor.name, { leadership, actor })
+    })
+    const hold = Promise.withResolvers<void>()
+    function endHold(): void {
+      for (const { leadership } of pinned.values())
+        if (leadership.held === hold.promise) leadership.held = undefined
+      hold.resolve()
+    }
+    function release(): void {
+      endHold()
+      for (const { leadership, actor } of pinned.values()) actors.release(leadership, actor)
+    }
+    for (const answer of refused) {
+      if (answer?.type !== 'failed' || !answer.error.retryable) continue
+      release()
+      throw answer.error
+    }
+    const busy = (): GlynError =>
+      new GlynError('UNAVAILABLE', `partition ${partition} is busy or has a new leader`)
+    /** As in `appendGroup`, a failed append blocks the later ones of its aggregate. */
+    const obstacles = new Map<string, GlynError>()
+
+    async function writeOne(append: Append, slot: number, stamp: number | undefined): Promise<AppendAnswer> {
+      const name = actorName(append.aggregate)
+      const pin = pinned.get(name)
+      if (pin === undefined) return refused[slot] as AppendAnswer
+      const obstacle = pin.actor.isStale ? busy() : obstacles.get(name)
+      if (obstacle !== undefined) return { type: 'failed', error: obstacle }
+      try {
+        return await appendOne(pin.leadership, pin.actor, append, stamp)
+      } catch (cause) {
+        const error = cause instanceof Conflict || cause instanceof TryAgain ? busy() : cause
+        if (!isGlynError(error)) throw error
+        obstacles.set(name, error)
+        return { type: 'failed', error }
+      }
+    }
+
+    return {
+      hold() {
+        for (const { leadership, actor } of pinned.values())
+          if (actor.isStale || leadership.held !== undefined || leadership.closed !== undefined) throw busy()
+        for (const { leadership } of pinned.values()) leadership.held = hold.promise
+        return pinned.size > 0
+      },
+      write(stamps) {
+        endHold()
+        return Promise.all(appends.map((append, slot) => writeOne(append, slot, stamps[slot])))
+      },
+      release,
+    }
+  }
+
+  return { append: (partition, appends) => withActors(partition, appends, appendGroup), prepare }
 }
 
 async function answerOf(
@@ -223,7 +311,11 @@ function sequenceBefore({ proposedSequence }: AggregateActor, { aggregate, event
   )
 }
 
-const duplicateOf = (events: readonly StoredEvent[]): AppendResult => ({ type: 'duplicate', events })
+/** The result is public, and stamps are not. */
+const duplicateOf = (events: readonly StoredEvent[]): AppendResult => ({
+  type: 'duplicate',
+  events: events.map(({ stamp: _, ...event }) => event),
+})
 
 /** Groups the appends by aggregate, preserving their order. */
 function byAggregate(appends: readonly Append[]): readonly (readonly IndexedAppend[])[] {

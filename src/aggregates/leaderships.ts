@@ -22,6 +22,8 @@ export interface Leadership {
   calls: number
   /** Set while the partition is closed for a restore point. See `closed-partition.ts`. */
   closed: { readonly opened: Promise<void>; readonly open: () => void } | undefined
+  /** Set while an ordered batch waits for its stamps, and resolves after that. See `PreparedAppends`. */
+  held?: Promise<void> | undefined
 }
 
 /** An actor that is loading, and the number of callers that wait for it. */

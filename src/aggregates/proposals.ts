@@ -2,7 +2,7 @@
 // the actor's committed state advances. Otherwise the actor is stale, and so is everything decided on it.
 import { invariant } from '../core/assert.ts'
 import type { CommandEnvelope } from '../core/command.ts'
-import type { CommandRecord } from '../core/record.ts'
+import { type CommandRecord, withStamp } from '../core/record.ts'
 import { isSentByNodes, removedEventType } from '../core/system-types.ts'
 import {
   type AggregateActor,
@@ -18,7 +18,7 @@ import type { Leadership, Leaderships } from './leaderships.ts'
 import { keptOutcomeKey, retriesKey } from './outcomes.ts'
 
 /** The decision to propose for one aggregate. */
-export type Decision = Pick<CommandRecord, 'commandId' | 'timeMs' | 'metadata' | 'events'> &
+export type Decision = Pick<CommandRecord, 'commandId' | 'timeMs' | 'stamp' | 'metadata' | 'events'> &
   Pick<Proposal, 'title' | 'kind' | 'keepsOutcome'> & {
     /** Ignored for outcomes that are stored beside the aggregate. */
     readonly stateAfter: unknown
@@ -32,7 +32,7 @@ export interface OtherEvents extends Pick<Decision, 'events' | 'stateAfter'> {
 export interface Proposals {
   /**
    * Proposes synchronously, so the next decision sees the result. `others` commit atomically with it. Nothing is
-   * proposed if it throws: NOT_LEADER, {@link TryAgain} while the partition is closed, or an error of
+   * proposed if it throws: NOT_LEADER, {@link TryAgain} while the partition is closed or held, or an error of
    * {@link PartitionJournal.append}.
    */
   propose(
@@ -79,7 +79,7 @@ export function createProposals(init: {
     const proposal: Proposal = {
       actor,
       name,
-      record: { aggregate, firstSequence, commandId, timeMs, metadata, events },
+      record: withStamp({ aggregate, firstSequence, commandId, timeMs, metadata, events }, decision.stamp),
       kind,
       keepsOutcome,
       stateAfter,
@@ -114,7 +114,8 @@ export function createProposals(init: {
       const { partition, journal } = leadership
       // The leadership may have ended while the caller was waiting.
       if (!leaderships.isCurrent(leadership)) throw leaderships.notLeader(partition)
-      const { closed } = leadership
+      const { closed, held } = leadership
+      if (held !== undefined) throw new TryAgain(`partition ${partition} is held for an import`, () => held)
       if (closed !== undefined && isSentByNodes(decision.commandId))
         throw new TryAgain(`partition ${partition} is closed for a restore point`, () => closed.opened)
       const proposal = begin(leadership, actor, decision)

@@ -232,7 +232,8 @@ export const aggregateOperations = {
     right: 'append',
     isCheckedByItem: true,
     summary: 'Appends events without executing a command',
-    description: 'Each line holds events of one aggregate, which are stored atomically.',
+    description:
+      'Each line holds events of one aggregate, which are stored atomically. With `Prefer: in-order`, readers receive the lines in their order, also across aggregates.',
     body: { lines: appendLine },
     answers: { 200: { lines: 'AppendAnswer' } },
     errors: [

@@ -1,5 +1,7 @@
 // The client side of POST /v1/append. It sends the appends of one call and returns their results in order.
-import { ndjson } from '../api/media-types.ts'
+
+import { inList, type ListOption } from '../api/append-list.ts'
+import { inOrder, ndjson } from '../api/media-types.ts'
 import type { GivenAppend, GivenAppendResult } from '../api/node-api.ts'
 import { readAnswerLines } from '../api/read-lines.ts'
 import { type ErrorBody, fromErrorBody, GlynError } from '../core/errors.ts'
@@ -24,7 +26,11 @@ type ResultBody =
 export async function sendAppends(
   calls: HttpCalls,
   appends: readonly GivenAppend[],
-  { timeoutMs, signal }: { readonly timeoutMs: number; readonly signal?: AbortSignal | undefined },
+  {
+    timeoutMs,
+    signal,
+    [inList]: list,
+  }: ListOption & { readonly timeoutMs: number; readonly signal?: AbortSignal | undefined },
 ): Promise<readonly GivenAppendResult[]> {
   const results: (GivenAppendResult | undefined)[] = appends.map(() => undefined)
   const errors: GlynError[] = []
@@ -37,7 +43,7 @@ export async function sendAppends(
       const answers = await calls.stream({
         method: 'POST',
         path: '/v1/append',
-        headers: { 'content-type': ndjson },
+        headers: { 'content-type': ndjson, ...(list !== undefined && { prefer: inOrder }) },
         body: part.map(({ line }) => line).join(''),
         silenceMsMax: timeoutMs + graceMs,
         signal: signal ?? new AbortController().signal,

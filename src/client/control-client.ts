@@ -46,8 +46,8 @@ export function createControlClient(
     ...called,
     ...createEverydayClient(route, calls, batch ? combineCommands(calls, systemClock) : undefined),
     queries: { ...called.queries, sql: withAfterNow(called.queries.sql, called.heads) },
-    append: (appends, { timeoutMs = callTimeoutMs, signal } = {}) =>
-      sendAppends(calls, appends, { timeoutMs, signal }),
+    append: (appends, { timeoutMs = callTimeoutMs, ...options } = {}) =>
+      sendAppends(calls, appends, { ...options, timeoutMs }),
     rebuildSnapshots: (type, options) => rebuildSnapshots(calls, type, options),
     backup: ({ signal } = {}) =>
       interruptible(left => readBackupBytes(calls, linkSignal([signal, left]).signal)),

@@ -1,6 +1,7 @@
 // Appends many external events over one connection.
 import type { FastifyInstance } from 'fastify'
 import { toAppendBody } from '../api/append-body.ts'
+import { inList } from '../api/append-list.ts'
 import { checkAppend } from '../api/check-append.ts'
 import { refuseField } from '../api/check-arguments.ts'
 import { checkMetadata, parseJson } from '../api/command-request.ts'
@@ -34,10 +35,11 @@ export function addAppendRoute(app: FastifyInstance, context: ServerContext): vo
         about: append.aggregate,
         // Each line has its own lane. The node keeps the order within an aggregate, and batches the appends.
         lane: String(lineNumber),
-        async run({ node, caller, signal }) {
+        async run({ node, caller, signal, list }) {
           try {
             if (isNew) checkSchemas(append, where, node.definitions())
-            const results = await node.append([signedAppend(append, caller)], { ...options, signal })
+            const call = { ...options, signal, [inList]: list }
+            const results = await node.append([signedAppend(append, caller)], call)
             return { key, result: results.map(toAppendBody)[0] }
           } catch (error) {
             return { key, error: toErrorBody(error) }

@@ -48,6 +48,8 @@ export interface LineCall {
     readonly traceparent: string | undefined
     readonly signal: AbortSignal
     readonly before: CommandUnderWay | undefined
+    /** Identifies the request, if it prefers `inOrder`. */
+    readonly list: object | undefined
     /** Returns what the caller may see of an error. */
     errorBodyOf(error: unknown): ErrorBody
   }) => Promise<object>
@@ -116,6 +118,7 @@ async function runLines(
   const caller = callerOf(request)
   const traceparent = traceparentOf(request)
   const errorBodyOf = (error: unknown): ErrorBody => context.errorBodyFor(request, error)
+  const list = call.isStrict ? request : undefined
   const checkItem = createItemCheck(request, context.callers)
   /** Returns the error response for an unauthorised line, or null. */
   const refuse = async ({ key, about }: LineCall): Promise<object | null> => {
@@ -148,7 +151,7 @@ async function runLines(
         const asked = call.parse(line, lineNumber)
         const work = async (before: CommandUnderWay | undefined): Promise<object> =>
           (await refuse(asked)) ??
-          (await asked.run({ node, caller, traceparent, signal, before, errorBodyOf }))
+          (await asked.run({ node, caller, traceparent, signal, before, list, errorBodyOf }))
         await scheduler.add(asked.lane, async () => answers.write(await inTurn(asked, work)))
       }
     }

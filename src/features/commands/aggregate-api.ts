@@ -2,27 +2,31 @@
 
 import { NotNext } from '../../aggregates/journal.ts'
 import { sendCommand } from '../../aggregates/remote-aggregates.ts'
+import { inList, type ListOption } from '../../api/append-list.ts'
 import { checkPositive } from '../../api/check-arguments.ts'
 import { callTimeoutMs } from '../../api/glyn-node.ts'
-import type { CommandUnderWay, ExecuteOptions, NodeApi } from '../../api/node-api.ts'
+import type { CommandUnderWay, ExecuteOptions, NodeApi, ReadOptions } from '../../api/node-api.ts'
 import { withSuggestion } from '../../api/suggest.ts'
 import { toEnvelope } from '../../api/to-envelope.ts'
 import { type Permit, permittedBy } from '../../api/users-api.ts'
-import { levelForClaims } from '../../cluster/cluster-state.ts'
+import { type ClusterState, levelForClaims, members } from '../../cluster/cluster-state.ts'
 import type { ControllerLog } from '../../cluster/controller-log.ts'
 import { claimCommand } from '../../core/claims.ts'
 import type { Command, CommandEnvelope } from '../../core/command.ts'
+import { levelForStamps, levelOf } from '../../core/level.ts'
 import type { Outcome } from '../../core/outcome.ts'
 import { checkPartitions, formatToken, parseToken } from '../../core/token.ts'
 import { tracedCommand } from '../../platform/tracing.ts'
 import { createAppender } from './appender.ts'
 import { createLoadApi, type LoadNeeds } from './load-aggregate.ts'
+import { createOrderedBatches, type OrderedBatchNeeds } from './ordered-batches.ts'
 import { sendPermitted } from './send-permitted.ts'
 
 export type AggregateApi = Pick<NodeApi, 'execute' | 'append' | 'loadAggregate' | 'loadEvents'> &
   Required<Pick<NodeApi, 'executeNext'>>
 
-export interface CommandsNeeds extends LoadNeeds {
+export interface CommandsNeeds extends LoadNeeds, Omit<OrderedBatchNeeds, 'host'> {
+  readonly state: () => ClusterState
   readonly controller: Pick<ControllerLog, 'requireLevel'>
   readonly counts: {
     /** Records a command that finished after `ms` milliseconds. */
@@ -40,6 +44,7 @@ export function createAggregateApi(needs: CommandsNeeds): AggregateApi {
     partitionOf,
     here: (partition, appends) => host.append(partition, appends),
     there: remote.append,
+    writeOrdered: createOrderedBatches(needs),
   })
   const sending = { router, host: () => host, remote, partitionOf }
 
@@ -85,9 +90,13 @@ export function createAggregateApi(needs: CommandsNeeds): AggregateApi {
     execute: (type, id, command, options) => execute(type, id, command, options),
     executeNext: (before, type, id, command, options) => execute(type, id, command, options, before),
 
-    async append(appends, options = {}) {
+    async append(appends, options: ReadOptions & ListOption = {}) {
       const timeoutMs = checkPositive('timeoutMs', options.timeoutMs ?? callTimeoutMs)
-      return await appender.append(appends, { timeoutMs, signal: options.signal })
+      // Leaders of earlier releases keep only the order within an aggregate.
+      const isOrdered =
+        options[inList] !== undefined && members(needs.state()).every(node => levelOf(node) >= levelForStamps)
+      const list = isOrdered ? options[inList] : undefined
+      return await appender.append(appends, { timeoutMs, signal: options.signal, list })
     },
 
     ...createLoadApi(needs),

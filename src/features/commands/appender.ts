@@ -1,5 +1,5 @@
 // Batches external appends by partition. Each request to the leader carries the appends that queued up during the
-// previous request.
+// previous request. The appends of an ordered list share one queue instead, whatever their partitions.
 
 import { encodeAppend } from '../../aggregates/append-frame.ts'
 import type { AppendAnswer } from '../../aggregates/external-appends.ts'
@@ -13,20 +13,29 @@ import { GlynError, isGlynError } from '../../core/errors.ts'
 import { limits } from '../../core/limits.ts'
 import type { Router } from '../../registry/router.ts'
 import type { Append } from '../../store/shared-store.ts'
+import { pause } from '../../time/waiting.ts'
+import type { WriteOrdered } from './ordered-batches.ts'
 
 /** The maximum number of appends in one request. */
 const requestAppendsMax = 256
+/** A leader proposes its part of an ordered batch without yielding to other work. */
+const orderedAppendsMax = 512
+const orderedRetryMs = 50
 /** The maximum size of a request. A single larger append is sent alone. */
 const requestBytesMax = 1024 * 1024
 /** The limits of the queue, across all partitions of this node. */
 const waitingMax = 50_000
 const waitingBytesMax = 64 * 1024 * 1024
 
+interface AppendOptions {
+  readonly timeoutMs: number
+  readonly signal?: AbortSignal | undefined
+  /** See `inList`. */
+  readonly list?: object | undefined
+}
+
 export interface Appender {
-  append(
-    appends: readonly GivenAppend[],
-    options: { readonly timeoutMs: number; readonly signal?: AbortSignal | undefined },
-  ): Promise<readonly GivenAppendResult[]>
+  append(appends: readonly GivenAppend[], options: AppendOptions): Promise<readonly GivenAppendResult[]>
   /** The number of appends that have no result yet. */
   pendingCount(): number
 }
@@ -41,7 +50,10 @@ interface PendingAppend {
 }
 
 interface Lane {
-  readonly partition: number
+  /** Undefined for an ordered list. */
+  readonly partition: number | undefined
+  /** Why an append of an ordered list has no result. The later ones must not overtake it. */
+  failure?: unknown
   waiting: PendingAppend[]
   isSending: boolean
 }
@@ -52,18 +64,20 @@ export function createAppender(init: {
   readonly partitionOf: (aggregate: AggregateKey) => number
   readonly here: (partition: number, appends: readonly Append[]) => Promise<readonly AppendAnswer[]>
   readonly there: RemoteAppends
+  readonly writeOrdered: WriteOrdered
 }): Appender {
   const { router, clock, partitionOf } = init
   const lanes = new Map<number, Lane>()
+  const lists = new WeakMap<object, Lane>()
   let count = 0
   let bytes = 0
 
-  function laneOf(partition: number): Lane {
-    let lane = lanes.get(partition)
-    if (lane === undefined) {
-      lane = { partition, waiting: [], isSending: false }
-      lanes.set(partition, lane)
-    }
+  function laneOf(partition: number, list: object | undefined): Lane {
+    const known = list === undefined ? lanes.get(partition) : lists.get(list)
+    if (known !== undefined) return known
+    const lane = { partition: list === undefined ? partition : undefined, waiting: [], isSending: false }
+    if (list === undefined) lanes.set(partition, lane)
+    else lists.set(list, lane)
     return lane
   }
 
@@ -77,7 +91,7 @@ export function createAppender(init: {
 
   function enqueue(
     { append, record }: { readonly append: Append; readonly record: Uint8Array },
-    { timeoutMs, signal }: { readonly timeoutMs: number; readonly signal?: AbortSignal | undefined },
+    { timeoutMs, signal, list }: AppendOptions,
   ): Promise<GivenAppendResult> {
     const { promise, resolve, reject } = Promise.withResolvers<GivenAppendResult>()
     const deadlineMs = clock.now() + timeoutMs
@@ -94,7 +108,7 @@ export function createAppender(init: {
       )
     if (signal?.aborted === true) giveUp()
     signal?.addEventListener('abort', giveUp, { once: true })
-    const lane = laneOf(append.partition)
+    const lane = laneOf(append.partition, list)
     lane.waiting.push(one)
     // Send in the next event loop turn, so that consecutive calls share a request.
     if (!lane.isSending) {
@@ -108,7 +122,7 @@ export function createAppender(init: {
     for (;;) {
       const batch = nextBatch(lane)
       if (batch.length === 0) break
-      await send(lane.partition, batch)
+      await (lane.partition === undefined ? sendOrdered(lane, batch) : send(lane.partition, batch))
       lane.waiting = [...batch.filter(isOpen), ...lane.waiting]
     }
     lane.isSending = false
@@ -118,9 +132,10 @@ export function createAppender(init: {
   function nextBatch(lane: Lane): readonly PendingAppend[] {
     const open = lane.waiting.filter(isOpen)
     const batch: PendingAppend[] = []
+    const countMax = lane.partition === undefined ? orderedAppendsMax : requestAppendsMax
     let size = 0
     for (const one of open) {
-      if (batch.length >= requestAppendsMax || (size > 0 && size + one.record.length > requestBytesMax)) break
+      if (batch.length >= countMax || (size > 0 && size + one.record.length > requestBytesMax)) break
       batch.push(one)
       size += one.record.length
     }
@@ -128,9 +143,33 @@ export function createAppender(init: {
     return batch
   }
 
-  /** Settles the appends that got a result or timed out. The others stay open for a retry. */
-  async function send(partition: number, batch: readonly PendingAppend[]): Promise<void> {
-    const timeoutMs = Math.max(1, Math.min(...batch.map(({ deadlineMs }) => deadlineMs)) - clock.now())
+  const timeLeft = (batch: readonly PendingAppend[]): number =>
+    Math.max(1, Math.min(...batch.map(({ deadlineMs }) => deadlineMs)) - clock.now())
+
+  async function sendOrdered(lane: Lane, batch: readonly PendingAppend[]): Promise<void> {
+    try {
+      if (lane.failure !== undefined) throw lane.failure
+      if (batch.length > 1)
+        settleAnswers(
+          batch,
+          await init.writeOrdered(
+            batch.map(({ append }) => append),
+            timeLeft(batch),
+          ),
+        )
+    } catch (error) {
+      if (isFinal(error) || timeLeft(batch) <= orderedRetryMs) lane.failure = error
+      if (lane.failure === undefined) await pause(clock, orderedRetryMs)
+      else for (const one of batch) settle(one, () => one.reject(error))
+    }
+    // A single append needs no hold, and waits for whatever the batch lacked, such as a leader or a key.
+    const next = batch.find(isOpen)
+    if (next !== undefined) lane.failure = (await send(next.append.partition, [next])) ?? lane.failure
+  }
+
+  /** Settles the appends that got a result or timed out. The others stay open for a retry. Returns the error, if any. */
+  async function send(partition: number, batch: readonly PendingAppend[]): Promise<unknown> {
+    const timeoutMs = timeLeft(batch)
     try {
       await router.route({
         partition,
@@ -147,10 +186,11 @@ export function createAppender(init: {
           settleAnswers(open, open.length === 0 ? [] : await init.there(request))
         },
       })
+      return undefined
     } catch (error) {
-      const isFinal = !isGlynError(error) || !error.retryable || error.code === 'SHUTTING_DOWN'
       for (const one of batch.filter(isOpen))
-        if (isFinal || one.deadlineMs <= clock.now()) settle(one, () => one.reject(error))
+        if (isFinal(error) || one.deadlineMs <= clock.now()) settle(one, () => one.reject(error))
+      return error
     }
   }
 
@@ -176,11 +216,13 @@ export function createAppender(init: {
       const checked = input.map((one, index) => prepareAppend(one, `append ${index + 1}`, partitionOf))
       const more = checked.reduce((sum, { record }) => sum + record.length, 0)
       if (count + checked.length > waitingMax || bytes + more > waitingBytesMax) {
-        throw new GlynError(
+        const error = new GlynError(
           'OVERLOADED',
           `${count} appends of ${bytes} bytes are waiting on this node, and the call adds ${checked.length} ` +
             `of ${more} bytes; allowed: ${waitingMax} of ${waitingBytesMax} bytes`,
         )
+        if (options.list !== undefined) laneOf(0, options.list).failure = error
+        throw error
       }
       return await Promise.all(checked.map(one => enqueue(one, options)))
     },
@@ -211,5 +253,8 @@ export function prepareAppend(
   }
   return { append: { ...checked, partition: partitionOf(checked.aggregate) }, record }
 }
+
+const isFinal = (error: unknown): boolean =>
+  !isGlynError(error) || !error.retryable || error.code === 'SHUTTING_DOWN'
 
 const isOpen = ({ isSettled }: PendingAppend): boolean => !isSettled

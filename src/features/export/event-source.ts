@@ -1,6 +1,9 @@
 // The source that an export reads from: a running node, or a store without one.
+
+import { closedEnd } from '../../api/closed-end.ts'
 import type { NodeApi, SubscribeOptions } from '../../api/node-api.ts'
 import type { EventEnvelope } from '../../core/event.ts'
+import { levelForStamps, levelOf } from '../../core/level.ts'
 import type { Positions } from '../../core/position.ts'
 import { parseToken } from '../../core/token.ts'
 
@@ -17,8 +20,10 @@ export interface EventSource {
   readonly heads: Positions
   /** True if events are upcast by the node's current code. If omitted, they are exported as stored. */
   readonly upcast?: boolean
-  /** Set if events arrive in the global order. If omitted, they are ordered only within each partition. */
+  /** Set if events arrive in the global order. */
   readonly order?: 'cluster'
+  /** True if the partitions are merged, so that causes precede their effects. */
+  readonly isCausal?: boolean
   /**
    * Yields the committed events from after a position token up to now, keeping the events of a command together.
    * `token`, if present, returns the current position.
@@ -32,34 +37,46 @@ export interface EventSource {
   remarks(): readonly string[]
 }
 
+type ReadOptions = Parameters<EventSource['events']>[0]
+
 /** Reads from a running node, in this process or through its control server. */
 export async function runningSource(
   node: Pick<NodeApi, 'status' | 'heads' | 'subscribe'>,
   { upcast = false, order }: Pick<SubscribeOptions, 'upcast' | 'order'> = {},
 ): Promise<EventSource> {
-  const { cluster } = await node.status()
+  const { cluster, members } = await node.status()
   // The node's local heads may lag behind what other nodes have acknowledged.
-  const until = await node.heads()
-  const inOrder = order === undefined ? {} : { order }
+  const after = await node.heads()
+  // A stream can reconnect to any member, and earlier releases do not merge.
+  const isCausal =
+    order !== 'partition' && members.every(one => one.state === 'removed' || levelOf(one) >= levelForStamps)
+  const subscribe = ({ from, types, signal }: ReadOptions, until: string) =>
+    node.subscribe({
+      from: from === '' ? 'start' : from,
+      history: cluster.history,
+      until,
+      upcast,
+      ...(order === undefined ? {} : { order }),
+      ...(types === null ? {} : { filter: { aggregateTypes: types } }),
+      signal,
+    })
+  let end: string | undefined
+  /** The heads can include an effect without its cause, which the next export would then deliver too late. */
+  async function* readToClosedEnd(options: ReadOptions): AsyncGenerator<EventEnvelope> {
+    end ??= await closedEnd(node, { after, signal: options.signal })
+    yield* subscribe(options, end)
+  }
   return {
     history: cluster.id,
     identity: cluster.history,
     cluster: cluster.id,
     scope: cluster.scope,
     partitions: cluster.partitions,
-    heads: parseToken(until),
+    heads: parseToken(after),
     upcast,
-    ...inOrder,
-    events: ({ from, types, signal }) =>
-      node.subscribe({
-        from: from === '' ? 'start' : from,
-        history: cluster.history,
-        until,
-        upcast,
-        ...inOrder,
-        ...(types === null ? {} : { filter: { aggregateTypes: types } }),
-        signal,
-      }),
+    isCausal,
+    ...(order === 'cluster' ? { order } : {}),
+    events: isCausal && order === undefined ? readToClosedEnd : options => subscribe(options, after),
     remarks: () => [],
   }
 }

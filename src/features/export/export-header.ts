@@ -19,8 +19,10 @@ export interface ExportHeader {
   readonly types: readonly string[] | null
   /** True if events were upcast to the versions and names that were current at the time of the export. */
   readonly upcast?: boolean
-  /** Set if events are in the global order, and not only ordered within each partition. */
+  /** Set if events are in the global order. */
   readonly order?: 'cluster'
+  /** True if causes precede their effects. An import keeps the order of such a file, and sorts any other by time. */
+  readonly causal?: boolean
   /** An ISO 8601 timestamp. */
   readonly startedAt: string
 }
@@ -42,6 +44,7 @@ export function parseHeader(fields: Fields): ExportHeader {
     ...(typeof fields['identity'] === 'string' ? { identity: fields['identity'] } : {}),
     ...(upcast === true ? { upcast } : {}),
     ...(order === 'cluster' ? { order } : {}),
+    ...(fields['causal'] === true ? { causal: true } : {}),
   } as ExportHeader
 }
 
@@ -57,6 +60,7 @@ export function differenceOf(found: ExportHeader, wanted: ExportHeader): string 
     return `its events are ${found.upcast === true ? 'upcast' : 'as they were stored'}`
   if (found.order !== wanted.order)
     return `its events are ${found.order === undefined ? 'not ' : ''}in global order`
+  if (found.causal === true && wanted.causal !== true) return 'its events are in causal order'
   const isSame = formatToken(parseToken(found.from)) === formatToken(parseToken(wanted.from))
   return isSame ? null : `it begins after ${shown(found.from)}, not ${shown(wanted.from)}`
 }

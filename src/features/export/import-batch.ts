@@ -34,11 +34,15 @@ export interface BatchResult {
   readonly conflicts: readonly Conflict[]
 }
 
-export type SendAppends = (appends: readonly GivenAppend[]) => Promise<readonly GivenAppendResult[]>
+/** `isOrdered` is set for the appends that can write. Readers must receive those in the order of the list. */
+export type SendAppends = (
+  appends: readonly GivenAppend[],
+  isOrdered?: boolean,
+) => Promise<readonly GivenAppendResult[]>
 
 export interface ImportWriter {
   /**
-   * Writes commands, which must be in file order. Throws what `send` throws, after which the same commands can be
+   * Writes commands, which readers will receive in this order. Throws what `send` throws, after which the same commands can be
    * written again.
    */
   write(commands: readonly ImportCommand[]): Promise<BatchResult>
@@ -74,6 +78,7 @@ export function createImportWriter(send: SendAppends): ImportWriter {
     await settle(
       groups.map(group => ({ group, count: group.commands.length })),
       counts,
+      new Map(commands.map((command, at) => [command, at])),
     )
     return { ...counts, conflicts: groups.flatMap(({ conflict }) => conflict ?? []) }
   }
@@ -97,6 +102,7 @@ export function createImportWriter(send: SendAppends): ImportWriter {
   async function settle(
     wanted: readonly { readonly group: Group; readonly count: number }[],
     counts: { appended: number; there: number },
+    order?: ReadonlyMap<ImportCommand, number>,
   ): Promise<void> {
     const sent = wanted.flatMap(({ group, count }) =>
       group.conflict === null
@@ -104,9 +110,13 @@ export function createImportWriter(send: SendAppends): ImportWriter {
         : [],
     )
     if (sent.length === 0) return
+    if (order !== undefined) sent.sort((a, b) => (order.get(a.command) ?? 0) - (order.get(b.command) ?? 0))
     // A failed call may have written some commands, so the cached sequences are dropped first.
     for (const { group } of sent) ends.delete(group.name)
-    const results = await send(sent.map(({ command }) => toAppend(command)))
+    const results = await send(
+      sent.map(({ command }) => toAppend(command)),
+      order !== undefined,
+    )
     for (const [index, { group, command }] of sent.entries()) {
       if (group.conflict !== null) continue
       const result = results[index]

@@ -137,6 +137,7 @@ const headerOf = (source: EventSource, { format, from, types }: ExportOptions): 
   types: types === null ? null : [...new Set(types)].sort(),
   ...(source.upcast === true ? { upcast: true } : {}),
   ...(source.order === undefined ? {} : { order: source.order }),
+  ...(source.isCausal === true ? { causal: true } : {}),
   startedAt: new Date().toISOString(),
 })
 

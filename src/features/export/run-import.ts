@@ -1,8 +1,11 @@
 // Imports the events of an export into a store. Each command is written exactly once, however often the import is
 // repeated.
+
+import { inList } from '../../api/append-list.ts'
 import type { GivenAppend, GivenAppendResult, NodeApi } from '../../api/node-api.ts'
 import { withSuggestion } from '../../api/suggest.ts'
 import { aggregateName } from '../../core/aggregate-name.ts'
+import { invariant } from '../../core/assert.ts'
 import { GlynError, isGlynError } from '../../core/errors.ts'
 import type { EventEnvelope } from '../../core/event.ts'
 import { formatToken } from '../../core/token.ts'
@@ -10,7 +13,9 @@ import { systemClock } from '../../platform/system-clock.ts'
 import { retrying } from '../../time/waiting.ts'
 import type { ExportHeader } from './export-header.ts'
 import { type ExportPart, readExport } from './export-reader.ts'
+import type { ExportProgress } from './export-writer.ts'
 import { type Conflict, createImportWriter, type ImportCommand } from './import-batch.ts'
+import { sortByTime } from './sort-by-time.ts'
 
 const retryPolicy = {
   clock: systemClock,
@@ -19,7 +24,7 @@ const retryPolicy = {
   /** This is longer than an election. */
   attemptMsMax: 15_000,
 }
-/** Blocks are batched up to this many events or bytes, so that one round trip serves many partitions. */
+/** Commands are batched up to this many events or bytes, so that one round trip serves many partitions. */
 const appendEvents = 2000
 const appendBytes = 4 * 1024 * 1024
 /** The maximum number of conflicts that an error lists. */
@@ -60,74 +65,72 @@ export async function runImport(
   target: ImportTarget,
   options: ImportOptions,
 ): Promise<ImportSummary> {
-  const counts = { appended: 0, there: 0 }
-  const writer = createImportWriter(appends => appendRetrying(target, appends, options))
-  let batch: ImportCommand[] = []
-  let batchEvents = 0
-  let batchBytes = 0
-  let readBytes = 0
-
-  async function flush(): Promise<void> {
-    options.signal.throwIfAborted()
-    const { appended, there, conflicts } = await writer.write(batch).catch(error => {
-      throw withLine(error, name, batch)
-    })
-    batch = []
-    batchEvents = 0
-    batchBytes = 0
-    counts.appended += appended
-    counts.there += there
-    const [conflict, ...others] = conflicts
-    if (conflict !== undefined) throw conflictError(name, [conflict, ...others])
-  }
-
-  const contents = await readContents(source, name, async part => {
-    let line = part.firstLine
-    for (const events of part.commands) {
-      checkConsecutive(events, `${name}, line ${line}`)
-      batch.push({ events, line })
-      line += events.length
-      batchEvents += events.length
+  const file = await openExport(source, name)
+  const isCausal = file.header.causal === true
+  let total = { events: 0, bytes: 0 }
+  async function* read(): AsyncGenerator<ImportCommand> {
+    for await (const block of file.blocks) {
+      options.signal.throwIfAborted()
+      let line = block.firstLine
+      for (const events of block.commands) {
+        checkConsecutive(events, `${name}, line ${line}`)
+        yield { events, line }
+        line += events.length
+      }
+      total = block.progress
+      if (isCausal) options.onProgress?.(total)
     }
-    batchBytes += part.progress.bytes - readBytes
-    readBytes = part.progress.bytes
-    if (batchEvents >= appendEvents || batchBytes >= appendBytes) await flush()
-    options.onProgress?.(part.progress)
+  }
+  const commands = isCausal ? read() : sortByTime(read(), ({ position }) => position.partition)
+  const counts = await writeAll(commands, name, target, options, events => {
+    // A file that is sorted first has been read in full, so only the writes show progress.
+    if (!isCausal) options.onProgress?.({ events, bytes: (total.bytes * events) / total.events })
   })
-  // The final flush happens here, because the end line may directly follow a checkpoint and close no block.
-  if (batch.length > 0) await flush()
-  return { ...contents, ...counts }
+  return { ...file.contents(), ...counts }
 }
 
 /**
- * Writes commands from a source other than an export, each exactly once however often the call is repeated. Throws
- * SEQUENCE_CONFLICT as {@link runImport} does. Rethrows errors of `commands`, and keeps the batches that were already
- * written.
+ * Writes commands from a source other than an export in the order of their times, each exactly once however often the
+ * call is repeated. Throws SEQUENCE_CONFLICT as {@link runImport} does. Rethrows errors of `commands` before any write.
  */
-export async function importCommands(
+export const importCommands: typeof writeAll = (commands, ...rest) =>
+  writeAll(
+    sortByTime(commands, ({ aggregate }) => aggregateName(aggregate)),
+    ...rest,
+  )
+
+async function writeAll(
   commands: AsyncIterable<ImportCommand>,
   name: string,
   target: ImportTarget,
   options: ImportOptions,
+  onWritten?: (events: number) => void,
 ): Promise<Pick<ImportSummary, 'events' | 'appended' | 'there'>> {
   const counts = { events: 0, appended: 0, there: 0 }
-  const writer = createImportWriter(appends => appendRetrying(target, appends, options))
+  const writer = createImportWriter((appends, isOrdered) =>
+    appendRetrying(target, appends, { ...options, isOrdered }),
+  )
   let batch: ImportCommand[] = []
+  let size = { events: 0, bytes: 0 }
   const flush = async (): Promise<void> => {
     options.signal.throwIfAborted()
     const { appended, there, conflicts } = await writer.write(batch).catch(error => {
       throw withLine(error, name, batch)
     })
     batch = []
+    size = { events: 0, bytes: 0 }
     counts.appended += appended
     counts.there += there
+    onWritten?.(counts.events)
     const [conflict, ...others] = conflicts
     if (conflict !== undefined) throw conflictError(name, [conflict, ...others])
   }
   for await (const command of commands) {
     batch.push(command)
     counts.events += command.events.length
-    if (batch.length >= appendEvents) await flush()
+    size.events += command.events.length
+    for (const { data, metadata } of command.events) size.bytes += JSON.stringify([data, metadata]).length
+    if (size.events >= appendEvents || size.bytes >= appendBytes) await flush()
   }
   if (batch.length > 0) await flush()
   return counts
@@ -141,40 +144,50 @@ export async function checkExport(
     readonly onEvent?: (event: EventEnvelope) => void
   },
 ): Promise<ExportContents> {
-  return await readContents(source, name, async ({ progress, commands }) => {
+  const file = await openExport(source, name)
+  for await (const { progress, commands } of file.blocks) {
     for (const event of commands.flat()) options.onEvent?.(event)
     options.signal.throwIfAborted()
     options.onProgress?.(progress)
-  })
+  }
+  return file.contents()
 }
 
-async function readContents(
-  source: AsyncIterable<Uint8Array | string>,
-  name: string,
-  onBlock: (part: Extract<ExportPart, { type: 'block' }>) => Promise<void>,
-): Promise<ExportContents> {
-  let header: ExportHeader | undefined
-  for await (const part of readExport(source, name)) {
-    if (part.type === 'header') header = part.header
-    else if (part.type === 'block') await onBlock(part)
-    else if (header !== undefined) {
-      const { events, commands, content, positions } = part.progress
-      return { header, events, commands, hash: content.text(), token: formatToken(positions) }
+/** Reads the header. `contents` may be called once all blocks are read. */
+async function openExport(source: AsyncIterable<Uint8Array | string>, name: string) {
+  const parts = readExport(source, name)
+  const { value: first } = await parts.next()
+  invariant(first?.type === 'header', 'an export begins with its header')
+  const { header } = first
+  let end: Readonly<ExportProgress> | undefined
+  async function* blocks(): AsyncGenerator<Extract<ExportPart, { type: 'block' }>> {
+    for await (const part of parts) {
+      if (part.type === 'block') yield part
+      else if (part.type === 'end') end = part.progress
     }
   }
-  throw new GlynError('FILE_DAMAGED', `${name}: its end is missing`)
+  function contents(): ExportContents {
+    invariant(end !== undefined, 'the export was read to its end')
+    const { events, commands, content, positions } = end
+    return { header, events, commands, hash: content.text(), token: formatToken(positions) }
+  }
+  return { header, blocks: blocks(), contents }
 }
 
 /** Retries transient failures. Commands that were already written are reported as duplicates. */
 const appendRetrying = (
   target: ImportTarget,
   appends: readonly GivenAppend[],
-  options: ImportOptions,
+  { isOrdered, ...options }: ImportOptions & { readonly isOrdered: boolean | undefined },
 ): Promise<readonly GivenAppendResult[]> =>
-  retrying(({ timeoutMs }) => target.append(appends, { timeoutMs, signal: options.signal }), {
-    ...retryPolicy,
-    ...options,
-  })
+  retrying(
+    ({ timeoutMs }) =>
+      target.append(appends, { timeoutMs, signal: options.signal, ...(isOrdered && { [inList]: {} }) }),
+    {
+      ...retryPolicy,
+      ...options,
+    },
+  )
 
 /** Rejects a command whose events `upcast` has split or dropped, because their sequences are not consecutive. */
 function checkConsecutive(events: readonly EventEnvelope[], where: string): void {

@@ -4,15 +4,13 @@ import { checkAppend } from '../../api/check-append.ts'
 import { GlynError, hasCode } from '../../core/errors.ts'
 import { clusterDefaults } from '../../core/limits.ts'
 import { partitionOf } from '../../core/partition-of.ts'
-import { isSystemType } from '../../core/system-types.ts'
-import { parseToken } from '../../core/token.ts'
 import { provenLocationOf, storeFromText } from '../../platform/store-from-text.ts'
 import { toExactEnvelope } from '../../store/event-envelope.ts'
+import type { MergeRange } from '../../store/partition-merge.ts'
 import type { SharedStore, StoreBinding } from '../../store/shared-store.ts'
 import type { EventSource } from './event-source.ts'
+import { mergedRows } from './merged-rows.ts'
 import type { ImportTarget } from './run-import.ts'
-
-const pageEvents = 1000
 
 export interface BoundSharedStore {
   readonly store: SharedStore
@@ -74,21 +72,14 @@ export async function sharedSource({ store, binding, location }: BoundSharedStor
     scope: binding.scope,
     partitions: binding.partitions,
     heads,
-    async *events({ from, types, signal }) {
-      const after = parseToken(from)
-      const filter = types === null ? undefined : { aggregateTypes: types }
-      for (const [partition, head] of [...heads].sort(([one], [other]) => one - other)) {
-        for (let afterIndex = after.get(partition) ?? 0; afterIndex < head; ) {
-          if (signal.aborted) return
-          const rows = await store.readLog(partition, { afterIndex, limit: pageEvents, filter })
-          for (const row of rows) {
-            if (row.index > head) break
-            if (isSystemType(row.aggregateType)) continue
-            if (types === null || types.includes(row.aggregateType)) yield toExactEnvelope(row)
-          }
-          afterIndex = rows.at(-1)?.index ?? head
-        }
+    isCausal: true,
+    async *events(options) {
+      const filter = options.types === null ? undefined : { aggregateTypes: options.types }
+      const read = async ({ partition, afterIndex, throughIndex }: MergeRange, limit: number) => {
+        const events = await store.readLog(partition, { afterIndex, limit, filter })
+        return { events, throughIndex: events.at(-1)?.index ?? throughIndex }
       }
+      for await (const row of mergedRows({ heads, read }, options)) yield toExactEnvelope(row)
     },
     remarks: () => [],
   }

@@ -4,21 +4,19 @@ import { join } from 'node:path'
 import { foldController } from '../../cluster/fold-controller.ts'
 import { readClusterSettings } from '../../cluster/node-settings.ts'
 import { GlynError, hasCode } from '../../core/errors.ts'
-import type { EventEnvelope } from '../../core/event.ts'
 import { identifyHistory } from '../../core/history-identity.ts'
 import { controllerPartition } from '../../core/partition-of.ts'
 import { type StoredEvent, toStoredEvents } from '../../core/record.ts'
 import { replicaId } from '../../core/replica-id.ts'
-import { isSystemType } from '../../core/system-types.ts'
-import { parseToken } from '../../core/token.ts'
 import { peerIdSetting } from '../../platform/data-directory.ts'
 import { refuseHalfRestored } from '../../platform/restoring.ts'
 import { emptyConfiguration } from '../../raft/configuration.ts'
-import type { Entry } from '../../raft/entry.ts'
 import { droppedPartitionsIn } from '../../replication/dropped-logs.ts'
 import { openRow } from '../../store/event-cipher.ts'
 import { toExactEnvelope } from '../../store/event-envelope.ts'
+import type { EventPage } from '../../store/event-page.ts'
 import { hashEntry } from '../../store/hash-entry.ts'
+import type { MergeRange } from '../../store/partition-merge.ts'
 import { decodeRecord } from '../../store/record-codec.ts'
 import { hasKeyFiles } from '../../store/sqlite/key-files.ts'
 import { openStoppedStore, type StoppedStore } from '../../store/sqlite/open-stopped-store.ts'
@@ -26,6 +24,7 @@ import { openSqliteKeyReader, type SqliteKeyReader } from '../../store/sqlite/sq
 import type { RecoveredPartition } from '../../store/store.ts'
 import { hashAt } from '../../store/verify-log.ts'
 import type { EventSource } from './event-source.ts'
+import { mergedRows } from './merged-rows.ts'
 
 /** The number of bytes of entries that are read at a time. Larger pages outlive garbage collections, and nearly double the peak memory. */
 const pageBytes = 32 * 1024
@@ -65,22 +64,18 @@ export function openStoppedSource(directory: string): EventSource & { close(): v
     )
     const controllerIndex = replicas.get(controllerPartition)?.lastIndex ?? 0
     const controller = foldController(store.log(controllerPartition), controllerIndex).state
+    const heads = new Map(partitions.map(partition => [partition, ends.get(partition) ?? 0]))
     return {
       history: settings.clusterId,
       identity: identifyHistory(controller.settings ?? settings),
       cluster: settings.clusterId,
       scope: settings.scope,
       partitions: settings.partitions,
-      heads: new Map(partitions.map(partition => [partition, ends.get(partition) ?? 0])),
-      async *events({ from, types, signal }) {
-        const after = parseToken(from)
-        for (const partition of partitions) {
-          const range = { after: after.get(partition) ?? 0, through: ends.get(partition) ?? 0 }
-          for (const event of eventsOf({ store, open }, partition, range)) {
-            if (signal.aborted) return
-            if (types === null || types.includes(event.aggregate.type)) yield event
-          }
-        }
+      heads,
+      isCausal: true,
+      async *events(options) {
+        const rows = mergedRows({ heads, read: range => readVerified(store, range) }, options)
+        for await (const row of rows) yield toExactEnvelope(open(row))
       },
       remarks: () =>
         uncertain.length === 0
@@ -117,41 +112,25 @@ function openerOf(keys: SqliteKeyReader | undefined): (row: StoredEvent) => Stor
   }
 }
 
-/**
- * Yields the events of application aggregates and verifies the hash chain. The hash of the entry before the range is
- * trusted.
- */
-function* eventsOf(
-  { store, open }: { readonly store: StoppedStore; readonly open: (row: StoredEvent) => StoredEvent },
-  partition: number,
-  range: { readonly after: number; readonly through: number },
-): Generator<EventEnvelope> {
+/** Reads a page and verifies its hash chain. The hash of the entry before the range is trusted. */
+function readVerified(store: StoppedStore, { partition, afterIndex, throughIndex }: MergeRange): EventPage {
   const log = store.log(partition)
-  let previous = hashAt(log, range.after)
-  for (let next = range.after + 1; next <= range.through; ) {
-    const page = log.entries(next, range.through, pageBytes)
-    if (page.length === 0) throw corrupt(next, 'it is missing')
-    for (const entry of page) {
-      if (previous === undefined) throw corrupt(next - 1, 'it is missing')
-      if (entry.index !== next || !isSame(hashEntry(previous, entry), entry.hash))
-        throw corrupt(next, 'its content, or the entry before it, does not match its hash')
-      previous = entry.hash
-      next += 1
-      yield* rowsIn(partition, entry).map(row => toExactEnvelope(open(row)))
-    }
-  }
+  const entries = log.entries(afterIndex + 1, throughIndex, pageBytes)
+  if (entries.length === 0) throw corrupt(afterIndex + 1, 'it is missing')
+  const events = entries.flatMap((entry, at) => {
+    const index = afterIndex + 1 + at
+    const previous = entries[at - 1]?.hash ?? hashAt(log, afterIndex)
+    if (previous === undefined) throw corrupt(afterIndex, 'it is missing')
+    if (entry.index !== index || !isSame(hashEntry(previous, entry), entry.hash))
+      throw corrupt(index, 'its content, or the entry before it, does not match its hash')
+    return entry.kind === 'command' ? toStoredEvents(decodeRecord(entry.payload), { partition, index }) : []
+  })
+  return { events, throughIndex: afterIndex + entries.length }
 
   function corrupt(index: number, why: string): GlynError {
     const text = `store ${store.location}: partition ${partition}, index ${index}: ${why}. Export from another node`
     return new GlynError('STORE_CORRUPT', text, { details: { partition, index } })
   }
-}
-
-function rowsIn(partition: number, { kind, index, payload }: Entry): readonly StoredEvent[] {
-  if (kind !== 'command') return []
-  const record = decodeRecord(payload)
-  if (isSystemType(record.aggregate.type)) return []
-  return toStoredEvents(record, { partition, index })
 }
 
 const isSame = (a: Uint8Array, b: Uint8Array): boolean => Buffer.compare(a, b) === 0

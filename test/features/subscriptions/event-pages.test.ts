@@ -79,6 +79,7 @@ t.test('a long history is read for as long as the call may take, also for an ear
       },
     },
     remote: {},
+    members: { method() {} },
     partitionOf: () => 1,
     clock: { ...realClock, now: () => now },
     counts: createCallCounts(),
