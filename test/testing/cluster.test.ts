@@ -110,10 +110,10 @@ t.test('real I/O takes no virtual time, and a handler can call the node', async 
     },
   })
   const stored: string[] = []
-  async function mirror(id: string): Promise<void> {
+  async function mirror(id: string, events): Promise<void> {
     const before = cluster.now().getTime()
     await readFile(import.meta.filename)
-    stored.push(`${id} took ${cluster.now().getTime() - before} ms`)
+    stored.push(...events.map(() => `${id} took ${cluster.now().getTime() - before} ms`))
   }
   const cluster: TestCluster<3> = await createTestCluster({
     nodes: 3,

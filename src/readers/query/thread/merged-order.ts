@@ -9,7 +9,7 @@ import { type MergedRun, type MergeRange, PartitionMerge } from '../../../store/
 import { type Batch, toBatch } from './batch.ts'
 import type { ReadModel } from './read-model.ts'
 import type { RunnerPartitions } from './runner-partitions.ts'
-import type { Range, RunnerReads } from './runner-reads.ts'
+import { type Range, type RunnerReads, unreadable } from './runner-reads.ts'
 
 /** With 1,000 partitions, each one's share is about one block. Larger pages only cost garbage collection. */
 const readAhead = { bytesMax: 32 * 1024 * 1024, pageEventsMax: 500 }
@@ -151,7 +151,7 @@ export class MergedOrder {
         if (outcome === undefined || 'page' in outcome) return outcome?.page
         // Progress in the partition would cancel its retry, so only a failure at the checkpoint is reported.
         if (range.afterIndex === (model.positions.get(partition) ?? 0)) {
-          onUnreadable(partition, outcome.error)
+          onUnreadable(partition, unreadable(partition, outcome.error))
           if (this.#leftOut.has(partition)) return undefined
           this.#awaited.add(partition)
         }

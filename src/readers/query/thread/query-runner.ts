@@ -2,7 +2,6 @@
 // a worker thread and on the main thread.
 
 import type { Cancel } from '../../../core/clock.ts'
-import { messageOf } from '../../../core/errors.ts'
 import { withDiagnosis } from '../../../machine/diagnose-file.ts'
 import { type ErrorText, toErrorText } from '../../../plugin/error-text.ts'
 import type { KeptCode } from '../../../plugin/resolve-hook.ts'
@@ -19,7 +18,7 @@ import { RoutedPages } from './routed-pages.ts'
 import { type AskMessage, createRunnerAsks, type RunnerAsks } from './runner-asks.ts'
 import { createRunnerModel, type RunnerModel } from './runner-model.ts'
 import { createRunnerPartitions, type RunnerPartitions } from './runner-partitions.ts'
-import { createRunnerReads, type RunnerReads } from './runner-reads.ts'
+import { createRunnerReads, type RunnerReads, unreadable } from './runner-reads.ts'
 import { RunnerWrites, type Work } from './runner-writes.ts'
 import { ScrubSchedule } from './scrub/scrub-schedule.ts'
 
@@ -349,10 +348,9 @@ export class QueryRunner {
     return true
   }
 
-  #failToRead(partition: number, cause: unknown): void {
+  #failToRead(partition: number, error: unknown): void {
     // Progress that is reported later would cancel the retry.
     this.#build.commit()
-    const error = new Error(`cannot read partition ${partition}: ${messageOf(cause)}`, { cause })
     this.#writes.fail(partition, { by: 'source', error })
   }
 
@@ -383,7 +381,7 @@ export class QueryRunner {
         last: model.lastEntryOf(partition),
       })
     } catch (cause) {
-      this.#failToRead(partition, cause)
+      this.#failToRead(partition, unreadable(partition, cause))
       return
     }
     while (this.#slices.size > 0) await Promise.all(this.#slices)

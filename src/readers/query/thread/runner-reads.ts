@@ -1,7 +1,7 @@
 // Reads batches for a runner: from the routed events if they continue at its checkpoint, otherwise directly from the log
 // file if possible, and otherwise through the host.
 
-import { hasCode } from '../../../core/errors.ts'
+import { hasCode, messageOf } from '../../../core/errors.ts'
 import { type EventFilter, type RenamedTypes, toStoredFilter } from '../../../core/event-filter.ts'
 import { withFault } from '../../../core/faults.ts'
 import { HistoryOffloaded } from '../../../core/history-offloaded.ts'
@@ -60,6 +60,9 @@ const askedEventsMax = 500
 
 /** The maximum number of entries that one filtered read scans. */
 const filteredEntriesMax = 100_000
+
+export const unreadable = (partition: number, cause: unknown): Error =>
+  new Error(`cannot read partition ${partition}: ${messageOf(cause)}`, { cause })
 
 export function createRunnerReads(init: {
   post(message: FromRunner): void
