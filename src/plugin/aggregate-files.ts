@@ -1,8 +1,9 @@
 // The aggregate files as a node has loaded them. Code that loads later compares them with the disk, because a deployment may
 // have replaced them since.
-import { readFileSync, realpathSync } from 'node:fs'
+import { readFileSync } from 'node:fs'
 import { isShortage } from '../machine/machine-faults.ts'
 import { type CodePart, hashBytes } from './plugin-parts.ts'
+import { realCodePath } from './resolve-links.ts'
 
 export type AggregateFile = {
   /** The absolute path in the config directory. */
@@ -25,7 +26,7 @@ export const mentionsUpcast = (files: readonly string[]): boolean =>
   files.some(file => /\bupcast\b/.test(ifReadable(() => readFileSync(file, 'utf8')) ?? ''))
 
 /** Returns the path itself if the file is gone. */
-export const realPathOf = (file: string): string => ifReadable(() => realpathSync(file)) ?? file
+export const realPathOf = (file: string): string => ifReadable(() => realCodePath(file)) ?? file
 
 /** A file that is missing or unreadable is an expected state while a release is being copied. */
 function ifReadable<Result>(read: () => Result): Result | null {

@@ -3,10 +3,17 @@
 import { realpathSync } from 'node:fs'
 import type { ResolveFnOutput } from 'node:module'
 import { fileURLToPath, pathToFileURL } from 'node:url'
+import { mountedPath } from '../machine/volume-versions.ts'
 
 const preservesLinks = /--preserve-symlinks(?!-)/.test(`${process.execArgv} ${process.env['NODE_OPTIONS']}`)
 /** Until then, the cache cannot be wrong. Afterwards it can, even for a path that no longer has a link. */
 let hasSeenLink = false
+
+/**
+ * Returns the real path by which a file of code is known. The links within a ConfigMap do not count, so that `../` reaches the
+ * folder beside the mount, and the path outlasts an update. Throws if the file cannot be reached.
+ */
+export const realCodePath = (file: string): string => mountedPath(realpathSync(file))
 
 /** Resolves an import with `resolve`, and corrects the result if it is not the file that the path leads to now. */
 export function resolveLinksAfresh(
@@ -16,7 +23,11 @@ export function resolveLinksAfresh(
 ): ResolveFnOutput {
   const isPath = /^(file:|\.{0,2}\/).*\.(ts|m?js|json)([?#]|$)/.test(specifier)
   const url = isPath && !preservesLinks ? realUrlOf(new URL(specifier, parent)) : null
-  if (url === null || !hasSeenLink) return resolve()
+  if (url === null || !hasSeenLink) {
+    const resolved = resolve()
+    if (!/^file:.*\/\.\./.test(resolved.url)) return resolved
+    return { ...resolved, url: mountedUrl(fileURLToPath(resolved.url), new URL(resolved.url)) }
+  }
   try {
     return { ...resolve(), url }
   } catch {
@@ -31,8 +42,11 @@ function realUrlOf(url: URL): string | null {
     const path = fileURLToPath(url)
     const realPath = realpathSync(path)
     hasSeenLink ||= realPath !== path
-    return `${pathToFileURL(realPath).href}${url.search}${url.hash}`
+    return mountedUrl(realPath, url)
   } catch {
     return null
   }
 }
+
+const mountedUrl = (realPath: string, { search, hash }: URL): string =>
+  `${pathToFileURL(mountedPath(realPath)).href}${search}${hash}`

@@ -3,6 +3,7 @@
 import { readFile, realpath } from 'node:fs/promises'
 import { createRequire } from 'node:module'
 import { dirname, isAbsolute, resolve } from 'node:path'
+import { mountedPath } from '../machine/volume-versions.ts'
 import { hashOfUnreadable } from './plugin-files.ts'
 import { hashBytes } from './plugin-parts.ts'
 
@@ -55,7 +56,7 @@ const specifiers = /\b(?:from|import|require)[\s(]*['"]([^'"\n]+)['"]/g
 
 async function readModule(path: string): Promise<Module> {
   try {
-    const realPath = await realpath(path)
+    const realPath = mountedPath(await realpath(path))
     const bytes = await readFile(realPath)
     const code = withoutComments(bytes.toString()).replaceAll(typeImports, '')
     const imports = [...code.matchAll(specifiers)]
@@ -73,7 +74,7 @@ async function readModule(path: string): Promise<Module> {
 export function findByName(specifier: string, importer: string): readonly string[] {
   if (/^glyn-node(\/|$)/.test(specifier)) return []
   try {
-    return [createRequire(importer).resolve(specifier)].filter(isAbsolute)
+    return [createRequire(importer).resolve(specifier)].filter(isAbsolute).map(mountedPath)
   } catch {
     // The text may be no import at all. If it is one, the loader reports it.
     return []

@@ -1,6 +1,6 @@
 // Remembers which code may share a thread and which may not, in `threads.json` in the data directory. The file is only a cache:
 // without it, all code is new and has another trial.
-import { existsSync, readFileSync, realpathSync, renameSync, writeFileSync } from 'node:fs'
+import { existsSync, readFileSync, renameSync, writeFileSync } from 'node:fs'
 import { basename, dirname, join, relative, resolve } from 'node:path'
 import type { Cancel } from '../../core/clock.ts'
 import { messageOf } from '../../core/errors.ts'
@@ -8,6 +8,7 @@ import type { Log } from '../../core/log.ts'
 import type { Timers } from '../../time/waiting.ts'
 import { hashBytes } from '../plugin-parts.ts'
 import type { KeptCode } from '../resolve-hook.ts'
+import { realCodePath } from '../resolve-links.ts'
 import type { ThreadCode } from '../start-thread.ts'
 
 /** A first deployment produces many verdicts in a row. */
@@ -100,7 +101,7 @@ function isSameCode(files: Entry['files'], { plugin, kept = null }: JudgedCode):
     return expected.every(([path, hash]) => actual[path] === hash)
   }
   try {
-    const folder = dirname(realpathSync(plugin.file))
+    const folder = dirname(realCodePath(plugin.file))
     return expected.every(([path, hash]) => hashBytes(readFileSync(resolve(folder, path))) === hash)
   } catch {
     // A file is missing or unreadable, which the thread reports when it loads the code.
