@@ -78,3 +78,28 @@ t.test('beside a running node, which may have other flags, a refusal is a warnin
   const files = { folder: join(t.testdir(), 'missing'), privatePaths: {} }
   t.match(await checkWeb({ web: { files } }, true), [{ state: 'warning' }])
 })
+
+t.test('joined values that contradict each other get a warning', async t => {
+  const cache = (value: string) => `Cache-Control: ${value}`
+  const [deny, allow] = ['X-Frame-Options: DENY', 'X-Frame-Options: SAMEORIGIN']
+  for (const [lines, path] of [
+    [['/*.js', cache('max-age=60'), '/settings.js', cache('max-age=0')], '/settings.js'],
+    [['/assets/*', cache('immutable'), '/*.html', cache('no-cache')], '/assets/*.html'],
+    [['/*', cache('private'), '/*', cache('Public')], '/*'],
+    [['/:language/embed', allow, '/en/*', deny], '/en/embed'],
+    [['/*', cache('public'), '/a', cache('max-age=60')]],
+    [['/*', deny, '/a', '! X-Frame-Options', allow]],
+    [['/*', deny, '/a', deny]],
+    [['/*.js', deny, '/*.css', allow]],
+    [['/', deny, '/index.html', allow]],
+    [['/*', 'X-Robots-Tag: noindex', '/a', 'X-Robots-Tag: nofollow']],
+  ])
+    await t.test(lines.join(' '), async t => {
+      const folder = t.testdir({ config: {}, dist: { ...page, _headers: lines.join('\n') } })
+      const warning = { state: 'warning', text: `_headers:4 contradicts line 2: ${path} gets both` }
+      t.match(await doctor(folder, '--web-static', 'dist'), {
+        code: 0,
+        checks: [path ? warning : { state: 'ok' }],
+      })
+    })
+})

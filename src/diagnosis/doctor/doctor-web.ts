@@ -1,9 +1,11 @@
 // Checks the static folder and the certificate of the public listener, with the code that `start` uses.
 import { X509Certificate } from 'node:crypto'
+import { join } from 'node:path'
 import { hasCode } from '../../core/errors.ts'
 import { readTlsFiles, renewDays, type TlsFiles } from '../../server/tls-files.ts'
 import { readHeaderRules } from '../../server/web/header-rules.ts'
 import { checkFolder, findFile, type StaticFolder } from '../../server/web/static-folder.ts'
+import { findContradictions } from './contradicting-headers.ts'
 import { type DoctorCheck, type DoctorOptions, notOk, ok, skipped } from './doctor-check.ts'
 
 const dayMs = 86_400_000
@@ -43,6 +45,13 @@ async function checkFiles(files: StaticFolder): Promise<DoctorCheck[]> {
   const warnings = mistakes.map(text =>
     notOk(name, text, { state: 'warning', remedy: 'fix the file; a running node reloads it' }),
   )
+  for (const text of findContradictions(rules))
+    warnings.push(
+      notOk(name, `${join(folder, '_headers')}:${text}`, {
+        state: 'warning',
+        remedy: 'to replace the earlier value, put "! <name of the header>" on a line before the later one',
+      }),
+    )
   const page = await findFile(folder, 'index.html').catch(error => {
     if ((error as NodeJS.ErrnoException).code !== 'EACCES') throw error
   })

@@ -5,12 +5,21 @@ import { unescape as unescapePath } from 'node:querystring'
 import { decodeFile } from '../../api/decode-text.ts'
 import { messageOf } from '../../core/errors.ts'
 import type { Log } from '../../core/log.ts'
-import { isMissing, versionOf } from './static-folder.ts'
+import { isMissing, type PublicFile, versionOf } from './static-folder.ts'
+
+export interface HeaderLine {
+  readonly number: number
+  /** In lower case. */
+  readonly name: string
+  /** Null removes the node's default, and the values of earlier lines. */
+  readonly value: string | null
+}
 
 export interface HeaderRule {
+  /** Decoded, with its wildcards. */
+  readonly path: string
   readonly pattern: RegExp
-  /** Names are in lower case. Null removes the values of earlier lines. */
-  readonly headers: (readonly [name: string, value: string | null])[]
+  readonly headers: HeaderLine[]
 }
 
 export interface HeaderRules {
@@ -19,6 +28,16 @@ export interface HeaderRules {
   readonly mistakes: readonly string[]
 }
 
+export interface Answer {
+  readonly file: PublicFile
+  /** The requested path, decoded. */
+  readonly path: string
+  /** The file is the page, and is sent because the path has no file. */
+  readonly isFallback: boolean
+}
+
+/** A rule for a missing file says nothing about the type or lifetime of the page that is sent in its place. */
+const ofFileOnly = /cache-control$|^(expires|content-(type|encoding|disposition))$/
 /** Every request for a file is matched against all rules. */
 const bytesMax = 256 * 1024
 /** These describe the connection or the bytes of one response. */
@@ -66,7 +85,7 @@ function parseRules(text: string, file: string): HeaderRules {
   /** Null after a wrong path, whose headers must not join the previous rule. */
   let rule: HeaderRule | null | undefined
   for (const [index, line] of text
-    .split('\n')
+    .split(/\r\n?|\n/)
     .map(each => each.trim())
     .entries()) {
     if (line === '' || line.startsWith('#')) continue
@@ -76,7 +95,7 @@ function parseRules(text: string, file: string): HeaderRules {
     const name = given?.toLowerCase()
     if (name === undefined) {
       const pattern = patternOf(line)
-      rule = pattern && { pattern, headers: [] }
+      rule = pattern && { path: unescapePath(line), pattern, headers: [] }
       if (rule !== null) rules.push(rule)
       else
         ignore(
@@ -86,7 +105,7 @@ function parseRules(text: string, file: string): HeaderRules {
     else if (ownHeaders.test(name)) ignore(`the node sets ${name} itself. Remove the line`)
     else if (name === 'basic-auth') ignore('the node asks for no password, so these files are public')
     else if (/[^\t -~]/.test(value ?? '')) ignore('a value may contain only printable ASCII characters')
-    else rule?.headers.push([name, value])
+    else rule?.headers.push({ number: index + 1, name, value })
   }
   return { rules, mistakes }
 }
@@ -102,24 +121,36 @@ function patternOf(line: string): RegExp | null {
   return new RegExp(`^${source}$`, 's')
 }
 
+/** Returns the lines of the rules that match a path, by header. */
+export const linesFor = (rules: readonly HeaderRule[], path: string): Map<string, HeaderLine[]> =>
+  Map.groupBy(
+    rules.flatMap(({ pattern, headers }) => (pattern.test(path) ? headers : [])),
+    ({ name }) => name,
+  )
+
+/** Returns those lines of one header whose values are sent. A repeated value counts once. */
+export function valuesOf(lines: readonly HeaderLine[]): HeaderLine[] {
+  const kept = lines.slice(lines.findLastIndex(({ value }) => value === null) + 1)
+  if (kept[0]?.name === 'content-type') return kept.slice(-1)
+  // The last one stays, because it wins in headers such as Referrer-Policy.
+  return kept.filter((line, index) => kept.findLastIndex(({ value }) => value === line.value) === index)
+}
+
 /**
- * Returns the headers of the rules that match a path of the file, or `pagePath`, which is the requested path if
- * the file is sent in place of a missing one. A rule for a missing file says nothing about the page's type or lifetime.
+ * Returns the values of each header, and none for a header that is removed. Each header comes from the rules of one path:
+ * the requested one, or else the file's, or else that of the folder whose index the file is.
  */
 export function headersFor(
   { rules }: HeaderRules,
-  filePaths: readonly string[],
-  pagePath?: string,
+  { file, path, isFallback }: Answer,
 ): Map<string, string[]> {
-  const found = new Map<string, string[]>()
-  for (const { pattern, headers } of rules) {
-    const isOfFile = filePaths.some(path => pattern.test(path))
-    if (!isOfFile && (pagePath === undefined || !pattern.test(pagePath))) continue
-    for (const [name, value] of headers) {
-      if (!isOfFile && /cache-control$|^(expires|content-(type|encoding|disposition))$/.test(name)) continue
-      if (value === null) found.delete(name)
-      else found.set(name, name === 'content-type' ? [value] : [...(found.get(name) ?? []), value])
-    }
-  }
-  return found
+  const own = `/${file.name}`
+  const requested = [...linesFor(rules, path)].filter(([name]) => !(isFallback && ofFileOnly.test(name)))
+  const chosen = linesFor(rules, own.replace(/\/index\.html$/, '/'))
+  // A rule such as /* matches both paths, and must not undo what the file's other rules have made of it.
+  for (const [name, lines] of [...linesFor(rules, own), ...requested])
+    if (lines.some(line => !chosen.get(name)?.includes(line))) chosen.set(name, lines)
+  return new Map(
+    [...chosen].map(([name, lines]) => [name, valuesOf(lines).flatMap(({ value }) => value ?? [])]),
+  )
 }

@@ -2,7 +2,6 @@
 // so a copy counts as current only if it decompresses to the original.
 import { createHash } from 'node:crypto'
 import { createReadStream } from 'node:fs'
-import { join } from 'node:path'
 import { pipeline } from 'node:stream/promises'
 import { createBrotliDecompress, createGunzip } from 'node:zlib'
 import { LRUCache } from 'lru-cache'
@@ -78,7 +77,7 @@ async function compare(
   original: PublicFile,
   { decompress }: Encoding,
 ): Promise<string | null> {
-  const read = ({ root, name }: PublicFile) => createReadStream(join(root, name))
+  const read = ({ realPath }: PublicFile) => createReadStream(realPath)
   async function digestOf(chunks: AsyncIterable<Buffer>): Promise<string> {
     const hash = createHash('sha256')
     let left = original.stats.size

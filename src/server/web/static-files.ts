@@ -1,6 +1,5 @@
-// Serves the static folder: chooses the file for a request, and its headers. `@fastify/send` does ETags and ranges.
-import { once } from 'node:events'
-import type { IncomingHttpHeaders, OutgoingHttpHeaders } from 'node:http'
+// Serves the static folder: chooses the file for a request, and its headers.
+import type { OutgoingHttpHeaders } from 'node:http'
 import { extname, join } from 'node:path'
 import send from '@fastify/send'
 import type { FastifyReply, FastifyRequest } from 'fastify'
@@ -9,22 +8,18 @@ import { routesOf } from '../../api/routes-api.ts'
 import type { Log } from '../../core/log.ts'
 import { createCallSignal } from '../call-signal.ts'
 import { setLabel } from '../request-route.ts'
+import { createFileDates, evaluateConditions } from './file-conditions.ts'
 import { createFileTransfers } from './file-transfers.ts'
 import { hasHash } from './hashed-names.ts'
-import { followHeaderRules, headersFor } from './header-rules.ts'
+import { type Answer, followHeaderRules, headersFor } from './header-rules.ts'
+import { type ByteRange, createFileOpener, type OpenFile } from './open-file.ts'
 import { createPrecompressed } from './precompressed.ts'
 import { sendResponse } from './send-response.ts'
-import { checkFolder, findFile, isPublicName, type PublicFile, type StaticFolder } from './static-folder.ts'
-
-interface Answer {
-  readonly file: PublicFile
-  /** The requested path, decoded. */
-  readonly path: string
-  /** The file is the page, and is sent because the path has no file. */
-  readonly isFallback: boolean
-}
+import { checkFolder, findFile, isPublicName, type StaticFolder, unlessMissing } from './static-folder.ts'
 
 const index = 'index.html'
+/** A deployment may delete a file after it was found. The next attempt finds its successor. */
+const attemptsMax = 2
 
 /** The returned function resolves with false if it has nothing for the path. Throws INVALID_CONFIGURATION. */
 export async function createStaticFiles(options: StaticFolder & { readonly log: Log }) {
@@ -32,50 +27,56 @@ export async function createStaticFiles(options: StaticFolder & { readonly log: 
   await checkFolder(options)
   const transfers = createFileTransfers()
   const findCompressed = createPrecompressed(log)
+  const openFile = createFileOpener()
+  const dateOf = createFileDates()
   const rulesOf = followHeaderRules(log)
   // This reports the mistakes at the start.
   await rulesOf(folder)
 
-  async function sendFile(reply: FastifyReply, answer: Answer, node: NodeApi): Promise<void> {
+  async function* bodyOf(file: OpenFile, range: ByteRange): AsyncGenerator<Uint8Array> {
+    try {
+      yield* file.read(range)
+    } catch (err) {
+      log.warn({ err }, 'web: cannot read a file')
+      throw err
+    }
+  }
+
+  /** Resolves with false if the file is gone. */
+  async function sendFile(reply: FastifyReply, answer: Answer, node: NodeApi): Promise<boolean> {
     const { request } = reply
-    const { file, path, isFallback } = answer
-    // A page has the same headers under each of its paths.
-    const paths = [`/${file.name}`, `/${file.name}`.replace(/\/index\.html$/, '/')]
-    const rules = await rulesOf(file.root)
-    const custom = isFallback ? headersFor(rules, paths, path) : headersFor(rules, [...paths, path])
+    const custom = headersFor(await rulesOf(answer.file.root), answer)
     // A client that asks for a range counts the bytes of the original.
-    const isPlain = request.headers.range !== undefined || custom.has('content-encoding')
+    const isPlain = request.headers.range !== undefined || custom.get('content-encoding')?.[0] !== undefined
     const copy = isPlain
       ? undefined
-      : await findCompressed(file, String(request.headers['accept-encoding'] ?? ''))
-    const sent = await send(request.raw, encodeURIComponent((copy ?? file).name), {
-      root: file.root,
-      cacheControl: false,
-      contentType: false,
-      dotfiles: 'allow',
-      onFile(_path, stats) {
-        // Reproducible builds give all files one modification time, so a new page of the same size would keep its ETag.
-        Object.assign(stats, { mtime: stats.ctime })
-        expireLaterDates(request.raw.headers, stats.ctime)
-      },
-    })
-    if (sent.type === 'error' && sent.statusCode === 500) throw sent.metadata.error
-    const headers = reply.getHeaders() as OutgoingHttpHeaders
-    for (const [header, value] of Object.entries(sent.headers)) headers[header.toLowerCase()] = value
-    if (sent.type === 'file')
-      Object.assign(headers, headersOf(answer, custom), copy && { 'content-encoding': copy.encoding })
-    else headers['cache-control'] = 'no-store'
-    if (sent.statusCode === 304) for (const name of ['content-type', 'content-encoding']) delete headers[name]
-    const hasBody = request.method === 'GET' && sent.statusCode !== 304
-    // A file that cannot be opened gets an error status.
-    if (hasBody && sent.type === 'file') await once(sent.stream, 'open')
-    sent.stream.on('error', err => err.name === 'AbortError' || log.warn({ err }, 'web: cannot read a file'))
-    async function* chunks(): AsyncGenerator<Uint8Array> {
-      for await (const chunk of sent.stream) yield typeof chunk === 'string' ? Buffer.from(chunk) : chunk
+      : await findCompressed(answer.file, String(request.headers['accept-encoding'] ?? ''))
+    const file = await openFile((copy ?? answer.file).realPath).catch(unlessMissing)
+    if (file === undefined) return false
+    try {
+      const date = dateOf(`${answer.isFallback ? '/' : answer.path} ${copy?.encoding}`, file)
+      const { status, range } = evaluateConditions(request.headers, file, date)
+      const headers: OutgoingHttpHeaders =
+        status >= 400
+          ? { 'cache-control': 'no-store', 'content-length': 0 }
+          : { ...headersOf(answer, custom), etag: file.etag }
+      if (status === 304) for (const name of ['content-type', 'content-encoding']) delete headers[name]
+      if (status === 416) headers['content-range'] = `bytes */${file.stats.size}`
+      if (status === 206)
+        headers['content-range'] = `bytes ${range.start}-${range.end - 1}/${file.stats.size}`
+      if (range !== undefined) {
+        headers['content-length'] = range.end - range.start
+        // A copy has no date, because a client could use it to continue with the bytes of the original.
+        if (copy !== undefined) headers['content-encoding'] = copy.encoding
+        else Object.assign(headers, { 'accept-ranges': 'bytes', 'last-modified': date.text })
+      }
+      const body = range !== undefined && request.method === 'GET' ? bodyOf(file, range) : null
+      const response = { status, headers: mergeHeaders(reply, headers), body }
+      await sendResponse(reply, response, { node, signal: createCallSignal(reply) })
+      return true
+    } finally {
+      await file.close()
     }
-    const response = { status: sent.statusCode, headers, body: hasBody ? chunks() : null }
-    const signal = createCallSignal(reply)
-    await sendResponse(reply, response, { node, signal }).finally(() => sent.stream.destroy())
   }
 
   return async (reply: FastifyReply, path: string, node: NodeApi): Promise<boolean> => {
@@ -86,33 +87,34 @@ export async function createStaticFiles(options: StaticFolder & { readonly log: 
     await transfers.admit(reply)
     try {
       const isFolder = path.endsWith('/')
-      const own = await findFile(folder, isFolder ? name + index : name)
-      if (own === undefined && !isFolder && (await findFile(folder, join(name, index))) !== undefined) {
-        // Relative links need the slash.
-        await reply.redirect(`${path}/${request.url.slice(path.length)}`)
-        return true
+      for (let attempt = 0; attempt < attemptsMax; attempt += 1) {
+        const own = await findFile(folder, isFolder ? name + index : name)
+        if (own === undefined && !isFolder && (await findFile(folder, join(name, index))) !== undefined) {
+          // Relative links need the slash.
+          await reply.redirect(`${path}/${request.url.slice(path.length)}`)
+          return true
+        }
+        const file =
+          own ?? (asksForPage(request, { name, path }, node) ? await findFile(folder, index) : undefined)
+        if (file === undefined) break
+        if (await sendFile(reply, { file, path: `/${name}`, isFallback: file !== own }, node)) return true
       }
-      const file =
-        own ?? (asksForPage(request, { name, path }, node) ? await findFile(folder, index) : undefined)
-      if (file !== undefined)
-        await sendFile(reply, { file, path: `/${name}`, isFallback: file !== own }, node)
-      return file !== undefined
+      return false
     } finally {
       transfers.release(reply)
     }
   }
 }
 
-/**
- * A rollback may bring back an older file, so a later date belongs to another version. `@fastify/send` would take it for
- * current, and confirm a stale copy or continue a download with the bytes of this version.
- */
-function expireLaterDates(headers: IncomingHttpHeaders, changed: Date): void {
-  for (const name of ['if-modified-since', 'if-range']) {
-    const value = String(headers[name])
-    const isEtag = value.includes('"')
-    if (!isEtag && Date.parse(value) > changed.getTime()) headers[name] = new Date(0).toUTCString()
+/** Adds the headers that the listener has set. An undefined value removes such a header. */
+function mergeHeaders(reply: FastifyReply, own: OutgoingHttpHeaders): OutgoingHttpHeaders {
+  const headers = { ...(reply.getHeaders() as OutgoingHttpHeaders), ...own }
+  for (const [name, value] of Object.entries(own)) {
+    if (value !== undefined) continue
+    delete headers[name]
+    reply.raw.removeHeader(name)
   }
+  return headers
 }
 
 /** Returns the path without its first slash, or undefined if it is private, or has `..`, an empty part or a hidden separator. */
@@ -136,7 +138,9 @@ function headersOf(
     'cache-control':
       !isFallback && hasHash(path.slice(1)) ? 'public, max-age=31536000, immutable' : 'no-cache',
   }
-  for (const [name, values] of custom) headers[name] = name === 'set-cookie' ? [...values] : values.join(', ')
+  for (const [name, values] of custom)
+    if (values.length === 0) headers[name] = undefined
+    else headers[name] = name === 'set-cookie' ? [...values] : values.join(', ')
   const ofFallback = isFallback ? ['accept', 'authorization', 'sec-fetch-dest'] : []
   return { ...headers, vary: ['accept-encoding', ...ofFallback, ...(custom.get('vary') ?? [])].join(', ') }
 }

@@ -3,6 +3,7 @@ import type { Stats } from 'node:fs'
 import { realpath, stat } from 'node:fs/promises'
 import { isAbsolute, join, relative, resolve, sep } from 'node:path'
 import { GlynError, messageOf } from '../../core/errors.ts'
+import { inCurrentVersion, mountedPath } from '../../machine/volume-versions.ts'
 
 export interface StaticFolder {
   readonly folder: string
@@ -11,15 +12,16 @@ export interface StaticFolder {
 }
 
 export interface PublicFile {
-  /** The static folder, without symbolic links. */
+  /** The static folder. Like `name`, it has no symbolic links, except those of a ConfigMap. */
   readonly root: string
-  /** Relative to `root`, with slashes, and without symbolic links. */
+  /** Relative to `root`, with slashes. */
   readonly name: string
+  readonly realPath: string
   readonly stats: Stats
 }
 
 /** Changes whenever a file is written or replaced. */
-export const versionOf = ({ ino, size, ctimeMs }: Stats): string => `${ino} ${size} ${ctimeMs}`
+export const versionOf = ({ dev, ino, size, ctimeMs }: Stats): string => `${dev} ${ino} ${size} ${ctimeMs}`
 
 export const isMissing = (error: unknown): boolean =>
   ['ENOENT', 'ENOTDIR', 'ENAMETOOLONG', 'ELOOP'].includes((error as NodeJS.ErrnoException).code ?? '')
@@ -28,21 +30,32 @@ export const isMissing = (error: unknown): boolean =>
 export const isPublicName = (name: string): boolean =>
   !/(^|\/)\./.test(name.replace(/^\.well-known\//, '')) && !/^_headers(\.br|\.gz)?$/i.test(name)
 
+/** Turns the error of a missing file into undefined. */
+export function unlessMissing(error: unknown): undefined {
+  if (!isMissing(error)) throw error
+}
+
 /** Follows symbolic links only to other public files. */
 export async function findFile(folder: string, wanted: string): Promise<PublicFile | undefined> {
-  try {
-    // The folder itself may be a link that each deployment changes.
-    const root = await realpath(folder)
-    const file = await realpath(join(root, wanted))
-    const name = relative(root, file).replaceAll(sep, '/')
-    if (isAbsolute(name) || !isPublicName(name)) return undefined
-    const stats = await stat(file)
-    return stats.isFile() ? { root, name, stats } : undefined
-  } catch (error) {
-    if (isMissing(error)) return undefined
-    throw error
-  }
+  const find = () => followLinks(folder, wanted).catch(unlessMissing)
+  // If a deployment has switched a link during the first attempt, the file seemed to be missing or private.
+  return (await find()) ?? (await find())
 }
+
+async function followLinks(folder: string, wanted: string): Promise<PublicFile | undefined> {
+  // The folder itself may be a link that each deployment changes.
+  const root = asFolder(await realpath(folder))
+  const realPath = await realpath(join(root, wanted))
+  const mounted = mountedPath(realPath)
+  const name = relative(root, mounted).replaceAll(sep, '/')
+  if (isAbsolute(name) || !isPublicName(name)) return undefined
+  // Of the hidden folders in a ConfigMap, only the current version is public.
+  if (mounted !== realPath && (await realpath(inCurrentVersion(realPath))) !== realPath) return undefined
+  const stats = await stat(realPath)
+  return stats.isFile() ? { root, name, realPath, stats } : undefined
+}
+
+const asFolder = (path: string): string => mountedPath(join(path, sep))
 
 /** Throws INVALID_CONFIGURATION. */
 export async function checkFolder({ folder, privatePaths }: StaticFolder): Promise<void> {
@@ -53,7 +66,7 @@ export async function checkFolder({ folder, privatePaths }: StaticFolder): Promi
     refuse(`cannot be read: ${messageOf(error)}. Build the page first`),
   )
   if (!(await stat(root)).isDirectory()) refuse('is not a folder; allowed: the folder with index.html')
-  const holds = (outer: string, inner: string): boolean => join(inner, sep).startsWith(join(outer, sep))
+  const holds = (outer: string, inner: string): boolean => asFolder(inner).startsWith(asFolder(outer))
   for (const [what, path] of Object.entries(privatePaths)) {
     if (typeof path !== 'string') continue
     // A path that does not exist yet is compared as it is written.

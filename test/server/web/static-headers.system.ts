@@ -174,3 +174,55 @@ t.test('the mistakes of _headers are logged with their lines, and a change appli
   t.equal((await get('/')).text, 'the page')
   t.match(warnings.slice(8), ['_headers is ignored: allowed: a text file of up to 256 KiB'])
 })
+
+t.test('a header of the requested path wins over that of the file, whose other headers stay', async t => {
+  const { root, get } = await serve(t, 'HTTP/2', {
+    'dist/_headers': `
+/*
+  Cache-Control: max-age=60
+  Cross-Origin-Opener-Policy: same-origin
+/embed/*
+  ! X-Frame-Options
+  X-From: embed
+/link.html
+  X-From: link
+/
+  X-From: folder
+/index.html
+  X-From: file
+  X-Frame-Options: DENY
+  Cross-Origin-Opener-Policy: same-origin
+  ! Cache-Control
+  Cache-Control: no-store`,
+  })
+  await symlink('index.html', join(root, 'dist/link.html'))
+  for (const [path, from, framing] of [
+    ['/', 'folder', 'DENY'],
+    ['/index.html', 'file', 'DENY'],
+    ['/orders/7', 'file', 'DENY'],
+    ['/link.html', 'link', 'DENY'],
+    ['/embed/7', 'embed', undefined],
+  ]) {
+    const page = await get(path, asPage)
+    t.strictSame([page['x-from'], page['x-frame-options']], [from, framing], path)
+    t.has(page, { 'cache-control': 'no-store', 'cross-origin-opener-policy': 'same-origin' }, path)
+  }
+})
+
+for (const protocol of protocols)
+  t.test(`${protocol}: "! Name" removes a default, but not what keeps the encodings apart`, async t => {
+    const defaults = ['cache-control', 'content-type', 'x-content-type-options']
+    const { get } = await serve(t, protocol, {
+      'dist/a.3f2a1b9c.js': script,
+      'dist/a.3f2a1b9c.js.gz': gzipSync(script),
+      'dist/_headers': ['/*.js', ...defaults, 'Vary', 'Content-Encoding'].join('\n  ! '),
+    })
+    const response = await get('/a.3f2a1b9c.js', both)
+    for (const name of defaults) t.equal(response[name], undefined, name)
+    t.has(response, { status: 200, vary: 'accept-encoding', 'content-encoding': 'gzip' })
+  })
+
+t.test('the lines of _headers may end with a carriage return alone', async t => {
+  const { get } = await serve(t, 'HTTP/2', { 'dist/_headers': '# Comment\r/*\r  X-A: 1\r' })
+  t.has(await get('/'), { 'x-a': '1' })
+})
