@@ -1,15 +1,6 @@
 // Stores the code of each serving query next to its read model. After a restart with changed files, that code keeps
 // answering while the new version is built.
-import {
-  existsSync,
-  mkdirSync,
-  readdirSync,
-  readFileSync,
-  realpathSync,
-  renameSync,
-  rmSync,
-  writeFileSync,
-} from 'node:fs'
+import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import { basename, dirname, join, relative, resolve } from 'node:path'
 import { fileURLToPath, pathToFileURL } from 'node:url'
 import { messageOf } from '../../../core/errors.ts'
@@ -17,6 +8,7 @@ import type { Log } from '../../../core/log.ts'
 import { urlOf } from '../../../plugin/import-plugin.ts'
 import { hashBytes, hashLinked, type PluginPart } from '../../../plugin/plugin-parts.ts'
 import type { KeptCode } from '../../../plugin/resolve-hook.ts'
+import { realCodePath } from '../../../plugin/resolve-links.ts'
 import type { QueryNames } from '../define-query.ts'
 import { findIncluded } from '../included-files.ts'
 import type { QueryPlugin } from '../load-queries.ts'
@@ -166,7 +158,7 @@ function toContent({ code, ...rest }: ServingCode): Content {
 /** Places the stored files where the query's file is now, so that they find the installed packages. */
 function toVersion(content: Content, current: QueryPlugin): StoredVersion {
   const { name, formerly, imports } = content
-  const ownFile = realpathSync(current.file)
+  const ownFile = realCodePath(current.file)
   const base = dirname(ownFile)
   const toUrl = ({ path, search }: RelativeUrl): string =>
     `${pathToFileURL(resolve(base, path)).href}${search}`
