@@ -1,4 +1,4 @@
-# Runs the checks of .ci/run as parallel jobs.
+# Runs the checks of `.ci/run --all` as parallel jobs.
 name: CI
 
 on:
@@ -29,6 +29,7 @@ jobs:
           - npm run test:system -- --shard 2/4
           - npm run test:system -- --shard 3/4
           - npm run test:system -- --shard 4/4
+          - npm run upgrade
     # .ci/run installs Debian's packages. The tests need root and --privileged for mounts and network namespaces,
     # --init to reap the children of killed processes, and shared memory for temporary databases.
     container:
@@ -47,11 +48,11 @@ jobs:
           persist-credentials: false
       - name: Own the checkout, because git refuses the repository of another user
         run: chown -R root:root .
-      - if: matrix.command != 'npm run check'
+      - if: contains(matrix.command, 'test')
         uses: mamba-org/setup-micromamba@v2
         with:
           init-shell: none
-      - if: matrix.command != 'npm run check'
+      - if: contains(matrix.command, 'test')
         name: Install the programs that the tests start
         run: |
           .ci/run --install-programs /opt/programs
@@ -59,7 +60,7 @@ jobs:
           ln -s /opt/programs/bin/weed /usr/local/bin/weed
       - run: npm ci --no-audit --no-fund
       - run: ${{ matrix.command }}
-      - if: ${{ !cancelled() && matrix.command != 'npm run check' }}
+      - if: ${{ !cancelled() && contains(matrix.command, 'test') }}
         name: Keep the table of times
         uses: actions/upload-artifact@v6
         with:

@@ -3,7 +3,6 @@ import { execFileSync } from 'node:child_process'
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
-import { expectedMs } from '../support/admit-file.ts'
 import { formatTimes, recordTime } from '../support/file-times.ts'
 
 t.test('the table has the totals, and then the files with the most CPU time', async t => {
@@ -33,16 +32,4 @@ t.test('the CPU time of a child process counts once', { skip: process.platform !
     .map(line => JSON.parse(line))
   t.ok(during.childSeconds >= 0.05)
   t.equal(after.childSeconds, 0)
-})
-
-t.test('the expected time of a file is scaled by the wall time of the finished ones', async t => {
-  const record = (file, wallSeconds) =>
-    `${JSON.stringify({ file, wallSeconds, ownSeconds: 1, childSeconds: 0 })}\n`
-  const folder = t.testdir({
-    none: '',
-    slow: record('a', 50) + record('b', 70) + record('.tap/shared/1.mjs', 9),
-  })
-  const times = { a: 10, b: 20, next: 5 }
-  t.equal(expectedMs('next', join(folder, 'none'), times), 5000)
-  t.equal(expectedMs('next', join(folder, 'slow'), times), 20_000)
 })

@@ -1,5 +1,5 @@
-// The real runner and the real tap, in a small project with a release of its own.
-import { execFileSync, spawnSync } from 'node:child_process'
+// The real runner and the real tap, in a small project.
+import { spawnSync } from 'node:child_process'
 import { cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { delimiter, dirname, join } from 'node:path'
@@ -8,18 +8,10 @@ import { checkout } from '../support/test-files.ts'
 
 t.setTimeout(600_000)
 
-const copied = [
-  '.taprc',
-  'test/node_modules',
-  'test/support',
-  'test/manual/support',
-  'test/released/check-out.ts',
-]
+const copied = ['.taprc', 'test/node_modules', 'test/support', 'test/manual/support']
 const testWith = (body: string) => `import t from 'tap'\n${body}\n`
-const passing = testWith("t.pass('it ran')")
 
-/** The `files` belong to the project's last release. */
-function createProject(t: Test, files: Record<string, string>, times: Record<string, number> = {}) {
+function createProject(t: Test, files: Record<string, string>) {
   const folder = mkdtempSync(join(tmpdir(), 'glyn-runner-'))
   t.teardown(() => rmSync(folder, { recursive: true, force: true }))
   const write = (file: string, text: string) => {
@@ -30,28 +22,16 @@ function createProject(t: Test, files: Record<string, string>, times: Record<str
   symlinkSync(join(checkout, 'node_modules'), join(folder, 'node_modules'))
   write('package.json', '{ "type": "module" }')
   write('test/support/build-package.ts', 'export function buildQuickPackage() {}')
-  write('test/support/recorded-times.json', JSON.stringify(times))
   for (const [file, text] of Object.entries(files)) write(file, text)
 
   const env = { PATH: [join(checkout, 'node_modules/.bin'), process.env.PATH].join(delimiter), HOME: folder }
-  const git = (...args) => execFileSync('git', args, { cwd: folder, env, encoding: 'utf8', stdio: 'pipe' })
-  git('init')
-  git('add', 'test')
-  git('-c', 'user.name=test', '-c', 'user.email=test@example.com', 'commit', '--message=release')
-  write('CONTRIBUTING.md', `| 1.0.0 | \`${git('rev-parse', 'HEAD').trim()}\` |`)
-
   const node = (...args) =>
     spawnSync(process.execPath, args, { cwd: folder, env, encoding: 'utf8', timeout: 300_000 })
   const lines = (file: string) => readFileSync(join(folder, file), 'utf8').split('\n').slice(0, -1)
   return {
-    write,
     node,
-    lines,
     run: (suite, ...args) => node('test/support/run-tests.ts', suite, '--reporter=tap', ...args),
-    started: () =>
-      lines('.tap/admissions-system.ndjson')
-        .map(line => JSON.parse(line))
-        .flatMap(([file, admission]) => (admission === 'started' ? [file] : [])),
+    started: () => lines('started'),
   }
 }
 
@@ -94,12 +74,16 @@ t.test('a test that does not finish fails only its own file', async t => {
     'test/node/c1.long.ts': "t.test('exits', async () => process.exit(0))",
     'test/node/d1.long.ts': "t.test('is killed', async () => process.kill(process.pid, 'SIGKILL'))",
   }
+  const recordStart = file => `import fs from 'node:fs'\nfs.appendFileSync('started', '${file}\\n')\n`
   // Each letter shares a process.
   const all = [...'abcd'].flatMap(letter => [1, 2, 3].map(number => `test/node/${letter}${number}.long.ts`))
   const project = createProject(
     t,
     Object.fromEntries(
-      all.map(file => [file, testWith(unfinished[file] ?? 't.notOk(globalThis.isHanging)')]),
+      all.map(file => [
+        file,
+        recordStart(file) + testWith(unfinished[file] ?? 't.notOk(globalThis.isHanging)'),
+      ]),
     ),
   )
   const { status, stdout, stderr } = project.run('system')
@@ -114,53 +98,4 @@ t.test('a test that does not finish fails only its own file', async t => {
     [],
   )
   for (const file of Object.keys(unfinished)) t.match(stderr, `A shared process ended during ${file}.`)
-})
-
-t.test('--within skips the files that do not fit, and runs the required ones first', async t => {
-  const required = [
-    'test/changed.edge.ts',
-    'test/new.edge.ts',
-    'test/package/p.edge.ts',
-    'test/released/r.edge.ts',
-  ]
-  const short = [1, 2, 3, 4].map(number => `test/node/short-${number}.long.ts`)
-  const long = ['test/node/long.long.ts', 'test/long.edge.ts']
-  const times = Object.fromEntries([
-    ...[...required, ...short].map(file => [file, 100]),
-    ...long.map(file => [file, 1e12]),
-  ])
-  const released = [...required, ...short, ...long].filter(file => file !== 'test/new.edge.ts')
-  const project = createProject(t, Object.fromEntries(released.map(file => [file, passing])), times)
-  project.write('test/new.edge.ts', passing)
-  project.write('test/changed.edge.ts', `${passing}\n`)
-
-  const tooMuch = project.run('system', '--within', '3600')
-  t.strictSame(project.started().slice(0, 4).sort(), required)
-  t.strictSame(project.started().slice(4).sort(), short)
-  t.strictSame(project.lines('.tap/skipped-system.txt'), long)
-  t.match(tooMuch.stderr, `Run them with: npm run test:system -- ${long.join(' ')}\n`)
-  t.match(tooMuch, { status: 1, stderr: 'it may skip at most 25 %' })
-
-  const withSkipped = seconds => {
-    const recorded = { ...times, [long[0]]: seconds, [long[1]]: 0 }
-    project.write('test/support/recorded-times.json', JSON.stringify(recorded))
-    return project.run('system', '--within=0', ...required, ...long)
-  }
-  t.match(withSkipped(130), { status: 0, stderr: '24.5 % of the recorded time' })
-  t.strictSame(project.started().sort(), required, 'required files run although the time is over')
-  t.match(withSkipped(140), { status: 1, stderr: '25.9 % of the recorded time' })
-
-  t.match(project.run('system', ...long), { status: 0, stderr: /^$/ }, 'everything runs without the option')
-  t.strictSame(project.lines('.tap/skipped-system.txt'), [])
-})
-
-t.test('--within refuses a bad value, and a clone that lacks the last release', async t => {
-  const project = createProject(t, { 'test/a.edge.ts': passing })
-  t.match(project.run('system', '--within=1h'), {
-    status: 2,
-    stderr: '--within 1h is not a number of seconds',
-  })
-  t.match(project.run('system', '--within'), { status: 2, stderr: '--within has no value' })
-  project.write('CONTRIBUTING.md', '| 1.0.0 | `0123abcd` |')
-  t.match(project.run('system', '--within=60'), { status: 2, stderr: 'Use a clone with the whole history' })
 })

@@ -87,22 +87,35 @@ t.test('a bad --shard is a usage error', async t => {
   t.match(errorOf('--shard=1/2', '--shard', '2/2'), '--shard is repeated.')
 })
 
-t.test('the runner passes the files of one shard to tap, and refuses an empty shard', async t => {
-  // The real runner would overwrite the build that other tests use. This copy builds nothing, and its tap prints its arguments.
+/** The real runner would overwrite the build that other tests use. This copy builds nothing, and its tap prints its arguments. */
+function copyRunner(t) {
   const folder = t.testdir({
     test: { 'a.long.ts': '', 'b.edge.ts': '', 'c.system.ts': '' },
     node_modules: { '@tapjs': { test: { 'test-built': { dist: { esm: { 'index.js': '' } } } } } },
     '.tap': {},
   })
-  for (const part of ['test/support', 'test/manual/support', 'test/released/check-out.ts', 'CONTRIBUTING.md'])
+  for (const part of ['test/support', 'test/manual/support'])
     cpSync(join(checkout, part), join(folder, part), { recursive: true })
   const replace = (file, text) => writeFileSync(join(folder, 'test/support', file), text)
   replace('build-package.ts', 'export function buildQuickPackage() {}')
   replace('bundle-packages.ts', 'export function bundlePackages() {}')
   replace('recorded-times.json', '{ "test/b.edge.ts": 50 }')
   writeFileSync(join(folder, 'tap'), '#!/bin/sh\necho "$@"\n', { mode: 0o755 })
-  const run = (...args) => node(folder, 'test/support/run-tests.ts', 'system', ...args)
+  replace('omitted-files.txt', '# A comment.\ntest/b.edge.ts\n')
+  return (...args) => node(folder, 'test/support/run-tests.ts', 'system', ...args)
+}
 
+t.test('--short and --omitted split the files by the list, before the shards do', async t => {
+  const run = copyRunner(t)
+  t.equal(run('--short').stdout, 'test/c.system.ts test/a.long.ts\n')
+  t.equal(run('--omitted').stdout, 'test/b.edge.ts\n')
+  t.equal(run('--short', '--shard=1/2').stdout, 'test/a.long.ts\n')
+  t.match(run('--short', 'edge'), { status: 2, stderr: '--short leaves none of the chosen files.' })
+  t.match(run('--short', '--omitted'), { status: 2, stderr: 'exclude each other' })
+})
+
+t.test('the runner passes the files of one shard to tap, and refuses an empty shard', async t => {
+  const run = copyRunner(t)
   t.equal(run('--bail').stdout, '--bail test/c.system.ts test/a.long.ts test/b.edge.ts\n')
   t.equal(run('--shard', '2/2', '--bail').stdout, '--bail test/c.system.ts test/a.long.ts\n')
   t.strictSame(run('edge', '--shard=1/2'), {

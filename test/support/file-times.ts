@@ -42,8 +42,7 @@ function readChildSeconds(): number {
   return (Number(user) + Number(system)) / ticksPerSecond
 }
 
-/** Returns the records so far, without a line that another process is still writing. */
-export function readTimes(records: string): FileTime[] {
+function readTimes(records: string): FileTime[] {
   const lines = readFileSync(records, 'utf8').split('\n').slice(0, -1)
   return lines.map(line => JSON.parse(line))
 }

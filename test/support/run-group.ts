@@ -1,6 +1,6 @@
 // The program of a process that the runner has given several test files.
+import { appendFileSync } from 'node:fs'
 import t, { type Test } from 'tap'
-import { admitFile } from './admit-file.ts'
 import { recordTime } from './file-times.ts'
 import { runInThisProcess } from './shared-process.ts'
 
@@ -8,14 +8,17 @@ import { runInThisProcess } from './shared-process.ts'
  * Starts each file only after the previous one has ended. If the process ends early, the later files therefore do not fail,
  * and the runner gives them a new process.
  */
-export async function runGroup(files: readonly string[], timeRecords: string): Promise<void> {
+export async function runGroup(
+  files: readonly string[],
+  { timeRecords, startedList }: { readonly timeRecords: string; readonly startedList: string },
+): Promise<void> {
   let isIdle = false
   // If nothing is left to wake a waiting test, tap ends it, and accepts no further one.
   process.prependOnceListener('beforeExit', () => {
     isIdle = true
   })
   for (const file of files) {
-    if (!admitFile(file)) continue
+    appendFileSync(startedList, `${file}\n`)
     let hasTimedOut = false
     const watch = (test: Test): void => {
       test.on('subtestAdd', watch).on('complete', () => {

@@ -5,26 +5,21 @@ import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join, relative, resolve } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { sharedInstallation } from '../manual/support/installation.ts'
-import { readAdmissions } from './admit-file.ts'
 import { buildQuickPackage } from './build-package.ts'
 import { bundlePackages } from './bundle-packages.ts'
 import { formatTimes } from './file-times.ts'
-import { takeFlag } from './parse-flags.ts'
+import { filesOfRun } from './omitted-files.ts'
 import { bundles } from './quick-source.ts'
 import { filesOfShard, parseShard } from './shards.ts'
 import { checkout, findTestFiles, groupFiles, systemParts } from './test-files.ts'
-import { judgeSkipped, parseDeadline, splitRequired } from './time-limit.ts'
 
 const shell = process.platform === 'win32'
 const suite = process.argv[2]
-const { value: within, others } = takeFlag(process.argv.slice(3), '--within')
-const deadlineMs = within === undefined ? undefined : parseDeadline(within)
-const { shard, others: args } = parseShard(others)
-const flags = args.filter(arg => arg.startsWith('-') && arg !== '--alone')
-const chosenFiles = chooseFiles(args.filter(arg => !arg.startsWith('-')))
+const { shard, others: args } = parseShard(process.argv.slice(3))
+const ownFlags = ['--alone', '--short', '--omitted']
+const flags = args.filter(arg => arg.startsWith('-') && !ownFlags.includes(arg))
+const chosenFiles = filesOfRun(chooseFiles(args.filter(arg => !arg.startsWith('-'))), args)
 const files = shard === undefined ? chosenFiles : filesOfShard(chosenFiles, shard)
-const { required, optional } =
-  deadlineMs === undefined ? { required: files, optional: [] } : splitRequired(files)
 
 // tap generates its Test class from the plugins in .taprc, but too late for the run that notices a difference. We leave out
 // @tapjs/typescript, because Node strips types itself, and @tapjs/mock, whose hooks slow down every import.
@@ -42,10 +37,9 @@ const [installation] = await Promise.all([
 ])
 
 const timeRecords = join(checkout, `.tap/times-${suite}.ndjson`)
-const admissions = join(checkout, `.tap/admissions-${suite}.ndjson`)
-/** .ci/run counts the lines of this file. */
-const skippedList = join(checkout, `.tap/skipped-${suite}.txt`)
-for (const file of [timeRecords, admissions, skippedList]) writeFileSync(file, '')
+/** Shared processes append each file that they start. */
+const startedList = join(checkout, `.tap/started-${suite}.txt`)
+for (const file of [timeRecords, startedList]) writeFileSync(file, '')
 
 let tap: ChildProcess | undefined
 let isStopped = false
@@ -57,30 +51,25 @@ for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) {
   })
 }
 
-await runFiles(required)
-await runFiles(optional, deadlineMs)
+await runFiles(files)
 writeFileSync(join(checkout, `.tap/times-${suite}.txt`), formatTimes(timeRecords))
-reportSkipped()
 
 /** Runs tap again if a shared process has ended early, for the files that it did not reach. */
-async function runFiles(chosen: readonly string[], deadlineMs?: number): Promise<void> {
+async function runFiles(chosen: readonly string[]): Promise<void> {
   if (chosen.length === 0 || isStopped) return
   const { alone, shared } = args.includes('--alone')
     ? { alone: chosen, shared: new Map() }
     : groupFiles(chosen)
-  const code = await runTap([...writePrograms(shared), ...alone], deadlineMs)
+  const code = await runTap([...writePrograms(shared), ...alone])
   if (code !== 0) process.exitCode = code
   isStopped ||= code !== 0 && (flags.includes('--bail') || flags.includes('-b'))
   if (isStopped) return
-  const admitted = readAdmissions(admissions)
+  const reached = new Set(readFileSync(startedList, 'utf8').split('\n'))
   // A process that reached no file at all has failed, and would only fail again.
   const unfinished = [...shared.values()]
-    .map(group => Object.groupBy(group, file => admitted.get(file) ?? 'unreached'))
+    .map(group => Object.groupBy(group, file => (reached.has(file) ? 'started' : 'unreached')))
     .filter(({ started, unreached }) => started !== undefined && unreached !== undefined)
-  await runFiles(
-    unfinished.flatMap(({ unreached }) => unreached),
-    deadlineMs,
-  )
+  await runFiles(unfinished.flatMap(({ unreached }) => unreached))
   // The last report of tap may show no failure, so this line follows it.
   for (const { started } of unfinished) {
     process.exitCode ||= 1
@@ -90,7 +79,7 @@ async function runFiles(chosen: readonly string[], deadlineMs?: number): Promise
   }
 }
 
-async function runTap(programs: readonly string[], deadlineMs: number | undefined): Promise<number> {
+async function runTap(programs: readonly string[]): Promise<number> {
   const testProcess = `--import=${new URL('./test-process.ts', import.meta.url)}`
   // Half of the quick processes often wait for disks and sockets, so more of them run at once than .taprc says.
   const jobs = suite === 'quick' ? ['--jobs=6'] : []
@@ -104,8 +93,6 @@ async function runTap(programs: readonly string[], deadlineMs: number | undefine
       PACKAGE_UNDER_TEST: built,
       INSTALLATION_UNDER_TEST: installation?.folder,
       TIME_RECORDS: timeRecords,
-      ADMISSIONS: admissions,
-      TESTS_DEADLINE_MS: deadlineMs?.toString(),
       NODE_COMPILE_CACHE: join(checkout, '.tap/compile-cache'),
       NODE_OPTIONS: [process.env['NODE_OPTIONS'], testProcess]
         .filter(option => option !== undefined)
@@ -114,17 +101,6 @@ async function runTap(programs: readonly string[], deadlineMs: number | undefine
   })
   const [code] = await once(tap, 'exit')
   return code ?? 1
-}
-
-function reportSkipped(): void {
-  const admitted = readAdmissions(admissions)
-  const skipped = files.filter(file => admitted.get(file) === 'skipped')
-  if (skipped.length === 0) return
-  writeFileSync(skippedList, `${skipped.join('\n')}\n`)
-  const command = suite === 'quick' ? 'npm test' : 'npm run test:system'
-  const { report, isAcceptable } = judgeSkipped(skipped, files, command)
-  process.stderr.write(report)
-  if (!isAcceptable) process.exitCode ||= 1
 }
 
 /** Each choice is a part of the system tests, a folder or a file. No choice means the whole suite. */
@@ -167,7 +143,7 @@ function writePrograms(groups: ReadonlyMap<string, readonly string[]>): string[]
     const program = `${folder}/${String(index + 1).padStart(2, '0')}-${name}.mjs`
     const lines = [
       "import { runGroup } from '../../test/support/run-group.ts'",
-      `runGroup(${JSON.stringify(group)}, ${JSON.stringify(timeRecords)})`,
+      `runGroup(${JSON.stringify(group)}, ${JSON.stringify({ timeRecords, startedList })})`,
     ]
     writeFileSync(join(checkout, program), `${lines.join('\n')}\n`)
     return program

@@ -1,9 +1,7 @@
 // Imported first in every test process (see run-tests.ts). It halves the time that the process needs to start.
-import { writeSync } from 'node:fs'
 import { registerHooks } from 'node:module'
 import { relative } from 'node:path'
 import { getEnvironmentData, isMainThread, setEnvironmentData } from 'node:worker_threads'
-import { admitFile } from './admit-file.ts'
 import { recordTime } from './file-times.ts'
 import { useQuickSource } from './quick-source.ts'
 import { runsFromSource } from './test-files.ts'
@@ -11,11 +9,6 @@ import { runsFromSource } from './test-files.ts'
 // The tap runner also imports this file, and passes the option on to its children.
 if (process.env['TAP_CHILD_ID'] !== undefined) {
   const program = relative('.', process.argv[1] ?? '').replaceAll('\\', '/')
-  // A shared process admits its files one by one.
-  if (isMainThread && program.startsWith('test/') && !admitFile(program)) {
-    writeSync(1, 'TAP version 14\n1..0 # SKIP it does not fit into the time\n')
-    process.exit(0)
-  }
   // A `.test.ts` or `.slow.ts` file with a process of its own starts its threads from `src`, as a checkout does. Threads inherit the choice.
   if (isMainThread) setEnvironmentData('hasBuiltThreads', !runsFromSource(program))
   useQuickSource({ hasBuiltThreads: getEnvironmentData('hasBuiltThreads') === true })
