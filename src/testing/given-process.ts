@@ -35,6 +35,7 @@ import { currentName } from '../readers/process/timer-names.ts'
 import { compare, throughJson } from './compare.ts'
 import { givenTime } from './given.ts'
 import { type QueryEvent, toEnvelopes } from './given-events.ts'
+import { interleavings } from './interleavings.ts'
 import { warningOfActions, warnOfDefinition } from './test-warnings.ts'
 
 /** The state type of a process manager's instances, as in `StateOfProcess<typeof reminders>`. */
@@ -60,6 +61,11 @@ export interface GivenProcess<Process extends AnyProcess> {
   /** Delivers events made with `eventsOf`, in order. Events that the process manager does not select are skipped. */
   when(events: readonly QueryEvent[]): GivenProcess<Process>
   /**
+   * Delivers the events in every order that keeps those of each aggregate in sequence. All later calls apply to each
+   * order, and a failure shows its order. Throws INVALID_ARGUMENT if the test would have more than 1,000 orders.
+   */
+  whenInAnyOrder(events: readonly QueryEvent[]): GivenProcess<Process>
+  /**
    * Adds a stored instance, usually of an older version. As on a node, it is migrated before its next input. Throws
    * INVALID_ARGUMENT if the instance exists or is newer than the process.
    */
@@ -83,6 +89,7 @@ export interface GivenProcess<Process extends AnyProcess> {
   whenRejected(command: Send, rejection: Rejection): GivenProcess<Process>
   /**
    * Asserts the commands sent by the last `when…` or `after`, in order. Takes one command or a list (`[]` for none).
+   * Once `whenInAnyOrder` has found several orders, the commands may be in any order too.
    */
   then(expected: Send | readonly Send[]): this
   /** Asserts the state of one instance, compared as JSON. An instance of an older version is migrated first. */
@@ -119,7 +126,11 @@ interface Scenario {
   readonly sent: readonly Sent[]
   /** The length of `sent` before the last `when…` or `after`. */
   readonly sentBefore: number
+  /** The events of `whenInAnyOrder`, in the order that this scenario tries. */
+  readonly order: readonly EventEnvelope[]
 }
+
+const ordersMax = 1000
 
 /**
  * Starts a test of a process manager that has handled `events` and completed the resulting commands. The clock starts
@@ -140,24 +151,39 @@ export function givenProcess<Process extends AnyProcess>(
     timers: [],
     sent: [],
     sentBefore: 0,
+    order: [],
   }
-  return createGiven(process, deliverEvents(process, start, events))
+  return createGiven(process, [deliverEvents(process, start, events)])
 }
 
+/** There is one scenario for each order of the events. */
 function createGiven<Process extends AnyProcess>(
   process: Process,
-  scenario: Scenario,
+  scenarios: readonly Scenario[],
 ): GivenProcess<Process> {
+  const begin = (scenario: Scenario): Scenario => ({ ...scenario, sentBefore: scenario.sent.length })
+  const inEach = <Result>(run: (scenario: Scenario) => Result): Result[] =>
+    scenarios.map(scenario => showingOrder(scenario, run))
   const next = (change: (begun: Scenario) => Scenario): GivenProcess<Process> =>
-    createGiven(process, change({ ...scenario, sentBefore: scenario.sent.length }))
+    createGiven(
+      process,
+      inEach(scenario => change(begin(scenario))),
+    )
   const instanceIn = ({ instances }: Scenario, instance: string): InstanceState =>
     instances.get(instance) ?? emptyInstance(process)
   const self: GivenProcess<Process> = {
     when: events => next(begun => deliverEvents(process, begun, events)),
+    whenInAnyOrder: events =>
+      createGiven(
+        process,
+        scenarios.flatMap(scenario =>
+          deliverInEachOrder(process, begin(scenario), events, ordersMax / scenarios.length),
+        ),
+      ),
     withInstance: (instance, stored) => next(begun => storeInstance(process, begun, instance, stored)),
     whenReleased(release) {
       checkRelease(process, release)
-      return createGiven(release, { ...scenario, sentBefore: scenario.sent.length })
+      return createGiven(release, scenarios.map(begin))
     },
     after: delay => next(begun => advanceClock(process, begun, begun.nowMs + parseDelay(delay))),
     afterDowntime: delay =>
@@ -185,31 +211,63 @@ function createGiven<Process extends AnyProcess>(
         throw new TypeError(
           'givenProcess(…) is not a promise, so do not await it; assert the commands with .then(send(…))',
         )
-      const found = scenario.sent.slice(scenario.sentBefore).map(({ send }) => shown(send))
-      compare(found, [expected].flat().map(shown), {
-        what: `the list of commands that ${process.name} sends`,
-        from: self.then,
+      const wanted = [expected].flat().map(shown)
+      inEach(({ sent, sentBefore }) => {
+        const found = sent.slice(sentBefore).map(({ send }) => shown(send))
+        compare(scenarios.length > 1 ? arrangedLike(wanted, found) : found, wanted, {
+          what: `the list of commands that ${process.name} sends`,
+          from: self.then,
+        })
       })
       return self
     },
     thenState(instance, expected) {
-      const migrated = runStep(process, scenario, instance, { type: 'Migrate', data: {} })
-      compare(stateOf(process, instanceIn(migrated, instance)), expected, {
-        what: `the state of ${instance}`,
-        from: self.thenState,
+      inEach(scenario => {
+        const migrated = runStep(process, scenario, instance, { type: 'Migrate', data: {} })
+        compare(stateOf(process, instanceIn(migrated, instance)), expected, {
+          what: `the state of ${instance}`,
+          from: self.thenState,
+        })
       })
       return self
     },
     thenEnded(instance) {
-      compare(
-        { ended: instanceIn(scenario, instance).ended },
-        { ended: true },
-        { what: instance, from: self.thenEnded },
+      inEach(scenario =>
+        compare(
+          { ended: instanceIn(scenario, instance).ended },
+          { ended: true },
+          { what: instance, from: self.thenEnded },
+        ),
       )
       return self
     },
   }
   return self
+}
+
+/** Adds the scenario's order to any error, which keeps its class, its code and its diff. */
+function showingOrder<Result>(scenario: Scenario, run: (scenario: Scenario) => Result): Result {
+  try {
+    return run(scenario)
+  } catch (error) {
+    if (scenario.order.length === 0 || !(error instanceof Error)) throw error
+    const lines = scenario.order.map((event, index) => `  ${index + 1}. ${event.type} (${event.id})`)
+    const { message, stack } = error
+    error.message = ['With the events in this order:', ...lines, message].join('\n')
+    // Test runners print the stack, which has its own copy of the message.
+    if (stack !== undefined) error.stack = stack.replace(message, () => error.message)
+    throw error
+  }
+}
+
+/** Puts the expected commands first and in the expected order, so that a diff shows only missing and extra ones. */
+function arrangedLike(wanted: readonly unknown[], found: readonly unknown[]): unknown[] {
+  const extra = [...found]
+  const matched = wanted.flatMap(command => {
+    const index = extra.findIndex(other => isDeepStrictEqual(other, command))
+    return index === -1 ? [] : extra.splice(index, 1)
+  })
+  return [...matched, ...extra]
 }
 
 function checkRelease(old: AnyProcess, next: AnyProcess): void {
@@ -262,21 +320,62 @@ function storeInstance(
 const invalid = (text: string): GlynError => new GlynError('INVALID_ARGUMENT', text)
 
 function deliverEvents(process: AnyProcess, begun: Scenario, events: readonly QueryEvent[]): Scenario {
+  const { stored, arrivals } = storeEvents(begun, events)
+  return arrivals.reduce((scenario, event) => deliver(process, scenario, [event]), stored)
+}
+
+function deliverInEachOrder(
+  process: AnyProcess,
+  begun: Scenario,
+  events: readonly QueryEvent[],
+  countMax: number,
+): Scenario[] {
+  const { stored, arrivals } = storeEvents(begun, events)
+  const endMs = Math.max(begun.nowMs, ...arrivals.map(timeOf))
+  const selected = arrivals.filter(event => selectedInstance(process, event) !== null)
+  const orders = interleavings(selected, countMax)
+  if (orders === null)
+    throw invalid(
+      `whenInAnyOrder: the events of this test have more than ${ordersMax} orders; test one instance at a time, and pass the events whose order is certain to when()`,
+    )
+  return orders.map(order =>
+    showingOrder({ ...stored, order: [...stored.order, ...order] }, scenario =>
+      advanceClock(process, deliver(process, scenario, order), endMs),
+    ),
+  )
+}
+
+/** Gives the events their times and envelopes, which do not depend on the order of their arrival. */
+function storeEvents(
+  begun: Scenario,
+  added: readonly QueryEvent[],
+): { stored: Scenario; arrivals: EventEnvelope[] } {
+  let { events, nowMs } = begun
+  for (const event of added) {
+    const time = event.time ?? new Date(nowMs).toISOString()
+    nowMs = Math.max(nowMs, Date.parse(time))
+    events = toEnvelopes([...events, { ...event, time }])
+  }
+  return { stored: { ...begun, events }, arrivals: events.slice(begun.events.length) }
+}
+
+const timeOf = ({ time }: EventEnvelope): number => Date.parse(time)
+
+/** As on a node, a timer waits for those of the events that were stored before it was due. */
+function deliver(process: AnyProcess, begun: Scenario, events: readonly EventEnvelope[]): Scenario {
   let scenario = begun
-  for (const event of events) {
-    const timeMs = event.time === undefined ? scenario.nowMs : Date.parse(event.time)
-    scenario = advanceClock(process, scenario, Math.max(scenario.nowMs, timeMs))
-    const time = event.time ?? new Date(scenario.nowMs).toISOString()
-    const known = toEnvelopes([...scenario.events, { ...event, time }])
-    scenario = { ...scenario, events: known }
-    const envelope = known.at(-1)
-    if (envelope === undefined || !passesFilter(process.filter ?? {}, envelope)) continue
-    const instance = instanceOf(process, deepFreeze(envelope))
-    if (instance !== null)
-      scenario = runStep(process, scenario, instance, { type: 'React', data: { event: envelope } })
+  for (const [index, event] of events.entries()) {
+    const oldestMs = Math.min(...events.slice(index).map(timeOf))
+    const nowMs = Math.max(scenario.nowMs, timeOf(event))
+    scenario = { ...advanceClock(process, scenario, Math.max(begun.nowMs, oldestMs)), nowMs }
+    const instance = selectedInstance(process, event)
+    if (instance !== null) scenario = runStep(process, scenario, instance, { type: 'React', data: { event } })
   }
   return scenario
 }
+
+const selectedInstance = (process: AnyProcess, event: EventEnvelope): string | null =>
+  passesFilter(process.filter ?? {}, event) ? instanceOf(process, deepFreeze(event)) : null
 
 /** Advances the clock to `untilMs`, firing timers as they become due. */
 function advanceClock(process: AnyProcess, begun: Scenario, untilMs: number): Scenario {

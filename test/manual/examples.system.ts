@@ -72,6 +72,14 @@ t.test('the members of examples/subscriptions', async t => {
   })
 })
 
+t.test('examples/orders/test/fulfilment.test.ts', async t => {
+  const project = await createProject(t)
+  project.copy('examples/orders')
+  await check(t, project, 'node --test --test-reporter=tap examples/orders/test/fulfilment.test.ts', {
+    output: /^# pass 2$/m,
+  })
+})
+
 t.test('examples/processes', async t => {
   const project = await createProject(t)
   project.copy('examples/processes')
