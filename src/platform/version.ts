@@ -27,11 +27,22 @@ const { version, engines } = readManifest()
 export const packageVersion: string = version
 
 /** The minimum Node.js version, such as `22.18`. */
-export const nodeVersionMin: string = engines.node.replace(/^>=/, '')
+export const nodeVersionMin: string = engines.node.replace(/^\D+| .*/g, '')
+
+/**
+ * Node.js 23 began before 22.18, and got module hooks in 23.5, and type stripping and Node-API 10 in 23.6.
+ * `bin/glyn-node.js` repeats this rule, because it cannot import this file.
+ */
+const minorMinOf23 = 6
+
+/** Names the supported versions to a user of this one. */
+export const allowedNodeVersions = (found: string): string =>
+  `${nodeVersionMin} or newer${found.startsWith('23.') ? `, except 23.0 to 23.${minorMinOf23 - 1}, which lack type stripping` : ''}`
 
 export function isNodeNewEnough(found: string): boolean {
   const [major = 0, minor = 0] = found.split('.').map(Number)
   const [majorMin = 0, minorMin = 0] = nodeVersionMin.split('.').map(Number)
+  if (major === 23) return minor >= minorMinOf23
   return major > majorMin || (major === majorMin && minor >= minorMin)
 }
 
@@ -43,7 +54,7 @@ export function assertNodeVersion(found: string = process.versions.node): void {
   if (isNodeNewEnough(found)) return
   const error = new GlynError(
     'INVALID_CONFIGURATION',
-    `this is Node.js ${found} (${process.execPath}); allowed: ${nodeVersionMin} or newer`,
+    `this is Node.js ${found} (${process.execPath}); allowed: ${allowedNodeVersions(found)}`,
   )
   // This error is usually uncaught, and its stack trace would help no one.
   error.stack = `${error.name}: ${error.message}`

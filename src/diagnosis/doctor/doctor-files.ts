@@ -9,7 +9,7 @@ import { counted } from '../../core/counted.ts'
 import { labelled } from '../../core/format.ts'
 import { nonJsonSchemasOfAggregate, nonJsonSchemasOfQuery } from '../../core/non-json-schemas.ts'
 import { diskOf } from '../../platform/disk-space.ts'
-import { isNodeNewEnough, nodeVersionMin } from '../../platform/version.ts'
+import { allowedNodeVersions, isNodeNewEnough } from '../../platform/version.ts'
 import { loadPluginFolder } from '../../plugin/load-folder.ts'
 import { stemOf } from '../../plugin/plugin-files.ts'
 import { findSkippedDefinitions } from '../../plugin/skipped-definitions.ts'
@@ -20,8 +20,8 @@ import { type DoctorCheck, type DoctorOptions, notOk, ok, skipped, textOf } from
 
 export function checkNodeVersion(found: string = process.versions.node): DoctorCheck {
   if (isNodeNewEnough(found)) return ok('node.js', `version ${found}`)
-  return notOk('node.js', `version ${found}; allowed: ${nodeVersionMin} or newer`, {
-    remedy: `install Node.js ${nodeVersionMin} or newer`,
+  return notOk('node.js', `version ${found}; allowed: ${allowedNodeVersions(found)}`, {
+    remedy: 'install Node.js 24',
   })
 }
 

@@ -1,0 +1,52 @@
+// The executable, the library and `doctor` agree on the versions of Node.js, and name one that lacks what they need.
+import { spawnSync } from 'node:child_process'
+import { once } from 'node:events'
+import { readFileSync } from 'node:fs'
+import { createServer } from 'node:net'
+import { join } from 'node:path'
+import tls from 'node:tls'
+import t from 'tap'
+import { checkNodeVersion } from '../../src/diagnosis/doctor/doctor-files.ts'
+import { assertNodeVersion } from '../../src/platform/version.ts'
+import { runCli } from '../support/memory-io.ts'
+
+const folder = t.testdir({
+  bin: {
+    'glyn-node.cjs': readFileSync(join(import.meta.dirname, '../../bin/glyn-node.js')),
+    'everyday-commands.json': '[]',
+  },
+  dist: { cli: { 'main.js': `export const main = () => console.log('started')` } },
+})
+
+function executeAs(version) {
+  const script = `Object.defineProperty(process.versions, 'node', { value: '${version}' }); require('./bin/glyn-node.cjs')`
+  return spawnSync(process.execPath, ['-e', script], { cwd: folder, encoding: 'utf8', timeout: 60_000 })
+}
+
+for (const version of ['23.0.0', '23.5.0'])
+  t.test(`Node.js ${version} is refused, although it is newer than 22.18`, async t => {
+    const allowed = '22.18 or newer, except 23.0 to 23.5, which lack type stripping'
+    t.match(executeAs(version), { status: 2, stderr: `${allowed}; this is ${version}` })
+    t.throws(() => assertNodeVersion(version), { code: 'INVALID_CONFIGURATION', message: allowed })
+    t.match(checkNodeVersion(version), { state: 'failed', text: allowed })
+  })
+
+for (const version of ['22.18.0', '23.6.0', '24.0.0'])
+  t.test(`Node.js ${version} is accepted`, async t => {
+    t.match(executeAs(version), { status: 0, stdout: 'started' })
+    t.doesNotThrow(() => assertNodeVersion(version))
+  })
+
+t.test('a Node.js that cannot list root certificates is named, and not the connection string', async t => {
+  const { getCACertificates } = tls
+  t.teardown(() => Object.assign(tls, { getCACertificates }))
+  tls.getCACertificates = undefined
+  const server = createServer(socket => socket.destroy())
+  await once(server.listen(0, '127.0.0.1'), 'listening')
+  t.teardown(() => server.close())
+  const url = `postgres://127.0.0.1:${server.address().port}/shop?mode=log&sslmode=verify-full&sslrootcert=system`
+  t.match(
+    (await runCli(folder, ['store', 'status', '--store', url])).err,
+    /Node\.js \S+ cannot list its root/,
+  )
+})
