@@ -13,7 +13,12 @@ import { quoted } from './quoted.ts'
 import { indentStack } from './show-value.ts'
 import { withSourcePositions } from './source-positions.ts'
 
-/** `<again>` stands for the options that make the same command a retry. */
+const bugAdvice = 'this is a bug in glyn-node; please report it with the text above'
+
+/**
+ * `<again>` stands for the options that make the same command a retry. ALREADY_RUNNING has no entry, because only its
+ * message knows whether a directory or a database is in use.
+ */
 const nextSteps: Partial<Record<ErrorCode, string>> = {
   UNAVAILABLE: 'check `glyn-node status`; sending the same command again with <again> is safe',
   TIMEOUT: 'sending the same command again with <again> is safe; raise --timeout to wait longer',
@@ -22,12 +27,11 @@ const nextSteps: Partial<Record<ErrorCode, string>> = {
   OUTCOME_UNKNOWN: 'send the same command again with <again>: it takes effect at most once',
   QUERY_LAGGING:
     'sending the same command again with <again> is safe; `glyn-node status` shows what it waits for',
-  ALREADY_RUNNING: 'stop the other process, or use another --data-dir',
   MEMBER_REMOVED: 'start with an empty --data-dir to join as a new member',
   STORE_FULL:
     'free some disk space and restart the node; acknowledged commands are safe, and the other nodes continue',
   STORE_READ_ONLY: 'make the directory writable and start the node again',
-  INTERNAL: 'this is a bug in glyn-node; please report it with the text above',
+  INTERNAL: bugAdvice,
 }
 
 /** The advice for commands other than `send-command`, which have no command id to retry with. */
@@ -39,6 +43,14 @@ const nextStepsOfOthers: Partial<Record<ErrorCode, string>> = {
   OVERLOADED: 'try again later',
   QUERY_LAGGING: 'try again, or raise --timeout; `glyn-node status` shows the lag',
   OUTCOME_UNKNOWN: 'check `glyn-node status`, and try again',
+}
+
+/** These commands work on files and databases, so there is no node to ask or to restart. */
+const commandsWithoutNode: readonly unknown[] = ['restore', 'recover', 'store']
+const nextStepsWithoutNode: Partial<Record<ErrorCode, string>> = {
+  STORE_FULL: 'free some disk space, and try again',
+  STORE_READ_ONLY: 'make the directory writable, and try again',
+  INTERNAL: bugAdvice,
 }
 
 const failingQueryAdvice =
@@ -104,16 +116,20 @@ export async function reportFailure(
 
 const runsNode = (command: string | undefined): boolean => command === 'start' || command === 'dev'
 
-const detailsOf = (error: GlynError): Partial<Record<'commandId' | 'wasSilent' | 'isFailing', unknown>> =>
-  Object(error.details)
+const detailsOf = (
+  error: GlynError,
+): Partial<Record<'commandId' | 'wasSilent' | 'stoppedBy' | 'isFailing', unknown>> => Object(error.details)
 
 function nextStepOf(error: unknown, command: string | undefined): string | undefined {
   // A permanent failure of an archive's location has its own advice, and trying again does not help.
   if (!isGlynError(error) || isPermanentFailure(error)) return undefined
-  const { commandId, wasSilent, isFailing } = detailsOf(error)
+  const { commandId, wasSilent, stoppedBy, isFailing } = detailsOf(error)
   const fault = faultOf(error)
-  // These messages have their own advice, and that about the data directory would be wrong.
-  if (fault === 'database' || wasSilent !== undefined) return undefined
+  // These messages have their own advice.
+  if (wasSilent !== undefined || stoppedBy !== undefined) return undefined
+  // Advice about the data directory would be wrong, but that on how to retry a command still holds.
+  if (fault === 'database' && (command !== 'send-command' || error.code.startsWith('STORE_')))
+    return undefined
   const remedy = machineFaultNamed(fault)?.remedy
   if (remedy !== undefined && runsNode(command))
     return `${remedy}, then restart the node; acknowledged commands are safe, and the other nodes continue`
@@ -121,6 +137,7 @@ function nextStepOf(error: unknown, command: string | undefined): string | undef
   if (remedy !== undefined && command !== 'send-command') return remedy
   if (isFailing === true)
     return fault === undefined ? failingQueryAdvice : '`glyn-node status` shows what the query waits for'
+  if (commandsWithoutNode.includes(command)) return nextStepsWithoutNode[error.code]
   const again = typeof commandId === 'string' ? `--id ${quoted(commandId)} --retry` : 'its --id and --retry'
   return (command === 'send-command' ? nextSteps : nextStepsOfOthers)[error.code]?.replace('<again>', again)
 }

@@ -10,7 +10,9 @@ export async function untilStopped<Result>(
 ): Promise<Result> {
   const stop = new AbortController()
   const unsubscribe = io.onStopSignal(signal =>
-    stop.abort(new GlynError('UNAVAILABLE', `stopped by ${signal}; ${advice}`)),
+    stop.abort(
+      new GlynError('UNAVAILABLE', `stopped by ${signal}; ${advice}`, { details: { stoppedBy: signal } }),
+    ),
   )
   try {
     return await work(stop.signal)

@@ -79,7 +79,7 @@ t.test(
 )
 
 t.test('the CLI gives no advice about the data directory for an error of the database', async t => {
-  for (const code of ['ALREADY_RUNNING', 'STORE_READ_ONLY', 'STORE_FULL'])
+  for (const code of ['STORE_READ_ONLY', 'STORE_FULL'])
     for (const store of ['store postgres://db/bank', 'key store postgres://db/keys', 'store /data/glyn.db']) {
       const io = createMemoryIo('.')
       const fault = store.includes('/data') ? undefined : 'database'
