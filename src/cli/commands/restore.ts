@@ -18,6 +18,7 @@ import {
 } from '../../features/backup/restore-backup.ts'
 import type { Databases } from '../../features/log-admin/index.ts'
 import { toFileError } from '../../machine/file-error.ts'
+import { isHalfRestored } from '../../platform/restoring.ts'
 import { type ArchivedFlags, openArchived, openLocation } from '../archived.ts'
 import { type CommandContext, createPaint, type Io, writeJson, writeLine } from '../io.ts'
 import { describeKeys, describeOldKeys, keyWarnings } from '../key-report.ts'
@@ -54,8 +55,8 @@ node's cache, and the other nodes start with the same --store.
 WARNING: Stop the old cluster permanently before clients use the new one,
 because the two are independent.
 
-No node starts on the directory of an interrupted restore, so run the restore
-again. See docs/runbooks/restore.md.`
+After a failed or interrupted restore, no node starts on its directory or its
+schema, so run the restore again. See docs/runbooks/restore.md.`
 
 interface RestoreFlags extends ArchivedFlags {
   readonly dataDir: string
@@ -118,9 +119,16 @@ export function createRestoreCommand({ io }: CommandContext): Command {
     .addHelpText('after', examples)
     .action(async (file: string, flags: RestoreFlags) => {
       const progress = createReadProgress(io, 'restore', { isJson: flags.json })
-      const report = await withTarget(io, flags, target =>
-        restore(io, file, flags, { progress, target }),
-      ).finally(progress.stop)
+      const report = await withTarget(io, flags, target => restore(io, file, flags, { progress, target }))
+        .finally(progress.stop)
+        .catch(async (error: unknown) => {
+          if (flags.json !== true && isHalfRestored(resolve(io.cwd, flags.dataDir)))
+            await writeLine(
+              io.stderr,
+              `note: no node starts in ${flags.dataDir} until a restore succeeds there, or you empty it`,
+            )
+          throw error
+        })
       if (flags.json === true) await writeJson(io.stdout, report)
       else await printReport(io, flags.dataDir, report)
     })
@@ -143,7 +151,7 @@ interface Target {
     audit: KeyAudit,
     progress: ReadProgress,
     signal: AbortSignal,
-  ): Pick<RestoreOptions, 'engine' | 'onRestored'>
+  ): Pick<RestoreOptions, 'engine' | 'onBegun' | 'onRestored'>
 }
 
 /** The variable GLYN_STORE is ignored here, because it usually names the database of the old cluster. */
@@ -166,6 +174,7 @@ async function withTarget(
       databases,
       uploading: (audit, progress, signal) => ({
         engine: 'database',
+        onBegun: () => databases.admin.reserve(),
         onRestored: directory =>
           uploadDirectory(databases, directory, {
             hasEncryptedEvents: audit.report().encryptedEvents > 0,

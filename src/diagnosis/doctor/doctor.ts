@@ -15,6 +15,7 @@ import { aggregateName } from '../../core/aggregate-name.ts'
 import { counted } from '../../core/counted.ts'
 import { hasCode, isGlynError } from '../../core/errors.ts'
 import { controllerPartition } from '../../core/partition-of.ts'
+import { halfRestoredRemedy, isHalfRestored } from '../../platform/restoring.ts'
 import { packageVersion } from '../../platform/version.ts'
 import { openStoreReader, type StoreReader } from '../../store/sqlite/open-store-reader.ts'
 import { checkApplication } from './doctor-application.ts'
@@ -76,6 +77,10 @@ async function checkStore(
   options: DoctorOptions,
   input: { readonly loaded: LoadedAggregates; readonly running: NodeStatus | Error | undefined },
 ): Promise<DoctorCheck[]> {
+  if (isHalfRestored(options.dataDirectory)) {
+    const remedy = `wait for a running restore, or ${halfRestoredRemedy}`
+    return [notOk('history', `${options.dataDirectory} has an unfinished restore`, { remedy })]
+  }
   const path = join(options.dataDirectory, 'glyn.db')
   if (!existsSync(path))
     return [skipped('history', `${path} does not exist yet`, 'glyn-node start creates it')]

@@ -75,6 +75,8 @@ export interface RestoreOptions {
   readonly otherRemovals?: OtherRemovals
   /** The engine of the new cluster, whatever made the backup. Undefined means Raft. */
   readonly engine?: ClusterSettings['engine']
+  /** The first step, once the directory is accepted and marked. If it throws, the restore fails. */
+  readonly onBegun?: () => Promise<void>
   /** The last step, with the complete directory. If it throws, the restore fails. */
   readonly onRestored?: (directory: { readonly store: LocalStore; readonly keys: KeyStore }) => Promise<void>
 }
@@ -96,7 +98,7 @@ export interface RestoreSummary extends BackupSummary {
  * cannot vote in place of an old member (rule R9) and is foreign to the old cluster.
  *
  * Throws INVALID_ARGUMENT for a directory that is not empty, ALREADY_RUNNING, FILE_DAMAGED, STORE_FULL and the store's
- * errors. After an error, the created files are removed.
+ * errors. After an error, the created files are removed, except for the marker.
  */
 export async function restoreBackup(
   source: AsyncIterable<Uint8Array>,
@@ -107,14 +109,15 @@ export async function restoreBackup(
   const lock = lockDirectory(directory)
   try {
     await begin(directory, name, lock)
-    try {
-      const summary = await fill(source, name, directory, { ...options, lock })
-      await finish(directory)
-      return summary
-    } catch (error) {
-      await rollBack(directory, options.log)
-      throw error
-    }
+    const summary = await fill(source, name, directory, { ...options, lock }).catch(
+      async (error: unknown) => {
+        await rollBack(directory, options.log)
+        throw error
+      },
+    )
+    // A failure of this step is not rolled back, because the marker may be gone already.
+    await finish(directory)
+    return summary
   } finally {
     lock.release()
   }
@@ -164,11 +167,10 @@ async function clear(directory: string): Promise<void> {
   for (const file of await readdir(directory)) if (isRestoredFile(file)) await rm(join(directory, file))
 }
 
-/** If the cleanup fails too, the marker of an incomplete restore stays in the directory. */
+/** Frees the disk space. The marker stays, because a node would form a new cluster in an empty directory. */
 async function rollBack(directory: string, log: Log): Promise<void> {
   try {
     await clear(directory)
-    await finish(directory)
   } catch (error) {
     log.warn(
       { error: String(error), fault: faultOf(error) },
@@ -191,6 +193,7 @@ async function fill(
   options: RestoreOptions & { readonly lock: DirectoryLock },
 ): Promise<RestoreSummary> {
   const { lock, log } = options
+  await options.onBegun?.()
   const opened = await openDataDirectory(directory, log, { lock, isRestoring: true })
   try {
     const { store, identity } = opened

@@ -31,6 +31,11 @@ export interface LogAdmin
   /** Reads all entries of a short aggregate in order, except removed ones. */
   readAggregate(aggregate: AggregateKey): Promise<readonly Pick<Entry, 'index' | 'payload'>[]>
   /**
+   * Keeps nodes from forming a cluster here until an upload has succeeded. It can be repeated. Throws {@link notEmpty} if
+   * the database has a cluster.
+   */
+  reserve(): Promise<void>
+  /**
    * Creates a cluster with these logs, of which each starts at index 1. `pages` may be called again after a rollback.
    * Throws {@link notEmpty} if the database has a cluster.
    */

@@ -25,6 +25,10 @@ export function createMemoryLogAdmin(tables: MemoryLogTables): LogAdmin {
       tables.partitions
         .flatMap(({ log }) => log.filter(({ kind }) => kind === 'command'))
         .filter(({ payload }) => isDeepStrictEqual(decodeRecord(payload).aggregate, { type, id })),
+    async reserve() {
+      if (tables.cluster !== undefined) throw notEmpty(store.location)
+      tables.partitions[controllerPartition] ??= { log: [], note: null, term: 0, leader: null }
+    },
     async upload(cluster, pages) {
       if (tables.cluster !== undefined) throw notEmpty(store.location)
       write(cluster, [...pages()])

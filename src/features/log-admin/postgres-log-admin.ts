@@ -77,6 +77,17 @@ export function createPostgresLogAdmin(options: PostgresOptions, log: Log): LogA
           ),
         { isRepeatable: true },
       ),
+    async reserve() {
+      await openLogSchema(connections, settings.schema)
+      await inTransaction(async session => {
+        // Forming a cluster inserts this row too, so it now fails, also in older releases. An upload overwrites the row.
+        await session.query(
+          `insert into ${schema}.partitions (partition, term, last_idx, last_hash)
+           values (${controllerPartition}, 0, 0, '') on conflict do nothing`,
+        )
+        if ((await session.query(`select id from ${schema}.cluster`)).length > 0) throw notEmpty(location)
+      })
+    },
     async upload(cluster, pages) {
       await openLogSchema(connections, settings.schema)
       await inTransaction(async (session, server) => {

@@ -12,6 +12,7 @@ import type {
   NodeRow,
   PartitionRow,
 } from '../log-store.ts'
+import { noClusterError } from '../no-cluster-error.ts'
 
 export interface MemoryPartition {
   term: number
@@ -95,6 +96,7 @@ export function createMemoryLogStore(tables: MemoryLogTables): LogStore {
     async form(settings, first) {
       checkOpen()
       if (tables.cluster !== undefined) return tables.cluster
+      if (tables.partitions.length > 0) throw noClusterError('memory')
       const empty = (): MemoryPartition => ({ term: 1, leader: null, note: null, log: [first] })
       tables.partitions = Array.from({ length: settings.partitions + 1 }, empty)
       tables.recordedServer = tables.currentServer

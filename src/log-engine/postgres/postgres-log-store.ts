@@ -1,11 +1,12 @@
 // The LogStore in PostgreSQL. See README.md in this folder for what each statement relies on.
-import { GlynError, isGlynError } from '../../core/errors.ts'
+import { isGlynError } from '../../core/errors.ts'
 import type { Log } from '../../core/log.ts'
 import { type Connections, createConnections } from '../../store/postgres/connections.ts'
 import { isUniqueViolation } from '../../store/postgres/postgres-errors.ts'
 import { type PostgresSettings, quoteSchema } from '../../store/postgres/postgres-options.ts'
 import { shareOfPool } from '../../store/postgres/share-of-pool.ts'
 import type { ClusterRow, ConfirmedView, LogStore, NodeReport, PartitionRow } from '../log-store.ts'
+import { noClusterError } from '../no-cluster-error.ts'
 import { createDurableStatements, type DurableStatements, statementMarker } from './durable-statements.ts'
 import { decodePage, entryValues, numberArray, readPagesSql } from './entry-rows.ts'
 import { findObstacle } from './find-obstacle.ts'
@@ -207,9 +208,3 @@ const toPartitionRow = ([partition, term, leader, index, hash]: PartitionJson): 
   leader,
   end: { index, hash: new Uint8Array(Buffer.from(hash, 'hex')) },
 })
-
-const noClusterError = (location: string): GlynError =>
-  new GlynError(
-    'STORE_FORMAT',
-    `store ${location}: its table cluster is empty. If a restore is running, wait for it. If a restore was interrupted, run restore --store again`,
-  )

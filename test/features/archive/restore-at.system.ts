@@ -61,7 +61,7 @@ t.test('aggregates that were deleted after --at', async t => {
       t.match(await restore('refused', '--undelete', name), { code: 2, err })
     t.strictSame(
       readdirSync(join(folder, 'refused')).filter(name => !name.startsWith('lock')),
-      [],
+      ['restoring.json'],
     )
     t.match(await runCli(folder, ['restore', url, '--data-dir', 'refused', '--undelete', 'member/ann']), {
       code: 2,

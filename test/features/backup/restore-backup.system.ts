@@ -87,7 +87,7 @@ t.test('half a restore starts no node; it begins anew, or leaves nothing', async
   const damaged = Buffer.from(bytes)
   damaged[bytes.length >> 1] = (damaged[bytes.length >> 1] ?? 0) ^ 1
   await t.rejects(restore(damaged, directory), { code: 'FILE_DAMAGED' })
-  t.strictSame(readdirSync(directory), ['lock'])
+  t.strictSame(readdirSync(directory), ['lock', restoringName])
 
   // As a crash leaves it.
   mkdirSync(directory, { recursive: true })
@@ -102,7 +102,7 @@ t.test('half a restore starts no node; it begins anew, or leaves nothing', async
   )
   await t.rejects(starting, {
     code: 'STORE_CORRUPT',
-    message: /is incomplete, because its restore was interrupted or is still running\. Wait/,
+    message: /is incomplete, because its restore was interrupted, has failed or is still running\. Wait/,
   })
   await restore(bytes, directory)
   t.notOk(existsSync(join(directory, restoringName)))
