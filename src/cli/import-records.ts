@@ -17,6 +17,7 @@ import { parseColumnMappings } from './record-columns.ts'
 import { createRecordWarnings, type RecordWarning, type RecordWarnings } from './record-warnings.ts'
 import { showText } from './show-value.ts'
 import { untilStopped } from './stopping.ts'
+import { databaseOf, parseDialect } from './table-dialects.ts'
 import { withControlClient } from './target.ts'
 
 export interface ImportFlags extends StoreFlags {
@@ -28,6 +29,7 @@ export interface ImportFlags extends StoreFlags {
   readonly dateOrder?: string
   readonly decimal?: string
   readonly asListed?: boolean
+  readonly dialect?: string
   readonly quoting?: boolean
   readonly yes?: boolean
   readonly config?: string
@@ -134,16 +136,23 @@ function recordOptionsOf(flags: ImportFlags): RecordOptions & Required<Pick<Reco
       'INVALID_ARGUMENT',
       '--records cannot be combined with --store, because only a running node can check that no older release would react to the records. Name a node with --data-dir or --url instead',
     )
+  const dialect = flags.dialect === undefined ? undefined : parseDialect(flags.dialect)
+  const database = databaseOf(dialect)
+  if (!quoting && database !== undefined && database.escapes === undefined)
+    throw new GlynError('INVALID_ARGUMENT', `--dialect ${dialect} has quoted cells, so omit --no-quoting.`)
+  // A database writes a decimal point in every locale.
+  const decimal = flags.decimal ?? (database === undefined ? undefined : 'point')
   return {
     ...(type === undefined ? {} : { type }),
     ...(event === undefined ? {} : { event }),
     formats: createColumnFormats({
       dateOrder: flags.dateOrder === undefined ? undefined : parseDateOrder(flags.dateOrder),
-      decimal: flags.decimal === undefined ? undefined : parseDecimalSeparator(flags.decimal),
+      decimal: decimal === undefined ? undefined : parseDecimalSeparator(decimal),
     }),
     columns: parseColumnMappings(flags.column ?? []),
     asListed,
     hasQuoting: quoting,
+    dialect,
   }
 }
 

@@ -30,13 +30,16 @@ export async function* readJsonItems(source: AsyncIterable<Uint8Array | string>)
 export interface OpenedText {
   /** The first non-whitespace character, if any. */
   readonly first: string | undefined
-  /** The entire input in UTF-8, with line endings normalised to LF. */
+  /** The entire input in UTF-8, with line endings normalised to LF unless `keepsReturns` is set. */
   readonly parts: AsyncIterable<Buffer>
 }
 
 /** Peeks at the start of the input without consuming it. */
-export async function openText(source: AsyncIterable<Uint8Array | string>): Promise<OpenedText> {
-  const parts = withNewlines(inUtf8(source))
+export async function openText(
+  source: AsyncIterable<Uint8Array | string>,
+  { keepsReturns = false }: { readonly keepsReturns?: boolean } = {},
+): Promise<OpenedText> {
+  const parts = keepsReturns ? inUtf8(source) : withNewlines(inUtf8(source))
   const begun: Buffer[] = []
   for (;;) {
     const next = await parts.next()

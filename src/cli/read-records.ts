@@ -23,6 +23,7 @@ import {
   ownFields,
   type RawRow,
 } from './record-columns.ts'
+import { databaseOf } from './table-dialects.ts'
 
 export interface RecordOptions extends Partial<TableOptions> {
   /** Defaults for records that omit the aggregate type or the event type. */
@@ -68,6 +69,8 @@ export async function* readRecords(
     onOlder = () => {},
     columns = [],
     hasQuoting = true,
+    dialect,
+    onExportSign,
     onMergedRows,
     onShortRow,
     formats = createColumnFormats(),
@@ -87,6 +90,8 @@ export async function* readRecords(
   for await (const row of decidedRows(source, {
     columns,
     hasQuoting,
+    dialect,
+    onExportSign,
     onMergedRows,
     onShortRow,
     formats,
@@ -204,7 +209,7 @@ async function* decidedRows(
     observe(row)
     waiting.push(row)
     if (waiting.length === heldMax) {
-      const silent = { columns: options.columns, hasQuoting: options.hasQuoting }
+      const silent = { columns: options.columns, hasQuoting: options.hasQuoting, dialect: options.dialect }
       if (reopen !== undefined) for await (const other of readRows(reopen(), silent)) observe(other)
       formats.decide(reopen === undefined ? `the ${heldMax} records from there on` : 'the file')
     }
@@ -225,9 +230,15 @@ async function* readRows(
   source: AsyncIterable<Uint8Array | string>,
   options: TableOptions,
 ): AsyncGenerator<RawRow> {
-  const { first, parts } = await openText(source)
+  const isOfDatabase = databaseOf(options.dialect) !== undefined
+  const { first, parts } = await openText(source, { keepsReturns: isOfDatabase })
   if (first === undefined) return
   if (first !== '{' && first !== '[') yield* readTable(parts, options)
+  else if (isOfDatabase)
+    throw new GlynError(
+      'INVALID_ARGUMENT',
+      '--dialect describes a table, but the file begins like JSON. Omit --dialect, or export a table with a header.',
+    )
   else if (options.columns.length > 0) yield* readFlatObjects(readJsonItems(parts), options.columns)
   else for await (const item of readJsonItems(parts)) yield { ...item, entries: ownEntriesOf(item) }
 }

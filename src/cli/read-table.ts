@@ -1,11 +1,9 @@
 // Reads the rows of a table as spreadsheets and databases save it: RFC 4180, with any of several delimiters.
-import { pipeline } from 'node:stream/promises'
-import { CsvError, type Options, parse } from 'csv-parse'
-import { parse as parseAll } from 'csv-parse/sync'
 import { parseJson } from '../api/command-request.ts'
 import { decodeText } from '../api/decode-text.ts'
 import { GlynError } from '../core/errors.ts'
 import { dateReadings, wholeDate } from './cell-formats.ts'
+import { type Cells, lineBreaks, parseTable, possibleRows, type Syntax } from './parse-table.ts'
 import {
   type ColumnMapping,
   type Entry,
@@ -15,12 +13,24 @@ import {
   missingMappings,
   type RawRow,
 } from './record-columns.ts'
+import {
+  type DatabaseDialect,
+  type DialectName,
+  databaseOf,
+  type ExportSign,
+  findExportSign,
+  unescapeCell,
+} from './table-dialects.ts'
 
 export interface TableOptions {
   /** Takes fields from columns, or from keys of JSON objects, that have other names. */
   readonly columns: readonly ColumnMapping[]
   /** If false, a quote is an ordinary character. */
   readonly hasQuoting: boolean
+  /** The default is `plain`. */
+  readonly dialect?: DialectName | undefined
+  /** Unless the dialect is named, this is called for each cell that suggests the export of a database. */
+  readonly onExportSign?: ((line: number, sign: ExportSign) => void) | undefined
   /** Called for a cell that holds lines which look like rows. `line` is where its quote opens. */
   readonly onMergedRows?: ((line: number, rows: number) => void) | undefined
   /** Called for a row with fewer cells than the header has names. */
@@ -30,29 +40,18 @@ export interface TableOptions {
 const delimiters = [',', ';', '\t'] as const
 /** The number of lines that are searched for the header row. */
 const headerLineMax = 20
-/** Fits the largest event as a spreadsheet may write it, and bounds an unclosed quote. */
-const rowCharactersMax = 4 * 1024 * 1024
-
-interface Cells {
-  readonly line: number
-  readonly cells: readonly string[]
-  readonly isMultiline: boolean
-}
-
-interface Dialect {
-  readonly delimiter: string
-  readonly quote: '"' | false
-}
 
 /**
  * Columns that are not record fields become event data: `title` is a string, and `amount:=` is JSON. Empty cells are
- * omitted.
+ * omitted. In the export of a database, NULL is omitted, and an empty string stays.
  */
 export async function* readTable(
   source: AsyncIterable<Buffer>,
   options: TableOptions,
 ): AsyncGenerator<RawRow> {
-  const { columns: mappings, hasQuoting, onMergedRows, onShortRow } = options
+  const { columns: mappings, dialect, onMergedRows, onShortRow, onExportSign } = options
+  const database = databaseOf(dialect)
+  const hasQuoting = options.hasQuoting && database?.escapes === undefined
   const parts = wholeLines(source)
   let text = ''
   for (;;) {
@@ -60,21 +59,47 @@ export async function* readTable(
     text += part.value ?? ''
     if (part.done === true || lineBreaks(text) >= headerLineMax) break
   }
-  const dialects = delimiters.map((delimiter): Dialect => ({ delimiter, quote: hasQuoting && '"' }))
-  const dialect = dialects.find(one => firstRows(text, one).some(cells => isHeader(cells, mappings)))
-  if (dialect === undefined) throw noHeaderError(text, dialects, mappings)
+  const syntaxes = (database?.delimiters ?? delimiters).map(delimiter => ({
+    delimiter,
+    hasQuoting,
+    database,
+  }))
+  const syntax = syntaxes.find(one => hasHeader(text, one, mappings))
+  if (syntax === undefined) throw noHeaderError(text, syntaxes, mappings)
   let columns: readonly (readonly Field[])[] | undefined
-  for await (const row of parseTable(text, parts, dialect)) {
+  let mayBeExport = false
+  for await (const row of parseTable(text, parts, syntax)) {
     const { line, cells } = row
     // A title may precede the header row.
     const isData = columns !== undefined
     columns ??= isHeader(cells, mappings) ? fieldsOfColumns(cells, mappings) : undefined
     if (columns === undefined) continue
-    if (row.isMultiline) for (const found of findMergedRows(row, columns, dialect)) onMergedRows?.(...found)
+    if (row.isMultiline && database === undefined)
+      for (const found of findMergedRows(row, columns, syntax)) onMergedRows?.(...found)
     if (columns.findLastIndex(([field]) => field?.name !== '') >= cells.length) onShortRow?.(line)
-    if (isData) yield toRow(line, cells, columns)
+    if (mayBeExport && onExportSign !== undefined)
+      for (const sign of findExportSigns(row, columns, syntax)) onExportSign(line, sign)
+    if (isData) yield toRow(row, columns, database)
+    // Some programs quote every cell, but a database quotes a header only where it must.
+    else mayBeExport = dialect === undefined && row.bare.some(cell => cell !== null)
   }
-  if (columns === undefined) throw noHeaderError(text, dialects, mappings)
+  if (columns === undefined) throw noHeaderError(text, syntaxes, mappings)
+}
+
+const timeIndexOf = (columns: readonly (readonly Field[])[]): number =>
+  columns.findIndex(fields => fields.some(({ name, isOwn }) => isOwn && name === 'time'))
+
+function* findExportSigns(
+  { cells, bare }: Cells,
+  columns: readonly (readonly Field[])[],
+  { delimiter }: Syntax,
+): Generator<ExportSign> {
+  const row = { hasTabs: delimiter === '\t', time: bare[timeIndexOf(columns)] ?? '' }
+  for (const [index, cell] of cells.entries())
+    for (const field of columns[index] ?? []) {
+      const sign = findExportSign({ field, cell, bare: bare[index] ?? null }, row)
+      if (sign !== undefined) yield sign
+    }
 }
 
 const monthName = /jan|feb|mar|apr|may|jun|jul|aug|sep|oct|nov|dec/i
@@ -89,9 +114,9 @@ const isDate = (text: string): boolean =>
 function* findMergedRows(
   { line, cells }: Cells,
   columns: readonly (readonly Field[])[],
-  { delimiter }: Dialect,
+  { delimiter }: Syntax,
 ): Generator<[line: number, rows: number]> {
-  const timeIndex = columns.findIndex(fields => fields.some(({ name, isOwn }) => isOwn && name === 'time'))
+  const timeIndex = timeIndexOf(columns)
   let opensAt = line
   for (const [index, cell] of cells.entries()) {
     if (!cell.includes('\n')) continue
@@ -106,22 +131,11 @@ function* findMergedRows(
   }
 }
 
-const csvOptions = {
-  trim: true,
-  skip_empty_lines: true,
-  relax_column_count: true,
-  relax_quotes: true,
-} as const
+const firstRows = (text: string, syntax: Syntax): readonly (readonly string[])[] =>
+  possibleRows(text.split('\n', headerLineMax), syntax)
 
-/** Returns the rows that may be the header if the table has this dialect. */
-function firstRows(text: string, dialect: Dialect): readonly (readonly string[])[] {
-  const lines = text.split('\n', headerLineMax)
-  return [
-    ...parseAll(lines.join('\n'), { ...csvOptions, ...dialect, skip_records_with_error: true }),
-    // If a quote is not closed, the header is still found, and parsing the table reports the quote.
-    ...lines.map(line => line.replaceAll('"', '').split(dialect.delimiter)),
-  ]
-}
+const hasHeader = (text: string, syntax: Syntax, mappings: readonly ColumnMapping[]): boolean =>
+  firstRows(text, syntax).some(cells => isHeader(cells, mappings))
 
 function isHeader(cells: readonly string[], mappings: readonly ColumnMapping[]): boolean {
   const names = fieldsOfColumns(cells, mappings).flatMap(fields => fields.map(({ name }) => name))
@@ -130,7 +144,7 @@ function isHeader(cells: readonly string[], mappings: readonly ColumnMapping[]):
 
 function noHeaderError(
   text: string,
-  dialects: readonly Dialect[],
+  syntaxes: readonly Syntax[],
   mappings: readonly ColumnMapping[],
 ): GlynError {
   const jsonLine = text.split('\n', headerLineMax).findIndex(line => /^\s*\[?\s*\{\s*"/.test(line))
@@ -139,34 +153,60 @@ function noHeaderError(
       'INVALID_ARGUMENT',
       `Line ${jsonLine + 1} looks like JSON, but other text precedes it. Remove that text.`,
     )
+  const command = syntaxes[0]?.database?.command
+  const other = [...delimiters, '|']
+    .filter(delimiter => !syntaxes.some(tried => tried.delimiter === delimiter))
+    .find(delimiter => hasHeader(text, { delimiter, hasQuoting: true, database: undefined }, mappings))
+  if (other !== undefined) {
+    const advice =
+      command === undefined
+        ? 'Export the table as CSV, for example with `sqlite3 -csv -header`, and name its --dialect'
+        : `Check --dialect, or export the table with \`${command}\``
+    return new GlynError(
+      'INVALID_ARGUMENT',
+      `The columns are separated by ${JSON.stringify(other)}. ${advice}.`,
+    )
+  }
   // The likeliest header has the most mapped columns, and then the most cells. Among equals, it is the first.
-  const [likeliest] = dialects
-    .flatMap(dialect => firstRows(text, dialect))
+  const [likeliest] = syntaxes
+    .flatMap(syntax => firstRows(text, syntax))
     .map(cells => ({ cells, missing: missingMappings(cells, mappings) }))
     .sort((one, other) => one.missing.length - other.missing.length || other.cells.length - one.cells.length)
   if (likeliest?.missing[0] !== undefined) return missingColumnError(likeliest.missing[0], likeliest.cells)
   const found = JSON.stringify(text.trimStart().split('\n')[0]?.slice(0, 120))
   const allowed = 'a line with the columns id and time, and type and event unless you pass --type and --event'
   const advice = 'If the columns have other names, map them with --column id=<header> --column time=<header>.'
-  return new GlynError('INVALID_ARGUMENT', `the table begins with ${found}; allowed: ${allowed}. ${advice}`)
+  const source = command === undefined ? '' : ` \`${command}\` writes a header.`
+  return new GlynError(
+    'INVALID_ARGUMENT',
+    `the table begins with ${found}; allowed: ${allowed}. ${advice}${source}`,
+  )
 }
 
 const unnamed: readonly Field[] = [{ name: '', isOwn: false, isJson: false }]
 
-function toRow(line: number, cells: readonly string[], columns: readonly (readonly Field[])[]): RawRow {
+function toRow(
+  { line, cells, bare }: Cells,
+  columns: readonly (readonly Field[])[],
+  database: DatabaseDialect | undefined,
+): RawRow {
   const where = `line ${line}`
   const entries: Entry[] = []
-  for (const [index, found] of cells.entries()) {
+  for (const [index, spelt] of cells.entries()) {
+    if (database !== undefined && bare[index] === database.nullText) continue
+    const found = database === undefined ? spelt : unescapeCell(spelt, database, where)
     for (const field of columns[index] ?? unnamed) {
       const { name, isOwn, isJson } = field
       const cell = (isOwn && name !== 'id') || isJson || name === '' ? found.trim() : found
-      if (cell === '') continue
+      const keepsEmpty = database !== undefined && !isOwn && !isJson && name !== ''
+      if (cell === '' && !keepsEmpty) continue
       if (name === '')
         throw new GlynError(
           'INVALID_ARGUMENT',
           `${where}: ${JSON.stringify(cell.slice(0, 80))} is in column ${index + 1}, which has no name; allowed: ${columns.length} columns, and quotes around text with a delimiter`,
         )
-      entries.push([field, valueOfCell(cell, field, where)])
+      const truth = isJson ? (database?.booleans?.indexOf(cell) ?? -1) : -1
+      entries.push([field, truth === -1 ? valueOfCell(cell, field, where) : truth === 1])
     }
   }
   return { line, where, entries }
@@ -176,44 +216,6 @@ function valueOfCell(cell: string, { name, isOwn }: Field, where: string): unkno
   if (!isOwn) return cell
   if (name === 'version') return Number(cell)
   return name === 'data' || name === 'metadata' ? parseJson(cell, `${where}: ${name}`) : cell
-}
-
-/** Skips empty lines. Throws INVALID_ARGUMENT for an unclosed quote. */
-async function* parseTable(
-  beginning: string,
-  rest: AsyncIterable<string>,
-  dialect: Dialect,
-): AsyncGenerator<Cells> {
-  /** The last line of the last complete row. The parser is ahead of its iterator, and drops its buffer when it fails. */
-  let parsedLines = 0
-  const toCells = (cells: string[], { lines }: { readonly lines: number }): Cells | null => {
-    parsedLines = lines
-    if (cells.every(cell => cell === '')) return null
-    // Report the row's first line, because a cell may span several.
-    const breaks = cells.reduce((sum, cell) => sum + lineBreaks(cell), 0)
-    return { line: lines - breaks, cells, isMultiline: breaks > 0 }
-  }
-  // Without named columns, the types of the parser allow only arrays as records.
-  const convert = { on_record: toCells } as unknown as Options
-  const parser = parse({ ...csvOptions, ...dialect, ...convert, max_record_size: rowCharactersMax })
-  const fed = pipeline(async function* () {
-    yield beginning
-    yield* rest
-  }, parser)
-  // The parser's iterator throws the same error.
-  fed.catch(() => {})
-  try {
-    yield* parser as AsyncIterable<Cells>
-  } catch (cause) {
-    if (!(cause instanceof CsvError)) throw cause
-    const allowed = '"…" around a whole cell, with "" for a quote in it'
-    const what =
-      cause.code === 'CSV_MAX_RECORD_SIZE'
-        ? `row ${Number(cause['records']) + 1} does not end within ${rowCharactersMax} characters`
-        : cause.message
-    const advice = `Check the row after line ${parsedLines}, or add --no-quoting if the file does not quote its cells`
-    throw new GlynError('INVALID_ARGUMENT', `the table: ${what}; allowed: ${allowed}. ${advice}`, { cause })
-  }
 }
 
 /** Yields chunks that end at a line break, except possibly the last. */
@@ -230,8 +232,3 @@ async function* wholeLines(parts: AsyncIterable<Buffer>): AsyncGenerator<string>
 }
 
 const newline = 0x0a
-function lineBreaks(text: string): number {
-  let count = 0
-  for (let at = text.indexOf('\n'); at !== -1; at = text.indexOf('\n', at + 1)) count += 1
-  return count
-}

@@ -5,9 +5,11 @@ import { hasCode } from '../core/errors.ts'
 import { findFault } from './check-records.ts'
 import { findMisspeltFields, type MisspeltField } from './misspelt-columns.ts'
 import type { RecordCommand, RecordOptions } from './read-records.ts'
+import type { ExportSign } from './table-dialects.ts'
 
 export interface RecordWarning {
   readonly kind:
+    | 'database-export'
     | 'merged-rows'
     | 'short-rows'
     | 'misspelt-fields'
@@ -20,7 +22,7 @@ export interface RecordWarning {
 }
 
 export interface RecordWarnings {
-  readonly listeners: Pick<RecordOptions, 'onMergedRows' | 'onShortRow' | 'onOlder'>
+  readonly listeners: Pick<RecordOptions, 'onExportSign' | 'onMergedRows' | 'onShortRow' | 'onOlder'>
   check(record: RecordCommand): void
   list(): readonly RecordWarning[]
 }
@@ -38,6 +40,8 @@ export function createRecordWarnings(
   definitions: ReadonlyMap<string, AnyAggregate>,
   { isCheck }: { readonly isCheck: boolean },
 ): RecordWarnings {
+  /** The first of the signs that fit the fewest dialects. */
+  let exported: (ExportSign & { readonly line: number }) | undefined
   const merged = { line: 0, count: 0, rows: 0 }
   const short = { line: 0, count: 0 }
   const older = { line: 0, count: 0 }
@@ -59,6 +63,12 @@ export function createRecordWarnings(
   }
 
   function* list(): Generator<RecordWarning> {
+    if (exported !== undefined) {
+      const { line, reading, dialects } = exported
+      const flags = dialects.map(name => `--dialect ${name}`).join(' or ')
+      const message = `line ${line}: ${reading}, but the file looks like the export of a database. If it is one, add ${flags}. Otherwise add --dialect plain`
+      yield { kind: 'database-export', line, message }
+    }
     if (merged.count > 0) {
       const more =
         merged.count === 1
@@ -94,6 +104,10 @@ export function createRecordWarnings(
 
   return {
     listeners: {
+      onExportSign(line, sign) {
+        if (exported === undefined || sign.dialects.length < exported.dialects.length)
+          exported = { ...sign, line }
+      },
       onMergedRows(line, rows) {
         if (merged.count === 0) merged.rows = rows
         note(merged, line)

@@ -93,11 +93,11 @@ t.test('a stray quote is named even if it leads to an error', async t => {
   })
   t.match(await importing('id,time,note\nx,2026-01-05,"a\ny,2026-01-05,27" wide\n', 'Noted'), {
     code: 2,
-    err: /Check the row after line 1, or add --no-quoting/,
+    err: /line 2: a quote opens a cell and is not closed.*--no-quoting/,
   })
   t.match(await importing('id,time,note\nx,2026-01-05,a\ny,2026-01-05,"b\nz,2026-01-05,c\n', 'Noted'), {
     code: 2,
-    err: /Check the row after line 2, or add --no-quoting/,
+    err: /line 3: a quote opens a cell and is not closed.*--no-quoting/,
   })
 })
 

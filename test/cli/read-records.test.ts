@@ -154,7 +154,7 @@ t.test('what is wrong is named with its line', async t => {
     [row('book,b-1,Lost,2019-01-01,1,5'), /^line 2: "5" is in column 6, which has no name/],
     [
       row('book,b-1,Lost,2019-01-01,"1'),
-      /^the table: Quote Not Closed: .* at line 2; allowed: "…" around a whole cell/,
+      /^line 2: a quote opens a cell and is not closed at its end; allowed: "…" around a whole cell/,
     ],
     [
       'name,date\nann,2019-01-01\n',
@@ -220,6 +220,6 @@ t.test('a quote that is never closed is found without reading on for ever', asyn
   const reading = readRecords(source(), { type: 'book', event: 'Acquired' }).next()
   await t.rejects(reading, {
     code: 'INVALID_ARGUMENT',
-    message: /row 2 does not end.*allowed: "…" around a whole cell/,
+    message: /^line 2: a quote .* not closed within.*allowed: "…" around a whole cell/,
   })
 })

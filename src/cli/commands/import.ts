@@ -37,6 +37,9 @@ Examples:
   # Map columns that have other names
   $ glyn-node import log.csv --records --type permit --column id=case:concept:name --column event=concept:name --column time=time:timestamp
 
+  # Read NULL, empty text and escapes as \`mysql -B\` writes them
+  $ glyn-node import table.tsv --records --dialect mysql
+
   # Say how to read ambiguous values such as 01/02/2026 and 1.100
   $ glyn-node import table.csv --records --date-order dmy --decimal comma
 
@@ -72,6 +75,10 @@ export function createImportCommand({ io }: CommandContext): Command {
       '--decimal <separator>',
       'with --records: point or comma, for numbers such as 1,100 (default: inferred from each column)',
     )
+    .option(
+      '--dialect <name>',
+      'with --records: what wrote the table: postgres-csv, postgres-text, mysql, sqlite or plain (default: plain)',
+    )
     .option('--as-listed', 'with --records: keep the order of the file, even if the times contradict it')
     .option(
       '--no-quoting',
@@ -97,10 +104,10 @@ export function createImportCommand({ io }: CommandContext): Command {
         'INVALID_ARGUMENT',
         '--date-order and --decimal need --records, because an export has fixed formats.',
       )
-    if (flags.records !== true && flags.quoting === false)
+    if (flags.records !== true && (flags.quoting === false || flags.dialect !== undefined))
       throw new GlynError(
         'INVALID_ARGUMENT',
-        '--no-quoting needs --records, because an export is not a table.',
+        `${flags.dialect === undefined ? '--no-quoting' : '--dialect'} needs --records, because only records are read from a table.`,
       )
     if (flags.records === true) return await importRecords(io, flags, input, timeoutMs)
     await untilStopped(io, resumeAdvice, async signal => {
