@@ -2,15 +2,17 @@
 // is hidden.
 import { useCallback, useEffect, useRef, useState } from 'preact/hooks'
 import { explainProbe, isAmbiguousPath, probePath } from '../client/decoding-proxy.ts'
+import { findNodePath, nodePath } from './node-path.ts'
 
 const answerMsMax = 10_000
-const tokenName = 'glyn-token'
+/** Several clusters may share an origin, and with it the storage. */
+const tokenName = (): string => `glyn-token${nodePath().slice(0, -1)}`
 
 /** The access token, stored for this tab only. */
 export const token = {
-  get: (): string | null => sessionStorage.getItem(tokenName),
-  set: (value: string): void => sessionStorage.setItem(tokenName, value),
-  forget: (): void => sessionStorage.removeItem(tokenName),
+  get: (): string | null => sessionStorage.getItem(tokenName()),
+  set: (value: string): void => sessionStorage.setItem(tokenName(), value),
+  forget: (): void => sessionStorage.removeItem(tokenName()),
 }
 
 /** `code` is from docs/reference/errors.md, or null if the node did not respond. */
@@ -36,10 +38,14 @@ export interface CallOptions {
 export async function send(path: string, options: CallOptions = {}): Promise<Response> {
   const { method = 'GET', json, signal, timeoutMs, alsoFine = [] } = options
   if (isAmbiguousPath(`/${path}`) && `/${path}` !== probePath) await refuseDecodingProxy(signal)
+  const noResponse = (cause: unknown): never => {
+    signal?.throwIfAborted()
+    throw new CallError(null, 'the node did not respond', { cause })
+  }
+  await findNodePath().catch(noResponse)
   const known = token.get()
   const signals = [signal, timeoutMs === undefined ? undefined : AbortSignal.timeout(timeoutMs)]
-  const { pathname } = location
-  const response = await fetch(path, {
+  const response = await fetch(location.origin + nodePath() + path, {
     method,
     headers: {
       ...(known === null ? {} : { authorization: `Bearer ${known}` }),
@@ -48,22 +54,27 @@ export async function send(path: string, options: CallOptions = {}): Promise<Res
     ...(json === undefined ? {} : { body: json }),
     signal: AbortSignal.any(signals.filter(each => each !== undefined)),
     cache: 'no-store',
-  }).catch((cause: unknown) => {
-    signal?.throwIfAborted()
-    throw new CallError(null, 'the node did not respond', { cause })
-  })
+    // A redirect within the origin would take the token along.
+    redirect: 'manual',
+  }).catch(noResponse)
   if (response.ok || alsoFine.includes(response.status)) return response
   const { error } = (await response.json().catch(() => ({}))) as {
     readonly error?: { readonly code: string; readonly message: string }
   }
-  // A proxy may serve this page at its path prefix without the final slash. Relative URLs then leave the prefix.
-  if (error === undefined && response.status === 404 && !pathname.endsWith('/')) {
-    history.replaceState(history.state, '', `${pathname}/${location.search}${location.hash}`)
-    return await send(path, options)
-  }
-  if (error === undefined) throw new CallError(null, `a proxy responded with HTTP ${response.status}`)
+  if (error === undefined) throw errorOfProxy(response)
   if (error.code === 'UNAUTHORIZED') dispatchEvent(new Event('locked'))
   throw new CallError(error.code, error.message)
+}
+
+function errorOfProxy({ type, status, headers }: Response): CallError {
+  if (type === 'opaqueredirect')
+    return new CallError('UNAVAILABLE', 'a proxy responded with a redirect. Reload the page')
+  if (/^Basic\b/i.test(headers.get('www-authenticate') ?? ''))
+    return new CallError(
+      'INVALID_CONFIGURATION',
+      'a proxy asks for a Basic password, which needs the same header as the access token. Turn the password off for /v1',
+    )
+  return new CallError(null, `a proxy responded with HTTP ${status}`)
 }
 
 async function refuseDecodingProxy(signal: AbortSignal | undefined): Promise<void> {
