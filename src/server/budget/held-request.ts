@@ -179,7 +179,7 @@ export class HeldRequest implements Holder, Payer, RouteTransfer {
     this.#state = 'closed'
     const { connection } = this
     const { stream } = this.#request
-    if (stream?.rstCode && this.#lastWriteBytes > 0) connection.owe(this.#lastWriteBytes)
+    if ((stream?.rstCode || stream?.aborted) && this.#lastWriteBytes > 0) connection.owe(this.#lastWriteBytes)
     this.#releaseUnsent()
     connection.uploads?.end(this)
     this.connection.starts.delete(this)

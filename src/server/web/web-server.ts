@@ -1,15 +1,18 @@
 // Creates the server of the public listener. With TLS it also speaks HTTP/2, whose requests and responses it makes behave like
 // those of HTTP/1.1, so that no check elsewhere has to know the protocol.
 import http, { type IncomingMessage, type RequestListener, type Server } from 'node:http'
-import http2, { type Http2ServerRequest, type ServerHttp2Session, type ServerHttp2Stream } from 'node:http2'
+import http2, { type Http2ServerRequest, type ServerHttp2Stream } from 'node:http2'
 import type { Writable } from 'node:stream'
 import type { SecureContextOptions } from 'node:tls'
 import { hasBody } from '../call-routes.ts'
 import { headerBytesMax, headersMsMax, idleMsMax } from '../http-limits.ts'
+import { watchSessions } from './http2-sessions.ts'
 import { toOriginForm } from './request-target.ts'
 
 /** A tab needs one stream for its watches. Clients queue the requests beyond this number. */
 const streamsMax = 256
+/** Over HTTP/2, a browser sends each cookie as a header of its own. Node's default is 128. */
+const headersMax = 1000
 /** How long the rest of a refused body is discarded. A client that is cut while it sends may never read the response. */
 const lingerMs = 2000
 /** A lost connection ends hundreds of streams at once, and a stack trace for each would stall the node. */
@@ -21,7 +24,12 @@ export function createWebServer(
   tls?: SecureContextOptions,
 ): Server {
   const settings = { maxConcurrentStreams: streamsMax, maxHeaderListSize: headerBytesMax }
-  const both = { allowHTTP1: true, settings, Http2ServerResponse: AdaptedResponse }
+  const both = {
+    allowHTTP1: true,
+    settings,
+    maxHeaderListPairs: headersMax,
+    Http2ServerResponse: AdaptedResponse,
+  }
   const server = (tls ? http2.createSecureServer({ ...tls, ...both }) : http.createServer()) as Server
   Object.assign(server, {
     headersTimeout: headersMsMax,
@@ -29,8 +37,10 @@ export function createWebServer(
     keepAliveTimeout: keepAliveMs,
     maxHeaderSize: headerBytesMax,
     timeout: idleMsMax,
+    // Node.js 22.21.0 calls this for every `upgrade` header, but its HTTP/2 server does not define it.
+    shouldUpgradeCallback: () => false,
   })
-  server.on('session', (session: ServerHttp2Session) => closeWhenIdle(session, keepAliveMs))
+  watchSessions(server, keepAliveMs)
   return server.on('request', (request, response) => {
     toOriginForm(request)
     const stream =
@@ -44,21 +54,6 @@ function discardRest(request: IncomingMessage): void {
   if (request.complete) return
   request.unpipe().removeAllListeners('readable').removeAllListeners('data').resume()
   setTimeout(() => request.complete || request.socket.destroy(), lingerMs).unref()
-}
-
-/** Replaces the server's timeout, which would also end a session whose calls await their responses. */
-function closeWhenIdle(session: ServerHttp2Session, keepAliveMs: number): void {
-  let streams = 0
-  const timer = setTimeout(() => streams === 0 && session.destroy(), keepAliveMs).unref()
-  session.setTimeout(0)
-  session.once('close', () => clearTimeout(timer))
-  session.on('stream', stream => {
-    streams += 1
-    stream.once('close', () => {
-      streams -= 1
-      if (!session.destroyed) timer.refresh()
-    })
-  })
 }
 
 function adapt(request: Http2ServerRequest): ServerHttp2Stream {
