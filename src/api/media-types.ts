@@ -13,7 +13,6 @@ export const streamHeartbeatMs = 15_000
 /** The headers of a streamed response. nginx buffers the stream unless `x-accel-buffering` disables that. */
 export const streamHeaders = (type: string): Readonly<Record<string, string>> => ({
   'content-type': type,
-  'cache-control': 'no-store',
   'x-accel-buffering': 'no',
   connection: 'close',
 })

@@ -27,9 +27,11 @@ export function parseAnswer(text: string, status: number, name: string): unknown
         `a proxy at ${name} refuses requests of this size (HTTP 413); raise its limit to 3 MiB (client_max_body_size in nginx)`,
         { cause },
       )
-    throw new GlynError('UNAVAILABLE', `${name} sent a response that is not JSON: ${text.slice(0, 80)}`, {
-      cause,
-    })
+    const problem =
+      status === 401
+        ? `a proxy at ${name} asks for credentials of its own, such as a Basic password (HTTP 401); turn that off for /v1`
+        : `${name} sent a response that is not JSON: ${text.slice(0, 80)}`
+    throw new GlynError('UNAVAILABLE', problem, { cause })
   }
 }
 

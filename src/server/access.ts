@@ -200,7 +200,7 @@ function ofCredentials(request: FastifyRequest, { tokenHash, callers, users }: A
   if (sent === undefined) {
     const { socket } = request.raw
     const holder = socket instanceof TLSSocket ? ofCertificate(socket, callers) : null
-    return holder ?? (tokenHash === undefined ? onThisMachine : refuseMissingToken(users))
+    return holder ?? (tokenHash === undefined ? onThisMachine : refuseMissingToken(request, users))
   }
   const supplied = withoutQuotes(sent)
   const hash = hashOfToken(supplied)
@@ -212,7 +212,17 @@ function ofCredentials(request: FastifyRequest, { tokenHash, callers, users }: A
   return whenReady(found, caller => caller ?? refuseUnknownToken())
 }
 
-function refuseMissingToken(users: Access['users']): never {
+/** Call it before refusing credentials. The browser or the proxy adds such a password, so the caller may not know of it. */
+export function refuseBasicPassword({ headers }: FastifyRequest): void {
+  if (!/^Basic /i.test(headers.authorization ?? '')) return
+  throw new GlynError(
+    'UNAUTHORIZED',
+    'the request has a Basic password, but a node accepts only authorization: Bearer <token>. If a proxy asks for that password, let it remove the header, or turn the password off for /v1, where tokens and JWTs need the same header',
+  )
+}
+
+function refuseMissingToken(request: FastifyRequest, users: Access['users']): never {
+  refuseBasicPassword(request)
   const ofUsers = users === undefined ? '' : '. A user must sign in. Only --web serves visitors'
   throw new GlynError(
     'UNAUTHORIZED',

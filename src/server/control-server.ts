@@ -90,6 +90,8 @@ export interface ControlServer {
   proxyNote(): string | null
   /** Sets the startup progress that callers see until a node is attached. */
   progress(text: string): void
+  /** Keeps serving, but makes TCP clients reconnect, because a load balancer may move only new connections. */
+  drain(): void
   /**
    * Ends streams and refuses new calls with SHUTTING_DOWN, so that callers fail over. Calls in flight continue, and
    * `/healthz` and `/readyz` still respond. Idempotent.
@@ -118,6 +120,7 @@ export async function createControlServer(options: ControlServerOptions): Promis
     )
   let node = options.node ?? null
   let progress = 'the node is starting'
+  let isDraining = false
   const stop = new AbortController()
   const shares: ListenerShare[] = []
   const metrics = createMetrics(() => node, shares)
@@ -139,6 +142,7 @@ export async function createControlServer(options: ControlServerOptions): Promis
     },
     attached: () => node,
     closing: stop.signal,
+    isDraining: () => isDraining,
     metrics,
     stallWatch,
     tickets,
@@ -188,6 +192,8 @@ export async function createControlServer(options: ControlServerOptions): Promis
   const refuseCalls = (): void => {
     if (stop.signal.aborted) return
     stop.abort(new GlynError('SHUTTING_DOWN', 'this node is stopping. Send the call to another node'))
+    // These clients have sent nothing during the delay, so no response could send them away.
+    if (isDraining) for (const { isTcp, sockets } of listeners) if (isTcp) sockets.closeIdle()
   }
   const close = async (): Promise<void> => {
     refuseCalls()
@@ -257,6 +263,10 @@ export async function createControlServer(options: ControlServerOptions): Promis
     certificateEnds: () =>
       certificates.map(({ ends }) => ends()).sort((a, b) => a.getTime() - b.getTime())[0] ?? null,
     proxyNote,
+    drain() {
+      isDraining = true
+      for (const { sockets } of listeners) sockets.drain()
+    },
     refuseCalls,
     close() {
       closed ??= close()

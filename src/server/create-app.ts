@@ -71,6 +71,7 @@ export function createApp(context: ServerContext, options: AppOptions): FastifyI
     routerOptions: { maxParamLength: parameterCharactersMax },
     // Handles errors that occur before routing.
     frameworkErrors(error, _request, reply) {
+      forbidStoring(reply as FastifyReply)
       if (exposeRefusal(reply as FastifyReply, options)) return
       const isTooLong = error.code === 'FST_ERR_MAX_PARAM_LENGTH'
       const text = isTooLong
@@ -84,7 +85,8 @@ export function createApp(context: ServerContext, options: AppOptions): FastifyI
     schemaController: { compilersFactory: { buildValidator: noSchemas, buildSerializer: noSchemas } },
   })
   const inTurn = createRequestTurns()
-  app.addHook('onRequest', ({ raw }, _reply, done) => {
+  app.addHook('onRequest', ({ raw }, reply, done) => {
+    forbidStoring(reply)
     // If this request is authenticated at once, those that are pipelined behind it need no room in the share.
     if (heldOf(raw)?.connection.share.name === 'http') done()
     else inTurn(done)
@@ -103,7 +105,7 @@ export function createApp(context: ServerContext, options: AppOptions): FastifyI
     void reply.code(status).send({ error: context.errorBodyFor(request, known) })
   })
   app.setNotFoundHandler(answerNoRoute)
-  const refuseIfClosing = watchClosing(app, context.closing, options.isTcp)
+  const refuseIfClosing = watchClosing(app, context, options.isTcp)
   app.addHook('onRequest', (request, reply, done) => {
     markMethod(request, reply)
     if (options.divert !== undefined && request.is404) setLabel(request, 'none')
@@ -167,15 +169,24 @@ export function addRoutesForUsers(app: FastifyInstance, context: ServerContext):
 }
 
 /**
+ * A cache with a default lifetime would give one caller's answer to another. Every response therefore starts with this header.
+ * Only pages, static files and the application's routes replace it.
+ */
+function forbidStoring(reply: FastifyReply): void {
+  reply.header('cache-control', 'no-store')
+}
+
+/**
  * Returns a check that throws the reason of `closing`. It also closes the connection, or the client would send its next call
  * here too. One last call is accepted on an existing one, because a client behind a load balancer could not know about the stop.
  */
-function watchClosing({ server }: FastifyInstance, closing: AbortSignal, isTcp: boolean) {
+function watchClosing({ server }: FastifyInstance, { closing, isDraining }: ServerContext, isTcp: boolean) {
   /** Connections that were opened after shutdown began. */
   const late = new WeakSet<object>()
   for (const event of ['connection', 'secureConnection', 'session'])
     server.on(event, (connection: object) => void (closing.aborted && late.add(connection)))
   return (reply: FastifyReply): void => {
+    if (isTcp && isDraining()) reply.header('connection', 'close')
     if (!closing.aborted) return
     const { raw } = reply.request
     const session = (raw as { readonly stream?: Http2Stream }).stream?.session

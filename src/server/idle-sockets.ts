@@ -5,6 +5,9 @@ import type { ServerHttp2Session } from 'node:http2'
 import type { Socket } from 'node:net'
 import { type TLSSocket, Server as TlsServer } from 'node:tls'
 
+/** A draining server sends GOAWAY after this pause in a connection's requests, or after the longest wait. */
+const goAway = { pauseMs: 500, waitMsMax: 2000 }
+
 interface Connection {
   /** The number of calls in flight. With pipelining, there can be several. */
   calls: number
@@ -13,6 +16,10 @@ interface Connection {
 }
 
 export interface OpenSockets {
+  /** Sends GOAWAY on all connections of HTTP/2, including future ones. Their calls in flight continue. */
+  drain(): void
+  /** Ends the connections that are idle now, and those of HTTP/2 after their calls. */
+  closeIdle(): void
   /** Ends idle connections at once, and the others after their calls. */
   close(): void
   /** Ends all connections at once. */
@@ -28,9 +35,11 @@ export interface OpenSockets {
 export function watchIdleSockets(server: Server): OpenSockets {
   const connections = new Map<Socket, Connection>()
   const sessions = new Set<ServerHttp2Session>()
+  let isDraining = false
   let isClosing = false
   server.on('session', (session: ServerHttp2Session) => {
     sessions.add(session)
+    if (isDraining) closeInPause(session)
     session.once('close', () => sessions.delete(session))
   })
   server.on('timeout', (socket: Socket) => {
@@ -69,18 +78,35 @@ export function watchIdleSockets(server: Server): OpenSockets {
       if (isClosing && connection.calls === 0 && !socket.destroyed) socket.destroySoon()
     })
   })
+  function closeIdle(): void {
+    for (const session of sessions) session.close()
+    for (const [socket, { calls }] of connections)
+      if (calls === 0 && (socket as TLSSocket).alpnProtocol !== 'h2') socket.destroy()
+  }
   return {
+    drain() {
+      isDraining = true
+      for (const session of sessions) closeInPause(session)
+    },
+    closeIdle,
     close() {
       isClosing = true
       for (const socket of handshaking.values()) socket.destroy()
-      for (const session of sessions) session.close()
-      for (const [socket, { calls }] of connections)
-        if (calls === 0 && (socket as TLSSocket).alpnProtocol !== 'h2') socket.destroy()
+      closeIdle()
     },
     destroy() {
       for (const socket of connections.keys()) socket.destroy()
     },
   }
+}
+
+/** Chromium can fail the requests that it is preparing when GOAWAY arrives, so a page should finish loading first. */
+function closeInPause(session: ServerHttp2Session): void {
+  // A browser does not read from its spare connections, and would pick a closed one.
+  if (session.state.lastProcStreamID === 0) return void session.once('stream', () => closeInPause(session))
+  const paused = setTimeout(() => session.close(), goAway.pauseMs).unref()
+  session.on('stream', () => paused.refresh())
+  setTimeout(() => session.close(), goAway.waitMsMax).unref()
 }
 
 const peerOf = ({ remoteAddress, remotePort }: Socket): string => `${remoteAddress} ${remotePort}`

@@ -84,8 +84,8 @@ export function createDocument(
       license: { name: 'MIT', identifier: 'MIT' },
       description: about,
     },
-    // The server is the one that served the document.
-    servers: [{ url: '/' }],
+    // The URL is relative to the document, so it includes the path prefix of a proxy.
+    servers: [{ url: '.' }],
     // The empty alternative covers a loopback-only node without a token.
     security: [{ token: [] }, {}],
     tags: Object.entries(groups).map(([name, description]) => ({ name, description })),

@@ -53,6 +53,7 @@ export async function serveNode<Node extends NodeApi>(init: {
     const server = await opening?.catch(() => null)
     // A node with a delay calls `onStopping` when that has passed.
     if (stopDelayMs === 0) server?.refuseCalls()
+    else server?.drain()
     await node?.close()
     await server?.close()
   }

@@ -15,6 +15,8 @@ export interface ServerContext {
   attached(): NodeApi | null
   /** Aborted when the server closes: streams end. */
   readonly closing: AbortSignal
+  /** True from the start of the stop delay: clients should take their next call to another node. */
+  isDraining(): boolean
   readonly metrics: Metrics
   /** Refuses commands that waited too long because this process was stalled. */
   readonly stallWatch: Pick<StallDetector, 'refuseLate'>

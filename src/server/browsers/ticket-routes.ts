@@ -65,7 +65,7 @@ export function addTicketRoutes(app: FastifyInstance, tickets: RestrictedTickets
     route: keyof typeof ticketOperations,
     toScope: (request: FastifyRequest, parameters: unknown) => TicketScope,
   ): void => {
-    app.post(route.slice('POST '.length), async (request, reply) => {
+    app.post(route.slice('POST '.length), async request => {
       const body = checkBody(request.body ?? {}, ticketOperations[route].body.json)
       const { parameters = {}, validForMs = ticketMsDefault } = body as Fields & {
         readonly validForMs?: number
@@ -75,7 +75,6 @@ export function addTicketRoutes(app: FastifyInstance, tickets: RestrictedTickets
           'INVALID_ARGUMENT',
           `validForMs is ${validForMs}; allowed: up to ${ticketMsMax} (one day). Clients renew their tickets automatically`,
         )
-      reply.header('cache-control', 'no-store')
       return await tickets.create(callerOf(request), toScope(request, parameters), validForMs)
     })
   }

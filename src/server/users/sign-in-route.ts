@@ -26,7 +26,7 @@ export function addSignInRoute(app: FastifyInstance, signIn: SignIn | undefined)
   }
   // The route needs no credentials, so it refuses a request before the body is read.
   const onRequest = async (request: FastifyRequest): Promise<void> => void admit(request)
-  app.post(signInRoute, { onRequest }, async (request, reply) => {
+  app.post(signInRoute, { onRequest }, async request => {
     const body = checkBody(request.body, userOperations[`POST ${signInRoute}`].body.json)
     const { subject = '', claims = {}, validForMs = validForMsDefault } = body as Partial<DevelopmentSignIn>
     if (validForMs > validForMsMax)
@@ -34,7 +34,6 @@ export function addSignInRoute(app: FastifyInstance, signIn: SignIn | undefined)
         'INVALID_ARGUMENT',
         `validForMs is ${validForMs}; allowed: up to ${validForMsMax} (30 days)`,
       )
-    reply.header('cache-control', 'no-store')
     return await admit(request)({ subject, claims, validForMs })
   })
 }

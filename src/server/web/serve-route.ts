@@ -66,8 +66,9 @@ export async function serveRoute(
     signal,
     transfer: heldOf(raw),
   })
-  // A browser must not show one user's response to the next one who signs in.
-  if (session !== undefined) reply.header('vary', 'origin, authorization')
+  // A cache must not give a user the response for another user, or for a visitor.
+  if (users !== undefined) reply.header('vary', 'origin, authorization')
+  if (mayBeStored(request, response.headers)) reply.removeHeader('cache-control')
   const headers = reply.getHeaders() as OutgoingHttpHeaders
   for (let index = 0; index < response.headers.length; index += 2) {
     const [name = '', value = ''] = response.headers.slice(index, index + 2)
@@ -79,6 +80,11 @@ export async function serveRoute(
   await sendResponse(reply, { ...response, headers }, { node, signal }).finally(() => guard?.abort())
   return true
 }
+
+/** The route's own `cache-control` replaces ours in any case. A route may also recognise its caller by a cookie or a key. */
+const mayBeStored = ({ headers }: FastifyRequest, ofRoute: readonly string[]): boolean =>
+  (headers.authorization ?? headers.cookie) === undefined ||
+  ofRoute.some((name, index) => index % 2 === 0 && name === 'expires')
 
 /** A short body has usually arrived with its headers, and then needs no iterator. On HTTP/2, a reset also sets `complete`. */
 function bodyOf(raw: IncomingMessage): RouteRequest['body'] {

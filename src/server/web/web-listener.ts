@@ -6,7 +6,7 @@ import type { SecureContextOptions } from 'node:tls'
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify'
 import { routesOf } from '../../api/routes-api.ts'
 import { GlynError, hasCode, toErrorBody } from '../../core/errors.ts'
-import { checkUserOrigin, isProbe } from '../access.ts'
+import { checkUserOrigin, isProbe, refuseBasicPassword } from '../access.ts'
 import { bearerOf, restrictedTicketOf } from '../browsers/ticket-requests.ts'
 import { addRoutesForUsers, createApp } from '../create-app.ts'
 import { keepAliveMsDefault } from '../http-limits.ts'
@@ -72,6 +72,7 @@ export async function createWebApp(
       admitVisitor(request, users.ofNode)
       return checkUserOrigin(request, { users })
     }
+    refuseBasicPassword(request)
     const bearer = bearerOf(request)
     if (users === undefined || !isLikeJwt(bearer))
       throw new GlynError(
@@ -111,7 +112,5 @@ function forVisitors(context: ServerContext): ServerContext {
 }
 
 async function notFound(reply: FastifyReply, text: string): Promise<void> {
-  // A cache would otherwise keep the 404 for a script that the next deployment brings.
-  reply.code(404).header('cache-control', 'no-store')
-  await reply.send({ error: toErrorBody(new GlynError('INVALID_ARGUMENT', text)) })
+  await reply.code(404).send({ error: toErrorBody(new GlynError('INVALID_ARGUMENT', text)) })
 }

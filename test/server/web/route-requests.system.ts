@@ -113,7 +113,7 @@ for (const protocol of protocols)
       const jwt = await provider.sign({ ...ann, exp: Math.floor(Date.now() / 1000) + 3600 })
       t.same(
         [await vary({}), await vary({ authorization: `Bearer ${jwt}` })],
-        ['origin', 'origin, authorization'],
+        ['origin, authorization', 'origin, authorization'],
       )
     })
   })

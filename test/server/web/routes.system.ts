@@ -152,7 +152,7 @@ for (const protocol of protocols)
       const headersFor = async (origin: string) => (await ask('/app/echo', { headers: { origin } })).headers
       t.match(Object.fromEntries(await headersFor(listed)), {
         'access-control-allow-origin': listed,
-        vary: 'origin, accept',
+        vary: 'origin, authorization, accept',
       })
       t.notOk((await headersFor(other)).has('access-control-allow-origin'))
     })
