@@ -3,7 +3,8 @@
 
 import { isUtf8 } from 'node:buffer'
 import { readFileSync } from 'node:fs'
-import { type LoadFnOutput, registerHooks } from 'node:module'
+// On an old Node.js, a named import would fail before the version check can name the cause.
+import nodeModule, { type LoadFnOutput } from 'node:module'
 import { extname } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { clientEntryPoint, entryPointUrl, ownFileUrl } from '../core/entry-points.ts'
@@ -34,7 +35,7 @@ export function installPluginResolution(): void {
 export function installResolveHook(): void {
   if (hasResolveHook) return
   hasResolveHook = true
-  registerHooks({
+  nodeModule.registerHooks({
     resolve(specifier, context, nextResolve) {
       const parent = context.parentURL
       const chunk = ownChunk(specifier, parent)
@@ -84,7 +85,7 @@ export function installResolveHook(): void {
 }
 
 function installLoadHook(): void {
-  registerHooks({
+  nodeModule.registerHooks({
     load(url, context, nextLoad) {
       const scope = scopeOf(scopeIdOf(url))
       const { recorder } = scope

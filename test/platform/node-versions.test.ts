@@ -50,3 +50,16 @@ t.test('a Node.js that cannot list root certificates is named, and not the conne
     /Node\.js \S+ cannot list its root/,
   )
 })
+
+t.test('glyn-node/testing reaches its version check on a Node.js without registerHooks', async t => {
+  const script = `
+    const real = require('node:module')
+    const names = Object.keys(real).filter(name => name !== 'registerHooks')
+    const url = "data:text/javascript,const m = process.getBuiltinModule('module'); export default m; export const {" + names + '} = m'
+    real.registerHooks({ resolve: (name, _, next) => (name === 'node:module' ? { url, shortCircuit: true } : next(name)) })
+    Object.defineProperty(process.versions, 'node', { value: '23.4.0' })
+    import(process.argv[1]).then(testing => testing.createTestCluster())`
+  const args = ['-e', script, import.meta.resolve('../../src/testing/index.ts')]
+  const { stderr } = spawnSync(process.execPath, args, { encoding: 'utf8', timeout: 60_000 })
+  t.match(stderr, 'this is Node.js 23.4.0')
+})
