@@ -1,17 +1,14 @@
 // Finds the end of `until: 'now'` in the causal order. The heads of the feed can include an effect without its cause.
 import type { Clock } from '../../core/clock.ts'
 import { GlynError } from '../../core/errors.ts'
-import { formatIds } from '../../core/format.ts'
 import type { Positions } from '../../core/position.ts'
 import { type ClosedHeads, reaches } from '../../pubsub/closed-heads.ts'
 import { createWaker } from '../../time/waker.ts'
 import { stallMsMax } from './catch-up-reader.ts'
 
-const retryMs = 250
-
 /**
- * Resolves with the first closed heads that cover `heads` and omit no partition. It returns its failure, because it
- * starts with the call of `subscribe`, when nobody awaits it yet.
+ * Resolves with the first closed heads that cover `heads`. A partition without a leader ends at what this node has, so that
+ * an operator can read events without a quorum. A failure is returned, because nobody awaits it when `subscribe` is called.
  */
 export async function closeNow(
   closedHeads: ClosedHeads,
@@ -24,16 +21,12 @@ export async function closeNow(
   try {
     while (!signal.aborted && clock.now() < endMs) {
       closedHeads.request()
-      if (closedHeads.leftOut().length === 0 && reaches(closedHeads.heads(), heads))
-        return closedHeads.heads()
-      await waker.next(retryMs)
+      if (reaches(closedHeads.heads(), heads)) return closedHeads.heads()
+      await waker.next(endMs - clock.now())
     }
-    const partitions = closedHeads.leftOut()
-    const which = partitions.length === 0 ? 'a partition' : `partition ${formatIds(partitions)}`
     return new GlynError(
       'UNAVAILABLE',
-      `this node cannot reach a leader of ${which}, so the events up to now may lack a cause. Try again later, or set the order to partition to read the events that this node has`,
-      { details: { partitions } },
+      'this node could not find out which events precede now. Try again later, or set the order to partition',
     )
   } finally {
     stopListening()

@@ -131,23 +131,20 @@ t.test(
   },
 )
 
-t.test("`until: 'now'` refers to the call, and fails if a partition cannot be closed", async t => {
-  const { clock, state, write, follow, subscribe } = setUp()
-  write(2)
-  const early = subscribe({ from: 'start', until: 'now' })
-  write(1)
-  t.equal((await gather(early)).length, 1)
-  state.leftOut = [2]
-  const [failed, unmerged] = [follow({ until: 'now' }), follow({ until: 'now', order: 'partition' })]
-  await clock.advance(5000)
-  const lucky = follow({ until: 'now' })
-  await clock.advance(5100)
-  state.leftOut = []
-  await clock.advance(300)
-  t.same(failed, { seen: [], end: 'UNAVAILABLE' })
-  t.same(unmerged, { seen: [2, 1], end: 'done' })
-  t.same(lucky, { seen: [1, 2], end: 'done' })
-})
+t.test(
+  "`until: 'now'` refers to the call, and reads what the node has of a partition without a leader",
+  async t => {
+    const { clock, state, write, follow, subscribe } = setUp()
+    write(2)
+    const early = subscribe({ from: 'start', until: 'now' })
+    write(1)
+    t.equal((await gather(early)).length, 1)
+    state.leftOut = [2]
+    const reader = follow({ until: 'now' })
+    await clock.advance(10)
+    t.same(reader, { seen: [1, 2], end: 'done' })
+  },
+)
 
 t.test('the place of any event resumes exactly, also from the token of an unmerged stream', async t => {
   const { commit, close, subscribe } = setUp(3)
