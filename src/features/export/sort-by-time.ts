@@ -30,7 +30,7 @@ export async function* sortByTime(
       'select line, events from commands order by time_ms, partition, rowid',
     )
     for (const { line, events } of sorted.iterate())
-      yield { line, events: events.split('\n').map(parseEnvelope) }
+      yield { line, events: events.split('\n').map(parseEnvelope<EventEnvelope>) }
   } catch (cause) {
     if (!(cause instanceof Sqlite.SqliteError)) throw cause
     throw new GlynError(
