@@ -215,6 +215,13 @@ export interface NodeStatus {
      * none.
      */
     readonly levelHeldBy?: readonly string[]
+    /** The state of the causal order. Omitted on a shared store, and by releases before 0.10.0. */
+    readonly causalOrder?: {
+      /** Since when this cluster stamps its entries, in ISO 8601. Null until it has reached level 10. */
+      readonly since: string | null
+      /** The unavailable partitions for which this node's readers no longer wait. */
+      readonly leftOut: readonly number[]
+    }
     /** ISO 8601: the time of the newest backup reported to the cluster, or null. @format date-time */
     readonly lastBackup: string | null
   }

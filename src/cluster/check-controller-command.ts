@@ -42,7 +42,7 @@ const schemas: Readonly<Record<ControllerCommand['type'], z.ZodType>> = {
   }),
   'remove-node': z.looseObject({ peerId: name, isLeaving: z.boolean().optional() }),
   'drain-node': z.looseObject({ peerId: name, isDraining: z.boolean() }),
-  'raise-level': z.looseObject({ level: count }),
+  'raise-level': z.looseObject({ level: count, timeMs: z.number().min(-8.64e15).max(8.64e15).optional() }),
   'activate-process': z.looseObject({ process: name, version: count }),
   'place-query': z.looseObject({
     query: name,

@@ -1,7 +1,7 @@
 // The state in the controller's log: the cluster's settings, its nodes, and the desired replicas of every partition. It
 // is a pure fold over the committed entries of group 0, so every node has the same state at the same index.
 import { GlynError } from '../core/errors.ts'
-import { firstLevel, levelForRing, levelOf } from '../core/level.ts'
+import { firstLevel, levelForRing, levelForStamps, levelOf } from '../core/level.ts'
 import type { Placement, PlacementStrategy } from '../core/placement.ts'
 import type { ReplicaId } from '../core/replica-id.ts'
 import { type AccessToken, isExpired } from '../core/rights.ts'
@@ -174,7 +174,7 @@ export type ControllerCommand =
   /**
    * Allows the features of this level to be written. It has no effect while any member understands only a lower level.
    */
-  | { readonly type: 'raise-level'; readonly level: number }
+  | { readonly type: 'raise-level'; readonly level: number; readonly timeMs?: number }
 
 /** The level that the global order needs. Earlier releases do not hide its cuts from readers. */
 export const levelForCuts = 4
@@ -280,6 +280,8 @@ export interface ClusterState {
   readonly queryPlacements: ReadonlyMap<string, QueryPlacement>
   /** The feature level that every member understands, and that may therefore be written. It never decreases. */
   readonly level: number
+  /** The wall time at which the cluster reached `levelForStamps`. */
+  readonly stampsSinceMs?: number | undefined
 }
 
 export const emptyClusterState: ClusterState = {
@@ -411,7 +413,9 @@ export function applyControllerCommand(state: ClusterState, command: ControllerC
     }
     case 'raise-level': {
       const isUnderstood = members(state).every(node => levelOf(node) >= command.level)
-      return isUnderstood && command.level > state.level ? { ...state, level: command.level } : state
+      if (!isUnderstood || command.level <= state.level) return state
+      const startsStamps = state.level < levelForStamps && command.level >= levelForStamps
+      return { ...state, level: command.level, ...(startsStamps && { stampsSinceMs: command.timeMs }) }
     }
     default:
       return state

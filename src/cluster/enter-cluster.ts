@@ -168,7 +168,7 @@ export async function awaitClusterState(
     try {
       // With Raft, a joining node may be listed before the founder gets here.
       if (parts.raft !== undefined || parts.state().nodes.size === 0)
-        await recordFormation(parts, settings, options.release ?? thisRelease)
+        await recordFormation(parts, settings, options.release ?? thisRelease, options.clock.wallTime())
       // The node is registered last, because formation is not resumed once a node is listed.
       await parts.membership.putSelf()
     } catch (error) {
@@ -200,11 +200,12 @@ async function recordFormation(
   { controller, state }: EntryNeeds,
   settings: ClusterSettings,
   { needed: level }: ReleaseLevels,
+  timeMs: number,
 ): Promise<void> {
   await controller.submit({ type: 'form', settings }, { timeoutMs: settleTimeoutMs })
   // No other member exists that would have to support this level.
   if (level > state().level)
-    await controller.submit({ type: 'raise-level', level }, { timeoutMs: settleTimeoutMs })
+    await controller.submit({ type: 'raise-level', level, timeMs }, { timeoutMs: settleTimeoutMs })
 }
 
 /** Returns true if the condition became true in time. Throws the signal's reason. */

@@ -97,6 +97,8 @@ export interface Membership
   keepCluster(): Promise<void>
   /** How many milliseconds a member's clock is ahead of this node's. Null if unknown. */
   clockOffsetOf(peerId: string): number | null
+  /** The fastest recent round trip to a member, in milliseconds. Null if unknown. */
+  roundTripOf(peerId: string): number | null
   /** The members that are connected but cannot be dialled, in either direction. */
   readonly undialable: Omit<UndialablePeers, 'start' | 'stop'>
   stop(): void
@@ -331,6 +333,7 @@ export function createMembership(init: MembershipInit): Membership {
     updateSelf: maybePutSelf,
     askRecord: async (peerId, options) => (await askMember(peerId, options))?.node ?? null,
     clockOffsetOf: peerId => (peerId === mesh.peerId ? 0 : clocks.offsetOf(peerId)),
+    roundTripOf: clocks.roundTripOf,
     learn: nodes => known.learn(nodes),
     maySpeak: peerId => known.maySpeak(peerId) && !outdated.has(peerId),
     others: () => known.addresses().map(({ peerId }) => peerId),

@@ -94,7 +94,10 @@ export function createLevelRaiser(init: {
 
   async function raise(level: number): Promise<void> {
     if ((await findObstacle(level)) !== undefined || !controller.isLeader()) return
-    await controller.submit({ type: 'raise-level', level }, { timeoutMs: submitTimeoutMs })
+    await controller.submit(
+      { type: 'raise-level', level, timeMs: clock.wallTime() },
+      { timeoutMs: submitTimeoutMs },
+    )
     if (controller.state().level === level)
       log.info({ level }, 'cluster: every member runs the new release, and the cluster level has risen')
   }
@@ -108,7 +111,7 @@ export function createLevelRaiser(init: {
       const obstacle = await findObstacle(level)
       if (obstacle !== undefined)
         throw new GlynError(obstacle.code, `${what} needs the cluster level ${level}, but ${obstacle.text}`)
-      await controller.submit({ type: 'raise-level', level }, options)
+      await controller.submit({ type: 'raise-level', level, timeMs: clock.wallTime() }, options)
     },
     leftMs: () => (common === undefined ? null : Math.max(0, common.since + release.wayBackMs - clock.now())),
   }

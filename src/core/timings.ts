@@ -34,6 +34,13 @@ export const noTiming: Timing = {
   counts: new Array<number>(durationsMs.length + 1).fill(0),
 }
 
+/** Returns null if there were no calls. */
+export function meanMsOf(timings: Iterable<Timing>): number | null {
+  const all = [...timings]
+  const count = all.reduce((sum, one) => sum + one.count, 0)
+  return count === 0 ? null : all.reduce((sum, one) => sum + one.sumMs, 0) / count
+}
+
 type Counting = { -readonly [Field in keyof Timing]: Timing[Field] } & { counts: number[] }
 
 export function createTimings(): Timings {

@@ -17,6 +17,7 @@ import { eventFieldsOf } from '../core/event-fields.ts'
 import type { EventFilter } from '../core/event-filter.ts'
 import { nonJsonSchemasOfAggregate } from '../core/non-json-schemas.ts'
 import { mutationBy } from '../core/state-access.ts'
+import { meanMsOf } from '../core/timings.ts'
 import type { OwnedFields } from '../core/unknown-fields.ts'
 import type { Erasure } from '../features/erasure/index.ts'
 import type { NodeQueries } from '../features/queries/index.ts'
@@ -26,6 +27,7 @@ import type { StoreGate } from '../features/shared-store/index.ts'
 import type { SlowLinks } from '../mesh/transfer-watch.ts'
 import type { DataDirectory } from '../platform/data-directory.ts'
 import type { ErrorText } from '../plugin/error-text.ts'
+import type { ClosedHeads } from '../pubsub/closed-heads.ts'
 import type { Feed } from '../pubsub/feed.ts'
 import type { SharedFeed } from '../pubsub/shared-feed.ts'
 import { activityProcess } from '../readers/activity/activity-steps.ts'
@@ -69,6 +71,7 @@ export interface SourceNeeds extends Pick<StatusSources, 'missingOf' | 'historyP
     | 'foreignNodes'
     | 'refusal'
     | 'clockOffsetOf'
+    | 'roundTripOf'
     | 'undialable'
     | 'secretRefusedBy'
     | 'dialErrorOf'
@@ -79,9 +82,10 @@ export interface SourceNeeds extends Pick<StatusSources, 'missingOf' | 'historyP
   readonly failure: () => Error | undefined
   readonly isolationWarning: () => string | null
   readonly feed: Pick<Feed, 'heads'>
+  readonly pubsub: { readonly closedHeads: Pick<ClosedHeads, 'leftOut'> }
   readonly sharedFeed: SharedFeed | undefined
   readonly aggregates: ReadonlyMap<string, AggregateBinding>
-  readonly host: Pick<AggregateHost, 'pendingCount' | 'slowLoads'>
+  readonly host: Pick<AggregateHost, 'pendingCount' | 'slowLoads' | 'timings'>
   readonly quarantine: Pick<Quarantine, 'status'>
   readonly counts: CallCounts
   readonly queries: NodeQueries
@@ -166,6 +170,9 @@ export function createSourceCollector(
     shutdownReasonOf: peerId => needs.membership.shutdownReasonOf(peerId),
     announcedLevel: peerId => needs.membership.reportedLevel(peerId),
     clockOffsetOf: peerId => needs.membership.clockOffsetOf(peerId),
+    roundTripOf: needs.membership.roundTripOf,
+    commandMs: meanMsOf(needs.host.timings.read().values()),
+    leftOut: needs.pubsub.closedHeads.leftOut(),
     undialable: { here: needs.membership.undialable.here(), there: needs.membership.undialable.there() },
     lostLinks: needs.memberContacts.lostLinks(),
     slowLinks: slowLinksOf(needs),

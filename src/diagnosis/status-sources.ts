@@ -100,6 +100,12 @@ export interface StatusSources
   readonly foreignNodes: readonly ForeignNode[]
   /** See {@link MemberStatus}. */
   readonly clockOffsetOf: (peerId: string) => number | null
+  /** The fastest recent round trip to a member in milliseconds, or null. */
+  readonly roundTripOf: (peerId: string) => number | null
+  /** The mean time of the commands that this node has decided, or null if there were none. */
+  readonly commandMs: number | null
+  /** The partitions for which this node's readers no longer wait. */
+  readonly leftOut: readonly number[]
   /** Connected members that this node cannot dial (`here`), and those that cannot dial this node (`there`). */
   readonly undialable: { readonly here: readonly string[]; readonly there: readonly string[] }
   /** Pairs of running members that cannot reach each other. */

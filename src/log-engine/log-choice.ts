@@ -15,8 +15,6 @@ export interface LogStoreContext {
 /** A database commits the log and decides who leads, and each data directory is only a cache. Created by `postgresLog`. */
 export interface LogStoreChoice {
   readonly kind: 'log'
-  /** The cluster level that the store's newest format needs, if the release does not need it anyway. */
-  readonly neededLevel?: number
   /**
    * Connects one node, which closes the result. The node retries while this throws UNAVAILABLE.
    * @internal

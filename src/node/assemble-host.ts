@@ -84,7 +84,7 @@ export function assembleHost(init: {
   readonly level: () => number
   readonly reactions: Pick<Reactions, 'aggregates'>
   readonly claims: ClaimsInit
-  readonly pubsub: Pick<NodePubsub, 'sharedFeed' | 'appended'>
+  readonly pubsub: Pick<NodePubsub, 'sharedFeed' | 'appended' | 'closing'>
   readonly dataPartitions: () => readonly number[]
   readonly order: () => Pick<EventOrder, 'whenAllReached'> | undefined
 }): AggregateHost {

@@ -106,13 +106,10 @@ interface Storage {
 /** Implements `createNode`. Tests pass `tuning` to shorten intervals, and `ports` to run on virtual time. */
 export async function startNode(
   input: NodeOptions,
-  inputTuning: NodeTuning = {},
+  tuning: NodeTuning = {},
   ports: NodePorts = systemPorts,
 ): Promise<GlynNode> {
   const choice = chooseStore(input)
-  const release = inputTuning.release ?? thisRelease
-  const needed = Math.max(release.needed, choice.logChoice?.neededLevel ?? 0)
-  const tuning = { ...inputTuning, release: { ...release, needed } }
   try {
     return await attemptStart(choice, { tuning, ports, renewsIdentity: false })
   } catch (error) {

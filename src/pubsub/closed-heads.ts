@@ -23,7 +23,7 @@ export interface ClosedHeads {
   leftOut(): readonly number[]
 }
 
-/** Without stamps, as on a shared store, nothing can be closed, and readers merge whatever has arrived. */
+/** A shared store has no stamps, so nothing can be closed, and readers merge whatever has arrived. */
 export const openHeads = (feed: Pick<Feed, 'heads' | 'onAdvance'>): ClosedHeads => ({
   heads: () => feed.heads(),
   request() {},

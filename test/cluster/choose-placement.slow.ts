@@ -6,6 +6,8 @@ import { createServedWorld } from '../support/served-world.ts'
 import { add, settle, startCluster, startMember } from '../support/steering.ts'
 import { onVirtualTime } from '../support/virtual-cluster.ts'
 
+/** A cluster whose level has not risen since its upgrade. */
+const release = { ...thisRelease, needed: 6 }
 const onRaft = (t, test) => onVirtualTime(t, test, { engine: 'raft' })
 const levelOf = async node => (await node.status()).cluster.level
 const replicasOf = async (node): Promise<string[]> =>
@@ -15,12 +17,12 @@ const replicasOf = async (node): Promise<string[]> =>
 
 t.test('a switch copies what it has announced, loses no command, and survives a restart', t =>
   onRaft(t, async world => {
-    const [node] = await startCluster(world, 6, { partitions: 12 })
+    const [node] = await startCluster(world, 6, { partitions: 12 }, { release })
     const addToAll = () =>
       Promise.all(Array.from({ length: 24 }, (_, id) => node.execute(counter, `c-${id}`, add(1))))
     const [byHash, { copiesToSwitch }] = [await replicasOf(node), await node.placement()]
     await node.changeSettings({ placement: 'hash' })
-    t.equal(await levelOf(node), thisRelease.needed, 'the default keeps the rollback open')
+    t.equal(await levelOf(node), release.needed, 'the default keeps the rollback open')
 
     t.match(await node.changeSettings({ placement: 'ring' }), { placement: 'ring', replicas: 3 })
     for (let round = 0; round < 10; round += 1) await Promise.all([addToAll(), world.advance(200)])
@@ -47,10 +49,10 @@ t.test('a switch copies what it has announced, loses no command, and survives a 
 
 t.test('a member that may need a rollback prevents the switch, and an upgrade moves nothing', t =>
   onRaft(t, async world => {
-    const [node] = await startCluster(world, 3, { partitions: 4 })
+    const [node] = await startCluster(world, 3, { partitions: 4 }, { release })
     const refuses = (code: string, message: RegExp) =>
       t.rejects(node.changeSettings({ placement: 'ring', replicas: 1 }), { code, message })
-    await startMember(world, 'late', {}, { release: { ...thisRelease, understood: 8 } })
+    await startMember(world, 'late', {}, { release: { ...release, understood: 8 } })
     await settle(world)
     const before = await replicasOf(node)
     await refuses('INVALID_ARGUMENT', /late runs an older release/)
@@ -59,14 +61,14 @@ t.test('a member that may need a rollback prevents the switch, and an upgrade mo
     await startMember(world, 'late', { holdLevel: true })
     await settle(world)
     await refuses('INVALID_ARGUMENT', /late holds the level/)
-    t.same([await levelOf(node), await replicasOf(node)], [thisRelease.needed, before])
+    t.same([await levelOf(node), await replicasOf(node)], [release.needed, before])
   }),
 )
 
 t.test('the CLI says what a switch costs, and explains the result', async t => {
   const { start, cli, advance } = await createServedWorld(t)
   for (const name of ['data', 'b', 'c', 'd', 'e'])
-    await start(name, { aggregates: [counter], partitions: 10 })
+    await start(name, { aggregates: [counter], partitions: 10 }, { release })
   await advance(10_000)
   t.match((await cli('settings')).out, /^placement +hash$/m)
   t.match((await cli('placement')).out, /A hash places.*\n.*placement=ring` would copy \d+ replicas/)

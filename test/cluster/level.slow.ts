@@ -254,6 +254,6 @@ t.test('the level stays while any member runs with --hold-level, and the hour st
     const { cluster } = await a.status()
     t.same([cluster.level, cluster.levelHeldBy], [5, undefined])
     await world.advance(20_000)
-    t.equal((await a.status()).cluster.level, 6)
+    t.equal((await a.status()).cluster.level, thisRelease.needed)
   }),
 )

@@ -101,6 +101,9 @@ export function sources(
     shutdownReasonOf: () => null,
     announcedLevel: () => undefined,
     clockOffsetOf: () => 0,
+    roundTripOf: () => null,
+    commandMs: null,
+    leftOut: [],
     missingOf: () =>
       missingReplicas({
         voters: ['peer-a', 'peer-b', 'peer-c'],

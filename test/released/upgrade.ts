@@ -1,9 +1,12 @@
 // `npm run upgrade`: a cluster of the last release gets this one, node by node, and takes steps back, while a client writes.
+
 import { cpSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
+import Database from 'better-sqlite3'
 import { createBatchSender, createControlTarget } from '../../src/cli/batch-target.ts'
 import { createControlClient } from '../../src/client/control-client.ts'
 import { thisRelease } from '../../src/core/level.ts'
+import { highestStampSetting } from '../../src/store/check-write.ts'
 import {
   ask,
   askInWords,
@@ -22,7 +25,7 @@ import { addReactions } from './upgrade-reactions.ts'
 const usage = `npm run upgrade -- [--from ${lastRelease}]
 
 Three nodes of a release are started again with this checkout, one after the other, and some of them go back to the
-release in between and afterwards. Then the level of the cluster rises, and the release must be refused. A client writes all the
+release in between and afterwards. Then the level of the cluster rises, entries must get stamps, and the release must be refused. A client writes all the
 time. Ends with 1 when one of its commands fails or is lost.
   --from    a release that CONTRIBUTING.md lists, or a commit`
 
@@ -47,7 +50,7 @@ const released = checkOut(from)
 const place = createWorkplace()
 const checkReactions = addReactions(released.folder, join(place.folder, 'calls.ndjson'))
 
-/** A copy of this checkout that writes what the release cannot read, and does not wait for an hour before it does. */
+/** A copy of this checkout that does not wait for an hour before it raises the level. */
 function makeLater(folder: string): string {
   mkdirSync(folder)
   for (const name of ['bin', 'src', 'package.json'])
@@ -99,6 +102,7 @@ async function upgrade(): Promise<number> {
   try {
     await client.afterMore(writesPerStep)
     tell(`three nodes of ${from}`)
+    const hadStamps = highestStampOf(a) > 0
     for (const [name, release] of steps) {
       const node = nodes[name]
       const code = await node.kill('SIGTERM')
@@ -115,6 +119,8 @@ async function upgrade(): Promise<number> {
       )
       await client.afterMore(writesPerStep)
       tell(`${name} runs the ${release} one`)
+      if (release !== 'later' && !hadStamps && Object.values(nodes).some(one => highestStampOf(one) > 0))
+        throw new Error('an entry has a stamp, although the members can still be rolled back')
     }
     await eventually(
       async () =>
@@ -126,7 +132,8 @@ async function upgrade(): Promise<number> {
     await isRefused('d', () => startReleased('d', ...bootstrap))
     await nodes.c.restart(checkouts.new)
     await settled(nodes.c, 3)
-    tell(`the level is ${thisRelease.understood}`)
+    for (const node of Object.values(nodes)) await stampsEntries(node)
+    tell(`the level is ${thisRelease.understood}, and entries have stamps`)
   } finally {
     await client.stop()
     await Promise.all(targets.map(target => target.close()))
@@ -139,6 +146,23 @@ async function upgrade(): Promise<number> {
   }
   print(await askInWords(['status', '--data-dir', a.dataDir]))
   return failed
+}
+
+function highestStampOf({ dataDir }: RealNode): number {
+  const db = new Database(join(dataDir, 'glyn.db'), { readonly: true })
+  try {
+    return Number(new Map(db.prepare('select * from settings').raw().all()).get(highestStampSetting) ?? 0)
+  } finally {
+    db.close()
+  }
+}
+
+async function stampsEntries(node: RealNode): Promise<void> {
+  const before = highestStampOf(node)
+  await eventually(async () => {
+    const { since, leftOut } = (await ask(['status', '--data-dir', node.dataDir])).cluster.causalOrder
+    return since !== null && leftOut.length === 0 && highestStampOf(node) > before
+  }, `${node.dataDir} stores rising stamps, and closes every partition`)
 }
 
 async function isRefused(name: string, start: () => Promise<unknown>): Promise<void> {

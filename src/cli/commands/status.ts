@@ -8,7 +8,7 @@ import type { QueryStatus } from '../../api/queries-api.ts'
 import { counted } from '../../core/counted.ts'
 import { isBuildNote } from '../../core/foreign-texts/older-releases.ts'
 import { formatDuration, formatIds } from '../../core/format.ts'
-import { levelOf } from '../../core/level.ts'
+import { levelForStamps, levelOf } from '../../core/level.ts'
 import { controllerPartition } from '../../core/partition-of.ts'
 import { asCalled } from '../as-called.ts'
 import { type CommandContext, createPaint, type Io, write, writeJson } from '../io.ts'
@@ -74,6 +74,7 @@ function formatStatus(io: Io, status: NodeStatus, readsSource: boolean): string 
     formatArchive(status),
     formatKeyCopy(status),
     formatUpgrade(status),
+    formatOrder(status),
     `partitions ${cluster.partitions} and the controller, ${replicas}; this node leads ${led.length}; ` +
       (leaderless.length === 0
         ? 'all have a leader\n'
@@ -240,6 +241,15 @@ function formatUpgrade({ cluster, members }: NodeStatus): string {
       : `upgrade    all members run the new release, and can be rolled back while --hold-level is set on ${cluster.levelHeldBy.join(', ')}; until then, features that need the new release are refused\n`
   const names = older.map(({ name }) => name).join(', ')
   return `upgrade    still on the older release: ${names}; every member can still be rolled back to it\n`
+}
+
+function formatOrder({ cluster: { causalOrder } }: NodeStatus): string {
+  if (causalOrder === undefined) return ''
+  const { since, leftOut } = causalOrder
+  if (since === null)
+    return `order      by time; entries get stamps once the upgrade has raised the level to ${levelForStamps}\n`
+  const without = leftOut.length === 0 ? '' : `; readers continue without partition ${formatIds(leftOut)}`
+  return `order      causal, with stamps since ${since}${without}\n`
 }
 
 function formatMembers(io: Io, status: NodeStatus, names: ReadonlyMap<string, string>): string {

@@ -6,6 +6,7 @@ import { majorityOf } from '../../raft/quorum.ts'
 import { memberStatuses, partitionStatuses } from '../node-status.ts'
 import type { StatusSources } from '../status-sources.ts'
 import { findDialError } from './dial-errors.ts'
+import { noteOutrunLinks } from './outrun-links.ts'
 import { disconnectDetectionMs } from './partitions.ts'
 import { noteSlowLinks } from './slow-links.ts'
 
@@ -173,7 +174,12 @@ export const linksCheck: HealthCheck<StatusSources> = {
     ...checkLostLinks(sources),
     ...noteSlowLinks(sources),
     ...(sources.only === undefined
-      ? [...checkRelayedLinks(sources), ...noteVitalRelays(sources), ...noteRefusedSecrets(sources)]
+      ? [
+          ...checkRelayedLinks(sources),
+          ...noteVitalRelays(sources),
+          ...noteRefusedSecrets(sources),
+          ...noteOutrunLinks(sources),
+        ]
       : []),
   ],
 }

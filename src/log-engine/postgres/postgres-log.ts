@@ -1,6 +1,5 @@
 // The public way to keep the partition logs in PostgreSQL.
 import { GlynError } from '../../core/errors.ts'
-import { levelForLockingCommits } from '../../core/level.ts'
 import { findUnknownFields, noteDroppedFields } from '../../core/unknown-fields.ts'
 import {
   checkPostgresOptions,
@@ -33,7 +32,6 @@ export function postgresLog(options: PostgresOptions): LogStoreChoice {
   }
   const choice: LogStoreChoice = {
     kind: 'log',
-    neededLevel: levelForLockingCommits,
     open: async ({ log }) => (await import('./postgres-log-store.ts')).createPostgresLogStore(settings, log),
   }
   return noteDroppedFields(choice, findUnknownFields(options, postgresOptionFields, 'postgresLog()'))

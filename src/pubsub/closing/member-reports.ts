@@ -7,10 +7,10 @@ import type { StampClock } from '../../time/stamp-clock.ts'
 import { holdMsMax } from './close-answers.ts'
 import { applyChanges, type CloseAnswer, type CloseRequest } from './close-protocol.ts'
 
-/** After a timeout, calls take a detour. That leaves time to close a partition whose leader only others can reach. */
-const timeoutMs = 0.75 * unavailableWaitMs
 /** A call that has taken this long may be lost, so another one may overlap it. */
 const resendMs = 2 * holdMsMax
+/** After a timeout, calls take a detour. The last resend of a round can then reach a leader behind a broken link. */
+const timeoutMs = unavailableWaitMs - 1.5 * resendMs
 /** The pause after a failed call, and between the attempts of a round. */
 export const retryMs = 50
 

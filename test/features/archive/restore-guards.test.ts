@@ -83,6 +83,6 @@ t.test('a cluster that is restored with losses keeps out releases that ignore th
       planLoss: () => planLoss(read(), archive, { signal }),
     })
     const restored = await world.start('a', { aggregates })
-    t.equal((await restored.status()).cluster.level, 6)
+    t.equal((await restored.status()).cluster.level, 10)
   }),
 )

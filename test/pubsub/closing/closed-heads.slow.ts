@@ -194,3 +194,14 @@ onRaft(
     t.same(closedOf(a).leftOut(), [])
   },
 )
+
+onRaft('a broken link to a leader is bypassed in time', async (t, world) => {
+  const scene = createScene(world, { replicas: 1 })
+  await scene.startAll('a', 'b', 'c')
+  const [a, c] = leadersIn(world)
+  await world.advance(10_000)
+  world.network.mute(a.peerId, c.peerId)
+  await write(a, ledBy(world, a)[0])
+  await timeToClose(world, a)
+  t.same(closedOf(a).leftOut(), [])
+})

@@ -1,0 +1,95 @@
+// The rules that whole clusters reach only in narrow races.
+import t from 'tap'
+import { createReportedStampBound } from '../../../src/log-engine/reported-stamp-bound.ts'
+import { createMemberReports } from '../../../src/pubsub/closing/member-reports.ts'
+import { ProposalLedger } from '../../../src/pubsub/closing/proposal-ledger.ts'
+import { majorityOf } from '../../../src/raft/quorum.ts'
+import { createStampClock } from '../../../src/time/stamp-clock.ts'
+
+const clock = { now: () => 0, after: () => () => {} }
+
+t.test('the clock runs on from a higher reading, and ignores lower and malformed ones', async t => {
+  let nowMs = 0
+  const stamps = createStampClock({ now: () => nowMs })
+  t.equal(stamps.next(), undefined)
+  for (const reading of [5000, 10, Number.NaN, 2 ** 60, 6000.5]) stamps.observe(reading)
+  t.same([stamps.next(), stamps.next()], [5001, 5002])
+  nowMs = 1
+  t.equal(stamps.next(), 6000)
+})
+
+t.test('a leader closes a partition only with a majority of voters that know no higher term', async t => {
+  async function endWith(second) {
+    const common = { reading: 101, base: 0, stamp: 100, terms: [[1, 4]], ends: [], voters: [] }
+    const answers = {
+      a: { ...common, id: 'a/1', ends: [[1, 7]], voters: [[1, ['a/1', 'b/1', 'c/1']]] },
+      b: { ...common, id: 'b/1', ...second },
+    }
+    const reports = createMemberReports({
+      close: { tryOn: async peerId => ({ failure: null, answer: answers[peerId] }) },
+      fullMembers: () => new Set(['a', 'b']),
+      quorumOf: majorityOf,
+      stamps: createStampClock(clock),
+      clock,
+      onAnswer() {},
+    })
+    reports.ask(100, { isRetry: false })
+    await new Promise(setImmediate)
+    return reports.endOf(1, 100)
+  }
+  t.equal(await endWith({}), 7)
+  t.equal(await endWith({ terms: [[1, 5]] }), undefined, 'a higher term')
+  t.equal(await endWith({ terms: [] }), undefined, 'no replica')
+  t.equal(await endWith({ id: 'b/2' }), undefined, 'another disk')
+  t.equal(await endWith({ stamp: 0 }), undefined, 'no durable bound')
+})
+
+t.test('the ledger ends a partition before higher stamps, and only at committed entries', async t => {
+  const committed = { 1: 1, 2: 2 }
+  const ledger = new ProposalLedger(clock, partition => committed[partition])
+  const endsAt = stamp => Object.fromEntries(ledger.endsAt(stamp).ends)
+  for (const partition of [1, 2]) ledger.lead(partition, { sinceStamp: 5, lastIndex: 1 })
+  ledger.proposed(2, 2, 2, 20)
+  ledger.proposed(1, 2, 3, 10)
+  t.same(Object.fromEntries(ledger.settledEnds()), { 1: 1, 2: 1 }, 'a later stamp has committed first')
+  t.same(endsAt(20), { 2: 2 })
+  committed[1] = 4
+  t.same(endsAt(15), { 1: 4, 2: 1 }, 'entry 4 has no stamp')
+  t.same([endsAt(4), ledger.endsAt(4).isOutdated], [{}, true], 'the stamp is older than the leadership')
+  const release = ledger.hold(1, 30)
+  t.same(endsAt(31), { 2: 2 })
+  release()
+  t.same(endsAt(31), { 1: 4, 2: 2 })
+})
+
+t.test('a takeover in a database starts above the bound of a node that does not acknowledge it', async t => {
+  async function readingAfterTakeover(isAcknowledged) {
+    const row = { id: 'old/1', report: { stamp: 1000, phase: 'running', node: { role: 'full' } } }
+    const group = { partition: 1, phase: 'filling', epoch: 0 }
+    const stamps = createStampClock(clock)
+    const scheduled = Promise.withResolvers()
+    const bound = createReportedStampBound(
+      {
+        self: 'new/1',
+        clock,
+        stamps,
+        timing: { deadBeats: 8, heartbeatMs: 250 },
+        database: { confirm: async () => ({ nodes: [row] }) },
+        groups: new Map([[1, group]]),
+        settle: (work, onResult) => work.then(onResult),
+        schedule: scheduled.resolve,
+      },
+      {
+        liveness: { nodes: () => new Map([[row.id, row]]), isAlive: () => true },
+        announcements: { deliver: async () => isAcknowledged },
+        nodesAtStart: [row],
+      },
+    )
+    t.notOk(bound.isInherited(group))
+    await scheduled.promise
+    t.ok(bound.isInherited(group))
+    return stamps.reading()
+  }
+  t.equal(await readingAfterTakeover(true), 1000)
+  t.equal(await readingAfterTakeover(false), 2_001_000)
+})
