@@ -59,7 +59,7 @@ export interface LogEngineInit {
   /** The nodes' rows when the cache was opened, from which the stamp clock continues. */
   readonly nodesAtStart: readonly NodeRow[]
   /** Called when another node announces entries of a data partition, before the cache has them. */
-  readonly onAppended: () => void
+  readonly onAppended: (partition: number, index: number) => void
   readonly log: Log
   readonly timing?: Partial<LogTiming> | undefined
   readonly caughtUpEntriesMax?: number | undefined
@@ -165,7 +165,8 @@ export function createLogEngine(init: LogEngineInit): LogEngine {
     onRow(row) {
       const group = groups.get(row.partition)
       if (group === undefined || liveness.beats() === 0) return
-      if (row.end.index > group.confirmed.index && row.partition !== controllerPartition) init.onAppended()
+      if (row.end.index > group.confirmed.index && row.partition !== controllerPartition)
+        init.onAppended(row.partition, row.end.index)
       guard(() => leadership.learn(group, row, 'announcement'))
     },
   })

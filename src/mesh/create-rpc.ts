@@ -8,10 +8,18 @@ import {
   toPeerBody,
   withoutMethodList,
 } from '../core/foreign-texts/older-releases.ts'
+import { hash32 } from '../core/hash.ts'
 import { silentLog } from '../core/log.ts'
 import { throttledLog } from '../time/throttled-log.ts'
 import type { RequestOptions, Rpc, RpcHandler, RpcInit } from './rpc.ts'
-import { decodeRpcFrame, encodeAnswer, encodeFailure, encodeRequest, type RpcFrame } from './rpc-frame.ts'
+import {
+  decodeRpcFrame,
+  encodeAnswer,
+  encodeFailure,
+  encodeRequest,
+  type RpcFrame,
+  type StampReading,
+} from './rpc-frame.ts'
 import { createTransferWatch } from './transfer-watch.ts'
 import { unsupportedExplanation, unsupportedMethod } from './unsupported-method.ts'
 
@@ -56,7 +64,6 @@ interface Pending {
 export function createRpc(init: RpcInit): Rpc {
   const { mesh, clock, pendingMax = pendingMaxDefault, log = silentLog, stallDetector, clientQueues } = init
   const { stamps } = init
-  const reading = (): number => stamps?.clock.reading() ?? 0
   const pending = new Map<number, Pending>()
   const handlers = new Map<string, RpcHandler>()
   let lastId = firstIdOf(clock.wallTime())
@@ -79,6 +86,14 @@ export function createRpc(init: RpcInit): Rpc {
     transfers.probed(from, Number(Buffer.from(body).toString()))
     return new Uint8Array()
   })
+
+  const reading = (): StampReading | undefined =>
+    stamps && { stamp: stamps.clock.reading(), cluster: hash32(stamps.clusterId()) }
+  /** A member that lost its database may have formed a new cluster, which stamps while this one must not yet. */
+  const observe = (from: string, { stamp, cluster }: StampReading): void => {
+    if (stamps === undefined || stamp <= stamps.clock.reading()) return
+    if (stamps.isMember(from) && cluster === hash32(stamps.clusterId())) stamps.clock.observe(stamp)
+  }
 
   const settle = (id: number): Pending | undefined => {
     const request = pending.get(id)
@@ -127,7 +142,7 @@ export function createRpc(init: RpcInit): Rpc {
       }
       lastId += 1
       const id = lastId
-      const frame = encodeRequest({ id, method, timeoutMs: Math.ceil(timeoutMs), body, stamp: reading() })
+      const frame = encodeRequest({ id, method, timeoutMs: Math.ceil(timeoutMs), body, reading: reading() })
       if (!mesh.send(peerId, 'rpc', frame)) {
         throw mesh.isConnected(peerId)
           ? new GlynError('OVERLOADED', `${method}: the send queue to ${peerId} is full`)
@@ -278,7 +293,7 @@ export function createRpc(init: RpcInit): Rpc {
       )
       return
     }
-    if (frame.stamp > 0 && stamps?.isMember(from) === true) stamps.clock.observe(frame.stamp)
+    observe(from, frame)
     if (frame.method !== undefined) return serveFrame(from, frame)
     const asked = pending.get(frame.id)
     if (asked?.peerId === from) receiveAnswer(asked, frame)

@@ -9,6 +9,7 @@
 //     bool takes_parts = 6;      // requests only: an answer that is too large for a frame may come in several
 //     uint64 rest = 7;           // answers in parts: bytes of the body that follow in the next frames
 //     double stamp = 8;          // a reading of the sender's stamp clock, once that has started
+//     fixed32 cluster = 9;       // with `stamp`: the hash32 of the sender's cluster id
 //   }
 import { type PbfReader, PbfWriter } from 'pbf'
 import { readProtobuf } from '../store/read-protobuf.ts'
@@ -22,37 +23,46 @@ export interface RpcFrame {
   takesParts: boolean
   rest: number
   stamp: number
+  cluster: number
 }
+
+export type StampReading = Readonly<Pick<RpcFrame, 'stamp' | 'cluster'>>
 
 const empty = new Uint8Array(0)
 /** An upper bound for the size of the tags, numbers and length prefixes. */
-const overheadBytes = 57
+const overheadBytes = 62
 
 export function encodeRequest(request: {
   readonly id: number
   readonly method: string
   readonly timeoutMs: number
   readonly body: Uint8Array
-  readonly stamp?: number
+  readonly reading?: StampReading | undefined
 }): Uint8Array {
-  const { id, method, timeoutMs, body, stamp = 0 } = request
+  const { id, method, timeoutMs, body, reading } = request
   const writer = new PbfWriter(Buffer.allocUnsafe(body.length + method.length * 3 + overheadBytes))
   writer.writeVarintField(1, id)
   writer.writeStringField(2, method)
   writer.writeVarintField(3, timeoutMs)
   writer.writeBytesField(4, body)
   writer.writeBooleanField(6, true)
-  if (stamp > 0) writer.writeDoubleField(8, stamp)
+  writeReading(writer, reading)
   return writer.finish()
 }
 
-export function encodeAnswer(id: number, body: Uint8Array, rest = 0, stamp = 0): Uint8Array {
+export function encodeAnswer(id: number, body: Uint8Array, rest = 0, reading?: StampReading): Uint8Array {
   const writer = new PbfWriter(Buffer.allocUnsafe(body.length + overheadBytes))
   writer.writeVarintField(1, id)
   writer.writeBytesField(4, body)
   if (rest > 0) writer.writeVarintField(7, rest)
-  if (stamp > 0) writer.writeDoubleField(8, stamp)
+  writeReading(writer, reading)
   return writer.finish()
+}
+
+function writeReading(writer: PbfWriter, reading: StampReading | undefined): void {
+  if (reading === undefined || reading.stamp === 0) return
+  writer.writeDoubleField(8, reading.stamp)
+  writer.writeFixed32Field(9, reading.cluster)
 }
 
 export function encodeFailure(id: number, error: string): Uint8Array {
@@ -77,6 +87,7 @@ function readFrame(reader: PbfReader): RpcFrame {
     takesParts: false,
     rest: 0,
     stamp: 0,
+    cluster: 0,
   }
   reader.readFields(readField, frame)
   if (reader.pos !== reader.length) throw new RangeError('the frame ends in the middle of a field')
@@ -92,4 +103,5 @@ function readField(tag: number, frame: RpcFrame, reader: PbfReader): void {
   else if (tag === 6) frame.takesParts = reader.readBoolean()
   else if (tag === 7) frame.rest = reader.readVarint()
   else if (tag === 8) frame.stamp = reader.readDouble()
+  else if (tag === 9) frame.cluster = reader.readFixed32()
 }

@@ -46,5 +46,5 @@ export interface RpcInit {
   /** Counts the answers that wait for clients. A client has none. */
   readonly clientQueues?: ClientQueues
   /** Requests and answers carry a reading of this clock, and those of members raise it. A client has none. */
-  readonly stamps?: { readonly clock: StampClock; isMember(peerId: string): boolean }
+  readonly stamps?: { readonly clock: StampClock; isMember(peerId: string): boolean; clusterId(): string }
 }

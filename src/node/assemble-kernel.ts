@@ -31,7 +31,7 @@ export interface LaterParts {
   readonly host: AggregateHost
   readonly order: EventOrder | undefined
   readonly logCopy: LogCopy
-  readonly onAppended: () => void
+  readonly onAppended: (partition: number, index: number) => void
   readonly reviewPauses: () => void
   readonly listenerOf: (partition: number) => GroupListener
 }
@@ -151,7 +151,7 @@ function createEngine(
     mesh,
     clock,
     stamps: init.stamps,
-    onAppended: () => later().onAppended(),
+    onAppended: (partition: number, index: number) => later().onAppended(partition, index),
     log: init.log,
     caughtUpEntriesMax: init.caughtUpEntriesMax,
     maySpeak: (peerId: string) => later().cluster.membership.maySpeak(peerId),

@@ -287,7 +287,7 @@ async function startParts(
     clock,
     log,
     clientQueues,
-    stamps: { clock: stamps, isMember },
+    stamps: { clock: stamps, isMember, clusterId: () => start.settings?.clusterId ?? '' },
     ...(stallDetector && { stallDetector }),
   })
   const clients = serveClients(rpc, clock, log, start.unsent)

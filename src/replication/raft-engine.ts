@@ -90,7 +90,7 @@ export interface RaftEngineInit {
    */
   readonly onStoreFailed: (error: Error) => void
   /** Called when entries of a data partition arrive from its leader, before they are committed. */
-  readonly onAppended: () => void
+  readonly onAppended: (partition: number, index: number) => void
   /** Returns a node's name for log messages. */
   readonly nameOf?: (peerId: string) => string
   /** Called when a group is opened, before it takes its first step. */
@@ -398,7 +398,7 @@ export function createRaftEngine(init: RaftEngineInit): RaftEngine {
       group.raft.step(message)
       schedule(group)
       if (message.type === 'append' && message.entries.length > 0 && partition !== controllerPartition)
-        init.onAppended()
+        init.onAppended(partition, message.previousIndex + message.entries.length)
     }
   }
 

@@ -1,4 +1,5 @@
 // Connects the stamp clock and the closed heads of a node to its engine, its feed and the other members.
+
 import type { Stamper } from '../../aggregates/raft-journal.ts'
 import { type ClusterState, members } from '../../cluster/cluster-state.ts'
 import type { MemberCalls } from '../../cluster/member-calls.ts'
@@ -11,7 +12,8 @@ import { oncePerTurn } from '../../time/waiting.ts'
 import type { ClosedHeads } from '../closed-heads.ts'
 import type { Feed } from '../feed.ts'
 import { createCloseAnswers } from './close-answers.ts'
-import { createClosingRounds } from './closing-rounds.ts'
+import type { CloseRequest } from './close-protocol.ts'
+import { type ClosingRounds, createClosingRounds } from './closing-rounds.ts'
 import { createMemberReports } from './member-reports.ts'
 import { ProposalLedger } from './proposal-ledger.ts'
 
@@ -25,7 +27,7 @@ export interface Closing {
   /** Must be called before the partition's new leadership proposes anything. */
   roleChanged(partition: number, role: { readonly canServe: boolean }): void
   /** Another node has appended entries, which the feed does not have yet. */
-  appended(): void
+  appended(partition: number, index: number): void
   /** Must be called after each change of the cluster state. It starts the stamp clock once the level allows. */
   stateChanged(options: { readonly leadsController: boolean }): void
   stop(): void
@@ -49,14 +51,18 @@ export function assembleClosing(init: {
   const ledger = new ProposalLedger(clock, feed.readableThrough)
   const answers = createCloseAnswers({ engine, ledger, stamps, clock })
   const reports = createMemberReports({
-    close: init.members.method('order.close', answers.answer),
+    close: init.members.method('order.close', (request: CloseRequest, from) => {
+      rounds.proposed(request.proposed)
+      return answers.answer(request, from)
+    }),
+    lastProposed: () => ledger.lastStamp(),
     fullMembers: () => fullMembers,
     quorumOf: engine.quorumOf,
     stamps,
     clock,
     onAnswer: () => rounds.review(),
   })
-  const rounds = createClosingRounds({
+  const rounds: ClosingRounds = createClosingRounds({
     feed,
     reports,
     stamps,
@@ -94,7 +100,7 @@ export function assembleClosing(init: {
       proposed(partition, firstIndex, lastIndex, stamp) {
         stamps.observe(stamp)
         ledger.proposed(partition, firstIndex, lastIndex, stamp)
-        rounds.appended()
+        rounds.proposed(stamp ?? 0)
       },
     },
     roleChanged(partition, { canServe }) {

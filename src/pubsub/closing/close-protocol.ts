@@ -5,6 +5,8 @@ export interface CloseRequest {
   readonly stamp: number
   /** The `reading` of the last answer that the caller has applied, or 0. */
   readonly base: number
+  /** The stamp of the caller's last proposal. A member that sees no appends can start its own round from it. */
+  readonly proposed: number
 }
 
 /** New values by partition. Null deletes a value. */

@@ -35,7 +35,9 @@ interface Round {
 
 export interface ClosingRounds extends ClosedHeads {
   /** An entry was appended, and will probably reach the feed soon. */
-  appended(): void
+  appended(partition: number, index: number): void
+  /** The same, for an entry of which only the stamp is known. */
+  proposed(stamp: number): void
   feedAdvanced(): void
   /** Must be called after each answer of a member. */
   review(): void
@@ -64,8 +66,10 @@ export function createClosingRounds(init: {
   let overdue: Heads = closed
   let round: Round | undefined
   let anticipatesUntilMs = Number.NEGATIVE_INFINITY
-  /** True if an anticipated entry is newer than the last attempt. */
-  let hasAppended = false
+  /** The anticipated entries since the last attempt began. A round in flight may still turn out to include them. */
+  const appended = new Map<number, number>()
+  let proposedStamp = 0
+  let attemptedStamp = 0
   let isStopped = false
 
   const isOpen = (): boolean => stamps.reading() === 0
@@ -92,7 +96,7 @@ export function createClosingRounds(init: {
   const isSatisfied = (): boolean => closed.size >= wanted.size && reaches(closed, wanted)
 
   function advance(): void {
-    if (isStopped || (!hasAppended && isSatisfied())) return
+    if (isStopped || (proposedStamp <= attemptedStamp && reaches(closed, appended) && isSatisfied())) return
     const ends = init.isAlone() && leftOut.size === 0 ? init.settledEnds() : undefined
     if (ends === undefined || ends.size !== wanted.size) {
       if (round === undefined) begin()
@@ -100,15 +104,15 @@ export function createClosingRounds(init: {
     }
     // A single node needs a round only to limit the wait for a write that hangs.
     publish(ends, wanted)
-    hasAppended = false
     if (round !== undefined) return
     if (isSatisfied()) alarm.cancel()
     else alarm.within(retryMs)
   }
 
   function newAttempt(): Attempt {
-    hasAppended = false
-    return { known: feed.heads(), stamp: stamps.next() ?? 0, ends: new Map(), isShort: false }
+    appended.clear()
+    attemptedStamp = stamps.next() ?? 0
+    return { known: feed.heads(), stamp: attemptedStamp, ends: new Map(), isShort: false }
   }
 
   function begin(): void {
@@ -186,9 +190,15 @@ export function createClosingRounds(init: {
       return () => listeners.delete(listener)
     },
     leftOut: () => [...leftOut.keys()].sort((a, b) => a - b),
-    appended() {
-      if (hasAppended || init.isAlone() || !isAnticipating() || isOpen()) return
-      hasAppended = true
+    appended(partition, index) {
+      if (!isAnticipating() || isOpen()) return
+      appended.set(partition, index)
+      if (round === undefined) advanceSoon()
+    },
+    proposed(stamp) {
+      if (proposedStamp > attemptedStamp || stamp <= attemptedStamp || init.isAlone() || !isAnticipating())
+        return
+      proposedStamp = stamp
       advanceSoon()
     },
     feedAdvanced() {

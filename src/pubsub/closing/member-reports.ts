@@ -40,6 +40,7 @@ export function createMemberReports(init: {
   readonly close: Pick<MemberMethod<CloseRequest, CloseAnswer>, 'tryOn'>
   /** The peer ids of the full members, which may include this node. */
   readonly fullMembers: () => ReadonlySet<string>
+  readonly lastProposed: () => number
   readonly quorumOf: (voters: number) => number
   readonly stamps: StampClock
   readonly clock: Clock
@@ -53,7 +54,11 @@ export function createMemberReports(init: {
     const busyUntilMs = clock.now() + resendMs
     member.askedStamp = stamp
     member.busyUntilMs = busyUntilMs
-    const reply = await init.close.tryOn(peerId, { stamp, base }, { timeoutMs })
+    const reply = await init.close.tryOn(
+      peerId,
+      { stamp, base, proposed: init.lastProposed() },
+      { timeoutMs },
+    )
     if (member.busyUntilMs === busyUntilMs)
       member.busyUntilMs = clock.now() + (reply.failure === null ? 0 : retryMs)
     if (reply.failure === null) take(member, reply.answer)

@@ -90,6 +90,10 @@ export class ProposalLedger {
     this.#droppedStamp = middleStamp
   }
 
+  lastStamp(): number {
+    return this.#stamps.at(-1) ?? 0
+  }
+
   /** The stamp clock must have reached the stamp. */
   endsAt(stamp: number): Ends {
     const limits = this.#limitsFrom(this.#positionAfter(stamp))

@@ -118,7 +118,7 @@ for (const engine of ['raft', 'database'] as const) {
     const q = await scene.start('q', { role: 'query' })
     await world.advance(60_000)
     const stamp = q.parts.pubsub.closing.stamper.next()
-    q.parts.pubsub.closing.appended()
+    q.parts.pubsub.closing.appended(1, 1000)
     await world.advance(100)
     for (const name of ['q', 'a', 'b', 'c']) world.kill(name)
     const [a] = await Promise.all(

@@ -1,10 +1,13 @@
 // The rules that whole clusters reach only in narrow races.
+
 import t from 'tap'
 import { createReportedStampBound } from '../../../src/log-engine/reported-stamp-bound.ts'
+import { createRpc } from '../../../src/mesh/create-rpc.ts'
 import { createMemberReports } from '../../../src/pubsub/closing/member-reports.ts'
 import { ProposalLedger } from '../../../src/pubsub/closing/proposal-ledger.ts'
 import { majorityOf } from '../../../src/raft/quorum.ts'
 import { createStampClock } from '../../../src/time/stamp-clock.ts'
+import { onVirtualTime } from '../../support/virtual-cluster.ts'
 
 const clock = { now: () => 0, after: () => () => {} }
 
@@ -28,6 +31,7 @@ t.test('a leader closes a partition only with a majority of voters that know no 
     const reports = createMemberReports({
       close: { tryOn: async peerId => ({ failure: null, answer: answers[peerId] }) },
       fullMembers: () => new Set(['a', 'b']),
+      lastProposed: () => 0,
       quorumOf: majorityOf,
       stamps: createStampClock(clock),
       clock,
@@ -93,3 +97,30 @@ t.test('a takeover in a database starts above the bound of a node that does not 
   t.equal(await readingAfterTakeover(true), 1000)
   t.equal(await readingAfterTakeover(false), 2_001_000)
 })
+
+t.test('only a call from a member of the same cluster starts the clock', t =>
+  onVirtualTime(t, async ({ clock, network }) => {
+    async function start(peerId, clusterId) {
+      const mesh = network.createMesh({ peerId })
+      await mesh.start()
+      const stamps = {
+        clock: createStampClock(clock),
+        isMember: id => id !== 'client',
+        clusterId: () => clusterId,
+      }
+      return { mesh, stamps: stamps.clock, rpc: createRpc({ mesh, clock, stamps }) }
+    }
+    const node = await start('node', 'ours')
+    node.rpc.serve('echo', (_, body) => body)
+    async function startsClock(peerId, clusterId) {
+      const { mesh, stamps, rpc } = await start(peerId, clusterId)
+      stamps.observe(1000)
+      await mesh.connect(node.mesh.addresses()[0], new AbortController())
+      await rpc.request('node', 'echo', new Uint8Array(), { timeoutMs: 1000 })
+      return node.stamps.reading() > 0
+    }
+    t.notOk(await startsClock('client', 'ours'))
+    t.notOk(await startsClock('wiped', 'another'))
+    t.ok(await startsClock('member', 'ours'))
+  }),
+)

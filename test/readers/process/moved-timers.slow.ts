@@ -213,8 +213,8 @@ t.test(
 
 t.test('a move waits until all members understand its level, and nothing fires meanwhile', t =>
   onVirtualTime(t, async world => {
-    const previous = { release: { ...thisRelease, understood: 7 } }
-    await startMember(world, 'a', { partitions: 1, processes: [v1] })
+    const previous = { release: { ...thisRelease, understood: 7, needed: 6 } }
+    await startMember(world, 'a', { partitions: 1, processes: [v1] }, previous)
     await startMember(world, 'old', { role: 'query' }, previous)
     const [idle, busy] = ids
     for (const id of [idle, busy]) await world.nodes()[0].execute('counter', id, add(1))

@@ -1,5 +1,7 @@
 // A paused process manager does nothing, and treats the pause as downtime when it is resumed.
+
 import t from 'tap'
+import { thisRelease } from '../../../src/core/level.ts'
 import { partitionOf } from '../../../src/core/partition-of.ts'
 import { after, cancel, defineAggregate, defineHandler, defineProcess, send } from '../../../src/index.ts'
 import { createTestCluster } from '../../../src/testing/index.ts'
@@ -111,7 +113,7 @@ t.test('after a partial resume, a timer waits for the events of a paused partiti
 
 t.test('pausing is refused while a member runs a release that would ignore it', t =>
   onVirtualTime(t, async world => {
-    const [node] = await startCluster(world, 3, application)
+    const [node] = await startCluster(world, 3, application, { release: { ...thisRelease, needed: 6 } })
     await world.stop('node-3')
     await startMember(world, 'node-3', application, atLevel(7))
     await world.advance(5000)
