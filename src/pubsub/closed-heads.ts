@@ -17,7 +17,7 @@ export interface ClosedHeads {
   request(): void
   /** For this long, a round starts whenever an entry is appended, so that the round overlaps the commit. */
   anticipate(forMs: number): void
-  /** Calls the listener after `heads` has changed, and never inside a caller's call. */
+  /** Calls the listener after `heads` or `leftOut` has changed, and never inside a caller's call. */
   onAdvance(listener: () => void): Cancel
   /** The partitions that could not be closed in time. `heads` has the feed's heads for them, and their entries may be late. */
   leftOut(): readonly number[]

@@ -60,6 +60,8 @@ export function createClosingRounds(init: {
   const leftOut = new Map<number, number>()
   const alarm = new Alarm(clock, () => (round === undefined ? begin() : retry(round)))
   let closed: Heads = new Map()
+  /** The partitions that were left out of `closed`. One that returns stays here until a round has included it. */
+  let omitted: readonly number[] = []
   /** The heads of the feed at the last request. */
   let wanted: Heads = closed
   /** What the last round knew. Its answers have raised the clock above those entries, so the next round must reach them. */
@@ -97,7 +99,7 @@ export function createClosingRounds(init: {
 
   function advance(): void {
     if (isStopped || (proposedStamp <= attemptedStamp && reaches(closed, appended) && isSatisfied())) return
-    const ends = init.isAlone() && leftOut.size === 0 ? init.settledEnds() : undefined
+    const ends = init.isAlone() && leftOut.size + omitted.length === 0 ? init.settledEnds() : undefined
     if (ends === undefined || ends.size !== wanted.size) {
       if (round === undefined) begin()
       return
@@ -143,6 +145,8 @@ export function createClosingRounds(init: {
     for (const partition of leftOut.keys()) ends.set(partition, known.get(partition) ?? 0)
     round = undefined
     overdue = known
+    if (omitted.length !== leftOut.size || !omitted.every(partition => leftOut.has(partition))) notifySoon()
+    omitted = [...leftOut.keys()].sort((a, b) => a - b)
     alarm.cancel()
     if (leftOut.size > 0) alarm.within(probeMs)
     publish(ends, feed.heads())
@@ -189,7 +193,7 @@ export function createClosingRounds(init: {
       listeners.add(listener)
       return () => listeners.delete(listener)
     },
-    leftOut: () => [...leftOut.keys()].sort((a, b) => a - b),
+    leftOut: () => omitted,
     appended(partition, index) {
       if (!isAnticipating() || isOpen()) return
       appended.set(partition, index)

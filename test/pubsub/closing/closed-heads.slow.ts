@@ -113,10 +113,9 @@ for (const engine of ['raft', 'database'] as const) {
 
   test('a closed stamp survives a crash of all nodes', async (t, world, scene) => {
     const nodes = await scene.startAll('a', 'b', 'c')
-    await world.advance(60_000)
     // A node without replicas closes a stamp far above every stored one.
     const q = await scene.start('q', { role: 'query' })
-    await world.advance(60_000)
+    await world.advance(15_000)
     const stamp = q.parts.pubsub.closing.stamper.next()
     q.parts.pubsub.closing.appended(1, 1000)
     await world.advance(100)
@@ -189,9 +188,10 @@ onRaft(
       t.ok((await timeToClose(world, a)) < 30)
       await world.advance(700)
     }
+    const { partition, index } = await write(c, ledBy(world, c)[0])
     healAll(world)
-    await world.advance(1500)
-    t.same(closedOf(a).leftOut(), [])
+    await world.until(() => closedOf(a).leftOut().length === 0, 'the return', { everyMs: 1, withinMs: 2000 })
+    t.equal(closedOf(a).heads().get(partition), index, 'the heads are complete by then')
   },
 )
 
