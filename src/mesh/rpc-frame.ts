@@ -8,7 +8,7 @@
 //     string error = 5;          // answers that failed: the JSON of an ErrorBody
 //     bool takes_parts = 6;      // requests only: an answer that is too large for a frame may come in several
 //     uint64 rest = 7;           // answers in parts: bytes of the body that follow in the next frames
-//     double stamp = 8;          // a reading of the sender's stamp clock, once that has started
+//     uint64 stamp = 8;          // a reading of the sender's stamp clock, once that has started
 //     fixed32 cluster = 9;       // with `stamp`: the hash32 of the sender's cluster id
 //   }
 import { type PbfReader, PbfWriter } from 'pbf'
@@ -61,7 +61,7 @@ export function encodeAnswer(id: number, body: Uint8Array, rest = 0, reading?: S
 
 function writeReading(writer: PbfWriter, reading: StampReading | undefined): void {
   if (reading === undefined || reading.stamp === 0) return
-  writer.writeDoubleField(8, reading.stamp)
+  writer.writeVarintField(8, reading.stamp)
   writer.writeFixed32Field(9, reading.cluster)
 }
 
@@ -102,6 +102,6 @@ function readField(tag: number, frame: RpcFrame, reader: PbfReader): void {
   else if (tag === 5) frame.error = reader.readString()
   else if (tag === 6) frame.takesParts = reader.readBoolean()
   else if (tag === 7) frame.rest = reader.readVarint()
-  else if (tag === 8) frame.stamp = reader.readDouble()
+  else if (tag === 8) frame.stamp = reader.readVarint()
   else if (tag === 9) frame.cluster = reader.readFixed32()
 }

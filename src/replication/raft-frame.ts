@@ -36,7 +36,7 @@ export function encodeRaftFrame(frame: RaftFrame): Uint8Array {
   writer.writeStringField(3, frame.toStorage)
   for (const message of frame.messages) writer.writeMessage(4, writeMessage, message)
   if (frame.greeting !== undefined) writer.writeMessage(5, writeGreeting, frame.greeting)
-  if (frame.stamp) writer.writeDoubleField(6, frame.stamp)
+  if (frame.stamp) writer.writeVarintField(6, frame.stamp)
   const bytes = pooledBytes(writer.pos)
   bytes.set(writer.finish())
   return bytes
@@ -77,7 +77,7 @@ function readFrame(reader: PbfReader) {
     else if (tag === 3) result.toStorage = reader.readString()
     else if (tag === 4) result.raw.push(reader.readMessage(readMessage, emptyMessage()))
     else if (tag === 5) result.greeting = reader.readMessage(readGreeting, { nextTicks: 0, silent: [] })
-    else if (tag === 6) result.stamp = reader.readDouble()
+    else if (tag === 6) result.stamp = reader.readVarint()
   }, frame)
 }
 

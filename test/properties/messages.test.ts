@@ -156,6 +156,7 @@ testCodec<RaftFrame>('a Raft frame', {
       clusterId: name,
       fromStorage: name,
       toStorage: name,
+      stamp: fc.maxSafeNat(),
       messages: few(fc.record({ partition: count, message: raftMessage })),
       greeting: fc.option(fc.record({ nextTicks: count, silent: few(name) }), { nil: undefined }),
     })
