@@ -57,6 +57,10 @@ export function guardHost(
         ? tracedCommand(command, 'leader', one => host.execute(partition, one))
         : Promise.reject(reason)
     },
+    prepareAppends(partition, appends) {
+      const reason = refusal()
+      return reason === null ? host.prepareAppends(partition, appends) : Promise.reject(reason)
+    },
     append(partition, appends) {
       const reason = refusal()
       return reason === null ? host.append(partition, appends) : Promise.reject(reason)
