@@ -3,10 +3,12 @@
 // - A reaction's command follows its trigger (see `cause-watch.ts`).
 // - A command follows all that its node had acknowledged when it was sent.
 // - It also follows what other nodes had acknowledged, unless the client may have outrun the links between the nodes.
+
 import { aggregateName } from '../../core/aggregate-name.ts'
 import type { AggregateKey } from '../../core/command.ts'
 import type { Position } from '../../core/position.ts'
 import { eventIdOf, type StoredEvent } from '../../core/record.ts'
+import { isForReaders } from '../../core/system-types.ts'
 import { restoredAggregate } from '../../readers/reactions/restores.ts'
 import type { Outages } from './outages.ts'
 import { linkMsMax } from './simulated-network.ts'
@@ -62,8 +64,9 @@ export function createStampWatch(run: SimulationRun, outages: Outages): StampWat
   function findProblem(row: StoredEvent): string | undefined {
     const { stamp, partition } = row
     const before = last.get(partition)
-    if (stamp === undefined)
-      return before !== undefined || (plan.stamps !== false && !plan.upgrades) ? 'has no stamp' : undefined
+    // A founder's reactions can write their first checkpoints before it has recorded the level.
+    const needsStamp = plan.stamps !== false && !plan.upgrades && isForReaders(row)
+    if (stamp === undefined) return before !== undefined || needsStamp ? 'has no stamp' : undefined
     if (plan.stamps === false) return 'has a stamp, which the level of the cluster does not allow'
     if (before?.isWhole === false)
       return stamp === before.stamp ? undefined : 'lacks the stamp of its command'
