@@ -95,8 +95,8 @@ export const worlds = {
       ...smallCluster(seed),
       ...(faults && { faults }),
       partitions: 3,
-      clients: 3,
-      seconds: 4,
+      // Other faults leave little time for commands.
+      seconds: faults === null ? 10 : 3,
       clockJumps: true,
       ordered: dice.chance(0.3),
       reacts: dice.chance(0.4),
