@@ -15,7 +15,7 @@ const names = [
   'retries-without-a-pause',
   'reaction-timer-does-not-wait',
   'merge-takes-whole-pages',
-  'stamps-stand-still',
+  'stamps-drift-apart',
   'fresh-heads-count-as-closed',
 ]
 

@@ -19,10 +19,10 @@ export const causalBugs: readonly PlantedBug[] = [
     ],
   },
   {
-    name: 'stamps-stand-still',
-    what: 'a stamp clock stands still after it has heard one that is ahead, as an ordinary hybrid clock does',
+    name: 'stamps-drift-apart',
+    what: 'a stamp clock follows the other members only when it starts',
     ...search,
-    changes: [{ file: 'src/time/stamp-clock.ts', find: 'offsetUs = theirs - elapsedUs()', replace: '' }],
+    changes: [{ file: 'src/time/stamp-clock.ts', find: 'theirs <= last ||', replace: 'last > 0 ||' }],
   },
   {
     name: 'fresh-heads-count-as-closed',
