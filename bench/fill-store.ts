@@ -90,6 +90,7 @@ export async function appendEvents(store: LocalStore, events: Iterable<FilledEve
       commandId: createCommandId(),
       firstSequence: sequence,
       timeMs,
+      stamp: 1000 * timeMs,
       metadata: '{}',
       events: [event],
     })

@@ -43,7 +43,7 @@ export interface StoredEvent {
   readonly metadata: string
   readonly commandId: string
   readonly timeMs: number
-  /** See {@link CommandRecord.stamp}. */
+  /** The entry's place in the causal order. Absent in the history of earlier releases, and on a shared store. */
   readonly stamp?: number | undefined
   /** For a decrypted event, the id of the key that encrypts the stored `data`. */
   readonly key?: string
