@@ -1,4 +1,5 @@
 // Implements `backup` and `heads` of the node API. Both end when the node closes.
+import type { Stamper } from '../../aggregates/raft-journal.ts'
 import type { NodeApi } from '../../api/node-api.ts'
 import type { ClusterSettings, ClusterState } from '../../cluster/cluster-state.ts'
 import type { Clock } from '../../core/clock.ts'
@@ -14,6 +15,7 @@ import { readHeads, writeBackup } from './write-backup.ts'
 export interface BackupApiNeeds {
   readonly clock: Clock
   readonly feed: Pick<Feed, 'heads'>
+  readonly pubsub: { readonly closing: { readonly stamper: Pick<Stamper, 'next'> } }
   readonly logCopy: LogCopy
   readonly restorePoints: RestorePoints
   readonly dataPartitions: () => readonly number[]
@@ -46,6 +48,8 @@ export function createBackupApi(needs: BackupApiNeeds): Pick<NodeApi, 'heads' | 
         copy: refusingOverlap(needs.logCopy.budgeted()),
         restorePoints: needs.restorePoints,
         settings: () => ({ ...settings, ...needs.state().settings }),
+        // This node may not know the new level yet, but the answer of any leader that stamps has started its clock.
+        hasStamps: () => needs.pubsub.closing.stamper.next() !== undefined,
         timeMs: clock.wallTime(),
         signal,
       })) {

@@ -7,6 +7,8 @@ import type { Gap } from '../../readers/log-replicas.ts'
 export type { Gap }
 
 export const backupVersion = 1
+/** The same format, with stamped entries. 0.9.0 must refuse it, because it would append unstamped entries to them. */
+export const stampedBackupVersion = 2
 
 export interface BackupHeader {
   readonly version: number

@@ -17,6 +17,7 @@ import {
   type BackupPart,
   backupVersion,
   type Gap,
+  stampedBackupVersion,
 } from './backup-contents.ts'
 import { backupMagic, type Frame, type FramingError, readFrames } from './backup-frames.ts'
 import { createLostRanges } from './lost-ranges.ts'
@@ -204,8 +205,8 @@ class BackupParser {
 
   #takeHeader(frame: Frame): BackupPart {
     const found = this.#parse<BackupHeader>(frame)
-    if (found.version !== backupVersion) {
-      const text = `${this.#name} is a backup of version ${String(found.version)}; this glyn-node reads ${backupVersion}`
+    if (found.version !== backupVersion && found.version !== stampedBackupVersion) {
+      const text = `${this.#name} is a backup of version ${String(found.version)}; this glyn-node reads ${backupVersion} and ${stampedBackupVersion}`
       throw new GlynError('STORE_FORMAT', text)
     }
     this.#state = { type: 'body', header: found, heads: parseToken(found.token) }

@@ -5,7 +5,13 @@ import { GlynError, toErrorBody } from '../../core/errors.ts'
 import { formatToken } from '../../core/token.ts'
 import { packageVersion } from '../../platform/version.ts'
 import type { LogCopy } from '../../readers/log-copy.ts'
-import { type BackupHeader, backupVersion, type Gap, type HistoryPart } from './backup-contents.ts'
+import {
+  type BackupHeader,
+  backupVersion,
+  type Gap,
+  type HistoryPart,
+  stampedBackupVersion,
+} from './backup-contents.ts'
 import { encodeBackup, jsonFrame } from './encode-backup.ts'
 import type { RestorePoints } from './restore-points.ts'
 
@@ -33,6 +39,8 @@ export async function* writeBackup(init: {
   readonly sharedStoreLocation?: string | null
   /** Called after the positions are known, because the entries may depend on a newer setting. */
   readonly settings: () => ClusterSettings
+  /** Whether the cluster stamps its entries. It too is called after the positions are known. */
+  readonly hasStamps?: () => boolean
   readonly timeMs: number
   readonly signal: AbortSignal
 }): AsyncGenerator<Uint8Array, void, undefined> {
@@ -47,7 +55,7 @@ export async function* writeBackup(init: {
   const point = await restorePoints.make(partitions, signal)
   const heads = point.type === 'made' ? point.positions : await readHeads(copy, partitions, signal)
   const header: BackupHeader = {
-    version: backupVersion,
+    version: init.hasStamps?.() === true ? stampedBackupVersion : backupVersion,
     cluster: init.settings(),
     token: formatToken(heads),
     restorePoint:
