@@ -217,10 +217,15 @@ export interface NodeStatus {
     readonly levelHeldBy?: readonly string[]
     /** The state of the causal order. Omitted on a shared store, and by releases before 0.10.0. */
     readonly causalOrder?: {
-      /** Since when this cluster stamps its entries, in ISO 8601. Null until it has reached level 10. */
+      /**
+       * Since when this cluster stamps its entries, in ISO 8601. Null until it has reached level 10. A restored history
+       * can have earlier stamps.
+       */
       readonly since: string | null
       /** The unavailable partitions for which this node's readers no longer wait. */
       readonly leftOut: readonly number[]
+      /** Whether the global order may have cuts from below level 10, in which effects can precede their causes. */
+      readonly mayHaveOldCuts: boolean
     }
     /** ISO 8601: the time of the newest backup reported to the cluster, or null. @format date-time */
     readonly lastBackup: string | null

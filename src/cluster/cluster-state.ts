@@ -282,6 +282,8 @@ export interface ClusterState {
   readonly level: number
   /** The wall time at which the cluster reached `levelForStamps`. */
   readonly stampsSinceMs?: number | undefined
+  /** The list of cuts that existed at that time, if any. */
+  readonly oldCuts?: string
 }
 
 export const emptyClusterState: ClusterState = {
@@ -415,7 +417,14 @@ export function applyControllerCommand(state: ClusterState, command: ControllerC
       const isUnderstood = members(state).every(node => levelOf(node) >= command.level)
       if (!isUnderstood || command.level <= state.level) return state
       const startsStamps = state.level < levelForStamps && command.level >= levelForStamps
-      return { ...state, level: command.level, ...(startsStamps && { stampsSinceMs: command.timeMs }) }
+      if (!startsStamps) return { ...state, level: command.level }
+      const oldCuts = state.settings?.cuts
+      return {
+        ...state,
+        level: command.level,
+        stampsSinceMs: command.timeMs,
+        ...(oldCuts !== undefined && { oldCuts }),
+      }
     }
     default:
       return state

@@ -172,8 +172,9 @@ export function nodeStatus(
   const members = memberStatuses(sources)
   const partitions = partitionStatuses(sources)
   const conditions = partitionConditions(sources)
-  const { stampsSinceMs } = sources.state
+  const { stampsSinceMs, oldCuts } = sources.state
   const since = stampsSinceMs === undefined ? null : new Date(stampsSinceMs).toISOString()
+  const mayHaveOldCuts = since === null || (oldCuts !== undefined && oldCuts === settings?.cuts)
   const levelHeldBy = levelHolders(sources.state).map(({ name }) => name)
   const count = (...wanted: readonly PartitionCondition['condition'][]): number =>
     conditions.filter(({ condition }) => wanted.includes(condition)).length
@@ -194,7 +195,7 @@ export function nodeStatus(
       level: sources.state.level,
       levelRisesInMs: sources.levelLeftMs ?? null,
       ...(levelHeldBy.length === 0 ? {} : { levelHeldBy }),
-      ...(store.type !== 'shared' && { causalOrder: { since, leftOut: sources.leftOut } }),
+      ...(store.type !== 'shared' && { causalOrder: { since, leftOut: sources.leftOut, mayHaveOldCuts } }),
       lastBackup: sources.state.backups[0]?.takenAt ?? null,
     },
     archive: archiveOf(sources),

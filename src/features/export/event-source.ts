@@ -49,7 +49,9 @@ export async function runningSource(
   const after = await node.heads()
   // A stream can reconnect to any member, and earlier releases do not merge.
   const isCausal =
-    order !== 'partition' && members.every(one => one.state === 'removed' || levelOf(one) >= levelForStamps)
+    order !== 'partition' &&
+    (order !== 'cluster' || cluster.causalOrder?.mayHaveOldCuts === false) &&
+    members.every(one => one.state === 'removed' || levelOf(one) >= levelForStamps)
   const subscribe = ({ from, types, signal }: ReadOptions, until: string) =>
     node.subscribe({
       from: from === '' ? 'start' : from,
