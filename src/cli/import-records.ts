@@ -115,8 +115,20 @@ export async function importRecords(
         throw new GlynError('UNAVAILABLE', `${text}; \`glyn-node status\` shows when the upgrade is complete`)
       }
       const importing = withBar(io, input, 'importing', onProgress => {
-        const records = read(input, options, { signal, onProgress, found: input.isFile ? undefined : found })
-        return importCommands(records, input.name, client, { signal, timeoutMs })
+        // All records are read and sorted first, so only the writes show progress.
+        let total = { events: 0, bytes: 0 }
+        const onRead: OnProgress = progress => {
+          total = progress
+        }
+        const records = read(input, options, {
+          signal,
+          onProgress: onRead,
+          found: input.isFile ? undefined : found,
+        })
+        onProgress(total)
+        return importCommands(records, input.name, client, { signal, timeoutMs }, events =>
+          onProgress({ events, bytes: (total.bytes * events) / total.events }),
+        )
       })
       const summary = await (input.isFile ? importing : withRemarks(importing))
       if (flags.json === true) return await printJson(summary)
@@ -186,6 +198,7 @@ async function* read(
     progress.events += 1
     yield record
   }
+  onProgress(progress)
 }
 
 /**

@@ -8,6 +8,7 @@ import type { QueryStatus } from '../../api/queries-api.ts'
 import { counted } from '../../core/counted.ts'
 import { isBuildNote } from '../../core/foreign-texts/older-releases.ts'
 import { formatDuration, formatIds } from '../../core/format.ts'
+import { clustersOf } from '../../core/history-identity.ts'
 import { levelForStamps, levelOf } from '../../core/level.ts'
 import { controllerPartition } from '../../core/partition-of.ts'
 import { asCalled } from '../as-called.ts'
@@ -243,13 +244,15 @@ function formatUpgrade({ cluster, members }: NodeStatus): string {
   return `upgrade    still on the older release: ${names}; every member can still be rolled back to it\n`
 }
 
-function formatOrder({ cluster: { causalOrder } }: NodeStatus): string {
+function formatOrder({ cluster: { causalOrder, id, history } }: NodeStatus): string {
   if (causalOrder === undefined) return ''
   const { since, leftOut } = causalOrder
   if (since === null)
     return `order      by time; entries get stamps once the upgrade has raised the level to ${levelForStamps}\n`
   const without = leftOut.length === 0 ? '' : `; readers continue without partition ${formatIds(leftOut)}`
-  return `order      causal, with stamps since ${since}${without}\n`
+  const isRestored = history !== undefined && clustersOf(history).some(cluster => cluster !== id)
+  const earlier = isRestored ? '; the restored history keeps any stamps that it had' : ''
+  return `order      causal, with stamps since ${since}${earlier}${without}\n`
 }
 
 function formatMembers(io: Io, status: NodeStatus, names: ReadonlyMap<string, string>): string {

@@ -1,10 +1,12 @@
 // A query receives the same sequence after its history has moved to another cluster.
-import { writeFileSync } from 'node:fs'
+import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { Readable } from 'node:stream'
+import { SingleBar } from 'cli-progress'
 import t from 'tap'
 import { inList } from '../../../src/api/append-list.ts'
 import { silentLog } from '../../../src/core/log.ts'
+import { partitionOf } from '../../../src/core/partition-of.ts'
 import { restoreBackup } from '../../../src/features/backup/restore-backup.ts'
 import { exportToStream, runImport, runningSource } from '../../../src/features/export/index.ts'
 import { defineQuery } from '../../../src/index.ts'
@@ -117,8 +119,26 @@ t.test('a held partition resumes if the sender of the batch dies', t =>
     sender.append(upTo(50).map(appendOf), { [inList]: {} }).catch(() => {})
     await world.until(() => holds.calls.length > 0, 'a partition is held', { everyMs: 0.05 })
     world.kill('node-1')
+    const diedMs = world.clock.now()
+    const [partition] = holds.calls[0].args
+    const id = upTo(99)
+      .map(String)
+      .find(id => partitionOf({ type: 'counter', id }, 7) === partition)
+    await other.execute('counter', id, add(0))
+    t.ok(world.clock.now() - diedMs < 2000, 'before readers would continue without it')
     for (const by of upTo(20)) await other.execute('counter', `live${by}`, add(by))
     t.same(await seenBy(other), upTo(20))
+  }),
+)
+
+t.test('a list keeps its order although each round trip takes 800 ms', t =>
+  onVirtualTime(t, async world => {
+    const [node] = await startCluster(world, 3, { ...code, partitions: 7 })
+    world.network.setFate(() => 400)
+    await node.append(upTo(50).map(appendOf), { [inList]: {}, timeoutMs: 15_000 })
+    world.network.setFate(() => 1)
+    await world.advance(2000)
+    t.same(await streamOf(node), upTo(50))
   }),
 )
 
@@ -146,8 +166,11 @@ t.test(
     const restored = await serve('restored', 4)
     await restored.node.append([appendOf(41)])
     t.same(await seenBy(restored.node), upTo(41))
+    const status = await runCli(folder, ['status', '--data-dir', 'restored'])
+    t.match(status.out, /^order +causal, .*; the restored history keeps any stamps that it had$/m)
 
-    await run('export', 'old.ndjson', '--data-dir', 'old')
+    await run('export', 'old.ndjson', '--data-dir', 'old', '--order', 'partition')
+    t.match(readFileSync(join(folder, 'old.ndjson'), 'utf8'), /^.*"causal":true/, 'it is merged anyway')
     const { node } = await serve('new', 7)
     await run('import', 'old.ndjson', '--data-dir', 'new')
     t.same(await seenBy(node), upTo(40))
@@ -157,16 +180,16 @@ t.test(
       .reverse()
       .map(by => ({ id: `c${by}`, time: `19${by + 30}-01-01`, data: { by } }))
     writeFileSync(join(folder, 'past.ndjson'), records.map(record => `${JSON.stringify(record)}\n`).join(''))
-    await run(
-      'import',
-      'past.ndjson',
-      '--records',
-      '--type',
-      'counter',
-      '--event',
-      'Added',
-      '--data-dir',
-      'new',
+    const updates = t.capture(SingleBar.prototype, 'update')
+    const args = 'import past.ndjson --records --type counter --event Added --data-dir new'.split(' ')
+    t.match(await runCli(folder, args, { isTTY: true }), { code: 0 })
+    t.same(
+      updates.calls.slice(-2).map(call => call.args),
+      [
+        [0, { note: '0 events' }],
+        [readFileSync(join(folder, 'past.ndjson')).length, { note: '20 events' }],
+      ],
+      'the progress bar counts the writes',
     )
     t.same(await seenBy(node), upTo(60), 'records are sorted by time')
   },
