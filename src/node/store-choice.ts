@@ -1,6 +1,7 @@
 // Resolves where a node stores events: on its disk, in memory, in a shared store, or in a database that commits the log.
 import { GlynError } from '../core/errors.ts'
 import {
+  checkStoreIsObject,
   type GlynStore,
   type InnerStore,
   isGlynStore,
@@ -26,6 +27,7 @@ export interface ChosenStore {
 export function chooseStore(input: NodeOptions): ChosenStore {
   const wrapper = isGlynStore(input.store) ? input.store : undefined
   const inner = isGlynStore(input.store) ? input.store.inner : input.store
+  if (inner !== undefined) checkStoreIsObject(inner)
   const topic = reconcile('topic', input.topic, wrapper?.topic)
   const scope = reconcile('scope', input.scope, wrapper?.scope) ?? nodeDefaults.scope
   if (topic === undefined) throw missing('topic', 'a name, here or in glynStore')

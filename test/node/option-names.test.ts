@@ -1,6 +1,7 @@
 // Programs in JavaScript misspell options, and nothing tells them but the call itself.
 import t from 'tap'
 import { connect } from '../../src/client/connect.ts'
+import { glynStore, postgresLog, postgresStore } from '../../src/index.ts'
 import { createNode } from '../../src/node/create-node.ts'
 import { bankAccount } from '../support/bank.ts'
 
@@ -67,4 +68,14 @@ t.test('a misspelt condition of a call is refused, and what is none of ours is i
     () => node.subscribe(asJavaScript({ from: 'start', untill: 'now' })),
     refused('untill is not an option of subscribe; did you mean until?'),
   )
+})
+
+t.test('a URL in place of a store is refused without quoting it', async t => {
+  const url = 'postgres://ann:secret@127.0.0.1:1/bank'
+  const error = { code: 'INVALID_ARGUMENT', message: /^(?!.*secret)store is not an object.*postgresLog/ }
+  for (const store of [url, null])
+    await t.rejects(createNode(asJavaScript({ topic: 'bank', dataDirectory: null, store })), error)
+  t.throws(() => glynStore({ topic: 'bank', scope: 'default' }, url as never), error)
+  for (const create of [postgresLog, postgresStore])
+    t.throws(() => create(url as never), { message: /^(?!.*secret)/s })
 })

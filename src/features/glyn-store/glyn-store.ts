@@ -51,6 +51,7 @@ export function glynStore(
 ): GlynStore {
   checkName('topic', config.topic)
   checkName('scope', config.scope)
+  checkStoreIsObject(inner)
   if (isGlynStore(inner))
     throw new GlynError('INVALID_ARGUMENT', 'inner store is a glynStore; allowed: the store that it wraps')
   const node = (): StoreOfNode => {
@@ -87,6 +88,15 @@ export function glynStore(
 
 export const isGlynStore = (value: unknown): value is GlynStore =>
   typeof value === 'object' && value !== null && 'kind' in value && value.kind === 'glyn'
+
+/** The error does not show the value, because a URL may contain a password. */
+export function checkStoreIsObject(store: unknown): void {
+  if (typeof store === 'object' && store !== null) return
+  throw new GlynError(
+    'INVALID_ARGUMENT',
+    'store is not an object. Use postgresLog({ connectionString }), postgresStore({ connectionString }) or sqliteStore({ path })',
+  )
+}
 
 /** Returns a function that detaches the node. Throws ALREADY_RUNNING if another node runs on the store. */
 export function attachNode(store: GlynStore, node: StoreOfNode): () => void {

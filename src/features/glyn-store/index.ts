@@ -18,7 +18,7 @@ import type { SubjectCipher } from '../../store/subject-cipher.ts'
 import { attachNode, type GlynStore, type StoreOfNode } from './glyn-store.ts'
 import { replicatedStoreOfNode, sharedStoreOfNode } from './store-of-node.ts'
 
-export { type GlynStore, isGlynStore } from './glyn-store.ts'
+export { checkStoreIsObject, type GlynStore, isGlynStore } from './glyn-store.ts'
 export type { InnerStore, LocalStoreChoice } from './inner-store.ts'
 
 export interface GlynStoreNeeds {
