@@ -51,7 +51,11 @@ export function createCloseAnswers(init: {
     return standing
   }
 
-  function toAnswer({ stamp, base }: CloseRequest, from: string, { ends, isOutdated }: Ends): CloseAnswer {
+  function toAnswer(
+    { stamp, base }: CloseRequest,
+    from: string,
+    { ends, slow, isOutdated }: Ends,
+  ): CloseAnswer {
     const { terms, voters } = currentStanding()
     const last = lastSent.get(from)
     const before = last?.reading === base ? last : undefined
@@ -64,6 +68,7 @@ export function createCloseAnswers(init: {
       base: before?.reading ?? 0,
       stamp: engine.stampBound.covers(stamp) ? stamp : 0,
       isOutdated,
+      slow,
       ends: changesBetween(before?.ends, ends),
       terms: changesBetween(before?.terms, terms),
       voters: changesBetween(before?.voters, voters),

@@ -22,6 +22,7 @@ export interface CloseAnswer {
   readonly stamp: number
   /** As in `Ends`. */
   readonly isOutdated: boolean
+  readonly slow: readonly number[]
   readonly ends: Changes<number>
   /** The term of each replica of the member. */
   readonly terms: Changes<number>

@@ -125,7 +125,7 @@ export function createClosingRounds(init: {
 
   function review(): void {
     for (const [partition, sinceStamp] of leftOut)
-      if (reports.endOf(partition, sinceStamp) !== undefined) leftOut.delete(partition)
+      if (reports.isAvailable(partition, sinceStamp)) leftOut.delete(partition)
     if (round === undefined) return
     const { attempt } = round
     reports.ask(attempt.stamp, { isRetry: false })

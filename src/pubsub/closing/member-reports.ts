@@ -14,7 +14,7 @@ const timeoutMs = unavailableWaitMs - 1.5 * resendMs
 /** The pause after a failed call, and between the attempts of a round. */
 export const retryMs = 50
 
-interface Report extends Pick<CloseAnswer, 'id' | 'reading' | 'stamp' | 'isOutdated'> {
+interface Report extends Pick<CloseAnswer, 'id' | 'reading' | 'stamp' | 'isOutdated' | 'slow'> {
   readonly ends: Map<number, number>
   readonly terms: Map<number, number>
   readonly voters: Map<number, readonly ReplicaId[]>
@@ -32,6 +32,8 @@ export interface MemberReports {
   ask(stamp: number, options: { readonly isRetry: boolean }): void
   /** Returns the partition's closed end, judging by the answers for this stamp or later ones. */
   endOf(partition: number, stamp: number): number | undefined
+  /** Whether those answers close the partition, or show that waiting would. */
+  isAvailable(partition: number, stamp: number): boolean
   /** Whether a leader needs a newer stamp. */
   isOutdated(stamp: number): boolean
 }
@@ -66,7 +68,7 @@ export function createMemberReports(init: {
   }
 
   function take(member: Member, answer: CloseAnswer): void {
-    const { id, reading, stamp, isOutdated } = answer
+    const { id, reading, stamp, isOutdated, slow } = answer
     init.stamps.observe(reading)
     const before = answer.base === 0 ? undefined : member.report
     // The answers of overlapping calls can overtake each other.
@@ -74,7 +76,7 @@ export function createMemberReports(init: {
     const ends = applyChanges(answer.ends, before?.ends)
     const terms = applyChanges(answer.terms, before?.terms)
     const voters = applyChanges(answer.voters, before?.voters)
-    member.report = { id, reading, stamp, isOutdated, ends, terms, voters }
+    member.report = { id, reading, stamp, isOutdated, slow, ends, terms, voters }
     init.onAnswer()
   }
 
@@ -111,6 +113,14 @@ export function createMemberReports(init: {
       }
       return undefined
     },
+    isAvailable: (partition, stamp) =>
+      [...members.values()].some(
+        ({ report }) =>
+          report !== undefined &&
+          report.stamp >= stamp &&
+          (report.ends.has(partition) || report.slow.includes(partition)) &&
+          isConfirmed(report, partition, stamp),
+      ),
     isOutdated: stamp =>
       [...members.values()].some(({ report }) => report?.stamp === stamp && report.isOutdated),
   }

@@ -9,6 +9,8 @@ const keptUs = 2 * unavailableWaitMs * 1000
 const proposalsMax = 65_536
 /** Nobody waits for a partition that has not committed an entry for this long, so that it delays no other. */
 const stuckMs = unavailableWaitMs / 2
+/** A round can wait for a commit that takes this long. */
+const timelyMs = 0.75 * unavailableWaitMs
 
 interface Leadership {
   /** No entry of an earlier leader has a higher stamp. */
@@ -16,8 +18,8 @@ interface Leadership {
   lastIndex: number
   /** While an import may still propose any stamp above this one, the partition cannot be closed beyond it. */
   heldAt: number
-  /** An index that was found uncommitted, and when. */
-  awaited: { readonly index: number; readonly sinceMs: number }
+  /** An index that was found uncommitted, when, and whether the one before it was committed in time. */
+  awaited: { readonly index: number; readonly sinceMs: number; readonly wasTimely: boolean }
 }
 
 export interface Ends {
@@ -25,6 +27,8 @@ export interface Ends {
   readonly ends: ReadonlyMap<number, number>
   /** True if a missing partition is about to commit. */
   readonly isCommitting: boolean
+  /** The missing partitions that keep committing, so that a round that waits would close them. */
+  readonly slow: readonly number[]
   /** True if a partition is missing because the stamp is older than the ledger. A fresh stamp will work. */
   readonly isOutdated: boolean
 }
@@ -55,7 +59,7 @@ export class ProposalLedger {
     this.#led.set(partition, {
       ...start,
       heldAt: Number.POSITIVE_INFINITY,
-      awaited: { index: 0, sinceMs: 0 },
+      awaited: { index: 0, sinceMs: Number.NEGATIVE_INFINITY, wasTimely: false },
     })
   }
 
@@ -98,6 +102,7 @@ export class ProposalLedger {
   endsAt(stamp: number): Ends {
     const limits = this.#limitsFrom(this.#positionAfter(stamp))
     const ends = new Map<number, number>()
+    const slow: number[] = []
     let isCommitting = false
     let isOutdated = false
     for (const [partition, leadership] of this.#led) {
@@ -108,11 +113,15 @@ export class ProposalLedger {
       else if (end <= committed) ends.set(partition, end)
       else {
         const nowMs = this.#clock.now()
-        if (leadership.awaited.index <= committed) leadership.awaited = { index: end, sinceMs: nowMs }
-        isCommitting ||= nowMs - leadership.awaited.sinceMs < stuckMs
+        const { index, sinceMs } = leadership.awaited
+        if (index <= committed)
+          leadership.awaited = { index: end, sinceMs: nowMs, wasTimely: nowMs - sinceMs < timelyMs }
+        if (nowMs - leadership.awaited.sinceMs >= stuckMs) continue
+        isCommitting = true
+        if (leadership.awaited.wasTimely) slow.push(partition)
       }
     }
-    return { ends, isCommitting, isOutdated }
+    return { ends, isCommitting, slow, isOutdated }
   }
 
   /**
