@@ -75,7 +75,7 @@ export function createMergedFeed(needs: {
       return reader
     }
     for (const oldest of idle.keys()) if (idle.size > idleMax) drop(oldest)
-    const added = new MergedReader({ feed, clock, turns, outages })
+    const added = new MergedReader({ feed, closedHeads, clock, turns, outages })
     for (const reader of readers.add(added)) reader.resize(bytesMax / readers.size)
     return added
   }

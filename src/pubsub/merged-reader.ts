@@ -8,6 +8,7 @@ import type { EventPage } from '../store/event-page.ts'
 import { type MergedRun, type MergeRange, PartitionMerge } from '../store/partition-merge.ts'
 import { liveEntriesMax } from '../time/read-budget.ts'
 import { within } from '../time/waiting.ts'
+import type { ClosedHeads } from './closed-heads.ts'
 import { type Feed, readPage } from './feed.ts'
 import type { Turns } from './turns.ts'
 
@@ -39,6 +40,7 @@ export interface Merged {
 
 export interface MergedReaderNeeds {
   readonly feed: Pick<Feed, 'read'>
+  readonly closedHeads: Pick<ClosedHeads, 'leftOut'>
   readonly clock: Clock
   readonly turns: Turns
   /** Since when a position has been unreadable. Readers share it, because a stream changes between them. */
@@ -166,10 +168,11 @@ export class MergedReader {
   }
 
   #begin(range: MergeRange, { hasWaited }: Step): PendingRead {
-    const { clock, outages } = this.#needs
+    const { clock, closedHeads, outages } = this.#needs
     const nowMs = clock.now()
-    // More partitions can be unavailable than are read at once, and their waits must not add up.
-    const endMs = hasWaited ? nowMs : (outages.get(nameOf(range)) ?? nowMs) + unavailableWaitMs
+    // More partitions can be unavailable than are read at once, and their waits must not add up, nor add to that of closing.
+    const wasAwaited = hasWaited || closedHeads.leftOut().includes(range.partition)
+    const endMs = wasAwaited ? nowMs : (outages.get(nameOf(range)) ?? nowMs) + unavailableWaitMs
     const read: PendingRead = {
       afterIndex: range.afterIndex,
       sinceMs: nowMs,

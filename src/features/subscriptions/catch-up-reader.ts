@@ -123,8 +123,9 @@ export class CatchUpReader {
   /** Whether the subscription is exactly at these positions, with no partly delivered entry. */
   isAt(target: Positions): boolean {
     if (this.#open.size > 0) return false
-    const wanted = [...restrictTo(this.#init.followed, target)]
-    return wanted.every(([partition, index]) => (this.positions.get(partition) ?? 0) === index)
+    const wanted = restrictTo(this.#init.followed, target)
+    const own = restrictTo(this.#init.followed, this.positions)
+    return reaches(own, wanted) && reaches(wanted, own)
   }
 
   /** Starts a round, and yields the pages that are available now, up to `goal`. Pass each to `deliver`. */
@@ -199,7 +200,8 @@ export class CatchUpReader {
       !hasLeftOut &&
       [...through].some(([partition, index]) => index - (after.get(partition) ?? 0) > pageEvents)
     // The tail begins at the closed heads, which are outdated until a request has been answered.
-    this.#round.isFarBehind = hasLeftOut || this.#hasBacklog || !reaches(through, this.#init.heads)
+    const isCurrent = through.size > 0 && reaches(through, this.#init.heads) && reaches(through, after)
+    this.#round.isFarBehind = hasLeftOut || this.#hasBacklog || !isCurrent
     this.#round.hasRead = step !== undefined && !hasLeftOut
     if (taken.length > 0 && !ended.aborted)
       yield { events: taken.flatMap(run => run.events), after, order: '' }

@@ -8,7 +8,8 @@ import { stallMsMax } from './catch-up-reader.ts'
 
 /**
  * Resolves with the first closed heads that cover `heads`. A partition without a leader ends at what this node has, so that
- * an operator can read events without a quorum. A failure is returned, because nobody awaits it when `subscribe` is called.
+ * an operator can read events without a quorum. If the node has never learned its head, the whole partition would be
+ * missing, so it is awaited. A failure is returned, because nobody awaits it when `subscribe` is called.
  */
 export async function closeNow(
   closedHeads: ClosedHeads,
@@ -18,12 +19,22 @@ export async function closeNow(
   const endMs = clock.now() + stallMsMax
   const waker = createWaker(signal, clock)
   const stopListening = closedHeads.onAdvance(waker.wake)
+  const unknown = (): readonly number[] =>
+    closedHeads.leftOut().filter(partition => (closedHeads.heads().get(partition) ?? 0) === 0)
   try {
     while (!signal.aborted && clock.now() < endMs) {
       closedHeads.request()
-      if (reaches(closedHeads.heads(), heads)) return closedHeads.heads()
+      const closed = closedHeads.heads()
+      if (closed.size >= heads.size && reaches(closed, heads) && unknown().length === 0) return closed
       await waker.next(endMs - clock.now())
     }
+    const partitions = unknown()
+    if (partitions.length > 0)
+      return new GlynError(
+        'UNAVAILABLE',
+        `this node could not find out where partition ${partitions.join(', ')} ends. Try again later, or ask a node that has a replica`,
+        { details: { partitions } },
+      )
     return new GlynError(
       'UNAVAILABLE',
       'this node could not find out which events precede now. Try again later, or set the order to partition',

@@ -45,3 +45,20 @@ t.test('a deletion drops the read-ahead', t =>
       if (aggregate.id === 'gone') return void t.equal(type, 'glyn.Removed')
   }),
 )
+
+t.test("`until: 'now'` reads what a node has without a quorum, also after a restart", t =>
+  onVirtualTime(t, async world => {
+    const a = await world.start('a', options)
+    for (const name of ['b', 'c']) await world.start(name, options)
+    await world.untilVoters(a, 3)
+    await a.execute('till', 't', pay(1))
+    await world.advance(2000)
+    await a.execute('till', 't', pay(2))
+    for (const name of ['b', 'c']) world.kill(name)
+    const read = async node => amountsOf(await gather(node.subscribe({ from: 'start', until: 'now' })))
+    t.same(await read(a), [1, 2])
+    await world.stop('a')
+    // The stored commit index can lack the last entry.
+    t.match(await read(await world.start('a', options)), [1])
+  }),
+)

@@ -146,6 +146,40 @@ t.test(
   },
 )
 
+t.test('a node that knows no heads yet neither repeats nor omits history', async t => {
+  const { clock, write, follow } = setUp()
+  const [resumed, bounded] = [follow({ from: '1:1,2:1' }), follow({ until: 'now' })]
+  await clock.advance(10)
+  write(1, 2, 1)
+  await clock.advance(10)
+  t.same(resumed.seen, [3])
+  t.same(bounded, { seen: [1, 2, 3], end: 'done' })
+})
+
+t.test("`until: 'now'` waits for a partition whose head was never learned, and then names it", async t => {
+  const { clock, state, write, follow, subscribe } = setUp()
+  state.leftOut = [2]
+  write(1)
+  const failure = gather(subscribe({ from: 'start', until: 'now' })).catch(error => error)
+  await clock.advance(9000)
+  const later = follow({ until: 'now' })
+  await clock.advance(1100)
+  t.match(await failure, { code: 'UNAVAILABLE', message: /partition 2/ })
+  write(2)
+  await clock.advance(10)
+  t.same(later, { seen: [1, 2], end: 'done' })
+})
+
+t.test('a stream does not wait again for a partition that could not be closed', async t => {
+  const { clock, state, write, follow } = setUp()
+  state.leftOut = [1]
+  state.faults[1] = unavailable
+  write(1, 2)
+  const { seen } = follow()
+  await clock.advance(400)
+  t.same(seen, [2])
+})
+
 t.test('the place of any event resumes exactly, also from the token of an unmerged stream', async t => {
   const { commit, close, subscribe } = setUp(3)
   for (const [at, partition] of [3, 2, 3, 1, 2, 1].entries()) commit(partition, [2 * at + 1, 2 * at + 2])
