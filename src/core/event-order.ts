@@ -37,8 +37,11 @@ export interface Cut {
 }
 
 export type CutContent =
-  /** From `levelForStamps` on. `end` is how far this cut and the earlier ones cover partition 1. */
-  | { readonly stages: readonly Stage[]; readonly end: number }
+  /**
+   * From `levelForStamps` on. `end` is how far this cut and the earlier ones cover partition 1. `hasMoreHistory` means
+   * that the history from before the first cut continues in the next one.
+   */
+  | { readonly stages: readonly Stage[]; readonly end: number; readonly hasMoreHistory?: true }
   /** Below that level, each reach is a stage of its own, and partition 1 follows up to the cut's entry. */
   | { readonly reaches: readonly Reach[] }
 

@@ -19,20 +19,31 @@ import type { Unordered } from './cut-waits.ts'
 const reachesMax = 10_000
 const readAhead = { bytesMax: 16 * 1024 * 1024, pageEventsMax: 200 }
 const stepLimits = { eventsMax: 1000, readsMax: 16 }
+const slowReadMs = 100
+/** The time for a read if the cut or the closing has already waited. */
+const graceMs = 250
 const readBackoff = { backoffMsMin: 50, backoffMsMax: 500 }
 
 export interface CutPlannerNeeds {
   readonly clock: Clock
   readonly log: Log
   readonly feed: Pick<Feed, 'heads' | 'read'>
-  readonly pubsub: { readonly closedHeads: Pick<ClosedHeads, 'heads' | 'request' | 'onAdvance'> }
+  readonly pubsub: { readonly closedHeads: Pick<ClosedHeads, 'heads' | 'request' | 'onAdvance' | 'leftOut'> }
 }
 
 /** A read outlives the cut that stops waiting for it, so that a partition delays the order only once. */
 interface PendingRead {
   readonly afterIndex: number
   readonly arrival: Promise<void>
+  readonly leaveOutAtMs: number
   page?: EventPage
+}
+
+/** Keeps the waits of one cut from adding up. */
+interface Waits {
+  /** The partitions with new entries that the merge has not asked for yet. */
+  readonly unread: Map<number, MergeRange>
+  hasWaited: boolean
 }
 
 /** Serves one leadership, whose end aborts the signal. */
@@ -55,22 +66,28 @@ export class CutPlanner {
     return { sinceMs: Math.min(...this.#leftOut.values()), partitions, why: this.#lastFailure }
   }
 
-  /** Returns the stages after these positions. Like the build of a query, the first cut waits for every partition. */
-  async plan(covered: Positions, { isFirst }: { readonly isFirst: boolean }): Promise<readonly Stage[]> {
+  /** Returns the stages after these positions. Like the build of a query, the cuts of the history wait for every partition. */
+  async plan(
+    covered: Positions,
+    { isHistory }: { readonly isHistory: boolean },
+  ): Promise<{ readonly stages: readonly Stage[]; readonly isComplete: boolean }> {
     const heads = await this.#closeHeads()
     const positions = new Map(covered)
     const merge = new PartitionMerge<EventPage>(readAhead)
     const stages = new CutStages()
-    while (stages.size < reachesMax) {
-      const ranges = [...heads].map(([partition, throughIndex]) => ({
+    const ranges = (): readonly MergeRange[] =>
+      [...heads].map(([partition, throughIndex]) => ({
         partition,
         afterIndex: positions.get(partition) ?? 0,
         throughIndex,
       }))
-      const runs = await merge.step(ranges, {
+    const unread = ranges().filter(({ afterIndex, throughIndex }) => afterIndex < throughIndex)
+    const waits: Waits = { unread: new Map(unread.map(range => [range.partition, range])), hasWaited: false }
+    while (stages.size < reachesMax) {
+      const runs = await merge.step(ranges(), {
         ...stepLimits,
         read: (range, limit) =>
-          isFirst ? this.#readWithRetries(range, limit) : this.#readInTime(range, limit),
+          isHistory ? this.#readWithRetries(range, limit) : this.#readInTime(range, limit, waits),
       })
       for (const run of runs) {
         stages.add(run)
@@ -80,7 +97,7 @@ export class CutPlanner {
       await nextTurn(this.#needs.clock)
     }
     this.#signal.throwIfAborted()
-    return stages.finish()
+    return { stages: stages.finish(), isComplete: reaches(positions, heads) }
   }
 
   async #closeHeads(): Promise<Positions> {
@@ -100,23 +117,43 @@ export class CutPlanner {
     }).finally(stopListening)
   }
 
-  #startRead(range: MergeRange, limit: number): PendingRead {
+  /** Starts a read, unless it is pending. */
+  #readOf(range: MergeRange, limit: number, waits: Waits): PendingRead {
+    const { clock, pubsub } = this.#needs
+    waits.unread.delete(range.partition)
+    const earlier = this.#reads.get(range.partition)
+    if (earlier?.afterIndex === range.afterIndex) return earlier
+    const wasAwaited = waits.hasWaited || pubsub.closedHeads.leftOut().includes(range.partition)
     const read: PendingRead = {
       afterIndex: range.afterIndex,
-      arrival: this.#readWithRetries(range, limit).then(page => {
-        read.page = page
-      }),
+      leaveOutAtMs: clock.now() + (wasAwaited ? graceMs : unavailableWaitMs),
+      arrival: this.#readWithRetries(range, limit).then(
+        page => {
+          read.page = page
+        },
+        // This read may never be awaited. `plan` reports the end of the leadership.
+        (error: unknown) => {
+          if (!this.#signal.aborted) throw error
+        },
+      ),
     }
     this.#reads.set(range.partition, read)
     return read
   }
 
-  async #readInTime(range: MergeRange, limit: number): Promise<EventPage | undefined> {
+  async #readInTime(range: MergeRange, limit: number, waits: Waits): Promise<EventPage | undefined> {
     const { clock } = this.#needs
-    const { partition, afterIndex } = range
-    const earlier = this.#reads.get(partition)
-    const read = earlier?.afterIndex === afterIndex ? earlier : this.#startRead(range, limit)
-    if (read !== earlier) await within(clock, unavailableWaitMs, read.arrival)
+    const { partition } = range
+    const read = this.#readOf(range, limit, waits)
+    const leftMs = Math.ceil(read.leaveOutAtMs - clock.now())
+    if (leftMs > 0) {
+      // The partitions that queue behind a slow read may be unavailable too, so their time must run meanwhile.
+      const cancel = clock.after(slowReadMs, () => {
+        for (const other of waits.unread.values()) this.#readOf(other, limit, waits)
+      })
+      await within(clock, leftMs, read.arrival).finally(cancel)
+      waits.hasWaited ||= read.page === undefined && leftMs > unavailableWaitMs / 2
+    }
     const { page } = read
     if (page === undefined) this.#leftOut.set(partition, this.#leftOut.get(partition) ?? clock.wallTime())
     else {

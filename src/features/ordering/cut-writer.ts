@@ -80,7 +80,12 @@ interface Leadership {
   readonly covered: Map<number, number>
   /** Whether `covered` includes the cuts of earlier leaders, and those whose outcome was unknown. */
   isLoaded: boolean
+  /** As in the last cut. */
+  hasMoreHistory: boolean
 }
+
+const hasMoreHistory = (content: CutContent): boolean =>
+  'stages' in content && content.hasMoreHistory === true
 
 function cover(covered: Map<number, number>, stages: readonly Stage[]): Positions {
   for (const [partition, index] of stages.flat())
@@ -131,6 +136,7 @@ export function createCutWriter(init: CutWriterInit): CutWriter {
       planner: new CutPlanner(init, ended.signal),
       covered: new Map(),
       isLoaded: false,
+      hasMoreHistory: false,
     }
   }
 
@@ -170,6 +176,7 @@ export function createCutWriter(init: CutWriterInit): CutWriter {
       toReaches((state as CutsState).reached),
       ...last.flatMap(cut => toCut(cut).stages),
     ])
+    leadership.hasMoreHistory = last.some(({ data }) => hasMoreHistory(JSON.parse(data) as CutContent))
     leadership.isLoaded = true
   }
 
@@ -177,19 +184,22 @@ export function createCutWriter(init: CutWriterInit): CutWriter {
   async function nextContent(leadership: Leadership): Promise<CutContent | undefined> {
     const { covered, planner, ended } = leadership
     const isFirst = !hasBegun(leadership)
+    if (!isFirst && init.mayMerge() && !leadership.isLoaded) await load(leadership)
+    const isHistory = isFirst || leadership.hasMoreHistory
     // A node that has just started may have stale heads, and history that the first cut misses is never sorted in.
     const refresh = async (partition: number): Promise<void> =>
       feed.updateHead(partition, await init.headOf(partition, ended.signal))
-    if (isFirst) await Promise.all([...feed.heads().keys()].map(refresh))
+    if (isHistory) await Promise.all([...feed.heads().keys()].map(refresh))
     if (!init.mayMerge())
       return { reaches: isFirst ? await orderHistory(init, ended.signal) : newReaches(feed.heads(), covered) }
-    if (!isFirst && !leadership.isLoaded) await load(leadership)
-    const stages = await planner.plan(covered, { isFirst })
+    const { stages, isComplete } = await planner.plan(covered, { isHistory })
     const end = cover(new Map(covered), stages).get(cutsPartition) ?? 0
-    return stages.length === 0 ? undefined : { stages, end }
+    if (stages.length === 0) return undefined
+    return isHistory && !isComplete ? { stages, end, hasMoreHistory: true } : { stages, end }
   }
 
-  async function commit({ id, list, covered }: Leadership, content: CutContent): Promise<void> {
+  async function commit(leadership: Leadership, content: CutContent): Promise<void> {
+    const { id, list, covered } = leadership
     attempts += 1
     const outcome = await init.host().execute(cutsPartition, {
       aggregate: cutsKey(list),
@@ -199,6 +209,7 @@ export function createCutWriter(init: CutWriterInit): CutWriter {
     })
     if (outcome.type !== 'accepted') return
     cover(covered, stagesOf(content, outcome.position.index))
+    leadership.hasMoreHistory = hasMoreHistory(content)
     nextCut.resolve()
     nextCut = Promise.withResolvers()
   }
