@@ -16,6 +16,7 @@ const names = [
   'reaction-timer-does-not-wait',
   'merge-takes-whole-pages',
   'stamps-drift-apart',
+  'stamps-lag-by-partition',
   'fresh-heads-count-as-closed',
 ]
 

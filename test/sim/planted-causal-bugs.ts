@@ -25,6 +25,19 @@ export const causalBugs: readonly PlantedBug[] = [
     changes: [{ file: 'src/time/stamp-clock.ts', find: 'theirs <= last ||', replace: 'last > 0 ||' }],
   },
   {
+    name: 'stamps-lag-by-partition',
+    what: 'stamps rise within each partition, but a command can get a lower one than an acknowledged command',
+    ...search,
+    seedsMax: 1,
+    changes: [
+      {
+        file: 'src/aggregates/raft-journal.ts',
+        find: 'proposal.record.stamp ?? stamper.next()',
+        replace: 'proposal.record.stamp ?? (stamper.next() && stamper.next() - partition * 1_000_000)',
+      },
+    ],
+  },
+  {
     name: 'fresh-heads-count-as-closed',
     what: 'a round also releases the entries that have arrived since it began',
     ...search,
