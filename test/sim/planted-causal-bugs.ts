@@ -57,8 +57,8 @@ export const causalBugs: readonly PlantedBug[] = [
     changes: [
       {
         file: 'src/readers/query/thread/late-entries.ts',
-        find: 'itsPartition, late + 1]',
-        replace: 'itsPartition, late]',
+        find: 'late += 1',
+        replace: '',
       },
     ],
   },

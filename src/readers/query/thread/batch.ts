@@ -1,5 +1,5 @@
 // A batch of events from one partition, and the result of applying it.
-import { InvariantError, invariant } from '../../../core/assert.ts'
+import { InvariantError } from '../../../core/assert.ts'
 import type { EventEnvelope } from '../../../core/event.ts'
 import { type EventFilter, passesFilter, type RenamedTypes } from '../../../core/event-filter.ts'
 import { type EntryRef, entryRefOf, type StoredEvent } from '../../../core/record.ts'
@@ -27,41 +27,46 @@ export interface Batch {
 export function toBatch(
   { partition, afterIndex }: Pick<Batch, 'partition' | 'afterIndex'>,
   { events, throughIndex, renamed, last }: EventPage & Pick<Batch, 'renamed' | 'last'>,
-  { isAlone, isMerged }: { readonly isAlone: boolean; readonly isMerged?: boolean },
+  { isAlone }: { readonly isAlone: boolean },
 ): Batch {
-  const firstIndex = events[0]?.index
-  const isCut = isAlone && firstIndex !== undefined
-  const own = isCut ? events.filter(({ index }) => index === firstIndex) : events
+  const batch = { partition, afterIndex, events: events.map(toEventEnvelope), throughIndex, renamed, last }
+  return isAlone ? firstEntryOf(batch) : batch
+}
+
+export function firstEntryOf(batch: Batch): Batch {
+  const throughIndex = batch.events[0]?.position.index ?? batch.throughIndex
   return {
-    partition,
-    afterIndex,
-    events: own.map(toEventEnvelope),
-    throughIndex: isCut ? firstIndex : throughIndex,
-    renamed,
-    last,
-    merged: isMerged === true ? own : undefined,
+    ...batch,
+    throughIndex,
+    events: batch.events.filter(({ position }) => position.index === throughIndex),
   }
 }
+
+const nameOf = ({ partition, afterIndex, throughIndex }: Batch): string =>
+  `G4: the batch of entries ${afterIndex + 1} to ${throughIndex} of partition ${partition}`
 
 /**
  * Asserts guarantee G4 for batches that are about to be applied in sequence. Each must begin exactly at the checkpoint,
  * or events would be lost or repeated, and must hold events of its own range only, in the order of the partition.
  */
 export function assertExactlyOnce(batches: readonly Batch[], checkpoints: ReadonlyMap<number, number>): void {
-  const reached = new Map<number, number>()
-  for (const { partition, afterIndex, throughIndex, events } of batches) {
-    const checkpoint = reached.get(partition) ?? checkpoints.get(partition) ?? 0
-    const batch = (): string =>
-      `G4: the batch of entries ${afterIndex + 1} to ${throughIndex} of partition ${partition}`
-    invariant(afterIndex === checkpoint, () => `${batch()} does not continue at the checkpoint ${checkpoint}`)
-    invariant(throughIndex > afterIndex, () => `${batch()} is empty`)
+  // A merge has about one batch for each event, so this loop allocates nothing.
+  const reached: number[] = []
+  for (const batch of batches) {
+    const { partition, afterIndex, throughIndex, events } = batch
+    const checkpoint = reached[partition] ?? checkpoints.get(partition) ?? 0
+    if (afterIndex !== checkpoint)
+      throw new InvariantError(`${nameOf(batch)} does not continue at the checkpoint ${checkpoint}`)
+    if (throughIndex <= afterIndex) throw new InvariantError(`${nameOf(batch)} is empty`)
     let lowest = afterIndex + 1
     for (const { position } of events) {
       if (position.partition !== partition || position.index < lowest || position.index > throughIndex)
-        throw new InvariantError(`${batch()} has entry ${position.partition}:${position.index} out of order`)
+        throw new InvariantError(
+          `${nameOf(batch)} has entry ${position.partition}:${position.index} out of order`,
+        )
       lowest = position.index
     }
-    reached.set(partition, throughIndex)
+    reached[partition] = throughIndex
   }
 }
 

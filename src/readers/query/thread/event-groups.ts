@@ -12,6 +12,10 @@ export interface EventGroup {
 
 /** Preserves the partition order. */
 export function groupByAggregate(events: readonly EventEnvelope[]): readonly EventGroup[] {
+  const [first] = events
+  // Most runs of a merge have one event.
+  if (first !== undefined && events.length === 1)
+    return [{ aggregate: first.aggregate, events: [first], lastIndex: first.position.index }]
   const groups: EventGroup[] = []
   let last: { aggregate: AggregateKey; events: EventEnvelope[]; lastIndex: number } | undefined
   for (const event of events) {

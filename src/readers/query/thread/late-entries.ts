@@ -1,7 +1,9 @@
 // Counts the entries that a query has handled after one with a higher stamp. The count is written in the transaction of
 // the checkpoints, and is kept nowhere else, so a rollback cannot falsify it. Earlier releases ignore the table.
 import type { Database, Statement } from 'better-sqlite3'
+import type { EventEnvelope } from '../../../core/event.ts'
 import { type EventFilter, passesFilter } from '../../../core/event-filter.ts'
+import type { StoredEvent } from '../../../core/record.ts'
 import type { Batch } from './batch.ts'
 
 /** `stamp` and `partition` belong to the handled entry that comes last in the causal order. */
@@ -29,25 +31,29 @@ export class LateEntries {
     },
     filter: EventFilter | undefined,
   ): void {
-    let row: Row | undefined
-    for (const { partition, events, merged, renamed } of batches) {
-      if (merged === undefined) continue
+    if (batches[0]?.merged === undefined) return
+    let [highest, itsPartition, late] = this.#read.get() ?? [0, 0, 0]
+    let hasStamps = false
+    for (const { partition, events, merged = [], renamed } of batches) {
       let lastIndex = checkpoints.before.get(partition) ?? 0
       const throughIndex = checkpoints.after.get(partition) ?? 0
-      events.forEach((event, offset) => {
-        const { index } = event.position
-        const stamp = merged[offset]?.stamp
-        if (stamp === undefined || index <= lastIndex || index > throughIndex) return
-        if (filter !== undefined && !passesFilter(filter, event, renamed)) return
+      for (let offset = 0; offset < events.length; offset += 1) {
+        const { index, stamp } = merged[offset] as StoredEvent
+        if (stamp === undefined || index <= lastIndex || index > throughIndex) continue
+        if (filter !== undefined && !passesFilter(filter, events[offset] as EventEnvelope, renamed)) continue
         lastIndex = index
-        row ??= this.#read.get() ?? [0, 0, 0]
-        const [highest, itsPartition, late] = row
+        hasStamps = true
         const isLate = stamp < highest || (stamp === highest && partition < itsPartition)
-        row = isLate ? [highest, itsPartition, late + 1] : [stamp, partition, late]
-        this.#mayHaveChanged ||= isLate
-      })
+        if (isLate) {
+          late += 1
+          this.#mayHaveChanged = true
+        } else {
+          highest = stamp
+          itsPartition = partition
+        }
+      }
     }
-    if (row !== undefined) this.#write.run(...row)
+    if (hasStamps) this.#write.run(highest, itsPartition, late)
   }
 
   /** A parked or held entry has lost its place in the order, so it counts as late when it is handled. */

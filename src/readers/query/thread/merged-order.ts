@@ -4,15 +4,18 @@ import { unavailableWaitMs } from '../../../core/causal-order.ts'
 import type { Cancel, Clock } from '../../../core/clock.ts'
 import { cutsPartition } from '../../../core/event-order.ts'
 import { type EntryRef, entryRefOf } from '../../../core/record.ts'
+import { toEventEnvelope } from '../../../store/event-envelope.ts'
 import { OrderedMerge } from '../../../store/ordered-merge.ts'
 import { type MergedRun, type MergeRange, PartitionMerge } from '../../../store/partition-merge.ts'
-import { type Batch, toBatch } from './batch.ts'
+import { type Batch, firstEntryOf } from './batch.ts'
 import type { ReadModel } from './read-model.ts'
 import type { RunnerPartitions } from './runner-partitions.ts'
 import { type Range, type RunnerReads, unreadable } from './runner-reads.ts'
 
-/** With 1,000 partitions, each one's share is about one block. Larger pages only cost garbage collection. */
+/** With 1,000 partitions, each one's share is about one block. */
 const readAhead = { bytesMax: 32 * 1024 * 1024, pageEventsMax: 500 }
+/** A read of the log file is cheap. A page of this size holds about one block, and larger ones cost garbage collection. */
+const localEventsMax = 200
 const readsMax = 16
 /** Once the wait of a step is used up, each further read gets only this long. */
 const graceMs = 100
@@ -113,12 +116,24 @@ export class MergedOrder {
     else this.#clearDeadline()
     this.#waitMs = unavailableWaitMs
     const batches: Batch[] = []
+    const limits: number[] = []
     for (const run of runs) {
-      const { partition, events, throughIndex, page } = run
-      const isAlone = partitions.limitOf(partition) === 1
+      const { partition, afterIndex, throughIndex, events, page } = run
+      limits[partition] ??= partitions.limitOf(partition)
+      const isAlone = limits[partition] === 1
       if (isAlone && batches.length > 0) break
-      const range = { events, throughIndex, renamed: page.renamed, last: page.last }
-      batches.push(toBatch(run, range, { isAlone, isMerged: !isGlobal }))
+      const merged = isGlobal ? undefined : events
+      const { renamed, last } = page
+      const batch = {
+        partition,
+        afterIndex,
+        events: events.map(toEventEnvelope),
+        throughIndex,
+        renamed,
+        last,
+        merged,
+      }
+      batches.push(isAlone ? firstEntryOf(batch) : batch)
       if (isAlone) break
     }
     return batches
@@ -176,10 +191,12 @@ export class MergedOrder {
     if (read?.afterIndex !== afterIndex) {
       this.#hostReads.delete(partition)
       try {
+        const readable = partitions.readableOf(partition)
         const page = reads.readPage(partition, {
           ...wanted,
           afterIndex,
-          readable: partitions.readableOf(partition),
+          readable,
+          localLimit: localEventsMax,
         })
         if (!(page instanceof Promise)) {
           this.#markReadable(partition)

@@ -26,6 +26,8 @@ export interface RunnerReads {
       readonly afterIndex: number
       readonly readable: number
       readonly limit: number
+      /** A lower limit for reads of the log file. */
+      readonly localLimit?: number
       /** The entry at `afterIndex`, if the source can lose entries. */
       readonly last: EntryRef | undefined
     },
@@ -93,7 +95,7 @@ export function createRunnerReads(init: {
 
   const readRange = (
     partition: number,
-    { afterIndex, readable, limit, last }: Parameters<RunnerReads['read']>[1],
+    { afterIndex, readable, limit, localLimit = limit, last }: Parameters<RunnerReads['read']>[1],
   ): Range | Promise<Range> => {
     const routed = init.routed.take(partition, afterIndex, limit)
     if (routed !== undefined) return routed
@@ -101,7 +103,12 @@ export function createRunnerReads(init: {
       const throughIndex =
         filter === undefined ? readable : Math.min(readable, afterIndex + filteredEntriesMax)
       try {
-        const page = reader.readPartition(partition, { afterIndex, throughIndex, limit, filter: stored })
+        const page = reader.readPartition(partition, {
+          afterIndex,
+          throughIndex,
+          limit: Math.min(limit, localLimit),
+          filter: stored,
+        })
         if (page.throughIndex > afterIndex) return page
       } catch (error) {
         // The host fetches an archived range, or a key that has not arrived yet. Later reads use the log file again.
