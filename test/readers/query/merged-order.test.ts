@@ -1,13 +1,14 @@
 // How long a query in the causal order waits for a partition, and what it counts as late.
 import t from 'tap'
+import { queryLimits } from '../../../src/readers/query/query-limits.ts'
 import { heads, openRunner, raise, sqliteError } from './open-runner.ts'
-import { ScriptedRunner } from './scripted-runner.ts'
+import { idleRunner, ScriptedRunner } from './scripted-runner.ts'
 
 /** `commit` appends an entry whose aggregate has this name, with the next stamp. It returns the head, with its event. */
-async function open(t, { isLive = true, fails = () => false, isFunction = false } = {}) {
+async function open(t, { isLive = true, fails = () => false, isFunction = false, settings } = {}) {
   const names = []
   const handle = id => void (fails(id) ? raise(new Error('broken')) : names.push(id))
-  const runner = await openRunner(t, { query: isFunction ? handle : { handle } })
+  const runner = await openRunner(t, { query: isFunction ? handle : { handle }, settings })
   const { send, source, reports } = runner
   if (isLive) await send({ type: 'complete', positions: [] })
   const commit = (partition: number, id: string) => {
@@ -113,7 +114,7 @@ t.test('a runner receives only closed heads, and asks for them only for events t
   const listeners = new Set()
   const request = t.captureFn(() => {})
   const onAdvance = listener => listeners.add(listener) && (() => listeners.delete(listener))
-  runner.source.closedHeads = { heads: () => closed, request, anticipate() {}, onAdvance }
+  runner.source.closedHeads = { heads: () => closed, request, anticipate() {}, onAdvance, leftOut: () => [] }
   const close = (first: number, second: number) => {
     closed = new Map().set(1, first).set(2, second)
     for (const listener of [...listeners]) listener()
@@ -141,4 +142,58 @@ t.test('a runner receives only closed heads, and asks for them only for events t
   await runner.clock.advance(1000)
   close(3, 2)
   t.same(sent(), [{ partition: 1, index: 3 }])
+})
+
+t.test(
+  'a build waits for a partition of which the node knows nothing, and a live query does not',
+  async t => {
+    for (const [mark, count] of [
+      [{ parkedAllowed: null }, 0],
+      [null, 3],
+    ]) {
+      const runner = new ScriptedRunner()
+      const { source } = runner
+      const known = new Map(source.heads()).set(3, 0)
+      source.heads = () => known
+      source.closedHeads.leftOut = () => [3]
+      runner.load()
+      runner.open({ mark, index: 0 })
+      t.equal(runner.take('heads')[0].heads.length, count)
+    }
+  },
+)
+
+t.test(
+  'after a crash in a merged batch, nothing overtakes the partition that happened to come first',
+  async t => {
+    const host = idleRunner()
+    host.begin({ batch: { partition: 2, throughIndex: 2, isAlone: false } })
+    await host.clock.advance(queryLimits.batchMsMax + 1000)
+    host.load()
+    const [{ resting, suspects, unproven }] = host.take('open')
+    const { send, commit, names, source, reports } = await open(t, {
+      settings: { resting, suspects, unproven },
+    })
+    await send(heads(commit(2, 'customer'), commit(1, 'order')))
+    t.same(names, [])
+    await send({ type: 'retry', partition: 2 })
+    for (const read of reports('read'))
+      await send({ type: 'events', id: read.id, ...(await source.read(read.partition, read)) })
+    t.same(names, ['customer', 'order'])
+  },
+)
+
+t.test('on a store that can lose entries, the checkpoint ends at an entry that can be verified', async t => {
+  const { send, reports, seen } = await open(t)
+  await send(heads({ partition: 1, index: 100, readable: 0 }))
+  await send({
+    type: 'events',
+    id: reports('read')[0].id,
+    events: [],
+    throughIndex: 103,
+    last: { index: 103, hash: 7 },
+  })
+  t.same(seen.databases[0].prepare('select position, hash from glyn_last_entry').all(), [
+    { position: 103, hash: 7 },
+  ])
 })

@@ -9,7 +9,7 @@ export interface Bound {
   readonly heads: Positions
   /** Whether the router has passed them. */
   readonly isBehind: boolean
-  /** How long the router has delayed these heads. */
+  /** How long the router, or an unavailable partition, has delayed these heads. */
   readonly waitedMs: number
 }
 
@@ -20,6 +20,7 @@ export class MergeBound {
   readonly #clock: Clock
   /** The heads of the node when the search began. Under load, the latest ones would never be closed. */
   #wanted: Positions | undefined
+  #beganMs = 0
   /** The closed heads that wait for the router. Under load, it might never reach the latest ones. */
   #unrouted: { readonly heads: Positions; readonly sinceMs: number } | undefined
   /** The partitions that the runner cannot read. The router's reads of them are not awaited. */
@@ -41,14 +42,18 @@ export class MergeBound {
     this.#unrouted = undefined
   }
 
-  /** Returns undefined while the router is behind. Call it again when the router or the closed heads have advanced. */
-  find(): Bound | undefined {
+  /** Returns undefined while the query must wait. Call it again when the router or the closed heads have advanced. */
+  find(isBuilding: boolean): Bound | undefined {
     const { closedHeads, router } = this.#source
     if (this.#wanted === undefined) {
       this.#wanted = this.#source.heads()
+      this.#beganMs = this.#clock.now()
       closedHeads.request()
     }
     const latest = closedHeads.heads()
+    const unclosed = closedHeads.leftOut()
+    // A build would handle the whole history of the others before that of a partition of which this node knows nothing.
+    if (isBuilding && unclosed.some(partition => (latest.get(partition) ?? 0) === 0)) return undefined
     const unrouted = this.#unrouted ?? { heads: latest, sinceMs: this.#clock.now() }
     const heads = [latest, unrouted.heads].find(one => this.#isRouted(one))
     this.#unrouted = heads === undefined ? unrouted : undefined
@@ -57,7 +62,8 @@ export class MergeBound {
     const isBehind = heads
       .entries()
       .some(([partition, index]) => router.endOf(partition).throughIndex > index)
-    return { heads, isBehind, waitedMs: Math.floor(this.#clock.now() - unrouted.sinceMs) }
+    const sinceMs = unclosed.length > 0 ? this.#beganMs : unrouted.sinceMs
+    return { heads, isBehind, waitedMs: Math.floor(this.#clock.now() - sinceMs) }
   }
 
   #isRouted(heads: Positions): boolean {

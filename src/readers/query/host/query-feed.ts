@@ -123,7 +123,7 @@ export class QueryFeed {
       },
     })
     this.#queue = queue
-    const bound = this.#bound?.find()
+    const bound = this.#bound?.find(this.#init.isBuilding())
     this.#isOpening = this.#bound?.isSearching === true
     this.#send(this.#isOpening && bound === undefined ? [] : queue.take('all', bound?.heads))
     sendForgotten()
@@ -243,7 +243,7 @@ export class QueryFeed {
       this.#paceAlarm.within(Math.ceil(waitMs))
       return
     }
-    const bound = this.#bound?.find()
+    const bound = this.#bound?.find(this.#init.isBuilding())
     if (this.#bound?.isSearching === true) {
       this.#awaitBound()
       // A request may wait for a position that is closed already.

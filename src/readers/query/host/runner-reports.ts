@@ -262,6 +262,11 @@ export class RunnerReports {
     this.#path = paths.path
     const { localLog } = source
     const filter = identity.reads?.filter ?? {}
+    const unproven = failures
+      .failing()
+      .flatMap(({ partition, isAlone, throughIndex }) =>
+        isAlone || throughIndex === null ? [] : [partition],
+      )
     return {
       type: 'open',
       ...paths,
@@ -278,6 +283,7 @@ export class RunnerReports {
       batchEventsMax: limits.batchEventsMax,
       isTracing: this.#init.tracing?.isOn() === true,
       resting: failures.backingOff(),
+      ...(unproven.length === 0 ? {} : { unproven }),
       suspects: failures.suspects(),
       batchMs: limits.batchMs,
       parkedMax: limits.parkedMax,

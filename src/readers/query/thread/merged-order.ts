@@ -51,8 +51,8 @@ export class MergedOrder {
   readonly #awaited = new Set<number>()
   /** The partitions whose wait is over. The next read that succeeds in time brings them back. */
   readonly #leftOut = new Set<number>()
-  /** The partitions whose entries the read model could not store. No other entry could fare better, so none may overtake them. */
-  readonly #unwritten = new Set<number>()
+  /** The partitions that back off through no known fault of their events, as on a full disk. Nothing may overtake them. */
+  readonly #blameless = new Set<number>()
   /** Defined while a live query waits for reads or retries. */
   #cancelDeadline: Cancel | undefined
   #waitMs = unavailableWaitMs
@@ -85,12 +85,12 @@ export class MergedOrder {
 
   /** The time that the host has waited for the next heads counts against the wait of their step. */
   hasWaited(ms: number): void {
-    this.#waitMs = Math.max(unavailableWaitMs / 2, unavailableWaitMs - ms)
+    this.#waitMs = Math.max(graceMs, unavailableWaitMs - ms)
   }
 
   /** Stops the merge until this partition is retried. */
-  failedToWrite(partition: number): void {
-    this.#unwritten.add(partition)
+  waitForRetry(partition: number): void {
+    this.#blameless.add(partition)
   }
 
   /** Drops all that was read ahead. A call of `gather` in progress returns nothing, and must be repeated. */
@@ -133,6 +133,8 @@ export class MergedOrder {
         last,
         merged,
       }
+      // On a store that can lose entries, the checkpoint must end at a known entry, even if that lies beyond the head.
+      if (last !== undefined && lastEntryOf(run) === undefined) partitions.raiseHead(partition, last.index)
       batches.push(isAlone ? firstEntryOf(batch) : batch)
       if (isAlone) break
     }
@@ -141,7 +143,7 @@ export class MergedOrder {
 
   #isBlocked(): boolean {
     if (this.#init.isGlobal) return this.#init.partitions.isBackingOff()
-    return [...this.#awaited, ...this.#unwritten].some(one => this.#init.partitions.isBackingOff(one))
+    return [...this.#awaited, ...this.#blameless].some(one => this.#init.partitions.isBackingOff(one))
   }
 
   async #step(
@@ -150,7 +152,7 @@ export class MergedOrder {
     mayLeaveOut: boolean,
   ): Promise<readonly MergedRun<Range>[]> {
     const { partitions, onUnreadable, isGlobal, endTurn } = this.#init
-    this.#unwritten.clear()
+    this.#blameless.clear()
     /** Set by a failed read. Only the runs up to `lastRun` are known to precede the entries of that read. */
     let end: { readonly lastRun: MergedRun<Range> | undefined } | undefined
     const runs = await this.#merge.step(partitions.ranges(isGlobal ? 'all' : 'due'), {

@@ -148,6 +148,7 @@ export class QueryRunner {
         onUnreadable: (partition, cause) => this.#failToRead(partition, cause),
         onDue: () => void this.#pump(),
       })
+    for (const partition of settings.unproven ?? []) this.#merged?.waitForRetry(partition)
     const time = (): string => new Date(init.wallTime()).toISOString()
     this.#writes = new RunnerWrites({
       query,
@@ -161,7 +162,7 @@ export class QueryRunner {
       build: this.#build,
       post,
       begin: what => this.#begin(what),
-      onUnwritable: partition => this.#merged?.failedToWrite(partition),
+      onUnwritable: partition => this.#merged?.waitForRetry(partition),
     })
     this.#asks = createRunnerAsks({
       query,
