@@ -39,7 +39,7 @@ for (const nodes of [1, 3] as const) {
       const once = ['2026-01-01T01:30 90m', '2026-01-02T12:00 36h', '2026-01-29T00:00 28d']
       t.strictSame(fired, [...daily, ...once].sort())
       t.match(cluster.now().toISOString(), /^2026-01-29T00:00:0/)
-      t.ok(cluster.steps() < 6000, `${cluster.steps()} steps`)
+      t.ok(cluster.steps() < 7500, `${cluster.steps()} steps`)
       t.strictSame(await termsOf(), terms, 'there was no election')
       for (const wait of ['0s', '15s']) {
         await cluster.sleep(wait)

@@ -1,5 +1,6 @@
-// A build meets rows before the rows that they refer to, because it reads the partitions in another order than they were written.
+// A build meets rows before the rows that they refer to, if they were sent first, or if it reads the partitions in turn.
 import t from 'tap'
+import { partitionOf } from '../../../src/core/partition-of.ts'
 import { defineAggregate, defineQuery } from '../../../src/index.ts'
 import { onVirtualTime } from '../../support/virtual-cluster.ts'
 
@@ -12,8 +13,9 @@ const item = defineAggregate({
 const count = 24
 
 /** Writes a chain in which each item refers to the one before, and then starts a query on it. */
-async function build(world, { key = '', poison = -1, ...fields } = {}) {
+async function build(world, { key = '', poison = -1, early = [], ...fields } = {}) {
   const first = await world.start('a', { partitions: 4, aggregates: [item] })
+  for (const id of early) await first.execute('item', id, { type: 'Create', data: { parent: 'i-0' } })
   for (let n = 0; n < count; n += 1) {
     const data = { parent: n === 0 ? null : `i-${n - 1}` }
     await first.execute('item', `i-${n}`, { type: 'Create', data })
@@ -40,10 +42,21 @@ async function build(world, { key = '', poison = -1, ...fields } = {}) {
 for (const key of ['', 'deferrable initially deferred'])
   t.test(`the build uses no attempt, with a foreign key ${key || 'that is checked at once'}`, t =>
     onVirtualTime(t, async world => {
-      const { node, calls } = await build(world, { key, onError: 'park', attempts: 1 })
+      const { node, calls } = await build(world, { key, order: 'partition', onError: 'park', attempts: 1 })
       t.equal(await node.query('items', 'count', {}), count)
       t.match((await node.queries.list())[0], { parked: 0, lastError: null })
       t.ok(calls.length > count, 'some rows came too early')
+    }),
+  )
+
+for (const key of ['', 'deferrable initially deferred'])
+  t.test(`in the causal order, a child that was sent first waits for its parent ${key}`, t =>
+    onVirtualTime(t, async world => {
+      const home = id => partitionOf({ type: 'item', id }, 4)
+      const early = [[...'abcdefgh'].find(id => home(id) !== home('i-0'))]
+      const { node } = await build(world, { key, early, onError: 'park', attempts: 1 })
+      t.equal(await node.query('items', 'count', {}), count + 1)
+      t.match((await node.queries.list())[0], { parked: 0, lastError: null })
     }),
   )
 
@@ -60,7 +73,7 @@ t.test('a poison event is parked after its attempts, and the events that wait be
   }),
 )
 
-t.test('the advice for a constraint names the global order', t =>
+t.test('the advice for a constraint names the order of events', t =>
   onVirtualTime(t, async world => {
     const { node, calls } = await build(world, { poison: 5 })
     await world.advance(6000)
@@ -70,7 +83,7 @@ t.test('the advice for a constraint names the global order', t =>
     const { problemDetails } = await node.status()
     t.match(
       problemDetails.find(({ what }) => what.includes('query items')).todo,
-      "add `order: 'cluster'` to the query; otherwise correct its code",
+      "must not have `order: 'partition'`; otherwise correct its code",
     )
   }),
 )

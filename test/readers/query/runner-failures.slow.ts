@@ -114,7 +114,8 @@ t.test('a damaged read model is replaced, and the events are not blamed', async 
     const databases = []
     const handle = (_id, _events, { db }) => databases.push(db) === 1 && raise(sqliteError('CORRUPT'))
     const { send, route, reports } = await openRunner(t, { query: { handle }, settings: { path } })
-    t.same(await send(heads(route(1), route(1, 2))), ['failed', 'opened', 'progress', 'idle'])
+    t.same(await send(heads(route(1), route(1, 2))), ['failed', 'opened', 'idle'])
+    t.same(await send({ type: 'retry', partition: 1 }), ['read', 'read'])
     t.match([reports('failed')[0].by, reports('opened')[1].note], ['read-model', /was damaged/])
     t.same([databases[0].open, existsSync(`${path}.damaged`)], [false, path !== ':memory:'])
   }
@@ -156,10 +157,11 @@ t.test('if the last commit of a build fails, the other partitions are read again
     settings: { batchEventsMax: 4 },
   })
   await send(heads(route(4)))
-  t.same(await send(heads(route(1, 2), route(1, 3))), ['failed', 'opened', 'progress', 'read'])
+  t.same(await send(heads(route(1, 2), route(1, 3))), ['failed', 'opened', 'idle'])
+  await send({ type: 'retry', partition: 2 })
   t.match(
-    [reports('progress').at(-1), reports('read')],
-    [{ partition: 3 }, [{ partition: 1, afterIndex: 0 }]],
+    reports('read'),
+    [1, 2, 3].map(partition => ({ partition, afterIndex: 0 })),
   )
   t.match(reports('failed'), [{ partition: 2, by: 'read-model', error: { message: /FOREIGN KEY/ } }])
 })
@@ -243,11 +245,18 @@ t.test('a handler that closes the database is blamed, even if its batch has an e
 t.test(
   'an entry that succeeds while the host decides to park it does not get the next one parked',
   async t => {
-    const { send, append, route, serveRead, seen } = await openRunner(t, { query: { onError: 'park' } })
-    await send(heads(append(1)))
-    await send(park(1))
-    await serveRead()
-    await send(heads(route(1)))
-    t.same(seen.handled, [1, 2])
+    // A merge chooses after its read, so it still parks the entry that the host means.
+    for (const [order, handled] of [
+      ['partition', [1, 2]],
+      [undefined, [2]],
+    ]) {
+      const query = { onError: 'park', afterParked: 'handle', order }
+      const { send, append, route, serveRead, seen } = await openRunner(t, { query })
+      await send(heads(append(1)))
+      await send(park(1))
+      await serveRead()
+      await send(heads(route(1)))
+      t.same(seen.handled, handled)
+    }
   },
 )
