@@ -2,7 +2,13 @@
 // the reader's checkpoints fully describe its progress.
 import { cutsPartition, type Stage, toCut } from '../core/event-order.ts'
 import type { EventPage } from './event-page.ts'
-import { type MergedRun, type MergeRange, type MergeStep, PartitionMerge } from './partition-merge.ts'
+import {
+  type MergedRun,
+  type MergeRange,
+  type MergeStep,
+  PartitionMerge,
+  stepBytesMax,
+} from './partition-merge.ts'
 
 /** The limit on stages per step, because stages without events also take time. */
 const stagesMax = 256
@@ -69,6 +75,7 @@ export class OrderedMerge<Page extends EventPage> {
     this.#isEarly = this.#stages.length > 0 || rangeOf(ranges, cutsPartition).afterIndex === 0
     const runs: MergedRun<Page>[] = []
     let room = step.eventsMax
+    let bytes = 0
     for (const { stage } of this.#stages.slice(0, stagesMax)) {
       const found = await this.#mergeStage(stage, ranges, { ...step, eventsMax: room })
       if (generation !== this.#generation) return []
@@ -76,10 +83,11 @@ export class OrderedMerge<Page extends EventPage> {
         ranges.set(run.partition, { ...rangeOf(ranges, run.partition), afterIndex: run.throughIndex })
         runs.push(run)
         room -= run.events.length
+        bytes += run.bytes
       }
       // After some runs, the next step meets the error again.
       if (runs.length === 0 && found.error !== undefined) throw found.error
-      if (room <= 0 || unread(stage, ranges).length > 0) break
+      if (room <= 0 || bytes >= stepBytesMax || unread(stage, ranges).length > 0) break
     }
     return runs
   }

@@ -16,12 +16,14 @@ export interface MergeRange {
 /** Whole entries of one partition that are adjacent in the merged order. A run without events skips unwanted entries. */
 export interface MergedRun<Page> extends MergeRange {
   readonly events: readonly StoredEvent[]
+  /** The approximate size of the events in memory. */
+  readonly bytes: number
   /** The other fields of the page that the events came from. */
   readonly page: Omit<Page, 'events'>
 }
 
 export interface MergeStep<Page> {
-  /** No further entry is taken once the runs have this many events. */
+  /** No further entry is taken once the runs have this many events, and no further run beyond `stepBytesMax`. */
   readonly eventsMax: number
   /** The number of partitions that are read at the same time. */
   readonly readsMax: number
@@ -57,6 +59,8 @@ const bytesOf = (event: StoredEvent): number => eventBytes + charactersOf(event)
 /** The assumed size of events before the first read. */
 const firstEventBytes = 1024
 const pageBytesMax = 1024 * 1024
+/** A reader chooses `eventsMax` before it knows the size of the events. */
+export const stepBytesMax = 4 * 1024 * 1024
 
 const isBefore = <Page>(one: Cursor<Page>, other: Cursor<Page>): boolean =>
   one.key < other.key || (one.key === other.key && one.range.partition < other.range.partition)
@@ -97,6 +101,7 @@ export class PartitionMerge<Page extends EventPage> {
     const queue = createPriorityQueue(isBefore<Page>)
     const runs: MergedRun<Page>[] = []
     let room = step.eventsMax
+    let bytes = 0
 
     const load = async (range: MergeRange, isNext: boolean): Promise<void> => {
       const limit = Math.min(this.#limits.pageEventsMax, Math.ceil(share / this.#meanBytes))
@@ -133,6 +138,8 @@ export class PartitionMerge<Page extends EventPage> {
       const run = takeRun(cursor, queue.peek(), room)
       runs.push(run)
       room -= run.events.length
+      bytes += run.bytes
+      if (bytes >= stepBytesMax) break
       if (run.throughIndex === cursor.range.throughIndex) continue
       if (run.throughIndex < cursor.kept.throughIndex) queue.push(cursor)
       else if (room > 0) {
@@ -208,6 +215,7 @@ function takeRun<Page>(
   eventsMax: number,
 ): MergedRun<Page> {
   const { range, kept, afterIndex, offset: start } = cursor
+  let bytes = 0
   for (;;) {
     const event = kept.events[cursor.offset]
     if (event === undefined || event.index > range.throughIndex) {
@@ -220,9 +228,17 @@ function takeRun<Page>(
     }
     cursor.afterIndex = event.index
     cursor.offset += 1
+    bytes += bytesOf(event)
   }
   const events = kept.events.slice(start, cursor.offset)
-  return { partition: range.partition, afterIndex, throughIndex: cursor.afterIndex, events, page: kept.page }
+  return {
+    partition: range.partition,
+    afterIndex,
+    throughIndex: cursor.afterIndex,
+    events,
+    bytes,
+    page: kept.page,
+  }
 }
 
 /** After a failure, it starts no further item, and rejects once those in progress have ended. */

@@ -65,6 +65,7 @@ export type ToRunner =
       readonly suspects: readonly (readonly [partition: number, throughIndex: number])[]
       readonly batchMs: number
       readonly parkedMax: number
+      readonly memoryMbMax: number
       readonly answerBytesMax: number
       /** The size of the read model's page cache. */
       readonly cacheBytes: number

@@ -84,32 +84,39 @@ for (const [name, { body, more = '', without }] of Object.entries(cases)) {
   })
 }
 
-t.test('of large events few are held at once, however short the turns are', async t => {
-  const source = createMemorySource()
-  const cuts: StoredEvent[] = []
-  const text = 'x'.repeat(250_000)
-  for (let round = 1; round <= 10; round += 1) {
-    const reaches: [number, number][] = []
-    for (let partition = 2; partition <= 40; partition += 1) {
-      const index = source.append(partition, { id: `p${partition}-${round}`, events: [['Done', { text }]] })
-      reaches.push([partition, index])
-    }
-    const index = source.appendNoop(1)
-    cuts.push({ ...({} as StoredEvent), partition: 1, index, data: JSON.stringify({ reaches }) })
-  }
-  const readCuts = async (afterIndex: number) => ({
-    events: cuts.filter(({ index }) => index > afterIndex),
-    throughIndex: source.heads().get(1) ?? 0,
-  })
-  const { host, status, lines } = await withHost(t, {
-    files: { 'seen.mjs': query('') },
-    source: { ...source, readCuts },
-    limits: { memoryMbMax: 64 },
-  })
-  await until(() => status('seen').lag === 0, { see: () => [status('seen'), lines.at(-1)] })
-  t.equal(((await host.ask('seen', 'all', {}, { timeoutMs: 30_000 })) as string[]).length, 390)
-  t.same(
-    lines.filter(({ level }) => level === 'warn' || level === 'error'),
-    [],
+for (const isGlobal of [true, false])
+  t.test(
+    `of large events few are held at once, however short the ${isGlobal ? 'turns' : 'runs of a merge'} are`,
+    async t => {
+      const source = createMemorySource()
+      const cuts: StoredEvent[] = []
+      const text = 'x'.repeat(250_000)
+      for (let round = 1; round <= 10; round += 1) {
+        const reaches: [number, number][] = []
+        for (let partition = 2; partition <= 40; partition += 1) {
+          const index = source.append(partition, {
+            id: `p${partition}-${round}`,
+            events: [['Done', { text }]],
+          })
+          reaches.push([partition, index])
+        }
+        const index = source.appendNoop(1)
+        cuts.push({ ...({} as StoredEvent), partition: 1, index, data: JSON.stringify({ reaches }) })
+      }
+      const readCuts = async (afterIndex: number) => ({
+        events: cuts.filter(({ index }) => index > afterIndex),
+        throughIndex: source.heads().get(1) ?? 0,
+      })
+      const { host, status, lines } = await withHost(t, {
+        files: { 'seen.mjs': query('', isGlobal ? '' : 'order: undefined,') },
+        source: { ...source, readCuts },
+        limits: { memoryMbMax: 64 },
+      })
+      await until(() => status('seen').lag === 0, { see: () => [status('seen'), lines.at(-1)] })
+      t.equal(((await host.ask('seen', 'all', {}, { timeoutMs: 30_000 })) as string[]).length, 390)
+      t.same(
+        lines.filter(({ level }) => level === 'warn' || level === 'error'),
+        [],
+      )
+    },
   )
-})

@@ -287,6 +287,7 @@ export class RunnerReports {
       suspects: failures.suspects(),
       batchMs: limits.batchMs,
       parkedMax: limits.parkedMax,
+      memoryMbMax: limits.memoryMbMax,
       answerBytesMax: limits.answerBytesMax,
       readsSubjects: source.forgottenSubjects(filter) !== null,
       cacheBytes: Math.round(

@@ -13,7 +13,10 @@ import type { RunnerPartitions } from './runner-partitions.ts'
 import { type Range, type RunnerReads, unreadable } from './runner-reads.ts'
 
 /** With 1,000 partitions, each one's share is about one block. */
-const readAhead = { bytesMax: 32 * 1024 * 1024, pageEventsMax: 500 }
+const readAheadMbMax = 32
+/** The read-ahead's part of a lower memory limit. */
+const memoryShare = 1 / 16
+const pageEventsMax = 500
 /** A read of the log file is cheap. A page of this size holds about one block, and larger ones cost garbage collection. */
 const localEventsMax = 200
 const readsMax = 16
@@ -23,6 +26,8 @@ const graceMs = 100
 export interface MergedOrderInit extends Pick<Clock, 'after' | 'now'> {
   /** True with `order: 'cluster'`. */
   readonly isGlobal: boolean
+  /** The memory limit of the query's thread. */
+  readonly memoryMbMax: number
   readonly partitions: RunnerPartitions
   readonly reads: Pick<RunnerReads, 'readPage' | 'readCuts'>
   /** Returns a promise if the runner has worked for so long that its messages must go first. */
@@ -60,6 +65,8 @@ export class MergedOrder {
 
   constructor(init: MergedOrderInit) {
     this.#init = init
+    const bytesMax = 1024 * 1024 * Math.min(readAheadMbMax, memoryShare * init.memoryMbMax)
+    const readAhead = { bytesMax, pageEventsMax }
     this.#merge = init.isGlobal
       ? new OrderedMerge(readAhead, afterIndex =>
           init.reads.readCuts(afterIndex).catch((error: unknown) => {

@@ -139,6 +139,7 @@ export class QueryRunner {
     })
     if (order !== 'partition')
       this.#merged = new MergedOrder({
+        memoryMbMax: settings.memoryMbMax,
         isGlobal: order === 'cluster',
         after: init.after,
         now: init.now,
