@@ -14,6 +14,7 @@ import { eventually, repository } from '../e2e/real-node.ts'
 import { directoryOf } from '../support/directory-of.ts'
 import { gather } from '../support/gather.ts'
 import { runCli } from '../support/memory-io.ts'
+import { comparable } from './questions.ts'
 
 const released = join(repository, 'test/released')
 const configDirectory = join(released, 'config')
@@ -96,7 +97,11 @@ for (const release of releases)
       for (const { question, answer } of answers) {
         if (question[0] === 'query' || question[0] === 'queries') continue
         const found = (await ask(...question)).filter(line => !JSON.stringify(line).includes('/new-'))
-        t.match(found, { ...answer, length: answer.length }, question.join(' '))
+        t.match(
+          comparable(question, found),
+          { ...comparable(question, answer), length: answer.length },
+          question.join(' '),
+        )
       }
       const all = await gather(node.subscribe({ from: 'start', until: 'now' }))
       t.equal(

@@ -106,6 +106,8 @@ t.test('a mixed cluster waits and advises as before', { skip }, async t => {
     '--replicas',
     '1',
   ]
+  // A cluster that this release forms would not admit the older one.
+  await (await place.start('newer', flags('newer'), { checkout: released.folder })).kill('SIGTERM')
   const newer = await place.start('newer', flags('newer'))
   const older = await place.start('older', [...flags('older'), '--bootstrap', newer.ready.addresses[0]], {
     checkout: released.folder,

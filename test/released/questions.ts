@@ -14,3 +14,7 @@ export const questions: readonly (readonly string[])[] = [
   ['send-command', 'account', 'ann', 'Deposit', 'amount:=5', '--id', 'deposit-1'],
   ['send-command', 'account', 'ann', 'Withdraw', 'amount:=2', '--id', 'withdraw-1'],
 ]
+
+/** Releases before 0.10.0 listed events partition by partition, so only the order within each must stay. */
+export const comparable = (question: readonly string[], lines: readonly object[]) =>
+  question[0] === 'events' ? lines.toSorted((a, b) => a.position.partition - b.position.partition) : lines

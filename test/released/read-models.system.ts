@@ -23,8 +23,10 @@ t.test('a read model of 0.5.0 continues, and 0.5.0 can continue from it', { time
     }
   }
   const form = () => [
-    // That release ignores the record of the upcasters.
-    inReadModel(`select sql from sqlite_schema where tbl_name != 'glyn_upcasters' order by name`),
+    // That release ignores the records of the upcasters and of late entries.
+    inReadModel(
+      `select sql from sqlite_schema where tbl_name not in ('glyn_upcasters', 'glyn_order') order by name`,
+    ),
     inReadModel('select * from glyn_query'),
   ]
   // A rebuild would lose this row.

@@ -6,6 +6,7 @@ import { eventually, repository } from '../e2e/real-node.ts'
 import { type ServedNode, serveNode } from '../features/backup/served-node.ts'
 import { directoryOf } from '../support/directory-of.ts'
 import { runCli } from '../support/memory-io.ts'
+import { comparable } from './questions.ts'
 
 interface Recorded {
   readonly question: readonly string[]
@@ -44,7 +45,11 @@ for (const release of releases) {
         'the query has caught up',
       )
       for (const { question, answer } of answers)
-        t.match(await ask(...question, '--data-dir', dataDir), answer, question.join(' '))
+        t.match(
+          comparable(question, await ask(...question, '--data-dir', dataDir)),
+          comparable(question, answer),
+          question.join(' '),
+        )
       const before = existsSync(letters) ? readFileSync(letters, 'utf8') : ''
       await ask('send-command', 'account', 'ann', 'Deposit', 'amount:=100', '--data-dir', dataDir)
       const later = (): string =>

@@ -43,8 +43,8 @@ export interface OrderPhases {
   stallPartition(visit: () => void): Promise<void>
   /** Checks that every node, and a newly built read model, has handled the same events in the same order. */
   rebuild(): Promise<void>
-  /** Checks the same for the default order, apart from copies with late or unstamped entries. */
-  rebuildSequences(): Promise<void>
+  /** Checks the same for those of these queries that have the default order, apart from copies with late or unstamped entries. */
+  rebuildSequences(names: readonly string[]): Promise<void>
   /** Rebuilds these queries, and checks that the table named after each query has the same rows as on the nodes. */
   rebuildRows(names: readonly string[]): Promise<void>
   /** Checks that a position token from the global order of another cluster is refused. */
@@ -206,7 +206,8 @@ export function createOrderPhases(init: {
     },
 
     rebuild: () => rebuild(hasGlobalOrder, digestOf),
-    rebuildSequences: () => rebuild(hasCausalOrder, sequenceDigestOf),
+    rebuildSequences: names =>
+      rebuild(query => names.includes(query.name) && hasCausalOrder(query), sequenceDigestOf),
     rebuildRows: names => rebuild(({ name }) => names.includes(name), rowsOf),
 
     checkRefusesToken: from =>

@@ -284,7 +284,8 @@ async function checkHealedCluster(
   await consumers.finish()
   await archive?.finish()
   if (!isViolated()) await orderPhases.rebuild()
-  if (!isViolated() && init.hasBuiltInQueries) await orderPhases.rebuildSequences()
+  if (!isViolated() && init.hasBuiltInQueries)
+    await orderPhases.rebuildSequences(init.queries.map(({ name }) => name))
   if (!isViolated()) await orderPhases.rebuildRows(init.agreeing)
   // Removals and the checkpoints of consumers may have been committed meanwhile.
   if ((ends.hasRules || plan.consumers || plan.projections) && !isViolated())
