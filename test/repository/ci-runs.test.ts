@@ -17,6 +17,20 @@ const kept = {
   'the released data': ['test/released/'],
   'real processes on Raft': ['test/e2e/one-node.system.ts', 'test/e2e/query-node.edge.ts'],
   'real processes with the log in PostgreSQL': ['test/edge/postgres-log-admin.edge.ts'],
+  'the shipped files and the public listener': [
+    'test/edge/deploy-files.edge.ts',
+    'test/edge/haproxy.edge.ts',
+    'test/edge/page-prefix.edge.ts',
+    'test/plugin/config-map.system.ts',
+    'test/server/web/',
+  ],
+  'the guard of a restore': ['test/edge/postgres-unfinished-restore.edge.ts'],
+  'the causal order': [
+    'test/features/queries/causal-order.slow.ts',
+    'test/features/subscriptions/',
+    'test/pubsub/',
+    'test/sim/causal.long.ts',
+  ],
 }
 
 t.test('the list of omitted files names system tests, once each and in order', async t => {

@@ -13,7 +13,7 @@ import { type MergeRange, PartitionMerge } from '../../store/partition-merge.ts'
 import { throttledLog } from '../../time/throttled-log.ts'
 import { backoffMs, nextTurn, pause, withHardDeadline, within } from '../../time/waiting.ts'
 import { CutStages } from './cut-stages.ts'
-import type { Unordered } from './cut-waits.ts'
+import type { Unordered } from './health-checks.ts'
 
 /** A cut ends once it has this many reaches, so that it fits into one entry. The next cut continues there. */
 const reachesMax = 10_000

@@ -9,6 +9,7 @@ import type { Log } from '../../core/log.ts'
 import type { Position, Positions } from '../../core/position.ts'
 import { pause, withDeadline } from '../../time/waiting.ts'
 import type { ReachRequest } from './cut-writer.ts'
+import type { Unordered } from './health-checks.ts'
 
 /** How long handlers and processes wait for a cut. */
 const patienceMs = 2000
@@ -20,16 +21,6 @@ const commandMsMax = 250
 /** The timeout of a request to the cut writer. After it, the reason for the delay is known. */
 const askMsMax = 1500
 const retryDelayMs = 50
-
-/** Describes a period in which effects may precede their causes in the global order. */
-export interface Unordered {
-  /** The wall time of the first event that was processed without a cut. */
-  readonly sinceMs: number
-  /** The partitions whose events no cut covers. */
-  readonly partitions: readonly number[]
-  /** Why cuts have stopped, if that is known. */
-  readonly why: string | undefined
-}
 
 export interface CutWaits {
   /**

@@ -26,7 +26,7 @@ import { throttledLog } from '../../time/throttled-log.ts'
 import { within } from '../../time/waiting.ts'
 import { CutPacer } from './cut-pacer.ts'
 import { CutPlanner, type CutPlannerNeeds } from './cut-planner.ts'
-import type { Unordered } from './cut-waits.ts'
+import type { Unordered } from './health-checks.ts'
 import { orderHistory } from './order-history.ts'
 
 /** `reach` answers within this time, even without a new cut. */

@@ -7,7 +7,16 @@ import {
 } from '../../api/health-check.ts'
 import { cutsPartition } from '../../core/event-order.ts'
 import { formatIds } from '../../core/format.ts'
-import type { Unordered } from './cut-waits.ts'
+
+/** Describes a period in which effects may precede their causes in the global order. */
+export interface Unordered {
+  /** The wall time of the first event that was processed without a cut. */
+  readonly sinceMs: number
+  /** The partitions whose events no cut covers. */
+  readonly partitions: readonly number[]
+  /** Why cuts have stopped, if that is known. */
+  readonly why: string | undefined
+}
 
 export interface OrderingHealthSources extends Pick<ClusterSources, 'self'> {
   /** Set while this node reacts to events that no cut covers in time, or writes cuts without them. */

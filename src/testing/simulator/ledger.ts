@@ -14,19 +14,25 @@ import { decide } from '../../core/decide.ts'
 import { noGroup } from '../../core/decide-in-group.ts'
 import type { Accepted, Outcome, Rejected } from '../../core/outcome.ts'
 import { groupOf } from '../../core/partition-of.ts'
+import type { Position } from '../../core/position.ts'
 import type { StoredEvent } from '../../core/record.ts'
 import { forgottenEventType, removedEventType } from '../../core/system-types.ts'
 import { ClaimWatch } from './claim-watch.ts'
 import { type AggregateHistory, type CommitOracle, hasEnded } from './commit-oracle.ts'
 import type { EngineWatch } from './engine-watch.ts'
-import type { StampWatch } from './stamp-watch.ts'
 import type { TraceSubject } from './trace.ts'
+
+export interface CommandWatch {
+  /** A client sends an attempt of a command to this node. */
+  sent(aggregate: AggregateKey, commandId: string, peerId: string): void
+  acknowledged(position: Position, peerId: string): void
+}
 
 export interface LedgerInit {
   readonly oracle: CommitOracle
   readonly aggregates: ReadonlyMap<string, AnyAggregate>
   readonly engine: Pick<EngineWatch, 'findNotDurable'>
-  readonly stamps: Pick<StampWatch, 'sent' | 'acknowledged'>
+  readonly stamps: CommandWatch
   readonly violated: (text: string, about: TraceSubject) => void
 }
 

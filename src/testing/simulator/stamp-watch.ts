@@ -5,11 +5,10 @@
 // - It also follows what other nodes had acknowledged, unless the client may have outrun the links between the nodes.
 
 import { aggregateName } from '../../core/aggregate-name.ts'
-import type { AggregateKey } from '../../core/command.ts'
-import type { Position } from '../../core/position.ts'
 import { eventIdOf, type StoredEvent } from '../../core/record.ts'
 import { isForReaders } from '../../core/system-types.ts'
 import { restoredAggregate } from '../../readers/reactions/restores.ts'
+import type { CommandWatch } from './ledger.ts'
 import type { Outages } from './outages.ts'
 import { linkMsMax } from './simulated-network.ts'
 import type { SimulationRun } from './simulation-run.ts'
@@ -17,10 +16,7 @@ import type { SimulationRun } from './simulation-run.ts'
 /** Connected members exchange a message at least this often. Their clocks drift apart in between. */
 const contactMsMax = 1000
 
-export interface StampWatch {
-  /** A client sends an attempt of a command to this node. */
-  sent(aggregate: AggregateKey, commandId: string, peerId: string): void
-  acknowledged(position: Position, peerId: string): void
+export interface StampWatch extends CommandWatch {
   /** `isWhole` is false while further entries of the same command follow. */
   committed(rows: readonly StoredEvent[], isWhole: boolean): void
 }

@@ -2,9 +2,16 @@
 // the checkpoints, and is kept nowhere else, so a rollback cannot falsify it. Earlier releases ignore the table.
 import type { Database, Statement } from 'better-sqlite3'
 import type { EventEnvelope } from '../../../core/event.ts'
-import { type EventFilter, passesFilter } from '../../../core/event-filter.ts'
+import { type EventFilter, passesFilter, type RenamedTypes } from '../../../core/event-filter.ts'
 import type { StoredEvent } from '../../../core/record.ts'
-import type { Batch } from './batch.ts'
+
+/** The fields of a batch that the count needs. */
+interface HandledBatch {
+  readonly partition: number
+  readonly events: readonly EventEnvelope[]
+  readonly merged?: readonly StoredEvent[] | undefined
+  readonly renamed?: RenamedTypes | undefined
+}
 
 /** `stamp` and `partition` belong to the handled entry that comes last in the causal order. */
 type Row = [stamp: number, partition: number, late: number]
@@ -24,7 +31,7 @@ export class LateEntries {
 
   /** Records the entries of the batches that lie between the old and the new checkpoints. */
   record(
-    batches: readonly Batch[],
+    batches: readonly HandledBatch[],
     checkpoints: {
       readonly before: ReadonlyMap<number, number>
       readonly after: ReadonlyMap<number, number>
