@@ -66,7 +66,7 @@ t.test('the result does not depend on the order of joining, and is not revised',
 t.test('running nodes end up with equal shares, and explain says why', t =>
   onVirtualTime(t, async world => {
     const names = ['a', 'b', 'c', 'd']
-    const a = await world.start('a', { partitions: 12 })
+    const a = await world.start('a', { partitions: 20 })
     for (const name of names.slice(1)) await world.start(name)
     const shares = () =>
       names.map(name => {
@@ -74,11 +74,11 @@ t.test('running nodes end up with equal shares, and explain says why', t =>
         return dataPartitions().filter(partition => engine.status(partition)?.role === 'leader').length
       })
     await world.until(
-      () => shares().every(count => count === 3),
-      () => `three leaderships each: ${shares()}`,
+      () => shares().every(count => count === 5),
+      () => `five leaderships each: ${shares()}`,
     )
     const reasons = []
-    for (let id = 0; id < 30; id += 1) reasons.push(...(await a.explain('counter', `c-${id}`)).why)
+    for (let id = 0; id < 100; id += 1) reasons.push(...(await a.explain('counter', `c-${id}`)).why)
     t.match(
       reasons.join('\n'),
       /\w ranks first, but \w is the preferred leader, so that all nodes lead about/,
