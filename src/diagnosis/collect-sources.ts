@@ -171,7 +171,7 @@ export function createSourceCollector(
     announcedLevel: peerId => needs.membership.reportedLevel(peerId),
     clockOffsetOf: peerId => needs.membership.clockOffsetOf(peerId),
     roundTripOf: needs.membership.roundTripOf,
-    commandMs: meanMsOf(needs.host.timings.read().values()),
+    commandMs: () => meanMsOf(needs.host.timings.read().values()),
     leftOut: needs.pubsub.closedHeads.leftOut(),
     undialable: { here: needs.membership.undialable.here(), there: needs.membership.undialable.there() },
     lostLinks: needs.memberContacts.lostLinks(),

@@ -103,7 +103,7 @@ export interface StatusSources
   /** The fastest recent round trip to a member in milliseconds, or null. */
   readonly roundTripOf: (peerId: string) => number | null
   /** The mean time of the commands that this node has decided, or null if there were none. */
-  readonly commandMs: number | null
+  readonly commandMs: () => number | null
   /** The partitions for which this node's readers no longer wait. */
   readonly leftOut: readonly number[]
   /** Connected members that this node cannot dial (`here`), and those that cannot dial this node (`there`). */

@@ -102,7 +102,7 @@ export function sources(
     announcedLevel: () => undefined,
     clockOffsetOf: () => 0,
     roundTripOf: () => null,
-    commandMs: null,
+    commandMs: () => null,
     leftOut: [],
     missingOf: () =>
       missingReplicas({

@@ -9,14 +9,15 @@ import type { StatusSources } from '../status-sources.ts'
 const marginMs = 5
 
 export function noteOutrunLinks({ self, state, store, commandMs, roundTripOf }: StatusSources): Finding[] {
-  if (commandMs === null || state.level < levelForStamps || store.type === 'shared') return []
+  if (state.level < levelForStamps || store.type === 'shared') return []
   return members(state).flatMap(({ peerId, name, role }): Finding[] => {
     const delayMs = (roundTripOf(peerId) ?? 0) / 2
-    if (role !== 'full' || delayMs <= commandMs + marginMs) return []
+    const commitMs = role === 'full' && delayMs > marginMs ? commandMs() : null
+    if (commitMs === null || delayMs <= commitMs + marginMs) return []
     return [
       {
         id: `${self} outruns ${peerId}`,
-        what: `this node commits in ${Math.ceil(commandMs)} ms, but its messages take ${Math.round(delayMs)} ms to ${name}. If a client has a faster path to both, readers may get its commands in the wrong order`,
+        what: `this node commits in ${Math.ceil(commitMs)} ms, but its messages take ${Math.round(delayMs)} ms to ${name}. If a client has a faster path to both, readers may get its commands in the wrong order`,
         todo: 'send dependent commands through the same node, or give the members a link that is as fast as those of their clients',
         tone: 'note',
       },

@@ -1,6 +1,7 @@
 // The default order of streams on whole nodes.
 import t from 'tap'
 import { gather } from '../../support/gather.ts'
+import { startingWith } from '../../support/starting-with.ts'
 import { onVirtualTime } from '../../support/virtual-cluster.ts'
 import { createMemoryDatabase, pay, startInstance, till } from '../projections/memory-database.ts'
 
@@ -59,6 +60,6 @@ t.test("`until: 'now'` reads what a node has without a quorum, also after a rest
     t.same(await read(a), [1, 2])
     await world.stop('a')
     // The stored commit index can lack the last entry.
-    t.match(await read(await world.start('a', options)), [1])
+    t.match(await read(await world.start('a', options)), startingWith(1))
   }),
 )
