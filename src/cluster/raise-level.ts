@@ -113,6 +113,10 @@ export function createLevelRaiser(init: {
         throw new GlynError(obstacle.code, `${what} needs the cluster level ${level}, but ${obstacle.text}`)
       await controller.submit({ type: 'raise-level', level, timeMs: clock.wallTime() }, options)
     },
-    leftMs: () => (common === undefined ? null : Math.max(0, common.since + release.wayBackMs - clock.now())),
+    // A lower level can rise while members still run the previous release. That ends no rollback to it.
+    leftMs: () =>
+      common === undefined || common.level < release.needed
+        ? null
+        : Math.max(0, common.since + release.wayBackMs - clock.now()),
   }
 }

@@ -257,3 +257,20 @@ t.test('the level stays while any member runs with --hold-level, and the hour st
     t.equal((await a.status()).cluster.level, thisRelease.needed)
   }),
 )
+
+t.test('no hour is counted down while a member lacks the level that this release needs', async t => {
+  const clock = createManualClock()
+  const state = fold(put('a', 10), put('b', 9), raise(6))
+  const raiser = createLevelRaiser({
+    self: 'a',
+    release: { understood: 10, needed: 10, wayBackMs: 3_600_000 },
+    clock,
+    log: silentLog,
+    controller: { state: () => state, isLeader: () => true },
+    reportedLevel: () => undefined,
+  })
+  raiser.start()
+  await clock.advance(60_000)
+  t.equal(raiser.leftMs(), null)
+  raiser.stop()
+})

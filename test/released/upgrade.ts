@@ -186,7 +186,8 @@ async function namesOlder(nodes: readonly RealNode[], older: readonly string[]):
     await eventually(
       async () => {
         const status = await askInWords(['status', '--data-dir', dataDir])
-        return older.length === 0 ? !status.includes('older release') : status.includes(line)
+        if (older.length === 0 ? !status.includes('older release') : status.includes(line)) return true
+        throw new Error(status)
       },
       `status in ${dataDir} says: ${line}`,
       30_000,
