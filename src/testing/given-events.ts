@@ -214,6 +214,9 @@ async function handleTwice(
   }
 }
 
+const exact = (value: bigint): number | string =>
+  Number.isSafeInteger(Number(value)) ? Number(value) : `${value}n`
+
 /** Returns the sorted rows of the query's own tables. */
 function tablesAfter(
   query: NormalQuery,
@@ -221,7 +224,7 @@ function tablesAfter(
 ): Promise<Readonly<Record<string, readonly string[]>>> {
   return withModel(query, async model => {
     await handle(model)
-    const names = model.db
+    const names = model.own
       .prepare<[], string>(
         `select name from sqlite_master
          where type = 'table' and name not like 'glyn\\_%' escape '\\' and name not like 'sqlite\\_%' escape '\\'
@@ -232,11 +235,12 @@ function tablesAfter(
     return Object.fromEntries(
       names.map(name => [
         name,
-        model.db
+        model.own
           .prepare(`select * from "${name.replaceAll('"', '""')}"`)
+          .safeIntegers()
           .all()
           .map(row =>
-            JSON.stringify(row, (_, value: unknown) => (typeof value === 'bigint' ? `${value}n` : value)),
+            JSON.stringify(row, (_, value: unknown) => (typeof value === 'bigint' ? exact(value) : value)),
           )
           .sort(),
       ]),

@@ -30,7 +30,7 @@ export interface TableDigest {
 
 export type Build =
   | { readonly type: 'init-failed'; readonly error: unknown }
-  /** The file may be that of a running node, so the build has stopped and rolled its write back. */
+  /** The file may be that of a running node, so the build has stopped before the write. */
   | { readonly type: 'writes-attached' }
   | {
       readonly type: 'built'
@@ -56,26 +56,30 @@ export async function buildReadModel(
   }: { readonly wantsDigests: boolean; readonly questions?: readonly Question[] },
 ): Promise<Build> {
   const identity = { name: query.name, version: query.version, contentHash: '', history: '' }
-  const { model } = openReadModel('scratch', identity, { connect: openScratchDatabase })
+  const { model } = openReadModel('scratch', identity, {
+    connect: openScratchDatabase,
+    refusesAttachedWrites: true,
+  })
   try {
     try {
       context.code.run(() => {
-        checkInit(db => query.definition?.init?.(db))
         query.definition?.init?.(model.db)
+        // This check has no guard, so it comes second.
+        if (!model.unsafeWrites.has('attached')) checkInit(db => query.definition?.init?.(db))
       })
     } catch (error) {
       if (error instanceof CodeStalled) throw error
-      return { type: 'init-failed', error }
+      return model.unsafeWrites.has('attached') ? { type: 'writes-attached' } : { type: 'init-failed', error }
     }
     const filled = await fill(context, release, query, model)
     if (model.unsafeWrites.has('attached')) return { type: 'writes-attached' }
-    const tables = wantsDigests ? digestTables(model.db) : new Map()
+    const tables = wantsDigests ? digestTables(model.own) : new Map()
     const answers = await callAnswers(
       context,
       { query, model },
       filled.failures.size < failuresMax ? questions : [],
     )
-    return { type: 'built', ...filled, tables, unscrubbed: unknownTables(model.db), answers }
+    return { type: 'built', ...filled, tables, unscrubbed: unknownTables(model.own), answers }
   } finally {
     // This allows closing although the query's code has left an iterator open.
     model.db.unsafeMode(true)

@@ -1,10 +1,10 @@
 // Calls the answers of a query on its scratch read model, and records how each call ends.
-import Sqlite from 'better-sqlite3'
 import { hasCode, messageOf } from '../../core/errors.ts'
 import type { NormalQuery } from '../../readers/query/define-query.ts'
 import type { QueryDatabase, QueryParameters } from '../../readers/query/query.ts'
 import { answerQuestion } from '../../readers/query/thread/answer-question.ts'
 import type { ReadModel } from '../../readers/query/thread/read-model.ts'
+import { uncompiledSql } from '../../readers/query/thread/share-connection.ts'
 import type { CheckContext } from './context.ts'
 import { isRecord, ownPart } from './state-difference.ts'
 
@@ -105,22 +105,12 @@ async function callAnswer(
     )
   }
 
-  const { prepare } = db
-  const uncompiled = new Map<unknown, string>()
-  db.prepare = ((sql: string) => {
-    try {
-      return prepare.call(db, sql)
-    } catch (error) {
-      if (error instanceof Sqlite.SqliteError) uncompiled.set(error, sql)
-      throw error
-    }
-  }) as typeof prepare
   try {
     let failed = await ask(typeof found === 'function' ? undefined : found?.parameters)
     const refusal = !seen.isCalled && hasCode(failed?.error, 'INVALID_ARGUMENT') ? failed.error : undefined
     // Even without its parameters, an answer usually gets far enough to compile its SQL.
     if (refusal !== undefined) failed = asked.example === null ? await ask(undefined) : null
-    const failure = failed && { error: failed.error, sql: uncompiled.get(failed.error) ?? null }
+    const failure = failed && { error: failed.error, sql: uncompiledSql.get(Object(failed.error)) ?? null }
     const { readsParameters, isAsync } = seen
     return {
       ...asked,
@@ -132,10 +122,9 @@ async function callAnswer(
       compileError: compileLiterals(db, String(own)),
     }
   } finally {
-    db.prepare = prepare
     // An answer that was interrupted, or that left an iterator open, must not fail the next one.
     db.unsafeMode(true)
-    if (db.inTransaction) db.exec('rollback')
+    if (db.inTransaction) model.own.exec('rollback')
   }
 }
 

@@ -20,9 +20,14 @@ t.test('check builds a query that reads an attached file, and skips one that wri
       ...billing,
       'queries/reads.ts': query('reads', 'select * from seen where id = ?'),
       'queries/writes.ts': query('writes', 'insert into seen values (?) returning id'),
+      'queries/writes-in-init.ts': `export default {
+        name: 'writes-in-init',
+        init: db => db.exec(${JSON.stringify(`attach '${file}' as report; insert into seen values (1)`)}),
+        handle() {},
+      }`,
     })
     t.strictSame(report.prepare('select * from seen').all(), [])
-    t.match(failuresOf(checked), [/query:writes: .*unless you accept it/])
+    t.match(failuresOf(checked), [/query:writes.*unless you accept it/, /query:writes.*unless you accept it/])
     t.match(textsOf(checked, 'ok').join('\n'), /reads.*built from/)
     t.match(
       textsOf(checked, 'skipped').join('\n'),

@@ -32,6 +32,7 @@ for (const [name, misuse, message] of [
     rolledBack,
   ],
   ['a prepared commit', db => db.prepare('/* done */ COMMIT').run(), refused],
+  ['a commit after an empty statement', db => db.prepare('/* ; */ ; commit').run(), refused],
   ['a script that commits', db => db.exec(`${insert}; end;`), refused],
   ['a script that rolls back', db => db.exec(`rollback; ${insert}`), refused],
 ])

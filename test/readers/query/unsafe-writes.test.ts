@@ -18,6 +18,14 @@ for (const [name, origin, sql, result, rows, expected] of [
   ['a timer of handle is reported', 'handle', insert, undefined, 2, ['late']],
   ['a timer of onMessage is reported', 'onMessage', insert, undefined, 2, ['late']],
   ['a timer of a refused call neither writes nor throws', 'handle', insert, Promise.resolve(), 0, ['late']],
+  [
+    'the name of a column does not matter',
+    'handle',
+    `${insert} returning n glyn_event_id`,
+    Promise.resolve(),
+    0,
+    ['late'],
+  ],
   ['a timer that only reads is not reported', 'handle', 'select 1', undefined, 0, []],
   ['a timer of init is not reported', 'init', insert, undefined, 2, []],
 ])
@@ -47,8 +55,11 @@ for (const [sql, expected] of [
   ['insert into other.visits values (1)', ['attached']],
   ['UPDATE OR IGNORE "Other" . [Visits] set n = n + 1', ['attached']],
   ['with one as (select 1) delete from totals', ['attached']],
-  [trigger, ['attached']],
+  [trigger, []],
+  ['insert into orders values (1)', ['attached']],
   ['insert into visits select n from other.totals', []],
+  [`insert into visits values ('update totals')`, []],
+  ['insert into /* all */ totals values (1)', ['attached']],
   ['insert into cache.recent values (1)', []],
 ])
   for (const method of ['exec', 'prepare'])
@@ -59,6 +70,7 @@ for (const [sql, expected] of [
           if (db.pragma('database_list').some(({ name }) => name === 'other')) return
           init(db).prepare('attach ? as other').run(file)
           db.exec(`pragma other.synchronous = off; attach ':memory:' as cache; create table cache.recent (n);
+            create table orders (n); ${trigger.replace('copy', 'sum').replace('visits', 'orders')};
             create table if not exists other.visits (n); create table if not exists other.totals (n); delete from totals`)
         },
         handle: (_id, _events, { db }) => void db[method](sql).run?.(),

@@ -39,7 +39,7 @@ export async function answerQuestion(
   try {
     return JSON.stringify(await open.readOnly(() => answer(open.db, checked as never))) ?? 'null'
   } catch (error) {
-    throw explainMismatch(open.db, error)
+    throw explainMismatch(open.own, error)
   }
 }
 

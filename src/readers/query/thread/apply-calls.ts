@@ -34,7 +34,7 @@ export async function applyCalls(
   const unsaved = new Map<number, number>()
   const save = (): void => {
     if (unsaved.size === 0) return
-    model.db.transaction(() => writeCheckpoints(model, batches, unsaved, undefined)).immediate()
+    model.own.transaction(() => writeCheckpoints(model, batches, unsaved, undefined)).immediate()
     for (const [partition, index] of unsaved) {
       model.positions.set(partition, index)
       reached.set(partition, index)

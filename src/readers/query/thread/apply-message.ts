@@ -15,10 +15,10 @@ export function applyMessage(
   { definition, model }: { readonly definition: AnyQuery; readonly model: ReadModel },
   message: QueryMessage,
 ): AppliedMessage {
-  const { db, transaction } = model
+  const { db, own, transaction } = model
   const key = `${message.publisher}/${message.id}`
   try {
-    const { remember, forget } = dedupStatementsOf(db)
+    const { remember, forget } = dedupStatementsOf(own)
     transaction.begin()
     const { changes, lastInsertRowid } = remember.run(key)
     if (changes === 0) {
@@ -35,7 +35,7 @@ export function applyMessage(
     return 'handled'
   } catch (error) {
     transaction.rollback()
-    return { error: rememberFailed(db, key) ?? error }
+    return { error: rememberFailed(own, key) ?? error }
   }
 }
 

@@ -61,7 +61,7 @@ export class BuildTransaction {
     const { after, openMs, logPages, cacheBytes, shareOf, post } = this.#init
     let plan: BuildPlan = { openMs, logPages, cacheBytes: cacheFactor * cacheBytes }
     try {
-      if (shareOf !== undefined) plan = growPlan(plan, model.db, shareOf(model.db.name, this.builds))
+      if (shareOf !== undefined) plan = growPlan(plan, model.own, shareOf(model.db.name, this.builds))
       model.tuneForBuild(plan)
       model.transaction.begin()
     } catch (error) {

@@ -72,7 +72,7 @@ export function settleReadModels(found: ReadModelPaths & { readonly identity: Re
  * Closes the read model and moves its file over the old one. No other connection may have the old one open for writing.
  */
 export function moveReadModel(model: ReadModel, paths: { readonly from: string; readonly to: string }): void {
-  emptyWal(model.db, paths.from)
+  emptyWal(model.own, paths.from)
   model.close()
   replaceFile(paths)
 }
@@ -102,7 +102,7 @@ export function inspectReadModel(
 
 /** Checkpoints the write-ahead log, because only the database file is moved. */
 function emptyWal(db: Sqlite.Database, path: string): void {
-  const [result] = db.pragma('wal_checkpoint(truncate)') as { readonly busy: number }[]
+  const [result] = db.pragma('main.wal_checkpoint(truncate)') as { readonly busy: number }[]
   if (result?.busy !== 0)
     throw new Error(`${path} is being read by another program; the read model will be replaced later`)
 }

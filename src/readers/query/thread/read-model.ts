@@ -17,16 +17,14 @@ import {
   removeMark,
   writeMark,
 } from './building-mark.ts'
-import { cachePrepare } from './cached-prepare.ts'
 import { LateEntries, lateEntriesTable } from './late-entries.ts'
 import { limitGrowth } from './limit-growth.ts'
 import { createParkedEntries, type ParkedEntries, parkedTables } from './parked-entries.ts'
-import { guardAnswers } from './read-only.ts'
 import { Scrubber } from './scrub/scrubber.ts'
-import { guardTransaction, type TransactionGuard } from './transaction-guard.ts'
-import { UnsafeWrites } from './unsafe-writes.ts'
+import { type SharedConnection, shareConnection } from './share-connection.ts'
 
-export interface ReadModel {
+export interface ReadModel extends SharedConnection {
+  /** The handle for the query's code. */
   readonly db: Database
   /** The checkpoints by partition. Invariant: they equal the checkpoint table after every commit. */
   readonly positions: Map<number, number>
@@ -40,7 +38,6 @@ export interface ReadModel {
   readonly parked: ParkedEntries
   readonly lateEntries: LateEntries
   readonly scrubber: Scrubber
-  readonly unsafeWrites: UnsafeWrites
   /** Null if the read model is complete. */
   readonly mark: BuildingMark | null
   /** Changes SQLite's settings until the read model is complete, or until the plan is null. */
@@ -59,9 +56,6 @@ export interface ReadModel {
     releaseGroup(): void
     rollbackGroup(): void
   }
-  readonly withinTransaction: TransactionGuard
-  /** Runs an action that must not write. If it writes, also after an `await`, its changes are rolled back and it fails. */
-  readOnly<Result>(action: () => Result): Result
   close(): void
 }
 
@@ -92,20 +86,23 @@ export function openReadModel(
     connect = connectFile,
     beforeNew = () => {},
     parkedAlongside = null,
+    refusesAttachedWrites = false,
   }: {
     readonly connect?: ConnectReadModel | undefined
     readonly beforeNew?: () => void
     /** The number of parked entries in the read model that this one is built alongside. */
     readonly parkedAlongside?: number | null
+    /** A statement that would write to an attached file throws before it runs, and is added to `unsafeWrites`. */
+    readonly refusesAttachedWrites?: boolean
   } = {},
 ): OpenedReadModel {
   let mark: BuildingMark = { parkedAllowed: parkedAlongside }
-  if (path === ':memory:') return { model: prepare(new Sqlite(path), identity, mark), note: null }
+  const open = (db: Database): ReadModel => prepare(db, identity, mark, refusesAttachedWrites)
+  if (path === ':memory:') return { model: open(new Sqlite(path)), note: null }
   try {
     const db = connect(path)
     const found = readIdentity(db)
-    if (found !== null && differenceOf(found, identity) === null)
-      return { model: prepare(db, identity), note: null }
+    if (found !== null && differenceOf(found, identity) === null) return { model: open(db), note: null }
     try {
       beforeNew()
       if (parkedAlongside === null && found?.history === identity.history) mark = markOfReplacement(db)
@@ -113,14 +110,14 @@ export function openReadModel(
       db.close()
       throw error
     }
-    if (found === null) return { model: prepare(db, identity, mark), note: null }
+    if (found === null) return { model: open(db), note: null }
     db.close()
     removeFiles(path)
     const note = `${differenceOf(found, identity)}; the read model is rebuilt from the first event`
-    return { model: prepare(connect(path), identity, mark), note }
+    return { model: open(connect(path)), note }
   } catch (error) {
     if (!isDamage(error)) throw error
-    return replaceDamaged(path, { identity, error })
+    return replaceDamaged(path, { identity, error, refusesAttachedWrites })
   }
 }
 
@@ -130,10 +127,15 @@ export function openReadModel(
  */
 export function replaceDamaged(
   path: string,
-  why: { readonly identity: ReadModelIdentity; readonly error: unknown },
+  why: {
+    readonly identity: ReadModelIdentity
+    readonly error: unknown
+    readonly refusesAttachedWrites?: boolean
+  },
 ): OpenedReadModel {
   const text = messageOf(why.error)
-  const model = (): ReadModel => prepare(connectFile(path), why.identity)
+  const model = (): ReadModel =>
+    prepare(connectFile(path), why.identity, { parkedAllowed: null }, why.refusesAttachedWrites)
   if (path === ':memory:')
     return { model: model(), note: `the read model was damaged (${text}); it is rebuilt` }
   renameSync(path, `${path}.damaged`)
@@ -213,11 +215,14 @@ export function differenceOf(found: ReadModelIdentity, wanted: ReadModelIdentity
 
 /** `newMark` is written only if the database is new. */
 function prepare(
-  db: Database,
+  connection: Database,
   identity: ReadModelIdentity,
-  newMark: BuildingMark = { parkedAllowed: null },
+  newMark: BuildingMark,
+  refusesAttachedWrites = false,
 ): ReadModel {
   try {
+    const shared = shareConnection(connection, refusesAttachedWrites)
+    const db = shared.own
     db.transaction(() => {
       db.exec(`
         create table if not exists glyn_query
@@ -262,13 +267,14 @@ function prepare(
     let tune: ReturnType<typeof useBuildSettings> | undefined
     /** The size limit from before the build, which the query may have set. */
     let ownPagesMax: number | undefined
-    const begin = statement(db, 'begin immediate')
+    // `immediate` would also lock the attached files, which the live query may write.
+    const begin = statement(db, refusesAttachedWrites ? 'begin' : 'begin immediate')
     const rollBack = statement(db, 'rollback')
     const rollBackToGroup = statement(db, 'rollback to glyn_group')
     const releaseGroup = statement(db, 'release glyn_group')
     const transaction = {
       begin() {
-        drainIterators()
+        shared.drainIterators()
         if (mark !== null) {
           ownPagesMax ??= Number(db.pragma('max_page_count', { simple: true }))
           limitGrowth(db, ownPagesMax)
@@ -292,12 +298,9 @@ function prepare(
         releaseGroup()
       },
     }
-    const unsafeWrites = new UnsafeWrites(db)
-    const withinTransaction = guardTransaction(db, kind => unsafeWrites.add(kind))
-    const { readOnly, drainIterators } = guardAnswers(db)
-    cachePrepare(db)
     return {
-      db,
+      ...shared,
+      db: connection,
       positions,
       lastEntryOf(partition) {
         const entry = lastEntries.get(partition)
@@ -314,7 +317,6 @@ function prepare(
       parked,
       lateEntries,
       scrubber,
-      unsafeWrites,
       get mark() {
         return mark
       },
@@ -332,15 +334,13 @@ function prepare(
       },
       recordIdentity: () => recordIdentity(db, identity),
       transaction,
-      withinTransaction,
-      readOnly,
       close() {
         db.close()
         scrubber.close()
       },
     }
   } catch (error) {
-    db.close()
+    connection.close()
     throw error
   }
 }

@@ -84,13 +84,13 @@ export function createRunnerModel(init: RunnerModelInit): RunnerModel {
 
   const activate = (opened: OpenedReadModel): void => {
     try {
-      opened.model.db.pragma(`cache_size = -${Math.ceil(init.settings.cacheBytes / 1024)}`)
-      if (init.settings.readsSubjects) opened.model.db.pragma('secure_delete = on')
+      opened.model.own.pragma(`cache_size = -${Math.ceil(init.settings.cacheBytes / 1024)}`)
+      if (init.settings.readsSubjects) opened.model.own.pragma('secure_delete = on')
       query.definition?.init?.(opened.model.db)
       opened.model.recordIdentity()
       // A function query has no rows that could be outdated.
       if (query.definition !== null)
-        changedUpcasters = recordUpcasters(opened.model.db, init.settings.upcasters)
+        changedUpcasters = recordUpcasters(opened.model.own, init.settings.upcasters)
     } catch (error) {
       opened.model.close()
       throw error

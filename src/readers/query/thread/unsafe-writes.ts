@@ -54,25 +54,3 @@ export class UnsafeWrites {
     })
   }
 }
-
-const name = String.raw`("[^"]+"|\x60[^\x60]+\x60|\[[^\]]+\]|'[^']+'|[^\s.(;]+)`
-const target = new RegExp(
-  String.raw`\b(?:into|update(?:\s+or\s+\w+)?|delete\s+from)\b\s*(?:${name}\s*\.\s*)?${name}`,
-  'gi',
-)
-const unquoted = (text = ''): string => text.replace(/^["'`[](.*).$/, '$1')
-
-/** Whether the SQL or a temporary trigger writes to a table of an attached file. Other triggers cannot reach one. */
-export function writesAttached(db: Database, sql: string): boolean {
-  const triggers = db.prepare<[], { sql: string }>(
-    `select sql from temp.sqlite_schema where type = 'trigger'`,
-  )
-  const text = [sql, ...triggers.all().map(trigger => trigger.sql)].join(';')
-  // Like SQLite, this looks for an unqualified name in the read model first.
-  const find = db.prepare<[string, string], { isAttached: number }>(`
-    select seq > 1 and file != '' as isAttached from pragma_table_list(?) join pragma_database_list d on d.name = schema
-    where lower(?) in ('', lower(schema)) order by seq`)
-  return [...text.matchAll(target)].some(
-    ([, schema, table]) => find.get(unquoted(table), unquoted(schema))?.isAttached,
-  )
-}

@@ -129,7 +129,7 @@ export class Scrubber {
     const timeoutMs = db.pragma('busy_timeout', { simple: true })
     db.pragma(`busy_timeout = ${lockWaitMs}`)
     try {
-      return Number(db.pragma('wal_checkpoint(truncate)', { simple: true })) === 0
+      return Number(db.pragma('main.wal_checkpoint(truncate)', { simple: true })) === 0
     } finally {
       db.pragma(`busy_timeout = ${timeoutMs}`)
     }

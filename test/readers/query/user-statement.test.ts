@@ -1,13 +1,14 @@
 import Sqlite from 'better-sqlite3'
 import t from 'tap'
-import { cachePrepare } from '../../../src/readers/query/thread/cached-prepare.ts'
+import { shareConnection } from '../../../src/readers/query/thread/share-connection.ts'
 
 t.test('the same text is compiled once, unless that could be seen', async t => {
   const db = new Sqlite(':memory:')
   t.teardown(() => void db.close())
   const compiled = t.capture(db, 'prepare', db.prepare)
-  cachePrepare(db)
+  shareConnection(db, false)
   db.exec('create table a (n integer)')
+  compiled()
   const insert = (): Sqlite.Statement => db.prepare('insert into a values (?)')
   for (const n of [1, 2, 3]) insert().run(n)
   t.equal(compiled().length, 1)
@@ -18,6 +19,8 @@ t.test('the same text is compiled once, unless that could be seen', async t => {
   t.strictSame(select().raw().all(), [[1], [2], [3]])
   t.strictSame(select().safeIntegers().get(), { n: 1n })
   t.strictSame(select().get(), { n: 1 })
+  t.strictSame([select().raw().pluck(false).get(), select().raw().raw(false).get()], [[1], { n: 1 }])
+  t.equal(compiled().length, 1, 'also with pluck, raw and safeIntegers')
 
   const one = (): Sqlite.Statement => db.prepare('select n from a where n = ?')
   t.strictSame([one().bind(1).get(), one().bind(2).get(), one().get(3)], [{ n: 1 }, { n: 2 }, { n: 3 }])
@@ -40,7 +43,7 @@ t.test('the same text is compiled once, unless that could be seen', async t => {
 t.test('statements with the same text do not affect each other', async t => {
   const db = new Sqlite(':memory:')
   t.teardown(() => void db.close())
-  cachePrepare(db)
+  shareConnection(db, false)
   const sql = 'select ? as name'
   const [kept, plucked, ann, bob, outer] = Array.from({ length: 5 }, () => db.prepare(sql))
   t.equal(plucked.pluck(), plucked)
@@ -58,7 +61,7 @@ t.test("a cached statement has every member of the library's statements", async 
   const db = new Sqlite(':memory:')
   t.teardown(() => void db.close())
   const plain = db.prepare('select 1')
-  cachePrepare(db)
+  shareConnection(db, false)
   const cached = db.prepare('select 1')
   for (const name of [plain, Object.getPrototypeOf(plain)].flatMap(Object.getOwnPropertyNames))
     t.equal(typeof cached[name], typeof plain[name], name)
