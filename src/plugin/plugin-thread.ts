@@ -74,8 +74,8 @@ export interface PluginThreadInit<ToThread, FromThread> {
   /** Called when an open thread exits unexpectedly. The owner must respond with `restart` or `stop`. */
   onCrash(error: ErrorText): void
   /**
-   * Called when the thread's current work is over, for this reason. With `isBrief`, a new thread follows soon, and
-   * pending work may wait for it.
+   * Called when the thread's current work is over, for this reason. With `isBrief`, a new thread follows once this one
+   * has exited, and pending work may wait for it.
    */
   onDown(reason: GlynError, options: { readonly isBrief: boolean }): void
   /** Called when the thread has exited after a failed load, or was stopped. */
@@ -476,7 +476,7 @@ class Thread<ToThread, FromThread> implements PluginThread<ToThread> {
     lastError.remember({ stack: null, ...lastError.last, message })
     const text = `${owner.label()}: ${message}`
     log.error(owner.fields(), text)
-    this.#init.onDown(this.#failure(text), { isBrief: false })
+    this.#init.onDown(this.#failure(text), { isBrief: this.#phase !== 'failed' })
   }
 
   #startWhen(ended: Promise<void>, delayMs: number): void {

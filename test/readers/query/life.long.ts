@@ -305,12 +305,9 @@ t.test('a query whose thread is inside of SQL without end says so; a new version
     code: 'QUERY_FAILED',
     message: /answer to wait did not return within 2000 ms/,
   })
-  // Asked now: who asks after it was said that the thread does not end waits until it does.
-  const behind = t.rejects(life.sum(), {
-    code: 'QUERY_FAILED',
-    message: /its thread cannot be terminated, because it is running an SQL statement/,
-  })
-  await Promise.all([waiting, behind])
+  const behind = life.host.ask('sum', 'sum', {}, { timeoutMs: 60_000 })
+  await waiting
+  await until(() => /cannot be terminated/.test(life.status('sum').lastError.message))
   t.match(life.status('sum'), {
     state: 'retrying',
     lastError: { message: /its thread cannot be terminated/ },
@@ -318,6 +315,7 @@ t.test('a query whose thread is inside of SQL without end says so; a new version
   life.source.append(1, { id: 'a', events: [deposit(2)] })
   life.put('sum.ts', sumQuery(2))
   await sums(life, 6)
+  await t.resolves(behind, 'the question that waited behind it is answered')
   t.equal(life.status('sum').state, 'running')
 })
 

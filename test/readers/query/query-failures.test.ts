@@ -20,7 +20,7 @@ t.test('a call that hangs is named in the error, and counts as busy time', async
     void runner.ask({ kind })
     await runner.clock.advance(500)
     runner.begin(work)
-    await runner.clock.advance(500)
+    await runner.clock.advance(batchMsMax - 500)
     runner.begin({ work: 2 })
     await runner.clock.advance(batchMsMax)
     t.equal(runner.status().reason, `${what} did not return within ${batchMsMax} ms`)

@@ -151,28 +151,6 @@ t.test(
   },
 )
 
-t.test('an answer that never comes is not blamed on the events that are handled just then', async t => {
-  const directory = directoryOf(t)
-  const file = countingQuery('count', `while (!existsSync(${JSON.stringify(join(directory, 'asked'))}));`)
-  const { host, source, status } = await withHost(t, {
-    directory,
-    files: {
-      'count.ts': `import { existsSync } from 'node:fs'\n${file}`
-        .replace("name: 'count',", "name: 'count', onError: 'stop',")
-        .replace('throw:', 'never: () => new Promise(() => {}), throw:'),
-    },
-    limits: { batchMsMax: 500 },
-  })
-  // Until the read model is complete, a question waits, and the event would overtake it.
-  await host.ask('count', 'count', {}, { timeoutMs: 60_000 })
-  const asking = host.ask('count', 'never', {}, { timeoutMs: 60_000 })
-  source.append(1, { id: 'a', events: [deposit(1)] })
-  await t.rejects(asking, { code: 'QUERY_FAILED', message: /its answer to never did not return/ })
-  writeFileSync(join(directory, 'asked'), '')
-  await until(() => status('count').lag === 0 || status('count').state === 'stopped')
-  t.match(status('count'), { state: 'running', lag: 0 })
-})
-
 t.test('an answer that ends its thread fails; the query comes back', async t => {
   const { host, status } = await withHost(t, { files: { 'count.ts': countingQuery('count') } })
   await t.rejects(host.ask('count', 'exit', {}, { timeoutMs: 60_000 }), {

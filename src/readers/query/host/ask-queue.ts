@@ -79,6 +79,8 @@ export interface AskQueue {
   settle(id: number, result: { readonly json: Uint8Array } | { readonly error: Error }): void
   /** Handles a crash: started requests fail with `error`, and the others wait for the next runner. */
   suspend(error: Error): void
+  /** Call it before `suspend` if the culprit is known. The other started questions then wait for the next runner too. */
+  spareAllBut(culprit: number | null): void
   /** Lets all requests wait for the next runner, even those that were started, because none of them is to blame. */
   requeue(): void
   /** Whether the runner has a request that it has not answered yet. */
@@ -282,6 +284,11 @@ export function createAskQueue(init: AskQueueInit): AskQueue {
         else ask.phase = 'waiting'
       }
       maybeAnswered()
+    },
+    spareAllBut(culprit) {
+      // An operation may already have changed some dead letters, so it is not repeated.
+      for (const ask of asks.values())
+        if (ask.phase === 'begun' && ask.id !== culprit && !isOperation(ask.kind)) ask.phase = 'sent'
     },
     requeue() {
       for (const ask of asks.values()) ask.phase = 'waiting'

@@ -25,7 +25,7 @@ export interface QueryFailuresInit {
   readonly holds: Pick<QueryHolds, 'isHeld'>
   /** Whether the runner has processed all heads that it knows. */
   isIdle(): boolean
-  readonly asks: Pick<AskQueue, 'workOf'>
+  readonly asks: Pick<AskQueue, 'workOf' | 'spareAllBut'>
   readonly thread: Pick<PluginThread<ToRunner>, 'phase' | 'post' | 'isolate' | 'restart' | 'stop'>
   readonly meter: Pick<WorkMeter, 'add'>
   readonly clock: Clock
@@ -44,6 +44,14 @@ interface Culprit {
   readonly batch: BatchInProgress | null
   readonly question: string | undefined
 }
+
+interface Call extends Culprit {
+  readonly startedMs: number
+  cancel: Cancel
+}
+
+/** A call that has run for this share of its limit counts as blocking the thread. */
+const blockingShare = 0.1
 
 export interface QueryFailures {
   /** A read has its own timeout, so the query does not count as stalled while it waits for one. */
@@ -86,7 +94,11 @@ class Failures implements QueryFailures {
   readonly #retries: PartitionRetries
   readonly #watchdog: Watchdog
   /** Calls into the plugin that have started and not returned. */
-  readonly #begun = new Map<number, Culprit & { readonly cancel: Cancel }>()
+  readonly #begun = new Map<number, Call>()
+  /** The call that began last, until it returns. */
+  #newest: Call | undefined
+  /** The questions during whose answers another call has begun. They await something, and need not block the thread. */
+  readonly #awaiting = new Set<string | undefined>()
   /** The partitions whose last reported failure was a constraint. */
   readonly #violating = new Set<number>()
   /** The number of the runner's reads that the host is serving. */
@@ -138,20 +150,38 @@ class Failures implements QueryFailures {
 
   begin({ work, ask, batch, question, isMessage = false }: Extract<FromRunner, { type: 'begin' }>): void {
     const { asks, clock, limits } = this.#init
-    const cancel = codeDeadlines(clock).after(limits.batchMsMax, () => {
+    const onDeadline = (mayWait: boolean): void => {
+      // An async answer cannot continue while a later call blocks the thread. That call has a deadline of its own.
+      if (mayWait && this.#newest !== call && this.#isBlocked()) {
+        call.cancel = codeDeadlines(clock).after(limits.batchMsMax, () => onDeadline(false))
+        return
+      }
       const handler = isMessage ? 'its onMessage' : 'its handler'
       const what = ask === null ? handler : asks.workOf(ask)
+      asks.spareAllBut(ask)
       this.#endThread(
         { message: `${what} did not return within ${limits.batchMsMax} ms`, stack: null, fault: 'timeout' },
         { batch, question },
       )
-    })
+    }
+    const cancel = codeDeadlines(clock).after(limits.batchMsMax, () => onDeadline(ask !== null))
+    const call: Call = { cancel, batch, question, startedMs: clock.now() }
     if (this.#begun.size === 0) this.#busySinceMs = clock.now()
-    this.#begun.set(work, { cancel, batch, question })
+    if (this.#newest?.question !== undefined) this.#awaiting.add(this.#newest.question)
+    this.#newest = call
+    this.#begun.set(work, call)
+  }
+
+  #isBlocked(): boolean {
+    const { clock, limits } = this.#init
+    if (this.#newest === undefined || this.#awaiting.has(this.#newest.question)) return false
+    return clock.now() - this.#newest.startedMs >= blockingShare * limits.batchMsMax
   }
 
   end(work: number): void {
-    this.#begun.get(work)?.cancel()
+    const call = this.#begun.get(work)
+    call?.cancel()
+    if (call === this.#newest) this.#newest = undefined
     this.#begun.delete(work)
     this.#busySinceMs = this.#init.clock.now()
   }
@@ -265,6 +295,7 @@ class Failures implements QueryFailures {
     if (this.#begun.size > 0) meter.add({ busyMs: clock.now() - this.#busySinceMs, events: 0 })
     for (const { cancel } of this.#begun.values()) cancel()
     this.#begun.clear()
+    this.#newest = undefined
   }
 
   /** Whether every lagging partition has failed and is backing off. */
