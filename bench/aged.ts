@@ -8,6 +8,7 @@ import { measureCase } from './aged/measure-case.ts'
 import { operations } from './aged/operations.ts'
 import { seed } from './aged/seed.ts'
 import type { Cases, Shop } from './aged/shop-node.ts'
+import { verification } from './aged/verification.ts'
 import { perStep } from './aged/workload.ts'
 import type { Row, TableName } from './report/figures.ts'
 import { runPart } from './run-part.ts'
@@ -16,6 +17,7 @@ const tables: readonly (readonly [TableName, Cases])[] = [
   ['aged-loads', loads],
   ['aged-operations', operations],
   ['aged-copies', copies],
+  ['aged-verification', verification],
 ]
 const allCases = tables.flatMap(([table, cases]) =>
   Object.entries(cases).map(([name, measure]) => ({ table, name, measure })),

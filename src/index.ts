@@ -128,7 +128,14 @@ export type {
   ProjectionsApi,
   ProjectOptions,
 } from './api/projections-api.ts'
-export type { ParkedApi, ParkedOptions, QueriesApi, SqlApi, SqlOptions } from './api/queries-api.ts'
+export type {
+  ParkedApi,
+  ParkedOptions,
+  QueriesApi,
+  SqlApi,
+  SqlOptions,
+  VerifyOptions,
+} from './api/queries-api.ts'
 export type { MissingPartitions, ReactionTotal } from './api/reaction-totals.ts'
 export type { RouteStatus } from './api/routes-api.ts'
 export type {
@@ -353,6 +360,15 @@ export type {
   ParkedSelection,
   ParkedSummary,
 } from './readers/query/thread/parked-operations.ts'
+export type {
+  QueryVerification,
+  RowDifference,
+  SampleRow,
+  TableDifference,
+  VerificationObstacle,
+  VerificationProgress,
+  VerifiedTable,
+} from './readers/query/verify/verification.ts'
 export type { ReactionStatus } from './readers/reaction-host/reaction-status.ts'
 export { PermanentError, RetryAfterError } from './readers/reactions/call-errors.ts'
 export type { CallStatus, FanOutProgress, UnhandledRejections } from './readers/reactions/call-status.ts'

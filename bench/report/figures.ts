@@ -63,6 +63,7 @@ export const tableHeadings = {
   'aged-loads': 'commands to an aged shop',
   'aged-operations': 'operation beside a bystander',
   'aged-copies': 'copy of an aged shop',
+  'aged-verification': 'queries verify',
   'large-build': 'a new query',
   ratios: 'ratio',
 } as const

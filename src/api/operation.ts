@@ -90,10 +90,11 @@ interface CallDetails {
   readonly jsonMethod?: 'queryJson'
   /** Builds the response body, if it differs from the method's result. */
   toBody?(result: never, from: { readonly args: readonly unknown[]; readonly node: NodeApi }): unknown
-  /** Removes what the caller may not see. `maySee` is called for each aggregate in the result. */
+  /** Removes what the caller may not see. `maySee` is called for each aggregate in the result, and `may` asks for another permission on the path. */
   forCaller?(
     result: never,
     maySee: (about: { readonly type: string; readonly id?: string }) => boolean,
+    may: (verb: Verb) => boolean,
   ): unknown
   /** Converts the response body back to the method's result. */
   fromBody?(body: never): unknown

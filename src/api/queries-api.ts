@@ -5,6 +5,7 @@ import { showValue } from '../core/format.ts'
 import type { QueryStatus } from '../readers/query/query.ts'
 import type { SqlAnswer } from '../readers/query/sql/sql-limits.ts'
 import type { ParkedList, ParkedOutcome, ParkedSelection } from '../readers/query/thread/parked-operations.ts'
+import type { QueryVerification } from '../readers/query/verify/verification.ts'
 
 export type { QueryStatus } from '../readers/query/query.ts'
 export { type SqlAnswer, type SqlValue, sqlLimits } from '../readers/query/sql/sql-limits.ts'
@@ -14,8 +15,9 @@ export type {
   ParkedSelection,
   ParkedSummary,
 } from '../readers/query/thread/parked-operations.ts'
+export type { QueryVerification }
 
-/** Lists, rebuilds, pauses and resumes queries. */
+/** Lists, rebuilds, verifies, pauses and resumes queries. */
 export interface QueriesApi extends ParkedApi, SqlApi {
   /** Lists the queries of this node, sorted by name. */
   list(): Promise<readonly QueryStatus[]>
@@ -32,6 +34,24 @@ export interface QueriesApi extends ParkedApi, SqlApi {
   pause(name: string): Promise<QueryStatus>
   /** Resumes a paused query. It is idempotent. Throws UNKNOWN_QUERY. */
   resume(name: string): Promise<QueryStatus>
+  /**
+   * Compares this node's read model with a replay of the history, while the query keeps serving. It joins a verification
+   * of the same query that is running. Throws UNKNOWN_QUERY, OVERLOADED while another query is verified, QUERY_LAGGING
+   * while the read model is being built, and QUERY_FAILED if the query does not run. The verification continues after a TIMEOUT.
+   */
+  verify(name: string, options?: VerifyOptions): Promise<QueryVerification>
+  /** Returns the running or the last verification of a query. Throws UNKNOWN_QUERY, and ENTITY_NOT_FOUND if there is none. */
+  verification(name: string): Promise<QueryVerification>
+}
+
+/** Options of a verification. */
+export interface VerifyOptions {
+  /** With false, the call returns as soon as the verification has started. `verification` then has its progress and result. */
+  readonly wait?: boolean
+  /** Defaults to 600,000. */
+  readonly timeoutMs?: number
+  /** Ends the wait, but not the verification. */
+  readonly signal?: AbortSignal
 }
 
 /** Manages the parked entries (dead letters) of a query. */

@@ -1,14 +1,17 @@
 // The HTTP routes of queries.
 import { z } from 'zod'
+import { type QueryVerification, withoutSamples } from '../readers/query/verify/verification.ts'
 import { everydayCalls } from './everyday-calls.ts'
 import {
   after,
+  type Call,
   failover,
   handlingDeadLetters,
   limit,
   type Operation,
   partial,
   timeoutMs,
+  timeoutMsMax,
 } from './operation.ts'
 import { count, named } from './request-schemas.ts'
 
@@ -33,6 +36,9 @@ const change = (action: 'rebuild' | 'pause' | 'resume', summary: string): Operat
   errors: ['UNKNOWN_QUERY', 'QUERY_FAILED'],
   call: { method: `queries.${action}` },
 })
+
+const samplesOnlyWithSql: NonNullable<Call['forCaller']> = (verification: QueryVerification, _maySee, may) =>
+  may('sql') ? verification : withoutSamples(verification)
 
 const handleParked = handlingDeadLetters({
   group: 'queries',
@@ -91,6 +97,34 @@ export const queryOperations = {
   ),
   'POST /v1/queries/:name/-/pause': change('pause', 'Pauses the event processing of a query'),
   'POST /v1/queries/:name/-/resume': change('resume', 'Resumes a paused query'),
+  'POST /v1/queries/:name/-/verify': {
+    id: 'verifyQuery',
+    group: 'queries',
+    right: 'operate',
+    summary: 'Compares the read model of a query with a replay of the history',
+    description:
+      'The result has sample rows only if the caller also has the permission `sql` for this query.',
+    parameters: [
+      {
+        name: 'wait',
+        description: 'With false, the call returns as soon as the verification has started.',
+        schema: { type: 'boolean' },
+      },
+      timeoutMs,
+    ],
+    answers: { 200: { json: 'QueryVerification' } },
+    errors: [...errorsOfQueries, 'QUERY_LAGGING'],
+    call: { method: 'queries.verify', timeoutMs: timeoutMsMax, forCaller: samplesOnlyWithSql },
+  },
+  'GET /v1/queries/:name/-/verification': {
+    id: 'getQueryVerification',
+    group: 'queries',
+    right: 'operate',
+    summary: 'Returns the progress or the result of the last verification of a query',
+    answers: { 200: { json: 'QueryVerification' } },
+    errors: ['UNKNOWN_QUERY', 'ENTITY_NOT_FOUND'],
+    call: { method: 'queries.verification', forCaller: samplesOnlyWithSql },
+  },
   'POST /v1/queries/:name/sql': {
     id: 'selectFromQuery',
     group: 'queries',

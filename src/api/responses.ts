@@ -26,7 +26,7 @@ import type { LeftBehind } from './left-behind-api.ts'
 import type { LeaveProgress, LoadedAggregate, NodeSubscribers, PublishedMessage } from './node-api.ts'
 import type { InstanceCounts, MigratedInstances, RefusedCommand, RefusedOutcome } from './processes-api.ts'
 import type { OpenedProjection, PartitionProgress, ProjectionPage } from './projections-api.ts'
-import type { ParkedList, ParkedOutcome, QueryStatus, SqlAnswer } from './queries-api.ts'
+import type { ParkedList, ParkedOutcome, QueryStatus, QueryVerification, SqlAnswer } from './queries-api.ts'
 import type { ReactionTotal } from './reaction-totals.ts'
 import type { SharedWatchMessage } from './shared-watch-protocol.ts'
 import type { FoundList, Story } from './story-api.ts'
@@ -82,6 +82,7 @@ export interface Responses {
   readonly QuarantinedAggregate: QuarantinedAggregate
   readonly QueryStatus: QueryStatus
   readonly QueryStatuses: readonly QueryStatus[]
+  readonly QueryVerification: QueryVerification
   readonly ReactionTotal: ReactionTotal
   readonly ReactionTotals: readonly ReactionTotal[]
   readonly RefusedCommand: RefusedCommand

@@ -95,7 +95,7 @@ npx glyn-node status                  # says what is wrong, and what to do
 13. **Give an aggregate a \`subject\` before it stores personal data**, so that the data can be erased.
 14. **Never edit, delete or commit the data directory** (\`data\` by default). It holds the events. Ask before you run a command that discards
     data, such as \`delete\`, \`forget\`, \`recover\` or any \`drop\`.
-15. **Test rules with \`glyn-node/testing\`**, which needs no server. Before a deployment, run
+15. **Test rules with \`glyn-node/testing\`**, which needs no server, and end cluster tests with \`cluster.verifyQueries()\`. Before a deployment, run
     \`glyn-node check --against <deployed config> --strict --fail-on-risk\` on the real history.
 
 ## Manual

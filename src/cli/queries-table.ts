@@ -1,6 +1,7 @@
 // Formats the table of queries: one row for the serving version, and another for a version that is being built.
 import { basename } from 'node:path'
 import { describeFailedAnswer } from '../api/describe-answers.ts'
+import { describeLastVerification } from '../api/describe-verification.ts'
 import type { QueryStatus } from '../api/queries-api.ts'
 import { createPaint, type Io } from './io.ts'
 import { formatLines, showText } from './show-value.ts'
@@ -17,7 +18,7 @@ export function formatQueries(io: Io, queries: readonly QueryStatus[]): string {
   if (queries.length === 0) return 'no queries; add a file to the queries folder of the config directory\n'
   const rows = queries.flatMap(query => [ownRow(io, query), ...buildRow(io, query)])
   const head = ['query', 'version', 'state', 'behind', 'seconds', 'events/s', 'busy', 'parked', 'last error']
-  return `${formatTable(io, head, rows)}${formatCopies(queries)}${formatFailedAnswers(queries)}`
+  return `${formatTable(io, head, rows)}${formatCopies(queries)}${formatFailedAnswers(queries)}${formatVerifications(queries)}`
 }
 
 function formatCopies(queries: readonly QueryStatus[]): string {
@@ -44,6 +45,15 @@ function formatFailedAnswers(queries: readonly QueryStatus[]): string {
       .filter(({ state }) => state !== 'recovered')
       .map(answer => `${name}: ${describeFailedAnswer(answer)}`),
   )
+  return lines.length === 0 ? '' : `\n${formatLines(lines)}`
+}
+
+function formatVerifications(queries: readonly QueryStatus[]): string {
+  const lines = queries.flatMap(({ name, verification }) => {
+    if (verification === undefined) return []
+    const { progress } = verification
+    return `${name}: ${describeLastVerification(verification)}${progress === null ? '' : ` ${formatProgress(progress)}`}`
+  })
   return lines.length === 0 ? '' : `\n${formatLines(lines)}`
 }
 

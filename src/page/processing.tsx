@@ -4,11 +4,12 @@ import type { ConsumerStatus } from '../api/consumers-api.ts'
 import { describeFailedAnswer } from '../api/describe-answers.ts'
 import { describeKind, describeState, describeWork, isRoutineRetry } from '../api/describe-calls.ts'
 import { describeMissing } from '../api/describe-missing.ts'
+import { describeLastVerification, describeTable } from '../api/describe-verification.ts'
 import type { FailureList, FailuresOf } from '../api/failures-api.ts'
 import type { NodeStatus } from '../api/node-api.ts'
-import type { QueryStatus } from '../api/queries-api.ts'
+import type { QueryStatus, QueryVerification } from '../api/queries-api.ts'
 import type { ReactionTotal } from '../api/reaction-totals.ts'
-import { formatDuration } from '../core/format.ts'
+import { capitalized, formatDuration } from '../core/format.ts'
 import { call, usePolled } from './calls.ts'
 import { Cost, type ReportedCost } from './cost.tsx'
 import { confirm, Failure, Section, useDoing } from './elements.tsx'
@@ -175,6 +176,29 @@ function LastError(props: {
   )
 }
 
+function Verification(verification: QueryVerification): JSX.Element {
+  const { query, result, isStale, progress, tables, repair } = verification
+  return (
+    <>
+      <p class={isStale || result === 'different' || result === 'failed' ? 'bad' : 'dim'}>
+        {capitalized(describeLastVerification(verification))}{' '}
+        {progress !== null && (
+          <progress
+            max={Math.max(1, progress.total)}
+            value={progress.done}
+            aria-label={`Verification of ${query}`}
+          />
+        )}
+      </p>
+      {[...tables.map(table => describeTable(table)), ...(repair === null ? [] : [repair])].map(line => (
+        <p key={line} class="dim">
+          {line}
+        </p>
+      ))}
+    </>
+  )
+}
+
 function QueryItem({
   query,
   refresh,
@@ -238,6 +262,7 @@ function QueryItem({
           {building !== null && ' for the new version'}
         </p>
       )}
+      {query.verification !== undefined && <Verification {...query.verification} />}
       {/* A running query has recovered from its last error. */}
       {(isBad || building?.lastError != null) && <LastError error={building?.lastError ?? query.lastError} />}
       {query.failedAnswers

@@ -65,7 +65,11 @@ export function addCallRoutes(app: FastifyInstance, context: ServerContext): voi
         const result =
           call.forCaller === undefined
             ? found
-            : call.forCaller(found as never, about => caller.may('events', { ...about }))
+            : call.forCaller(
+                found as never,
+                about => caller.may('events', { ...about }),
+                verb => caller.may(verb, request.params as About),
+              )
         if (result === null && call.nullIs !== undefined) {
           const [type, id] = args
           throw new GlynError('ENTITY_NOT_FOUND', `${type} ${JSON.stringify(id)} has no ${call.nullIs}`)

@@ -25,6 +25,8 @@ t.test('queries', async t => {
     }),
   )
 
+  await t.test('docs/build/verify.md', t => follow(t, project, stepsOf(t.name)))
+
   await t.test('docs/build/global-order.md', t => follow(t, project, stepsOf(t.name)))
 
   await t.test('docs/runbooks/failed-events.md: queries', async t => {

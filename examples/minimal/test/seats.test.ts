@@ -23,4 +23,6 @@ test('a visitor reserves a seat once, and everybody sees it', async t => {
   const [first, second] = await visitor.query(seats, 'list', { show: 'premiere' })
   assert.deepEqual(first, { seat: 1, isTaken: true })
   assert.deepEqual(second, { seat: 2, isTaken: false })
+  // This fails if a read model differs from a replay of the events.
+  await cluster.verifyQueries()
 })

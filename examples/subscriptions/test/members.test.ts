@@ -91,4 +91,5 @@ test('a user can erase only the own data, and that does not undo a removal', asy
   await ann.execute(profile, 'ann', { type: 'Erase' })
   await cluster.settle()
   assert.equal((await ann.query(portal, 'members', { org: 'acme' }))[0]?.name, 'ann')
+  await cluster.verifyQueries()
 })

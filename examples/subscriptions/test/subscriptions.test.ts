@@ -68,6 +68,8 @@ test('every customer is billed once per period, while release 2 is deployed node
   ])
   assert.deepEqual(await invoicesOf('umbrella'), ['2026-03-10 1200'])
   assert.deepEqual((await node.status()).problems, [])
+  // This fails if a read model differs from a replay of the events.
+  await cluster.verifyQueries()
 })
 
 test('release 2 can be rolled back while a node still runs release 1', async t => {

@@ -1,4 +1,4 @@
-// `queries` shows the status of queries (projections), and rebuilds, pauses and resumes them.
+// `queries` shows the status of queries (projections), and rebuilds, verifies, pauses and resumes them.
 
 import { Command } from 'commander'
 import type { QueryStatus } from '../../api/queries-api.ts'
@@ -24,12 +24,14 @@ import { createTerminalBar } from '../progress-bar.ts'
 import { formatCount, formatQueries } from '../queries-table.ts'
 import { showText } from '../show-value.ts'
 import { addTargetOptions, type TargetFlags, withControlClient } from '../target.ts'
+import { createQueriesVerifyCommand } from './queries-verify.ts'
 
 const examples = `
 Examples:
   $ glyn-node queries
   $ glyn-node queries --watch
   $ glyn-node queries rebuild balance
+  $ glyn-node queries verify balance
   $ glyn-node queries pause balance
   $ glyn-node queries parked
 
@@ -37,8 +39,8 @@ The column "behind" is the lag: the number of log entries (one per command) that
 the query has not processed. "seconds" is the age of the oldest of them. "busy" is
 the share of the last ten seconds in which the query worked.
 
-Each node has its own read models, so the list, rebuild, pause and resume concern
-one node. See docs/build/queries.md.`
+Each node has its own read models, so the list, rebuild, verify, pause and resume
+concern one node. See docs/build/queries.md.`
 
 type QueriesFlags = TargetFlags & { readonly json?: boolean; readonly watch?: boolean }
 
@@ -62,6 +64,7 @@ export function createQueriesCommand(context: CommandContext): Command {
   })
   queries
     .addCommand(createQueriesRebuildCommand(context))
+    .addCommand(createQueriesVerifyCommand(context, changeScope))
     .addCommand(createQueriesPauseCommand(context, 'pause'))
     .addCommand(createQueriesPauseCommand(context, 'resume'))
   return addDeadLetterCommands(queries, context, deadLetters)

@@ -38,6 +38,7 @@ const checkQueryHealth = ({ queries, slowLinks, scrubs }: QueryHealthSources): F
     return about('query', query.name, query.state === 'retrying')({ ...problem, ...slow })
   }),
   ...queries.flatMap(query => findBuild(query) ?? []),
+  ...queries.flatMap(findStaleRows),
   ...queries.flatMap(findOtherUpcasters),
   ...queries.flatMap(findUnsafeWrites),
   ...queries.flatMap(findLateEntries),
@@ -56,6 +57,16 @@ const checkQueryHealth = ({ queries, slowLinks, scrubs }: QueryHealthSources): F
   }),
 ]
 
+/** A later verification may have met an obstacle, and a rebuild would then lose rows. */
+function findStaleRows({ name, verification }: QueryStatus): Finding[] {
+  if (verification?.isStale !== true) return []
+  const what = `query ${name} has stale rows on this node: its read model has differed from a replay of its history`
+  const todo = verification.tables.some(({ isStale }) => isStale)
+    ? `run \`glyn-node queries rebuild ${name}\` on this node`
+    : `run \`glyn-node queries verify ${name}\` on this node, which shows whether a rebuild is safe`
+  return [about('query', name, false)({ id: `${name} stale`, what, todo })]
+}
+
 /** This is a note, because the rows of most queries do not depend on the order. */
 function findLateEntries({ name, building, lateEntries }: QueryStatus): Finding[] {
   if (lateEntries === undefined || building !== null) return []
@@ -63,7 +74,7 @@ function findLateEntries({ name, building, lateEntries }: QueryStatus): Finding[
     {
       id: `${name} late entries`,
       what: `query ${name} has handled ${counted(lateEntries, 'entry', 'entries')} out of order, after a partition was unavailable or an event had failed`,
-      todo: `if its rows depend on the order across aggregates, run \`glyn-node queries rebuild ${name}\` on this node; otherwise add \`order: 'partition'\` to it`,
+      todo: `run \`glyn-node queries verify ${name}\` on this node, which shows whether its rows depend on that order`,
       tone: 'note',
     },
   ]
@@ -83,7 +94,7 @@ function findOtherUpcasters({ name, building, changedUpcasters, newerEvents }: Q
     found.push({
       id: `${name} upcasters`,
       what: `query ${name} was not rebuilt after a change in the upcasters of ${changedUpcasters.join(', ')}, or in code that they can use`,
-      todo: `its earlier rows stay as they are; to update them, run \`glyn-node queries rebuild ${name}\` on each node`,
+      todo: `its earlier rows stay as they are; on each node, \`glyn-node queries verify ${name}\` shows whether they differ, and \`glyn-node queries rebuild ${name}\` updates them`,
       tone: 'note',
     })
   if (newerEvents !== undefined)

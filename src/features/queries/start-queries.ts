@@ -30,6 +30,7 @@ import { type CurrentHeadsNeeds, createCurrentHeads } from './current-heads.ts'
 import { eventSource } from './event-source.ts'
 import { type FileSourceNeeds, fileSources } from './file-source.ts'
 import { createLargeAnswers } from './large-answers.ts'
+import { createVerifyApi } from './verify-api.ts'
 
 const askTimeoutMs = 10_000
 
@@ -41,7 +42,7 @@ export interface NodeQueries {
   /** Returns one line per problem in the folder of queries. */
   problems(): readonly string[]
   watchProblem(): WatchProblem | null
-  readonly api: Pick<QueriesApi, 'list' | 'rebuild' | 'pause' | 'resume'>
+  readonly api: Pick<QueriesApi, 'list' | 'rebuild' | 'pause' | 'resume' | 'verify' | 'verification'>
   /** Returns the answer as JSON in UTF-8. */
   ask(
     name: string,
@@ -66,6 +67,7 @@ export interface NodeQueries {
 export interface QueriesNeeds extends FileSourceNeeds, PlacedQueriesNeeds, Omit<CurrentHeadsNeeds, 'feed'> {
   readonly clock: Clock
   readonly log: Log
+  readonly erasure: FileSourceNeeds['erasure'] & { onForgotten(listener: () => void): void }
   aggregateFiles(): readonly AggregateFile[]
   readonly options: FileSourceNeeds['options'] & {
     readonly configDirectory: string | null
@@ -127,6 +129,7 @@ export async function startQueries(needs: QueriesNeeds & SeedingNeeds): Promise<
     tracing: { isOn: isTracing, batch: traceBatch },
   })
   needs.upcaster.onCodeChanged(local.aggregatesReloaded)
+  needs.erasure.onForgotten(local.erased)
   const placed = startPlacedQueries(needs, local, closing.signal)
   const { host } = placed
   try {
@@ -153,6 +156,7 @@ export async function startQueries(needs: QueriesNeeds & SeedingNeeds): Promise<
       rebuild: async name => host.rebuild(name),
       pause: name => host.pause(name),
       resume: async name => host.resume(name),
+      ...createVerifyApi(host, clock),
     },
     async ask(
       name,

@@ -6,6 +6,7 @@ import { workerData } from 'node:worker_threads'
 import Sqlite from 'better-sqlite3'
 import { readMark } from '../../readers/query/thread/building-mark.ts'
 import { differenceOf, type ReadModelIdentity, readIdentity } from '../../readers/query/thread/read-model.ts'
+import { readVerification } from '../../readers/query/verify/read-model-facts.ts'
 import { parentChannel } from '../../threads/own-messages.ts'
 
 export interface SnapshotInit {
@@ -37,6 +38,7 @@ async function takeSnapshot({ from, to, identity }: SnapshotInit): Promise<Snaps
     if (found?.selection === undefined || differenceOf(found, { ...identity, rebuildOn: 'code' }) !== null)
       throw new Error('it has another version of the query')
     if (readMark(db) !== null) throw new Error('its read model is not complete')
+    if (readVerification(db)?.isStale === true) throw new Error('its read model has stale rows')
     if (db.prepare('select 1 from glyn_parked').get() !== undefined)
       throw new Error('its read model has parked entries')
     const { bavail, bsize } = statfsSync(dirname(to))

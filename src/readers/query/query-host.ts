@@ -44,6 +44,8 @@ import {
   removeReadModels,
 } from './thread/read-model-files.ts'
 import { nearestFirst } from './unknown-question.ts'
+import type { QueryVerification } from './verify/verification.ts'
+import { Verifier } from './verify/verifier.ts'
 
 /**
  * A query file, or a definition passed as an object or function. The latter runs on the main thread, without isolation.
@@ -140,6 +142,12 @@ export interface QueryHost {
   rebuild(name: string): QueryStatus
   pause(name: string): Promise<QueryStatus>
   resume(name: string): QueryStatus
+  /** See {@link Verifier.start}. Throws UNKNOWN_QUERY and the errors that {@link QueriesApi} documents. */
+  verify(name: string): ReturnType<Verifier['start']>
+  /** Returns the running or the last verification, with its sample rows. Throws UNKNOWN_QUERY. */
+  verification(name: string): QueryVerification | undefined
+  /** Call this after an erasure. See {@link Verifier.forget}. */
+  erased(): void
   /**
    * Applies the current set of files. New queries start, changed ones are built alongside their old versions, and
    * removed ones stop. Queries passed in code are not affected. Resolves when the removed queries have stopped.
@@ -167,6 +175,7 @@ export function createQueryHost(init: QueryHostInit): QueryHost {
   const notes = openQueryNotes(realFolder)
   const codeStore = realFolder === null ? null : openCodeStore({ folder: realFolder, history, log })
   const headHistory = createHeadHistory({ clock, heads: () => source.heads() })
+  const verifier = new Verifier({ folder: realFolder, clock, log, limits })
   const lifecycles = new Set<QueryLifecycle>()
   const lastFound = new Map<string, QueryLifecycle>()
   const names = new NameClaims()
@@ -259,6 +268,7 @@ export function createQueryHost(init: QueryHostInit): QueryHost {
           onChange() {
             options.onChange()
             if (lifecycles.has(lifecycle)) copies.changed(lifecycle)
+            verifier.recheck()
             notifyChanged()
           },
           history,
@@ -279,6 +289,7 @@ export function createQueryHost(init: QueryHostInit): QueryHost {
         retire(old)
       },
       isPaused: ({ formerly }) => notes.isPaused(formerly),
+      findVerification: version => verifier.find(version),
       removeNext(old) {
         const { nextPath } = pathsOf(old)
         if (nextPath !== null) removeFiles(nextPath)
@@ -426,7 +437,7 @@ export function createQueryHost(init: QueryHostInit): QueryHost {
         notifyLoaded()
         if (closing === undefined) sweeper.sweep()
       })
-      await within(clock, limits.startMsMax, loaded)
+      await Promise.all([verifier.removeFiles(), within(clock, limits.startMsMax, loaded)])
     },
     ask: async (...question) => decodeJson(await askJson(...question)),
     askJson,
@@ -505,6 +516,13 @@ export function createQueryHost(init: QueryHostInit): QueryHost {
       lifecycle.resume()
       return lifecycle.status()
     },
+    verify(name) {
+      if (closing !== undefined) throw new GlynError('SHUTTING_DOWN', 'the node is stopping')
+      const lifecycle = find(name)
+      return verifier.start(lifecycle.toVerify(pathsOf(lifecycle).path))
+    },
+    verification: name => find(name).verification(),
+    erased: () => verifier.forget(),
     setFiles: (files, disk) => serialize(() => applyFiles(files, disk)),
     aggregatesReloaded(types) {
       const reloaded = types.map(type => {
@@ -522,7 +540,12 @@ export function createQueryHost(init: QueryHostInit): QueryHost {
         for (const stop of unsubscribes) stop()
         sweeper.close()
         await changes
-        await Promise.all([copies.whenStopped(), ...[...lifecycles].map(lifecycle => lifecycle.close())])
+        const verified = verifier.close()
+        await Promise.all([
+          verified,
+          copies.whenStopped(),
+          ...[...lifecycles].map(lifecycle => lifecycle.close()),
+        ])
       })()
       return closing
     },

@@ -13,6 +13,7 @@ import type { EventKind } from '../../pubsub/kind-table.ts'
 import type { EventPage } from '../../store/event-page.ts'
 import type { ReaderCost } from '../../time/work-meter.ts'
 import type { OwnUpcasters, UpcasterHashes } from './own-upcasters.ts'
+import type { QueryVerification } from './verify/verification.ts'
 
 /**
  * The read model of a query: a SQLite database. It is a named interface so that inferred types can be emitted in
@@ -313,12 +314,12 @@ export interface QueryStatus extends Partial<ReaderCost> {
   readonly failedAnswers?: readonly FailedAnswer[]
   /**
    * The aggregate types whose upcasters may have changed since the read model was built. Its earlier rows stay as they are
-   * until it is rebuilt. Omitted if there are none.
+   * until it is rebuilt. Omitted if there are none, or if it was since verified as equal.
    */
   readonly changedUpcasters?: readonly string[]
   /**
    * The number of entries that the query has handled out of their causal order, because a partition was unavailable or an
-   * event had failed. A rebuild resets it. Omitted if there are none, and for a query with an `order`. @count
+   * event had failed. A rebuild resets it, and so does a verification as equal. Omitted if there are none, and for a query with an `order`. @count
    */
   readonly lateEntries?: number
   /**
@@ -331,6 +332,8 @@ export interface QueryStatus extends Partial<ReaderCost> {
    * answers, such as `order/Held v2`. Omitted if there are none.
    */
   readonly newerEvents?: readonly string[]
+  /** The running or the last verification, without sample rows. Omitted if this read model has had none. */
+  readonly verification?: QueryVerification
 }
 
 /** What may keep erased values in the files of a read model. */

@@ -3,6 +3,7 @@
 import type { ErrorBody } from '../../core/errors.ts'
 import type { EventFilter, RenamedTypes } from '../../core/event-filter.ts'
 import type { LogFields } from '../../core/log.ts'
+import type { Positions } from '../../core/position.ts'
 import type { EntryRef, StoredEvent } from '../../core/record.ts'
 import type { ErrorText } from '../../plugin/error-text.ts'
 import type { KeptCode } from '../../plugin/resolve-hook.ts'
@@ -12,6 +13,8 @@ import type { ScrubState } from './query.ts'
 import type { BuildingMark } from './thread/building-mark.ts'
 import type { ParkedCounts, ParkedFailure } from './thread/parked-entries.ts'
 import type { UnsafeWrite } from './thread/unsafe-writes.ts'
+import type { ReadModelFacts } from './verify/read-model-facts.ts'
+import type { QueryVerification, TableDifference } from './verify/verification.ts'
 
 /** The head of a partition. `index` is committed, and the runner may read the log file directly up to `readable`. */
 export interface Head {
@@ -32,10 +35,29 @@ export const routedEventsMax = 20_000
 export const routedCharactersMax = 1024 * 1024
 
 /**
- * The kind of a request: a question for the plugin, a slice of watched questions, a wait for a position, or an operation on
- * dead letters.
+ * The kind of a request: a question for the plugin, a slice of watched questions, a wait for a position, an operation on
+ * dead letters, the bytes of a read model in memory, or the result of a verification.
  */
-export type AskKind = 'question' | 'watch' | 'seen' | 'parked' | 'parked-aggregates' | 'retry' | 'drop'
+export type AskKind =
+  | 'question'
+  | 'watch'
+  | 'seen'
+  | 'parked'
+  | 'parked-aggregates'
+  | 'retry'
+  | 'drop'
+  | 'image'
+  | 'verified'
+
+/** A read model as another connection opens it. */
+export type ReadModelImage = { readonly path: string } | { readonly bytes: Uint8Array }
+
+export interface ReplayPlan {
+  /** The query receives no event after these checkpoints. */
+  readonly until: Positions
+  /** Whether `handle` gets the events of only one command per call. */
+  readonly callsByEntry: boolean
+}
 
 export type ToRunner =
   | {
@@ -71,7 +93,13 @@ export type ToRunner =
       readonly cacheBytes: number
       /** Whether the query may receive personal data. SQLite then overwrites what the query deletes. */
       readonly readsSubjects: boolean
+      /** Present if the runner builds a scratch read model for a verification. */
+      readonly replay?: ReplayPlan
     }
+  /** Asks a replay for the facts of the live read model, and for a copy of that state unless `to` is null. */
+  | { readonly type: 'copy'; readonly from: ReadModelImage; readonly to: string | null }
+  /** Asks a replay that is idle how its rows differ from those of the baseline. */
+  | { readonly type: 'compare'; readonly baseline: ReadModelImage; readonly scratchPath: string }
   /** Heads that changed, with their events. Sent when the runner is idle. */
   | {
       readonly type: 'heads'
@@ -186,6 +214,23 @@ export type FromRunner =
     }
   /** The number of entries that the read model has received out of order. It is 0 after `opened`. */
   | { readonly type: 'late-entries'; readonly count: number }
+  /** The last verification, and the notes that remain after it. There is none after `opened`. */
+  | {
+      readonly type: 'verified'
+      readonly verification: QueryVerification
+      readonly changedUpcasters: readonly string[]
+    }
+  | { readonly type: 'copied'; readonly facts: ReadModelFacts }
+  /** `facts` and `image` belong to the replay's own read model. */
+  | {
+      readonly type: 'compared'
+      readonly tables: readonly TableDifference[]
+      readonly facts: ReadModelFacts
+      readonly image: ReadModelImage
+    }
+  /** The progress of `copy` or `compare`. */
+  | { readonly type: 'replay-step'; readonly done: number; readonly total: number }
+  | { readonly type: 'replay-failed'; readonly error: ErrorText }
   /** Sent once for each kind after `opened`. */
   | { readonly type: 'unsafe-write'; readonly kind: UnsafeWrite }
   /** One of the query's own upcasters has failed, so the query receives the event as stored. */

@@ -23,6 +23,7 @@ import type { TestCluster, TestClusterOptions, TestNodeName } from './test-clust
 import { fetchRoute, toHostedRoute } from './test-routes.ts'
 import { createTestUsers } from './test-users.ts'
 import { createUserCalls, withWaitingReads } from './user-calls.ts'
+import { verifyQueries } from './verify-queries.ts'
 import { createVirtualWorld, type Machine } from './virtual-world.ts'
 
 /** No time is skipped for this long after a fault or a repair, so that failure detectors and health checks notice it. */
@@ -381,6 +382,12 @@ export async function startTestCluster(options: TestClusterOptions): Promise<Tes
     async settle() {
       checkOpen()
       await userCalls.wait(settle())
+    },
+    async verifyQueries() {
+      await cluster.settle()
+      return await call(
+        verifyQueries(names.filter(name => runs.has(name)).map(name => [name, runningNode(name).node])),
+      )
     },
     sleep: async duration => await userCalls.block(pause(world.skippingClock, parseDelay(duration))),
     async waitFor(promise) {

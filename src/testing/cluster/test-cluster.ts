@@ -1,6 +1,7 @@
 // The public types of the test cluster.
 
 import type { GlynNode } from '../../api/glyn-node.ts'
+import type { QueryVerification } from '../../api/queries-api.ts'
 import type { RouteDefinition } from '../../features/routes/index.ts'
 import type { NodeOptions } from '../../options/node-options.ts'
 import type { GivenClaims } from '../given-user.ts'
@@ -85,6 +86,11 @@ export interface TestCluster<Size extends 1 | 3 = 1 | 3> extends AsyncDisposable
    * minutes of virtual time, as it does while a link is cut or a handler keeps failing.
    */
   settle(): Promise<void>
+  /**
+   * Settles, and compares the read models of all running nodes with a replay, as `glyn-node queries verify` does. Throws an
+   * AssertionError with the rows if one is different, or if a verification fails. The other results are returned.
+   */
+  verifyQueries(): Promise<readonly (QueryVerification & { readonly node: TestNodeName })[]>
   /** Waits for virtual time, which includes the time that `advance` skips meanwhile. A mock uses it to be slow. */
   sleep(duration: string): Promise<void>
   /**

@@ -1,6 +1,7 @@
 // A new node copies a read model from a member, on real threads, files and sockets, unless that is unsafe.
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
+import Sqlite from 'better-sqlite3'
 import t from 'tap'
 import { silentLog } from '../../../src/core/log.ts'
 import { eventually } from '../../support/eventually.ts'
@@ -33,18 +34,26 @@ t.test('a new node copies the read models that are safe to copy, and builds the 
     'same.mjs': fileOf('same'),
     'changed.mjs': fileOf('changed', "rebuildOn: 'version',"),
     'messages.mjs': fileOf('messages', 'onMessage() {},'),
+    'stale.mjs': fileOf('stale'),
   }
   const a = await startQueryNode(t, queries, { ...options, name: 'a' })
   const pay = (id: string) => a.node.execute('till', id, { type: 'Pay', data: {} }, { timeoutMs: 60_000 })
   for (let sent = 0; sent < events; sent += 500)
     await Promise.all(Array.from({ length: 500 }, (_, number) => pay(`t-${number}`)))
-  for (const name of ['same', 'changed', 'messages']) await ask(a, name, 'count')
+  for (const name of ['same', 'changed', 'messages', 'stale']) await ask(a, name, 'count')
+  new Sqlite(join(a.folder, 'data/queries/stale.db')).exec('delete from payments where rowid = 1').close()
+  t.match(await a.node.queries.verify('stale'), { isStale: true })
   const joining = { ...options, bootstrap: a.node.addresses() }
 
   const changed = `${queries['changed.mjs']}// another release\n`
   const b = await startQueryNode(t, { ...queries, 'changed.mjs': changed }, { ...joining, name: 'b' })
   await pay('t-0')
-  for (const [name, isCopied] of Object.entries({ same: true, changed: false, messages: false })) {
+  for (const [name, isCopied] of Object.entries({
+    same: true,
+    changed: false,
+    messages: false,
+    stale: false,
+  })) {
     t.equal(await ask(b, name, 'count'), events + 1, `${name} has every event once`)
     t.equal(
       (await ask(b, name, 'born')) === (await ask(a, name, 'born')),

@@ -8,6 +8,9 @@ import type { CopyState } from '../copy-state.ts'
 import type { QueryNames, QueryReads } from '../define-query.ts'
 import type { QueryPlugin } from '../load-queries.ts'
 import type { QueryStatus, ScrubState } from '../query.ts'
+import type { QueryVerification } from '../verify/verification.ts'
+import { withoutSamples } from '../verify/verification.ts'
+import type { VerifiedQuery } from '../verify/verifier.ts'
 import { type AskOptions, isOperation } from './ask-queue.ts'
 import { FailedAnswers } from './failed-answers.ts'
 import { isChanging } from './lifecycle-state.ts'
@@ -96,8 +99,22 @@ export class QueryLifecycle implements QueryNames {
     const failedAnswers = this.#failedAnswers.status(this.#serving.identity)
     const newerEvents = building === null ? [] : this.#serving.newerEvents()
     const newer = newerEvents.length === 0 ? {} : { newerEvents }
-    const status = { ...serving, ...this.#meter.read(), parked, held, building, ...newer }
+    const verification = this.verification()
+    const verified = verification === undefined ? {} : { verification: withoutSamples(verification) }
+    const status = { ...serving, ...this.#meter.read(), parked, held, building, ...newer, ...verified }
     return failedAnswers.length === 0 ? status : { ...status, failedAnswers }
+  }
+
+  /** The running or the last verification of the serving version. */
+  verification(): QueryVerification | undefined {
+    return this.#host.findVerification(this.#serving)
+  }
+
+  toVerify(path: string): VerifiedQuery {
+    const version = this.#serving
+    const isSettled = (): boolean =>
+      this.#changes.state.type === 'single' && this.#serving === version && !version.completion.isBuilding
+    return { version, path, isSettled }
   }
 
   /** Classifies the serving version. It is much cheaper than `status`. */

@@ -9,6 +9,8 @@ import { createPluginThread, type PluginThread } from '../../../plugin/plugin-th
 import { within } from '../../../time/waiting.ts'
 import type { ScrubState } from '../query.ts'
 import type { AskKind, FromRunner, ToRunner } from '../runner-messages.ts'
+import type { ReplaySource } from '../verify/replay.ts'
+import type { QueryVerification } from '../verify/verification.ts'
 import { type AskOptions, type AskQueue, createAskQueue } from './ask-queue.ts'
 import { createMessageQueue, type MessageQueue } from './message-queue.ts'
 import { QueryCompletion } from './query-completion.ts'
@@ -182,6 +184,18 @@ class Supervisor implements QuerySupervisor {
 
   get scrub(): ScrubState | undefined {
     return this.#reports.scrub
+  }
+
+  get verification(): QueryVerification | undefined {
+    return this.#reports.verification
+  }
+
+  replaySource(): ReplaySource | undefined {
+    const { source, spawn } = this.#init
+    const { reads, kept } = this.identity
+    const { opening } = this.#reports
+    if (!this.isOpen() || reads === null || opening === undefined) return undefined
+    return { ...opening, source, reads, spawn: events => spawn(events, kept) }
   }
 
   get name(): string {

@@ -5,6 +5,7 @@ import type { QueryPlugin } from '../load-queries.ts'
 import { differingTypes, readsType } from '../own-upcasters.ts'
 import type { QueryBuild } from '../query.ts'
 import { mixedHash, whyRebuilt } from '../rebuild-rule.ts'
+import type { QueryVerification } from '../verify/verification.ts'
 import type { CodeStore } from './stored-code.ts'
 import type { QuerySupervisor, SupervisorInit } from './supervisor-types.ts'
 
@@ -26,6 +27,7 @@ export interface VersionHost extends Pick<SupervisorInit, 'file' | 'claim' | 'cl
   /** Releases names that the query no longer has. */
   retire(names: QueryNames): void
   isPaused(names: QueryNames): boolean
+  findVerification(version: QuerySupervisor): QueryVerification | undefined
   /** Deletes the read model that was being built for these names. */
   removeNext(names: QueryNames): void
 }

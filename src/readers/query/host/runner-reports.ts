@@ -11,6 +11,8 @@ import type { ScrubState, SeedReadModel } from '../query.ts'
 import type { FromRunner, ToRunner } from '../runner-messages.ts'
 import type { ParkedCounts } from '../thread/parked-entries.ts'
 import { type UnsafeWrite, unsafeWriteTexts } from '../thread/unsafe-writes.ts'
+import type { ReplaySource } from '../verify/replay.ts'
+import type { QueryVerification } from '../verify/verification.ts'
 import type { AskQueue } from './ask-queue.ts'
 import { discardBuild } from './discard-build.ts'
 import type { MessageQueue } from './message-queue.ts'
@@ -62,6 +64,9 @@ export class RunnerReports {
   parked: ParkedCounts = { failed: 0, held: 0 }
   changedUpcasters: readonly string[] = []
   lateEntries = 0
+  verification: QueryVerification | undefined
+  /** How the current runner was told to open its read model. Undefined before that. */
+  opening: Pick<ReplaySource, 'open' | 'parks'> | undefined
   unsafeWrites: readonly UnsafeWrite[] = []
   /** Undefined until the current runner has reported something. */
   scrub: ScrubState | undefined
@@ -135,6 +140,10 @@ export class RunnerReports {
         return
       case 'late-entries':
         this.lateEntries = message.count
+        return
+      case 'verified':
+        this.verification = message.verification
+        this.changedUpcasters = message.changedUpcasters
         return
       case 'unsafe-write':
         this.unsafeWrites = [...this.unsafeWrites, message.kind]
@@ -216,7 +225,7 @@ export class RunnerReports {
     messages.setWanted(message.takesMessages)
     const seed = this.#seed(message, paths)
     if (seed === undefined) {
-      thread.post(this.#open(paths))
+      thread.post(this.#open(paths, message))
       return
     }
     const restartDeadline = (): void =>
@@ -228,7 +237,7 @@ export class RunnerReports {
     void thread.postResult(async ended => {
       await seed(ended, restartDeadline)
       completion.setSeeding(false)
-      return ended.aborted ? null : this.#open(paths)
+      return ended.aborted ? null : this.#open(paths, message)
     })
   }
 
@@ -255,7 +264,10 @@ export class RunnerReports {
   }
 
   /** Sets the deadline for opening the read model, and returns the message that starts it. */
-  #open(paths: ReturnType<SupervisorInit['claim']>): ToRunner {
+  #open(
+    paths: ReturnType<SupervisorInit['claim']>,
+    { onError }: Extract<FromRunner, { type: 'loaded' }>,
+  ): ToRunner {
     const { identity, thread, failures } = this.#parts
     const { limits, source, history, mayReadLog } = this.#init
     thread.expectOpen(limits.openMsMax, 'did not open its read model')
@@ -267,7 +279,7 @@ export class RunnerReports {
       .flatMap(({ partition, isAlone, throughIndex }) =>
         isAlone || throughIndex === null ? [] : [partition],
       )
-    return {
+    const open: ReplaySource['open'] = {
       type: 'open',
       ...paths,
       contentHash: identity.contentHash,
@@ -294,6 +306,8 @@ export class RunnerReports {
         Math.min(limits.cacheBytesPerQueryMax, limits.cacheBytesMax / this.#init.count()),
       ),
     }
+    this.opening = { open, parks: onError === 'park' }
+    return open
   }
 
   #onOpened(opened: Extract<FromRunner, { type: 'opened' }>): void {
@@ -303,6 +317,7 @@ export class RunnerReports {
     this.changedUpcasters = opened.changedUpcasters
     this.unsafeWrites = []
     this.lateEntries = 0
+    this.verification = undefined
     this.parked = parked
     if (note === null) this.#init.log.debug(identity.fields(), `${identity.label()} runs`)
     else this.#log('warn', note)

@@ -11,6 +11,8 @@ import type { QueryNames } from '../define-query.ts'
 import type { EventSource, ScrubState } from '../query.ts'
 import type { QueryLimits } from '../query-limits.ts'
 import type { BatchTraces, FromRunner, ToRunner } from '../runner-messages.ts'
+import type { ReplaySource } from '../verify/replay.ts'
+import type { QueryVerification } from '../verify/verification.ts'
 import type { AskOptions, AskQueue } from './ask-queue.ts'
 import type { QueryCompletion } from './query-completion.ts'
 import type { QueryFailures } from './query-failures.ts'
@@ -106,6 +108,10 @@ export interface QuerySupervisor extends QueryNames {
   readonly isTruncated: boolean
   /** Undefined until the runner has reported on the scrubbing of its files. */
   readonly scrub: ScrubState | undefined
+  /** The last verification that its read model has stored. */
+  readonly verification: QueryVerification | undefined
+  /** Returns what another runner needs to replay this version. Undefined unless the read model is open. */
+  replaySource(): ReplaySource | undefined
   /** Whether a rebuild of the same version was in progress when the node exited. */
   readonly hasNext: boolean
   /** Stops starting batches for this reason, but keeps answering. Resolves when no batch is in progress. */

@@ -221,6 +221,8 @@ export function parkBatch(run: Run, batch: Batch, why: ParkedFailure): BatchFail
       }
     }
     model.writeCheckpoint(batch.partition, batch.throughIndex, entryOf(batch, batch.throughIndex))
+    const after = new Map([[batch.partition, batch.throughIndex]])
+    model.inputs.record([batch], { before: model.positions, after }, definition.filter)
     transaction.commit()
   } catch (error) {
     transaction.rollback()

@@ -26,7 +26,9 @@ export function applyMessage(
       return 'repeated'
     }
     forget.run(Number(lastInsertRowid) - rememberedMax)
-    const result = model.withinTransaction(() => definition.onMessage?.(message, { db }))
+    const result = model.inputs.recordMessage(() =>
+      model.withinTransaction(() => definition.onMessage?.(message, { db })),
+    )
     if (typeof result === 'object' && result !== null && 'then' in result) {
       throw new Error('onMessage returned a promise; it must be synchronous')
     }

@@ -106,7 +106,9 @@ export function writeCheckpoints(
     if (index > batch.afterIndex && index <= batch.throughIndex)
       model.writeCheckpoint(batch.partition, index, entryOf(batch, index))
   }
-  model.lateEntries.record(batches, { before: model.positions, after: reached }, filter)
+  const checkpoints = { before: model.positions, after: reached }
+  model.lateEntries.record(batches, checkpoints, filter)
+  model.inputs.record(batches, checkpoints, filter)
 }
 
 export interface BatchFailure {

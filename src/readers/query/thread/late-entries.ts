@@ -5,8 +5,8 @@ import type { EventEnvelope } from '../../../core/event.ts'
 import { type EventFilter, passesFilter, type RenamedTypes } from '../../../core/event-filter.ts'
 import type { StoredEvent } from '../../../core/record.ts'
 
-/** The fields of a batch that the count needs. */
-interface HandledBatch {
+/** The fields of a batch that a count needs. */
+export interface HandledBatch {
   readonly partition: number
   readonly events: readonly EventEnvelope[]
   readonly merged?: readonly StoredEvent[] | undefined
@@ -70,6 +70,12 @@ export class LateEntries {
     const [stamp, partition, late] = row
     this.#write.run(stamp, partition, late + 1)
     this.#mayHaveChanged = true
+  }
+
+  /** Stops counting entries whose order has proved harmless. */
+  subtract(count: number): void {
+    const row = this.#read.get()
+    if (row !== undefined) this.#write.run(row[0], row[1], Math.max(0, row[2] - count))
   }
 
   count(): number {

@@ -55,8 +55,8 @@ const failuresMax = 100
 
 export interface ParkedOperationsInit {
   readonly query: NormalQuery
-  /** Returns undefined if the read model is closed. */
-  model(): ReadModel | undefined
+  /** Throws SHUTTING_DOWN if the read model is closed. */
+  opened(): ReadModel
   /** Reads a batch that begins at this position. Rejects if the history cannot be read. */
   readAt(position: Position): Promise<Batch>
   /** Wraps each handler call in a deadline. */
@@ -91,14 +91,8 @@ interface Tally {
 }
 
 export function createParkedOperations(init: ParkedOperationsInit): ParkedOperations {
-  const { query } = init
+  const { query, opened } = init
   const isHolding = query.afterParked === 'hold'
-  const opened = (): ReadModel => {
-    const model = init.model()
-    if (model === undefined || !model.db.open)
-      throw new GlynError('SHUTTING_DOWN', `query ${query.name} is closed`)
-    return model
-  }
   const outcome = ({ dropped, handled, failed }: Tally): ParkedOutcome => ({
     dropped,
     handled,

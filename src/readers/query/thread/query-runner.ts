@@ -114,7 +114,8 @@ export class QueryRunner {
       post,
       diagnose: this.#diagnose,
       onOpened: ({ scrubber }) => {
-        this.#scrubs.follow(scrubber)
+        // The file of a replay is deleted instead.
+        if (settings.replay === undefined) this.#scrubs.follow(scrubber)
         this.#merged?.forget()
         this.#isPumpDue = true
         void this.#asks.resume()
@@ -130,6 +131,7 @@ export class QueryRunner {
       routed: this.#routed,
       eventsMax: settings.batchEventsMax,
       filter: query.definition?.filter,
+      until: settings.replay?.until,
       upcaster:
         init.aggregates &&
         createEventUpcaster({
@@ -178,6 +180,7 @@ export class QueryRunner {
       now: init.now,
       time,
       changed: () => this.#writes.reportParked(),
+      recordVerification: (model, result) => this.#model.recordVerification(model, result),
       // Closing makes the requests in progress fail, which must not reopen the read model.
       repair: error => !this.#isClosed && this.#build.commit() && this.#model.repair(error),
     })

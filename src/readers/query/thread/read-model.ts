@@ -17,6 +17,7 @@ import {
   removeMark,
   writeMark,
 } from './building-mark.ts'
+import { HandledInputs, handledInputsTable } from './handled-inputs.ts'
 import { LateEntries, lateEntriesTable } from './late-entries.ts'
 import { limitGrowth } from './limit-growth.ts'
 import { createParkedEntries, type ParkedEntries, parkedTables } from './parked-entries.ts'
@@ -37,6 +38,7 @@ export interface ReadModel extends SharedConnection {
   writeCheckpoint(partition: number, index: number, entry?: EntryRef): void
   readonly parked: ParkedEntries
   readonly lateEntries: LateEntries
+  readonly inputs: HandledInputs
   readonly scrubber: Scrubber
   /** Null if the read model is complete. */
   readonly mark: BuildingMark | null
@@ -236,6 +238,7 @@ function prepare(
         create table if not exists glyn_selection (selection text not null) strict;
         ${parkedTables}
         ${lateEntriesTable}
+        ${handledInputsTable}
       `)
       if (db.prepare('select count(*) from glyn_query').pluck().get() === 0) {
         db.prepare('insert into glyn_query values (@name, @version, @contentHash, @history)').run(identity)
@@ -262,6 +265,7 @@ function prepare(
     const positions = new Map(rows)
     const parked = createParkedEntries(db)
     const lateEntries = new LateEntries(db)
+    const inputs = new HandledInputs(db)
     const scrubber = new Scrubber(db)
     let mark = readMark(db)
     let tune: ReturnType<typeof useBuildSettings> | undefined
@@ -316,6 +320,7 @@ function prepare(
       },
       parked,
       lateEntries,
+      inputs,
       scrubber,
       get mark() {
         return mark

@@ -17,6 +17,7 @@ import {
   type ParkedSelection,
 } from './parked-operations.ts'
 import type { ReadModel } from './read-model.ts'
+import type { RunnerModel, VerificationResult } from './runner-model.ts'
 import { createSizeGuard } from './size-guard.ts'
 
 export type AskMessage = Extract<ToRunner, { type: 'ask' }>
@@ -24,7 +25,9 @@ type Reply = Extract<FromRunner, { type: 'answer' | 'answer-failed' }>
 
 type Json = Extract<FromRunner, { type: 'answer' }>['json']
 
-export interface RunnerAsksInit extends Pick<ParkedOperationsInit, 'readAt'> {
+export interface RunnerAsksInit
+  extends Pick<ParkedOperationsInit, 'readAt'>,
+    Pick<RunnerModel, 'recordVerification'> {
   readonly query: NormalQuery
   /** Larger answers are rejected here, before they reach another thread. */
   readonly answerBytesMax: number
@@ -60,10 +63,16 @@ export function createRunnerAsks(init: RunnerAsksInit): RunnerAsks {
   const { query } = init
   const withinSize = createSizeGuard(query.name, init.answerBytesMax)
 
+  const opened = (): ReadModel => {
+    const model = init.model()
+    if (model?.db.open === true) return model
+    throw new GlynError('SHUTTING_DOWN', `query ${query.name} is closed`)
+  }
+
   const operations = (ask: number | null): ParkedOperations =>
     createParkedOperations({
       query,
-      model: init.model,
+      opened,
       readAt: init.readAt,
       guard(action) {
         const end = init.begin(ask)
@@ -110,6 +119,11 @@ export function createRunnerAsks(init: RunnerAsksInit): RunnerAsks {
       case 'retry':
       case 'drop':
         return encodeJson(await operations(id)[kind](parameters as ParkedSelection))
+      case 'image':
+        return new Uint8Array(opened().own.serialize())
+      case 'verified':
+        init.recordVerification(opened(), parameters as VerificationResult)
+        return encodeJson(null)
     }
   }
 
@@ -152,7 +166,9 @@ export function createRunnerAsks(init: RunnerAsksInit): RunnerAsks {
     if (isGlynError(error)) return error
     reportToPreload(error)
     const why = locatedMessage(error)
-    const what = kind === 'question' || kind === 'watch' ? question : `${kind} of parked entries`
+    const what = ['question', 'watch', 'image', 'verified'].includes(kind)
+      ? question
+      : `${kind} of parked entries`
     return new GlynError('QUERY_FAILED', `query ${query.name}: ${what} threw: ${why}`)
   }
 

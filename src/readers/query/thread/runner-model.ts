@@ -3,6 +3,8 @@ import { type ErrorText, toErrorText } from '../../../plugin/error-text.ts'
 import type { NormalQuery } from '../define-query.ts'
 import { selectionOf } from '../rebuild-rule.ts'
 import type { FromRunner, ToRunner } from '../runner-messages.ts'
+import { readVerification, writeVerification } from '../verify/read-model-facts.ts'
+import type { QueryVerification } from '../verify/verification.ts'
 import { checkInit } from './check-init.ts'
 import {
   type ConnectReadModel,
@@ -13,7 +15,7 @@ import {
   replaceDamaged,
 } from './read-model.ts'
 import { moveReadModel, settleReadModels } from './read-model-files.ts'
-import { recordUpcasters } from './used-upcasters.ts'
+import { forgetUpcasters, recordUpcasters } from './used-upcasters.ts'
 
 export interface RunnerModelInit {
   readonly query: NormalQuery
@@ -29,6 +31,7 @@ export interface RunnerModelInit {
     | 'cacheBytes'
     | 'parkedAlongside'
     | 'readsSubjects'
+    | 'replay'
   >
   /** Defaults to opening files. */
   readonly connect?: ConnectReadModel | undefined
@@ -37,6 +40,12 @@ export interface RunnerModelInit {
   diagnose(error: unknown): ErrorText
   /** Called whenever a read model was opened or reopened. */
   onOpened(model: ReadModel): void
+}
+
+export interface VerificationResult {
+  readonly verification: QueryVerification
+  /** The late entries that the verification has proved harmless. */
+  readonly lateEntries: number
 }
 
 export interface RunnerModel {
@@ -50,6 +59,8 @@ export interface RunnerModel {
   adopt(path: string): void
   /** Removes the building mark, if the read model has reached these positions. */
   complete(positions: Extract<ToRunner, { type: 'complete' }>['positions']): void
+  /** Stores the result. `equal` also clears the notes that doubt the rows. */
+  recordVerification(model: ReadModel, result: VerificationResult): void
   /** Reopens the database if it is closed or this error shows damage, because a retry cannot fix either. */
   repair(error: unknown): void
   close(): void
@@ -57,10 +68,11 @@ export interface RunnerModel {
 
 export function createRunnerModel(init: RunnerModelInit): RunnerModel {
   const { query, connect, post } = init
-  const { nextPath, contentHash, linkedHash, includedHash, history, parkedAlongside } = init.settings
+  const { nextPath, contentHash, linkedHash, includedHash, history, parkedAlongside, replay } = init.settings
   const { name, version, rebuildOn } = query
   const selection = selectionOf(query.definition ?? {})
   const identity = { name, version, rebuildOn, selection, contentHash, linkedHash, includedHash, history }
+  const refusesAttachedWrites = replay !== undefined
   let model: ReadModel | undefined
   let hasNext = false
   let changedUpcasters: readonly string[] = []
@@ -77,9 +89,15 @@ export function createRunnerModel(init: RunnerModelInit): RunnerModel {
       mark: opened.mark,
       changedUpcasters,
     })
-    const count = query.definition?.order === undefined ? opened.lateEntries.count() : 0
-    if (count > 0) post({ type: 'late-entries', count })
+    reportNotes(opened)
     opened.unsafeWrites.follow(kind => post({ type: 'unsafe-write', kind }))
+  }
+
+  const reportNotes = ({ own, lateEntries }: ReadModel): void => {
+    const verification = readVerification(own)
+    if (verification !== undefined) post({ type: 'verified', verification, changedUpcasters })
+    const count = query.definition?.order === undefined ? lateEntries.count() : 0
+    if (count > 0 || verification !== undefined) post({ type: 'late-entries', count })
   }
 
   const activate = (opened: OpenedReadModel): void => {
@@ -92,6 +110,8 @@ export function createRunnerModel(init: RunnerModelInit): RunnerModel {
       if (query.definition !== null)
         changedUpcasters = recordUpcasters(opened.model.own, init.settings.upcasters)
     } catch (error) {
+      if (refusesAttachedWrites && opened.model.unsafeWrites.has('attached'))
+        post({ type: 'unsafe-write', kind: 'attached' })
       opened.model.close()
       throw error
     }
@@ -108,8 +128,12 @@ export function createRunnerModel(init: RunnerModelInit): RunnerModel {
     open() {
       if (nextPath !== null) hasNext = settleReadModels({ path: currentPath, nextPath, identity })
       // Check before replacing anything, so that the old read model survives if the old code is restored.
-      const beforeNew = (): void => checkInit(db => query.definition?.init?.(db))
-      activate(openReadModel(currentPath, identity, { connect, beforeNew, parkedAlongside }))
+      const beforeNew = (): void => {
+        if (replay === undefined) checkInit(db => query.definition?.init?.(db))
+      }
+      activate(
+        openReadModel(currentPath, identity, { connect, beforeNew, parkedAlongside, refusesAttachedWrites }),
+      )
     },
     adopt(path) {
       const moving = model
@@ -137,14 +161,27 @@ export function createRunnerModel(init: RunnerModelInit): RunnerModel {
         post({ type: 'mark-failed', error: toErrorText(error) })
       }
     },
+    recordVerification(verified, { verification, lateEntries }) {
+      const db = verified.own
+      const record = db.transaction(() => {
+        writeVerification(db, verification)
+        if (verification.result !== 'equal') return changedUpcasters
+        verified.lateEntries.subtract(lateEntries)
+        forgetUpcasters(db)
+        return recordUpcasters(db, init.settings.upcasters)
+      })
+      changedUpcasters = record.immediate()
+      reportNotes(verified)
+    },
     repair(error) {
       if (model === undefined || (model.db.open && !isDamage(error))) return
       model.close()
       try {
+        if (replay !== undefined && isDamage(error)) throw error
         activate(
           isDamage(error)
             ? replaceDamaged(currentPath, { identity, error })
-            : openReadModel(currentPath, identity, { connect }),
+            : openReadModel(currentPath, identity, { connect, refusesAttachedWrites }),
         )
       } catch (cause) {
         model = undefined

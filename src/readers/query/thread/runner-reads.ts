@@ -5,6 +5,7 @@ import { hasCode, messageOf } from '../../../core/errors.ts'
 import { type EventFilter, type RenamedTypes, toStoredFilter } from '../../../core/event-filter.ts'
 import { withFault } from '../../../core/faults.ts'
 import { HistoryOffloaded } from '../../../core/history-offloaded.ts'
+import type { Positions } from '../../../core/position.ts'
 import type { EntryRef, StoredEvent } from '../../../core/record.ts'
 import type { EventUpcaster } from '../../upcast-events.ts'
 import type { LogFileReader } from '../query.ts'
@@ -74,10 +75,12 @@ export function createRunnerReads(init: {
   readonly eventsMax: number
   /** Of the query: what it keeps out need not be read. */
   readonly filter?: EventFilter | undefined
+  /** A replay skips the events after these checkpoints, because a read may go beyond its heads. */
+  readonly until?: Positions | undefined
   /** The query's own upcasters. Every batch passes through them, wherever its events come from. */
   readonly upcaster: Pick<EventUpcaster, 'upcast' | 'renamed'> | undefined
 }): RunnerReads {
-  const { filter, upcaster } = init
+  const { filter, until, upcaster } = init
   const stored = filter && toStoredFilter(filter, upcaster?.renamed)
   const upcast = (range: Range): Range =>
     upcaster === undefined
@@ -123,7 +126,12 @@ export function createRunnerReads(init: {
   const readPage: RunnerReads['readPage'] = (partition, range) => {
     const finish = (found: Range): Range => {
       size.learn(found.events)
-      if (found.throughIndex > range.afterIndex) return upcast(found)
+      const endIndex = until === undefined ? found.throughIndex : (until.get(partition) ?? 0)
+      const wanted =
+        found.throughIndex <= endIndex
+          ? found
+          : { ...found, events: found.events.filter(({ index }) => index <= endIndex) }
+      if (found.throughIndex > range.afterIndex) return upcast(wanted)
       throw new Error(`nothing beyond ${range.afterIndex} can be read, though more is committed`)
     }
     const found = readRange(partition, { ...range, limit: Math.min(range.limit, size.limit()) })

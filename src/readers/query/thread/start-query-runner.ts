@@ -4,6 +4,7 @@ import { toErrorText } from '../../../plugin/error-text.ts'
 import { findDefinitionFields } from '../../definition-fields.ts'
 import type { NormalQuery } from '../define-query.ts'
 import { unpackEvents } from '../packed-events.ts'
+import { ReplayThread } from '../verify/replay-thread.ts'
 import { describeQuestions } from './answer-question.ts'
 import { describeUpcasters } from './load-upcasters.ts'
 import { QueryRunner, type RunnerInit } from './query-runner.ts'
@@ -13,11 +14,14 @@ export function startQueryRunner(init: RunnerInit): void {
   const { port } = init
   let runner: QueryRunner | undefined
   let query: NormalQuery | undefined
+  const replay = new ReplayThread(init)
   port.onMessage(message => {
-    if (runner !== undefined) runner.receive(unpackEvents(message))
+    if (message.type === 'close') replay.close()
+    if (message.type === 'copy' || message.type === 'compare') replay.receive(message)
+    else if (runner !== undefined) runner.receive(unpackEvents(message))
     else if (message.type === 'close') port.close()
     else if (message.type === 'open' && query !== undefined) {
-      runner = new QueryRunner(init, query, message)
+      runner = new QueryRunner(init, message.replay ? replay.adapt(query, message.replay) : query, message)
       void runner.open()
     }
   })

@@ -28,3 +28,8 @@ export function recordUpcasters(db: Database, current: UpcasterHashes): readonly
   })()
   return changed
 }
+
+/** Call this when the rows are known to match the current upcasters. */
+export function forgetUpcasters(db: Database): void {
+  db.exec('drop table if exists glyn_upcasters')
+}

@@ -1,0 +1,148 @@
+// Compares the rows of two read models, in bounded memory. `queries verify` and `check` share it.
+//
+// Both tables are read side by side, and equal neighbours cancel out. Only the other rows are encoded and counted, so the
+// order of the rows changes the cost, but never the result.
+import type { Database } from 'better-sqlite3'
+import { quoted, virtualTables } from '../thread/scrub/virtual-tables.ts'
+import { type Row, UnmatchedRows } from './unmatched-rows.ts'
+import type { TableDifference } from './verification.ts'
+
+/** The tables that the node keeps in a read model. A query may give its own tables the same prefix. */
+export const ownTables: ReadonlySet<string> = new Set([
+  'glyn_building',
+  'glyn_checkpoint',
+  'glyn_included',
+  'glyn_inputs',
+  'glyn_last_entry',
+  'glyn_linked',
+  'glyn_message',
+  'glyn_order',
+  'glyn_parked',
+  'glyn_query',
+  'glyn_scrub',
+  'glyn_selection',
+  'glyn_unsafe',
+  'glyn_upcasters',
+  'glyn_verified',
+])
+
+const rowsPerStep = 256
+
+export interface Comparison {
+  readonly live: Database
+  readonly replay: Database
+  /** An empty database for the rows that differ. */
+  readonly scratch: Database
+  /** Whether a column differs if it has another position, which matters if new code continues with an old table. */
+  readonly comparesPositions?: boolean
+}
+
+interface Column {
+  readonly name: string
+  readonly type: string
+  readonly isKey: number
+}
+
+/** Lists the query's tables. The shadow tables of a virtual table and `dbstat` show how rows are stored, so they are left out. */
+export function listTables(db: Database): readonly string[] {
+  const ofPages = virtualTables(db).flatMap(({ name, kind }) => (kind === 'dbstat' ? name : []))
+  return db
+    .prepare<[], string>(
+      `select name from pragma_table_list
+       where schema = 'main' and type in ('table', 'virtual') and name not glob 'sqlite_*' order by name`,
+    )
+    .pluck()
+    .all()
+    .filter(name => !ownTables.has(name) && !ofPages.includes(name))
+}
+
+/**
+ * Returns the tables that differ. A table that is absent counts as empty. After each short step, it yields the number of
+ * finished tables.
+ */
+export function* compareTables(
+  comparison: Comparison,
+  tables: readonly string[],
+): Generator<number, readonly TableDifference[]> {
+  const found: TableDifference[] = []
+  for (const [done, table] of tables.entries()) {
+    const steps = compareTable(comparison, table, found)
+    for (const _ of steps) yield done
+  }
+  return found
+}
+
+/**
+ * Whether a difference goes beyond those between two builds with the same code. If one column holds the current time, a
+ * missing row or another column still counts.
+ */
+export function exceedsNoise(difference: TableDifference, allNoise: readonly TableDifference[]): boolean {
+  const noise = allNoise.find(({ table }) => table === difference.table)
+  if (noise === undefined) return true
+  if (noise.liveRows !== noise.replayRows || noise.columns.length === 0) return false
+  const { liveRows, replayRows, columns } = difference
+  return liveRows !== replayRows || columns.some(name => !noise.columns.includes(name))
+}
+
+function* compareTable(comparison: Comparison, table: string, found: TableDifference[]): Generator<void> {
+  const sides = [comparison.live, comparison.replay].map(db => columnsOf(db, table))
+  const [liveColumns = [], replayColumns = []] = sides
+  const present = sides.filter(columns => columns.length > 0)
+  const counterparts = (name: string): readonly (Column | undefined)[] =>
+    present.map(columns => columns.find(column => column.name === name))
+  const names = [...new Set([...replayColumns, ...liveColumns].map(({ name }) => name))]
+  const shared = names.filter(name => !counterparts(name).includes(undefined))
+  const isReshaped = (name: string): boolean =>
+    new Set(counterparts(name).map(column => column?.type)).size > 1 ||
+    (comparison.comparesPositions === true &&
+      new Set(present.map(columns => columns.findIndex(column => column.name === name))).size > 1)
+  const keys = shared.filter(name => counterparts(name).every(column => column?.isKey))
+  const unmatched = new UnmatchedRows(comparison.scratch, { columns: shared, keys })
+
+  const select = `select ${shared.map(quoted).join(', ') || 'null'} from main.${quoted(table)}`
+  const rowsOf = (db: Database, columns: readonly Column[]): Iterator<Row, unknown> =>
+    columns.length === 0 ? [].values() : db.prepare<[], Row>(select).raw().safeIntegers().iterate()
+  const live = rowsOf(comparison.live, liveColumns)
+  let replay: Iterator<Row, unknown> | undefined
+  let [liveRows, replayRows] = [0, 0]
+  try {
+    replay = rowsOf(comparison.replay, replayColumns)
+    for (let step = 1; ; step += 1) {
+      const [one, other] = [live.next(), replay.next()]
+      if (one.done === true && other.done === true) break
+      if (one.done !== true) liveRows += 1
+      if (other.done !== true) replayRows += 1
+      if (one.done === true || other.done === true || !isSameRow(one.value, other.value)) {
+        if (one.done !== true) unmatched.add(one.value, 'live')
+        if (other.done !== true) unmatched.add(other.value, 'replay')
+      }
+      if (step % rowsPerStep === 0) yield
+    }
+  } finally {
+    // A connection cannot be closed while it has an open iterator.
+    live.return?.()
+    replay?.return?.()
+  }
+  const rows = yield* unmatched.summarize()
+  const columns = names.filter(name => isReshaped(name) || rows.columns.includes(name))
+  if (rows.missing + rows.extra + rows.changed + columns.length > 0)
+    found.push({ table, liveRows, replayRows, ...rows, columns })
+}
+
+/** Returns the columns of `select *`, or none if the table is absent. */
+const columnsOf = (db: Database, table: string): readonly Column[] =>
+  db
+    .prepare<[string], Column>(
+      `select name, lower(type) as type, pk > 0 as isKey from pragma_table_xinfo(?, 'main') where hidden != 1`,
+    )
+    .safeIntegers(false)
+    .all(table)
+
+function isSameRow(one: Row, other: Row): boolean {
+  for (let index = 0; index < one.length; index += 1) {
+    const [value, otherValue] = [one[index], other[index]]
+    if (value === otherValue) continue
+    if (!Buffer.isBuffer(value) || !Buffer.isBuffer(otherValue) || !value.equals(otherValue)) return false
+  }
+  return true
+}

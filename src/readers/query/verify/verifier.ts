@@ -1,0 +1,206 @@
+// Runs the verifications of a node, one at a time, and remembers what a read model must not store: sample rows and errors.
+import { existsSync } from 'node:fs'
+import { rm } from 'node:fs/promises'
+import { join } from 'node:path'
+import type { Clock } from '../../../core/clock.ts'
+import { GlynError, messageOf } from '../../../core/errors.ts'
+import { faultOf } from '../../../core/faults.ts'
+import type { Log } from '../../../core/log.ts'
+import type { QuerySupervisor } from '../host/supervisor-types.ts'
+import type { QueryLimits } from '../query-limits.ts'
+import type { ReplaySource } from './replay.ts'
+import { type QueryVerification, withoutSamples } from './verification.ts'
+import { type Verdict, verifyReadModel } from './verify-read-model.ts'
+
+export interface VerifierInit {
+  /** The folder of the read models. Null if they have no files. */
+  readonly folder: string | null
+  readonly clock: Clock
+  readonly log: Log
+  readonly limits: QueryLimits
+}
+
+export interface VerifiedQuery {
+  readonly version: QuerySupervisor
+  readonly path: string
+  /** Whether the version still serves, and no new read model is being built. */
+  isSettled(): boolean
+}
+
+interface Running extends VerifiedQuery {
+  readonly beganMs: number
+  readonly ended: PromiseWithResolvers<QueryVerification>
+  readonly aborter: AbortController
+  verification: QueryVerification
+}
+
+export class Verifier {
+  readonly #init: VerifierInit
+  readonly #scratch: string | null
+  #running: Running | undefined
+  #recent = new WeakMap<QuerySupervisor, QueryVerification>()
+
+  constructor(init: VerifierInit) {
+    this.#init = init
+    // No read model has this path, because each ends with `.db`.
+    this.#scratch = init.folder === null ? null : join(init.folder, 'verify')
+  }
+
+  /** Deletes the copies of a verification. A crash may have left some. */
+  async removeFiles(): Promise<void> {
+    if (this.#scratch === null || !existsSync(this.#scratch)) return
+    try {
+      await rm(this.#scratch, { recursive: true, force: true })
+    } catch (error) {
+      const text = `${this.#scratch} could not be removed. Delete it, because it has copies of a read model`
+      this.#init.log.error({ error: messageOf(error), fault: faultOf(error) }, text)
+    }
+  }
+
+  /** Returns the running verification of this version, or else its last one. */
+  find(version: QuerySupervisor): QueryVerification | undefined {
+    const [running, recent, stored] = [this.#running, this.#recent.get(version), version.verification]
+    const isStale = stored?.isStale === true
+    if (running?.version === version)
+      return { ...running.verification, isStale, tookMs: this.#tookMs(running) }
+    // The stored result is gone if a damaged read model was replaced.
+    const isCurrent = recent?.result === 'failed' || recent?.startedAt === stored?.startedAt
+    return recent !== undefined && isCurrent ? { ...recent, isStale } : stored
+  }
+
+  /** Starts a verification, or joins the one that is running for this query. The promise never rejects. */
+  start(query: VerifiedQuery): {
+    readonly now: QueryVerification
+    readonly ended: Promise<QueryVerification>
+  } {
+    const { clock } = this.#init
+    const { version } = query
+    const { name } = version
+    const verification: QueryVerification = {
+      query: name,
+      result: 'running',
+      isStale: false,
+      tables: [],
+      obstacles: [],
+      repair: null,
+      error: null,
+      progress: { phase: 'copying', done: 0, total: 0 },
+      startedAt: new Date(clock.wallTime()).toISOString(),
+      tookMs: 0,
+    }
+    if (version.identity.reads?.form === 'function') {
+      const skipped = { ...verification, result: 'skipped', progress: null } as const
+      return { now: skipped, ended: Promise.resolve(skipped) }
+    }
+    if (this.#running !== undefined && this.#running.version !== version) {
+      const text = `this node is verifying query ${this.#running.version.name}, and runs one verification at a time. Try again when it has finished`
+      throw new GlynError('OVERLOADED', text)
+    }
+    if (this.#running === undefined) {
+      const source = checkReady(query)
+      const ended = Promise.withResolvers<QueryVerification>()
+      this.#running = { ...query, verification, ended, beganMs: clock.now(), aborter: new AbortController() }
+      void this.#run(this.#running, source)
+    }
+    return { now: this.find(version) ?? verification, ended: this.#running.ended.promise }
+  }
+
+  /** Call this when a query has changed its state. */
+  recheck(): void {
+    const running = this.#running
+    if (running === undefined || (running.isSettled() && running.version.isLoaded())) return
+    running.aborter.abort(new GlynError('UNAVAILABLE', 'the query was rebuilt, changed or stopped meanwhile'))
+  }
+
+  /** Call this after an erasure. It discards all copies of rows that may contain the erased data. */
+  forget(): void {
+    this.#recent = new WeakMap()
+    if (this.#running?.version.replaySource()?.open.readsSubjects === false) return
+    this.#running?.aborter.abort(
+      new GlynError('UNAVAILABLE', 'an erasure has deleted its copies. Run it again'),
+    )
+  }
+
+  async close(): Promise<void> {
+    this.#running?.aborter.abort(new GlynError('SHUTTING_DOWN', 'the node is stopping'))
+    await this.#running?.ended.promise
+  }
+
+  async #run(running: Running, source: ReplaySource): Promise<void> {
+    const { log, limits } = this.#init
+    const { version } = running
+    const ended = (): QueryVerification => ({
+      ...running.verification,
+      progress: null,
+      tookMs: this.#tookMs(running),
+    })
+    let verification: QueryVerification
+    try {
+      const { lateEntries = 0, ...verdict } = await this.#verify(running, source)
+      // Only `equal` shows that rows which were found stale are right again.
+      const wasStale = version.verification?.isStale === true && verdict.result !== 'equal'
+      const isStale = wasStale || verdict.tables.some(table => table.isStale === true)
+      verification = { ...ended(), ...verdict, isStale, repair: repairOf(version.name, verdict) }
+      const parameters = { verification: withoutSamples(verification), lateEntries }
+      await version.ask('the result of a verification', parameters, {
+        kind: 'verified',
+        timeoutMs: limits.stallMsMax,
+      })
+      if (running.aborter.signal.aborted) verification = parameters.verification
+    } catch (error) {
+      const isStale = version.verification?.isStale === true
+      verification = { ...ended(), result: 'failed', isStale, error: messageOf(error) }
+    }
+    this.#recent.set(version, verification)
+    this.#running = undefined
+    const { result, isStale, error } = verification
+    const text = `query ${version.name}: the result of its verification is ${result}${error === null ? '' : `: ${error}`}`
+    log[result === 'equal' ? 'info' : 'warn']({ query: version.name, result, isStale }, text)
+    running.ended.resolve(verification)
+  }
+
+  async #verify(running: Running, source: ReplaySource): Promise<Verdict> {
+    const { clock, limits } = this.#init
+    const { version, path } = running
+    const { signal } = running.aborter
+    await version.catchUp()
+    const options = { kind: 'image', timeoutMs: limits.stallMsMax, signal } as const
+    const live = this.#scratch === null ? { bytes: await version.ask('a copy', {}, options) } : { path }
+    const onProgress = (progress: QueryVerification['progress']): void => {
+      running.verification = { ...running.verification, progress }
+    }
+    const init = { ...source, live, folder: this.#scratch, clock, limits, signal, onProgress }
+    const verdict = await verifyReadModel(init).finally(() => this.removeFiles())
+    signal.throwIfAborted()
+    return verdict
+  }
+
+  #tookMs({ beganMs }: Running): number {
+    return Math.round(this.#init.clock.now() - beganMs)
+  }
+}
+
+function checkReady({ version, isSettled }: VerifiedQuery): ReplaySource {
+  const { name, state, reason } = version.status()
+  if (state === 'failed' || state === 'stopped')
+    throw new GlynError(
+      'QUERY_FAILED',
+      `query ${name} is ${state}, so it cannot be verified: ${reason ?? state}`,
+    )
+  const source = version.replaySource()
+  if (source !== undefined && isSettled()) return source
+  const text = `query ${name} is loading or being built. Verify it when \`glyn-node queries\` shows it as running`
+  throw new GlynError('QUERY_LAGGING', text)
+}
+
+function repairOf(name: string, { result, tables }: Verdict): string | null {
+  if (result !== 'different') return null
+  const rebuild = `Run \`glyn-node queries rebuild ${name}\` on this node.`
+  const correct =
+    'Make the rows depend only on the events: not on the time, random values, timers, variables, the grouping of events ' +
+    "into calls, or with order: 'partition' on the order across aggregates. A rebuild alone does not fix that."
+  return [
+    ...(tables.some(({ isStale }) => isStale === true) ? [rebuild] : []),
+    ...(tables.some(({ isDeterministic }) => isDeterministic === false) ? [correct] : []),
+  ].join(' ')
+}

@@ -1,0 +1,186 @@
+// The steps of one verification: copy, replay and compare. If the rows differ, it finds out why.
+import { statSync } from 'node:fs'
+import { mkdir, rm } from 'node:fs/promises'
+import { join } from 'node:path'
+import { counted } from '../../../core/counted.ts'
+import { GlynError } from '../../../core/errors.ts'
+import { locatedMessage } from '../../../core/located-message.ts'
+import { removedEventType } from '../../../core/system-types.ts'
+import { diskUnder, workingBytesOn } from '../../../platform/disk-space.ts'
+import { pause } from '../../../time/waiting.ts'
+import { serveRead } from '../host/serve-read.ts'
+import type { ReadModelImage } from '../runner-messages.ts'
+import { exceedsNoise } from './compare-tables.ts'
+import type { ReadModelFacts } from './read-model-facts.ts'
+import { Replay, type ReplayInit, ReplayStopped } from './replay.ts'
+import type {
+  QueryVerification,
+  TableDifference,
+  VerificationObstacle,
+  VerificationProgress,
+  VerifiedTable,
+} from './verification.ts'
+
+export interface VerifyInit extends ReplayInit {
+  readonly live: ReadModelImage
+  /** The folder for the copy and the replays, which the caller deletes. Null if they are in memory, like the read model. */
+  readonly folder: string | null
+  onProgress(progress: VerificationProgress): void
+}
+
+export interface Verdict extends Pick<QueryVerification, 'tables' | 'obstacles'> {
+  readonly result: 'equal' | 'different' | 'cannot-compare'
+  /** With `equal`: the late entries that have proved harmless. */
+  readonly lateEntries?: number
+}
+
+/** Two read models exist at a time, and one of them has a write-ahead log that may grow as large. */
+const spaceFactor = 3
+/** SQLite's `current_timestamp` has whole seconds, and must differ between the two replays. */
+const betweenReplaysMs = 1000
+
+const cannotCompare = (kind: VerificationObstacle['kind'], text: string): Verdict => ({
+  result: 'cannot-compare',
+  tables: [],
+  obstacles: [{ kind, text }],
+})
+
+const writesAttached = cannotCompare(
+  'attached',
+  'it writes to an attached database, which a replay must not change; keep those tables in the read model instead',
+)
+
+/** Throws if the verification cannot be finished. */
+export async function verifyReadModel(init: VerifyInit): Promise<Verdict> {
+  const { live, folder } = init
+  if (folder !== null && 'path' in live) {
+    checkSpace(live.path, folder)
+    await mkdir(folder, { recursive: true })
+  }
+  try {
+    return await compareWithReplays(init)
+  } catch (error) {
+    if (!(error instanceof ReplayStopped)) throw error
+    if (error.by === 'attached') return writesAttached
+    // The result is stored, so it must not quote the error, which may contain personal data.
+    if (init.parks) return cannotCompare('parked', `a rebuild would park an event, because ${error.message}`)
+    const text = `a rebuild would stall, because ${error.message}: ${locatedMessage(error.cause)}. Correct the query`
+    throw new GlynError('QUERY_FAILED', text)
+  }
+}
+
+async function compareWithReplays(init: VerifyInit): Promise<Verdict> {
+  const { live, folder, clock, signal } = init
+  const pathOf = (name: string): string => (folder === null ? ':memory:' : join(folder, `${name}.db`))
+  const progress = (phase: VerificationProgress['phase']) => {
+    init.onProgress({ phase, done: 0, total: 0 })
+    return (done: number, total: number): void => init.onProgress({ phase, done, total })
+  }
+  const scratchPath = pathOf('differences')
+  const copyPath = folder === null ? null : pathOf('copy')
+
+  const first = await Replay.run(init, async replay => {
+    const { facts } = await replay.copy({ type: 'copy', from: live, to: copyPath }, progress('copying'))
+    if (facts.unsafeWrites.includes('attached')) return writesAttached
+    if (facts.parked > 0) {
+      const entries = counted(facts.parked, 'entry', 'entries')
+      return cannotCompare('parked', `it has parked ${entries}; retry or drop the parked events first`)
+    }
+    await replay.build(
+      { path: pathOf('first'), until: facts.checkpoints, isVaried: false },
+      progress('replaying'),
+    )
+    const baseline = copyPath === null ? live : { path: copyPath }
+    return {
+      ...(await replay.compare({ type: 'compare', baseline, scratchPath }, progress('comparing'))),
+      live: facts,
+    }
+  })
+  if ('result' in first) return first
+  const { tables } = first
+  if (tables.length === 0)
+    return { result: 'equal', tables, obstacles: [], lateEntries: first.live.lateEntries }
+  const obstacles = await findObstacles(init, first.live, first.facts)
+  if (obstacles.length > 0) return { result: 'cannot-compare', tables, obstacles }
+
+  const unstable = (table: TableDifference): VerifiedTable => ({
+    ...table,
+    isStale: false,
+    isDeterministic: false,
+  })
+  // The rows of a write from a timer depend on the moment of the comparison.
+  if ([first.live, first.facts].some(({ unsafeWrites }) => unsafeWrites.includes('late')))
+    return { result: 'different', tables: tables.map(unstable), obstacles }
+  if (copyPath !== null) await rm(copyPath)
+  await pause(clock, betweenReplaysMs, signal)
+  try {
+    const second = await Replay.run(init, async replay => {
+      const plan = { path: pathOf('second'), until: first.live.checkpoints, isVaried: true }
+      await replay.build(plan, progress('replaying-again'))
+      return await replay.compare(
+        { type: 'compare', baseline: first.image, scratchPath },
+        progress('comparing-again'),
+      )
+    })
+    const causeOf = (one: TableDifference): VerifiedTable => ({
+      ...one,
+      isStale: exceedsNoise(one, second.tables),
+      isDeterministic: second.tables.every(({ table }) => table !== one.table),
+    })
+    return { result: 'different', tables: tables.map(causeOf), obstacles }
+  } catch (error) {
+    if (!(error instanceof ReplayStopped && error.by === 'handler')) throw error
+    return { result: 'different', tables: tables.map(unstable), obstacles }
+  }
+}
+
+/** Returns what the live read model has received, and a replay cannot. A rebuild would then lose rows. */
+async function findObstacles(
+  init: VerifyInit,
+  { inputs: live }: ReadModelFacts,
+  { inputs: replay }: ReadModelFacts,
+): Promise<readonly VerificationObstacle[]> {
+  const found: VerificationObstacle[] = []
+  if (live.hasMessages)
+    found.push({ kind: 'messages', text: 'its onMessage has written rows, and messages are not stored' })
+  const erased = replay.erased - live.erased
+  if (erased > 0)
+    found.push({ kind: 'erased', text: `it has handled ${counted(erased, 'event')} before an erasure` })
+  // A changed upcaster can change the count too.
+  if ((!live.isComplete || live.events !== replay.events) && (await hasRemovals(init)))
+    found.push({ kind: 'removed', text: 'it has handled events that were deleted, or removed by retention' })
+  return found
+}
+
+/** Searches up to the current heads, because a removal after the checkpoint also takes earlier events away. */
+async function hasRemovals({ source, reads, clock, limits, signal }: VerifyInit): Promise<boolean> {
+  const filter = { ...reads.filter, eventTypes: [removedEventType] }
+  for (const [partition, head] of new Map(source.heads()))
+    for (let afterIndex = 0; afterIndex < head; ) {
+      const page = await serveRead(
+        { source, clock, readMsMax: limits.readMsMax, ended: signal },
+        { type: 'read', id: 0, partition, afterIndex, limit: limits.batchEventsMax, filter },
+      )
+      signal.throwIfAborted()
+      if (page?.type === 'read-failed') throw new GlynError('UNAVAILABLE', page.error.message)
+      if (page?.type !== 'events' || page.throughIndex <= afterIndex) break
+      const types = filter.aggregateTypes
+      if (
+        page.events.some(one => one.type === removedEventType && (types?.includes(one.aggregateType) ?? true))
+      )
+        return true
+      afterIndex = page.throughIndex
+    }
+  return false
+}
+
+function checkSpace(path: string, folder: string): void {
+  const disk = diskUnder(folder)
+  if (disk === null) return
+  const bytes = statSync(path).size + (statSync(`${path}-wal`, { throwIfNoEntry: false })?.size ?? 0)
+  const neededBytes = spaceFactor * bytes + workingBytesOn(disk)
+  if (disk.freeBytes >= neededBytes) return
+  const [needed, free] = [neededBytes, disk.freeBytes].map(count => Math.ceil(count / 1024 ** 2))
+  const text = `it needs ${needed} MiB of free disk space, and ${free} MiB are free. Free some space, or enlarge the disk`
+  throw new GlynError('QUERY_FAILED', text, { fault: 'space' })
+}
