@@ -5,6 +5,7 @@ import { setFlagsFromString } from 'node:v8'
 import { Command } from 'commander'
 import { controlSocketName } from '../../api/control-socket.ts'
 import { describeKind } from '../../api/describe-calls.ts'
+import { reportTable, type Sides } from '../../api/describe-verification.ts'
 import { GlynError, hasCode } from '../../core/errors.ts'
 import { type CheckOptions, type CheckReport, checkRelease } from '../../diagnosis/check/check-release.ts'
 import { keysOfCopy, keysOfDirectory } from '../../diagnosis/check/decrypt-history.ts'
@@ -68,7 +69,7 @@ export function createCheckCommand({ io, setExitCode }: CommandContext): Command
     .option('--keys <location>', 'decrypt events with this key copy (see --keys-to)')
     .option('--sample <percent>', 'check only this percentage of the aggregates')
     .option('--accept <finding>', 'accept an intended change, such as state:order; repeatable', collect)
-    .option('--show-values', 'print values from events and states, which may be personal data')
+    .option('--show-values', 'print values from events, states and rows, which may be personal data')
     .option('--strict', 'also fail if a part could not be checked')
     .option('--fail-on-risk', 'also fail if the release may break running clients or process instances')
     .option('--json', 'print the report as one JSON object')
@@ -194,6 +195,8 @@ async function openNode(io: Io, flags: CheckFlags): Promise<Source> {
   }
 }
 
+const sidesOfRelease: Sides = { live: 'before', replay: 'after', missing: 'added', extra: 'removed' }
+
 const countOf = ({ findings }: CheckReport, state: ReleaseFinding['state']): number =>
   findings.filter(one => one.state === state).length
 
@@ -217,6 +220,7 @@ function formatReport(io: Io, report: CheckReport, ok: boolean, samplePercent: n
       .flatMap(one => {
         const { name, text, remedy, accept } = one
         const advice = [
+          ...(one.tables ?? []).flatMap(table => reportTable(table, sidesOfRelease)),
           ...(remedy?.split('\n') ?? []),
           ...(accept === null ? [] : [`If this is intended, add --accept ${accept}`]),
         ]

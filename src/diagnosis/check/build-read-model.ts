@@ -1,5 +1,4 @@
 // Builds the read model of a query in a scratch database, with the code that a node uses for it.
-import { hash } from 'node:crypto'
 import type { Database } from 'better-sqlite3'
 import { aggregateNameOfRow } from '../../core/aggregate-name.ts'
 import { eventIdOf, type StoredEvent } from '../../core/record.ts'
@@ -21,13 +20,6 @@ export const failuresMax = 1000
 /** The events of one command. */
 type Entry = readonly [StoredEvent, ...StoredEvent[]]
 
-export interface TableDigest {
-  readonly columns: string
-  readonly rows: number
-  /** Does not depend on the order of the rows. */
-  readonly content: bigint
-}
-
 export type Build =
   | { readonly type: 'init-failed'; readonly error: unknown }
   /** The file may be that of a running node, so the build has stopped before the write. */
@@ -37,8 +29,8 @@ export type Build =
       readonly events: number
       /** The errors of `handle`, by the id of the first event of the failed command. */
       readonly failures: ReadonlyMap<string, unknown>
-      /** Empty unless digests were requested. */
-      readonly tables: ReadonlyMap<string, TableDigest>
+      /** It stays open until the caller closes its `openModels`. */
+      readonly db: Database
       /** The virtual tables from which erased values cannot be removed. */
       readonly unscrubbed: readonly string[]
       /** One for each requested question, unless the build ended early. */
@@ -51,38 +43,40 @@ export async function buildReadModel(
   release: Release,
   query: NormalQuery,
   {
-    wantsDigests,
+    openModels,
     questions = [],
-  }: { readonly wantsDigests: boolean; readonly questions?: readonly Question[] },
+  }: { readonly openModels: ReadModel[]; readonly questions?: readonly Question[] },
 ): Promise<Build> {
   const identity = { name: query.name, version: query.version, contentHash: '', history: '' }
   const { model } = openReadModel('scratch', identity, {
     connect: openScratchDatabase,
     refusesAttachedWrites: true,
   })
+  openModels.push(model)
   try {
-    try {
-      context.code.run(() => {
-        query.definition?.init?.(model.db)
-        // This check has no guard, so it comes second.
-        if (!model.unsafeWrites.has('attached')) checkInit(db => query.definition?.init?.(db))
-      })
-    } catch (error) {
-      if (error instanceof CodeStalled) throw error
-      return model.unsafeWrites.has('attached') ? { type: 'writes-attached' } : { type: 'init-failed', error }
-    }
-    const filled = await fill(context, release, query, model)
-    if (model.unsafeWrites.has('attached')) return { type: 'writes-attached' }
-    const tables = wantsDigests ? digestTables(model.own) : new Map()
-    const answers = await callAnswers(
-      context,
-      { query, model },
-      filled.failures.size < failuresMax ? questions : [],
-    )
-    return { type: 'built', ...filled, tables, unscrubbed: unknownTables(model.own), answers }
-  } finally {
+    context.code.run(() => {
+      query.definition?.init?.(model.db)
+      // This check has no guard, so it comes second.
+      if (!model.unsafeWrites.has('attached')) checkInit(db => query.definition?.init?.(db))
+    })
+  } catch (error) {
+    if (error instanceof CodeStalled) throw error
+    return model.unsafeWrites.has('attached') ? { type: 'writes-attached' } : { type: 'init-failed', error }
+  }
+  const filled = await fill(context, release, query, model)
+  if (model.unsafeWrites.has('attached')) return { type: 'writes-attached' }
+  const answers = await callAnswers(
+    context,
+    { query, model },
+    filled.failures.size < failuresMax ? questions : [],
+  )
+  return { type: 'built', ...filled, db: model.own, unscrubbed: unknownTables(model.own), answers }
+}
+
+export function closeReadModels(models: readonly ReadModel[]): void {
+  for (const model of models) {
     // This allows closing although the query's code has left an iterator open.
-    model.db.unsafeMode(true)
+    if (model.db.open) model.db.unsafeMode(true)
     model.close()
   }
 }
@@ -170,32 +164,4 @@ function* entriesIn(
     afterPage()
   }
   if (open !== undefined) yield [open]
-}
-
-function digestTables(db: Database): ReadonlyMap<string, TableDigest> {
-  const names = db
-    .prepare<[], string>(
-      `select name from pragma_table_list where schema = 'main' and type in ('table', 'virtual')
-       and name not glob 'sqlite_*' and name not glob 'glyn_*' order by name`,
-    )
-    .pluck()
-    .all()
-  return new Map(
-    names.map(name => {
-      const select = db
-        .prepare(`select * from "${name.replaceAll('"', '""')}"`)
-        .raw()
-        .safeIntegers()
-      const columns = JSON.stringify(
-        select.columns().map(column => [column.name, column.type?.toLowerCase()]),
-      )
-      let [rows, content] = [0, 0n]
-      for (const row of select.iterate() as Iterable<readonly unknown[]>) {
-        const text = JSON.stringify(row.map(value => (typeof value === 'bigint' ? [String(value)] : value)))
-        content += hash('sha256', text, 'buffer').readBigUInt64BE()
-        rows += 1
-      }
-      return [name, { columns, rows, content }]
-    }),
-  )
 }

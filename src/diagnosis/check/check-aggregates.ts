@@ -10,7 +10,16 @@ import { currentVersion, describeMisfit, misfitOf, upcastEvent } from '../../cor
 import { createCodeWatch } from '../doctor/doctor-code.ts'
 import { type CheckContext, leftOut, withProgress } from './context.ts'
 import { createFieldChanges } from './field-changes.ts'
-import { finding, formatCount, plural, type ReleaseFinding, risk, type Subject, Tally } from './finding.ts'
+import {
+  finding,
+  formatCount,
+  listedIdsMax,
+  plural,
+  type ReleaseFinding,
+  risk,
+  type Subject,
+  Tally,
+} from './finding.ts'
 import { applyRecipe } from './recipes.ts'
 import { describeIssue, type Redaction, showBriefly, wordsOf } from './redaction.ts'
 import { codeOf, type Definition, hasUnloaded } from './release.ts'
@@ -121,6 +130,7 @@ export async function checkAggregate(
   const counts = { aggregates: 0, events: 0, unreadable: 0 }
   let current: Replays | undefined
   let differsOnTheWay = false
+  const differingIds: string[] = []
 
   /** Compares the states after the last event. `handle` never sees a state between the events of one command. */
   function compareOnTheWay(replays: Replays): void {
@@ -150,6 +160,7 @@ export async function checkAggregate(
       const where = found === null ? earlier : describeDifference(found, redaction)
       differsOnTheWay ||= found === null && earlier !== null
       if (where !== null) differs.add(() => `${name}${where}`)
+      if (where !== null && differingIds.length < listedIdsMax) differingIds.push(last.aggregateId)
     }
     fields.conclude(name, next.failure === null && old?.failure === null ? [old.state, next.state] : [])
   }
@@ -201,17 +212,11 @@ export async function checkAggregate(
     )
   if (differs.count > 0) {
     const text = `${ofAll(differs, counts.aggregates)} states differ, for example ${differs.example}`
-    findings.push(
-      finding(
-        'failed',
-        'state',
-        loaded,
-        text,
-        differsOnTheWay
-          ? `${sameState}\nCommands are also decided from the states in between, so correct \`apply\`. See ${applyRecipe}.`
-          : sameState,
-      ),
-    )
+    const remedy = differsOnTheWay
+      ? `${sameState}\nCommands are also decided from the states in between, so correct \`apply\`. See ${applyRecipe}.`
+      : sameState
+    const aggregates = { count: differs.count, ids: differingIds }
+    findings.push({ ...finding('failed', 'state', loaded, text, remedy), aggregates })
   }
   findings.push(...fields.findings(loaded, formatCount(counts.aggregates)))
   if (invalid.count > 0)

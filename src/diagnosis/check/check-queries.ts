@@ -4,10 +4,12 @@ import { passesSinceRenamed } from '../../core/event-filter.ts'
 import { capitalized } from '../../core/format.ts'
 import type { NormalQuery } from '../../readers/query/define-query.ts'
 import { fingerprintOf, whyRebuilt } from '../../readers/query/rebuild-rule.ts'
+import type { ReadModel } from '../../readers/query/thread/read-model.ts'
 import { describeUnscrubbed, unscrubbedAdvice } from '../../readers/query/thread/scrub/virtual-tables.ts'
-import { type Build, buildReadModel, failuresMax, type TableDigest } from './build-read-model.ts'
+import { type Build, buildReadModel, closeReadModels, failuresMax } from './build-read-model.ts'
 import { type AnswerCall, type Question, questionsOf } from './call-answers.ts'
 import { checkAnswers } from './check-answers.ts'
+import { findChangedTables, judgeKeptTables } from './check-tables.ts'
 import { type CheckContext, hasChangedUpcasts, leftOut } from './context.ts'
 import { finding, plural, type ReleaseFinding } from './finding.ts'
 import { type Definition, hasUnloaded } from './release.ts'
@@ -19,6 +21,19 @@ export async function checkQuery(
   context: CheckContext,
   query: Query,
   { callsAnswers = false }: { readonly callsAnswers?: boolean } = {},
+): Promise<readonly ReleaseFinding[]> {
+  const openModels: ReadModel[] = []
+  try {
+    return await checkBuilds(context, query, { callsAnswers, openModels })
+  } finally {
+    closeReadModels(openModels)
+  }
+}
+
+async function checkBuilds(
+  context: CheckContext,
+  query: Query,
+  { callsAnswers, openModels }: { readonly callsAnswers: boolean; readonly openModels: ReadModel[] },
 ): Promise<readonly ReleaseFinding[]> {
   const { next, old } = context
   const before = old?.queries.get(query.storedName)
@@ -44,17 +59,16 @@ export async function checkQuery(
     before?.hash !== query.hash ||
     previous?.includedHash !== fingerprint.includedHash ||
     hasChangedUpcasts(context, query.definition.definition?.filter)
-  const mayDiffer = isKept && isChanged
   const buildOld = async (questions: readonly Question[] = []): Promise<Built | null> => {
     if (old === null || before?.definition.form !== 'definition') return null
     const build = await buildReadModel(context, old, before.definition, {
-      wantsDigests: mayDiffer,
+      openModels,
       questions,
     })
     return build.type === 'built' ? build : null
   }
   const questions = callsAnswers ? questionsOf(query.definition) : []
-  const build = await buildReadModel(context, next, query.definition, { wantsDigests: mayDiffer, questions })
+  const build = await buildReadModel(context, next, query.definition, { openModels, questions })
   if (build.type === 'init-failed')
     return [finding('failed', 'init', query, `init throws: ${messageOf(build.error)}`, 'Correct `init`.')]
   if (build.type === 'writes-attached')
@@ -75,12 +89,13 @@ export async function checkQuery(
       ...ofBuild,
       ...rebuild,
     ]
-  const tables = mayDiffer ? await compareTables(query, build, buildOld) : []
-  if (tables.length > 0) return [...tables, ...ofBuild]
+  const changes = isChanged ? await findChangedTables(context, { build, buildOld, isKept }) : undefined
+  const ofKept = isKept && changes !== undefined ? judgeKeptTables(query, changes) : []
+  if (ofKept.length > 0) return [...ofKept, ...ofBuild]
   return [
     finding('ok', 'query', query, `built from ${plural(build.events, 'event')}`),
     ...ofBuild,
-    ...rebuild,
+    ...rebuild.map(notice => (changes ? { ...notice, tables: changes.certain } : notice)),
   ]
 }
 
@@ -145,50 +160,3 @@ function describeFailures(
     ? finding('skipped', 'query', query, `${known}, and the later events were not tried`)
     : finding('warning', 'query', query, known)
 }
-
-async function compareTables(
-  query: Query,
-  build: Built,
-  buildOld: () => Promise<Built | null>,
-): Promise<readonly ReleaseFinding[]> {
-  const old = await buildOld()
-  if (old === null)
-    return [
-      finding(
-        'skipped',
-        'tables',
-        query,
-        'its tables were not compared, because the old code cannot build them',
-      ),
-    ]
-  const changed = [...build.tables.keys()].filter(
-    name => !isSameTable(old.tables.get(name), build.tables.get(name)),
-  )
-  if (changed.length === 0) return []
-  // A table that holds the current time or random values differs in every build, so only its shape can be compared.
-  const again = await buildOld()
-  const certain = changed.filter(name => {
-    const [first, next] = [old.tables.get(name), build.tables.get(name)]
-    return isSameTable(first, again?.tables.get(name)) || first?.columns !== next?.columns
-  })
-  if (certain.length === 0)
-    return [
-      finding(
-        'skipped',
-        'tables',
-        query,
-        `the table ${changed.join(', ')} was not compared, because it differs in every build`,
-      ),
-    ]
-  const text = `builds different contents or columns in the table ${certain.join(', ')}, but will not be rebuilt`
-  const remedy = `Raise its version to ${query.definition.version + 1}. Otherwise existing and new nodes give different answers.`
-  return [
-    finding(query.definition.rebuildOn === 'version' ? 'failed' : 'warning', 'tables', query, text, remedy),
-  ]
-}
-
-/** `init` also creates a new table in an existing read model, so a new table that stays empty is no difference. */
-const isSameTable = (old: TableDigest | undefined, next: TableDigest | undefined): boolean =>
-  old === undefined
-    ? (next?.rows ?? 0) === 0
-    : old.columns === next?.columns && old.rows === next.rows && old.content === next.content

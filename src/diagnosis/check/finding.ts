@@ -1,5 +1,6 @@
 // The findings that `check` reports, and a counter for faults that occur many times.
 import { isActivity } from '../../readers/activity/define-activity.ts'
+import type { TableDifference } from '../../readers/query/verify/verification.ts'
 
 /** The checks whose failures `--accept` can accept, because they may be intended. */
 export const acceptableChecks = [
@@ -57,7 +58,13 @@ export interface ReleaseFinding extends Subject {
   readonly isRisk: boolean
   /** Set if this part was skipped because of `--sample`, which `--strict` allows. */
   readonly isOutsideSample?: true
+  /** The tables that the release changes, if they were compared. `live` is the old code, and `replay` the new one. */
+  readonly tables?: readonly TableDifference[]
+  /** For the check `state`: the number of aggregates whose state differs, and the first {@link listedIdsMax} of their ids. */
+  readonly aggregates?: { readonly count: number; readonly ids: readonly string[] }
 }
+
+export const listedIdsMax = 1000
 
 export function finding(
   state: ReleaseFinding['state'],

@@ -16,6 +16,8 @@ const standardWords = `a access actions allowed already an and are argument arra
   timer timers version match`
 
 export interface Redaction {
+  /** Whether the operator has asked for values. */
+  readonly showsValues: boolean
   /** The message of an error from application code, with its source location. */
   error(error: unknown): string
   /** A field path such as `lines.0.price`. A key that is data, such as an email address, becomes `*`. */
@@ -44,6 +46,7 @@ export function createRedaction(
       (term.match(/[\p{L}\p{N}_$]+/gu) ?? []).every(isKnown) ? term : '…',
     )
   return {
+    showsValues,
     error(error) {
       // The wrapper repeats the message of its cause, and the finding already names the call.
       const cause = isGlynError(error) && error.cause !== undefined ? error.cause : error
