@@ -354,7 +354,7 @@ t.test('who removes a member is warned before something gets worse', async t => 
   })
   t.match(await remove('B', '', { isTTY: true, stdin: terminal('y\n') }), { code: 0 })
   t.match(await remove('C', ''), { code: 0, out: /^removed/, err: /warning:/ }, 'nobody is there to ask')
-  t.match(await remove('D', ' --yes'), { code: 0, err: '' })
+  t.match(await remove('D', ' --yes'), { code: 0, err: /^warning: .* of which 1 votes, .*\n$/ })
   const removed = (await node.status()).members.filter(({ state }) => state === 'removed')
   t.strictSame(removed.map(({ name }) => name).sort(), ['B', 'C', 'D'])
 })

@@ -67,7 +67,7 @@ export function createMembersCommand({ io }: CommandContext): Command {
     .action(async (peerId: string, _: object, command: Command) => {
       const flags = command.optsWithGlobals<MembersFlags & { readonly yes?: boolean }>()
       await withControlClient(io, flags, async client => {
-        if (flags.yes === true) await warnOfLastFullCopy(io, client, peerId)
+        if (flags.yes === true) await warnOfLostCopies(io, client, peerId)
         else await warn(io, removalWarnings(await client.status(), peerId))
         await suggesting({ ENTITY_NOT_FOUND: peerId }, client.removeMember(peerId))
         if (flags.json === true) await writeJson(io.stdout, { removed: peerId })
@@ -85,15 +85,16 @@ async function warn(io: Io, warnings: readonly string[]): Promise<void> {
   throw new GlynError('INVALID_ARGUMENT', 'nothing was removed, because you did not confirm')
 }
 
-/** `--yes` skips the question, but a script's log still gets this warning. */
-async function warnOfLastFullCopy(
+/** `--yes` skips the question, but a script's log still gets these warnings. */
+async function warnOfLostCopies(
   io: Io,
   client: Pick<ControlClient, 'status'>,
   peerId: string,
 ): Promise<void> {
   const status = await statusIfAllowed(client)
-  const lost = status === null ? null : fullCopyLostWithout(status, peerId)
-  if (lost !== null) await writeWarning(io, lost)
+  if (status === null) return
+  for (const text of [fewerCopies(status, peerId), fullCopyLostWithout(status, peerId)])
+    if (text !== null) await writeWarning(io, text)
 }
 
 /**
