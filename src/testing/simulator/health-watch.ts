@@ -4,6 +4,7 @@
 import type { NodeStatus } from '../../api/node-api.ts'
 import { gracefulStopReason } from '../../cluster/goodbyes.ts'
 import { isGlynError } from '../../core/errors.ts'
+import { peerIdOf } from '../../core/replica-id.ts'
 import type { SimulatedNetwork } from './simulated-network.ts'
 import type { RunningNode, SimulatedNode } from './simulated-node.ts'
 import type { VirtualTime } from './virtual-time.ts'
@@ -115,7 +116,9 @@ export function createHealthWatch(init: {
       const known = node.parts?.state().nodes.get(other.peerId)
       if (other === node || known === undefined || known.state === 'removed') continue
       // While another member still vouches for it, the problem is reported as a missing link.
-      const isReported = mentions(problems, ['members', 'commands', 'links'], known.name)
+      const isReported =
+        mentions(problems, ['members', 'commands', 'links'], known.name) ||
+        isCutOffFrom(node, other, problems)
       // A stale copy of the node may be running under the same peer id.
       const isDown = init
         .nodes()
@@ -190,6 +193,23 @@ function findProblem(problems: Problems, wanted: ReadonlySet<string>, mayBeParke
   if (unfounded !== undefined) return `still reports (${unfounded.promise}): ${unfounded.what}`
   const missing = [...wanted].find(name => lost.every(({ promise }) => promise !== name))
   return missing === undefined ? null : `does not report that the health check ${missing} fails`
+}
+
+/** A node that reaches no voter cannot tell who is down, and names only the voters that a quorum lacks. */
+function isCutOffFrom(
+  { parts, peerId: self }: SimulatedNode,
+  other: SimulatedNode,
+  problems: Problems,
+): boolean {
+  if (parts === undefined || problems.every(({ promise }) => promise !== 'commands')) return false
+  const { engine, contacts } = parts
+  const voters = engine
+    .partitions()
+    .flatMap(id => engine.status(id)?.configuration.voters.map(peerIdOf) ?? [])
+  return (
+    !voters.includes(other.peerId) &&
+    voters.every(peerId => peerId === self || !contacts.of(peerId).isConnected)
+  )
 }
 
 const mentions = (problems: Problems, checks: readonly string[], name: string): boolean =>
