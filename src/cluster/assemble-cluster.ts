@@ -184,6 +184,7 @@ export function assembleCluster(init: {
     leaderOf: partition => engine.leaderOf(partition),
     touch: partition => engine.touch(partition),
     isConnected: peerId => mesh.isConnected(peerId),
+    isThere,
     isDialable: peerId =>
       peerId === mesh.peerId ? !membership.undialable.isHidden() : mesh.isDialable(peerId),
     hasGoodDisk: slowDisks.mayLead,

@@ -26,37 +26,55 @@ export interface Wait {
   readonly waitsFor: 'contact' | 'copy' | 'majority'
 }
 
-/**
- * Returns the next step for a group. `status` is the leader's status.
- * - `isReachable` says whether a replica's node is connected.
- * - `isFit` is false for a node that others cannot dial or whose disk is slow. Such a node gets the leadership only
- *   from a leader that must leave and has no other choice.
- * - `lossesOf` counts the working members that a node cannot reach. The node with the fewest leads.
- * - `codeGapOf` rates the application code that a node cannot run. It outranks the other two, because missing code stops
- *   work, whereas they only slow it down.
- */
-export function nextChange(
-  status: GroupStatus,
-  wanted: Placement,
-  isReachable: (id: ReplicaId) => boolean,
-  isFit: (id: ReplicaId) => boolean = () => true,
-  lossesOf: (id: ReplicaId) => number = () => 0,
-  codeGapOf: (id: ReplicaId) => number = () => 0,
-): NextChange {
+/** What the leader knows about the node of each replica. */
+export interface ReplicaNodes {
+  /** Whether the node is connected. */
+  readonly isReachable: (id: ReplicaId) => boolean
+  /** Whether the node was removed, or no member reaches it. A broken link to the leader is not enough. */
+  readonly isDown: (id: ReplicaId) => boolean
+  /** False for a leaf, and for a node that is leaving. */
+  readonly mayVote: (id: ReplicaId) => boolean
+  /**
+   * False for a node that is slow, or that others cannot dial. Such a node gets the leadership only from a leader that
+   * must leave and has no other choice.
+   */
+  readonly isFit: (id: ReplicaId) => boolean
+  /** Counts the working members that the node cannot reach. The node with the fewest leads. */
+  readonly lossesOf: (id: ReplicaId) => number
+  /**
+   * Rates the application code that the node cannot run. It outranks `isFit` and `lossesOf`, because missing code stops
+   * work, whereas they only slow it down.
+   */
+  readonly codeGapOf: (id: ReplicaId) => number
+}
+
+/** Returns the next step for a group. `status` is the leader's status. */
+export function nextChange(status: GroupStatus, wanted: Placement, nodes: ReplicaNodes): NextChange {
+  const { isReachable, isDown, isFit, lossesOf, codeGapOf } = nodes
   const { voters, learners } = status.configuration
   const members = [...voters, ...learners]
   const isWanted = (id: ReplicaId): boolean => wanted.voters.includes(id) || wanted.learners.includes(id)
 
   // Promote before adding another learner, because there may be no copy capacity for that until this one is done.
   const toPromote = wanted.voters.filter(id => learners.includes(id))
-  const ready = toPromote.find(id =>
-    status.progress.some(follower => follower.id === id && follower.caughtUp && follower.active),
-  )
-  if (ready !== undefined) return { type: 'change', change: { type: 'promote', id: ready } }
+  // A follower stays active for an election timeout after its death.
+  const isReady = (id: ReplicaId): boolean =>
+    !isDown(id) &&
+    status.progress.some(follower => follower.id === id && follower.caughtUp && follower.active)
+  const ready = toPromote.find(isReady)
+  if (ready !== undefined) return promotion(ready, status, wanted, nodes)
 
   const missing = [...wanted.voters, ...wanted.learners].filter(id => !members.includes(id))
   const toAdd = missing.find(isReachable)
   if (toAdd !== undefined) return { type: 'change', change: { type: 'add-learner', id: toAdd } }
+
+  // A move that stalls at an even number of voters tolerates one failure less. Another learner, such as the old voter
+  // that has returned, then votes until the desired one is back.
+  const isShort = voters.length % 2 === 0 && voters.length < wanted.voters.length
+  if (isShort && wanted.voters.every(id => voters.includes(id) || isDown(id))) {
+    const standIn = learners.find(id => isReady(id) && nodes.mayVote(id))
+    if (standIn !== undefined) return { type: 'change', change: { type: 'promote', id: standIn } }
+  }
 
   const waitFor = (step: Wait['step'], id: ReplicaId): NextChange => {
     const waitsFor = isReachable(id) ? 'copy' : 'contact'
@@ -96,6 +114,27 @@ export function nextChange(
   )
   if (better !== undefined) return { type: 'transfer', to: better }
   return absent === undefined ? { type: 'done' } : waitFor('add-learner', absent)
+}
+
+/**
+ * Returns the next step towards a vote for a learner that has caught up. One more voter raises the quorum of an odd
+ * number of voters. If one of them is down, the quorum could then depend on the new node, so that voter is demoted
+ * first. It remains a learner, and can get its vote back.
+ */
+function promotion(id: ReplicaId, status: GroupStatus, wanted: Placement, nodes: ReplicaNodes): NextChange {
+  const { voters } = status.configuration
+  const down = voters.filter(nodes.isDown)
+  const old = down.find(voter => !wanted.voters.includes(voter)) ?? down[0]
+  if (old === undefined || voters.length % 2 === 0) return { type: 'change', change: { type: 'promote', id } }
+  const responding = status.progress.filter(
+    one =>
+      one.voter && one.active && one.id !== status.id && nodes.isReachable(one.id) && !nodes.isDown(one.id),
+  )
+  // The leader responds too. The remaining voters are an even number, so their majority is at least two. It is also
+  // the present quorum, so nothing could be committed during this wait anyway.
+  if (1 + responding.length < majorityOf(voters.length - 1))
+    return { type: 'wait', step: 'demote', id: old, waitsFor: 'majority' }
+  return { type: 'change', change: { type: 'demote', id: old } }
 }
 
 /**

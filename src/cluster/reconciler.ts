@@ -16,7 +16,7 @@ import { type ClusterState, members, replicaIdOfNode } from './cluster-state.ts'
 import type { ControllerLog } from './controller-log.ts'
 import { type CopyLimits, copyingOf, copyLimits } from './copying.ts'
 import { createMoveWatch, type StalledMove, type WaitingStep } from './move-watch.ts'
-import { type NextChange, nextChange } from './next-change.ts'
+import { type NextChange, nextChange, type ReplicaNodes } from './next-change.ts'
 import { codeGapOf, fullMembers } from './process-versions.ts'
 import { controllerPlacement, placementChanges } from './wanted-placement.ts'
 import { createWarmingUpPeers } from './warming-up-peers.ts'
@@ -58,6 +58,8 @@ export interface ReconcilerInit {
   readonly leaderOf: (partition: number) => { readonly leader: string | null } | undefined
   readonly touch: (partition: number) => void
   readonly isConnected: (peerId: string) => boolean
+  /** Whether the peer responds to this node or to another member. */
+  readonly isThere: (peerId: string) => boolean
   /** A node gets no leadership for this long after it has connected. */
   readonly settlingMs: number
   /**
@@ -148,6 +150,20 @@ export function createReconciler(init: ReconcilerInit): Reconciler {
     return id === init.self || (init.isConnected(peerId) && !init.isStopping(peerId))
   }
 
+  const nodes: ReplicaNodes = {
+    isReachable,
+    isDown: id =>
+      id !== init.self &&
+      (controller.state().nodes.get(peerIdOf(id))?.state === 'removed' || !init.isThere(peerIdOf(id))),
+    mayVote(id) {
+      const node = controller.state().nodes.get(peerIdOf(id))
+      return node?.role === 'full' && node.state === 'active'
+    },
+    isFit,
+    lossesOf: id => lossesOf(peerIdOf(id)),
+    codeGapOf: codeGapOfReplica,
+  }
+
   /** Counts the groups that this node leads, and returns those that differ from their placement. */
   function scan(state: ClusterState): { readonly led: number; readonly moving: readonly Moving[] } {
     const isCutOff = lossesOf(peerIdOf(init.self)) > 0
@@ -236,14 +252,7 @@ export function createReconciler(init: ReconcilerInit): Reconciler {
 
     for (const group of moving) {
       const { partition, status, wanted } = group
-      const next = nextChange(
-        status,
-        wanted,
-        isReachable,
-        isFit,
-        id => lossesOf(peerIdOf(id)),
-        codeGapOfReplica,
-      )
+      const next = nextChange(status, wanted, nodes)
       const waitsFor = next.type === 'done' ? null : tryStep(group, next)
       if (next.type === 'done' || waitsFor === null) moves.forget(partition)
       else {

@@ -35,6 +35,7 @@ export const simulateFields = {
   expect: true,
   growth,
   slowDisk: true,
+  replacement: true,
   bytesPerSecond: true,
   restores: true,
   recovers: true,

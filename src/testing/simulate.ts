@@ -109,6 +109,11 @@ export interface SimulateOptions {
    */
   readonly slowDisk?: boolean
   /**
+   * Before the fault phase, a node that is down is replaced. A second node dies at one step of the move, and the old one
+   * returns. The death of the replacement must not cost a quorum. Defaults to false.
+   */
+  readonly replacement?: boolean
+  /**
    * During the fault phase, the links of one node or of all nodes carry at most this much in each direction. 1 Mbit/s is
    * 125,000. Defaults to no limit.
    */
@@ -329,6 +334,7 @@ async function runRestored(
       expect: null,
       growth: [],
       slowDisk: false,
+      replacement: false,
       upgrades: false,
       standstill: false,
       restores: false,
@@ -410,6 +416,7 @@ function checkEngine(
     recovers,
     upgrades,
     standstill,
+    replacement: options.replacement,
     switchesPlacement: options.switchesPlacement,
     'keepLocal of archive': archive?.keepLocal,
     'replicas of growth': growth?.find(step => step.replicas !== undefined)?.replicas,
@@ -471,6 +478,7 @@ function drawPlan(options: SimulateOptions, dice: Dice): SimulationPlan {
     consumers: options.consumers ?? (hasOnlySeed(options) && dice.apart('consumers').chance(0.25)),
     ...(options.bytesPerSecond === undefined ? {} : { bytesPerSecond: options.bytesPerSecond }),
     stamps: options.stamps ?? true,
+    replacement: options.replacement ?? false,
     reloads: options.reloads ?? false,
     switchesPlacement: options.switchesPlacement ?? false,
     slowReads: options.slowReads ?? false,

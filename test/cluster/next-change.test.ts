@@ -1,6 +1,6 @@
 // The next step of a move, as tables: what the leader sees and what is wanted give one change at a time.
 import t from 'tap'
-import { type NextChange, nextChange } from '../../src/cluster/next-change.ts'
+import { type NextChange, nextChange, type ReplicaNodes } from '../../src/cluster/next-change.ts'
 import type { Placement } from '../../src/core/placement.ts'
 import type { ReplicaId } from '../../src/core/replica-id.ts'
 import type { ConfigurationChange, RaftStatus } from '../../src/raft/raft.ts'
@@ -37,6 +37,16 @@ function statusOf(
   }
 }
 
+/** All nodes are healthy, except those that are named. An unreachable node is down, unless only its link is `cut`. */
+const nodesWith = ({ unreachable = '', cut = '', leaves = '' } = {}): ReplicaNodes => ({
+  isReachable: id => !(unreachable + cut).includes(id),
+  isDown: id => unreachable.includes(id),
+  mayVote: id => !leaves.includes(id),
+  isFit: () => true,
+  lossesOf: () => 0,
+  codeGapOf: () => 0,
+})
+
 function said(next: NextChange): string {
   if (next.type === 'change') return `${next.change.type} ${next.change.id}`
   return next.type === 'transfer' ? `transfer to ${next.to}` : next.type
@@ -45,9 +55,15 @@ function said(next: NextChange): string {
 const step = (
   members: string,
   wanted: Placement,
-  options: { leader?: ReplicaId; lagging?: string; silent?: string; unreachable?: string } = {},
-): string =>
-  said(nextChange(statusOf(members, options), wanted, id => !(options.unreachable ?? '').includes(id)))
+  options: {
+    leader?: ReplicaId
+    lagging?: string
+    silent?: string
+    unreachable?: string
+    cut?: string
+    leaves?: string
+  } = {},
+): string => said(nextChange(statusOf(members, options), wanted, nodesWith(options)))
 
 t.test('one step at a time', async t => {
   const table: readonly (readonly [what: string, found: string, expected: string])[] = [
@@ -98,9 +114,43 @@ t.test('one step at a time', async t => {
   for (const [what, found, expected] of table) t.equal(found, expected, what)
 })
 
+t.test('a voter that is down is demoted before its successor is promoted', async t => {
+  const down = { unreachable: 'c', silent: 'c' }
+  t.equal(step('abc+d', place('abd'), down), 'demote c')
+  t.equal(step('ab+cd', place('abd'), down), 'promote d')
+  t.equal(step('abd+c', place('abd'), down), 'remove c')
+  t.equal(step('abc+d', place('acd'), down), 'demote c', 'also if the successor replaces another voter')
+  t.equal(step('abd+c', place('acd'), down), 'wait', 'which then keeps its vote')
+  t.equal(step('abcef+d', place('abcde'), { unreachable: 'cf' }), 'demote f', 'an unwanted voter comes first')
+  t.equal(step('abce+df', place('abcde'), down), 'promote d', 'only one voter is demoted for each promotion')
+})
+
+t.test('no voter is demoted early without need, or without a majority that remains', async t => {
+  const wanted = place('abd')
+  t.equal(step('abc+d', wanted, { unreachable: 'c', lagging: 'd' }), 'wait', 'the learner has not caught up')
+  t.equal(step('abc+d', wanted, { unreachable: 'c', silent: 'd' }), 'wait', 'the learner does not respond')
+  t.equal(step('abc+d', wanted, { unreachable: 'c', silent: 'b' }), 'wait', 'one responding voter remains')
+  t.equal(step('abc+d', wanted, { unreachable: 'cd' }), 'wait', 'the learner has just died')
+  t.equal(step('abc+d', wanted, { unreachable: 'bc' }), 'wait', 'a voter that responded last is down')
+  t.equal(step('abc+d', wanted, { unreachable: 'c', cut: 'b' }), 'wait', 'a voter has no link to the leader')
+  t.equal(step('abcef+d', place('abdef'), { unreachable: 'cef' }), 'wait', 'two of four are no majority')
+  t.equal(step('abc+d', wanted, { cut: 'c' }), 'promote d', 'other members reach the old voter')
+  t.equal(step('ac+d', wanted, { unreachable: 'bc' }), 'promote d', 'two voters never become one')
+})
+
+t.test('the old voter gets its vote back if it returns while its successor is down', async t => {
+  const wanted = place('abd')
+  t.equal(step('ab+cd', wanted, { unreachable: 'd', silent: 'd' }), 'promote c')
+  t.equal(step('ab+cd', wanted, { unreachable: 'd', silent: 'd', lagging: 'c' }), 'wait')
+  t.equal(step('ab+cd', wanted, { unreachable: 'cd', silent: 'd' }), 'wait')
+  t.equal(step('ab+cd', wanted, { unreachable: 'd', silent: 'd', leaves: 'c' }), 'wait', 'a leaf never votes')
+  t.equal(step('ab+cd', wanted, { lagging: 'd' }), 'wait', 'the successor is only catching up')
+  t.equal(step('a+c', wanted, { unreachable: 'bd' }), 'wait', 'a second voter would tolerate no failure')
+})
+
 t.test('a step that has to wait says whose it is, and what for', async t => {
   const waits = (members: string, wanted: Placement, silent: string, unreachable: string): unknown => {
-    const next = nextChange(statusOf(members, { silent }), wanted, id => !unreachable.includes(id))
+    const next = nextChange(statusOf(members, { silent }), wanted, nodesWith({ unreachable }))
     return next.type === 'wait' ? [next.step, next.id, next.waitsFor] : next
   }
   t.same(waits('ab+c', place('abc'), 'c', ''), ['promote', 'c', 'copy'])
@@ -156,7 +206,7 @@ function walk(members: string, wanted: Placement): readonly string[] {
   let leader = voters[0] ?? ''
   const steps: string[] = []
   for (;;) {
-    const next = nextChange(statusOf(`${voters}+${learners}`, { leader }), wanted, () => true)
+    const next = nextChange(statusOf(`${voters}+${learners}`, { leader }), wanted, nodesWith())
     if (next.type === 'done') return steps
     if (next.type === 'wait' || steps.length > 50) return [...steps, 'stuck']
     steps.push(said(next))
@@ -221,15 +271,7 @@ t.test(
 t.test('whoever has lost the fewest links leads', async t => {
   const leads = (leader: ReplicaId, losses: Readonly<Record<string, number>>, lagging = ''): string => {
     const status = statusOf('abc', { leader, lagging })
-    return said(
-      nextChange(
-        status,
-        place('abc'),
-        () => true,
-        () => true,
-        id => losses[id] ?? 0,
-      ),
-    )
+    return said(nextChange(status, place('abc'), { ...nodesWith(), lossesOf: id => losses[id] ?? 0 }))
   }
   t.equal(leads('a', { a: 1, b: 1 }), 'transfer to c')
   t.equal(leads('b', { a: 1, b: 1 }), 'transfer to c')
@@ -245,14 +287,11 @@ t.test('the node that can run the most code leads, even if it is slower', async 
     options: { leader?: ReplicaId; lagging?: string; slow?: string } = {},
   ): string =>
     said(
-      nextChange(
-        statusOf('abc', options),
-        place('abc'),
-        () => true,
-        id => id !== options.slow,
-        () => 0,
-        id => Number(gaps['abc'.indexOf(id)]),
-      ),
+      nextChange(statusOf('abc', options), place('abc'), {
+        ...nodesWith(),
+        isFit: id => id !== options.slow,
+        codeGapOf: id => Number(gaps['abc'.indexOf(id)]),
+      }),
     )
   t.equal(lead('200'), 'transfer to b')
   t.equal(lead('210'), 'transfer to c')

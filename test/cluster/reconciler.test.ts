@@ -93,6 +93,7 @@ function setting(init: {
       init.leaderOf ?? (partition => ({ leader: peerIdOf(groups.get(partition)?.status().leader ?? '') })),
     touch: () => {},
     isConnected: peerId => init.unreachable?.().includes(peerId) !== true,
+    isThere: peerId => init.unreachable?.().includes(peerId) !== true,
     isDialable: peerId => init.undialable !== peerId,
     hasGoodDisk: peerId => init.slow?.().includes(peerId) !== true,
     settlingMs: 3000,

@@ -49,6 +49,22 @@ export const worlds = {
     const expect = dice.chance(0.5) ? nodes : null
     return { ...smallCluster(seed), nat: true, nodes, expect, seconds: 15, ordered: false, restores: false }
   },
+  /** A second node dies at each step of a replacement, and the old node returns. Eight seeds cover the steps. */
+  replacement(seed: number): SimulateOptions {
+    const dice = createDice(seed).apart('world')
+    const nodes = dice.pick([3, 3, 3, 4, 5])
+    return {
+      ...smallCluster(seed),
+      nodes,
+      replacement: true,
+      clients: 1,
+      seconds: 0,
+      faults: [],
+      forgets: dice.chance(0.3),
+      ordered: false,
+      restores: false,
+    }
+  },
   /** A new leader has no aggregate in memory, and may lose its leadership while it loads them from a slow disk. */
   loads: (seed: number): SimulateOptions => ({
     ...smallCluster(seed),
@@ -178,6 +194,7 @@ export type Engine = NonNullable<SimulateOptions['engine']>
 
 /** The worlds that are about something which only Raft clusters have. */
 export const raftWorlds: Readonly<Partial<Record<WorldName, string>>> = {
+  replacement: 'no replica moves if a database commits the log',
   forks: '`recover` is refused if a database commits the log',
 }
 

@@ -11,6 +11,7 @@ import { createGrowth } from './growth.ts'
 import type { HealthWatch } from './health-watch.ts'
 import { createNemesis, type FaultKind, type NemesisInit } from './nemesis.ts'
 import type { ReactionWatch } from './reaction-watch.ts'
+import { interruptReplacement } from './replacement.ts'
 import { retryParked } from './retry-parked.ts'
 import type { Dice } from './seeded-random.ts'
 import { firstWallTimeMs } from './simulated-node.ts'
@@ -56,6 +57,7 @@ export interface Phases {
   formTogether(expect: number): Promise<void>
   changeSize(): Promise<void>
   slowDown(): Promise<void>
+  replaceNode(): Promise<void>
   /** Fires the timers that are due much later, by moving the wall clocks from one due date to the next. */
   fireLateTimers(): Promise<void>
   /** Checks that each event is handled or parked, retries the parked ones, and checks that none remains parked. */
@@ -182,6 +184,12 @@ export function createPhases(init: {
         'a node whose disk has recovered leads again',
         slow.findMissingLeadership,
       )
+    },
+
+    async replaceNode() {
+      await converge(growthMsMax, 'the replicas are placed', () => null, findMisplacement)
+      await interruptReplacement({ plan, time, fleet, runUntil, violated, dice: dice.apart('replacement') })
+      await converge(growthMsMax, 'an interrupted replacement ends', () => null, findMisplacement)
     },
 
     async fireLateTimers() {

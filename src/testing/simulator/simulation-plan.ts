@@ -55,6 +55,8 @@ export interface SimulationPlan {
   readonly copyLimits: CopyLimits
   /** Whether one disk is slow for a minute before the fault phase. */
   readonly slowDisk: boolean
+  /** Whether a node is replaced before the fault phase, and a second one dies meanwhile. */
+  readonly replacement?: boolean
   /** The bandwidth of the slow links during the fault phase. Absent if no link is limited. */
   readonly bytesPerSecond?: number
   /** A replica that lags by more entries is copied in chunks, and does not become a voter. */

@@ -169,6 +169,7 @@ async function changeCluster({ run, checks, cluster, workload }: Simulation): Pr
   if (plan.standstill && isOrdered && !isViolated()) await orderPhases.stallPartition(workload.visit)
   await phases.changeSize()
   if (plan.slowDisk && !isViolated()) await phases.slowDown()
+  if (plan.replacement === true && !isViolated()) await phases.replaceNode()
   await archive?.start()
 }
 
