@@ -232,7 +232,7 @@ t.test('queries are listed, paused, resumed and built again', async t => {
   const mistake = await cli('queries pause sun')
   t.equal(mistake.code, 2)
   t.match(mistake.err, /no query "sun"[\s\S]*did you mean sum\?/)
-  t.match((await cli('queries foo')).err, /queries has no command "foo"; allowed: rebuild, pause, resume, /)
+  t.match((await cli('queries foo')).err, /queries has no command "foo"; allowed: rebuild, verify, /)
 })
 
 t.test(
