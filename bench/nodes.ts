@@ -39,7 +39,7 @@ export function createConfig(folder: string): string {
 export async function startLibraryNode(
   folder: string,
   cleanUp: CleanUp,
-  options: Partial<Pick<NodeOptions, 'bootstrap' | 'role' | 'store' | 'control'>> = {},
+  options: Partial<Pick<NodeOptions, 'bootstrap' | 'role' | 'store' | 'control' | 'codeTimeoutMs'>> = {},
 ): Promise<NodeApi> {
   const node = await createNode({
     ...names,

@@ -121,6 +121,7 @@ export const parts: readonly Part[] = [
     obstacle: postgresIsMissing,
     summary: 'command rates, and a command with its read, on both engines (--against)',
   },
+  { name: 'code-guard', summary: 'the command rate with the time limit for application code, and without' },
   {
     name: 'scale-out',
     isOptIn: true,

@@ -1,5 +1,6 @@
 // Finds and calls an aggregate's code, to decide commands and apply events. If the code cannot read an event, the error
 // identifies that event.
+
 import type { AnyAggregate } from '../core/aggregate.ts'
 import type { AggregateGroup, AggregateKey, CommandContext, CommandEnvelope } from '../core/command.ts'
 import { applyEvent, applyNew, decide, timed } from '../core/decide.ts'
@@ -10,8 +11,11 @@ import { copyState } from '../core/own-state.ts'
 import type { RecordedEvent, StoredEvent } from '../core/record.ts'
 import { onLoan } from '../core/state-access.ts'
 import { isSystemType } from '../core/system-types.ts'
-import type { Misfit } from '../core/upcast.ts'
+import { isCurrent, type Misfit } from '../core/upcast.ts'
+import { wasStopped } from '../core/watched-calls.ts'
 import { toIsoTime } from '../store/event-envelope.ts'
+import type { CodeGuard } from '../time/code-guard.ts'
+import { eventCall } from './code-calls.ts'
 import { refusalOf } from './outcomes.ts'
 
 /** An aggregate's code and its id. Snapshots taken by other code are ignored. */
@@ -166,10 +170,35 @@ export function applyStored(definition: AnyAggregate, state: unknown, event: Sto
   }
 }
 
+/**
+ * Calls `apply` for each event of a page, with the time limit for each. `apply` may end at any point. Throws
+ * AGGREGATE_FAILED with {@link MisfitDetails} if it is stopped.
+ */
+export function replayPage(
+  codeGuard: CodeGuard,
+  definition: AnyAggregate,
+  events: readonly StoredEvent[],
+  apply: (event: StoredEvent) => void,
+): void {
+  const [first] = events
+  if (first === undefined) return
+  let event = first
+  const name = () => eventCall(definition, event)
+  const applyOne = (): void => apply(event)
+  try {
+    codeGuard.share(() => {
+      for (event of events) codeGuard.call(name, applyOne)
+    })
+  } catch (error) {
+    if (!wasStopped(error)) throw error
+    throw misfitAt(error, event, isCurrent(definition, event) ? 'apply-failed' : 'upcast-failed')
+  }
+}
+
 /** Adds the event to a failure of `applyEvent`. Other errors are returned unchanged. */
-function misfitAt(error: unknown, event: StoredEvent): unknown {
+function misfitAt(error: unknown, event: StoredEvent, known?: Misfit): unknown {
   if (!hasCode(error, 'AGGREGATE_FAILED')) return error
-  const { misfit } = error.details as { readonly misfit: Misfit }
+  const misfit = known ?? (error.details as { readonly misfit: Misfit }).misfit
   const { sequence, type: eventType, version } = event
   const details = { misfit, sequence, eventType, version } satisfies MisfitDetails
   return new GlynError('AGGREGATE_FAILED', error.message, { cause: error.cause, details })

@@ -1,14 +1,17 @@
 // The decisions about claims on the path of a command. `claims.ts` has the protocol and its proof.
+
 import { claimed, claimedTwice, heldBy, newClaims } from '../core/claims.ts'
 import type { CommandEnvelope } from '../core/command.ts'
 import type { Decided } from '../core/decide.ts'
 import { GlynError, hasCode } from '../core/errors.ts'
 import type { Outcome } from '../core/outcome.ts'
+import type { CodeGuard } from '../time/code-guard.ts'
 import type { AggregateActor } from './aggregate-actor.ts'
 import type { AggregateActors } from './aggregate-actors.ts'
 import { type AggregateBindings, type DecidedOrFailed, findBinding } from './aggregate-code.ts'
 import type { Calls } from './calls.ts'
 import { type ClaimAttempt, type Claims, holderOf } from './claims.ts'
+import { stateCall } from './code-calls.ts'
 import type { Leadership } from './leaderships.ts'
 import { acceptedWithoutEvents, rejectedWith } from './outcomes.ts'
 
@@ -17,22 +20,32 @@ export interface ClaimDecisionsInit {
   readonly calls: Calls
   readonly actors: AggregateActors
   readonly claims: Claims
+  readonly codeGuard: CodeGuard
 }
 
-export function createClaimDecisions({ aggregates, calls, actors, claims }: ClaimDecisionsInit) {
+export function createClaimDecisions({ aggregates, calls, actors, claims, codeGuard }: ClaimDecisionsInit) {
+  const nameHeld = (actor: AggregateActor) => () =>
+    stateCall(actor, { input: 'claims', dataId: String(actor.proposedSequence) })
+
   /** Returns undefined if all claims that the events take are reserved. */
   function refuseTaken(
     leadership: Leadership,
     actor: AggregateActor,
+    { command, commandId }: CommandEnvelope,
     stateAfter: unknown,
     claimAttempt: ClaimAttempt,
   ): DecidedOrFailed | undefined {
     try {
       const before = holderOf(actor)
-      const taken = newClaims(actor.definition, before, stateAfter)
+      const { taken, twice } = codeGuard.call(
+        () => stateCall(actor, { input: `claims after command ${command.type}`, dataId: commandId }),
+        () => ({
+          taken: newClaims(actor.definition, before, stateAfter),
+          twice: claimedTwice(actor.definition, before, stateAfter),
+        }),
+      )
       const rejection =
-        claimedTwice(actor.definition, before, stateAfter) ??
-        claims.check(leadership, actor, { claims: taken, isHeld: false }, claimAttempt)
+        twice ?? claims.check(leadership, actor, { claims: taken, isHeld: false }, claimAttempt)
       return rejection === undefined ? undefined : { type: 'rejected', rejection }
     } catch (error) {
       if (hasCode(error, 'AGGREGATE_FAILED')) return { type: 'failed', error }
@@ -47,7 +60,10 @@ export function createClaimDecisions({ aggregates, calls, actors, claims }: Clai
       const text = `${key.type} has no claims. Add \`claims\` to its definition, and restart the nodes`
       throw new GlynError('UNKNOWN_COMMAND', text)
     }
-    const held = { claims: heldBy(definition, holderOf(actor)), isHeld: true }
+    const held = {
+      claims: codeGuard.call(nameHeld(actor), () => heldBy(definition, holderOf(actor))),
+      isHeld: true,
+    }
     const rejection = claims.check(leadership, actor, held, claimAttempt)
     return rejection === undefined ? { type: 'accepted', events: [], state } : { type: 'rejected', rejection }
   }
@@ -58,7 +74,7 @@ export function createClaimDecisions({ aggregates, calls, actors, claims }: Clai
     const { claim } = command.data as { readonly claim: string }
     return await calls.run(partition, leadership =>
       actors.use(leadership, aggregate, findBinding(aggregates, aggregate.type), async actor => {
-        const isHeld = claims.holds(leadership, actor, claim)
+        const isHeld = codeGuard.run(nameHeld(actor), () => claims.holds(leadership, actor, claim))
         const sequence = actor.proposedSequence
         const { index } = await leadership.journal.confirm(actor, commandId)
         if (isHeld) return rejectedWith(claimed(claim), commandId)

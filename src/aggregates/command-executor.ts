@@ -1,23 +1,27 @@
 // Executes commands on their partition's leader, in five steps: load the aggregate, replay a known command id, decide,
 // propose, and reply. Each command is decided on top of all earlier proposals, and answered once those and its own events
 // are committed.
+
 import type { CommandEnvelope } from '../core/command.ts'
-import { hasCode } from '../core/errors.ts'
+import { GlynError, hasCode } from '../core/errors.ts'
 import type { Log } from '../core/log.ts'
 import { checkAggregateKey, checkName } from '../core/names.ts'
 import type { Outcome } from '../core/outcome.ts'
 import type { Positions } from '../core/position.ts'
+import type { StoredEvent } from '../core/record.ts'
 import { type Forgotten, isSystemType } from '../core/system-types.ts'
 import type { Timings } from '../core/timings.ts'
 import { parseToken } from '../core/token.ts'
+import { wasStopped } from '../core/watched-calls.ts'
 import { type AggregateActor, hasEnded, type Proposal } from './aggregate-actor.ts'
 import { type DecidedOrFailed, decideOrFail, findBinding, findBindingOrOpaque } from './aggregate-code.ts'
 import { type ClaimDecisionsInit, createClaimDecisions } from './claim-decisions.ts'
 import type { ClaimAttempt } from './claims.ts'
+import { commandCall } from './code-calls.ts'
 import { type CommandAnswersInit, createCommandAnswers, type GroupMembers } from './command-answers.ts'
 import type { CommandKind } from './command-kind.ts'
 import { createGroupCondition } from './group-condition.ts'
-import { NotNext } from './journal.ts'
+import { NotNext, TryAgain } from './journal.ts'
 import type { Leadership } from './leaderships.ts'
 import { createOtherMembers, type OtherMembersInit } from './other-members.ts'
 import {
@@ -65,7 +69,7 @@ interface CommandExecutorInit extends CommandAnswersInit, ClaimDecisionsInit, Ot
 export function createCommandExecutor(
   init: CommandExecutorInit,
 ): (partition: number, envelope: CommandEnvelope, kind: CommandKind) => Promise<Outcome> {
-  const { clock, aggregates, calls, actors, proposals, claims, refusals, timings } = init
+  const { clock, aggregates, calls, actors, proposals, claims, refusals, timings, codeGuard } = init
   const { answerOf, replayed, withoutEvents } = createCommandAnswers(init)
   const { refuseTaken, claimHeld, answerHoldsRequest } = createClaimDecisions(init)
   const group = createOtherMembers(init)
@@ -104,6 +108,7 @@ export function createCommandExecutor(
       if (error instanceof NotNext || isHandedBack(error)) throw error
       refusals.note(envelope, { error })
       time('failed')
+      if (hasCode(error, 'AGGREGATE_FAILED') && wasStopped(error)) throw orUnknown(error, envelope)
       if (!hasCode(error, 'AGGREGATE_QUARANTINED', 'QUERY_LAGGING')) throw error
       return await replayOrThrow(partition, envelope, error)
     } finally {
@@ -111,9 +116,14 @@ export function createCommandExecutor(
     }
   }
 
-  async function executeOn(attempt: Attempt, others: GroupMembers): Promise<Outcome> {
+  /** The guard can end the next two functions at any call of application code, so they hold nothing that needs a release. */
+  const executeOn = (attempt: Attempt, others: GroupMembers): Promise<Outcome> =>
+    codeGuard.queue(() => replayOrDecide(attempt, others))
+
+  function replayOrDecide(attempt: Attempt, others: GroupMembers): Outcome | Promise<Outcome> {
     const { leadership, actor, envelope } = attempt
     const { commandId, behind } = envelope
+    if (actor.isStale) throw new TryAgain('the state was discarded while the command waited', async () => {})
     actor.skipsCache = envelope.skipsCache === true
     if (behind !== undefined && actor.lastDecided !== behind) throw new NotNext()
 
@@ -121,10 +131,20 @@ export function createCommandExecutor(
     const same = proposals.find(leadership, actor, envelope)
     if (same !== undefined) {
       actor.lastDecided = commandId
-      return await answerOf(leadership, same, envelope, true)
+      return answerOf(leadership, same, envelope, true)
     }
     const found = leadership.journal.eventsOf(actor, commandId)
-    const first = found instanceof Promise ? await found : found
+    if (!(found instanceof Promise)) return decideUnlessStored(attempt, others, found)
+    return found.then(first => codeGuard.queue(() => decideUnlessStored(attempt, others, first)))
+  }
+
+  function decideUnlessStored(
+    attempt: Attempt,
+    others: GroupMembers,
+    first: readonly StoredEvent[],
+  ): Outcome | Promise<Outcome> {
+    const { leadership, actor, envelope } = attempt
+    const { commandId } = envelope
     actor.lastDecided = first.length > 0 ? commandId : undefined
     if (first.length > 0) return replayed(leadership, first, envelope)
     const kept = leadership.journal.keptOutcomeOf(actor, envelope)
@@ -135,7 +155,7 @@ export function createCommandExecutor(
     const timeMs = clock.wallTime()
     const decided = decide(attempt, others, timeMs)
     if (decided.type === 'missing')
-      return await group.loadMember(leadership, decided.aggregate, { actor, others }, () =>
+      return group.loadMember(leadership, decided.aggregate, { actor, others }, () =>
         executeOn(attempt, others),
       )
 
@@ -144,10 +164,9 @@ export function createCommandExecutor(
     const proposal = hasEvents ? propose(attempt, others, timeMs, decided) : decided
 
     // 5. Reply once everything that the outcome depends on is committed.
-    if ('type' in proposal)
-      return await withoutEvents(leadership, actor, envelope, { decided: proposal, others })
+    if ('type' in proposal) return withoutEvents(leadership, actor, envelope, { decided: proposal, others })
     actor.lastDecided = commandId
-    return await answerOf(leadership, proposal, envelope, false)
+    return answerOf(leadership, proposal, envelope, false)
   }
 
   function decide(
@@ -171,11 +190,16 @@ export function createCommandExecutor(
       case 'claim':
         return claimHeld(leadership, actor, claimAttempt)
       default:
-        return decideOrFail(actor.definition, actor.proposedState, envelope, {
-          sequence: actor.proposedSequence,
-          timeMs,
-          find: others === noOthers ? undefined : key => group.findOther(leadership, others, key),
-        })
+        return codeGuard.call(
+          () => commandCall(actor, envelope, others),
+          () =>
+            decideOrFail(actor.definition, actor.proposedState, envelope, {
+              sequence: actor.proposedSequence,
+              timeMs,
+              find: others === noOthers ? undefined : key => group.findOther(leadership, others, key),
+            }),
+          envelope.longTimeoutMs,
+        )
     }
   }
 
@@ -188,7 +212,7 @@ export function createCommandExecutor(
   ): Proposal | DecidedOrFailed {
     // An ended aggregate holds no claims, whatever `claims` returns for the empty state.
     if (actor.definition.claims !== undefined && kind.name !== 'remove') {
-      const refused = refuseTaken(leadership, actor, decided.state, claimAttempt)
+      const refused = refuseTaken(leadership, actor, envelope, decided.state, claimAttempt)
       if (refused !== undefined) return refused
     }
     const { commandId, command, metadata } = envelope
@@ -244,4 +268,14 @@ export function createCommandExecutor(
     const answer = execute(partition, envelope, kind)
     return hasCondition(envelope) ? answer.then(outcome => orConflict(outcome, envelope)) : answer
   }
+}
+
+/**
+ * A stopped command is answered at once, because this node has probably lost its leadership. An earlier attempt may still
+ * finish on a faster node. Nodes repeat their own commands under the same id, so for those a failure is safe to report.
+ */
+function orUnknown(error: GlynError, { retry, keepsOutcome, aggregate }: CommandEnvelope): GlynError {
+  if (retry !== true || keepsOutcome === true || isSystemType(aggregate.type)) return error
+  const text = `${error.message}. An earlier attempt of the command may still take effect`
+  return new GlynError('OUTCOME_UNKNOWN', text, { details: error.details })
 }

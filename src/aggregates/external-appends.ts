@@ -10,6 +10,7 @@ import { subjectsOf } from '../core/subjects-of.ts'
 import { pastIdPrefix, type Removed, removedEventType } from '../core/system-types.ts'
 import type { Append, AppendResult } from '../store/shared-store.ts'
 import type { SubjectCipher } from '../store/subject-cipher.ts'
+import type { CodeGuard } from '../time/code-guard.ts'
 import { nextTurn } from '../time/waiting.ts'
 import { type AggregateActor, actorName, hasEnded, type Proposal } from './aggregate-actor.ts'
 import type { AggregateActors } from './aggregate-actors.ts'
@@ -21,6 +22,7 @@ import {
   stateAfter,
 } from './aggregate-code.ts'
 import type { Calls } from './calls.ts'
+import { definitionName, stateCall } from './code-calls.ts'
 import { Conflict, TryAgain } from './journal.ts'
 import type { Leadership } from './leaderships.ts'
 import { acceptedOnce, aggregateEnded, isRemovedOutcome } from './outcomes.ts'
@@ -64,6 +66,7 @@ export function createEventAppender(init: {
   readonly cipher: Pick<SubjectCipher, 'prepare'>
   readonly aggregates: AggregateBindings
   readonly calls: Calls
+  readonly codeGuard: CodeGuard
   readonly actors: AggregateActors
   readonly proposals: Proposals
   /** Whether all members support aggregates whose first events were removed. */
@@ -96,7 +99,15 @@ export function createEventAppender(init: {
       first === undefined ? undefined : aggregates.get(first.append.aggregate.type)?.definition
     if (first === undefined || definition?.subject === undefined) return
     const { aggregate } = first.append
-    const subjects = group.flatMap(({ append }) => subjectsOf(definition, aggregate.id, append.events))
+    const subjects = init.codeGuard.run(
+      () => ({
+        definition: definitionName(aggregate.type),
+        id: aggregate.id,
+        input: 'subject of an append',
+        dataId: first.append.commandId,
+      }),
+      () => group.flatMap(({ append }) => subjectsOf(definition, aggregate.id, append.events)),
+    )
     const wanted = [...new Set(subjects)].filter(subject => subject !== undefined)
     if (wanted.length > 0) await cipher.prepare(partition, aggregate, wanted)
   }
@@ -132,7 +143,10 @@ export function createEventAppender(init: {
         stamp,
         metadata,
         events,
-        stateAfter: stateAfter(actor.definition, actor.proposedState, events),
+        stateAfter: init.codeGuard.run(
+          () => stateCall(actor, { input: 'an append', dataId: commandId }),
+          () => stateAfter(actor.definition, actor.proposedState, events),
+        ),
         title: `the append ${commandId}`,
         kind: 'events',
         keepsOutcome: false,

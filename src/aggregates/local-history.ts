@@ -1,5 +1,6 @@
 // Reads aggregate histories from the local store. Long histories are read page by page, interleaved with other work,
 // because blocking the thread for an election timeout would cost this node all its leaderships.
+
 import type { Clock } from '../core/clock.ts'
 import type { AggregateKey } from '../core/command.ts'
 import { HistoryOffloaded } from '../core/history-offloaded.ts'
@@ -7,6 +8,7 @@ import type { StoredEvent } from '../core/record.ts'
 import { isSystemType, removedEventType } from '../core/system-types.ts'
 import type { LocalStore } from '../store/store.ts'
 import type { SubjectCipher } from '../store/subject-cipher.ts'
+import { type CodeGuard, unguarded } from '../time/code-guard.ts'
 import {
   type ActorInit,
   type AggregateActor,
@@ -16,6 +18,7 @@ import {
   replayEvent,
   resetProposedState,
 } from './aggregate-actor.ts'
+import { replayPage } from './aggregate-code.ts'
 import { IdFilter } from './command-ids.ts'
 import { TryAgain } from './journal.ts'
 import { keptOutcomeType, retriesKey, retriesPrefix } from './outcomes.ts'
@@ -74,8 +77,9 @@ export function createLocalHistory(init: {
   readonly store: LocalStore
   readonly clock: Clock
   readonly cipher: Pick<SubjectCipher, 'open' | 'openState'>
+  readonly codeGuard?: CodeGuard
 }): LocalHistory {
-  const { store, clock, cipher } = init
+  const { store, clock, cipher, codeGuard = unguarded } = init
   /** The queue of loads. It is bounded because the host limits the number of waiting callers. */
   const loads: Load[] = []
   /** The aggregates with stored retries. It includes unwritten proposals, so nothing is ever removed. */
@@ -166,7 +170,7 @@ export function createLocalHistory(init: {
     for (;;) {
       const fromSequence = actor.committedSequence + 1
       const page = yield* readPage(key, { partition, fromSequence, throughIndex, limit: loadPageEvents })
-      for (const event of page) replayEvent(actor, cipher.open(event))
+      replayPage(codeGuard, definition, page.map(cipher.open), event => replayEvent(actor, event))
       if (page.length < loadPageEvents) break
       yield undefined
       yield* prefetch(key, actor.committedSequence + 1)

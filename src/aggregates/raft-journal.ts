@@ -12,7 +12,9 @@ import { requireProgress } from '../store/event-page.ts'
 import { encodeRecord } from '../store/record-codec.ts'
 import type { LocalStore } from '../store/store.ts'
 import { noCipher, type SealedRecord, type SubjectCipher } from '../store/subject-cipher.ts'
+import { type CodeGuard, unguarded } from '../time/code-guard.ts'
 import { type AggregateActor, keepRetry, type Proposal } from './aggregate-actor.ts'
+import { stateCall } from './code-calls.ts'
 import { Conflict, checkEntrySize, type Journal, type PartitionJournal, TryAgain } from './journal.ts'
 import { unknownOutcome } from './leaderships.ts'
 import { createLocalHistory, type LocalHistory } from './local-history.ts'
@@ -47,6 +49,7 @@ interface Shared {
   readonly stamper: Stamper
   readonly cipher: SubjectCipher
   readonly history: LocalHistory
+  readonly codeGuard: CodeGuard
   /** The pending proposals of all partitions. */
   readonly waiting: { count: number; bytes: number }
   readonly led: Map<number, RaftPartitionJournal>
@@ -61,9 +64,10 @@ export function createRaftJournal(init: {
   readonly stamper: Stamper
   /** Encrypts the events of aggregates with a `subject`. */
   readonly cipher?: SubjectCipher
+  readonly codeGuard?: CodeGuard
 }): Journal {
-  const { engine, store, clock, stamper, cipher = noCipher } = init
-  const history = createLocalHistory({ store, clock, cipher })
+  const { engine, store, clock, stamper, cipher = noCipher, codeGuard = unguarded } = init
+  const history = createLocalHistory({ store, clock, cipher, codeGuard })
   const waiting = { count: 0, bytes: 0 }
   const led = new Map<number, RaftPartitionJournal>()
   let rounds = 0
@@ -73,7 +77,7 @@ export function createRaftJournal(init: {
     rounds += 1
     return rounds
   }
-  const shared = { engine, clock, stamper, cipher, history, waiting, led, nextRound }
+  const shared = { engine, clock, stamper, cipher, history, codeGuard, waiting, led, nextRound }
 
   return {
     cipher,
@@ -104,7 +108,7 @@ interface RaftPartitionJournal extends PartitionJournal {
 }
 
 function leadPartition(
-  { engine, clock, stamper, cipher, history, waiting, led, nextRound }: Shared,
+  { engine, clock, stamper, cipher, history, codeGuard, waiting, led, nextRound }: Shared,
   init: { readonly partition: number; readonly term: number; readonly commitIndex: number },
 ): RaftPartitionJournal {
   const { partition, term } = init
@@ -128,10 +132,13 @@ function leadPartition(
   }
 
   /** Encrypts the record. Aggregates without a `subject` skip this work. */
-  function seal({ actor, record, kind }: Proposal): SealedRecord {
+  function seal({ actor, record, kind, title }: Proposal): SealedRecord {
     const { definition, key } = actor
     if (definition.subject === undefined || kind !== 'events') return { record, keys: [] }
-    const subjects = subjectsOf(definition, key.id, record.events)
+    const subjects = codeGuard.call(
+      () => stateCall(actor, { input: `subject after ${title}`, dataId: record.commandId }),
+      () => subjectsOf(definition, key.id, record.events),
+    )
     const sealed = cipher.seal(partition, record, subjects)
     if (sealed !== undefined) return sealed
     const wanted = [...new Set(subjects)].filter(subject => subject !== undefined)

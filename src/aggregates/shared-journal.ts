@@ -8,6 +8,7 @@ import { GlynError } from '../core/errors.ts'
 import type { Log } from '../core/log.ts'
 import type { SharedSnapshot, SharedStore } from '../store/shared-store.ts'
 import { noCipher } from '../store/subject-cipher.ts'
+import { type CodeGuard, unguarded } from '../time/code-guard.ts'
 import {
   type ActorInit,
   type AggregateActor,
@@ -18,6 +19,7 @@ import {
   replayEvent,
   resetProposedState,
 } from './aggregate-actor.ts'
+import { replayPage } from './aggregate-code.ts'
 import { Conflict, checkEntrySize, type Journal, type PartitionJournal } from './journal.ts'
 import { keptAppend, takenKept } from './outcomes.ts'
 import { bytesOf, createSharedAppends, storeFailure, type UnitAnswer } from './shared-appends.ts'
@@ -41,11 +43,12 @@ export function createSharedJournal(init: {
   readonly headOf: (partition: number) => number
   /** Called when an append at this index has become readable. */
   readonly onAppended: (partition: number, index: number) => void
+  readonly codeGuard?: CodeGuard
 }): Journal {
   const { store, clock, log, headOf, onAppended } = init
   const appends = createSharedAppends({ store, clock })
   const sequenceOf = createSequenceCheck(store, clock)
-  const load = createLoader(store)
+  const load = createLoader(store, init.codeGuard ?? unguarded)
 
   /**
    * Resolves once the aggregate is known to have been at the proposed sequence after the call. Either the store
@@ -201,6 +204,7 @@ function toProposalAnswer(answer: UnitAnswer): ProposalAnswer {
 /** Loads actors from a usable snapshot, if any, and the later events, page by page. */
 function createLoader(
   store: Pick<SharedStore, 'readStream' | 'latestSnapshot'>,
+  codeGuard: CodeGuard,
 ): (actor: ActorInit) => Promise<AggregateActor> {
   let loads = 0
   const waiting: (() => void)[] = []
@@ -211,7 +215,7 @@ function createLoader(
     for (;;) {
       const fromSequence = actor.committedSequence + 1
       const page = await store.readStream(key, { fromSequence, limit: loadPageEvents })
-      for (const event of page) {
+      replayPage(codeGuard, actor.definition, page, event => {
         const before = actor.committedSequence
         if (event.sequence !== before + 1)
           throw new GlynError(
@@ -219,7 +223,7 @@ function createLoader(
             `the store returned event ${event.sequence} of ${aggregateName(key)} after ${before}`,
           )
         replayEvent(actor, event)
-      }
+      })
       if (page.length < loadPageEvents) break
     }
     resetProposedState(actor)

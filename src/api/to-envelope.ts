@@ -1,4 +1,5 @@
 // Builds the envelope that carries a command to its aggregate's leader. Nodes and mesh clients share it.
+
 import {
   type AggregateKey,
   asRetry,
@@ -14,6 +15,7 @@ import { checkMetadata, checkRetry } from './check-arguments.ts'
 import { createCommandId } from './command-id.ts'
 import { readForLeader } from './execute-options.ts'
 import type { ExecuteOptions } from './node-api.ts'
+import { callTimeoutMs, timeoutMsMax } from './timeouts.ts'
 
 /** Throws INVALID_ARGUMENT. */
 export function toEnvelope(
@@ -32,5 +34,11 @@ export function toEnvelope(
   const metadata = withCause(checkMetadata(options.metadata ?? {}), aggregate.type)
   const conditions = readForLeader(options, aggregate.id)
   const envelope = { ...conditions, aggregate, command: toJsonCommand(command), commandId, metadata }
-  return asRetry(user === undefined ? envelope : { ...envelope, user }, checkRetry(options))
+  if (user !== undefined) return asRetry({ ...envelope, user }, checkRetry(options))
+  // Clients also send a timeout that nobody chose, which must not override a lower limit of the node.
+  const longTimeoutMs = Math.min(options.timeoutMs ?? 0, timeoutMsMax)
+  return asRetry(
+    longTimeoutMs > callTimeoutMs ? { ...envelope, longTimeoutMs } : envelope,
+    checkRetry(options),
+  )
 }

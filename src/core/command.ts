@@ -159,6 +159,8 @@ export interface CommandEnvelope extends CommandOptions {
   readonly retry?: boolean
   /** Keeps the aggregate out of the cache unless it is already there, so that a fan-out does not displace the busy ones. */
   readonly skipsCache?: true
+  /** The caller's timeout, if it is above the default. It extends the time limit of the code. Releases before 0.10.0 ignore it. */
+  readonly longTimeoutMs?: number
   /** The id of the same caller's previous command, which may still be in flight. This field never leaves the node. */
   readonly behind?: string
 }

@@ -9,6 +9,7 @@ export const entryPoints = [
   'testing/index',
   'zod',
   'threads/guarded-entry',
+  'threads/watchdog-thread',
   'plugin/type-stripper-thread',
   'readers/query/thread/query-worker',
   'readers/query/sql/sql-child',

@@ -73,7 +73,8 @@ export const errorSummaries: Readonly<Record<ErrorCode, ErrorSummary>> = {
     action: 'Retry on any node.',
   },
   OUTCOME_UNKNOWN: {
-    meaning: 'The leader changed or failed before it knew whether the command was committed.',
+    meaning:
+      'The leader changed or failed before it knew whether the command was committed, or a retry exceeded the time limit of its code.',
     action: 'Retry with the same command id to get the outcome.',
   },
   PEER_UNREACHABLE: {
@@ -208,7 +209,7 @@ export const errorSummaries: Readonly<Record<ErrorCode, ErrorSummary>> = {
     see: '[While a read model is built](../build/query-rebuilds.md#while-a-read-model-is-built)',
   },
   AGGREGATE_FAILED: {
-    meaning: 'The code of the aggregate threw, or returned an invalid result.',
+    meaning: 'The code of the aggregate threw, returned an invalid result, or exceeded its time limit.',
     action: 'Fix the code, and deploy it.',
     see: '[Deploying new code](../operate/deploying.md)',
   },

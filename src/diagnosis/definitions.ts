@@ -1,12 +1,16 @@
 // Describes the aggregates and queries that a node has loaded, for OpenAPI, shell completion and the dashboard.
+
 import type { AggregateBinding } from '../aggregates/aggregate-code.ts'
+import { definitionName } from '../aggregates/code-calls.ts'
 import type { NodeApi } from '../api/node-api.ts'
 import { eventIssues } from '../core/schema-issues.ts'
 import type { QueryHost } from '../readers/query/query-host.ts'
+import { type CodeGuard, unguarded } from '../time/code-guard.ts'
 
 export function describeDefinitions(
   aggregates: ReadonlyMap<string, AggregateBinding>,
   queries: Pick<QueryHost, 'names' | 'reads'>,
+  codeGuard: CodeGuard = unguarded,
 ): ReturnType<NodeApi['definitions']> {
   const commands = [...aggregates].map(([type, { definition }]) => [type, definition.commands] as const)
   return {
@@ -20,7 +24,13 @@ export function describeDefinitions(
     questions: new Map(queries.reads().map(({ name, questions }) => [name, questions])),
     eventIssues(type, event) {
       const definition = aggregates.get(type)?.definition
-      return definition === undefined ? null : eventIssues(definition, event)
+      if (definition?.eventSchemas === undefined) return null
+      const name = () => ({
+        definition: definitionName(type),
+        id: '*',
+        input: `the schema of event ${event.type}`,
+      })
+      return codeGuard.run(name, () => eventIssues(definition, event))
     },
   }
 }

@@ -61,7 +61,7 @@ export function startDiagnosis(needs: DiagnosisNeeds): DiagnosisApi {
   })
   return {
     ...status,
-    definitions: () => describeDefinitions(aggregates, queries),
+    definitions: () => describeDefinitions(aggregates, queries, needs.codeGuard),
     timings: () => ({
       command: timings.command.read(),
       query: timings.query.read(),

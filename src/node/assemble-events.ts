@@ -75,6 +75,7 @@ export function assembleEvents(init: NodePartsInit, kernel: Kernel, later: () =>
     reactions,
     reactionLeadership,
     quarantine,
+    codeGuard: init.codeGuard,
     claimReservations,
     host,
   }

@@ -34,6 +34,7 @@ import type { PartitionEngine } from '../replication/partition-engine.ts'
 import type { SharedStore } from '../store/shared-store.ts'
 import type { LocalStore } from '../store/store.ts'
 import type { SubjectCipher } from '../store/subject-cipher.ts'
+import type { CodeGuard } from '../time/code-guard.ts'
 
 /** The code version of the built-in aggregates. Snapshots of another version are ignored. */
 const ownCode = 'glyn:1'
@@ -80,6 +81,7 @@ export function assembleHost(init: {
   readonly engine: PartitionEngine
   readonly cipher: SubjectCipher
   readonly quarantine: Quarantine
+  readonly codeGuard: CodeGuard
   /** See `AggregateHostInit`. */
   readonly recordGrouped: (type: string) => Promise<void> | undefined
   readonly self: string
@@ -92,7 +94,7 @@ export function assembleHost(init: {
   readonly dataPartitions: () => readonly number[]
   readonly order: () => Pick<EventOrder, 'whenAllReached'> | undefined
 }): AggregateHost {
-  const { store, shared, clock, log, engine, cipher, quarantine, pubsub } = init
+  const { store, shared, clock, log, engine, cipher, quarantine, codeGuard, pubsub } = init
   const own = new Map<string, AggregateBinding>()
   const ownOf = (type: string): AggregateBinding | undefined => {
     if (own.has(type)) return own.get(type)
@@ -127,13 +129,21 @@ export function assembleHost(init: {
       explainMissing,
     },
     quarantine,
+    codeGuard,
     recordGrouped: init.recordGrouped,
     ...(init.actorsMax === undefined ? {} : { cache: { actorsMax: init.actorsMax } }),
   }
   if (shared === undefined || pubsub.sharedFeed === undefined)
     return createAggregateHost({
       ...hosting,
-      journal: createRaftJournal({ engine, store, clock, cipher, stamper: pubsub.closing.stamper }),
+      journal: createRaftJournal({
+        engine,
+        store,
+        clock,
+        cipher,
+        codeGuard,
+        stamper: pubsub.closing.stamper,
+      }),
       claims: init.claims,
       // A libp2p client sends its commands directly to the leader.
       whenAllReached: positions =>
@@ -142,7 +152,14 @@ export function assembleHost(init: {
       sealsRejections: () => init.level() >= levelForSealedRejections,
     })
   const { headOf } = pubsub.sharedFeed
-  const journal = createSharedJournal({ store: shared, clock, log, headOf, onAppended: pubsub.appended })
+  const journal = createSharedJournal({
+    store: shared,
+    clock,
+    log,
+    codeGuard,
+    headOf,
+    onAppended: pubsub.appended,
+  })
   const host = createAggregateHost({ ...hosting, journal })
   pubsub.sharedFeed.onTruncated(({ partition }) => host.truncated(partition))
   return host

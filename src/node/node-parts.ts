@@ -60,6 +60,7 @@ import type { CreateSubjectKey } from '../store/event-cipher.ts'
 import type { KeyStore } from '../store/key-store.ts'
 import type { SharedStore } from '../store/shared-store.ts'
 import type { LocalStore } from '../store/store.ts'
+import type { CodeGuard } from '../time/code-guard.ts'
 import type { ReadBudget } from '../time/read-budget.ts'
 import type { StampClock } from '../time/stamp-clock.ts'
 
@@ -89,6 +90,7 @@ export interface NodePartsInit {
   readonly random: Random
   readonly log: Log
   readonly timing: RaftTiming
+  readonly codeGuard: CodeGuard
   readonly topic: string
   readonly scope: string
   readonly name: string
@@ -179,6 +181,7 @@ export interface Kernel
 export interface EventParts {
   readonly host: AggregateHost
   readonly quarantine: Quarantine
+  readonly codeGuard: CodeGuard
   readonly claimReservations: ClaimReservations
   readonly erasure: Erasure
   readonly upcaster: EventUpcaster

@@ -1,4 +1,5 @@
 // What a node takes from its environment. Production uses the system ports; tests pass others to run the same node on virtual time.
+
 import { v7 as uuidv7 } from 'uuid'
 import { createCommandId } from '../api/command-id.ts'
 import type { Clock, Random } from '../core/clock.ts'
@@ -18,6 +19,7 @@ import { type StartThread, startThread } from '../plugin/start-thread.ts'
 import type { ConnectReadModel } from '../readers/query/thread/read-model.ts'
 import { type CreateSubjectKey, createSubjectKey } from '../store/event-cipher.ts'
 import type { PackingOptions } from '../store/sqlite/packer.ts'
+import { startWatchdog } from '../threads/watchdog.ts'
 import type { NodeParts, NodePartsInit } from './node-parts.ts'
 
 export interface DirectoryRequest {
@@ -70,6 +72,8 @@ export interface NodePorts {
   readonly openKeyDatabase?: (url: string) => Promise<KeyDatabase>
   /** Starts the thread of a query file or a handler file. The threads of the store belong to the directory. */
   readonly startThread: StartThread
+  /** Starts what stops endless loops in application code. Without it, as on virtual time, that code has no time limit. */
+  readonly startWatchdog?: typeof startWatchdog
   /** Measures the shortages of the machine. A node on virtual time has none. */
   readonly watchMachine?: typeof watchMachine
   /** Opens the read models of queries that are given in code. By default they are files in the data directory. */
@@ -112,5 +116,6 @@ export const systemPorts: NodePorts = {
   startMesh: async request => await (await import('./start-mesh.ts')).startMesh(request),
   openObjectStore,
   startThread,
+  startWatchdog,
   watchMachine,
 }

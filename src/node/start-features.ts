@@ -107,7 +107,7 @@ export interface RunningFeatures {
   /** Brings the archive and the key copy up to date. Undefined without an archive. */
   readonly finalCopy: FinalCopy | undefined
   /** Redelivers the events that a process manager failed to handle. */
-  retryProcess(name: string): void
+  retryProcess(name: string, isNewCode: boolean): void
 }
 
 export function startFeatures(node: BaseContext, inputs: FeatureInputs): RunningFeatures {
@@ -176,6 +176,7 @@ export function startFeatures(node: BaseContext, inputs: FeatureInputs): Running
       log: node.log,
       state: node.state,
       closed: node.closed,
+      codeGuard: node.codeGuard,
       clusterId: node.settings.clusterId,
       loaded: code.users,
       tenants: createTenantSource(node, node.aggregates, node.erasure.onForgotten),

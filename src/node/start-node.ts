@@ -1,6 +1,7 @@
 // The only way to build a node, for production, the simulator and tests. A start has four steps: open the storage, assemble the
 // parts, enter the cluster, and start the features. Each resource is registered with `shutdown`, which closes them in reverse order.
 
+import { definitionName } from '../aggregates/code-calls.ts'
 import { checkPositive, checkSharedSettings } from '../api/check-arguments.ts'
 import { type ClusterStanding, nameCluster, standingField } from '../api/cluster-standing.ts'
 import { type GlynNode, withDefinitions } from '../api/glyn-node.ts'
@@ -54,8 +55,10 @@ import { freeReserve, keepReserve } from '../platform/disk-reserve.ts'
 import { limitHeapGrowth, releaseMemoryWhenIdle } from '../plugin/release-memory.ts'
 import { openPluginThreads, type PluginThreads } from '../plugin/sharing/plugin-threads.ts'
 import { learnHeads } from '../pubsub/learn-heads.ts'
+import { instanceType } from '../readers/process/process-aggregate.ts'
 import { defaultTiming } from '../replication/raft-engine.ts'
 import { levelSetting } from '../store/check-write.ts'
+import { type CodeGuard, createCodeGuard, unguarded } from '../time/code-guard.ts'
 import { createStampClock, noStamps } from '../time/stamp-clock.ts'
 import { type ApplicationCode, loadApplicationCode } from './application-code.ts'
 import { assembleNode } from './assemble-node.ts'
@@ -73,6 +76,7 @@ import { type ChosenStore, chooseStore } from './store-choice.ts'
 const finishMsMax = 5000
 /** The final copy to the archive gets this long even if the rest has used up its time. */
 const finalCopyMsMin = 2000
+const codeTimeoutMsDefault = 10_000
 
 /** What all steps of a start share. */
 interface Start {
@@ -163,8 +167,8 @@ async function attemptStart(
     clients.attach(api)
     parts.membership.onRefusal(clients.endStreams)
     ports.onStarted?.({ parts, queries: context.queries })
-    parts.reactions.holds.onResumed(retryProcess)
-    for (const { name } of parts.reactions.processNames()) retryProcess(name)
+    parts.reactions.holds.onResumed(name => retryProcess(name, true))
+    for (const { name } of parts.reactions.processNames()) retryProcess(name, false)
     return { ...withDefinitions(api), control: null, http: null }
   } catch (error) {
     // A fatal error explains the failure only if it came before the clean-up.
@@ -262,6 +266,14 @@ async function openStorage(
   }
 }
 
+function startCodeGuard({ options, ports, shutdown }: Start): CodeGuard {
+  const { codeTimeoutMs = codeTimeoutMsDefault, log } = options
+  const watchdog = codeTimeoutMs === 0 ? undefined : ports.startWatchdog?.(log)
+  if (watchdog === undefined) return unguarded
+  shutdown.onClose(() => watchdog.close())
+  return createCodeGuard({ watchdog, limitMs: codeTimeoutMs, clock: ports.clock, log })
+}
+
 /** Listens on the mesh, and starts the parts that run before the node belongs to a cluster. */
 async function startParts(
   start: Start,
@@ -275,6 +287,7 @@ async function startParts(
   const { log, onProgress } = options
   const { clock } = ports
   const { store } = directory
+  const codeGuard = startCodeGuard(start)
   const mesh = await ports.startMesh({ options, directory, clock })
   shutdown.onClose(() => mesh.stop())
   const stallDetector = tuning.refusesLateRequests === false ? undefined : startStallDetector(clock)
@@ -310,6 +323,7 @@ async function startParts(
     log,
     timing: options.timing ?? defaultTiming,
     startThread: threads.start,
+    codeGuard,
     ...tuning.limits,
     ...(tuning.release === undefined ? {} : { release: tuning.release }),
     topic: options.topic,
@@ -493,7 +507,11 @@ function serve(
     unknownHeads,
     routes,
   }: { readonly unknownHeads: () => number; readonly routes: RunningRoutes | undefined },
-): { readonly api: NodeApi; readonly finish: () => Promise<void>; retryProcess(name: string): void } {
+): {
+  readonly api: NodeApi
+  readonly finish: () => Promise<void>
+  retryProcess(name: string, isNewCode: boolean): void
+} {
   const { options, shutdown } = start
   const { clock, log, gate, queries, feed, reactions } = context
   log.info(
@@ -522,10 +540,15 @@ function serve(
   shutdown.onClose(stop)
   const { api, finalCopy, ...features } = startFeatures(context, { ...start, ...storage, readiness, routes })
   // Code that is not active yet cannot handle parked events. They are retried when its hold ends.
-  const retryProcess = (name: string): void => {
-    if (!reactions.holds.isHeld(reactions.originalName('process', name))) features.retryProcess(name)
+  const retryProcess = (name: string, isNewCode: boolean): void => {
+    if (!reactions.holds.isHeld(reactions.originalName('process', name)))
+      features.retryProcess(name, isNewCode)
   }
-  shutdown.onClose(start.code.watch(context, retryProcess))
+  const onProcessReloaded = (name: string): void => {
+    context.codeGuard.forget(definitionName(instanceType(reactions.originalName('process', name))))
+    retryProcess(name, true)
+  }
+  shutdown.onClose(start.code.watch(context, onProcessReloaded))
   if (options.ownProcess === true) {
     const written = (): number => [...feed.heads().values()].reduce((sum, head) => sum + head, 0)
     shutdown.onClose(releaseMemoryWhenIdle({ log, written }))

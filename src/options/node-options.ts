@@ -203,6 +203,11 @@ export interface NodeOptions {
    * of rotation. `close` takes that much longer. At most ten minutes, and 0 by default.
    */
   readonly stopDelayMs?: number
+  /**
+   * How long one synchronous call of an aggregate, a process manager or the rules for users may run before it is stopped. A
+   * command's timeout above the default extends it. Ten seconds by default, at most an hour, and 0 for no limit.
+   */
+  readonly codeTimeoutMs?: number
   /** Cancels startup. The promise rejects with the signal's reason, and all resources are closed. */
   readonly signal?: AbortSignal
 }

@@ -12,6 +12,7 @@ import type { ValueKinds } from './setting-values.ts'
 import { connectionValues, type SettingValue } from './text-values.ts'
 
 const stopDelayMsMax = 600_000
+const codeTimeoutMsMax = 3600_000
 
 /** The headings under which `--help` and docs/reference/settings.md list the flags, in their order. */
 export const settingGroups = [
@@ -575,6 +576,26 @@ export const optionTable = {
       group: 'Node',
       flag: ['--name <name>', 'a human-readable name for this node (default: the end of the peer id)'],
       value: ({ label }) => label,
+    },
+  },
+  codeTimeoutMs: {
+    check(limitMs) {
+      if (typeof limitMs === 'number' && limitMs >= 0 && limitMs <= codeTimeoutMsMax) return
+      throw new GlynError(
+        'INVALID_ARGUMENT',
+        `codeTimeoutMs is ${limitMs}; allowed: a number of milliseconds up to ${codeTimeoutMsMax}, or 0 for no limit`,
+      )
+    },
+    setting: {
+      group: 'Node',
+      flag: [
+        '--code-timeout <time>',
+        'how long one call of an aggregate, a process manager or a rule for users may run; 0 means no limit (default: 10s)',
+      ],
+      value: ({ duration }) => ({
+        schema: duration.refine(ms => ms <= codeTimeoutMsMax).optional(),
+        allowed: '0 (no limit), or a time of at most 1h, such as 30s',
+      }),
     },
   },
   stopDelayMs: {

@@ -3,6 +3,8 @@
 // they ask for upcasting.
 
 import type { AggregateBinding } from '../aggregates/aggregate-host.ts'
+import { upcastCall } from '../aggregates/code-calls.ts'
+import type { AnyAggregate } from '../core/aggregate.ts'
 import { aggregateNameOfRow } from '../core/aggregate-name.ts'
 import type { Clock } from '../core/clock.ts'
 import { messageOf } from '../core/errors.ts'
@@ -10,8 +12,9 @@ import type { RenamedTypes } from '../core/event-filter.ts'
 import { faultOf } from '../core/faults.ts'
 import type { Log } from '../core/log.ts'
 import type { StoredEvent } from '../core/record.ts'
-import { hasUpcasters, renamedTypes, upcastRow } from '../core/upcast.ts'
+import { hasUpcasters, isCurrent, renamedTypes, upcastRow } from '../core/upcast.ts'
 import type { Feed } from '../pubsub/feed.ts'
+import { type CodeGuard, shareAmong, unguarded } from '../time/code-guard.ts'
 import { nextTurn } from '../time/waiting.ts'
 
 export interface EventUpcaster {
@@ -40,7 +43,7 @@ const storedRows = new WeakMap<StoredEvent, StoredEvent>()
 export const storedRowOf = (row: StoredEvent): StoredEvent | undefined => storedRows.get(row)
 
 /**
- * An event that cannot be upcast, because its upcaster throws or it is newer than the code, is delivered as stored,
+ * An event that cannot be upcast, because its upcaster throws or is stopped, or it is newer than the code, is delivered as stored,
  * with its stored version. Skipping it would lose it permanently, and blocking on it would stall queries that could
  * handle it. Handlers and process managers cannot be rebuilt, so they wait at a newer event themselves.
  */
@@ -49,8 +52,10 @@ export function createEventUpcaster(init: {
   readonly log: Pick<Log, 'warn'>
   /** True if reloaded code may add a chain later. */
   readonly mayChange?: boolean | undefined
+  /** Omitted in the threads of queries. */
+  readonly codeGuard?: CodeGuard
 }): EventUpcaster {
-  const { aggregates, log } = init
+  const { aggregates, log, codeGuard = unguarded } = init
   const isNeeded =
     init.mayChange === true || [...aggregates.values()].some(({ definition }) => hasUpcasters(definition))
   const renamed = new Map<string, ReadonlyMap<string, readonly string[]>>()
@@ -65,31 +70,45 @@ export function createEventUpcaster(init: {
   /** The number of changes of each aggregate type. */
   const revisions = new Map<string, number>()
 
-  function upcast(row: StoredEvent): StoredEvent | readonly StoredEvent[] {
+  /** Returns undefined if the row needs no upcasting. */
+  function definitionToUpcast(row: StoredEvent): AnyAggregate | undefined {
     const definition = aggregates.get(row.aggregateType)?.definition
-    if (definition === undefined) return row
-    try {
-      const rows = upcastRow(definition, row)
-      for (const one of rows) if (one !== row) storedRows.set(one, row)
-      return rows
-    } catch (error) {
-      const kind = `${row.aggregateType}/${row.type} v${row.version}`
-      if (!warned.has(kind) && warned.size < warnedMax) {
-        warned.add(kind)
-        const fields = { aggregate: aggregateNameOfRow(row), sequence: row.sequence }
-        log.warn(
-          { ...fields, error: messageOf(error), fault: faultOf(error) },
-          `history: ${kind} cannot be upcast; queries, handlers and process managers receive it as stored`,
-        )
-      }
-      return row
+    return definition === undefined || isCurrent(definition, row) ? undefined : definition
+  }
+
+  function upcast(row: StoredEvent): readonly StoredEvent[] {
+    const definition = definitionToUpcast(row)
+    if (definition === undefined) return [row]
+    const rows = codeGuard.call(
+      () => upcastCall(definition, row),
+      () => upcastRow(definition, row),
+    )
+    for (const one of rows) if (one !== row) storedRows.set(one, row)
+    return rows
+  }
+
+  function asStored(row: StoredEvent, error: unknown): readonly StoredEvent[] {
+    const kind = `${row.aggregateType}/${row.type} v${row.version}`
+    if (!warned.has(kind) && warned.size < warnedMax) {
+      warned.add(kind)
+      const fields = { aggregate: aggregateNameOfRow(row), sequence: row.sequence }
+      log.warn(
+        { ...fields, error: messageOf(error), fault: faultOf(error) },
+        `history: ${kind} cannot be upcast; queries, handlers and process managers receive it as stored`,
+      )
     }
+    return [row]
+  }
+
+  function upcastAll(rows: readonly StoredEvent[]): readonly StoredEvent[] {
+    if (!isNeeded || !rows.some(definitionToUpcast)) return rows
+    return shareAmong(codeGuard, rows, upcast, asStored).flat()
   }
 
   return {
     isNeeded,
     renamed,
-    upcast: rows => (isNeeded ? rows.flatMap(upcast) : rows),
+    upcast: upcastAll,
     revisionOf: (types = [...revisions.keys()]) =>
       types.reduce((sum, type) => sum + (revisions.get(type) ?? 0), 0),
     codeChanged(types = []) {

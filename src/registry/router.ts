@@ -3,6 +3,7 @@
 
 import type { Cancel, Clock, Random } from '../core/clock.ts'
 import { GlynError, hasCode, isGlynError, mayHaveArrived } from '../core/errors.ts'
+import { wasStopped } from '../core/watched-calls.ts'
 import { nativeMicrotask } from '../time/native-timers.ts'
 import { type Attempt, backoffMs } from '../time/waiting.ts'
 import type { LeaderTable } from './leader-table.ts'
@@ -52,7 +53,7 @@ export interface Route<T> {
 export interface Router {
   /**
    * Throws UNAVAILABLE with the last reason after the deadline, and OVERLOADED immediately if too many requests are
-   * pending. Rethrows any error that is not retryable.
+   * pending. Rethrows any error that is not retryable, or that says that application code was stopped.
    */
   route<T>(route: Route<T>): Promise<T>
   /** The number of pending requests, local or remote. A graceful stop waits for zero. */
@@ -272,7 +273,7 @@ class Request<T> implements Waiting {
 
   #failed(error: unknown): void {
     this.#step = 'between'
-    if (!isGlynError(error) || !error.retryable) {
+    if (!isGlynError(error) || !error.retryable || wasStopped(error)) {
       this.#reject(error)
       return
     }

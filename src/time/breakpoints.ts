@@ -1,13 +1,10 @@
 // Detects from the main thread that a debugger holds a worker thread.
+
 import type { Session } from 'node:inspector'
 import { isMainThread } from 'node:worker_threads'
+import { pausedAnswer, pauseProbe } from '../core/foreign-texts/inspector.ts'
 
-/**
- * A thread refuses this request in any case, but for another reason while it is paused. To receive `Debugger.paused`
- * instead, we would have to enable the debugger, and each `debugger` statement would then stop its thread.
- */
-const probe = '{"id":1,"method":"Debugger.evaluateOnCallFrame","params":{"callFrameId":"","expression":""}}'
-const pausedAnswer = 'Invalid call frame id'
+const probe = JSON.stringify({ id: 1, ...pauseProbe })
 
 /** Each call of the returned function asks the threads again, and reports their last answers. It is free while no inspector listens. */
 export function watchBreakpoints(): () => boolean {

@@ -42,6 +42,16 @@ writeFileSync(
   await node.close()`,
 )
 
+t.test('a loop inside a worker is stopped', async t => {
+  const { stdout } = await run(
+    built,
+    node,
+    join(import.meta.dirname, '../threads/looping-program.ts'),
+    'worker',
+  )
+  t.equal(stdout, '"stopped"')
+})
+
 const variants = { alone: [], 'beside another loader': ['--import', './loader.js'] }
 for (const [name, flags] of Object.entries(variants)) {
   t.test(`a node with a config directory, a query thread and an HTTP client runs ${name}`, async t => {

@@ -2,7 +2,7 @@
 // replay. A replay runs at most half of the time, so that commands continue.
 
 import { isDeepStrictEqual } from 'node:util'
-import { applyStored, misfitDetailsOf } from '../../aggregates/aggregate-code.ts'
+import { applyStored, misfitDetailsOf, replayPage } from '../../aggregates/aggregate-code.ts'
 import type { AggregateBinding, AggregateHost } from '../../aggregates/aggregate-host.ts'
 import { snapshotOf } from '../../aggregates/aggregate-snapshot.ts'
 import type { RebuiltSnapshot, SnapshotDifference } from '../../api/inspection.ts'
@@ -17,6 +17,7 @@ import type { PartitionEngine } from '../../replication/partition-engine.ts'
 import { readWithFetch } from '../../store/read-with-fetch.ts'
 import type { LocalStore, Snapshot } from '../../store/store.ts'
 import type { SubjectCipher } from '../../store/subject-cipher.ts'
+import { type CodeGuard, unguarded } from '../../time/code-guard.ts'
 import { pause } from '../../time/waiting.ts'
 
 const pageEvents = 500
@@ -34,6 +35,7 @@ export interface RebuildNeeds {
   readonly log: Log
   readonly aggregates: ReadonlyMap<string, AggregateBinding>
   readonly cipher: SubjectCipher
+  readonly codeGuard?: CodeGuard
 }
 
 interface RebuildWork {
@@ -112,7 +114,7 @@ async function evictActor({ host, clock }: RebuildNeeds, aggregate: AggregateKey
 }
 
 async function replay(
-  { host, engine, store, clock, cipher }: RebuildNeeds,
+  { host, engine, store, clock, cipher, codeGuard = unguarded }: RebuildNeeds,
   { partition, aggregate, binding: { definition, definitionId }, onSequence }: RebuildWork,
 ): Promise<Replayed> {
   await host.loadEvents(partition, aggregate, { fromSequence: 1, limit: 1 })
@@ -131,7 +133,7 @@ async function replay(
     const startedAt = clock.now()
     const range = { partition, fromSequence: sequence + 1, throughIndex, limit: pageEvents }
     const page = await readWithFetch(store, () => store.readAggregate(aggregate, range))
-    for (const event of page.map(cipher.open)) {
+    replayPage(codeGuard, definition, page.map(cipher.open), event => {
       if (event.key !== undefined && event.type !== forgottenEventType) keys.add(event.key)
       if (event.type === removedEventType) {
         removedSequence = event.sequence
@@ -142,7 +144,7 @@ async function replay(
       ;({ sequence, index } = event)
       if (stored?.definition === definitionId && stored.sequence === sequence)
         differences.push(...differenceOf(stored, state))
-    }
+    })
     onSequence(sequence)
     if (page.length < pageEvents) return { state, sequence, index, removedSequence, loss, differences, keys }
     await pause(clock, Math.max(1, clock.now() - startedAt))

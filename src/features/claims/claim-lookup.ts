@@ -1,5 +1,7 @@
 // Finds out which values aggregates hold and whether they are reserved. It only reads, and asks the aggregates' leaders.
+
 import { claimAggregate } from '../../aggregates/claims.ts'
+import { definitionName } from '../../aggregates/code-calls.ts'
 import { createLeaderReads, type LeaderReadNeeds } from '../../aggregates/leader-reads.ts'
 import type { AnyAggregate } from '../../core/aggregate.ts'
 import { heldBy } from '../../core/claims.ts'
@@ -7,6 +9,7 @@ import type { AggregateKey } from '../../core/command.ts'
 import { GlynError, hasCode } from '../../core/errors.ts'
 import type { Feed } from '../../pubsub/feed.ts'
 import type { LocalStore } from '../../store/store.ts'
+import { type CodeGuard, unguarded } from '../../time/code-guard.ts'
 
 /** The sample size. If one aggregate in ten is unreserved, a sample rarely misses that. */
 const sampleSize = 32
@@ -19,6 +22,7 @@ const askTimeoutMs = 5000
 export interface ClaimLookupNeeds extends LeaderReadNeeds {
   readonly store: Pick<LocalStore, 'aggregates'>
   readonly feed: Pick<Feed, 'heads' | 'read'>
+  readonly codeGuard?: CodeGuard
   readonly dataPartitions: () => readonly number[]
   readonly registersOf: (claim: string) => Promise<readonly string[]>
 }
@@ -33,7 +37,7 @@ export interface ClaimLookup {
 }
 
 export function createClaimLookup(needs: ClaimLookupNeeds, signal: AbortSignal): ClaimLookup {
-  const { feed } = needs
+  const { feed, codeGuard = unguarded } = needs
   const reads = createLeaderReads(needs)
   const load = (key: AggregateKey) => reads.load(key, { timeoutMs: askTimeoutMs, signal })
   const sequenceOf = (key: AggregateKey) => reads.sequenceOf(key, { timeoutMs: askTimeoutMs, signal })
@@ -60,7 +64,18 @@ export function createClaimLookup(needs: ClaimLookupNeeds, signal: AbortSignal):
 
   async function heldNow(definition: AnyAggregate, key: AggregateKey): Promise<readonly string[]> {
     const { hasEnded, ...loaded } = await load(key)
-    return hasEnded === true ? [] : heldBy(definition, { id: key.id, ...loaded })
+    const call = {
+      definition: definitionName(key.type),
+      id: key.id,
+      input: 'claims',
+      dataId: String(loaded.sequence),
+    }
+    return hasEnded === true
+      ? []
+      : codeGuard.run(
+          () => call,
+          () => heldBy(definition, { id: key.id, ...loaded }),
+        )
   }
 
   async function isReserved(definition: AnyAggregate, key: AggregateKey): Promise<boolean> {

@@ -1,6 +1,11 @@
 // Loads the state or the events of an aggregate from its leader. An earlier state is replayed on this node.
 
-import { type AggregateBinding, applyStored, findBinding } from '../../aggregates/aggregate-code.ts'
+import {
+  type AggregateBinding,
+  applyStored,
+  findBinding,
+  replayPage,
+} from '../../aggregates/aggregate-code.ts'
 import type { CommandPath } from '../../aggregates/command-path.ts'
 import { createLeaderReads } from '../../aggregates/leader-reads.ts'
 import { collectPages, type EventPage, type EventRange } from '../../aggregates/remote-aggregates.ts'
@@ -17,6 +22,7 @@ import { copyState } from '../../core/own-state.ts'
 import type { StoredEvent } from '../../core/record.ts'
 import { type Removed, removedEventType } from '../../core/system-types.ts'
 import { toExactEnvelope } from '../../store/event-envelope.ts'
+import { type CodeGuard, unguarded } from '../../time/code-guard.ts'
 import { checkMoment } from '../../time/moment.ts'
 
 /** The number of events per page of a replay. */
@@ -25,11 +31,12 @@ const noEvents: EventPage = { events: [], isCut: false }
 
 export interface LoadNeeds extends CommandPath {
   readonly clock: Clock
+  readonly codeGuard?: CodeGuard
   readonly aggregates: ReadonlyMap<string, AggregateBinding>
 }
 
 export function createLoadApi(needs: LoadNeeds): Pick<NodeApi, 'loadAggregate' | 'loadEvents'> {
-  const { clock, aggregates, router, host, remote, partitionOf } = needs
+  const { clock, aggregates, router, host, remote, partitionOf, codeGuard = unguarded } = needs
   const reads = createLeaderReads({ router, host: () => host, remote, partitionOf })
 
   /** Returns a page reader for the aggregate's events. All pages share the deadline of the call. */
@@ -75,18 +82,27 @@ export function createLoadApi(needs: LoadNeeds): Pick<NodeApi, 'loadAggregate' |
         limit: Math.min(replayPageEvents, last - loaded.sequence),
       }
       const { events, isCut } = range.limit === 0 ? noEvents : await read(range)
+      const wanted: StoredEvent[] = []
       for (const event of events) {
-        const { sequence, partition, index } = event
+        const { sequence } = event
         const isBeyond = 'timeMs' in point ? event.timeMs > point.timeMs : sequence > last
         // A `carried` tombstone does not change the state: the next event restores the previous one.
         const isClosing = isCarryTombstone(event)
-        if (sequence > loaded.sequence + 1 && (isBeyond || (isClosing && sequence === last)))
+        if (
+          sequence > (wanted.at(-1) ?? loaded).sequence + 1 &&
+          (isBeyond || (isClosing && sequence === last))
+        )
           throw removedBefore(event, isClosing ? sequence + 1 : sequence)
-        if (isBeyond) return loaded
-        const state =
-          isClosing && sequence === last ? loaded.state : applyStored(definition, loaded.state, event)
-        loaded = { aggregate, sequence, state, position: { partition, index } }
+        if (isBeyond) break
+        wanted.push(event)
       }
+      replayPage(codeGuard, definition, wanted, event => {
+        const { sequence, partition, index } = event
+        const isLeftOut = isCarryTombstone(event) && sequence === last
+        const state = isLeftOut ? loaded.state : applyStored(definition, loaded.state, event)
+        loaded = { aggregate, sequence, state, position: { partition, index } }
+      })
+      if (wanted.length < events.length) return loaded
       if (isCut || events.length === replayPageEvents) continue
       if ('timeMs' in point || loaded.sequence === last) return loaded
       const text = `at is ${last}, but ${aggregateName({ type, id })} is at sequence ${loaded.sequence}`

@@ -47,7 +47,7 @@ export interface RunningDeadLetters {
   /** Counts the refused commands of each process manager. */
   readonly refusedCounts: RefusedCounts
   /** Redelivers the events that a process manager failed to handle. Call it when its code has been loaded. */
-  retryProcess(name: string): void
+  retryProcess(name: string, isNewCode: boolean): void
 }
 
 export function startDeadLetters(needs: DeadLettersNeeds): RunningDeadLetters {
@@ -74,8 +74,9 @@ export function startDeadLetters(needs: DeadLettersNeeds): RunningDeadLetters {
       }),
     },
     refusedCounts,
-    retryProcess(name) {
-      if (mayPark()) void retryAfterReload(name, { processes: byKind.processes, clock, log, signal: closed })
+    retryProcess(name, isNewCode) {
+      if (mayPark())
+        void retryAfterReload(name, { processes: byKind.processes, clock, log, signal: closed, isNewCode })
     },
   }
 }

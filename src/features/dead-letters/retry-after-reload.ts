@@ -1,8 +1,10 @@
 // Retries the events that a process failed on when a node loads its code again, since the code may have been fixed.
 // Events that fail again stay on the list.
+
 import type { ProcessesApi } from '../../api/processes-api.ts'
 import type { Clock } from '../../core/clock.ts'
 import type { Log } from '../../core/log.ts'
+import { stoppedCode } from '../../readers/dead-letters/refused-commands.ts'
 import { retryDelayMs } from '../../readers/reactions/reaction.ts'
 import { pause } from '../../time/waiting.ts'
 
@@ -18,14 +20,16 @@ export async function retryAfterReload(
     readonly log: Log
     /** Aborted when the node closes. */
     readonly signal: AbortSignal
+    /** An event at which the code was stopped would stall a node at every start, so only new code gets it. */
+    readonly isNewCode: boolean
   },
 ): Promise<void> {
-  const { processes, clock, log, signal } = init
+  const { processes, clock, log, signal, isNewCode } = init
   let retried = 0
   for (let attempt = 1; !signal.aborted; attempt += 1) {
     try {
-      for (const { entry, event } of await processes.refused(name, { signal }))
-        if (event !== undefined)
+      for (const { entry, event, code } of await processes.refused(name, { signal }))
+        if (event !== undefined && (isNewCode || code !== stoppedCode))
           retried += (await processes.retryRefused(name, { of: entry }, { signal })).sent
       break
     } catch (error) {

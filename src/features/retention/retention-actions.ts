@@ -6,6 +6,7 @@
 // tombstone.
 
 import type { AggregateHost } from '../../aggregates/aggregate-host.ts'
+import { upcastCall } from '../../aggregates/code-calls.ts'
 import type { AnyAggregate } from '../../core/aggregate.ts'
 import type { StoredEvent } from '../../core/record.ts'
 import {
@@ -21,6 +22,7 @@ import { keyOf } from '../../readers/dead-letters/parked-events.ts'
 import type { InstanceState } from '../../readers/process/process-aggregate.ts'
 import type { Reactions } from '../../readers/reaction-host/reactions.ts'
 import { type LastEvent, readsType } from '../../readers/reader.ts'
+import { type CodeGuard, unguarded } from '../../time/code-guard.ts'
 import { type Blocker, describeLoadFailure, groupByText } from './blocker.ts'
 import { markRemoved } from './delete-aggregate.ts'
 import type { BlockerFinder } from './find-blockers.ts'
@@ -49,6 +51,7 @@ export interface RetentionActionNeeds {
   readonly reactions: Pick<Reactions, 'logPositions'>
   readonly removalMarks: Pick<RemovalMarks, 'notify'>
   readonly blockerFinder: BlockerFinder
+  readonly codeGuard?: CodeGuard
 }
 
 /** Finds the last event of an ended aggregate. Returns null if the aggregate has continued or was already processed. */
@@ -110,7 +113,7 @@ const unlessNeeded =
   }
 
 async function lastOfAggregate(
-  { host }: RetentionActionNeeds,
+  { host, codeGuard = unguarded }: RetentionActionNeeds,
   definition: AnyAggregate,
   end: StoredEvent,
 ): ReturnType<FindEnd> {
@@ -121,9 +124,12 @@ async function lastOfAggregate(
   const isOver = rest.every(
     event => event.index === index || event.type === forgottenEventType || isLossEvent(event.type),
   )
-  return opened === undefined || last === undefined || !isOver || !isEnd(definition, end.type, opened)
-    ? null
-    : { aggregate, partition, index: last.index, sequence: last.sequence }
+  if (opened === undefined || last === undefined || !isOver) return null
+  const hasEnded = codeGuard.run(
+    () => upcastCall(definition, opened),
+    () => isEnd(definition, end.type, opened),
+  )
+  return hasEnded ? { aggregate, partition, index: last.index, sequence: last.sequence } : null
 }
 
 /** Steps may follow the end, for example for a command that did not fit on the list. */

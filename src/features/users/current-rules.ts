@@ -8,6 +8,7 @@ import { type Fault, faultOf } from '../../core/faults.ts'
 import type { Log } from '../../core/log.ts'
 import type { Rights } from '../../core/rights.ts'
 import { hints } from '../../core/terminal-hints.ts'
+import { type CodeGuard, unguarded } from '../../time/code-guard.ts'
 import { throttledLog } from '../../time/throttled-log.ts'
 import { applyRules, type JwtClaims } from './apply-rules.ts'
 import { type JwtOptions, limitsOf, type UsersDefinition, visitorLimitsOf } from './define-users.ts'
@@ -16,6 +17,7 @@ import { toPublicRights } from './grants.ts'
 import type { UsersHealth } from './health-checks.ts'
 import { fetchedKeys, fixedKeys } from './key-set.ts'
 import { erasableMembers } from './members/erasable-members.ts'
+import { limitRule, rulesDefinition } from './run-rule.ts'
 import type { LoadedUsers } from './users-file.ts'
 import type { Verifier } from './verify-jwt.ts'
 
@@ -48,8 +50,9 @@ export function createCurrentRules(init: {
   readonly log: Log
   readonly fetchKeys: typeof fetchKeys
   readonly hasSubject: (aggregateType: string) => boolean
+  readonly codeGuard?: CodeGuard
 }): CurrentRules {
-  const { clock, log } = init
+  const { clock, log, codeGuard = unguarded } = init
   let current: Rules | { readonly problem: string; readonly fault: Fault | undefined } | undefined
   /** It outlives a reload that keeps the provider, so that the cached keys do. */
   let verifier: Verifier | undefined
@@ -92,7 +95,9 @@ export function createCurrentRules(init: {
     publicRights: Rights,
   ): ReturnType<typeof applyRules> {
     try {
-      const applied = applyRules(definition, payload, publicRights)
+      const applied = limitRule(codeGuard, payload.sub, 'claims or may', () =>
+        applyRules(definition, payload, publicRights),
+      )
       for (const { selector } of applied.conditional.flatMap(grant => grant.selectors))
         warnIfErasable(selector.type)
       return applied
@@ -129,6 +134,7 @@ export function createCurrentRules(init: {
       if (current !== undefined) log.info({}, 'users: the new rules are live')
       failure = null
       warnedOf.clear()
+      codeGuard.forget(rulesDefinition)
       origins = definition.origins ?? []
       current = {
         verifier: verifierFor(definition.jwt),

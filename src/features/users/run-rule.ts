@@ -1,6 +1,9 @@
 // Calls the application's code in `config/users.ts`.
+
 import { fullMessage, GlynError } from '../../core/errors.ts'
 import { errorLocationOf } from '../../core/upcast.ts'
+import { wasStopped } from '../../core/watched-calls.ts'
+import type { CodeGuard } from '../../time/code-guard.ts'
 
 /** Throws PLUGIN_FAILED, which names `what`. */
 export function runRule<Result>(what: string, call: () => Result): Result {
@@ -9,5 +12,21 @@ export function runRule<Result>(what: string, call: () => Result): Result {
   } catch (cause) {
     const text = `users: ${what} failed: ${fullMessage(cause)}${errorLocationOf(cause)}`
     throw new GlynError('PLUGIN_FAILED', text, { cause })
+  }
+}
+
+export const rulesDefinition = 'users'
+
+/** Runs rules for one user within the time limit. Throws PLUGIN_FAILED if they are stopped, and during the backoff. */
+export function limitRule<Result>(
+  codeGuard: CodeGuard,
+  subject: string,
+  what: string,
+  call: () => Result,
+): Result {
+  try {
+    return codeGuard.run(() => ({ definition: rulesDefinition, id: subject, input: what }), call)
+  } catch (error) {
+    throw wasStopped(error) ? new GlynError('PLUGIN_FAILED', fullMessage(error)) : error
   }
 }

@@ -3,15 +3,18 @@
 
 import { hash } from 'node:crypto'
 import type { Quota, TurnWait, UserSession } from '../../api/users-api.ts'
+import { aggregateName } from '../../core/aggregate-name.ts'
 import type { Clock } from '../../core/clock.ts'
 import { GlynError } from '../../core/errors.ts'
 import { coversCall, type Rights, type UserCall } from '../../core/rights.ts'
 import { userIdPrefix } from '../../core/system-types.ts'
+import type { CodeGuard } from '../../time/code-guard.ts'
 import type { CurrentRules, Rules } from './current-rules.ts'
 import type { UserRights } from './grants.ts'
 import { checkConditions } from './members/check-conditions.ts'
 import { candidatesFor } from './members/conditional-grants.ts'
 import { stateTimes, type TenantStates } from './members/tenant-states.ts'
+import { limitRule } from './run-rule.ts'
 import type { UserQuotas } from './user-quotas.ts'
 import type { InTurn } from './user-turns.ts'
 import { expiredJwt, invalidJwt, type VerifiedJwt, type Verifier } from './verify-jwt.ts'
@@ -22,6 +25,7 @@ const digestLength = 22
 export interface SessionParts {
   readonly clock: Pick<Clock, 'wallTime'>
   readonly rules: Pick<CurrentRules, 'get' | 'reportFailure'>
+  readonly codeGuard: CodeGuard
   readonly quotas: UserQuotas
   readonly inTurn: InTurn
   readonly states: TenantStates
@@ -80,6 +84,10 @@ export class Session implements UserSession {
     if (conditional.length === 0 || coversCall(rights, call)) return rights
     const { states, rules } = this.#parts
     return checkConditions({
+      evaluate: (condition, state) =>
+        limitRule(this.#parts.codeGuard, this.subject, `the condition on ${aggregateName(condition)}`, () =>
+          condition.holds(state),
+        ),
       candidates: candidatesFor(conditional, call),
       states,
       isOptional,

@@ -6,6 +6,7 @@ import type { ClusterState } from '../../cluster/cluster-state.ts'
 import type { Clock } from '../../core/clock.ts'
 import { GlynError } from '../../core/errors.ts'
 import type { Log } from '../../core/log.ts'
+import { type CodeGuard, unguarded } from '../../time/code-guard.ts'
 import { createCurrentRules } from './current-rules.ts'
 import { fetchKeys } from './fetch-keys.ts'
 import type { UsersHealth } from './health-checks.ts'
@@ -36,6 +37,7 @@ export interface UsersNeeds {
   /** The directory whose `users.ts` is watched. Null if the definition was passed in code. */
   readonly directory: string | null
   readonly closed: AbortSignal
+  readonly codeGuard?: CodeGuard
 }
 
 export interface RunningUsers {
@@ -44,9 +46,9 @@ export interface RunningUsers {
 }
 
 export function startUsers(needs: UsersNeeds, fetch: typeof fetchKeys = fetchKeys): RunningUsers {
-  const { clock, log, state, loaded, tenants, directory, closed } = needs
+  const { clock, log, state, loaded, tenants, directory, closed, codeGuard = unguarded } = needs
   const hasSubject = (type: string): boolean => tenants.definitionOf(type)?.subject !== undefined
-  const rules = createCurrentRules({ clock, log, fetchKeys: fetch, hasSubject })
+  const rules = createCurrentRules({ clock, log, fetchKeys: fetch, hasSubject, codeGuard })
   rules.set(loaded)
   const stopWatching =
     directory === null
@@ -63,6 +65,7 @@ export function startUsers(needs: UsersNeeds, fetch: typeof fetchKeys = fetchKey
   const parts: SessionParts = {
     clock,
     rules,
+    codeGuard,
     quotas: createUserQuotas(clock),
     inTurn: createUserTurns(clock),
     states: createTenantStates(clock, tenants),

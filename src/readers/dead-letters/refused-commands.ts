@@ -31,6 +31,9 @@ export interface RefusedCommand {
   readonly attempt: number
 }
 
+/** The `code` of a parked event at which the process manager was stopped for exceeding its time limit. */
+export const stoppedCode = 'TIMEOUT'
+
 export const refusedType = `${systemPrefix}refused`
 
 /** Each process has one list, in the partition that its name hashes to, so any node can find it. */

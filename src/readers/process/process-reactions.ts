@@ -2,14 +2,19 @@
 // and `out` sends their commands. `unlisted` retries what did not fit on the list of refused commands, without blocking
 // the others. Every command has an id derived from its cause and a stored outcome, so repeating the work after a crash
 // or leader change has the same result.
+
+import { definitionName } from '../../aggregates/code-calls.ts'
+import { aggregateName } from '../../core/aggregate-name.ts'
 import { isPromise } from '../../core/check-definition.ts'
 import type { EventEnvelope } from '../../core/event.ts'
 import { passesSinceRenamed } from '../../core/event-filter.ts'
 import { checkName } from '../../core/names.ts'
 import { eventIdOf, partIn, type StoredEvent } from '../../core/record.ts'
 import { removedEventType } from '../../core/system-types.ts'
+import { wasStopped } from '../../core/watched-calls.ts'
 import type { EventKind } from '../../pubsub/kind-table.ts'
 import { toEventEnvelope } from '../../store/event-envelope.ts'
+import { type CodeGuard, unguarded } from '../../time/code-guard.ts'
 import type { WorkMeter } from '../../time/work-meter.ts'
 import type { LeadershipContext } from '../reaction-host/partition-reactions.ts'
 import { processKeys } from '../reactions/names.ts'
@@ -81,11 +86,13 @@ export function processReactions(
     lanesMax,
     blockerOf: (error: unknown) => (error instanceof Error && waitsForLevel(error) ? 'level' : undefined),
   } as const
+  const stoppedRows = new WeakSet<StoredEvent>()
   const laneOfInput = (row: StoredEvent): string | null | undefined => {
     if (!mayReactTo(row) || !passesSinceRenamed(process.filter ?? {}, row, environment.renamed)) return null
     try {
-      return instanceOf(process, toEventEnvelope(row))
-    } catch {
+      return instanceOf(process, toEventEnvelope(row), environment.codeGuard)
+    } catch (error) {
+      if (wasStopped(error)) stoppedRows.add(row)
       // The error occurs again, and is reported, when the row is performed.
       return undefined
     }
@@ -116,7 +123,8 @@ export function processReactions(
         laneOfInput(row) === undefined && (isParkRequested || hasExhaustedAttempts(process, attempts))
           ? 'park'
           : 'again',
-      onPark: (row, failure, context) => listUncorrelated(processContext, row, failure, context),
+      onPark: (row, failure, context) =>
+        listUncorrelated(processContext, row, { ...failure, isStopped: stoppedRows.has(row) }, context),
       async onReleased(row, attempts, { signal }) {
         await environment.send(unlist(process.name, eventIdOf(row), attempts), {
           timeoutMs: sendTimeoutMs,
@@ -172,8 +180,18 @@ export function processReactions(
 }
 
 /** Returns the event's instance id, or null if it has none. Throws if `correlate` throws or returns an invalid id. */
-export function instanceOf(process: AnyProcess, event: EventEnvelope): string | null {
-  const instance: unknown = process.correlate(event)
+export function instanceOf(
+  process: AnyProcess,
+  event: EventEnvelope,
+  codeGuard: CodeGuard = unguarded,
+): string | null {
+  const name = () => ({
+    definition: definitionName(instanceType(process.name)),
+    id: aggregateName(event.aggregate),
+    input: `correlate at event ${event.id} (${event.type})`,
+    dataId: '',
+  })
+  const instance: unknown = codeGuard.run(name, () => process.correlate(event))
   if (instance === null || instance === undefined) return null
   if (isPromise(instance)) throw new Error('correlate returned a promise; it must return an id synchronously')
   checkName(`process ${process.name}: what correlate returned`, instance)
@@ -189,7 +207,7 @@ async function deliver(
   const { process, environment, onPassedOver } = context
   const input = eventInputOf(row)
   const { event } = input
-  const instance = instanceOf(process, event)
+  const instance = instanceOf(process, event, environment.codeGuard)
   if (instance === null) return
   const envelope = {
     aggregate: { type: instanceType(process.name), id: instance },
@@ -206,7 +224,9 @@ async function deliver(
     if (inputs.some(earlier => earlier?.type === 'event' && earlier.event === input.stored?.type)) return
   }
   const outcome = await environment.send(envelope, options).catch((error: unknown) => {
-    const isOver = isParkRequested === true || hasExhaustedAttempts(process, attempt)
+    // Further attempts at an endless loop could reach other leaders, and stall those too.
+    const attempts = wasStopped(error) ? Number.POSITIVE_INFINITY : attempt
+    const isOver = isParkRequested === true || hasExhaustedAttempts(process, attempts)
     if (!isFailure(error) || !isOver || !canPark(environment)) throw error
     const { id, type, aggregate, sequence } = event
     const data = {

@@ -2,13 +2,15 @@
 // including rejections and timers; otherwise a timer could cancel an order that was paid. Other instances continue. The
 // instance stores the queue as references into the history. After an operator retries or drops the event, each step
 // triggers the next queued input, on whichever node leads.
+
 import type { CommandEnvelope } from '../../core/command.ts'
 import type { EventEnvelope } from '../../core/event.ts'
 import { passesSinceRenamed } from '../../core/event-filter.ts'
 import { reasonNotKept } from '../../core/outcome.ts'
 import { eventIdOf, type StoredEvent } from '../../core/record.ts'
+import { wasStopped } from '../../core/watched-calls.ts'
 import { keyOf } from '../dead-letters/parked-events.ts'
-import { refusedKey } from '../dead-letters/refused-commands.ts'
+import { refusedKey, stoppedCode } from '../dead-letters/refused-commands.ts'
 import { causedBy } from '../reactions/cause.ts'
 import type { PerformContext } from '../reactions/reaction.ts'
 import { readRestored, restoresIn, withRestore } from '../reactions/restores.ts'
@@ -81,12 +83,18 @@ export const metadataOf = (event: EventEnvelope) => ({
 /** Returns why an instance failed at this event, in a form that is safe to store. */
 export function parkReasonOf(
   { environment: { reasons } }: Pick<ProcessContext, 'environment'>,
-  { code, message }: ParkReason,
+  error: ParkReason,
   row: StoredEvent,
 ): ParkReason {
+  const { code, message } = reasonOf(error)
   const isPersonal = reasons.isPersonal(row.aggregateType)
   return { code, message: isPersonal ? reasonNotKept : message.slice(0, messageCharactersMax) }
 }
+
+const reasonOf = (error: ParkReason): ParkReason => ({
+  code: wasStopped(error) ? stoppedCode : error.code,
+  message: error.message,
+})
 
 /** Acts on a step's queue changes: it lists a parked event for operators, and delivers the next queued input. */
 export async function followWaiting(
@@ -127,7 +135,7 @@ async function deliverOrList(
       throw error
     const [step] = await readStep(context, row, next.step)
     if (step === undefined || next.type !== 'event') throw error
-    await listParked(context, { row, step }, error, performing)
+    await listParked(context, { row, step }, reasonOf(error), performing)
   }
 }
 
@@ -157,7 +165,11 @@ async function listParked(
 export async function listUncorrelated(
   context: ProcessContext,
   row: StoredEvent,
-  { message, attempts }: { readonly message: string; readonly attempts: number },
+  {
+    message,
+    attempts,
+    isStopped,
+  }: { readonly message: string; readonly attempts: number; readonly isStopped: boolean },
   performing: Pick<PerformContext, 'signal' | 'restore'>,
 ): Promise<void> {
   const listed = {
@@ -168,7 +180,7 @@ export async function listUncorrelated(
     event: eventIdOf(row),
     what: `${row.type} (${eventIdOf(row)}) has not reached an instance, and its aggregate is waiting`,
   }
-  const reason = { code: 'AGGREGATE_FAILED', message, attempt: attempts + 1 }
+  const reason = { code: isStopped ? stoppedCode : 'AGGREGATE_FAILED', message, attempt: attempts + 1 }
   // Without a list entry, no operator would find the parked event.
   if (!(await list(context, listed, reason, performing)))
     throw new Error(`${listed.what}, but the list of refused commands is full`)

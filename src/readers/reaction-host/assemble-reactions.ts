@@ -27,6 +27,7 @@ import type { SharedLog } from '../../store/shared-log.ts'
 import type { SharedStore } from '../../store/shared-store.ts'
 import type { LocalStore } from '../../store/store.ts'
 import type { SubjectCipher } from '../../store/subject-cipher.ts'
+import type { CodeGuard } from '../../time/code-guard.ts'
 import type { ReadBudget } from '../../time/read-budget.ts'
 import { createReasons } from '../dead-letters/reasons.ts'
 import { decryptingFeed } from '../decrypt-events.ts'
@@ -49,6 +50,7 @@ interface GlobalOrder
     Pick<ReactionEnvironment, 'whenReached'> {}
 
 export function assembleReactions(init: {
+  readonly codeGuard: CodeGuard
   readonly store: LocalStore
   readonly shared?: SharedStore
   /** Undefined without a shared store. */
@@ -119,6 +121,7 @@ export function assembleReactions(init: {
           ? createLocalReactionLog(init)
           : createSharedReactionLog(shared, sharedFeed.log, { upcaster, clock }),
       budget: init.readBudget,
+      codeGuard: init.codeGuard,
       backlogCommands: createBacklogCommands(clock, init.eventRouter),
       router: init.eventRouter,
       ...(shared === undefined

@@ -556,7 +556,7 @@ export function createHostedReactions(init: {
       [...processes].flatMap(([stored, { name, definition }]) => {
         if (!passesFilter(definition.filter ?? {}, event, environment.renamed)) return []
         try {
-          const id = instanceOf(definition, event)
+          const id = instanceOf(definition, event, environment.codeGuard)
           return id === null ? [] : [{ name, stored, id }]
         } catch {
           // `correlate` also fails during delivery, where the leader reports it.

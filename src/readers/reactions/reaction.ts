@@ -16,6 +16,7 @@ import { whyNewer } from '../../core/upcast.ts'
 import type { EventRouter } from '../../pubsub/event-router.ts'
 import type { EventKind } from '../../pubsub/kind-table.ts'
 import type { EventPage } from '../../store/event-page.ts'
+import type { CodeGuard } from '../../time/code-guard.ts'
 import type { ReadBudget } from '../../time/read-budget.ts'
 import { backoffMs } from '../../time/waiting.ts'
 import type { Reasons } from '../dead-letters/reasons.ts'
@@ -164,6 +165,7 @@ export interface PositionStore {
 export interface ReactionEnvironment {
   readonly store: ReactionLog
   readonly budget: ReadBudget
+  readonly codeGuard: CodeGuard
   readonly backlogCommands: BacklogCommands
   /** Delivers new events. Everything else is read from `store`. */
   readonly router: Pick<EventRouter, 'subscribe' | 'endOf'>

@@ -33,6 +33,7 @@ function start() {
         candidates: ids.map(id => ({ permission: id, conditions: [{ type: 'org', id, holds }] })),
         states,
         isOptional,
+        evaluate: (condition, state) => condition.holds(state),
         onRead: () => steps.push('charge'),
         onConditionFailed: error => steps.push(error.message),
       })

@@ -10,6 +10,8 @@ export interface ConditionCheck {
   readonly states: TenantStates
   /** If true, the result refuses no call, so a recent state is enough either way. */
   readonly isOptional: boolean
+  /** Calls the application's code. */
+  evaluate(condition: Condition, state: unknown): boolean
   /** Called for each read that only this call has made necessary. */
   onRead(): void
   onConditionFailed(error: unknown): void
@@ -52,11 +54,14 @@ async function askLeaders(check: ConditionCheck): Promise<readonly Candidate[]> 
   return granted
 }
 
-function holding({ candidates, onConditionFailed }: ConditionCheck, find: FindState): readonly Candidate[] {
+function holding(
+  { candidates, evaluate, onConditionFailed }: ConditionCheck,
+  find: FindState,
+): readonly Candidate[] {
   function holds(condition: Condition): boolean {
     const found = find(condition)
     try {
-      return found !== undefined && condition.holds(found.state)
+      return found !== undefined && evaluate(condition, found.state)
     } catch (error) {
       onConditionFailed(error)
       return false

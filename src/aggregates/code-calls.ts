@@ -1,0 +1,65 @@
+// Names the calls of aggregates and process managers for the guard that stops endless loops.
+import type { AnyAggregate } from '../core/aggregate.ts'
+import type { AggregateKey, Command, CommandEnvelope } from '../core/command.ts'
+import { guardEmptyState } from '../core/empty-state-guard.ts'
+import type { EventEnvelope } from '../core/event.ts'
+import type { StoredEvent } from '../core/record.ts'
+import { processPrefix } from '../core/system-types.ts'
+import type { CodeCall } from '../core/watched-calls.ts'
+
+/** The part of an actor that is needed here. */
+interface Actor {
+  readonly key: AggregateKey
+  readonly definition: AnyAggregate
+  isStale: boolean
+}
+
+export const definitionName = (type: string): string =>
+  type.startsWith(processPrefix) ? `process ${type.slice(processPrefix.length)}` : `aggregate ${type}`
+
+/** A stopped call skips the code that undoes its changes to `emptyState`. */
+const restoreEmptyState = ({ emptyState }: AnyAggregate): void => void guardEmptyState(emptyState, () => null)
+
+/** A call with the state of these actors. They are loaded again after a stop, because a state can have shared parts. */
+export function stateCall(
+  actor: Actor,
+  { input, dataId }: Required<Pick<CodeCall, 'input' | 'dataId'>>,
+  others: ReadonlyMap<string, Actor> = new Map(),
+): CodeCall {
+  function onStopped(): void {
+    for (const one of [actor, ...others.values()]) {
+      one.isStale = true
+      restoreEmptyState(one.definition)
+    }
+  }
+  return { definition: definitionName(actor.key.type), id: actor.key.id, input, dataId, onStopped }
+}
+
+/** The schemas, `handle` and `apply` for one command, or the reaction of a process instance to one input. */
+export const commandCall = (
+  actor: Actor,
+  { command, commandId }: CommandEnvelope,
+  others: ReadonlyMap<string, Actor>,
+): CodeCall => stateCall(actor, { input: inputOf(actor.key, command), dataId: commandId }, others)
+
+function inputOf({ type }: AggregateKey, command: Command): string {
+  if (!type.startsWith(processPrefix)) return `command ${command.type}`
+  const { event, name } = command.data as { readonly event?: EventEnvelope; readonly name?: string }
+  if (command.type === 'React') return `event ${event?.id} (${event?.type})`
+  return command.type === 'Fire' ? `timer ${name}` : `input ${command.type}`
+}
+
+/** The upcasters and `apply` for a stored event. All replays share this name, so that the event stalls a node only once. */
+export const eventCall = (definition: AnyAggregate, event: StoredEvent): CodeCall => ({
+  definition: definitionName(event.aggregateType),
+  id: event.aggregateId,
+  input: `event ${event.sequence} (${event.type} v${event.version})`,
+  dataId: '',
+  onStopped: () => restoreEmptyState(definition),
+})
+
+/** The upcasters alone. Readers must get an upcast event even if `apply` was stopped at it. */
+export function upcastCall(definition: AnyAggregate, event: StoredEvent): CodeCall {
+  const call = eventCall(definition, event)
+  return { ...call, input: `the upcast of ${call.input}` }
+}

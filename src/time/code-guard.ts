@@ -1,0 +1,146 @@
+// Limits the time of each synchronous call of application code on the main thread.
+import { invariant } from '../core/assert.ts'
+import type { Clock } from '../core/clock.ts'
+import type { Log } from '../core/log.ts'
+import type { CodeCall, Watchdog } from '../core/watched-calls.ts'
+import { createLongCalls, type LongCalls } from './long-calls.ts'
+import { nativeMicrotask } from './native-timers.ts'
+
+/**
+ * A stopped call throws AGGREGATE_FAILED, and so do its repeats, or UNAVAILABLE during a backoff; see `wasStopped`. `name`
+ * is called only when it is needed.
+ */
+export interface CodeGuard extends Pick<LongCalls, 'recent' | 'forget'> {
+  /** Runs code that changes nothing of the node, so that it can end at any point. */
+  run<Result>(name: () => CodeCall, code: () => Result): Result
+  /**
+   * Runs work whose calls share the cost of being watched. If one of them is stopped, the work ends there, without its
+   * `catch` and `finally` blocks, and the error is thrown from here.
+   */
+  share<Result>(work: () => Result): Result
+  /** Like `share`, but in a microtask, together with the work of other callers and in their order. */
+  queue<Result>(work: () => Result | Promise<Result>): Promise<Result>
+  /** Like `run`, for code that `share` or `queue` may surround. A longer `extendedMs` replaces the limit. */
+  call<Result>(name: () => CodeCall, code: () => Result, extendedMs?: number): Result
+}
+
+/** For a node without a limit, and for threads, which have deadlines of their own. */
+export const unguarded: CodeGuard = {
+  run: (_, code) => code(),
+  share: work => work(),
+  queue: async work => await work(),
+  call: (_, code) => code(),
+  recent: () => [],
+  forget() {},
+}
+
+/** Maps the items in one `share`, or in several if `map` throws or is stopped. `onError` then gives the result for that item. */
+export function shareAmong<Item, Result>(
+  { share }: Pick<CodeGuard, 'share'>,
+  items: readonly Item[],
+  map: (item: Item) => Result,
+  onError: (item: Item, error: unknown) => Result,
+): readonly Result[] {
+  const results: Result[] = []
+  const next = (): Item => items[results.length] as Item
+  const mapRest = (): void => {
+    while (results.length < items.length) results.push(map(next()))
+  }
+  while (results.length < items.length) {
+    try {
+      share(mapRest)
+    } catch (error) {
+      results.push(onError(next(), error))
+    }
+  }
+  return results
+}
+
+interface Queued {
+  readonly work: () => unknown
+  readonly resolve: (result: unknown) => void
+  readonly reject: (error: unknown) => void
+}
+
+export function createCodeGuard(init: {
+  readonly watchdog: Watchdog
+  readonly limitMs: number
+  readonly clock: Clock
+  readonly log: Log
+}): CodeGuard {
+  const { watchdog } = init
+  const longCalls = createLongCalls(init)
+  let isEntered = false
+  /** The running call, and its limit. */
+  let running: (() => CodeCall) | undefined
+  let limitMs = init.limitMs
+  /** It is bounded because the host limits the number of waiting callers. */
+  let queued: Queued[] = []
+
+  function share<Result>(work: () => Result): Result {
+    // Application code that calls into its node remains one call.
+    if (running !== undefined) return work()
+    const wasEntered = isEntered
+    let end: { readonly result: Result } | { readonly error: unknown } | undefined
+    isEntered = true
+    const hasReturned = watchdog.enter(() => {
+      try {
+        end = { result: work() }
+      } catch (error) {
+        end = { error }
+      }
+    })
+    isEntered = wasEntered
+    if (!hasReturned || end === undefined) throw stopped()
+    if ('error' in end) throw end.error
+    return end.result
+  }
+
+  function stopped(): unknown {
+    const call = running?.()
+    running = undefined
+    invariant(call !== undefined, 'only a call is stopped')
+    call.onStopped?.()
+    return longCalls.stopped(call, limitMs)
+  }
+
+  function call<Result>(name: () => CodeCall, code: () => Result, extendedMs = 0): Result {
+    if (running !== undefined) return code()
+    if (!isEntered) return share(() => call(name, code, extendedMs))
+    limitMs = Math.max(init.limitMs, extendedMs)
+    longCalls.refuseRepeat(name, limitMs)
+    running = name
+    watchdog.begin(limitMs)
+    try {
+      return code()
+    } finally {
+      const ranMs = watchdog.end()
+      running = undefined
+      if (ranMs > 0) longCalls.returned(name, ranMs)
+    }
+  }
+
+  function runQueued(): void {
+    const batch = queued
+    queued = []
+    shareAmong(
+      { share },
+      batch,
+      one => one.resolve(one.work()),
+      (one, error) => one.reject(error),
+    )
+  }
+
+  return {
+    run: (name, code) => share(() => call(name, code)),
+    share,
+    queue: <Result>(work: () => Result | Promise<Result>) =>
+      new Promise<Result>((resolve, reject) => {
+        if (queued.push({ work, resolve: resolve as Queued['resolve'], reject }) === 1)
+          nativeMicrotask(runQueued)
+      }),
+    call,
+    recent: longCalls.recent,
+    forget: longCalls.forget,
+  }
+}

@@ -1,0 +1,118 @@
+// Remembers the calls of application code that were stopped or slow. It names them for operators, and refuses the repeats
+// of stopped calls, because each would stall the node again.
+import { LRUCache } from 'lru-cache'
+import type { Clock } from '../core/clock.ts'
+import { GlynError } from '../core/errors.ts'
+import type { Log } from '../core/log.ts'
+import { type CodeCall, describeCall, type StoppedDetails } from '../core/watched-calls.ts'
+import { throttledLog } from './throttled-log.ts'
+
+/** Other members start an election after 800 ms without a heartbeat. */
+const slowMs = 500
+/** How long `status` shows a call. */
+const shownMs = 900_000
+const shownMax = 10
+/** The first backoff, as a multiple of the limit. It doubles with each further stop. */
+const backoffFactor = 3
+const backoffMsMax = 3600_000
+const inputsMax = 1000
+const dataIdsMax = 100
+
+export interface LongCall {
+  readonly definition: string
+  /** Names the definition, the id and the input. */
+  readonly name: string
+  readonly isStopped: boolean
+  readonly ms: number
+  /** Wall-clock time. */
+  readonly atMs: number
+}
+
+export interface LongCalls {
+  /** Records a stopped call, and returns its error. */
+  stopped(call: CodeCall, limitMs: number): GlynError
+  returned(name: () => CodeCall, ranMs: number): void
+  /** Throws if the call repeats a stopped one. */
+  refuseRepeat(name: () => CodeCall, limitMs: number): void
+  /** Returns the last stopped call and the last slow call of each definition. */
+  recent(): readonly LongCall[]
+  /** The code of the definition, or the data of one id, has changed. */
+  forget(definition: string, id?: string): void
+}
+
+/** The stops at one input of one id. */
+interface Stops extends Pick<CodeCall, 'definition' | 'id'> {
+  readonly count: number
+  readonly limitMs: number
+  readonly dataIds: readonly string[]
+  readonly backoffUntilMs: number
+}
+
+const seconds = (ms: number): string => `${Number((ms / 1000).toFixed(1))} s`
+
+export function createLongCalls({ clock, log }: { readonly clock: Clock; readonly log: Log }): LongCalls {
+  const stops = new LRUCache<string, Stops>({ max: inputsMax })
+  const shown = new LRUCache<string, LongCall & Pick<CodeCall, 'id'>>({ max: shownMax })
+
+  function show(call: CodeCall, isStopped: boolean, ms: number): void {
+    const { definition, id } = call
+    const long = { definition, id, name: describeCall(call), isStopped, ms, atMs: clock.wallTime() }
+    shown.set(`${isStopped} ${definition}`, long)
+  }
+
+  function failure(name: string, stoppedAfterMs: number): GlynError {
+    const text = `${name} did not return within ${seconds(stoppedAfterMs)}, and was stopped. Look for an endless loop, or raise --code-timeout`
+    return new GlynError('AGGREGATE_FAILED', text, { details: { stoppedAfterMs } satisfies StoppedDetails })
+  }
+
+  return {
+    stopped(call, limitMs) {
+      const { definition, id, input, dataId } = call
+      const name = describeCall(call)
+      const { count = 0, dataIds = [] } = stops.get(name) ?? {}
+      stops.set(name, {
+        definition,
+        id,
+        count: count + 1,
+        limitMs,
+        dataIds: dataId === undefined ? dataIds : [dataId, ...dataIds].slice(0, dataIdsMax),
+        backoffUntilMs: clock.now() + Math.min(backoffMsMax, backoffFactor * limitMs * 2 ** count),
+      })
+      show(call, true, limitMs)
+      const error = failure(name, limitMs)
+      log.error({ definition, id, input }, `code: ${error.message}`)
+      return error
+    },
+    returned(name, ranMs) {
+      if (ranMs < slowMs) return
+      const call = name()
+      const { definition, id, input } = call
+      show(call, false, ranMs)
+      throttledLog(log, clock, `code: ${definition} is slow`).warn(
+        { definition, id, input },
+        `code: ${describeCall(call)} blocked this node for ${seconds(ranMs)}, which can cause an election`,
+      )
+    },
+    refuseRepeat(nameOf, limitMs) {
+      if (stops.size === 0) return
+      const call = nameOf()
+      const name = describeCall(call)
+      const found = stops.get(name)
+      if (found === undefined) return
+      // The timeouts of retries vary, so only a much higher limit is a new attempt.
+      const isSame = call.dataId !== undefined && found.dataIds.includes(call.dataId)
+      if (isSame && limitMs < 2 * found.limitMs) throw failure(name, found.limitMs)
+      const retryAfterMs = Math.ceil(found.backoffUntilMs - clock.now())
+      if (retryAfterMs <= 0) return
+      const text = `${name} is refused for another ${seconds(retryAfterMs)}, because an earlier one did not return within ${seconds(found.limitMs)}`
+      const details = { stoppedAfterMs: found.limitMs, retryAfterMs } satisfies StoppedDetails
+      throw new GlynError('UNAVAILABLE', text, { details })
+    },
+    recent: () => [...shown.values()].filter(({ atMs }) => clock.wallTime() - atMs < shownMs),
+    forget(definition, id) {
+      for (const known of [stops, shown])
+        for (const [key, one] of [...known.entries()])
+          if (one.definition === definition && (id ?? one.id) === one.id) known.delete(key)
+    },
+  }
+}

@@ -1,0 +1,354 @@
+// Application code that loops is stopped and named. The real watchdog is in test/threads/watchdog.system.ts.
+import t from 'tap'
+import { z } from 'zod'
+import type { GlynNode } from '../../src/api/glyn-node.ts'
+import { usersField } from '../../src/api/users-api.ts'
+import { partitionOf } from '../../src/core/partition-of.ts'
+import { sentBy } from '../../src/core/user.ts'
+import { defineAggregate, defineProcess, defineUsers, send } from '../../src/index.ts'
+import { checkNodeOptions } from '../../src/options/check-node-options.ts'
+import { rules } from '../features/users/help-desk.ts'
+import { provider } from '../features/users/served-users.ts'
+import { counter } from '../support/counter.ts'
+import { add, idIn, leaderOf, membersOf, settle, startMember } from '../support/steering.ts'
+import { onVirtualTime, type World } from '../support/virtual-cluster.ts'
+import { loop, type Stall, takes, watched } from '../support/virtual-watchdog.ts'
+
+const partitions = 3
+const limitMs = 10_000
+const stopped = { code: 'AGGREGATE_FAILED', details: { stoppedAfterMs: limitMs } }
+
+/** A command says in which function it loops. */
+const loan = defineAggregate({
+  type: 'loan',
+  emptyState: { paid: 0, loopIn: '' },
+  commands: {
+    Pay: z.looseObject({}).refine(({ loopIn }) => loopIn !== 'schema' || loop()),
+    Cancel: undefined,
+  },
+  handle(_state, { data }) {
+    if (data.loopIn === 'handle') loop()
+    if (data.takesMs !== undefined) takes(data.takesMs)
+    return { type: 'Paid', data }
+  },
+  apply(state, { data }) {
+    state.paid += 1
+    if (data.loopIn === 'apply') loop()
+    return { ...state, loopIn: data.loopIn ?? '' }
+  },
+})
+const pay = (data: object = {}) => ({ type: 'Pay', data })
+const looping = pay({ loopIn: 'handle' })
+
+const start = (world: World, name: string, stalls: Stall[], options: object = {}) =>
+  startMember(
+    world,
+    name,
+    { aggregates: [loan, counter], partitions, ...options },
+    {},
+    watched(world, name, stalls),
+  )
+
+async function startThree(world: World, stalls: Stall[], options: object = {}) {
+  for (const name of ['a', 'b', 'c']) await start(world, name, stalls, options)
+  if (world.partsOf('a').logEngine === undefined) await settle(world)
+  else await world.advance(30_000)
+  return membersOf(world)
+}
+
+const logOf = (world: World): string => world.logs.join('\n')
+
+async function findingsOf(node: GlynNode): Promise<{ problems: string; notes: string }> {
+  const { problems, notes } = await node.status()
+  return { problems: JSON.stringify(problems), notes: JSON.stringify(notes) }
+}
+
+function stallsAtMostOnce(t, stalls: readonly Stall[]): void {
+  const nodes = stalls.map(({ node }) => node)
+  t.ok(nodes.length > 0)
+  t.strictSame(nodes, [...new Set(nodes)], 'no node is stalled twice')
+}
+
+for (const engine of ['raft', 'database'] as const) {
+  t.test(`${engine}: a looping command stalls each node at most once, and the others go on`, t =>
+    onVirtualTime(
+      t,
+      async world => {
+        const stalls: Stall[] = []
+        const nodes = await startThree(world, stalls)
+        const leader = leaderOf(world, partitionOf({ type: 'loan', id: 'l' }, partitions))
+        const entry = nodes.find(node => node !== leader)
+        const sentMs = world.clock.now()
+        let isOver = false
+        const codes = new Set<string>()
+        const client = (async () => {
+          for (let retry = false; !isOver; retry = true) {
+            await entry
+              .execute('loan', 'l', looping, { commandId: 'c', retry })
+              .catch(({ code }) => codes.add(code))
+            await world.advance(500)
+          }
+        })()
+        await world.advance(3 * limitMs)
+        for (const partition of [1, 2, 3])
+          t.match(await entry.execute('counter', idIn(partition, partitions), add(1), { timeoutMs: 1000 }), {
+            type: 'accepted',
+          })
+        await world.advance(sentMs + 120_000 - world.clock.now())
+        isOver = true
+        await client
+        stallsAtMostOnce(t, stalls)
+        t.ok(codes.has('OUTCOME_UNKNOWN'))
+        t.match(await entry.loadAggregate('loan', 'l'), { sequence: 0 })
+        t.match(logOf(world), /aggregate loan "l": command Pay did not return within 10 s, and was stopped/)
+      },
+      { engine },
+    ),
+  )
+
+  t.test(`${engine}: a looping react parks its event, also across a restart`, t =>
+    onVirtualTime(
+      t,
+      async world => {
+        const stalls: Stall[] = []
+        let isFixed = false
+        const reminders = defineProcess({
+          name: 'reminders',
+          filter: { aggregateTypes: ['loan'] },
+          correlate: ({ aggregate }) => aggregate.id,
+          emptyState: {},
+          react(_state, { data }) {
+            if (data.loopIn === 'react' && !isFixed) loop()
+            return [send(counter, 'sent', add(1))]
+          },
+        })
+        const options = { processes: [reminders] }
+        const [a] = await startThree(world, stalls, options)
+        await a.execute('loan', 'bad', pay({ loopIn: 'react' }))
+        await world.advance(3 * limitMs + 1000)
+        await a.execute('loan', 'good', pay(), { timeoutMs: 1000 })
+        await world.advance(limitMs)
+        t.match(await a.loadAggregate('counter', 'sent'), { state: { total: 1 } })
+        t.match(await a.processes.refused('reminders'), [
+          {
+            instance: 'bad',
+            code: 'TIMEOUT',
+            message: /process reminders "bad": event .*\(Paid\) did not return/,
+          },
+        ])
+        stallsAtMostOnce(t, stalls)
+
+        for (const name of ['a', 'b', 'c']) world.kill(name)
+        const later: Stall[] = []
+        await Promise.all(['a', 'b', 'c'].map(name => start(world, name, later, options)))
+        await world.advance(60_000)
+        t.strictSame(later, [])
+
+        isFixed = true
+        await world.nodes()[0].processes.retryRefused('reminders', { all: true })
+        await world.advance(5000)
+        t.match(await world.nodes()[0].loadAggregate('counter', 'sent'), { state: { total: 2 } })
+      },
+      { engine },
+    ),
+  )
+}
+
+const withSubject = { ...loan, subject: ({ data }, id) => (data.loopIn === 'subject' ? loop() : id) }
+const withClaims = { ...loan, claims: ({ loopIn }) => (loopIn === 'claims' ? loop() : []) }
+
+for (const [loopIn, definition] of Object.entries({
+  schema: loan,
+  handle: loan,
+  apply: loan,
+  subject: withSubject,
+  claims: withClaims,
+}))
+  t.test(`a loop in ${loopIn} fails its command alone, and leaves the state as it was`, t =>
+    onVirtualTime(t, async world => {
+      const stalls: Stall[] = []
+      const node = await start(world, 'a', stalls, { aggregates: [definition] })
+      await node.execute('loan', 'l', pay())
+      const [before, bad, after, other] = await Promise.allSettled([
+        node.execute('loan', 'l', pay(), { timeoutMs: 60_000 }),
+        node.execute('loan', 'l', pay({ loopIn }), { commandId: 'c' }),
+        node.execute('loan', 'l', { type: 'Cancel', data: {} }, { timeoutMs: 60_000 }),
+        node.execute('loan', 'other', pay(), { timeoutMs: 60_000 }),
+      ])
+      t.match(bad, { reason: stopped })
+      t.match(
+        [before, after, other],
+        [{ value: { sequence: 2 } }, { value: { sequence: 3 } }, { value: { sequence: 1 } }],
+      )
+      t.match(await node.loadAggregate('loan', 'l'), { state: { paid: 3 } })
+      await t.rejects(node.execute('loan', 'l', pay({ loopIn }), { commandId: 'c' }), stopped)
+      t.equal(stalls.length, 1)
+    }),
+  )
+
+t.test('repeats with new ids get a backoff that doubles, and a retry has an unknown outcome', t =>
+  onVirtualTime(t, async world => {
+    const stalls: Stall[] = []
+    const node = await start(world, 'a', stalls)
+    for (const backoffMs of [30_000, 60_000]) {
+      await t.rejects(node.execute('loan', 'l', looping, { commandId: `c-${backoffMs}` }), stopped)
+      await world.advance(backoffMs - 1000)
+      await t.rejects(node.execute('loan', 'l', pay()), {
+        code: 'UNAVAILABLE',
+        details: { retryAfterMs: 1000 },
+      })
+      await world.advance(1000)
+    }
+    await t.rejects(node.execute('loan', 'l', looping, { commandId: 'c-30000', retry: true }), {
+      code: 'OUTCOME_UNKNOWN',
+      message: /was stopped.*An earlier attempt/,
+    })
+    t.match(await node.execute('loan', 'l', pay()), { sequence: 1 })
+    t.equal(stalls.length, 2)
+  }),
+)
+
+t.test('the limit is a setting, which a timeout above the default extends, except for users', t =>
+  onVirtualTime(t, async world => {
+    const node = await start(world, 'a', [], { codeTimeoutMs: 2000 })
+    const slow = pay({ takesMs: 15_000 })
+    const atTwoSeconds = { details: { stoppedAfterMs: 2000 } }
+    await t.rejects(node.execute('loan', 'l', slow, { commandId: 'c', timeoutMs: 10_000 }), atTwoSeconds)
+    const user = { subject: 'ann', issuer: 'i', claims: {} }
+    await t.rejects(node.execute('loan', 'ann', slow, { timeoutMs: 60_000, [sentBy]: user }), atTwoSeconds)
+    await world.advance(10_000)
+    t.match(await node.execute('loan', 'l', slow, { commandId: 'c', timeoutMs: 60_000 }), { sequence: 1 })
+  }),
+)
+
+t.test('a limit of 0 turns the watchdog off, and the option is checked', t =>
+  onVirtualTime(t, async world => {
+    const node = await start(world, 'a', [], { codeTimeoutMs: 0 })
+    await t.rejects(node.execute('loan', 'l', looping), { message: /this call is not watched/ })
+    for (const codeTimeoutMs of [-1, 3600_001, Number.NaN, '5s'])
+      t.throws(() => checkNodeOptions({ topic: 'bank', codeTimeoutMs }), { message: /^codeTimeoutMs is / })
+  }),
+)
+
+t.test('a slow call is named', t =>
+  onVirtualTime(t, async world => {
+    const node = await start(world, 'a', [])
+    await node.execute('loan', 'quick', pay({ takesMs: 300 }))
+    await node.execute('loan', 'l', pay({ takesMs: 2000 }))
+    t.match(logOf(world), /aggregate loan "l": command Pay blocked this node for 2 s/)
+    t.notMatch(logOf(world), /"quick"/)
+  }),
+)
+
+/** Stores three events of `l`, of which the second is `bad`, and restarts the node with other code. */
+async function restartWith(world: World, stalls: Stall[], changes: object, options: object = {}) {
+  const old = await start(world, 'a', stalls)
+  for (const bad of [false, true, false]) await old.execute('loan', 'l', pay({ bad }))
+  await world.stop('a')
+  return await start(world, 'a', stalls, { aggregates: [{ ...loan, ...changes }], ...options })
+}
+
+for (const [misfit, changes] of Object.entries({
+  'apply-failed': { apply: (state, { data }) => (data.bad ? loop() : state) },
+  'upcast-failed': { upcast: { Paid: [data => (data.bad ? loop() : data)] } },
+}))
+  t.test(`a loop in a replay quarantines the aggregate as ${misfit}`, t =>
+    onVirtualTime(t, async world => {
+      const stalls: Stall[] = []
+      const node = await restartWith(world, stalls, changes)
+      const details = { misfit, sequence: 2 }
+      await t.rejects(node.loadAggregate('loan', 'l', { timeoutMs: 60_000 }), {
+        code: 'AGGREGATE_QUARANTINED',
+        details,
+      })
+      await world.advance(60_000)
+      await t.rejects(node.execute('loan', 'l', pay()), { code: 'AGGREGATE_QUARANTINED' })
+      await t.rejects(node.loadAggregate('loan', 'l', { at: 3 }), { code: 'AGGREGATE_FAILED', details })
+      t.match(await node.loadAggregate('loan', 'l', { at: 1 }), { sequence: 1 })
+      t.equal((await node.loadEvents('loan', 'l')).length, 3)
+      t.match(await node.execute('loan', 'other', pay()), { sequence: 1 })
+      t.match((await findingsOf(node)).problems, /loan\/l \(event 2, Paid v1\).*did not return/)
+      t.equal(stalls.length, 1)
+    }),
+  )
+
+t.test('the limit applies to each event of a replay', t =>
+  onVirtualTime(t, async world => {
+    const node = await restartWith(world, [], { apply: state => takes(6000) ?? state })
+    t.match(await node.loadAggregate('loan', 'l', { timeoutMs: 60_000 }), { sequence: 3 })
+  }),
+)
+
+t.test('readers get the event at which an upcaster loops as it is stored', t =>
+  onVirtualTime(t, async world => {
+    const stalls: Stall[] = []
+    const versions: number[] = []
+    const handler = {
+      name: 'versions',
+      startFrom: 'beginning',
+      handle: ({ version }) => void versions.push(version),
+    }
+    const upcast = { Paid: [data => (data.bad ? loop() : data)] }
+    await restartWith(world, stalls, { upcast }, { handlers: [handler] })
+    await world.until(() => versions.length === 3, 'the handler has all events')
+    t.strictSame(versions, [2, 1, 2])
+    t.equal(stalls.length, 1)
+  }),
+)
+
+t.test('a looping correlate parks its event', t =>
+  onVirtualTime(t, async world => {
+    const stalls: Stall[] = []
+    const reminders = defineProcess({
+      name: 'reminders',
+      correlate: ({ data }) => (data.loopIn === 'correlate' ? loop() : null),
+      emptyState: {},
+      react() {},
+    })
+    const node = await start(world, 'a', stalls, { processes: [reminders] })
+    await node.execute('loan', 'l', pay({ loopIn: 'correlate' }), { timeoutMs: 60_000 })
+    await world.advance(30_000)
+    t.match(await node.processes.refused('reminders'), [{ message: /correlate at event .* did not return/ }])
+    await world.stop('a')
+    await start(world, 'a', stalls, { processes: [reminders] })
+    await world.advance(30_000)
+    t.equal(stalls.length, 1)
+  }),
+)
+
+t.test('looping rules refuse only their user', t =>
+  onVirtualTime(t, async world => {
+    const stalls: Stall[] = []
+    const users = defineUsers({
+      jwt: { ...rules.jwt, jwks: { keys: [provider.jwk] } },
+      may({ sub }, allow) {
+        if (sub === 'mallory') loop()
+        return [
+          allow.load(
+            loan,
+            allow.idsWhere(loan, () => sub !== 'trudy' || loop()),
+          ),
+        ]
+      },
+    })
+    const node = await start(world, 'a', stalls, { users })
+    await node.execute('loan', 'l', pay())
+    async function rightsOf(sub: string) {
+      await world.advance(limitMs + 1000)
+      const exp = world.clock.wallTime() / 1000 + 3600
+      const session = await world.outside(async () =>
+        node[usersField].sessionOf(await provider.sign({ sub, exp })),
+      )
+      return await session.rightsFor({ verb: 'load', about: { type: 'loan', id: 'l' } })
+    }
+    for (const _ of [1, 2])
+      await t.rejects(rightsOf('mallory'), {
+        code: 'PLUGIN_FAILED',
+        message: /users "mallory": claims or may/,
+      })
+    for (const _ of [1, 2]) t.strictSame(await rightsOf('trudy'), [])
+    t.equal((await rightsOf('ann')).length, 1)
+    t.match(logOf(world), /users "trudy": the condition on loan\/l did not return/)
+    t.equal(stalls.length, 2)
+  }),
+)

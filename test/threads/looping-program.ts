@@ -1,0 +1,108 @@
+// The program that `watchdog.system.ts` runs. Its argument names a scene, whose result it prints as JSON.
+import { execFileSync } from 'node:child_process'
+import { once } from 'node:events'
+import { isMainThread, parentPort, Worker, workerData } from 'node:worker_threads'
+import { silentLog } from '../../src/core/log.ts'
+import { startWatchdog } from '../../src/threads/watchdog.ts'
+import { createCodeGuard } from '../../src/time/code-guard.ts'
+
+const limitMs = 600
+const clock = { now: () => performance.now(), wallTime: Date.now }
+
+function startGuard() {
+  const watchdog = startWatchdog({ warn: (_, text) => process.emitWarning(text) })
+  const guard = createCodeGuard({ watchdog, limitMs, clock, log: silentLog })
+  function run(input: string, code: () => unknown): unknown {
+    try {
+      return guard.run(() => ({ definition: input, id: 'i', input }), code)
+    } catch (error) {
+      return error.details?.stoppedAfterMs === limitMs ? 'stopped' : String(error)
+    }
+  }
+  return { run, guard, close: watchdog.close }
+}
+
+function forever(): never {
+  for (;;);
+}
+
+/** Counts CPU time, so that the call always outlasts a pause. */
+function work(ms: number): string {
+  for (const before = process.cpuUsage(); process.cpuUsage(before).user < ms * 1000; );
+  return 'returned'
+}
+
+/** Holds the main thread at each `debugger` statement for twice the limit, from a session of its own. */
+const debuggerCode = `
+  const { parentPort } = require('node:worker_threads')
+  const session = new (require('node:inspector').Session)()
+  session.connectToMainThread()
+  session.on('Debugger.paused', () => setTimeout(() => session.post('Debugger.resume'), ${2 * limitMs}))
+  session.post('Debugger.enable', () => parentPort.postMessage('attached'))
+  parentPort.on('message', () => session.post('Debugger.disable', () => {
+    session.disconnect()
+    parentPort.postMessage('detached')
+  }))`
+
+const scenes = {
+  async loops() {
+    const [one, other] = [startGuard(), startGuard()]
+    const waiting = Promise.resolve().then(() => 'ran')
+    const results = [
+      one.run('catch', () => {
+        for (;;)
+          try {
+            forever()
+          } catch {}
+      }),
+      other.run('pattern', () => /^(a+)+$/.test(`${'a'.repeat(100)}b`)),
+      one.guard.share(() => one.run('nested', forever)),
+      one.run('quick', () => 7),
+    ]
+    await one.close()
+    return [...results, await waiting, one.run('closed', () => 8)]
+  },
+  async printing() {
+    const { _write } = process.stdout
+    process.stdout._write = forever
+    const result = startGuard().run('print', () => process.stdout.write('never'))
+    process.stdout._write = _write
+    return result
+  },
+  async worker() {
+    if (!isMainThread) return startGuard().run('loop', forever)
+    const [result] = await once(new Worker(new URL(import.meta.url), { workerData: 'worker' }), 'message')
+    return result
+  },
+  async breakpoint() {
+    const { run } = startGuard()
+    const attached = new Worker(debuggerCode, { eval: true })
+    await once(attached, 'message')
+    const held = run('held', () => {
+      // biome-ignore lint/suspicious/noDebugger: It is the subject of the test.
+      debugger
+      return work(50)
+    })
+    const looping = run('loop', forever)
+    attached.postMessage('detach')
+    await once(attached, 'message')
+    await attached.terminate()
+    return [held, looping]
+  },
+  async suspended() {
+    const { run } = startGuard()
+    // The watchdog has started once it has stopped a call.
+    run('loop', forever)
+    const pause = `kill -STOP ${process.pid}; sleep ${(3 * limitMs) / 1000}; kill -CONT ${process.pid}; sleep 0.1`
+    return run('paused', () => execFileSync('sh', ['-c', pause]) && 'returned')
+  },
+  async native() {
+    const { run } = startGuard()
+    run('loop', forever)
+    return run('blocked', () => execFileSync('sleep', [`${(3 * limitMs) / 1000}`]) && 'returned')
+  },
+}
+
+const result = await scenes[workerData ?? process.argv[2]]()
+if (isMainThread) process.stdout.write(JSON.stringify(result))
+else parentPort.postMessage(result)

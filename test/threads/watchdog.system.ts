@@ -1,0 +1,71 @@
+// The real watchdog stops real loops, and nothing else.
+import { execFile } from 'node:child_process'
+import { join } from 'node:path'
+import { promisify } from 'node:util'
+import t from 'tap'
+import { createNode, defineAggregate } from '../../src/index.ts'
+import { directoryOf } from '../support/directory-of.ts'
+import { withoutTapHooks } from '../support/without-tap-hooks.ts'
+
+t.setTimeout(180_000)
+
+async function play(scene: string): Promise<unknown> {
+  const program = withoutTapHooks(process.execPath, [join(import.meta.dirname, 'looping-program.ts'), scene])
+  const { stdout } = await promisify(execFile)(...program, { timeout: 60_000, killSignal: 'SIGKILL' })
+  return JSON.parse(stdout)
+}
+
+t.test('each of two watchdogs stops its loops, and waiting promise callbacks still run', async t => {
+  t.strictSame(await play('loops'), ['stopped', 'stopped', 'stopped', 7, 'ran', 8])
+})
+
+t.test('a stream works again after a stop in the middle of a write', async t => {
+  t.equal(await play('printing'), 'stopped')
+})
+
+t.test('a loop inside a worker is stopped', async t => {
+  t.equal(await play('worker'), 'stopped')
+})
+
+t.test('a breakpoint does not count, and a loop is stopped while a debugger is attached', async t => {
+  t.strictSame(await play('breakpoint'), ['returned', 'stopped'])
+})
+
+t.test('a suspended process does not count', async t => {
+  t.equal(await play('suspended'), 'returned')
+})
+
+t.test('a call that blocks in native code is stopped when that returns', async t => {
+  t.equal(await play('native'), 'stopped')
+})
+
+t.test('an embedded node stops a command, and keeps nothing that it has changed', async t => {
+  class Total {
+    cents = 0
+  }
+  const loan = defineAggregate({
+    type: 'loan',
+    emptyState: { total: new Total() },
+    handle: (_state, { data }) => ({ type: 'Paid', data }),
+    apply(state, { data }) {
+      state.total.cents += 100
+      for (let left = 100; left > 0; ) left -= data.instalment
+      return state
+    },
+  })
+  const node = await createNode({
+    topic: 'bank',
+    dataDirectory: directoryOf(t),
+    partitions: 1,
+    aggregates: [loan],
+    codeTimeoutMs: 500,
+  })
+  t.teardown(() => node.close())
+  const pay = (id: string, instalment: number, timeoutMs: number) =>
+    node.execute('loan', id, { type: 'Pay', data: { instalment } }, { timeoutMs })
+  await node.loadAggregate('loan', 'bad', { timeoutMs: 60_000 })
+  const [bad, good] = await Promise.allSettled([pay('bad', 0, 10_000), pay('good', 1, 60_000)])
+  t.match(bad, { reason: { message: /aggregate loan "bad": command Pay did not return within 0.5 s/ } })
+  t.match(good, { value: { sequence: 1 } })
+  t.match(await node.loadAggregate('loan', 'good'), { state: { total: { cents: 100 } } })
+})
