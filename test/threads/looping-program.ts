@@ -6,7 +6,7 @@ import { silentLog } from '../../src/core/log.ts'
 import { startWatchdog } from '../../src/threads/watchdog.ts'
 import { createCodeGuard } from '../../src/time/code-guard.ts'
 
-const limitMs = 600
+const limitMs = process.argv[2] === 'suspended' ? 1500 : 600
 const clock = { now: () => performance.now(), wallTime: Date.now }
 
 function startGuard() {
@@ -93,7 +93,7 @@ const scenes = {
     const { run } = startGuard()
     // The watchdog has started once it has stopped a call.
     run('loop', forever)
-    const pause = `kill -STOP ${process.pid}; sleep ${(3 * limitMs) / 1000}; kill -CONT ${process.pid}; sleep 0.1`
+    const pause = `sleep 0.25; kill -STOP ${process.pid}; sleep 2; kill -CONT ${process.pid}; sleep 0.2`
     return run('paused', () => execFileSync('sh', ['-c', pause]) && 'returned')
   },
   async native() {
