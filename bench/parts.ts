@@ -45,6 +45,12 @@ export const parts: readonly Part[] = [
     obstacle: () => natsIsMissing() ?? linuxIsMissing(),
     summary: 'CPU time per command and node, beside NATS JetStream',
   },
+  {
+    name: 'overload',
+    page: 'manual',
+    isOptIn: true,
+    summary: 'useful throughput at up to four times the capacity (12 minutes)',
+  },
   { name: 'on-postgres', page: 'manual', obstacle: postgresIsMissing, summary: 'one node on PostgreSQL' },
   { name: 'mesh-client', page: 'manual', summary: 'three nodes through the libp2p client' },
   { name: 'in-process', page: 'manual', summary: 'one embedded node' },

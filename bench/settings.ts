@@ -14,6 +14,8 @@ export const fullSizes = {
   accounts: 500,
   /** How often the failover part removes a leader in each way. */
   failovers: 6,
+  /** The overload lasts for this many windows. `factors` are the offered loads of the plot, relative to the capacity. */
+  overload: { windowMs: 10_000, windows: 12, factors: [0.5, 1, 2, 3, 4] },
   /** The history for rebuilds, projections and replays. */
   events: 500_000,
   /** The history for restores and joining nodes. */
@@ -60,6 +62,7 @@ export const quickSizes: Sizes = {
   inFlight: [1, 32],
   accounts: 64,
   failovers: 1,
+  overload: { windowMs: 500, windows: 2, factors: [0.5, 2] },
   events: 10_000,
   restoreEvents: 2000,
   snapshotMs: 5000,

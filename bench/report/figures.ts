@@ -13,6 +13,8 @@ export const tableHeadings = {
   http: 'requests per second',
   'http-cpu': 'CPU time of the server per request',
   generator: 'CPU time of the load generator per request',
+  overload: 'at twice the capacity',
+  'overload-curve': 'offered load ÷ capacity',
   failover: 'the leader of a partition',
   log: 'commands per second on one PostgreSQL',
   'log-failover': 'with the log in PostgreSQL, the leader of a partition',

@@ -91,6 +91,15 @@ function formatHeadline(rows: readonly Row[]): string | null {
   return [formatTable(tableHeadings.throughput, systems), compare(systems)].join('\n\n').trim()
 }
 
+/** Draws a row as bars of text, which every viewer of Markdown can show. */
+function formatPlot(heading: string, { label, figures }: Row): string {
+  const bars = Object.entries(figures).map(
+    ([column, { value }]) =>
+      `${column.padStart(heading.length)} │${'█'.repeat(Math.round(40 * value))} ${value.toFixed(2)}`,
+  )
+  return ['```text', `${heading} │ ${label}`, ...bars, '```'].join('\n')
+}
+
 /** Returns the blocks that a page can include, by name. A table without rows is absent. */
 export function blocksOf(report: Report, showsGoals = false): Map<string, string> {
   const rows = rowsOf(report)
@@ -103,6 +112,8 @@ export function blocksOf(report: Report, showsGoals = false): Map<string, string
     const { part, machine = report.machine } = result
     blocks.set(`machine/${part}`, describeMachine({ ...report, machine, results: [result] }))
   }
+  const curve = rows.find(({ table }) => table === 'overload-curve')
+  if (curve !== undefined) blocks.set(curve.table, formatPlot(tableHeadings[curve.table], curve))
   const headline = formatHeadline(rows)
   if (headline !== null) blocks.set('readme', headline)
   return blocks

@@ -66,9 +66,13 @@ interface CommandExecutorInit extends CommandAnswersInit, ClaimDecisionsInit, Ot
   readonly whenAllReached?: ((positions: Positions) => Promise<void> | undefined) | undefined
 }
 
-export function createCommandExecutor(
-  init: CommandExecutorInit,
-): (partition: number, envelope: CommandEnvelope, kind: CommandKind) => Promise<Outcome> {
+interface CommandExecutor {
+  execute(partition: number, envelope: CommandEnvelope, kind: CommandKind): Promise<Outcome>
+  /** Returns the stored outcome of a command that cannot be decided now, or throws the error if there is none. */
+  replayOrThrow(partition: number, envelope: CommandEnvelope, error: unknown): Promise<Outcome>
+}
+
+export function createCommandExecutor(init: CommandExecutorInit): CommandExecutor {
   const { clock, aggregates, calls, actors, proposals, claims, refusals, timings, codeGuard } = init
   const { answerOf, replayed, withoutEvents } = createCommandAnswers(init)
   const { refuseTaken, claimHeld, answerHoldsRequest } = createClaimDecisions(init)
@@ -264,9 +268,12 @@ export function createCommandExecutor(
     })
   }
 
-  return (partition, envelope, kind) => {
-    const answer = execute(partition, envelope, kind)
-    return hasCondition(envelope) ? answer.then(outcome => orConflict(outcome, envelope)) : answer
+  return {
+    execute(partition, envelope, kind) {
+      const answer = execute(partition, envelope, kind)
+      return hasCondition(envelope) ? answer.then(outcome => orConflict(outcome, envelope)) : answer
+    },
+    replayOrThrow,
   }
 }
 

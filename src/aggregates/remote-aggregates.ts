@@ -3,10 +3,10 @@
 import type { Clock } from '../core/clock.ts'
 import {
   type AggregateKey,
-  asRetry,
   type CommandEnvelope,
   type CommandOptions,
   commandOptionMethods,
+  forAttempt,
 } from '../core/command.ts'
 import { GlynError, hasCode } from '../core/errors.ts'
 import { isUnsupportedMethod } from '../core/foreign-texts/older-releases.ts'
@@ -184,13 +184,14 @@ export function sendCommand(
     parts.router.route({
       partition,
       ...options,
-      here: ({ isRetry }) =>
-        around(asRetry(command, isRetry), one => parts.host().execute(partition, one), true),
-      there: (peerId, { isRetry, timeoutMs }) =>
+      isWrite: true,
+      here: attempt =>
+        around(forAttempt(command, attempt), one => parts.host().execute(partition, one), true),
+      there: (peerId, attempt) =>
         command.behind === undefined
           ? around(
-              asRetry(command, isRetry),
-              one => parts.remote.execute(peerId, partition, one, timeoutMs),
+              forAttempt(command, attempt),
+              one => parts.remote.execute(peerId, partition, one, attempt.timeoutMs),
               false,
             )
           : Promise.reject(new NotNext()),

@@ -125,7 +125,7 @@ export function createBatchSender(targets: readonly BatchTarget[]): BatchSender 
           throw error
         }
       },
-      { timeoutMs, mayRetry: ({ retryable }) => retryable && !isHopeless() },
+      { timeoutMs, isCommand: true, mayRetry: ({ retryable }) => retryable && !isHopeless() },
     )
   }
 

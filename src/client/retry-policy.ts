@@ -9,7 +9,7 @@ import { checkPositive, checkRetry } from '../api/check-arguments.ts'
 import type { NodeApi, ReadOptions } from '../api/node-api.ts'
 import { callTimeoutMs, timeoutMsMax } from '../api/timeouts.ts'
 import type { Clock } from '../core/clock.ts'
-import { GlynError, isGlynError } from '../core/errors.ts'
+import { afterOpenAttempt, GlynError, isGlynError, leavesOutcomeOpen } from '../core/errors.ts'
 import { toText } from '../core/names.ts'
 import { type Attempt, type RetryOptions, retrying, within } from '../time/waiting.ts'
 
@@ -38,7 +38,7 @@ export interface CallOptions extends Pick<RetryOptions, 'timeoutMs' | 'signal' |
   readonly onSilence?: ((sinceMs: number) => void) | undefined
   /**
    * If true, the second attempt replaces the first, because outcomes are stored only for retries. Otherwise the first
-   * response wins.
+   * response wins. A command also reports OUTCOME_UNKNOWN instead of OVERLOADED after an unanswered attempt.
    */
   readonly isCommand?: boolean
 }
@@ -50,6 +50,22 @@ export type Act<Result> = (attempt: Attempt, signal: AbortSignal | undefined) =>
 
 /** Tries a call until it succeeds or the time is up, see `retrying` in src/time. */
 export function retryCall<Result>(
+  clock: ClientPlatform['clock'],
+  act: Act<Result>,
+  options: CallOptions,
+): Promise<Result> {
+  if (options.isCommand !== true) return retryOrHedge(clock, act, options)
+  let isOutcomeOpen = false
+  const onRetry = (error: GlynError): void => {
+    isOutcomeOpen ||= leavesOutcomeOpen(error)
+    options.onRetry?.(error)
+  }
+  return retryOrHedge(clock, act, { ...options, onRetry }).catch((error: unknown) => {
+    throw isOutcomeOpen ? afterOpenAttempt(error) : error
+  })
+}
+
+function retryOrHedge<Result>(
   clock: ClientPlatform['clock'],
   act: Act<Result>,
   options: CallOptions,

@@ -9,7 +9,7 @@ import { suggesting } from '../api/suggest.ts'
 import { toEnvelope } from '../api/to-envelope.ts'
 import { type ClusterDescription, type ClusterNode, isGroupedType } from '../cluster/cluster-state.ts'
 import { describeMethod } from '../cluster/known-peers.ts'
-import { asRetry } from '../core/command.ts'
+import { forAttempt } from '../core/command.ts'
 import { GlynError, hasCode, isGlynError } from '../core/errors.ts'
 import { decodeJson } from '../core/json.ts'
 import { limits } from '../core/limits.ts'
@@ -23,9 +23,10 @@ import type { Rpc } from '../mesh/rpc.ts'
 import { systemClock } from '../platform/system-clock.ts'
 import { createLeaderTable, type LeaderTable } from '../registry/leader-table.ts'
 import { openPlacementRecord, placementKey, placementRecordRules } from '../registry/placement-record.ts'
+import type { RoutedAttempt } from '../registry/router.ts'
 import { createRouter, type Router } from '../registry/router.ts'
 import { toExactEnvelope } from '../store/event-envelope.ts'
-import { type Attempt, pause, withDeadline } from '../time/waiting.ts'
+import { pause, withDeadline } from '../time/waiting.ts'
 import { createClientCalls } from './client-calls.ts'
 import { connectTimeoutMs, createContactAddresses } from './contact-addresses.ts'
 import { createMeshWatch } from './mesh-watch.ts'
@@ -236,7 +237,8 @@ export async function startPeerClient(options: PeerClientOptions): Promise<PeerC
       request: {
         readonly timeoutMs: number | undefined
         readonly signal: AbortSignal | undefined
-        readonly ask: (peerId: string, partition: number, attempt: Attempt) => Promise<T>
+        readonly isWrite?: boolean
+        readonly ask: (peerId: string, partition: number, attempt: RoutedAttempt) => Promise<T>
       },
     ): Promise<{ readonly value: T; readonly partition: number }> {
       void learnMembers(learnMembersMs)
@@ -264,12 +266,13 @@ export async function startPeerClient(options: PeerClientOptions): Promise<PeerC
       deadline: number,
       request: Parameters<typeof route<T>>[1],
     ): Promise<{ readonly value: T; readonly partition: number }> {
-      const { signal } = request
+      const { signal, isWrite = false } = request
       void lookUp(partition)
       const value = await routing.router.route({
         partition,
         timeoutMs: Math.max(1, Math.ceil(deadline - clock.now())),
         signal,
+        isWrite,
         here: () => Promise.reject(new GlynError('NOT_LEADER', 'a client does not lead any partition')),
         async there(peerId, attempt) {
           const isAlone = !members().some(other => other !== peerId && mesh.isConnected(other))
@@ -299,8 +302,9 @@ export async function startPeerClient(options: PeerClientOptions): Promise<PeerC
         const sent = route(envelope.aggregate, {
           timeoutMs,
           signal,
+          isWrite: true,
           ask: (peerId, partition, attempt) =>
-            remote.execute(peerId, partition, asRetry(envelope, attempt.isRetry), attempt.timeoutMs),
+            remote.execute(peerId, partition, forAttempt(envelope, attempt), attempt.timeoutMs),
         })
         const typed = { UNKNOWN_AGGREGATE_TYPE: type, UNKNOWN_COMMAND: command.type }
         return (await suggesting(typed, sent)).value

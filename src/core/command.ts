@@ -161,6 +161,8 @@ export interface CommandEnvelope extends CommandOptions {
   readonly skipsCache?: true
   /** The caller's timeout, if it is above the default. It extends the time limit of the code. Releases before 0.10.0 ignore it. */
   readonly longTimeoutMs?: number
+  /** The time left until the caller's deadline, when this attempt was sent. Releases before 0.10.0 omit and ignore it. */
+  readonly leftMs?: number
   /** The id of the same caller's previous command, which may still be in flight. This field never leaves the node. */
   readonly behind?: string
 }
@@ -181,3 +183,9 @@ export function toJsonCommand({ type, data }: Command): Command {
 /** Marks a command as the retry of an attempt whose outcome is unknown. */
 export const asRetry = (command: CommandEnvelope, isRetry: boolean): CommandEnvelope =>
   isRetry && command.retry !== true ? { ...command, retry: true } : command
+
+/** Returns the envelope for one attempt of a router. */
+export const forAttempt = (
+  command: CommandEnvelope,
+  { isRetry, leftMs }: { readonly isRetry: boolean; readonly leftMs: number },
+): CommandEnvelope => ({ ...asRetry(command, isRetry), leftMs })

@@ -118,6 +118,24 @@ export function hasCode(error: unknown, ...codes: readonly ErrorCode[]): error i
 export const mayHaveArrived = (error: unknown): boolean =>
   !hasCode(error, 'NOT_LEADER', 'PEER_UNREACHABLE', 'NODE_NOT_RUNNING')
 
+/** Returns true if a leader refused a command because of its waiting time. Nothing was stored, and an immediate retry is futile. */
+export const isEarlyRefusal = (error: unknown): boolean =>
+  hasCode(error, 'OVERLOADED') && 'queueWaitMs' in Object(error.details)
+
+/** Returns true if an attempt of a write that failed with this error has left its outcome open. */
+export const leavesOutcomeOpen = (error: unknown): boolean =>
+  mayHaveArrived(error) && !hasCode(error, 'OVERLOADED', 'QUERY_LAGGING')
+
+/** Returns the error of a write whose outcome an earlier attempt has left open. OVERLOADED describes only the last attempt. */
+export const afterOpenAttempt = (error: unknown): unknown =>
+  hasCode(error, 'OVERLOADED')
+    ? new GlynError(
+        'OUTCOME_UNKNOWN',
+        `an earlier attempt got no answer and may take effect, and the last one was refused: ${error.message}`,
+        { cause: error },
+      )
+    : error
+
 export const exitCodeOf = (code: ErrorCode): number => errorTable[code].exitCode
 
 export function toErrorBody(error: unknown): ErrorBody {

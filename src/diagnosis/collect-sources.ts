@@ -85,7 +85,7 @@ export interface SourceNeeds extends Pick<StatusSources, 'missingOf' | 'historyP
   readonly pubsub: { readonly closedHeads: Pick<ClosedHeads, 'leftOut'> }
   readonly sharedFeed: SharedFeed | undefined
   readonly aggregates: ReadonlyMap<string, AggregateBinding>
-  readonly host: Pick<AggregateHost, 'pendingCount' | 'slowLoads' | 'timings'>
+  readonly host: Pick<AggregateHost, 'pendingCount' | 'queue' | 'slowLoads' | 'timings'>
   readonly quarantine: Pick<Quarantine, 'status'>
   readonly counts: CallCounts
   readonly queries: NodeQueries
@@ -202,6 +202,7 @@ export function createSourceCollector(
 
     // Application code.
     commands: { ...needs.counts.commands(), pending: needs.host.pendingCount() },
+    overload: needs.host.queue.overload(),
     quarantined: needs.quarantine.status(),
     slowLoads: needs.host.slowLoads(),
     mutations: [...needs.aggregates].flatMap(([type, { definition }]) => {

@@ -1,5 +1,6 @@
 // The inputs of `status` and of the health checks: everything that a node knows about itself and its cluster.
 
+import type { Overload } from '../aggregates/command-queue.ts'
 import type { QuarantineStatus } from '../aggregates/quarantine.ts'
 import type { SlowLoad } from '../aggregates/slow-loads.ts'
 import type { Explanation } from '../api/explanation.ts'
@@ -132,6 +133,7 @@ export interface StatusSources
   /** The aggregate types whose code has mutated a shared state, each with the command or event type. */
   readonly mutations: readonly { readonly type: string; readonly name: string }[]
   readonly commands: NodeStatus['commands']
+  readonly overload: Overload | null
   readonly leaderships: number
   /** The expiry time of this node's TLS certificate, or null without TLS. */
   readonly certificateExpiresMs: number | null

@@ -183,7 +183,7 @@ export function createRpc(init: RpcInit): Rpc {
   const answer = (to: string, id: number, frame: Uint8Array): void => {
     if (sendAnswer(to, frame) || !mesh.isConnected(to)) return
     // The queue to the peer is full. A short error may still fit, and otherwise the caller times out.
-    const refusal = new GlynError('OVERLOADED', 'the send queue for responses is full')
+    const refusal = new GlynError('OUTCOME_UNKNOWN', 'the send queue for responses is full')
     const isRefusalSent = mesh.send(to, 'rpc', encodeFailure(id, failureText(refusal)))
     const text = 'rpc: dropped a response because the send queue is full'
     throttledLog(log, clock, `${to}: ${text}`).warn(

@@ -92,7 +92,8 @@ export function assembleKernel(init: NodePartsInit, later: () => LaterParts): Ke
     table,
     clock,
     random,
-    isCongested: rpc.slowLinks.isCongested,
+    isCongested: peerId =>
+      peerId === self ? later().host.queue.length() > 0 : rpc.slowLinks.isCongested(peerId),
     candidates(partition) {
       const all = replicasOf(partition)
       return [...all.filter(isReachable), ...all.filter(peerId => !isReachable(peerId))]

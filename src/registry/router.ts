@@ -2,7 +2,15 @@
 // deadline. Retries are safe, because a request either carries a command id or only reads.
 
 import type { Cancel, Clock, Random } from '../core/clock.ts'
-import { GlynError, hasCode, isGlynError, mayHaveArrived } from '../core/errors.ts'
+import {
+  afterOpenAttempt,
+  GlynError,
+  hasCode,
+  isEarlyRefusal,
+  isGlynError,
+  leavesOutcomeOpen,
+  mayHaveArrived,
+} from '../core/errors.ts'
 import { wasStopped } from '../core/watched-calls.ts'
 import { nativeMicrotask } from '../time/native-timers.ts'
 import { type Attempt, backoffMs } from '../time/waiting.ts'
@@ -14,8 +22,7 @@ const attemptMsMax = 3000
 const redirectsMax = 3
 const backoff = { backoffMsMin: 15, backoffMsMax: 250 }
 /**
- * The default limit of pending requests, local or remote. A leader accepts a quarter of this at once, and the rest get
- * through by retrying, as 150,000 did within a minute. More would not fit in a node's memory.
+ * The default limit of pending requests, local or remote. More would not fit in a node's memory.
  */
 const waitingMaxDefault = 200_000
 
@@ -29,7 +36,7 @@ export interface RouterInit {
   readonly random: Random
   /** The peers to ask if no leader is known: the desired replicas, with the preferred leader first. */
   readonly candidates: (partition: number) => readonly string[]
-  /** Whether data is queued on the link to this peer. A new attempt would then only wait behind the last one. */
+  /** Whether work is queued for this peer, or on this node. A new attempt would then only wait behind the last one. */
   readonly isCongested?: (peerId: string) => boolean
   /** Requests beyond this limit are refused. Defaults to 200,000. */
   readonly waitingMax?: number
@@ -40,20 +47,27 @@ export interface RouterInit {
   readonly missing?: (partition: number) => { readonly text: string; readonly details: object } | null
 }
 
+export interface RoutedAttempt extends Attempt {
+  /** The time until the deadline of the whole request. */
+  readonly leftMs: number
+}
+
 export interface Route<T> {
   readonly partition: number
   readonly timeoutMs: number
   /** For requests that can take a healthy leader longer than the default of three seconds. */
   readonly attemptMsMax?: number
   readonly signal?: AbortSignal | undefined
-  readonly here: (attempt: Attempt) => Promise<T>
-  readonly there: (peerId: string, attempt: Attempt) => Promise<T>
+  /** If true, OVERLOADED is thrown only if no attempt can have taken effect, and otherwise OUTCOME_UNKNOWN. */
+  readonly isWrite?: boolean
+  readonly here: (attempt: RoutedAttempt) => Promise<T>
+  readonly there: (peerId: string, attempt: RoutedAttempt) => Promise<T>
 }
 
 export interface Router {
   /**
    * Throws UNAVAILABLE with the last reason after the deadline, and OVERLOADED immediately if too many requests are
-   * pending. Rethrows any error that is not retryable, or that says that application code was stopped.
+   * pending. Rethrows any error that is not retryable, an early refusal, and the report that application code was stopped.
    */
   route<T>(route: Route<T>): Promise<T>
   /** The number of pending requests, local or remote. A graceful stop waits for zero. */
@@ -157,6 +171,7 @@ class Request<T> implements Waiting {
   #stepMs = 0
   #failures = 0
   #isRetry = false
+  #isOutcomeOpen = false
   /** The peer of the current attempt. */
   #target: string | undefined
   #last: GlynError | undefined
@@ -196,6 +211,7 @@ class Request<T> implements Waiting {
         ? left
         : Math.min(left, this.#route.attemptMsMax ?? attemptMsMax),
       isRetry: this.#isRetry,
+      leftMs: Math.round(left),
     }
     this.#begin('asking', attempt.timeoutMs, now)
     const number = this.#failures
@@ -273,7 +289,7 @@ class Request<T> implements Waiting {
 
   #failed(error: unknown): void {
     this.#step = 'between'
-    if (!isGlynError(error) || !error.retryable || wasStopped(error)) {
+    if (!isGlynError(error) || !error.retryable || wasStopped(error) || isEarlyRefusal(error)) {
       this.#reject(error)
       return
     }
@@ -284,6 +300,7 @@ class Request<T> implements Waiting {
     this.#failures += 1
     if (target !== undefined) {
       this.#isRetry ||= mayHaveArrived(error)
+      this.#isOutcomeOpen ||= this.#route.isWrite === true && leavesOutcomeOpen(error)
       if (error.code !== 'TIMEOUT' || !this.#shared.isCongested?.(target))
         learnFrom(table, error, { partition, target })
     }
@@ -309,7 +326,7 @@ class Request<T> implements Waiting {
   #reject(error: unknown): void {
     if (this.#step === 'over') return
     this.#end()
-    this.#outcome.reject(error)
+    this.#outcome.reject(this.#isOutcomeOpen ? afterOpenAttempt(error) : error)
   }
 
   #end(): void {

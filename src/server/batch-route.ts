@@ -2,6 +2,11 @@
 import type { FastifyInstance } from 'fastify'
 import { createCommandId } from '../api/command-id.ts'
 import { parseBatchRequest, parseJson } from '../api/command-request.ts'
+import { callTimeoutMs, timeoutMsMax } from '../api/timeouts.ts'
+import { isEarlyRefusal } from '../core/errors.ts'
+import type { Outcome } from '../core/outcome.ts'
+import { systemClock } from '../platform/system-clock.ts'
+import { overloadBackoff, retrying } from '../time/waiting.ts'
 import { executeCommand } from './aggregate-routes.ts'
 import { addLineRoute, type LineCall, lineKeyOf } from './line-calls.ts'
 import type { ServerContext } from './server-context.ts'
@@ -29,7 +34,7 @@ export function addBatchRoute(app: FastifyInstance, context: ServerContext): voi
         commandId,
         async run({ node, errorBodyOf, ...from }) {
           try {
-            return { key, outcome: await executeCommand({ ...context, node: () => node }, command, from) }
+            return { key, outcome: await executeLine({ ...context, node: () => node }, command, from) }
           } catch (error) {
             return { key, error: errorBodyOf(error) }
           }
@@ -37,4 +42,38 @@ export function addBatchRoute(app: FastifyInstance, context: ServerContext): voi
       }
     },
   })
+}
+
+/**
+ * A line that an overloaded leader refuses is repeated, until its own timeout if it has one. It keeps its place among the
+ * running lines meanwhile, so the connection is read more slowly.
+ */
+async function executeLine(
+  context: ServerContext,
+  command: Parameters<typeof executeCommand>[1],
+  from: Parameters<typeof executeCommand>[2],
+): Promise<Outcome> {
+  const deadlineMs = systemClock.now() + (command.timeoutMs ?? timeoutMsMax)
+  const mayRetry = (error: unknown): boolean => isEarlyRefusal(error) && !context.closing.aborted
+  try {
+    return await executeCommand(context, command, from)
+  } catch (error) {
+    if (!mayRetry(error)) throw error
+    // The error may be that of the predecessor.
+    await from.before?.settled
+    const leftMs = deadlineMs - systemClock.now()
+    if (leftMs < overloadBackoff.backoffMsMin) throw error
+    return await retrying(
+      ({ timeoutMs }) => executeCommand(context, { ...command, timeoutMs }, { ...from, before: undefined }),
+      {
+        clock: systemClock,
+        random: Math.random,
+        backoff: overloadBackoff,
+        timeoutMs: leftMs,
+        attemptMsMax: command.timeoutMs ?? callTimeoutMs,
+        signal: from.signal,
+        mayRetry,
+      },
+    )
+  }
 }

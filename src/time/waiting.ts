@@ -1,6 +1,6 @@
 // Delays, deadlines and retries. They all use the caller's clock, so that the simulator and tests control time.
 import type { Cancel, Clock, Random } from '../core/clock.ts'
-import { type GlynError, isGlynError, mayHaveArrived } from '../core/errors.ts'
+import { type GlynError, isEarlyRefusal, isGlynError, mayHaveArrived } from '../core/errors.ts'
 
 /** The part of a clock that waiting needs. */
 export type Timers = Pick<Clock, 'after'>
@@ -262,6 +262,8 @@ export interface RetryOptions {
 
 /** The timeout of an attempt that had less time than this is not meaningful. */
 const meaningfulAttemptMsMin = 100
+/** Quick retries would multiply the load of an overloaded node. */
+export const overloadBackoff = { backoffMsMin: 500, backoffMsMax: 4000 }
 
 /**
  * Retries until the action succeeds, fails permanently, or the next attempt would start after the deadline. On failure,
@@ -283,7 +285,7 @@ export async function retrying<Result>(
       return await act({ timeoutMs: Math.min(leftMs, attemptMsMax), isRetry })
     } catch (error) {
       signal?.throwIfAborted()
-      const delayMs = backoffMs(attempt, options.backoff, random)
+      const delayMs = backoffMs(attempt, isEarlyRefusal(error) ? overloadBackoff : options.backoff, random)
       if (!isGlynError(error) || !mayRetry(error)) throw error
       if (clock.now() + delayMs >= deadline) {
         // Both errors leave the outcome unknown, but the earlier one explains why.

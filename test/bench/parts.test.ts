@@ -26,6 +26,7 @@ t.test('the flags select parts', async t => {
     'nats',
     'slow-syncs',
     'cpu-time',
+    'overload',
     'log-throughput',
     'log-snapshot',
     'paired',
@@ -36,6 +37,7 @@ t.test('the flags select parts', async t => {
     'history',
   ])
   t.same(leftOut(selected({ peers: true })), [
+    'overload',
     'log-snapshot',
     'paired',
     'causal-order',

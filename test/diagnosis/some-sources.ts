@@ -158,6 +158,7 @@ export function sources(
     reactions: [],
     quarantined: { count: 0, first: [] },
     slowLoads: [],
+    overload: null,
     mutations: [],
     commands: { ...createCallCounts().commands(), pending: 0 },
     leaderships: 0,

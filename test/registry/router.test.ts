@@ -330,3 +330,22 @@ t.test('an unanswered attempt ends within a second of the stop', async t => {
   await clock.advance(5000)
   await ended
 })
+
+t.test(
+  'an early refusal is passed on at once, or as an unknown outcome after an unanswered write',
+  async t => {
+    const refusal = new GlynError('OVERLOADED', 'too late', { details: { queueWaitMs: 9000 } })
+    const refuse = (): Promise<never> => Promise.reject(refusal)
+    for (const [isWrite, attempts, code] of [
+      [true, [refuse], 'OVERLOADED'],
+      [true, [notLeader(null), refuse], 'OVERLOADED'],
+      [true, [silent, refuse], 'OUTCOME_UNKNOWN'],
+      [false, [silent, refuse], 'OVERLOADED'],
+    ] as const) {
+      const { ask, clock, asked } = setting(undefined, ['a'])
+      const answer = ask({ a: () => attempts[asked.length - 1]() }, { isWrite })
+      await Promise.all([t.rejects(answer, { code }), clock.advance(4000)])
+      t.equal(asked.length, attempts.length)
+    }
+  },
+)

@@ -193,3 +193,26 @@ t.test('with Prefer: in-order nothing is tried behind a command without an outco
   t.match(await post('b', ''), { applied: undefined, answers: { lost, third: undefined } })
   t.equal((await node.loadEvents('counter', 'b')).length, 3)
 })
+
+t.test('a line that an overloaded leader refuses waits, and is not overtaken', async t => {
+  const { node, postAll } = await serve(t)
+  const refusals = new Map([
+    ['waits', 2],
+    ['impatient', 1],
+  ])
+  node.before(async (_, { commandId }) => {
+    const left = refusals.get(commandId) ?? 0
+    refusals.set(commandId, left - 1)
+    if (left > 0) throw new GlynError('OVERLOADED', 'too late', { details: { queueWaitMs: 9000 } })
+  })
+  const answers = await postAll(
+    line(1, 'a', { commandId: 'waits' }) +
+      line(2, 'a') +
+      line(3, 'b', { commandId: 'impatient', timeoutMs: 400 }),
+  )
+  t.match(answers, [
+    { key: 3, error: { code: 'OVERLOADED' } },
+    { key: 1, outcome: { sequence: 1 } },
+    { key: 2, outcome: { sequence: 2 } },
+  ])
+})

@@ -31,6 +31,23 @@ function checkQuarantinedAggregates({ quarantined: { count, first } }: StatusSou
   ]
 }
 
+function checkOverload({ self, overload }: StatusSources): Finding[] {
+  if (overload === null) return []
+  const { refused, commandsPerSecond } = overload
+  const pace =
+    commandsPerSecond === null
+      ? ''
+      : `, at about ${Math.ceil(commandsPerSecond).toLocaleString('en-US')} per second`
+  return [
+    {
+      id: `${self} overload`,
+      what: `this node is overloaded, and has refused ${refused === 1 ? '1 command' : `${refused.toLocaleString('en-US')} commands`}`,
+      because: `commands arrive faster than it decides them${pace}`,
+      todo: 'send fewer commands or add nodes. The Speed page of the dashboard shows which commands are frequent or slow',
+    },
+  ]
+}
+
 const noteSlowLoads = ({ slowLoads }: StatusSources): Finding[] =>
   slowLoads.map(({ aggregate, events, ms }) => ({
     id: `slow ${aggregate.type}`,
@@ -114,6 +131,7 @@ export const aggregatesCheck: HealthCheck<StatusSources> = {
   reportedWithinMs: healthCheckIntervalMs,
   find: sources => [
     ...checkQuarantinedAggregates(sources),
+    ...checkOverload(sources),
     ...noteSlowLoads(sources),
     ...noteMutations(sources),
   ],

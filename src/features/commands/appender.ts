@@ -174,6 +174,7 @@ export function createAppender(init: {
       await router.route({
         partition,
         timeoutMs,
+        isWrite: true,
         async here() {
           const open = batch.filter(isOpen)
           const appends = open.map(({ append }) => append)

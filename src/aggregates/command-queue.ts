@@ -1,0 +1,204 @@
+// Paces the commands that a leader decides, so that heartbeats and responses get their turn, and refuses those that
+// would wait too long. A command is refused only here, before it is decided, so a refusal means that nothing was stored.
+
+import { callTimeoutMs } from '../api/timeouts.ts'
+import type { Clock } from '../core/clock.ts'
+import type { CommandEnvelope } from '../core/command.ts'
+import { GlynError } from '../core/errors.ts'
+import { nativeMicrotask } from '../time/native-timers.ts'
+
+/** Commands start in groups of about this duration, because their cost is only known afterwards. */
+const groupMs = 2
+const groupSizeMax = 16
+/** After deciding for this long, the queue yields to the event loop. */
+const sliceMs = 10
+/**
+ * A turn of the event loop accepts only one connection, so the queue yields until a turn is idle, or for this long.
+ * Requests would otherwise wait in the kernel, where no deadline applies.
+ */
+const yieldMsMax = 20
+const idleTurnMs = 0.05
+/** One long call or pause says little about the next commands. */
+const sampleMsMax = 250
+/** The pace is estimated from at least this much time, and from at most ten times as much. */
+const measuredMsMin = 300
+/** An overloaded node keeps the wait below this share of a command's timeout. */
+const overloadedShare = 0.1
+/** The same limit as that of the router. */
+const waitingMax = 200_000
+/** How long a refusal is reported. */
+const reportedForMs = 10_000
+
+export interface Overload {
+  /** The number of commands refused since the overload began. */
+  readonly refused: number
+  /** The rate at which waiting commands were last decided, or null if it is not known. */
+  readonly commandsPerSecond: number | null
+}
+
+export interface CommandQueue {
+  /**
+   * Returns undefined if the command may start now, and otherwise a promise for its turn. Commands start in the order of
+   * their arrival. The promise rejects with an early refusal; see `isEarlyRefusal`.
+   */
+  enter(command: CommandEnvelope): Promise<void> | undefined
+  length(): number
+  /** Returns null unless a command was refused recently. */
+  overload(): Overload | null
+  /** Gives all waiting commands their turn. */
+  flush(): void
+}
+
+interface Waiting extends PromiseWithResolvers<void> {
+  readonly key: string
+  readonly arrivedMs: number
+  readonly leftMs: number
+  /** After this time, the command could no longer be committed and answered before its deadline. */
+  latestMs: number
+}
+
+/** What the commands that had to wait have cost. `elapsedMs` includes the node's other work. */
+const noPace = () => ({ commands: 0, busyMs: 0, elapsedMs: 0 })
+
+export function createCommandQueue(clock: Clock): CommandQueue {
+  /** In order of arrival. */
+  const waiting = new Map<string, Waiting>()
+  /** A new iterator would have to skip all deleted entries. */
+  let next = waiting.values()
+  let state: 'idle' | 'deciding' | 'yielding' = 'idle'
+  /** The longest timeout that a refused command had since the queue was last empty. */
+  let missedMs = 0
+  let group = { size: 0, beganMs: 0, hasWaited: false }
+  let groupSize = groupSizeMax
+  let usedMs = 0
+  let endedMs = 0
+  let pace = noPace()
+  let refusals = { count: 0, lastMs: Number.NEGATIVE_INFINITY, commandsPerSecond: null as number | null }
+
+  function enter(command: CommandEnvelope): Promise<void> | undefined {
+    if (state === 'idle') beginGroup(false)
+    if (state === 'deciding' && !group.hasWaited && group.size < groupSize && waiting.size === 0) {
+      if (++group.size === 1) afterDecisions()
+      return undefined
+    }
+    const { aggregate, commandId, leftMs = callTimeoutMs } = command
+    const arrivedMs = clock.now()
+    const usableMs = leftMs - Math.min(1000, leftMs / 20)
+    const key = `${aggregate.type}\0${aggregate.id}\0${commandId}`
+    // A retry shares the turn of its first attempt, whose caller has stopped waiting.
+    const first = waiting.get(key)
+    if (first !== undefined) {
+      first.latestMs = Math.max(first.latestMs, arrivedMs + usableMs)
+      return first.promise
+    }
+    // The node is overloaded once it has failed a similar timeout. Until then, a lower bound gives a burst every chance.
+    const isOverloaded = leftMs <= 2 * missedMs
+    const waitMs = waiting.size * msPerCommand(isOverloaded ? pace.elapsedMs : pace.busyMs)
+    if (waitMs > (isOverloaded ? leftMs * overloadedShare : usableMs) || waiting.size >= waitingMax)
+      return Promise.reject(refuse(leftMs, waitMs, arrivedMs))
+    const entry = { ...Promise.withResolvers<void>(), key, arrivedMs, leftMs, latestMs: arrivedMs + usableMs }
+    waiting.set(key, entry)
+    return entry.promise
+  }
+
+  const msPerCommand = (totalMs: number): number =>
+    pace.elapsedMs < measuredMsMin ? 0 : totalMs / pace.commands
+
+  function refuse(leftMs: number, waitMs: number, nowMs: number): GlynError {
+    missedMs = Math.max(missedMs, leftMs)
+    const commandMs = msPerCommand(pace.elapsedMs)
+    refusals = {
+      count: nowMs - refusals.lastMs > reportedForMs ? 1 : refusals.count + 1,
+      lastMs: nowMs,
+      commandsPerSecond: commandMs === 0 ? null : 1000 / commandMs,
+    }
+    const queueWaitMs = Math.ceil(waitMs)
+    return new GlynError(
+      'OVERLOADED',
+      `the leader is overloaded and refused this attempt: ${waiting.size} commands are waiting, for ${queueWaitMs} ms or more`,
+      { details: { queueWaitMs } },
+    )
+  }
+
+  function beginGroup(hasWaited: boolean): void {
+    state = 'deciding'
+    group = { size: 0, beganMs: clock.now(), hasWaited }
+  }
+
+  /** A command that has started is decided in a microtask; see `CodeGuard.queue`. */
+  const afterDecisions = (): void => nativeMicrotask(() => nativeMicrotask(endGroup))
+
+  function endGroup(): void {
+    const nowMs = clock.now()
+    const { size, beganMs, hasWaited } = group
+    const busyMs = nowMs - beganMs
+    if (size > 0) {
+      const fitting = Math.floor((groupMs * size) / busyMs)
+      groupSize = Math.max(1, Math.min(groupSizeMax, 2 * groupSize, fitting))
+      if (hasWaited) measure(size, busyMs, nowMs - endedMs)
+    }
+    endedMs = nowMs
+    usedMs += busyMs
+    if (usedMs < sliceMs) startWaiting()
+    else {
+      state = 'yielding'
+      yieldUntil(nowMs + yieldMsMax)
+    }
+  }
+
+  function measure(commands: number, busyMs: number, elapsedMs: number): void {
+    const kept = pace.elapsedMs > 10 * measuredMsMin ? 0.5 : 1
+    pace.commands = kept * pace.commands + commands
+    pace.busyMs = kept * pace.busyMs + Math.min(busyMs, sampleMsMax)
+    pace.elapsedMs = kept * pace.elapsedMs + Math.min(elapsedMs, sampleMsMax)
+  }
+
+  /** The first callback may run in the current turn, so its delay says nothing about the load. */
+  function yieldUntil(untilMs: number, sinceMs?: number): void {
+    clock.soon(() => {
+      const nowMs = clock.now()
+      if (nowMs < untilMs && (sinceMs === undefined || nowMs - sinceMs > idleTurnMs))
+        yieldUntil(untilMs, nowMs)
+      else {
+        usedMs = 0
+        startWaiting()
+      }
+    })
+  }
+
+  function startWaiting(): void {
+    if (waiting.size === 0) {
+      state = 'idle'
+      missedMs = 0
+      if (pace.commands > 0) pace = noPace()
+      return
+    }
+    beginGroup(true)
+    for (let dropped = 0; group.size < groupSize && dropped < groupSizeMax && waiting.size > 0; ) {
+      const entry = next.next().value as Waiting
+      waiting.delete(entry.key)
+      if (group.beganMs > entry.latestMs) {
+        dropped += 1
+        entry.reject(refuse(entry.leftMs, group.beganMs - entry.arrivedMs, group.beganMs))
+      } else {
+        group.size += 1
+        entry.resolve()
+      }
+    }
+    afterDecisions()
+  }
+
+  return {
+    enter,
+    length: () => waiting.size,
+    overload() {
+      const { count, lastMs, commandsPerSecond } = refusals
+      return clock.now() - lastMs > reportedForMs ? null : { refused: count, commandsPerSecond }
+    },
+    flush() {
+      for (const entry of waiting.values()) entry.resolve()
+      waiting.clear()
+      next = waiting.values()
+    },
+  }
+}
