@@ -38,6 +38,7 @@ import type { LeaderTable } from '../registry/leader-table.ts'
 import type { PartitionEngine } from '../replication/partition-engine.ts'
 import type { KeyStore } from '../store/key-store.ts'
 import type { LocalStore } from '../store/store.ts'
+import type { CodeGuard } from '../time/code-guard.ts'
 import type { CallCounts } from './call-counts.ts'
 import type { CopyProgress } from './copy-progress.ts'
 import { createDiskWatch, savedBytes } from './disk.ts'
@@ -87,6 +88,7 @@ export interface SourceNeeds extends Pick<StatusSources, 'missingOf' | 'historyP
   readonly aggregates: ReadonlyMap<string, AggregateBinding>
   readonly host: Pick<AggregateHost, 'pendingCount' | 'queue' | 'slowLoads' | 'timings'>
   readonly quarantine: Pick<Quarantine, 'status'>
+  readonly codeGuard: Pick<CodeGuard, 'recent'>
   readonly counts: CallCounts
   readonly queries: NodeQueries
   readonly reactions: Pick<Reactions, 'status' | 'reads' | 'unknownFields' | 'stuckTimers'>
@@ -205,6 +207,7 @@ export function createSourceCollector(
     overload: needs.host.queue.overload(),
     quarantined: needs.quarantine.status(),
     slowLoads: needs.host.slowLoads(),
+    longCalls: needs.codeGuard.recent(),
     mutations: [...needs.aggregates].flatMap(([type, { definition }]) => {
       const name = mutationBy(definition)
       return name === undefined ? [] : { type, name }

@@ -32,6 +32,7 @@ import type { WatchProblem } from '../plugin/watch-folder.ts'
 import type { StuckTimers } from '../readers/process/timers.ts'
 import type { ReactionStatus } from '../readers/reaction-host/reaction-status.ts'
 import type { LeaderTable } from '../registry/leader-table.ts'
+import type { LongCall } from '../time/long-calls.ts'
 import type { FilterNameIssues } from './filter-names.ts'
 
 /** An engine's part of the diagnosis: `health/raft.ts` or `health/database.ts`. */
@@ -130,6 +131,8 @@ export interface StatusSources
   /** Aggregates that this node failed to load. */
   readonly quarantined: QuarantineStatus
   readonly slowLoads: readonly SlowLoad[]
+  /** Recent calls of application code that were stopped or slow. */
+  readonly longCalls: readonly LongCall[]
   /** The aggregate types whose code has mutated a shared state, each with the command or event type. */
   readonly mutations: readonly { readonly type: string; readonly name: string }[]
   readonly commands: NodeStatus['commands']

@@ -159,6 +159,7 @@ export function sources(
     quarantined: { count: 0, first: [] },
     slowLoads: [],
     overload: null,
+    longCalls: [],
     mutations: [],
     commands: { ...createCallCounts().commands(), pending: 0 },
     leaderships: 0,

@@ -101,6 +101,10 @@ for (const engine of ['raft', 'database'] as const) {
         t.ok(codes.has('OUTCOME_UNKNOWN'))
         t.match(await entry.loadAggregate('loan', 'l'), { sequence: 0 })
         t.match(logOf(world), /aggregate loan "l": command Pay did not return within 10 s, and was stopped/)
+        t.match(
+          (await findingsOf(entry)).problems,
+          /loan \\"l\\": command Pay blocked .* 10.0 s, and was stopped/,
+        )
       },
       { engine },
     ),
@@ -237,6 +241,12 @@ t.test('a slow call is named', t =>
     await node.execute('loan', 'l', pay({ takesMs: 2000 }))
     t.match(logOf(world), /aggregate loan "l": command Pay blocked this node for 2 s/)
     t.notMatch(logOf(world), /"quick"/)
+    t.match(await findingsOf(node), {
+      problems: /^\[\]$/,
+      notes: /loan \\"l\\": command Pay blocked .* 2.0 s/,
+    })
+    await world.advance(900_000)
+    t.notMatch((await findingsOf(node)).notes, /loan/)
   }),
 )
 

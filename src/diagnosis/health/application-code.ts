@@ -57,6 +57,17 @@ const noteSlowLoads = ({ slowLoads }: StatusSources): Finding[] =>
     tone: 'note',
   }))
 
+const checkLongCalls = ({ longCalls }: StatusSources): Finding[] =>
+  longCalls.map(({ name, isStopped, ms, atMs }) => ({
+    id: `${isStopped ? 'stopped' : 'long'} ${name}`,
+    what: `${name} blocked this node for ${(ms / 1000).toFixed(1)} s, ${isStopped ? 'and was stopped' : 'which can cause an election'}`,
+    todo: isStopped
+      ? 'look for an endless loop in that code, or raise --code-timeout'
+      : 'move long computations to the caller or to an activity',
+    sinceMs: atMs,
+    tone: isStopped ? undefined : 'note',
+  }))
+
 const noteMutations = ({ mutations }: StatusSources): Finding[] =>
   mutations.map(({ type, name }) => ({
     id: `mutation ${type}`,
@@ -132,6 +143,7 @@ export const aggregatesCheck: HealthCheck<StatusSources> = {
   find: sources => [
     ...checkQuarantinedAggregates(sources),
     ...checkOverload(sources),
+    ...checkLongCalls(sources),
     ...noteSlowLoads(sources),
     ...noteMutations(sources),
   ],
