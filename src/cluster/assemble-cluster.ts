@@ -171,6 +171,7 @@ export function assembleCluster(init: {
     store,
     peers: () => mesh.connectedPeers().filter(isMember),
     isMember,
+    isFull: peerId => state().nodes.get(peerId)?.role === 'full',
     limits: init.paceLimits,
   })
   const reconciler = createReconciler({
@@ -187,7 +188,7 @@ export function assembleCluster(init: {
     isThere,
     isDialable: peerId =>
       peerId === mesh.peerId ? !membership.undialable.isHidden() : mesh.isDialable(peerId),
-    hasGoodDisk: slowDisks.mayLead,
+    isFast: slowDisks.mayLead,
     lossesOf: peerId => init.memberContacts.lastingLossesOf(peerId),
     settlingMs: settlingTimeouts * electionMs,
     isStopping: peerId => membership.isStopping(peerId),

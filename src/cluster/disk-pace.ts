@@ -2,19 +2,15 @@
 // times per second, and the detector counts the samples with a slow sync. A paused process or one long sync therefore
 // counts only once.
 import { type SyncTimes, slowSyncMs, slowSyncsOf } from '../store/sync-times.ts'
+import { createProbation, type ProbationLimits } from './probation.ts'
 
-export interface PaceLimits {
+export interface PaceLimits extends ProbationLimits {
   /**
    * The window has `samplesMax` samples, one per `sampleIntervalMs`. The disk is slow if `slowSamplesMax` of them had a
    * slow sync.
    */
   readonly samplesMax: number
   readonly slowSamplesMax: number
-  /** The disk counts as healthy again after this long without a slow sync. */
-  readonly goodMsMin: number
-  /** The recovery time doubles with each relapse within `forgivenMs`, up to this limit. */
-  readonly goodMsMax: number
-  readonly forgivenMs: number
 }
 
 export const sampleIntervalMs = 250
@@ -40,6 +36,8 @@ export interface DiskPace {
   sample(times: SyncTimes): void
   /** Returns null if the disk is healthy. */
   slow(): SlowDisk | null
+  /** Counts the samples with a slow sync in the window, or in its last `withinMs`. */
+  slowSamples(withinMs?: number): number
 }
 
 export function createDiskPace(now: () => number, limits: PaceLimits = paceLimits): DiskPace {
@@ -47,17 +45,10 @@ export function createDiskPace(now: () => number, limits: PaceLimits = paceLimit
   const samples: { readonly isSlow: boolean; readonly slowMs: number; readonly slowSyncs: number }[] = []
   let slowSyncs = 0
   let lastSampleMs = Number.NEGATIVE_INFINITY
-  let lastSlowMs = Number.NEGATIVE_INFINITY
-  let slowSinceMs: number | null = null
-  let goodMs = limits.goodMsMin
-  let goodSinceMs = Number.NEGATIVE_INFINITY
   let syncMs = 0
-
-  function begin(atMs: number): void {
-    const isRelapse = atMs - goodSinceMs < limits.forgivenMs
-    goodMs = isRelapse ? Math.min(2 * goodMs, limits.goodMsMax) : limits.goodMsMin
-    slowSinceMs = atMs
-  }
+  const probation = createProbation(now, limits)
+  const slowSamples = (withinMs = Number.POSITIVE_INFINITY): number =>
+    samples.slice(-withinMs / sampleIntervalMs).filter(sample => sample.isSlow).length
 
   return {
     sample(times) {
@@ -70,19 +61,17 @@ export function createDiskPace(now: () => number, limits: PaceLimits = paceLimit
       slowSyncs = slowNow
       samples.push({ isSlow, slowMs: times.slowMs, slowSyncs })
       if (samples.length > limits.samplesMax) samples.shift()
-      if (isSlow) lastSlowMs = atMs
       const first = samples[0] ?? { slowMs: 0, slowSyncs: 0 }
       const ended = slowSyncs - first.slowSyncs
       const meanMs = ended === 0 ? 0 : (times.slowMs - first.slowMs) / ended
       // Keep the last slow duration during fast samples, because that is what the warning reports.
       if (isSlow) syncMs = Math.max(meanMs, isLate ? 0 : times.underWayMs)
-      if (slowSinceMs === null) {
-        if (samples.filter(sample => sample.isSlow).length >= limits.slowSamplesMax) begin(atMs)
-      } else if (atMs - lastSlowMs >= goodMs) {
-        slowSinceMs = null
-        goodSinceMs = atMs
-      }
+      probation.observe(isSlow, slowSamples() >= limits.slowSamplesMax)
     },
-    slow: () => (slowSinceMs === null ? null : { sinceMs: slowSinceMs, syncMs }),
+    slow() {
+      const sinceMs = probation.sinceMs()
+      return sinceMs === null ? null : { sinceMs, syncMs }
+    },
+    slowSamples,
   }
 }

@@ -68,9 +68,9 @@ export interface ReconcilerInit {
    */
   readonly isDialable: (peerId: string) => boolean
   /**
-   * False if the peer's disk is slow. The peer is then treated like one that cannot be dialled. Defaults to true.
+   * False if the peer's disk or CPU is slow. The peer is then treated like one that cannot be dialled. Defaults to true.
    */
-  readonly hasGoodDisk?: (peerId: string) => boolean
+  readonly isFast?: (peerId: string) => boolean
   /** The number of working members to which the peer has no direct link. Peers with fewer are better leaders. Defaults to 0. */
   readonly lossesOf?: (peerId: string) => number
   /** Whether the peer has announced that it is stopping. It then gets nothing, even if it is preferred. */
@@ -142,7 +142,7 @@ export function createReconciler(init: ReconcilerInit): Reconciler {
 
   const isFit = (id: ReplicaId): boolean => {
     const peerId = peerIdOf(id)
-    return init.isDialable(peerId) && init.hasGoodDisk?.(peerId) !== false
+    return init.isDialable(peerId) && init.isFast?.(peerId) !== false
   }
 
   const isReachable = (id: ReplicaId): boolean => {
@@ -390,7 +390,7 @@ interface Candidate {
  * 1. has been asked the fewest times,
  * 2. has as much of the log as the others, apart from entries in flight,
  * 3. can run the most of the application's code,
- * 4. can be dialled and has a healthy disk,
+ * 4. can be dialled and is not slow,
  * 5. has not just started,
  * 6. is the preferred leader. Any other would transfer the leadership again, and callers would wait twice.
  */

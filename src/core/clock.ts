@@ -16,8 +16,16 @@ export interface Clock {
   readonly activeTime?: () => number
   /** The share of the last moments in which the event loop was busy, from 0 to 1. Only a real clock has it. */
   readonly utilization?: () => number
+  /** The CPU times of the calling thread, if they can be read. Only a real clock has them. */
+  readonly threadTimes?: () => ThreadTimes | undefined
   /** Only the clock of a test cluster skips idle time. */
   readonly skips?: TimeSkips
+}
+
+/** How long a thread has run since its start, and how long it was ready to run without getting a CPU. */
+export interface ThreadTimes {
+  readonly ranMs: number
+  readonly waitedMs: number
 }
 
 /**

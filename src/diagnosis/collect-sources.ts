@@ -43,6 +43,7 @@ import type { CallCounts } from './call-counts.ts'
 import type { CopyProgress } from './copy-progress.ts'
 import { createDiskWatch, savedBytes } from './disk.ts'
 import { type FilterReader, findFilterNameIssues } from './filter-names.ts'
+import { withSlowCpu } from './health/machine.ts'
 import type { MemberReports } from './member-poller.ts'
 import type { StatusSources } from './status-sources.ts'
 
@@ -78,7 +79,7 @@ export interface SourceNeeds extends Pick<StatusSources, 'missingOf' | 'historyP
     | 'dialErrorOf'
   >
   readonly reconciler: Pick<Reconciler, 'stalled'>
-  readonly slowDisks: Pick<SlowDisks, 'here'>
+  readonly slowDisks: Pick<SlowDisks, 'slowDisk' | 'slowCpu' | 'slowCpuPeers' | 'isStarved'>
   readonly shortages: () => StatusSources['shortages']
   readonly failure: () => Error | undefined
   readonly isolationWarning: () => string | null
@@ -195,7 +196,8 @@ export function createSourceCollector(
     certificateExpiresMs: needs.certificateEnds()?.getTime() ?? null,
     users: needs.users?.(),
     web: needs.routes?.health(),
-    shortages: needs.shortages(),
+    shortages: withSlowCpu(needs.shortages(), needs.slowDisks.slowCpu()),
+    slowCpuPeers: needs.slowDisks.slowCpuPeers(),
     disk: disk(),
     slowDisk: slowDiskOf(needs),
     store: storeStatusOf(needs),
@@ -265,10 +267,17 @@ export function ownWorkload(
   return { runs, archive: archive(), code: ownCode(), copying: ownCopy() }
 }
 
-const slowLinksOf = ({ state, slowLinks, name: own }: SourceNeeds): StatusSources['slowLinks'] =>
+/** Data also queues up if either end lacks the CPU time to process it, which is no fault of the link. */
+const slowLinksOf = ({
+  self,
+  state,
+  slowLinks,
+  slowDisks,
+  name: own,
+}: SourceNeeds): StatusSources['slowLinks'] =>
   [...state().nodes.values()].flatMap(({ peerId, name }) => {
     const link = slowLinks.of(peerId)
-    if (link === undefined) return []
+    if (link === undefined || slowDisks.isStarved(self) || slowDisks.isStarved(peerId)) return []
     return {
       ...link,
       peerId,
@@ -277,7 +286,7 @@ const slowLinksOf = ({ state, slowLinks, name: own }: SourceNeeds): StatusSource
   })
 
 function slowDiskOf({ slowDisks, clock }: SourceNeeds): StatusSources['slowDisk'] {
-  const slow = slowDisks.here()
+  const slow = slowDisks.slowDisk()
   return slow && { ...slow, sinceMs: clock.wallTime() - (clock.now() - slow.sinceMs) }
 }
 

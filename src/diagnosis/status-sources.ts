@@ -91,10 +91,16 @@ export interface StatusSources
   readonly disk: NodeStatus['disk']
   /**
    * Set while this node's disk syncs are too slow. `sinceMs` is wall-clock time, and `syncMs` is the approximate
-   * duration of one sync.
+   * duration of one sync. `peersSyncMs` is set if the disk is slow only in comparison with those of the other nodes.
    */
-  readonly slowDisk: { readonly sinceMs: number; readonly syncMs: number } | null
+  readonly slowDisk: {
+    readonly sinceMs: number
+    readonly syncMs: number
+    readonly peersSyncMs?: number
+  } | null
   readonly shortages: readonly Shortage[]
+  /** The other members that have announced that they get much less CPU time than their peers. */
+  readonly slowCpuPeers: readonly string[]
   /** The error that is about to stop this node. */
   readonly failure: Error | undefined
   /** Set if the node refuses commands because its cluster was created by mistake. */

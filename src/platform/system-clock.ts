@@ -4,6 +4,7 @@ import { performance } from 'node:perf_hooks'
 import timersModule from 'node:timers'
 import type { Clock } from '../core/clock.ts'
 import { GlynError } from '../core/errors.ts'
+import { readThreadTimes } from '../machine/thread-times.ts'
 import { activeTime } from '../time/active-time.ts'
 import { nativeTimeout } from '../time/native-timers.ts'
 import { startTimer } from '../time/waiting.ts'
@@ -37,6 +38,7 @@ export const systemClock: Clock = {
   wallTime: () => Date.now(),
   activeTime,
   utilization,
+  threadTimes: readThreadTimes,
   after: (delayMs, action) => startTimer(delayMs, action, timers),
   soon(action) {
     const { setImmediate, clearImmediate } = timers

@@ -95,7 +95,7 @@ function setting(init: {
     isConnected: peerId => init.unreachable?.().includes(peerId) !== true,
     isThere: peerId => init.unreachable?.().includes(peerId) !== true,
     isDialable: peerId => init.undialable !== peerId,
-    hasGoodDisk: peerId => init.slow?.().includes(peerId) !== true,
+    isFast: peerId => init.slow?.().includes(peerId) !== true,
     settlingMs: 3000,
     isStopping: () => false,
     sayGoodbye: async () => {},

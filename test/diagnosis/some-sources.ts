@@ -125,6 +125,7 @@ export function sources(
     truncations: [],
     slowDisk: null,
     shortages: [],
+    slowCpuPeers: [],
     failure: undefined,
     lostLinks: [],
     slowLinks: [],

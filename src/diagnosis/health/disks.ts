@@ -43,6 +43,10 @@ const checkDiskSpeed = ({ self, slowDisk, store }: StatusSources): Finding[] =>
         {
           id: self,
           what: `the disk of this node is slow: it takes ${(slowDisk.syncMs / 1000).toFixed(1)} s to sync a commit${store.type === 'local' ? `, in ${store.location}` : ''}`,
+          because:
+            slowDisk.peersSyncMs === undefined
+              ? undefined
+              : `most other nodes take at most ${Math.ceil(slowDisk.peersSyncMs)} ms`,
           todo: 'check the disk for errors (dmesg, smartctl) and for load from other programs, and replace it if it is failing. Meanwhile, other nodes lead the partitions where possible',
           sinceMs: slowDisk.sinceMs,
         },

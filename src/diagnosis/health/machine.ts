@@ -1,6 +1,8 @@
 // The health check for the resources of the machine, and the advice for other problems that a lack of CPU time may have caused.
 import { type Finding, type HealthCheck, healthCheckIntervalMs } from '../../api/health-check.ts'
+import type { Outpaced } from '../../cluster/slow-disks.ts'
 import { machineFaults } from '../../machine/machine-faults.ts'
+import type { Shortage } from '../../machine/watch-machine.ts'
 import type { StatusSources } from '../status-sources.ts'
 
 export const resourcesCheck: HealthCheck<StatusSources> = {
@@ -8,7 +10,7 @@ export const resourcesCheck: HealthCheck<StatusSources> = {
   holds: 'Each node has enough CPU time, memory and file descriptors',
   kind: 'node',
   severity: 'warning',
-  reportedWithinMs: 2 * healthCheckIntervalMs,
+  reportedWithinMs: 30_000 + healthCheckIntervalMs,
   find: ({ self, shortages }) =>
     shortages
       .filter(({ isContention }) => isContention !== true)
@@ -19,6 +21,14 @@ export const resourcesCheck: HealthCheck<StatusSources> = {
         fault: of,
         todo: machineFaults[of].remedy,
       })),
+}
+
+/** A busy machine is normal, but becomes a problem if the node is much slower than its peers. */
+export function withSlowCpu(shortages: readonly Shortage[], slow: Outpaced | null): readonly Shortage[] {
+  if (slow === null) return shortages
+  const share = (slowdown: number): string => `${Math.round(100 - 100 / slowdown)} %`
+  const text = `it gets ${machineFaults.cpu.cause}, and waits or is paused for ${share(slow.own)} of its working time, against at most ${share(slow.peers)} on most other nodes. Those lead its partitions where possible`
+  return [...shortages.filter(({ of }) => of !== 'cpu'), { of: 'cpu', text }]
 }
 
 /** These checks measure time, so they also fail on a node that waits for a CPU. */

@@ -4,6 +4,7 @@ import { type Finding, type HealthCheck, healthCheckIntervalMs } from '../../api
 import { describeSlowLink, slowLinkAdvice } from '../../api/reader-health.ts'
 import { hasCode } from '../../core/errors.ts'
 import { formatDuration } from '../../core/format.ts'
+import { machineFaults } from '../../machine/machine-faults.ts'
 import { majorityOf } from '../../raft/quorum.ts'
 import { memberStatuses, partitionConditions } from '../node-status.ts'
 import type { StatusSources } from '../status-sources.ts'
@@ -143,9 +144,21 @@ function checkClockSkew(sources: StatusSources): Finding[] {
   })
 }
 
+/** A starved member may be too slow to answer, or even to be asked, but it has announced the cause. */
+const checkStarvedMembers = ({ state, slowCpuPeers, running }: StatusSources): Finding[] =>
+  slowCpuPeers
+    .filter(peerId => running.every(member => member.peerId !== peerId))
+    .map(peerId => ({
+      id: peerId,
+      what: `node ${state.nodes.get(peerId)?.name ?? ''} (${peerId}) gets ${machineFaults.cpu.cause} to respond to the health check, and other nodes lead its partitions where possible`,
+      fault: 'cpu',
+      todo: machineFaults.cpu.remedy,
+    }))
+
 /** Reports members that did not respond, since they cannot be assumed to be healthy. */
-const checkUnresponsiveMembers = ({ silent, slowLinks }: StatusSources): Finding[] =>
-  silent.map(({ peerId, name, why }) => {
+const checkUnresponsiveMembers = ({ silent, slowLinks, slowCpuPeers }: StatusSources): Finding[] =>
+  silent.flatMap(({ peerId, name, why }): Finding | [] => {
+    if (slowCpuPeers.includes(peerId)) return []
     const id = peerId
     if (why === 'starting') return { id, what: `node ${name} is starting`, todo: null, tone: 'note' }
     if (why === 'older')
@@ -208,7 +221,7 @@ export const answersCheck: HealthCheck<StatusSources> = {
   severity: 'warning',
   reportedWithinMs: healthCheckIntervalMs,
   scope: 'cluster',
-  find: checkUnresponsiveMembers,
+  find: sources => [...checkStarvedMembers(sources), ...checkUnresponsiveMembers(sources)],
 }
 
 export const clocksCheck: HealthCheck<StatusSources> = {
