@@ -7,22 +7,23 @@ import { GlynError } from '../core/errors.ts'
 import { labelled } from '../core/format.ts'
 import { hasUpcasters } from '../core/upcast.ts'
 import type { AggregateFile } from '../plugin/aggregate-files.ts'
-import { hashOfDefinition, hashOfFiles } from '../plugin/code-hash.ts'
+import { hashOfDefinition } from '../plugin/code-hash.ts'
 import type { ErrorText } from '../plugin/error-text.ts'
 import { loadAggregates } from '../plugin/load-aggregates.ts'
-import type { CodePart } from '../plugin/plugin-parts.ts'
+import type { CodePart, FileHash } from '../plugin/plugin-parts.ts'
+import { hashForMembers, releasedHashes } from '../plugin/released-hashes.ts'
 import type { AggregateBinding } from './aggregate-host.ts'
 
 export interface LoadedAggregates {
   readonly bindings: Map<string, AggregateBinding>
-  /** The hashes, by type, of aggregates that import linked code from elsewhere in the project. See `LoadedPlugin`. */
-  readonly linked: ReadonlyMap<string, { readonly contentHash: string; readonly linkedHash: string }>
+  /** The record of each type that a file defines. */
+  readonly records: ReadonlyMap<string, readonly CodePart[]>
   /** One line with the path and the cause for each file that was not loaded. */
   readonly problems: readonly string[]
   /** The same problems with their stacks. */
   readonly errors: readonly ErrorText[]
   /** All files that were read, including their relative imports. */
-  readonly parts: readonly Pick<CodePart, 'file' | 'hash'>[]
+  readonly parts: readonly FileHash[]
   /** The files that define the types in `bindings`, and those that failed to load. */
   readonly files: readonly AggregateFile[]
 }
@@ -35,7 +36,7 @@ export async function gatherAggregates(init: {
   readonly generation?: string
 }): Promise<LoadedAggregates> {
   const bindings = new Map<string, AggregateBinding>()
-  const linked = new Map<string, { readonly contentHash: string; readonly linkedHash: string }>()
+  const records = new Map<string, readonly CodePart[]>()
   const errors: ErrorText[] = []
   for (const definition of init.aggregates) {
     checkAggregate(definition)
@@ -48,30 +49,34 @@ export async function gatherAggregates(init: {
     const codeHash = hashOfDefinition(definition)
     bindings.set(definition.type, { definition, definitionId: `code:${sourceHash(definition)}`, codeHash })
   }
-  if (init.configDirectory === null) return { bindings, linked, problems: [], errors, parts: [], files: [] }
+  if (init.configDirectory === null) return { bindings, records, problems: [], errors, parts: [], files: [] }
   const folder = await loadAggregates(join(init.configDirectory, 'aggregates'), {
     generation: init.generation,
   })
   const files: AggregateFile[] = []
-  const partsOf = (file: string) => ({ file, parts: folder.partsByFile.get(file) ?? [] })
+  // The list is sent to each thread, so it has no sources.
+  const partsOf = (file: string) => ({
+    file,
+    parts: (folder.partsByFile.get(file) ?? []).map(part => ({ file: part.file, hash: part.hash })),
+  })
   for (const { file, message, stack } of folder.failed) {
     const problem = labelled(file, message)
     errors.push({ message: problem, stack })
     files.push({ ...partsOf(file), aggregateType: null, hasUpcasters: false, problem })
   }
-  for (const { file, definition, contentHash, linkedHash } of folder.loaded) {
+  for (const { file, definition, parts } of folder.loaded) {
     if (bindings.has(definition.type)) {
       const message = `${file}: aggregate type ${definition.type} is given in code too; the file is not used`
       errors.push({ message, stack: null })
       continue
     }
-    const codeHash = hashOfFiles({ contentHash, linkedHash })
-    bindings.set(definition.type, { definition, definitionId: `file:${contentHash}`, codeHash })
+    const definitionId = `file:${releasedHashes(parts).contentHash}`
+    bindings.set(definition.type, { definition, definitionId, codeHash: hashForMembers(parts) })
     files.push({ ...partsOf(file), aggregateType: definition.type, hasUpcasters: hasUpcasters(definition) })
-    if (linkedHash !== '') linked.set(definition.type, { contentHash, linkedHash })
+    records.set(definition.type, parts)
   }
   const problems = errors.map(({ message }) => message)
-  return { bindings, linked, problems, errors, parts: folder.parts, files }
+  return { bindings, records, problems, errors, parts: folder.parts, files }
 }
 
 /** The `steps` of a renamed type are nested one level deeper. */

@@ -1,32 +1,40 @@
-// Extends the code id of an aggregate, which identifies its snapshots, to cover linked code: rules in a package of the
-// same repository, or behind `imports` in package.json.
+// Extends the code id of an aggregate, which identifies its snapshots, to cover the whole record of its code: rules in a package
+// of the same repository, behind `imports` in package.json, or in CommonJS files.
+import { hashParts } from '../plugin/plugin-parts.ts'
+import { releasedHashes } from '../plugin/released-hashes.ts'
 import type { LocalStore } from '../store/store.ts'
 import type { LoadedAggregates } from './loaded-aggregates.ts'
 
-const linkedSetting = 'linkedCode'
-
 /**
- * Updates the ids in `bindings`, so that a snapshot made with other linked code is not used.
+ * Updates the ids in `bindings`, so that a snapshot made with other code is not used.
  *
- * Earlier releases left linked code out of the id. Their snapshots stay valid for the code that is present when a type
- * is first seen. That code is recorded, and only different code gets a new id. If `hasOlder` is false, existing
+ * Earlier releases left linked or included files out of the id. Their snapshots stay valid for the code that is present when a type
+ * is first seen with such files. That code is recorded, and only different code gets a new id. If `hasOlder` is false, existing
  * snapshots may come from any code. A read-only store records nothing.
  */
 export async function nameLinkedCode(
-  { bindings, linked }: Pick<LoadedAggregates, 'bindings' | 'linked'>,
+  { bindings, records }: Pick<LoadedAggregates, 'bindings' | 'records'>,
   store: Pick<LocalStore, 'settings'> & Partial<Pick<LocalStore, 'write'>>,
   { hasOlder = true }: { readonly hasOlder?: boolean } = {},
 ): Promise<void> {
-  const known = JSON.parse(store.settings().get(linkedSetting) ?? '{}') as Readonly<Record<string, string>>
-  const first = new Map(Object.entries(known))
-  for (const [type, { contentHash, linkedHash }] of linked) {
+  const settings: Record<string, string> = {}
+
+  function rename(setting: string, type: string, code: string): void {
+    const known = JSON.parse(settings[setting] ?? store.settings().get(setting) ?? '{}') as Record<
+      string,
+      string
+    >
+    const first = new Map(Object.entries(known)).get(type) ?? (hasOlder ? code : '')
+    if (!Object.hasOwn(known, type)) settings[setting] = JSON.stringify({ ...known, [type]: first })
     const binding = bindings.get(type)
-    const code = `${contentHash} ${linkedHash}`
-    if (!first.has(type)) first.set(type, hasOlder ? code : '')
-    if (binding !== undefined && first.get(type) !== code)
-      bindings.set(type, { ...binding, definitionId: `file:${contentHash}+${linkedHash}` })
+    if (binding !== undefined && first !== code)
+      bindings.set(type, { ...binding, definitionId: `file:${code.replace(' ', '+')}` })
   }
-  if (first.size === Object.keys(known).length) return
-  const settings = { [linkedSetting]: JSON.stringify(Object.fromEntries(first)) }
-  await store.write?.({ partitions: [], snapshots: [], settings })
+
+  for (const [type, parts] of records) {
+    const { contentHash, linkedHash } = releasedHashes(parts)
+    if (linkedHash !== '') rename('linkedCode', type, `${contentHash} ${linkedHash}`)
+    if (parts.some(({ isIncluded }) => isIncluded)) rename('includedCode', type, hashParts(parts))
+  }
+  if (Object.keys(settings).length > 0) await store.write?.({ partitions: [], snapshots: [], settings })
 }

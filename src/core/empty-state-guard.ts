@@ -2,6 +2,7 @@
 // they are copied only once the code has mutated one. That first mutation is moved to a copy, and undone in the original.
 import { copyState, isPlain, mutablePrototypes } from './own-state.ts'
 import { differenceOf } from './retention.ts'
+import { indexesAfter, tokensOf } from './source-tokens.ts'
 
 /** An instance with its original fields. `path` has the objects that contain it, and the instance itself. */
 type Watched = { readonly instance: object; readonly fields: unknown; readonly path: readonly object[] }
@@ -47,9 +48,24 @@ function findInstances(value: unknown, outer: readonly object[]): readonly Watch
   return isInstance ? [...inner, { instance: value, fields: copyState({ ...value }, true), path }] : inner
 }
 
-/** A copy would lack these members, and only the source of a class reveals them. */
-export const hasPrivateMembers = (prototype: object | null): boolean =>
-  prototype !== null &&
-  prototype !== Object.prototype &&
-  (/\.#|__(class)?private|\[native code\]/i.test(String(prototype.constructor)) ||
-    hasPrivateMembers(Object.getPrototypeOf(prototype)))
+/** The functions through which TypeScript and esbuild reach private members when they compile for an older language. */
+const compiledAccess = /^__(private(Get|Set|Add|Method|Wrapper)|classPrivateField(Get|Set))$/
+const privateByPrototype = new WeakMap<object, boolean>()
+
+/** A copy would lack these members. JavaScript has no reflection on them, so only the tokens of a class reveal them. */
+export function hasPrivateMembers(prototype: object | null): boolean {
+  if (prototype === null || prototype === Object.prototype) return false
+  let result = privateByPrototype.get(prototype)
+  if (result === undefined) {
+    const tokens = tokensOf(String(prototype.constructor))
+    const ofClass = indexesAfter(tokens, 'static').map(index => tokens[index])
+    result =
+      tokens.some(
+        token => (token.startsWith('#') && !ofClass.includes(token)) || compiledAccess.test(token),
+      ) ||
+      indexesAfter(tokens, '[', 'native', 'code', ']').length > 0 ||
+      hasPrivateMembers(Object.getPrototypeOf(prototype))
+    privateByPrototype.set(prototype, result)
+  }
+  return result
+}

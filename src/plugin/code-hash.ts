@@ -1,7 +1,6 @@
 // Hashes the code of a definition, so that members can compare what they run. No hash depends on the directory of the
 // files. The hashes never discard a snapshot or a read model.
 import { createHash } from 'node:crypto'
-import { hashBytes } from './plugin-parts.ts'
 
 /** The code of one aggregate, query, handler or process manager. */
 export interface DefinitionCode {
@@ -11,10 +10,6 @@ export interface DefinitionCode {
   /** Null while its file is loading. */
   readonly hash: string | null
 }
-
-/** Hashes a file with the project files that it imports. */
-export const hashOfFiles = (hashes: { readonly contentHash: string; readonly linkedHash: string }): string =>
-  hashBytes(Buffer.from(`${hashes.contentHash} ${hashes.linkedHash}`))
 
 /**
  * Hashes a definition that was passed in code: its settings and the source text of its functions. What those functions

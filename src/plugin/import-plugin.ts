@@ -10,6 +10,7 @@ import { withHardDeadline } from '../time/waiting.ts'
 import { importHint } from './import-hint.ts'
 import { findSyntaxPosition, framesOfImport, type SyntaxPosition } from './import-stack.ts'
 import { inScope, noScope, type ScopeId } from './module-scope.ts'
+import { readIfPossible } from './named-files.ts'
 import { contentParameter, type PluginFile } from './plugin-files.ts'
 import type { CodePart } from './plugin-parts.ts'
 import { installPluginResolution, markPlugin, partsLoadedFor } from './resolve-hook.ts'
@@ -101,12 +102,14 @@ export function urlOf({ file, contentHash, generation, isCompanion }: PluginFile
 }
 
 /**
- * Returns the files that this thread loaded when it tried to import the plugin (see `plugin-parts.ts`). Returns only
+ * Returns the record of this thread's attempt to import the plugin (see `plugin-parts.ts`). Returns only
  * the plugin's own file if another loader supplied the code.
  */
 export function partsOfImported(plugin: PluginFile, scope: ScopeId = noScope): readonly CodePart[] {
   const parts = partsLoadedFor(inScope(urlOf(plugin), scope))
-  return parts.length === 0 ? [{ file: plugin.file, hash: plugin.contentHash, isLinked: false }] : parts
+  if (parts.length > 0) return parts
+  const { file, contentHash: hash } = plugin
+  return [{ file, hash, source: readIfPossible(file) ?? new Uint8Array(), isLinked: false }]
 }
 
 const isSyntaxError = (error: unknown): error is Error =>

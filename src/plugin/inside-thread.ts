@@ -1,14 +1,21 @@
 // The worker side of a plugin thread, used by the entry file of each kind of plugin. See start-thread.ts.
 import { workerData } from 'node:worker_threads'
 import { parentChannel } from '../threads/own-messages.ts'
-import { hashOfFiles } from './code-hash.ts'
 import { guardSqlite } from './guard-sqlite.ts'
-import { checkDefinition, importPlugin, partsOfImported } from './import-plugin.ts'
-import { noScope, type ScopeId } from './module-scope.ts'
-import { stemOf } from './plugin-files.ts'
-import { hashLinked, hashParts, type PluginPart } from './plugin-parts.ts'
+import { checkDefinition, importPlugin, partsOfImported, urlOf } from './import-plugin.ts'
+import { inScope, noScope, type ScopeId } from './module-scope.ts'
+import { type PluginFile, stemOf } from './plugin-files.ts'
+import { type CodePart, copiedParts } from './plugin-parts.ts'
 import { collectOnRequest } from './release-memory.ts'
-import { type KeptCode, recordParts, unscopedFileOf, useTypeStripper } from './resolve-hook.ts'
+import { hashForMembers } from './released-hashes.ts'
+import {
+  type Companions,
+  type KeptCode,
+  partsLoadedFor,
+  recordRequests,
+  unscopedFileOf,
+  useTypeStripper,
+} from './resolve-hook.ts'
 import { type PluginChannel, receivePlugins } from './sharing/receive-plugins.ts'
 import type { PluginLoad, ThreadData } from './start-thread.ts'
 import { type OutputMessage, takeOutput } from './thread-output.ts'
@@ -21,7 +28,7 @@ export interface CompanionLoader {
   /** Returns the default export. Throws like `importPlugin`. */
   import(file: string): Promise<unknown>
   /** Returns the file and its imports as this thread has loaded them. Empty if the thread has not. */
-  partsOf(file: string): readonly PluginPart[]
+  partsOf(file: string): readonly CodePart[]
 }
 
 /** What one plugin sees of its thread. */
@@ -38,8 +45,8 @@ export interface InsideThread<ToThread, FromThread> extends PluginChannel<ToThre
   ): Promise<Definition>
   /** The `input` of the thread's code. */
   readonly input: unknown
-  /** Returns a function that returns a copy of the files that `load` has imported. Call it before `load`. */
-  recordCode(): () => KeptCode
+  /** Returns the record of the files that `load` has imported, up to its failure if it has failed. */
+  code(): KeptCode
   /** The hash of the files that `load` has imported. */
   codeHash(): string
 }
@@ -59,13 +66,12 @@ export function runPlugins<ToThread, FromThread>(
   }
   receivePlugins<ToThread, FromThread>(data.activity, ({ id, load, channel, onLoaded }) => {
     const loader = loaderOf(load, id, preload)
-    const code = loader.recordCode()
     run({
       ...loader,
       ...channel,
       async load(kind, normalize, loadCompanions) {
         const definition = await loader.load(kind, normalize, loadCompanions)
-        onLoaded({ code: code(), unscopedFile: unscopedFileOf(id) })
+        onLoaded({ code: loader.code(), unscopedFile: unscopedFileOf(id) })
         return definition
       },
     })
@@ -82,20 +88,18 @@ function loaderOf(
   { plugin, kept, input, importTimeoutMs, types }: PluginLoad,
   scope: ScopeId,
   preload: () => Promise<void> | undefined,
-): Pick<InsideThread<never, never>, 'input' | 'load' | 'recordCode' | 'codeHash'> {
-  let recorded = kept === null ? undefined : recordParts(kept, scope)
-  /** Defined once the companions load, because the recorder does not tell them from the plugin's parts. */
-  let separated: KeptCode | undefined
+): Pick<InsideThread<never, never>, 'input' | 'load' | 'code' | 'codeHash'> {
+  const requested = recordRequests(kept, scope)
+  /** Fixed once the plugin has loaded, because it may import further files at any time. */
+  let parts: readonly CodePart[] | undefined
+  let companions: Companions | undefined
   const options = { timeoutMs: importTimeoutMs, scope }
-  const recordedParts = (): readonly PluginPart[] => recorded?.().parts ?? []
+  const loadedFor = (file: PluginFile): readonly CodePart[] => partsLoadedFor(inScope(urlOf(file), scope))
   const companion = (file: string) => ({ file, contentHash: '', isCompanion: true })
   const loader: CompanionLoader = {
     kept: kept?.companions?.files,
     import: file => importPlugin(companion(file), options),
-    partsOf(file) {
-      const files = new Set(partsOfImported(companion(file), scope).map(part => part.file))
-      return recordedParts().filter(part => files.has(part.file))
-    },
+    partsOf: file => loadedFor(companion(file)),
   }
 
   return {
@@ -106,27 +110,21 @@ function loaderOf(
       try {
         const value = await importPlugin(plugin, options)
         const definition = checkDefinition(plugin.file, kind, () => normalize(value, stemOf(plugin.file)))
-        if (loadCompanions === undefined || recorded === undefined) return definition
-        const own = recorded()
-        separated = own
-        const files = await loadCompanions(definition, loader)
-        // The recorder keeps the order of loading.
-        if (files !== null)
-          separated = { ...own, companions: { files, parts: recordedParts().slice(own.parts.length) } }
+        parts = loadedFor(plugin)
+        const files = await loadCompanions?.(definition, loader)
+        if (!files) return definition
+        const others = new Map(
+          files.flatMap(file => copiedParts(loader.partsOf(file))).map(part => [part.file, part]),
+        )
+        for (const { file } of copiedParts(parts)) others.delete(file)
+        companions = { files, parts: [...others.values()] }
         return definition
       } finally {
         useTypeStripper(undefined, scope)
         types.port.close()
       }
     },
-    recordCode() {
-      recorded ??= recordParts(null, scope)
-      const all = recorded
-      return () => separated ?? all()
-    },
-    codeHash() {
-      const parts = partsOfImported(plugin, scope)
-      return hashOfFiles({ contentHash: hashParts(parts), linkedHash: hashLinked(parts) })
-    },
+    code: () => ({ parts: parts ?? loadedFor(plugin), requested, companions }),
+    codeHash: () => hashForMembers(partsOfImported(plugin, scope)),
   }
 }

@@ -4,19 +4,14 @@ import { GlynError } from '../core/errors.ts'
 import { isShortage } from '../machine/machine-faults.ts'
 import { checkDefinition, importPlugin, partsOfImported } from './import-plugin.ts'
 import { type FailedFile, failureOf, type IgnoredFile, listPluginFiles, plainStack } from './plugin-files.ts'
-import { type CodePart, hashLinked, hashParts } from './plugin-parts.ts'
+import type { CodePart } from './plugin-parts.ts'
 
 export interface LoadedPlugin<Definition> {
   /** Absolute path. */
   readonly file: string
   readonly definition: Definition
-  /** The hex SHA-256 hash of the file and its relative imports. */
-  readonly contentHash: string
-  /**
-   * The hash of the files that it imports by name from its own project, or empty if there are none. Files in
-   * node_modules do not count.
-   */
-  readonly linkedHash: string
+  /** The record of its code. */
+  readonly parts: readonly CodePart[]
 }
 
 export interface PluginFolder<Definition> {
@@ -61,9 +56,7 @@ export async function loadPluginFolder<Definition>(
         importTimeoutMs === undefined ? {} : { timeoutMs: importTimeoutMs },
       )
       const definition = checkDefinition(plugin.file, kind, () => check(value, plugin.file))
-      const parts = partsOfImported(plugin)
-      const code = { contentHash: hashParts(parts), linkedHash: hashLinked(parts) }
-      candidates.push({ file: plugin.file, definition, ...code })
+      candidates.push({ file: plugin.file, definition, parts: partsOfImported(plugin) })
     } catch (error) {
       failed.push(toFailure(plugin.file, error))
     }

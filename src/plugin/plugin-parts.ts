@@ -1,41 +1,47 @@
-// The files that make up one version of a plugin, and so define its identity: the plugin itself, its relative imports,
-// and the project files that it imports by name (a package of the same repository, or an entry of `imports` in
-// package.json). Its dependencies in node_modules are not parts.
+// The record of what one version of a plugin consists of: its own file first, and then the project's files that it has loaded or
+// names. Packages in node_modules are not parts. See README.md.
 import { createHash } from 'node:crypto'
 import { basename, dirname, relative, sep } from 'node:path'
 
-export interface PluginPart {
+export interface FileHash {
   /** Absolute path. */
   readonly file: string
   /** The hex SHA-256 hash of the file. */
   readonly hash: string
-  readonly source: Uint8Array
-  /** Whether the file was imported by name, directly or through another linked part. */
-  readonly isLinked: boolean
 }
 
-/** A part without its source. */
-export type CodePart = Omit<PluginPart, 'source'>
+export interface CodePart extends FileHash {
+  readonly source: Uint8Array
+  /** False if the plugin reaches the file through relative imports of ES modules alone. */
+  readonly isLinked: boolean
+  /** Whether Node.js or the plugin reads the file itself, so that a kept copy cannot replace it. */
+  readonly isIncluded?: boolean
+}
 
 export const hashBytes = (bytes: Uint8Array): string => createHash('sha256').update(bytes).digest('hex')
 
-/**
- * Returns a hex SHA-256 hash: that of the plugin's file if it has no other parts, or else one over all parts and their
- * relative paths. The plugin's own name and directory do not count, so a moved plugin keeps its hash. Linked parts are
- * hashed separately, because earlier releases did not count them and what those releases built must stay valid.
- */
-export function hashParts(parts: readonly CodePart[]): string {
-  const [own, ...others] = parts.filter(({ isLinked }) => !isLinked)
+/** The hex SHA-256 hash of a whole record. The plugin's own name and directory do not count, so a moved plugin keeps its hash. */
+export function hashParts([own, ...others]: readonly CodePart[]): string {
   if (own === undefined) throw new Error('a plugin has one part at least')
-  if (others.length === 0) return own.hash
-  const folder = dirname(own.file)
-  const rows = others.map(({ file, hash }) => [relative(folder, file).split(sep).join('/'), hash] as const)
-  rows.sort(([a], [b]) => (a < b ? -1 : 1))
-  return hashBytes(Buffer.from(JSON.stringify([own.hash, rows])))
+  // A release may be deployed anywhere relative to the linked files.
+  const nameOf = ({ file, isLinked }: CodePart): string =>
+    isLinked ? basename(file) : relative(dirname(own.file), file).split(sep).join('/')
+  const rows = others.map(part => `${nameOf(part)} ${part.hash}`)
+  return hashBytes(Buffer.from(JSON.stringify([own.hash, rows.sort()])))
 }
 
-/** Returns the hex SHA-256 hash of the linked parts, regardless of their directories. Empty if there are none. */
-export function hashLinked(parts: readonly CodePart[]): string {
-  const rows = parts.filter(({ isLinked }) => isLinked).map(({ file, hash }) => `${basename(file)} ${hash}`)
-  return rows.length === 0 ? '' : hashBytes(Buffer.from(rows.sort().join('\n')))
+/** Returns the parts that the module hooks can load from a copy. */
+export const copiedParts = (parts: readonly CodePart[]): readonly CodePart[] =>
+  parts.filter(({ isIncluded }) => isIncluded !== true)
+
+/** Returns the parts with another text in the plugin's own file. */
+export function editOwnPart(parts: readonly CodePart[], edit: (text: string) => string): readonly CodePart[] {
+  const [own, ...others] = parts
+  if (own === undefined) return parts
+  const text = Buffer.from(own.source).toString('utf8')
+  const edited = edit(text)
+  // A file that is not UTF-8 would not survive the round trip, and must keep its hash.
+  if (edited === text) return parts
+  const source = Buffer.from(edited)
+  return [{ ...own, source, hash: hashBytes(source) }, ...others]
 }

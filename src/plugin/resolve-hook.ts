@@ -4,14 +4,17 @@
 import { isUtf8 } from 'node:buffer'
 import { readFileSync } from 'node:fs'
 // On an old Node.js, a named import would fail before the version check can name the cause.
-import nodeModule, { type LoadFnOutput } from 'node:module'
+import nodeModule, { type LoadFnOutput, type ResolveFnOutput, type ResolveHookSync } from 'node:module'
 import { extname } from 'node:path'
-import { fileURLToPath } from 'node:url'
+import { fileURLToPath, pathToFileURL } from 'node:url'
 import { clientEntryPoint, entryPointUrl, ownFileUrl } from '../core/entry-points.ts'
 import { hasDependencyText } from '../core/foreign-texts/dependencies.ts'
+import { tokensOf } from '../core/source-tokens.ts'
 import { inScope, noScope, type ScopeId, scopeIdOf, withoutScope } from './module-scope.ts'
-import { type CodePart, hashBytes, type PluginPart } from './plugin-parts.ts'
+import { withNamedFiles } from './named-files.ts'
+import { type CodePart, copiedParts, hashBytes } from './plugin-parts.ts'
 import { resolveLinksAfresh } from './resolve-links.ts'
+import { isPath } from './scan-module.ts'
 import { stripTypes, type TypeStripper } from './type-stripper.ts'
 
 /**
@@ -42,46 +45,55 @@ export function installResolveHook(): void {
       if (chunk !== undefined) return { url: chunk, format: 'module', shortCircuit: true }
       const installed = installation.get(specifier)
       if (installed !== undefined && !isInPackage(parent)) return nextResolve(installed, context)
-      const scope = scopeOf(scopeIdOf(parent) || scopeIdOf(specifier))
-      const kept = keptPart(scope, specifier, parent)
-      if (kept !== undefined) return { ...kept, shortCircuit: true }
-      const isImported = parent !== undefined && pluginParts.has(parent)
-      const resolved =
-        isImported || pluginParts.has(specifier)
-          ? resolveLinksAfresh(specifier, parent, () => nextResolve(specifier, context))
-          : nextResolve(specifier, context)
-      // `createRequire` drops the scope from the URL of the importer.
-      const requiring = parent === undefined ? undefined : scopeOfPart.get(parent)
-      if (requiring !== undefined && isProjectFile(resolved.url)) requiring.unscopedFile = resolved.url
-      // Check the specifier too, because a symbolic link makes the resolved URL differ.
-      if (!isImported && !pluginParts.has(specifier) && !pluginParts.has(resolved.url)) return resolved
-      const isOwn = !isImported || (scope.ownFiles.has(fileURLToPath(parent)) && /^\.{0,2}\//.test(specifier))
-      // An application may be installed as a package, and its queries still need an identity and a copy of their code.
-      const isInstalledPart = isOwn && scope.recorder !== undefined && (!isImported || isInPackage(parent))
-      if (!isProjectFile(resolved.url) && !isInstalledPart) return resolved
-      const known = formats.get(extname(new URL(resolved.url).pathname))
-      // A package declares the format of its own files.
-      const hasImpliedFormat = isOwn && !isInPackage(resolved.url)
-      const format = hasImpliedFormat || known === resolved.format ? known : undefined
-      if (format === undefined) scope.unscopedFile = resolved.url
-      if (hasImpliedFormat && format === undefined) return resolved
-      if (isOwn) scope.ownFiles.add(fileURLToPath(resolved.url))
-      if (format === undefined) {
-        pluginParts.add(resolved.url)
-        recordImport(specifier, parent, resolved.url)
-        return resolved
-      }
-      const found = isImported && renewed.has(parent) ? renewedUrl(resolved.url, parent) : resolved.url
-      const url = inScope(found, scope.id)
-      pluginParts.add(url)
-      // Behind a symbolic link, the plugin's imports see this URL instead of the marked one.
-      if (renewed.has(specifier)) renewed.add(url)
-      if (scope.id !== noScope) scopeOfPart.set(withoutScope(url), scope)
-      scope.recorder?.requested.set(absolute(specifier, parent), withoutScope(url))
-      recordImport(specifier, parent, url)
-      return { ...resolved, url, format }
+      // `require` knows its caller only by the path.
+      const importer = latestUrls.get(parent ?? '') ?? parent ?? ''
+      const resolved = resolvePart(specifier, context, nextResolve)
+      if (!loadedParts.has(importer) || !isProjectFile(resolved.url)) return resolved
+      addTo(usedBy, importer, resolved.url)
+      usedUrls.add(resolved.url)
+      return resolved
     },
   })
+}
+
+/** Gives the ES modules of a plugin their URLs and formats, and marks them in `pluginParts`. */
+function resolvePart(...[specifier, context, nextResolve]: Parameters<ResolveHookSync>): ResolveFnOutput {
+  const parent = context.parentURL
+  const scope = scopeOf(scopeIdOf(parent) || scopeIdOf(specifier))
+  const kept = keptPart(scope, specifier, parent)
+  if (kept !== undefined) return { ...kept, shortCircuit: true }
+  const isImported = parent !== undefined && pluginParts.has(parent)
+  const resolved =
+    isImported || pluginParts.has(specifier)
+      ? resolveLinksAfresh(specifier, parent, () => nextResolve(specifier, context))
+      : nextResolve(specifier, context)
+  // `createRequire` drops the scope from the URL of the importer.
+  const requiring = scopeIdOf(latestUrls.get(parent ?? ''))
+  if (requiring !== noScope && isProjectFile(resolved.url)) scopeOf(requiring).unscopedFile = resolved.url
+  const isRenewed = parent !== undefined && renewed.has(parent) && isProjectFile(resolved.url)
+  const found = isRenewed ? renewedUrl(resolved.url, parent) : resolved.url
+  // Check the specifier too, because a symbolic link makes the resolved URL differ.
+  if (!isImported && !pluginParts.has(specifier) && !pluginParts.has(resolved.url))
+    return { ...resolved, url: found }
+  const isOwn = !isImported || (scope.ownFiles.has(fileURLToPath(parent)) && isPath(specifier))
+  // An application may be installed as a package, and its queries still need an identity and a copy of their code.
+  const isInstalledPart = isOwn && scope.recorder !== undefined && (!isImported || isInPackage(parent))
+  if (!isProjectFile(resolved.url) && !isInstalledPart) return resolved
+  const known = formats.get(extname(new URL(resolved.url).pathname))
+  // A package declares the format of its own files.
+  const hasImpliedFormat = isOwn && !isInPackage(resolved.url)
+  const format = hasImpliedFormat || known === resolved.format ? known : undefined
+  if (format === undefined) scope.unscopedFile = resolved.url
+  if (hasImpliedFormat && format === undefined) return { ...resolved, url: found }
+  if (isOwn) scope.ownFiles.add(fileURLToPath(resolved.url))
+  const url = format === undefined ? found : inScope(found, scope.id)
+  pluginParts.add(url)
+  recordImport(specifier, parent, url)
+  if (format === undefined) return { ...resolved, url }
+  // Behind a symbolic link, the plugin's imports see this URL instead of the marked one.
+  if (renewed.has(specifier)) renewed.add(url)
+  scope.recorder?.requested.set(absolute(specifier, parent), withoutScope(url))
+  return { ...resolved, url, format }
 }
 
 function installLoadHook(): void {
@@ -89,17 +101,20 @@ function installLoadHook(): void {
     load(url, context, nextLoad) {
       const scope = scopeOf(scopeIdOf(url))
       const { recorder } = scope
+      const isIncluded = !pluginParts.has(url)
       // Under node_modules, let Node report the files that it refuses to run.
-      if (!pluginParts.has(url) || (recorder === undefined && isInPackage(url)))
+      if (isIncluded ? !usedUrls.has(url) : recorder === undefined && isInPackage(url))
         return loadWithSource(url, () => nextLoad(url, context))
       const file = fileURLToPath(url)
-      const source = recorder?.keptSources.get(file) ?? readFileSync(file)
-      if (!isUtf8(source)) warnOfMisread(file, source)
-      const part = { file, hash: hashBytes(source) }
-      recorder?.parts.set(file, { ...part, source })
-      loadedParts.set(url, part)
-      // The file belongs to a package that is not an ES module, or does not declare its format.
-      if (!plainFormats.has(context.format ?? '')) return loadWithSource(url, () => nextLoad(url, context))
+      // Otherwise the file belongs to a package that is not an ES module, or does not declare its format.
+      const isSupplied = !isIncluded && plainFormats.has(context.format ?? '')
+      const source = (isSupplied ? recorder?.keptSources.get(file) : undefined) ?? readFileSync(file)
+      if (!isUtf8(source) && extname(file) !== '.node') warnOfMisread(file, source)
+      if (renewed.has(url)) forgetCommonJs(file)
+      loadedParts.set(url, { file, hash: hashBytes(source), source, isIncluded })
+      latestUrls.set(pathToFileURL(file).href, url)
+      usedBy.delete(url)
+      if (!isSupplied) return loadWithSource(url, () => nextLoad(url, context))
       const isTyped = context.format === 'module-typescript' && !isInPackage(url)
       const plain = isTyped ? withoutTypes(scope, source) : null
       if (plain !== null) return { format: 'module', source: plain, shortCircuit: true }
@@ -126,13 +141,11 @@ function loadWithSource(url: string, load: () => LoadFnOutput): LoadFnOutput {
  * gone.
  */
 export interface KeptCode {
-  readonly parts: readonly PluginPart[]
+  readonly parts: readonly CodePart[]
   /** Maps each imported URL to the URL that it resolved to. */
   readonly requested: ReadonlyMap<string, string>
   /** Absent if they are still to be chosen, as in the code that releases up to 0.8.0 stored. */
   readonly companions?: Companions | undefined
-  /** The `includedHash` of a query's fingerprint. Those files are not copied. */
-  readonly includedHash?: string | undefined
 }
 
 /** Files that a thread imports after its plugin. They are kept with its code, but are not part of its identity. */
@@ -140,27 +153,20 @@ export interface Companions {
   /** Real paths. */
   readonly files: readonly string[]
   /** Those files and their imports, unless they are parts of the plugin. */
-  readonly parts: readonly PluginPart[]
+  readonly parts: readonly CodePart[]
 }
 
 /**
- * Records the plugin files that this thread loads from now on, byte for byte. With `kept`, they come from that copy
+ * Returns a map in which this thread notes how the plugin's imports resolve. With `kept`, they come from that copy
  * instead of the disk. Call it before any import. A thread that loads several plugins needs a scope for each.
  */
-export function recordParts(kept: KeptCode | null, scopeId: ScopeId = noScope): () => KeptCode {
+export function recordRequests(kept: KeptCode | null, scopeId: ScopeId): KeptCode['requested'] {
   const scope = scopeOf(scopeId)
-  const keptParts = [...(kept?.parts ?? []), ...(kept?.companions?.parts ?? [])]
-  const recording: Recorder = {
-    parts: new Map(),
-    requested: new Map(kept?.requested),
-    keptSources: new Map(keptParts.map(({ file, source }) => [file, source])),
-  }
-  scope.recorder = recording
+  const keptParts = copiedParts([...(kept?.parts ?? []), ...(kept?.companions?.parts ?? [])])
+  const keptSources = new Map(keptParts.map(({ file, source }) => [file, source]))
+  scope.recorder = { requested: new Map(kept?.requested), keptSources }
   for (const { file, isLinked } of keptParts) if (!isLinked) scope.ownFiles.add(file)
-  return () => ({
-    parts: [...recording.parts.values()].map(part => withLink(scope, part)),
-    requested: recording.requested,
-  })
+  return scope.recorder.requested
 }
 
 /**
@@ -173,27 +179,35 @@ export function unscopedFileOf(scopeId: ScopeId): string | null {
 }
 
 /**
- * Returns the plugin with this URL and all its parts, even those that another plugin imported first. They reflect what
- * this thread loaded, not the current files. Empty if another loader supplied the code.
+ * Returns the record of the plugin with this URL, even the parts that another plugin imported first. The loaded parts reflect
+ * what this thread loaded, not the current files. Empty if another loader supplied the code.
  */
 export function partsLoadedFor(url: string): readonly CodePart[] {
-  const seen = new Set([url])
-  // Iterating over a Set also visits the entries that are added meanwhile.
-  for (const each of seen) for (const imported of importedBy.get(each) ?? []) seen.add(imported)
-  const scope = scopeOf(scopeIdOf(url))
-  return [...seen].flatMap(each => loadedParts.get(each) ?? []).map(part => withLink(scope, part))
+  const { ownFiles } = scopeOf(scopeIdOf(url))
+  const imported = reachable(importedBy, [url])
+  const parts = new Map<string, CodePart>()
+  for (const each of reachable(usedBy, imported)) {
+    const part = loadedParts.get(each)
+    if (part === undefined || parts.has(part.file)) continue
+    const isIncluded = part.isIncluded === true || !imported.has(each)
+    // This is known only after loading, because a file may be imported first by name and later by a relative path.
+    parts.set(part.file, { ...part, isIncluded, isLinked: isIncluded || !ownFiles.has(part.file) })
+  }
+  return withNamedFiles([...parts.values()])
 }
 
-/**
- * `isLinked` is known only after loading, because a file may be imported first by name and later by a relative path.
- */
-const withLink = <Part extends { readonly file: string }>(
-  { ownFiles }: Scope,
-  part: Part,
-): Part & { readonly isLinked: boolean } => ({
-  ...part,
-  isLinked: !ownFiles.has(part.file),
-})
+type Edges = Map<string, Set<string>>
+
+function reachable(edges: Edges, from: Iterable<string>): ReadonlySet<string> {
+  const seen = new Set(from)
+  // Iterating over a Set also visits the entries that are added meanwhile.
+  for (const each of seen) for (const next of edges.get(each) ?? []) seen.add(next)
+  return seen
+}
+
+function addTo(edges: Edges, from: string, to: string): void {
+  edges.set(from, (edges.get(from) ?? new Set<string>()).add(to))
+}
 
 /**
  * Marks the module with this URL as a plugin. Call it before the import. With `isRenewed`, its relative imports are
@@ -210,6 +224,15 @@ function renewedUrl(url: string, parent: string): string {
   own.search = new URL(parent).search
   renewed.add(own.href)
   return own.href
+}
+
+/** Node caches CommonJS modules by path, so those of the file's previous version would outlast a reload. */
+function forgetCommonJs(file: string): void {
+  const { cache } = nodeModule.createRequire(file)
+  const previous = latestUrls.get(pathToFileURL(file).href)
+  // While `require` runs, the reload may already use some of them.
+  if (previous === undefined || cache[file]?.loaded === false) return
+  for (const url of reachable(usedBy, [previous])) delete cache[fileURLToPath(url)]
 }
 
 const installation: ReadonlyMap<string, string> = new Map([
@@ -239,7 +262,7 @@ const formats: ReadonlyMap<string, string> = new Map([
  * is harmless in comments.
  */
 function warnOfMisread(file: string, source: Uint8Array): void {
-  const code = new TextDecoder().decode(source).replaceAll(/\/\*[\s\S]*?\*\/|\/\/.*/g, '')
+  const code = tokensOf(new TextDecoder().decode(source)).join(' ')
   const [misread] = /[^\s'"`]*\ufffd[^\s'"`]*/.exec(code) ?? []
   if (misread !== undefined)
     process.emitWarning(
@@ -270,20 +293,13 @@ function keptPart(
  * symbolic link.
  */
 function recordImport(specifier: string, parent: string | undefined, url: string): void {
-  const importer = parent !== undefined && pluginParts.has(parent) ? parent : specifier
-  const imported = importedBy.get(importer)
-  if (imported === undefined) importedBy.set(importer, new Set([url]))
-  else imported.add(url)
+  addTo(importedBy, parent !== undefined && pluginParts.has(parent) ? parent : specifier, url)
 }
 
 const absolute = (specifier: string, parent: string | undefined): string =>
   withoutScope(new URL(specifier, parent).href)
 
-type LoadedPart = Omit<CodePart, 'isLinked'>
-
 interface Recorder {
-  /** The parts by absolute path. */
-  readonly parts: Map<string, LoadedPart & Pick<PluginPart, 'source'>>
   readonly requested: Map<string, string>
   readonly keptSources: ReadonlyMap<string, Uint8Array>
 }
@@ -325,8 +341,6 @@ function withoutTypes(scope: Scope, source: Uint8Array): string | null {
 }
 
 const scopes = new Map<ScopeId, Scope>()
-/** The scope that imported a part most recently, by the part's URL without the scope. */
-const scopeOfPart = new Map<string, Scope>()
 
 const isInPackage = (url: string | undefined): boolean => url?.includes('/node_modules/') === true
 const isProjectFile = (url: string): boolean => url.startsWith('file:') && !isInPackage(url)
@@ -339,6 +353,11 @@ let hasResolveHook = false
 const pluginParts = new Set<string>()
 /** The plugin URLs that were reloaded while the node was running. */
 const renewed = new Set<string>()
-/** The parts that each plugin or part imports, by URL. This map and the next are bounded like `pluginParts`. */
-const importedBy = new Map<string, Set<string>>()
-const loadedParts = new Map<string, LoadedPart>()
+/** The `pluginParts` that each of them imports. This and the following collections are bounded like `pluginParts`. */
+const importedBy: Edges = new Map()
+/** All project files that each loaded part has resolved, also with `require`. Only those that were loaded count. */
+const usedBy: Edges = new Map()
+const usedUrls = new Set<string>()
+const loadedParts = new Map<string, Omit<CodePart, 'isLinked'>>()
+/** The URL under which a part was loaded most recently, by its URL without a query. */
+const latestUrls = new Map<string, string>()

@@ -2,8 +2,9 @@
 // must not start to load them, because an application may keep retired handlers there.
 import { readdir, readFile, stat } from 'node:fs/promises'
 import { dirname, extname, join, relative, resolve, sep } from 'node:path'
+import { indexesAfter, type Tokens, tokensOf } from '../core/source-tokens.ts'
 import { unlessShortage, whyIgnored } from './plugin-files.ts'
-import { traceImports, withoutComments } from './trace-imports.ts'
+import { traceImports } from './trace-imports.ts'
 
 export interface SkippedDefinition {
   /** Relative to the config directory. */
@@ -20,8 +21,16 @@ const entriesMax = 5000
 
 /** Names that mark a file or folder as something other than a definition. */
 const otherNames = /^[._]|^(node_modules|tests?)$|\.(test|spec|d)\.[cm]?[jt]sx?$/
-const defineCall = /\bdefine(Aggregate|Query|Handler|Activity|Process)\s*[(<]/
-const defaultExport = /\bexport\s+default\b|\bas\s+default\b|\{\s*default\s*\}\s*from|\bmodule\.exports\s*=/
+const callsDefine = (tokens: Tokens): boolean =>
+  tokens.some(
+    (token, index) =>
+      /^define(Aggregate|Query|Handler|Activity|Process)$/.test(token) &&
+      ['(', '<'].includes(tokens[index + 1] ?? ''),
+  )
+const exportsDefault = (tokens: Tokens): boolean =>
+  ['export default', 'as default', '{ default } from', 'module . exports ='].some(
+    form => indexesAfter(tokens, ...form.split(' ')).length > 0,
+  )
 
 /** Also returns the plugin folders with their subfolders, in which a change can change the result. */
 export async function findSkippedDefinitions(
@@ -38,8 +47,8 @@ export async function findSkippedDefinitions(
   for (const file of [...inside.files, ...outside]) {
     if (loadedStems.has(withoutExtension(file))) continue
     // An unreadable file gives no sign of being a definition.
-    const code = withoutComments(await readFile(file, 'utf8').catch(error => unlessShortage(error, '')))
-    const signs = [defineCall, defaultExport].filter(sign => sign.test(code)).length
+    const tokens = tokensOf(await readFile(file, 'utf8').catch(error => unlessShortage(error, '')))
+    const signs = [callsDefine, exportsDefault].filter(sign => sign(tokens)).length
     if (signs >= (outside.includes(file) ? 2 : 1)) candidates.push(file)
   }
   const skipped = (await withoutImported(candidates, plugins)).flatMap(

@@ -1,11 +1,11 @@
-// Follows the imports of a file through the project, without running any code. Unlike the parts that a load records, the result
-// describes the disk as it is now, including imports that are missing. It does not find computed imports.
+// Follows the imports of a file through the project, without running any code. The record of a load says what a version consists of.
+// This says where the next one will come from: it describes the disk as it is now, with its links and its missing imports.
 import { readFile, realpath } from 'node:fs/promises'
-import { createRequire } from 'node:module'
-import { dirname, isAbsolute, resolve } from 'node:path'
+import { dirname, resolve } from 'node:path'
 import { mountedPath } from '../machine/volume-versions.ts'
 import { hashOfUnreadable } from './plugin-files.ts'
 import { hashBytes } from './plugin-parts.ts'
+import { findByName, isModule, isPath, scanModule } from './scan-module.ts'
 
 export interface Source {
   /** The path under which the file is imported. It may lead through symbolic links. */
@@ -13,6 +13,8 @@ export interface Source {
   readonly realPath: string
   /** The hex SHA-256 hash, or the error code if the file cannot be read. */
   readonly hash: string
+  /** The names that it imports or re-exports from `glyn-node`. */
+  readonly libraryNames: readonly string[]
 }
 
 /** A file and all its imports. The keys are paths as the code spells them, so they stay the same when a link is redirected. */
@@ -45,38 +47,18 @@ export async function traceImports(files: readonly string[]): Promise<ReadonlyMa
   return traced
 }
 
-/** Removes the comments that begin a line. Elsewhere, their marks may be part of a string. */
-export const withoutComments = (code: string): string =>
-  code.replaceAll(/^[ \t]*(\/\/.*|\/\*[\s\S]*?\*\/)/gm, '')
-
-const typeImports = /\b(?:import|export)\s+type\s+(?:\{[^}]*\}|\w+|\* as \w+)\s*from/g
-/** Leaves out data files, which a string such as an SQL statement may name after `from`. */
-const modulePath = /\.([cm]?[jt]sx?|json)$|^\..*\/[^./]+$/
-const specifiers = /\b(?:from|import|require)[\s(]*['"]([^'"\n]+)['"]/g
-
 async function readModule(path: string): Promise<Module> {
   try {
     const realPath = mountedPath(await realpath(path))
-    const bytes = await readFile(realPath)
-    const code = withoutComments(bytes.toString()).replaceAll(typeImports, '')
-    const imports = [...code.matchAll(specifiers)]
-      .flatMap(([, specifier = '']) =>
-        /^\.{0,2}\//.test(specifier) ? specifier : findByName(specifier, realPath),
-      )
-      .filter(one => modulePath.test(one) && !/[\\/]node_modules[\\/]/.test(one))
-    return { path, realPath, hash: hashBytes(bytes), imports }
+    const source = await readFile(realPath)
+    const hash = hashBytes(source)
+    const named = isModule(realPath) ? scanModule({ hash, source }).imports : []
+    const imports = named
+      .flatMap(({ specifier }) => (isPath(specifier) ? specifier : findByName(specifier, realPath)))
+      .filter(one => !/[\\/]node_modules[\\/]/.test(one))
+    const libraryNames = named.flatMap(({ specifier, names }) => (specifier === 'glyn-node' ? names : []))
+    return { path, realPath, hash, imports, libraryNames }
   } catch (error) {
-    return { path, realPath: path, hash: hashOfUnreadable(error), imports: [] }
-  }
-}
-
-/** Finds a package of the same repository, or an entry of `imports` in package.json. */
-export function findByName(specifier: string, importer: string): readonly string[] {
-  if (/^glyn-node(\/|$)/.test(specifier)) return []
-  try {
-    return [createRequire(importer).resolve(specifier)].filter(isAbsolute).map(mountedPath)
-  } catch {
-    // The text may be no import at all. If it is one, the loader reports it.
-    return []
+    return { path, realPath: path, hash: hashOfUnreadable(error), imports: [], libraryNames: [] }
   }
 }

@@ -1,7 +1,9 @@
 // The known fields of aggregates, queries, handlers and process managers. Filters, `ends`, `carry` and the splits in
 // `upcast` are not listed, because loading a definition refuses their unknown fields.
+
 import type { StandardSchemaV1 } from '@standard-schema/spec'
 import type { AnyAggregate, EventRename } from '../core/aggregate.ts'
+import { indexesAfter, tokensOf } from '../core/source-tokens.ts'
 import {
   type FieldNames,
   findUnknownFields,
@@ -132,7 +134,7 @@ function usesItself(definition: object | null, name: string): boolean {
   if (definition === null) return false
   const usesIt = ({ value }: PropertyDescriptor): boolean =>
     typeof value === 'function' &&
-    [...String(value).matchAll(/\bthis\??\.([\w$]+)/g)].some(([, used]) => used === name)
+    ['.', '?.'].some(dot => indexesAfter(tokensOf(String(value)), 'this', dot, name).length > 0)
   return (
     Object.values(Object.getOwnPropertyDescriptors(definition)).some(usesIt) ||
     usesItself(Object.getPrototypeOf(definition) as object | null, name)

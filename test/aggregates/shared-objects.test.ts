@@ -125,6 +125,34 @@ t.test('a handle that mutates an instance and throws leaves no trace', async t =
   t.strictSame(emptyState.items, [])
 })
 
+t.test('a class is copied if only its strings, comments or static members look private', async t => {
+  class Cart {
+    static #next = 1
+    __privateNote = 'see ticket.#12 in [native code]'
+    items: string[] = []
+    add(): void {
+      // There is no this.#total yet.
+      this.items.push(`book ${Cart.#next}`)
+    }
+  }
+  const cart = mutating(new Cart(), { Added: state => state.add() })
+  live(cart, ['Added'])
+  t.match(live(cart, ['Added']), { items: ['book 1'] })
+})
+
+t.test('an instance keeps its identity if a compiler has lowered its private members', async t => {
+  const percents = new WeakMap<object, number>()
+  const __privateGet = (instance: object) => percents.get(instance)
+  class Rate {
+    cached: number | undefined = 0
+    read(): void {
+      this.cached = __privateGet(this)
+    }
+  }
+  const rate = new Rate()
+  t.equal(live(mutating({ rate }, { Read: state => state.rate.read() }), ['Read', 'Read']).rate, rate)
+})
+
 t.test('instances that are not mutated, or have private members, keep their identity', async t => {
   class Currency {
     code = 'EUR'

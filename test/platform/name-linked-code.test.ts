@@ -2,6 +2,8 @@
 import t from 'tap'
 import type { AggregateBinding } from '../../src/aggregates/aggregate-host.ts'
 import { nameLinkedCode } from '../../src/aggregates/name-linked-code.ts'
+import { hashParts } from '../../src/plugin/plugin-parts.ts'
+import { releasedHashes } from '../../src/plugin/released-hashes.ts'
 import type { StoreBatch } from '../../src/store/store.ts'
 
 const createStore = () => {
@@ -15,14 +17,26 @@ const createStore = () => {
 }
 type Store = ReturnType<typeof createStore>
 
-/** The name that the code of this file with these rules gets. */
+const partsOf = (file: string, rules: string, isIncluded = false) => [
+  { file: '/card.ts', hash: file, isLinked: false },
+  { file: '/rules.js', hash: rules, isLinked: true, isIncluded },
+]
+
+/** The name that the code of this file with these rules gets, with the rules in place of their hash. */
 async function nameOf(store: Store, file: string, rules: string, options = {}): Promise<string | undefined> {
-  const binding = { definitionId: `file:${file}` } as AggregateBinding
-  const bindings = new Map([['card', binding]])
-  const linked = new Map([['card', { contentHash: file, linkedHash: rules }]])
-  await nameLinkedCode({ bindings, linked }, store, options)
-  return bindings.get('card')?.definitionId
+  const bindings = new Map([['card', { definitionId: `file:${file}` } as AggregateBinding]])
+  const parts = partsOf(file, rules, options.isIncluded)
+  await nameLinkedCode({ bindings, records: new Map([['card', parts]]) }, store, options)
+  const hash = options.isIncluded ? hashParts(parts) : releasedHashes(parts).linkedHash
+  return bindings.get('card')?.definitionId.replace(hash, rules)
 }
+
+t.test('an included file, such as a CommonJS helper, changes the name in the same way', async t => {
+  const store = createStore()
+  const names = []
+  for (const rules of '1121') names.push(await nameOf(store, 'a', rules, { isIncluded: true }))
+  t.strictSame(names, ['file:a', 'file:a', 'file:2', 'file:a'])
+})
 
 t.test('the name changes with the rules, and not with the release', async t => {
   const store = createStore()
@@ -42,7 +56,7 @@ t.test('a new node on a shared store takes no snapshots of rules that it does no
 t.test('what is only read is not written', async t => {
   const { settings } = createStore()
   const binding = { definitionId: 'file:a' } as AggregateBinding
-  const linked = new Map([['card', { contentHash: 'a', linkedHash: '1' }]])
-  await nameLinkedCode({ bindings: new Map([['card', binding]]), linked }, { settings })
+  const records = new Map([['card', partsOf('a', '1')]])
+  await nameLinkedCode({ bindings: new Map([['card', binding]]), records }, { settings })
   t.equal(settings().size, 0)
 })

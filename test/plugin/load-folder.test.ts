@@ -4,6 +4,8 @@ import t from 'tap'
 // Loaded before the plugins, whose imports have a deadline.
 import '../../src/index.ts'
 import { loadAggregates } from '../../src/plugin/load-aggregates.ts'
+import { hashParts } from '../../src/plugin/plugin-parts.ts'
+import { releasedHashes } from '../../src/plugin/released-hashes.ts'
 
 const aggregate = (type: string): string => `
 import { defineAggregate } from 'glyn-node'
@@ -49,7 +51,7 @@ t.test('a folder of good and bad files: the good ones load, each bad one says wh
     loaded.map(({ definition }) => definition.type),
     ['plain', 'good', 'module'],
   )
-  t.match(loaded[0], { contentHash: /^[0-9a-f]{64}$/ })
+  t.match(loaded[0].parts, [{ hash: /^[0-9a-f]{64}$/ }])
 
   const messages = new Map(failed.map(({ file, message }) => [file.slice(directory.length + 1), message]))
   const table: Record<string, RegExp> = {
@@ -119,7 +121,7 @@ t.test('a file whose content changed is another module', async t => {
     [first, second].map(({ loaded }) => loaded[0]?.definition.type),
     ['first', 'second'],
   )
-  t.not(first.loaded[0]?.contentHash, second.loaded[0]?.contentHash)
+  t.not(hashParts(first.loaded[0].parts), hashParts(second.loaded[0].parts))
 })
 
 t.test(
@@ -149,7 +151,9 @@ t.test(
     const hashes = async (name: string): Promise<Record<string, string>> => {
       const { loaded, failed } = await loadAggregates(join(directory, name, 'aggregates'))
       t.strictSame(failed, [])
-      return Object.fromEntries(loaded.map(({ definition, contentHash }) => [definition.type, contentHash]))
+      return Object.fromEntries(
+        loaded.map(({ definition, parts }) => [definition.type, releasedHashes(parts).contentHash]),
+      )
     }
     const [first, same, other] = [await hashes('first'), await hashes('same'), await hashes('other')]
     t.strictSame(same, first, 'wherever the folder lies')
@@ -193,12 +197,12 @@ t.test('rules of the same project that are imported by a name have a hash of the
       parts.some(({ file }) => file.endsWith('packages/rules/index.ts')),
       'it is watched',
     )
-    return loaded.map(({ definition, contentHash, linkedHash }) => {
+    return loaded.map(({ definition, parts }) => {
       t.equal(
         (definition.apply as (state: number) => number)(1),
         name === 'other' && definition.type !== 'alone' ? 2 : 1,
       )
-      return { type: definition.type, contentHash, linkedHash }
+      return { type: definition.type, ...releasedHashes(parts) }
     })
   }
   const [first, same, other] = [await hashes('first'), await hashes('same'), await hashes('other')]

@@ -1,5 +1,6 @@
 // Calls the answers of a query on its scratch read model, and records how each call ends.
 import { hasCode, messageOf } from '../../core/errors.ts'
+import { indexesAfter, tokensOf, wholeLiteralAt } from '../../core/source-tokens.ts'
 import type { NormalQuery } from '../../readers/query/define-query.ts'
 import type { QueryDatabase, QueryParameters } from '../../readers/query/query.ts'
 import { answerQuestion } from '../../readers/query/thread/answer-question.ts'
@@ -139,12 +140,12 @@ function watchReads(parameters: object, onRead: () => void): object {
   return new Proxy(parameters, Object.fromEntries(traps))
 }
 
-/** Matches `prepare` with a string literal that has no escapes or substitutions. */
-const literalSql = /\.prepare\s*\(\s*(['"`])((?:(?!\1|\$\{)[^\\])*)\1\s*,?\s*\)/g
-const comments = /^\s*\/\/.*$|^\s*\/\*[\s\S]*?\*\//gm
-
+/** Compiles the argument of each `prepare` that is a string without escapes. */
 function compileLiterals(db: QueryDatabase, source: string): string | null {
-  for (const [, , sql = ''] of source.replaceAll(comments, '').matchAll(literalSql)) {
+  const tokens = tokensOf(source)
+  for (const index of indexesAfter(tokens, '.', 'prepare', '(')) {
+    const sql = wholeLiteralAt(tokens, index)
+    if (sql === undefined || sql.includes('\\')) continue
     try {
       db.prepare(sql)
     } catch (error) {

@@ -1,7 +1,9 @@
 // Finds the changes that break running clients, which still send the commands and ask the questions of the old code. The
 // history does not show what clients use, so these findings are risks.
+
 import type { StandardSchemaV1 } from '@standard-schema/spec'
 import type { AnyAggregate } from '../../core/aggregate.ts'
+import { tokensOf } from '../../core/source-tokens.ts'
 import type { NormalQuery } from '../../readers/query/define-query.ts'
 import type { CheckContext } from './context.ts'
 import { type ReleaseFinding, risk, type Subject } from './finding.ts'
@@ -100,4 +102,4 @@ function compareQuestions(old: NormalQuery, next: Definition<NormalQuery>): read
 
 /** A wrapper such as `(...input) => …` declares no parameter at all. */
 export const takesParameters = (answer: (...input: never[]) => unknown): boolean =>
-  answer.length > 1 || /^[^)]*\.\.\./.test(String(answer))
+  answer.length > 1 || tokensOf(String(answer)).find(token => ['...', ')', '=>'].includes(token)) === '...'

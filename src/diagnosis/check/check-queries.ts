@@ -56,9 +56,7 @@ async function checkBuilds(
     return skip('a function query is never called, because it has side effects')
 
   const isChanged =
-    before?.hash !== query.hash ||
-    previous?.includedHash !== fingerprint.includedHash ||
-    hasChangedUpcasts(context, query.definition.definition?.filter)
+    before?.hash !== query.hash || hasChangedUpcasts(context, query.definition.definition?.filter)
   const buildOld = async (questions: readonly Question[] = []): Promise<Built | null> => {
     if (old === null || before?.definition.form !== 'definition') return null
     const build = await buildReadModel(context, old, before.definition, {

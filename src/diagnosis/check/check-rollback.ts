@@ -1,5 +1,7 @@
 // Checks the other direction. During a rolling restart and after a rollback, the old code meets what the new code wrote.
+
 import type { AnyAggregate } from '../../core/aggregate.ts'
+import { indexesAfter, isNamed, literalOf, tokensOf } from '../../core/source-tokens.ts'
 import { currentTypes, currentVersion, misfitOf } from '../../core/upcast.ts'
 import type { CheckContext } from './context.ts'
 import { finding, type ReleaseFinding } from './finding.ts'
@@ -60,7 +62,7 @@ export function checkNewEvents(
   }
   if (before.hash === loaded.hash) return []
   const stored = history.kinds().flatMap(kind => (kind.aggregateType === name ? [kind.eventType] : []))
-  const oldSource = codeOf(before)
+  const oldSource = tokensOf(codeOf(before)).join(' ')
   const findings = declaredEvents(aggregate).flatMap(type => {
     const version = currentVersion(aggregate, type)
     // Without an `events` list, the old code passes any type to `apply`. It can only know a type that it mentions.
@@ -84,8 +86,11 @@ function namesCommand(release: Release, reader: Definition<unknown>, command: st
   )
   return reader.parts
     .filter(({ file }) => !ofAggregates.has(file))
-    .some(part =>
-      [...sourceOf(part).matchAll(/\btype['"]?\s*:\s*(['"`])(.+?)\1/g)].some(match => match[2] === command),
+    .map(part => tokensOf(sourceOf(part)))
+    .some(tokens =>
+      indexesAfter(tokens, ':').some(
+        at => isNamed(tokens[at - 2], 'type') && literalOf(tokens[at]) === command,
+      ),
     )
 }
 

@@ -1,5 +1,6 @@
 // Compares the words in the source code of two releases of a process manager. A replay reaches no branch that depends on a
 // timer or a rejection, so for those branches the source is the only sign that a name has changed.
+import { indexesAfter, literalOf, tokensOf, wholeLiteralAt } from '../../core/source-tokens.ts'
 import { wordsOf } from './redaction.ts'
 import type { Side } from './running-instances.ts'
 
@@ -20,16 +21,16 @@ export interface CodeChanges {
 
 export function compareCode(sources: Readonly<Record<Side, string>>): CodeChanges {
   const [old, next] = [new Set(wordsOf(sources.old)), new Set(wordsOf(sources.next))]
-  const literalsOf = (source: string): ReadonlySet<string | undefined> =>
-    new Set([...source.matchAll(/(['"`])([\w.-]+)\1/g)].map(match => match[2]))
-  const literals = { old: literalsOf(sources.old), next: literalsOf(sources.next) }
-  const cancelled = new Set(
-    [...sources.old.matchAll(/\bcancel\(\s*(?:(['"`])([\w.-]+)\1\s*\))?/g)].map(match => match[2]),
-  )
+  const tokens = tokensOf(sources.old)
+  const literals = {
+    old: new Set(tokens.map(literalOf)),
+    next: new Set(tokensOf(sources.next).map(literalOf)),
+  }
+  const cancelled = new Set(indexesAfter(tokens, 'cancel', '(').map(index => wholeLiteralAt(tokens, index)))
   const named = new Set(
-    [...sources.old.matchAll(/[{,]\s*name\s*(?::\s*(['"`])([\w.-]+)\1\s*(?=[,}])|[:,}])/g)].map(
-      match => match[2],
-    ),
+    [...indexesAfter(tokens, '{', 'name'), ...indexesAfter(tokens, ',', 'name')]
+      .filter(index => [':', ',', '}'].includes(tokens[index] ?? ''))
+      .map(index => (tokens[index] === ':' ? wholeLiteralAt(tokens, index + 1) : undefined)),
   )
   const parts = new Set([...old, ...next].flatMap(word => word.split('_')))
   return {

@@ -1,14 +1,12 @@
 // Loads one version of the application from a config directory. Files are imported, but no definition is called.
 import { randomBytes } from 'node:crypto'
-import { readFileSync } from 'node:fs'
 import { join, relative } from 'node:path'
 import { type AnyAggregate, checkAggregate } from '../../core/aggregate.ts'
 import type { EventFilter, RenamedTypes } from '../../core/event-filter.ts'
 import { renamedTypes } from '../../core/upcast.ts'
-import { partsOfImported } from '../../plugin/import-plugin.ts'
 import { loadPluginFolder } from '../../plugin/load-folder.ts'
 import { stemOf } from '../../plugin/plugin-files.ts'
-import type { PluginPart } from '../../plugin/plugin-parts.ts'
+import { type CodePart, hashParts } from '../../plugin/plugin-parts.ts'
 import { findSkippedDefinitions, type SkippedDefinition } from '../../plugin/skipped-definitions.ts'
 import { type NormalHandler, normalizeHandler } from '../../readers/handler/define-handler.ts'
 import { type AnyProcess, checkProcess } from '../../readers/process/define-process.ts'
@@ -28,7 +26,7 @@ export interface Definition<Value> {
   /** Covers the file and the project files that it imports. */
   readonly hash: string
   /** Its own file comes first. */
-  readonly parts: readonly PluginPart[]
+  readonly parts: readonly CodePart[]
 }
 
 export interface UnloadedFile {
@@ -80,13 +78,10 @@ export async function loadRelease(
     for (const { file, message } of failed)
       unloaded.push({ kind, file: relative(directory, file), message: message.replace(`${file}: `, '') })
     return new Map(
-      loaded.map(({ file, definition, contentHash, linkedHash }) => {
-        const parts = partsOfImported({ file, contentHash, generation }).map(part => ({
-          ...part,
-          source: readFileSync(part.file),
-        }))
-        return [definition.storedName, { ...definition, hash: `${contentHash}+${linkedHash}`, parts }]
-      }),
+      loaded.map(({ definition, parts }) => [
+        definition.storedName,
+        { ...definition, hash: hashParts(parts), parts },
+      ]),
     )
   }
 
@@ -141,6 +136,10 @@ export const hasUnloaded = ({ unloaded }: Release, kind: DefinitionKind): boolea
   unloaded.some(file => file.kind === kind)
 
 /** The source code of a definition's file, and of the project files that it imports. */
-export const codeOf = ({ parts }: Definition<unknown>): string => parts.map(sourceOf).join('\n')
+export const codeOf = ({ parts }: Definition<unknown>): string =>
+  parts
+    .filter(({ file }) => !file.endsWith('.sql'))
+    .map(sourceOf)
+    .join('\n')
 
-export const sourceOf = ({ source }: PluginPart): string => new TextDecoder().decode(source)
+export const sourceOf = ({ source }: CodePart): string => new TextDecoder().decode(source)

@@ -1,10 +1,9 @@
 // Loads route files on the main thread, for `check`, `doctor` and the test cluster, and finds the conflicts between routes.
-import { readFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { messageOf } from '../../core/errors.ts'
 import { checkDefinition, importPlugin } from '../../plugin/import-plugin.ts'
 import { listPluginFiles, type PluginFile, stemOf } from '../../plugin/plugin-files.ts'
-import { traceImports, withoutComments } from '../../plugin/trace-imports.ts'
+import { traceImports } from '../../plugin/trace-imports.ts'
 import { type NormalRoute, normalizeRoute, type RouteSettings } from './define-route.ts'
 import { overlaps } from './route-paths.ts'
 
@@ -39,15 +38,9 @@ export async function findRouteFiles(configDirectory: string | null): Promise<re
   if (configDirectory === null) return []
   const { files } = await listPluginFiles(routesFolderOf(configDirectory))
   const traced = await traceImports(files.map(({ file }) => file))
-  const found: PluginFile[] = []
-  for (const plugin of files) {
-    const paths = [...(traced.get(plugin.file)?.values() ?? [])].map(({ path }) => path)
-    // The loader reports a missing import.
-    const texts = await Promise.all(paths.map(path => readFile(path, 'utf8').catch(() => '')))
-    if (texts.some(text => /\bdefineRoute\b[^'"]*from\s*['"]glyn-node['"]/.test(withoutComments(text))))
-      found.push(plugin)
-  }
-  return found
+  return files.filter(({ file }) =>
+    [...(traced.get(file)?.values() ?? [])].some(one => one.libraryNames.includes('defineRoute')),
+  )
 }
 
 /** Returns the routes that load, and a message for each file that fails or has a conflict. `generation` bypasses the module cache. */

@@ -9,7 +9,6 @@ import { adviseOnce, type FromRoute, type FromThread, inBatches, type ToThread }
 import { createRouteRunner } from './route-runner.ts'
 
 runPlugins<ToThread, FromThread>(thread => {
-  const code = thread.recordCode()
   thread.load('route', normalizeRoute).then(
     route => {
       const advise = adviseOnce(error => thread.post({ type: 'advice', error }))
@@ -25,7 +24,7 @@ runPlugins<ToThread, FromThread>(thread => {
       thread.onMessage(batch => {
         for (const message of batch) receive(message)
       })
-      thread.post({ type: 'loaded', settings: route.settings, code: code(), hash: thread.codeHash() })
+      thread.post({ type: 'loaded', settings: route.settings, code: thread.code(), hash: thread.codeHash() })
       releaseMemory()
     },
     (error: unknown) => thread.post({ type: 'load-failed', error: toErrorText(error) }),

@@ -1,5 +1,4 @@
 // Loads `config/users.ts`, and loads it again whenever it or one of its imports changes.
-import { readFile } from 'node:fs/promises'
 import { basename, extname, join } from 'node:path'
 import type { Clock } from '../../core/clock.ts'
 import { messageOf } from '../../core/errors.ts'
@@ -9,6 +8,7 @@ import { machineFaultNamed } from '../../machine/machine-faults.ts'
 import { checkDefinition, importPlugin, partsOfImported } from '../../plugin/import-plugin.ts'
 import { listPluginFiles, type PluginFile, plainStack } from '../../plugin/plugin-files.ts'
 import { type CodePart, hashBytes } from '../../plugin/plugin-parts.ts'
+import { traceImports } from '../../plugin/trace-imports.ts'
 import { watchPluginFolder } from '../../plugin/watch-folder.ts'
 import { type Backoff, backoffMs } from '../../time/waiting.ts'
 import { checkUsers, type UsersDefinition } from './define-users.ts'
@@ -34,9 +34,9 @@ const findUsersFiles = async (directory: string): Promise<readonly PluginFile[]>
 
 /** An application may have an unrelated `users.ts`, which must not be imported. `check` and `doctor` do not know the nodes' flags. */
 export async function findRules(directory: string | null): Promise<string | undefined> {
-  for (const { file } of directory === null ? [] : await findUsersFiles(directory))
-    if (/\bdefineUsers\b[^'"]*from\s*['"]glyn-node['"]/.test(await readFile(file, 'utf8'))) return file
-  return undefined
+  const files = directory === null ? [] : (await findUsersFiles(directory)).map(({ file }) => file)
+  const traced = await traceImports(files)
+  return files.find(file => traced.get(file)?.get(file)?.libraryNames.includes('defineUsers'))
 }
 
 /** Returns undefined if users are switched off. A released application may have its own `users.ts`, which is then not imported. */

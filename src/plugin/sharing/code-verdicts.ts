@@ -6,7 +6,7 @@ import type { Cancel } from '../../core/clock.ts'
 import { messageOf } from '../../core/errors.ts'
 import type { Log } from '../../core/log.ts'
 import type { Timers } from '../../time/waiting.ts'
-import { hashBytes } from '../plugin-parts.ts'
+import { isOnDisk } from '../named-files.ts'
 import type { KeptCode } from '../resolve-hook.ts'
 import { realCodePath } from '../resolve-links.ts'
 import type { ThreadCode } from '../start-thread.ts'
@@ -102,7 +102,7 @@ function isSameCode(files: Entry['files'], { plugin, kept = null }: JudgedCode):
   }
   try {
     const folder = dirname(realCodePath(plugin.file))
-    return expected.every(([path, hash]) => hashBytes(readFileSync(resolve(folder, path))) === hash)
+    return expected.every(([path, hash]) => isOnDisk({ file: resolve(folder, path), hash }))
   } catch {
     // A file is missing or unreadable, which the thread reports when it loads the code.
     return false

@@ -23,7 +23,6 @@ const toHandler = (value: unknown, name?: string) => ({
 runPlugins(runHandlerFile)
 
 function runHandlerFile(thread: InsideThread<ToHandler, FromHandler>): void {
-  const code = thread.recordCode()
   const running = new Map<number, AbortController>()
   const reads = new Map<number, PromiseWithResolvers<unknown>>()
   let lastReadId = 0
@@ -46,7 +45,7 @@ function runHandlerFile(thread: InsideThread<ToHandler, FromHandler>): void {
           else endRead(message)
         })
         const { handle: _, callbacks: __, ...settings } = handler
-        thread.post({ type: 'loaded', facts: settings, codeHash: thread.codeHash(), code: code() })
+        thread.post({ type: 'loaded', facts: settings, codeHash: thread.codeHash(), code: thread.code() })
         releaseMemory()
       },
       (error: unknown) => thread.post({ type: 'load-failed', error: toErrorText(error) }),

@@ -10,6 +10,7 @@ import type { KeptCode } from '../../plugin/resolve-hook.ts'
 import type { QueryReads } from './define-query.ts'
 import type { OwnUpcasters, UpcasterHashes } from './own-upcasters.ts'
 import type { ScrubState } from './query.ts'
+import type { CodeHashes } from './rebuild-rule.ts'
 import type { BuildingMark } from './thread/building-mark.ts'
 import type { ParkedCounts, ParkedFailure } from './thread/parked-entries.ts'
 import type { UnsafeWrite } from './thread/unsafe-writes.ts'
@@ -66,10 +67,7 @@ export type ToRunner =
       readonly path: string
       /** Where another version would be built. Null if this version is itself being built, or is in memory. */
       readonly nextPath: string | null
-      readonly contentHash: string
-      /** The hash of the linked parts of the code. */
-      readonly linkedHash: string
-      readonly includedHash: string | undefined
+      readonly hashes: CodeHashes
       /** All upcasters that the query's events pass through, on its thread or on the host. */
       readonly upcasters: UpcasterHashes
       readonly history: string

@@ -1,11 +1,11 @@
 // Loads the handlers and process managers of a config directory.
 
 import { labelled } from '../../core/format.ts'
-import { hashOfFiles } from '../../plugin/code-hash.ts'
 import type { ErrorText } from '../../plugin/error-text.ts'
 import { loadPluginFolder } from '../../plugin/load-folder.ts'
 import { listPluginFiles } from '../../plugin/plugin-files.ts'
-import type { CodePart } from '../../plugin/plugin-parts.ts'
+import type { FileHash } from '../../plugin/plugin-parts.ts'
+import { hashForMembers } from '../../plugin/released-hashes.ts'
 import { type AnyProcess, checkProcess } from '../process/define-process.ts'
 import type { HostedHandler, HostedProcess } from './hosted-reactions.ts'
 
@@ -26,7 +26,7 @@ export async function loadReactions(
   /** The same problems with their stacks. */
   readonly errors: readonly ErrorText[]
   readonly unloaded: readonly string[]
-  readonly parts: readonly Pick<CodePart, 'file' | 'hash'>[]
+  readonly parts: readonly FileHash[]
 }> {
   const handlers = await listPluginFiles(folders.handlers)
   const processes = await loadPluginFolder<AnyProcess>({
@@ -48,7 +48,7 @@ export async function loadReactions(
     processes: processes.loaded.map(one => ({
       definition: one.definition,
       file: one.file,
-      codeHash: hashOfFiles(one),
+      codeHash: hashForMembers(one.parts),
     })),
     parts: processes.parts,
     unloaded: processes.failed.map(({ file }) => file),

@@ -4,12 +4,13 @@ import { join } from 'node:path'
 import Sqlite from 'better-sqlite3'
 import t, { type Test } from 'tap'
 import { systemClock } from '../../../src/platform/system-clock.ts'
-import { findIncluded } from '../../../src/readers/query/included-files.ts'
 import { loadQueries } from '../../../src/readers/query/load-queries.ts'
 import { watchQueries } from '../../../src/readers/query/watch-queries.ts'
 import { eventually } from '../../support/eventually.ts'
 import { createMemorySource } from './memory-source.ts'
 import { directoryOf, type Running, until, withHost } from './with-host.ts'
+
+t.setTimeout(120_000)
 
 const query = (fields = ''): string => `
 import { readFileSync } from 'node:fs'
@@ -18,7 +19,7 @@ export default {
   name: 'prices', ${fields}
   init: db => db.exec(readFileSync(new URL('./schema.sql', import.meta.url), 'utf8')),
   handle: (id, events, { db }) => void db.prepare('insert into prices (price) values (?)').run(priceOf(id)),
-  answer: { all: db => db.prepare("select price || ' ' || unit from prices").pluck().all().join() },
+  answer: { all: db => db.prepare("select price || ' ' || unit from prices").pluck().all().join(), open(db) {} },
 }`
 const schema = (unit: string): string =>
   `create table if not exists prices (price integer, unit default '${unit}')`
@@ -53,7 +54,7 @@ t.test('a change rebuilds, after a restart and while the node runs, but an upgra
   const { directory, deploy, ask, running } = await setUp(t)
   await running().host.close()
   new Sqlite(join(directory, 'data/queries/prices.db'))
-    .exec('drop table if exists glyn_included; update prices set price = 0')
+    .exec('drop table glyn_included; drop table glyn_code; update prices set price = 0')
     .close()
   t.equal(await deploy({}), '0 EUR')
   t.equal(await deploy({ '_price.cjs': price(2) }), '2 EUR')
@@ -78,7 +79,8 @@ t.test('the version that 0.8.0 has stored answers during the rebuild', async t =
   await running().host.close()
   const file = join(directory, 'data/queries/code/prices.js.json')
   const stored = JSON.parse(readFileSync(file, 'utf8'))
-  stored.fingerprint.includedHash = undefined
+  Object.assign(stored.fingerprint, { includedHash: undefined, codeHash: undefined })
+  stored.included = undefined
   writeFileSync(file, JSON.stringify(stored))
   await restart({ '_price.cjs': price('broken()') })
   t.equal(await ask(), '1 EUR')
@@ -90,24 +92,35 @@ t.test("rebuildOn: 'version' keeps the rows", async t => {
   t.equal(await ask({ after: append('new') }), '1 EUR,2 EUR')
 })
 
-t.test('data, output, packages and comments do not count', async t => {
-  const folder = t.testdir({
-    'a.sql': '',
-    'a.json': '',
-    'b.js': '',
-    'save.js': 'writeFileSync(path, text)',
-    node_modules: { 'c.js': '', 'c.sql': '' },
+t.test('a module with a computed path rebuilds, and the stored version answers meanwhile', async t => {
+  const { deploy, restart, ask } = await setUp(t)
+  t.equal(await deploy({ '_rule.cjs': `module.exports = require('./_' + 'price.cjs')` }), '1 EUR')
+  t.equal(await deploy({ '_price.cjs': price(2) }), '2 EUR')
+  await restart({ '_price.cjs': price('broken()') })
+  t.equal(await ask(), '2 EUR')
+})
+
+t.test('a stored version resolves a `#` import of its helper', async t => {
+  const { deploy, restart, ask } = await setUp(t)
+  const files = (text: string) => ({
+    'package.json': JSON.stringify({ type: 'module', imports: { '#price': './_price.js' } }),
+    'prices.js': query().replace('_rule.cjs', '_rule.js'),
+    '_rule.js': `import { price } from '#price'\nexport default id => price(id)`,
+    '_price.js': `export const price = id => ${text}`,
   })
-  for (const [code, count] of [
-    [`readFileSync(join(import.meta.dirname, 'a.sql'))`, 1],
-    [`require('./b')`, 1],
-    [`readFileSync(new URL('./a.json', import.meta.url))`, 0],
-    [`appendFileSync(new URL('./a.sql', import.meta.url), line)`, 0],
-    [`require('c'); require('fs'); require('./missing'); read('missing.sql')`, 0],
-    [`require('./save')('a.sql')`, 1],
-    [`await open('a.sql', 'a')`, 0],
-    [`require('./a.json'); read('node_modules/c.sql')`, 0],
-    [`// See 'a.sql'.`, 0],
-  ])
-    t.equal(findIncluded([{ file: join(folder, 'query.js'), source: Buffer.from(code) }]).length, count, code)
+  t.equal(await deploy(files('3')), '3 EUR')
+  await restart(files('broken()'))
+  t.equal(await ask(), '3 EUR')
+})
+
+t.test("the query's own output rebuilds nothing", async t => {
+  const { directory, deploy, ask, append, running } = await setUp(t)
+  const writing = query()
+    .replace('{ readFileSync }', '{ readFileSync, appendFileSync as log }')
+    .replace('priceOf(id)', "(log(new URL('./audit.sql', import.meta.url), id), priceOf(id))")
+  await deploy({ 'prices.js': writing, 'audit.sql': '' })
+  await ask({ after: append('new') })
+  await deploy({})
+  await running().host.close()
+  t.equal(readFileSync(join(directory, 'queries-source/audit.sql'), 'utf8'), 'oldnew')
 })

@@ -155,7 +155,7 @@ t.test(
     ]
     const loaded = linkedHash => ({
       isLoaded: () => true,
-      identity: { parts, contentHash: 'a', linkedHash, upcasters: new Map() },
+      identity: { parts, hashes: { contentHash: 'a', linkedHash }, upcasters: new Map() },
     })
     const matches = hash =>
       isOnDisk(

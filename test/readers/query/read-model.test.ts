@@ -10,11 +10,12 @@ import { directoryOf } from '../../support/directory-of.ts'
 import { park, raise } from './open-runner.ts'
 
 const identity = {
+  codeHash: 'a',
+  includedHash: 'a',
   name: 'sum',
   version: 1,
   contentHash: 'a',
   linkedHash: 'a',
-  includedHash: undefined,
   selection: 'all',
   history: 'h',
 }
@@ -77,18 +78,29 @@ t.test('a read model does not move while a reader keeps commits in its write-ahe
 
 t.test('code that continues with a read model is recorded, and unchanged code writes nothing', async t => {
   for (const changes of [
+    { codeHash: 'b' },
+    { codeHash: undefined },
     { contentHash: 'b' },
     { linkedHash: 'b' },
     { includedHash: 'b' },
     { selection: undefined },
     {},
   ]) {
-    const db = new Sqlite(open(t).db.serialize())
+    const built = open(t)
+    built.recordIdentity()
+    const db = new Sqlite(built.db.serialize())
     const model = open(t, 'sum.db', { ...changes, rebuildOn: 'version' }, { connect: () => db })
     if (Object.keys(changes).length === 0) db.pragma('query_only = on')
     model.recordIdentity()
     t.strictSame(readIdentity(db), { ...identity, ...changes })
   }
+})
+
+t.test('the hash of the record is void once release 0.9.0 has recorded other code', async t => {
+  const model = open(t)
+  model.recordIdentity()
+  model.own.exec("update glyn_query set content_hash = 'b'")
+  t.match(readIdentity(model.own), { contentHash: 'b', codeHash: undefined })
 })
 
 t.test('a replacement may park as many entries as the complete read model of the same history', async t => {
@@ -145,7 +157,8 @@ t.test('a build never shrinks the cache, and its settings end with it', async t 
 })
 
 t.test('the writes of an answer are undone, and an answer may end its own transaction', async t => {
-  const { db, readOnly } = open(t)
+  const { db, readOnly, recordIdentity } = open(t)
+  recordIdentity()
   t.throws(() => readOnly(() => db.exec('delete from glyn_query')), /must only read/)
   t.same(readIdentity(db), identity)
   t.doesNotThrow(() => readOnly(() => db.exec('commit')))

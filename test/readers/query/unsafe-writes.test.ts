@@ -86,7 +86,7 @@ const handle = (_id, _events, { db }) => void Promise.resolve().then(() => db.ex
 t.test('the report outlasts a restart, and ends with a rebuild', async t => {
   const path = join(directoryOf(t), 'counts.db')
   const open = (contentHash: string) =>
-    openRunner(t, { query: { init, handle }, settings: { path, contentHash } })
+    openRunner(t, { query: { init, handle }, settings: { path, hashes: { contentHash } } })
   const first = await open('old')
   await first.send(heads(first.route(1)))
   await first.send(close)

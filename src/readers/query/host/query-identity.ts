@@ -1,11 +1,17 @@
 // The identity of one query version: its name, its code, and whether it is the serving version.
 import { hints } from '../../../core/terminal-hints.ts'
-import { hashLinked } from '../../../plugin/plugin-parts.ts'
+import type { FileHash } from '../../../plugin/plugin-parts.ts'
+import { mixedHash } from '../../../plugin/released-hashes.ts'
 import type { KeptCode } from '../../../plugin/resolve-hook.ts'
 import type { QueryNames, QueryReads } from '../define-query.ts'
-import { findIncluded } from '../included-files.ts'
 import { noUpcasters, type OwnUpcasters, type UpcasterHashes } from '../own-upcasters.ts'
-import { hashFiles, mixedHash, type QueryFingerprint, selectionOf } from '../rebuild-rule.ts'
+import {
+  type CodeHashes,
+  hashFiles,
+  isSameCode,
+  type QueryFingerprint,
+  selectionOf,
+} from '../rebuild-rule.ts'
 
 export interface QueryIdentityInit {
   /** A provisional name, used until the file is loaded. */
@@ -20,8 +26,7 @@ export interface QueryIdentityInit {
   isOtherAnswering?(): boolean
 }
 
-/** Source files and the hex SHA-256 hashes of their contents. */
-export type CodeParts = readonly { readonly file: string; readonly hash: string }[]
+type CodeParts = readonly FileHash[]
 
 export interface LoadedQuery extends QueryNames {
   readonly version: number
@@ -34,10 +39,8 @@ export interface LoadedQuery extends QueryNames {
 export interface QueryIdentity extends QueryNames {
   readonly file: string | null
   readonly version: number
-  /** The hex SHA-256 hash of the code that was loaded last. */
-  readonly contentHash: string
-  /** The hash of the linked parts of the code. Empty if there are none. */
-  readonly linkedHash: string
+  /** The hashes of the code that was loaded last. */
+  readonly hashes: CodeHashes
   /** The files that were loaded, up to the failure if loading failed. Empty if unknown. */
   readonly parts: CodeParts
   /** A copy of the loaded code. A crashed thread restarts with this copy, even if the files have changed. */
@@ -54,7 +57,7 @@ export interface QueryIdentity extends QueryNames {
   learn(loaded: LoadedQuery): void
   /** Adopts the names, the files and the number of copies of another version that has the same code. */
   follow(
-    other: Pick<QueryIdentity, 'name' | 'formerly' | 'kept' | 'parts'> &
+    other: Pick<QueryIdentity, 'name' | 'formerly' | 'kept' | 'parts' | 'hashes'> &
       Partial<Pick<QueryIdentity, 'reads'>>,
   ): void
   learnParts(parts: CodeParts): void
@@ -73,15 +76,14 @@ export interface QueryIdentity extends QueryNames {
 
 export function createQueryIdentity(init: QueryIdentityInit): QueryIdentity {
   const { file } = init
-  let { name, contentHash, isServing } = init
+  let { name, isServing } = init
+  let hashes: CodeHashes = { contentHash: init.contentHash, linkedHash: '', includedHash: '' }
   let formerly = name
   let version = 1
   let rebuildOn: QueryFingerprint['rebuildOn']
   let parts: CodeParts = []
   let kept: KeptCode | null = null
   let isTrusted = false
-  let linkedHash = ''
-  let includedHash = ''
   let upcasters = noUpcasters.hashes
   let reads: QueryReads | null = null
 
@@ -105,11 +107,8 @@ export function createQueryIdentity(init: QueryIdentityInit): QueryIdentity {
     get version() {
       return version
     },
-    get contentHash() {
-      return contentHash
-    },
-    get linkedHash() {
-      return linkedHash
+    get hashes() {
+      return hashes
     },
     get parts() {
       return parts
@@ -126,14 +125,7 @@ export function createQueryIdentity(init: QueryIdentityInit): QueryIdentity {
     get reads() {
       return reads
     },
-    fingerprint: () => ({
-      version,
-      rebuildOn,
-      contentHash,
-      linkedHash,
-      includedHash,
-      selection: selectionOf(reads ?? {}),
-    }),
+    fingerprint: () => ({ version, rebuildOn, ...hashes, selection: selectionOf(reads ?? {}) }),
     learn(loaded) {
       name = loaded.name
       formerly = loaded.formerly
@@ -142,19 +134,17 @@ export function createQueryIdentity(init: QueryIdentityInit): QueryIdentity {
       reads = loaded.reads
       upcasters = (loaded.upcasters ?? noUpcasters).hashes
       if (loaded.code === null) return
-      const included = findIncluded(loaded.code.parts)
-      const onDisk = hashLinked(included)
-      includedHash = (kept?.includedHash ?? onDisk) === onDisk ? onDisk : mixedHash
-      kept = { ...loaded.code, includedHash }
-      learnParts([...loaded.code.parts, ...included])
-      const hashes = hashFiles(loaded.code.parts, loaded, loaded.reads)
-      contentHash = hashes.contentHash
-      linkedHash = hashes.linkedHash
+      const found = hashFiles(loaded.code.parts, { ...loaded, copies: reads.copies, order: reads.order })
+      // Kept code reads its included files from the disk, where they may have changed.
+      const isMixed = kept !== null && !isSameCode(hashes, found)
+      hashes = isMixed ? { ...hashes, codeHash: mixedHash, includedHash: mixedHash } : found
+      kept = loaded.code
+      learnParts(kept.parts)
     },
     follow(other) {
       name = other.name
       formerly = other.formerly
-      if (other.kept !== null) kept = other.kept
+      if (other.kept !== null) [kept, hashes] = [other.kept, other.hashes]
       if (reads !== null && other.reads) reads = { ...reads, copies: other.reads.copies }
       learnParts(other.parts)
     },

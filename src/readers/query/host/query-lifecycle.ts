@@ -165,7 +165,8 @@ export class QueryLifecycle implements QueryNames {
     const newest = this.#next ?? this.#serving
     if (!newest.isOpen() && newest.status().state === 'loading') return null
     // The content hash ignores a rename.
-    return `${newest.name} ${newest.identity.contentHash} ${newest.identity.linkedHash}`
+    const { contentHash, linkedHash } = newest.identity.hashes
+    return `${newest.name} ${contentHash} ${linkedHash}`
   }
 
   failing(): readonly FailingPartition[] {

@@ -1,10 +1,12 @@
 // One query version and the plugin that it came from, with comparisons against the files on disk and other versions.
 
+import { isDeepStrictEqual } from 'node:util'
+import { mixedHash } from '../../../plugin/released-hashes.ts'
 import type { QueryNames } from '../define-query.ts'
 import type { QueryPlugin } from '../load-queries.ts'
 import { differingTypes, readsType } from '../own-upcasters.ts'
 import type { QueryBuild } from '../query.ts'
-import { mixedHash, whyRebuilt } from '../rebuild-rule.ts'
+import { whyRebuilt } from '../rebuild-rule.ts'
 import type { QueryVerification } from '../verify/verification.ts'
 import type { CodeStore } from './stored-code.ts'
 import type { QuerySupervisor, SupervisorInit } from './supervisor-types.ts'
@@ -71,7 +73,7 @@ export function isOnDisk(
   { plugin, disk }: { readonly plugin: QueryPlugin; readonly disk: Disk },
 ): boolean {
   const { supervisor } = version
-  if (version.hasOldUpcasters || supervisor.identity.kept?.includedHash === mixedHash) return false
+  if (version.hasOldUpcasters || supervisor.identity.hashes.codeHash === mixedHash) return false
   const [own, ...others] = supervisor.identity.parts
   const isUnchanged =
     plugin.contentHash === (own?.hash ?? version.plugin?.contentHash) &&
@@ -102,10 +104,8 @@ export function needsReloaded(
 /** Whether `other` is loaded and has the same code and upcasters. */
 export const isSame = (one: QuerySupervisor, other: QuerySupervisor): boolean =>
   other.isLoaded() &&
-  one.identity.contentHash === other.identity.contentHash &&
+  isDeepStrictEqual(one.identity.hashes, other.identity.hashes) &&
   one.identity.reads?.order === other.identity.reads?.order &&
-  one.identity.linkedHash === other.identity.linkedHash &&
-  one.identity.kept?.includedHash === other.identity.kept?.includedHash &&
   differingTypes(one.identity.upcasters, other.identity.upcasters).length === 0
 
 /** Whether the code of `next` can continue with the read model of `old`. */
@@ -119,7 +119,8 @@ export function buildStatus(supervisor: QuerySupervisor): QueryBuild {
   const { version, state, reason, fault, lag, ratePerSecond, lastError, positions, violatesConstraint } =
     supervisor.status()
   const { identity, completion } = supervisor
-  const contentHash = identity.parts.length === 0 && identity.file !== null ? null : identity.contentHash
+  const contentHash =
+    identity.parts.length === 0 && identity.file !== null ? null : identity.hashes.contentHash
   const done = Object.values(positions).reduce((sum, index) => sum + index, 0)
   const standing = completion.hasTooManyParked()
     ? { state, reason: reason ?? completion.describeParked(), hasTooManyParked: true as const }

@@ -282,9 +282,7 @@ export class RunnerReports {
     const open: ReplaySource['open'] = {
       type: 'open',
       ...paths,
-      contentHash: identity.contentHash,
-      linkedHash: identity.linkedHash,
-      includedHash: identity.fingerprint().includedHash,
+      hashes: identity.hashes,
       upcasters: new Map([...identity.upcasters, ...(source.upcasterHashes?.(filter) ?? [])]),
       history,
       parkedAlongside: this.#init.parkedAlongside(),

@@ -6,13 +6,14 @@ import { fileURLToPath, pathToFileURL } from 'node:url'
 import { messageOf } from '../../../core/errors.ts'
 import type { Log } from '../../../core/log.ts'
 import { urlOf } from '../../../plugin/import-plugin.ts'
-import { hashBytes, hashLinked, type PluginPart } from '../../../plugin/plugin-parts.ts'
+import { isOnDisk, withNamedFiles } from '../../../plugin/named-files.ts'
+import { type CodePart, copiedParts, hashBytes } from '../../../plugin/plugin-parts.ts'
+import { hashIncluded, mixedHash } from '../../../plugin/released-hashes.ts'
 import type { KeptCode } from '../../../plugin/resolve-hook.ts'
 import { realCodePath } from '../../../plugin/resolve-links.ts'
 import type { QueryNames } from '../define-query.ts'
-import { findIncluded } from '../included-files.ts'
 import type { QueryPlugin } from '../load-queries.ts'
-import { type QueryFingerprint, whyRebuilt } from '../rebuild-rule.ts'
+import { type CodeHashes, type QueryFingerprint, whyRebuilt } from '../rebuild-rule.ts'
 import { inspectReadModel, readModelPaths } from '../thread/read-model-files.ts'
 
 /** The version that served before the restart. */
@@ -20,6 +21,7 @@ export interface StoredVersion extends QueryNames {
   /** The query's file as it was then. */
   readonly plugin: QueryPlugin
   readonly code: KeptCode
+  readonly hashes: CodeHashes
 }
 
 export interface ServingCode extends QueryNames {
@@ -44,6 +46,8 @@ export interface CodeStore {
 interface Content extends Omit<ServingCode, 'code'> {
   /** The query's own file comes first. */
   readonly parts: readonly StoredPart[]
+  /** The hashes of the parts that are not copied, by path. Releases up to 0.9.0 neither write nor read this field. */
+  readonly included?: Readonly<Record<string, string>>
   readonly imports: readonly (readonly [requested: RelativeUrl, resolved: RelativeUrl])[]
   /** The aggregates that have the query's upcasters. Releases up to 0.8.0 neither write nor read this field. */
   readonly companions?:
@@ -60,6 +64,7 @@ interface StoredPart {
 
 interface RelativeUrl {
   readonly path: string
+  /** The query and the fragment. An import such as `#lib/rules` is a fragment of its importer's URL. */
   readonly search: string
 }
 
@@ -87,17 +92,13 @@ export function openCodeStore(init: {
     const content = JSON.parse(readFileSync(pathOf(plugin.file), 'utf8')) as Content
     if (!content.canAnswer) return null
     const stored = toVersion(content, plugin)
-    const { parts } = stored.code
-    const isSame = parts.every(({ file, hash }) => existsSync(file) && hashBytes(readFileSync(file)) === hash)
-    const included = hashLinked(findIncluded(parts))
-    if (isSame && included === (stored.code.includedHash ?? '')) return null
     const model = inspectReadModel(readModelPaths(folder, content.formerly).path)
     if (model === null || model.isBuilding || model.identity.history !== history) return null
     // Release 0.8.0 stores the code without this hash, but leaves it in the read model.
-    const { includedHash = model.identity.includedHash } = stored.code
-    if (isSame && (!includedHash || includedHash === included)) return null
+    const { includedHash = model.identity.includedHash } = stored.hashes
+    if (isUnchanged(stored.code.parts, content.included, includedHash)) return null
     if (whyRebuilt(model.identity, content.fingerprint) !== null) return null
-    return { ...stored, code: { ...stored.code, includedHash } }
+    return { ...stored, hashes: { ...stored.hashes, includedHash } }
   }
 
   function save(file: string, serving: ServingCode): void {
@@ -130,21 +131,33 @@ export function openCodeStore(init: {
   }
 }
 
+function isUnchanged(parts: readonly CodePart[], included: Content['included'], includedHash = ''): boolean {
+  if (includedHash === mixedHash || !parts.every(isOnDisk)) return false
+  if (included === undefined) return includedHash === '' || includedHash === hashIncluded(parts)
+  const base = dirname(parts[0]?.file ?? '')
+  return (
+    Object.entries(included).every(([path, hash]) => isOnDisk({ file: resolve(base, path), hash })) &&
+    withNamedFiles(parts).every(({ file, isIncluded }) => !isIncluded || relative(base, file) in included)
+  )
+}
+
 function toContent({ code, ...rest }: ServingCode): Content {
   const base = dirname(code.parts[0]?.file ?? '')
   const toRelative = (url: string): RelativeUrl => ({
     path: relative(base, fileURLToPath(url)),
-    search: new URL(url).search,
+    search: new URL(url).search + new URL(url).hash,
   })
-  const toStored = ({ file, source, isLinked }: PluginPart): StoredPart => ({
+  const toStored = ({ file, source, isLinked }: CodePart): StoredPart => ({
     path: relative(base, file),
     source: Buffer.from(source).toString('base64'),
     isLinked,
   })
   const { companions } = code
+  const included = code.parts.filter(({ isIncluded }) => isIncluded)
   return {
     ...rest,
-    parts: code.parts.map(toStored),
+    parts: copiedParts(code.parts).map(toStored),
+    included: Object.fromEntries(included.map(({ file, hash }) => [relative(base, file), hash])),
     companions: companions && {
       paths: companions.files.map(file => relative(base, file)),
       parts: companions.parts.map(toStored),
@@ -162,7 +175,7 @@ function toVersion(content: Content, current: QueryPlugin): StoredVersion {
   const base = dirname(ownFile)
   const toUrl = ({ path, search }: RelativeUrl): string =>
     `${pathToFileURL(resolve(base, path)).href}${search}`
-  const toPart = ({ path, source: encoded, isLinked }: StoredPart): PluginPart => {
+  const toPart = ({ path, source: encoded, isLinked }: StoredPart): CodePart => {
     const source = Buffer.from(encoded, 'base64')
     return { file: resolve(base, path), hash: hashBytes(source), source, isLinked }
   }
@@ -176,8 +189,10 @@ function toVersion(content: Content, current: QueryPlugin): StoredVersion {
   const [own] = parts
   if (own === undefined) throw new Error('it has no files')
   const plugin = { ...current, contentHash: own.hash }
-  const requested = new Map(imports.map(([from, to]) => [toUrl(from), toUrl(to)]))
+  // Release 0.9.0 stores a `#` import under the URL of its importer, after the importer's own entry.
+  const requested = new Map(imports.toReversed().map(([from, to]) => [toUrl(from), toUrl(to)]))
   requested.set(urlOf(plugin), urlOf({ ...plugin, file: ownFile }))
-  const { includedHash } = content.fingerprint
-  return { name, formerly, plugin, code: { parts, requested, companions, includedHash } }
+  const { contentHash, linkedHash, includedHash, codeHash } = content.fingerprint
+  const hashes = { contentHash, linkedHash, includedHash, codeHash }
+  return { name, formerly, plugin, code: { parts, requested, companions }, hashes }
 }

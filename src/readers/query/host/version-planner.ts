@@ -41,9 +41,9 @@ export class VersionPlanner {
     const stored = host.plugin === null ? null : (host.codeStore?.findOutdated(host.plugin) ?? null)
     const serving = this.#create(stored?.plugin ?? host.plugin, 'serve')
     if (stored !== null) {
-      const { name, formerly, code } = stored
+      const { name, formerly, code, hashes } = stored
       serving.isStored = true
-      serving.supervisor.identity.follow({ name, formerly, kept: code, parts: code.parts })
+      serving.supervisor.identity.follow({ name, formerly, kept: code, parts: code.parts, hashes })
     }
     this.changes = new VersionChanges(host, serving, () => {
       this.#reconcile()

@@ -1,12 +1,13 @@
 // Hashes the upcasters of an aggregate file. Any code in the file or its imports may be their helper, so everything counts
 // except `handle` and `apply`, which is where business rules change.
 import type { AnyAggregate } from '../../../core/aggregate.ts'
-import { hashBytes, type PluginPart } from '../../../plugin/plugin-parts.ts'
+import { type CodePart, copiedParts, hashBytes } from '../../../plugin/plugin-parts.ts'
 
 /** The result does not depend on the names or the directories of the files. */
-export function hashUpcasters(aggregate: AnyAggregate, parts: readonly Pick<PluginPart, 'source'>[]): string {
+export function hashUpcasters(aggregate: AnyAggregate, parts: readonly CodePart[]): string {
   const rules = [aggregate.handle, aggregate.apply].map(String)
-  const hashes = parts.map(({ source }) =>
+  // Releases up to 0.9.0 have recorded this hash without the included files.
+  const hashes = copiedParts(parts).map(({ source }) =>
     hashBytes(Buffer.from(rules.reduce(withoutFunction, Buffer.from(source).toString()))),
   )
   return hashBytes(Buffer.from(hashes.sort().join()))

@@ -21,7 +21,6 @@ const longCatchUpEvents = 10_000
 runPlugins(runQuery)
 
 function runQuery(thread: InsideThread<readonly ToRunner[], readonly FromRunner[]>): void {
-  const code = thread.recordCode()
   const request = thread.input as UpcasterRequest | undefined
   let aggregates: readonly UpcastingAggregate[] = []
   let handled = 0
@@ -55,7 +54,7 @@ function runQuery(thread: InsideThread<readonly ToRunner[], readonly FromRunner[
         aggregates = loaded.aggregates
         return loaded.isComplete ? aggregates.map(({ file }) => file) : null
       }),
-    code,
+    code: thread.code,
     aggregates: () => aggregates,
     soon: action => void setImmediate(action),
     after(delayMs, action) {

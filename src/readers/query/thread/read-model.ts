@@ -197,12 +197,15 @@ export function readIdentity(db: Database): ReadModelIdentity | null {
       .get() as ReadModelIdentity
     const readText = (table: string, column: string): string | undefined =>
       hasTable(db, table) ? db.prepare<[], string>(`select ${column} from ${table}`).pluck().get() : undefined
-    return {
+    const found = {
       ...identity,
       linkedHash: readText('glyn_linked', 'hash'),
       includedHash: readText('glyn_included', 'hash'),
       selection: readText('glyn_selection', 'selection'),
     }
+    // After a rollback, release 0.9.0 may have recorded other code, and left this table as it was.
+    const isCurrent = readText('glyn_code', 'released') === joinReleased(found)
+    return { ...found, codeHash: (isCurrent && readText('glyn_code', 'hash')) || undefined }
   } catch (error) {
     db.close()
     throw error
@@ -235,6 +238,8 @@ function prepare(
         create table if not exists glyn_last_entry
           (partition integer primary key, position integer not null, hash integer not null) strict;
         create table if not exists glyn_linked (hash text not null) strict;
+        create table if not exists glyn_included (hash text not null) strict;
+        create table if not exists glyn_code (hash text, released text not null) strict;
         create table if not exists glyn_selection (selection text not null) strict;
         ${parkedTables}
         ${lateEntriesTable}
@@ -353,22 +358,27 @@ function prepare(
 /** With `rebuildOn: 'version'`, the code may differ from the one that built the read model. */
 function recordIdentity(db: Database, identity: ReadModelIdentity): void {
   const found = readIdentity(db)
-  const { contentHash, linkedHash = '', includedHash = '', selection } = identity
-  if ((found?.includedHash ?? '') !== includedHash)
-    db.transaction(() => {
-      db.exec(
-        'create table if not exists glyn_included (hash text not null) strict; delete from glyn_included',
-      )
-      db.prepare('insert into glyn_included values (?)').run(includedHash)
-    })()
-  if (found?.contentHash === contentHash && found.linkedHash === linkedHash && found.selection === selection)
+  const { codeHash, contentHash, linkedHash = '', includedHash = '', selection } = identity
+  const released = joinReleased(identity)
+  if (
+    found &&
+    joinReleased(found) === released &&
+    found.codeHash === codeHash &&
+    found.selection === selection
+  )
     return
   db.transaction(() => {
+    db.exec('delete from glyn_code; delete from glyn_included')
+    db.prepare('insert into glyn_code values (?, ?)').run(codeHash ?? null, released)
+    db.prepare('insert into glyn_included values (?)').run(includedHash)
     db.prepare('update glyn_query set content_hash = ?').run(contentHash)
     db.prepare('update glyn_linked set hash = ?').run(linkedHash)
     writeSelection(db, identity)
   })()
 }
+
+const joinReleased = ({ contentHash, linkedHash = '', includedHash = '' }: QueryFingerprint): string =>
+  `${contentHash} ${linkedHash} ${includedHash}`
 
 function writeSelection(db: Database, { selection }: ReadModelIdentity): void {
   db.prepare('delete from glyn_selection').run()

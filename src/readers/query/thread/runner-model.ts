@@ -23,9 +23,7 @@ export interface RunnerModelInit {
     Extract<ToRunner, { type: 'open' }>,
     | 'path'
     | 'nextPath'
-    | 'contentHash'
-    | 'linkedHash'
-    | 'includedHash'
+    | 'hashes'
     | 'upcasters'
     | 'history'
     | 'cacheBytes'
@@ -68,10 +66,16 @@ export interface RunnerModel {
 
 export function createRunnerModel(init: RunnerModelInit): RunnerModel {
   const { query, connect, post } = init
-  const { nextPath, contentHash, linkedHash, includedHash, history, parkedAlongside, replay } = init.settings
+  const { nextPath, hashes, history, parkedAlongside, replay } = init.settings
   const { name, version, rebuildOn } = query
-  const selection = selectionOf(query.definition ?? {})
-  const identity = { name, version, rebuildOn, selection, contentHash, linkedHash, includedHash, history }
+  const identity = {
+    name,
+    version,
+    rebuildOn,
+    selection: selectionOf(query.definition ?? {}),
+    ...hashes,
+    history,
+  }
   const refusesAttachedWrites = replay !== undefined
   let model: ReadModel | undefined
   let hasNext = false

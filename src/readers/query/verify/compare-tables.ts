@@ -11,6 +11,7 @@ import type { TableDifference } from './verification.ts'
 export const ownTables: ReadonlySet<string> = new Set([
   'glyn_building',
   'glyn_checkpoint',
+  'glyn_code',
   'glyn_included',
   'glyn_inputs',
   'glyn_last_entry',
