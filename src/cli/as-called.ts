@@ -5,35 +5,23 @@ import { delimiter, dirname, join } from 'node:path'
 import type { Io } from './io.ts'
 import { quoted } from './quoted.ts'
 
-/** Words that follow the program's name in a sentence. Any other word is taken for a subcommand. */
-export const prose = [
-  'by',
-  'can',
-  'cannot',
-  'could',
-  'deletes',
-  'does',
-  'for',
-  'from',
-  'itself',
-  'keeps',
-  'needs',
-  'of',
-  'reads',
-  'runs',
-  'sends',
-  'stores',
-  'takes',
-]
-
+/** The commands import this file, so it cannot import their list. A test compares the two. */
+const commands =
+  `archive backup check claims completion consume consumers delete demo dev doctor events explain export
+  forget handlers import init keep-cluster keygen leave left-behind lost-events members placement processes
+  publish queries query recover restore resume-reactions send-command settings snapshot sql start state stats
+  status store story subscribers token help`.split(/\s+/)
 const commandLine = new RegExp(
-  `(?<!npx |[\\w./-])glyn-node (?=(?!(?:${prose.join('|')})\\b)[a-z]|--help|--version|<command>)`,
+  `(?<!npx |[\\w./-])glyn-node (?=(?:${commands.join('|')}|--help|--version|<command>)(?![\\w-]))`,
   'g',
 )
 
 type Caller = Pick<Io, 'env'> & Partial<Pick<Io, 'cwd' | 'executable'>>
 
-/** Spells each command line in the text so that it runs when pasted. `folder` is where it runs, if the advice changes directory. */
+/**
+ * Spells each command line in a text of advice so that it runs when pasted. Never pass the application's data. `folder` is where
+ * the command runs, if the advice changes directory.
+ */
 export const asCalled = (io: Caller, text: string, folder?: string): string =>
   text.replace(commandLine, () => `${programFor(io, folder)} `)
 

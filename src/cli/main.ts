@@ -65,23 +65,12 @@ const isMisuse = (error: unknown): boolean =>
 
 const runsNode = ([command]: readonly string[]): boolean => command === 'start' || command === 'dev'
 
-/** The stdout of these commands holds the user's data or a script, in which a command line is not advice. */
-const dataCommands = [
-  'send-command',
-  'state',
-  'events',
-  'story',
-  'snapshot',
-  'query',
-  'sql',
-  'claims',
-  'lost-events',
-  'completion',
-]
+/** These commands print none of the application's data. In the reports of the others, only the fields with advice are spelt. */
+const withoutData = ['archive', 'left-behind', 'members', 'placement', 'settings', 'store', 'token']
 
-/** Makes every command line that is printed run when it is pasted, whichever code has written it. */
+/** Makes the command lines in errors, warnings and the output of those commands run when they are pasted. */
 function spellAdvice(io: Io, command: string): void {
-  for (const stream of dataCommands.includes(command) ? [io.stderr] : [io.stderr, io.stdout])
+  for (const stream of withoutData.includes(command) ? [io.stderr, io.stdout] : [io.stderr])
     spellOn(stream, text => asCalled(io, text))
 }
 

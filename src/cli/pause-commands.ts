@@ -1,6 +1,8 @@
 // The subcommands `pause` and `resume` of `handlers` and `processes`.
+
 import { Command } from 'commander'
 import { suggesting } from '../api/suggest.ts'
+import { asCalled } from './as-called.ts'
 import { type CommandContext, writeJson, writeLine } from './io.ts'
 import { type TargetFlags, withControlClient } from './target.ts'
 
@@ -26,7 +28,7 @@ export function addPauseCommands(parent: Command, { io }: CommandContext, spec: 
         await withControlClient(io, flags, async client => {
           const outcome = await suggesting({ ENTITY_NOT_FOUND: name }, client[spec.group][action](name))
           if (flags.json === true) return await writeJson(io.stdout, outcome)
-          const text = outcome.isPaused ? spec.paused(name) : `${name} is resumed.`
+          const text = outcome.isPaused ? asCalled(io, spec.paused(name)) : `${name} is resumed.`
           await writeLine(io.stdout, text)
         })
       })

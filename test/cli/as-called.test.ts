@@ -4,7 +4,7 @@ import { dirname, join } from 'node:path'
 import t from 'tap'
 import { run } from '../../src/cli/main.ts'
 import { counter } from '../support/counter.ts'
-import { createFolder, createMemoryIo } from '../support/memory-io.ts'
+import { createFolder, createMemoryIo, runCli } from '../support/memory-io.ts'
 import { createServedWorld } from '../support/served-world.ts'
 
 t.test('init spells its advice for the folder that it has created', async t => {
@@ -36,11 +36,16 @@ t.test('init spells its advice for the folder that it has created', async t => {
 })
 
 t.test('advice gets npx in any command, while data and JSON stay as they are', async t => {
-  const { start, cli } = await createServedWorld(t)
+  const { start, cli, cwd } = await createServedWorld(t)
   const node = await start('data', { aggregates: [counter], partitions: 1 })
   const env = { npm_command: 'exec' }
   t.match((await cli('consumers', { env })).out, 'npx glyn-node consumers create')
   await node.execute('counter', 'see glyn-node status', { type: 'Add', data: { by: 1 } })
   t.match((await cli('events', { env })).out, '/see glyn-node status 1 ')
+  for (const report of ['explain', 'stats']) {
+    const { out } = await runCli(cwd, [report, 'counter', 'see glyn-node status'], { env })
+    t.match(out, 'see glyn-node status', report)
+    t.notMatch(out, 'see npx', report)
+  }
   t.match((await cli('status --data-dir nowhere --json', { env })).err, '`glyn-node start`')
 })

@@ -2,13 +2,15 @@
 import { readdirSync, readFileSync } from 'node:fs'
 import { join, relative } from 'node:path'
 import t from 'tap'
-import { prose } from '../../src/cli/as-called.ts'
 import { commandGroups } from '../../src/cli/command-groups.ts'
 import { runCli } from '../support/memory-io.ts'
 import { stringsOf, unknownPart } from './strings-of.ts'
 
 const root = join(import.meta.dirname, '../..')
 
+/** Words that follow the program's name in a sentence. */
+const prose =
+  'by can cannot could deletes does for from itself keeps needs of reads runs sends stores takes'.split(' ')
 /** Verbs that follow a command in a sentence, as in "glyn-node queries shows its speed". */
 const verbs = ['hands', 'lists', 'names', 'says', 'shows']
 /** Flags of Node.js, systemd-notify, createdb and an example program, and CSS variables. */

@@ -1,4 +1,5 @@
 // `check` tests new application code against a real history, before the code is deployed.
+
 import { createReadStream, existsSync, statSync } from 'node:fs'
 import { dirname, join, resolve } from 'node:path'
 import { setFlagsFromString } from 'node:v8'
@@ -13,6 +14,7 @@ import { acceptableChecks, plural, type ReleaseFinding } from '../../diagnosis/c
 import { fromBackup, fromDataDirectory, fromNode } from '../../diagnosis/check/read-history.ts'
 import { toFileError } from '../../machine/file-error.ts'
 import { type ArchivedFlags, openArchived, openLocation } from '../archived.ts'
+import { asCalled } from '../as-called.ts'
 import { findPath } from '../clean-value.ts'
 import { type CommandContext, createPaint, type Io, writeJson, writeLine } from '../io.ts'
 import { collect } from '../parse-arguments.ts'
@@ -226,7 +228,7 @@ function formatReport(io: Io, report: CheckReport, ok: boolean, samplePercent: n
         ]
         return [
           `${paint(style, mark)} ${showText(`${describeKind(one)}${name === '' ? '' : ` ${name}`}: ${prefix}${text}`)}`,
-          ...(state === 'accepted' ? [] : advice.map(line => `    ${showText(line)}`)),
+          ...(state === 'accepted' ? [] : advice.map(line => `    ${asCalled(io, showText(line))}`)),
         ]
       }),
   )

@@ -1,9 +1,11 @@
 // `consumers` manages named consumers (external programs that share the events) and shows their lag and parked events.
+
 import { Command } from 'commander'
 import type { ConsumerStatus } from '../../api/consumers-api.ts'
 import { suggesting } from '../../api/suggest.ts'
 import { GlynError } from '../../core/errors.ts'
 import { formatDuration } from '../../core/format.ts'
+import { asCalled } from '../as-called.ts'
 import { addDeadLetterCommands, type DeadLetterCommandSpec } from '../dead-letters.ts'
 import { type CommandContext, isNotStopped, write, writeJson, writeLine } from '../io.ts'
 import { collect, parseCount } from '../parse-arguments.ts'
@@ -82,7 +84,7 @@ export function createConsumersCommand(context: CommandContext): Command {
     await withControlClient(io, flags, async client => {
       const found = await client.consumers.list()
       if (flags.json === true) return await writeJson(io.stdout, found)
-      const none = 'no consumers; glyn-node consumers create adds one\n'
+      const none = asCalled(io, 'no consumers; glyn-node consumers create adds one\n')
       await write(io.stdout, found.length === 0 ? none : tableOf(context, found))
     })
   })

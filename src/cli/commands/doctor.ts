@@ -70,7 +70,7 @@ export function createDoctorCommand({ io, setExitCode }: CommandContext): Comman
         const failed = checks.filter(({ state }) => state === 'failed').length
         if (flags.json === true)
           await writeJson(io.stdout, { ok: failed === 0, dataDirectory, configDirectory, checks })
-        else await write(io.stdout, asCalled(io, formatChecks(io, checks, failed)))
+        else await write(io.stdout, formatChecks(io, checks, failed))
         if (failed > 0) setExitCode(1)
       } finally {
         bar.close()
@@ -118,7 +118,11 @@ function formatChecks(io: Io, checks: readonly DoctorCheck[], failed: number): s
   const paint = createPaint(io, io.stdout)
   const rows = checks.map(({ name, state, text, remedy }) => {
     const [style, mark] = marks[state]
-    return [paint(style, mark), name, (remedy === null ? text : `${text}\n→ ${remedy}`).split('\n')]
+    return [
+      paint(style, mark),
+      name,
+      (remedy === null ? text : `${text}\n→ ${asCalled(io, remedy)}`).split('\n'),
+    ]
   })
   const warnings = checks.filter(({ state }) => state === 'warning').length
   const end =

@@ -5,6 +5,7 @@ import type { KeyCopyReport, LostKeys, MemberMemory, SubjectReport } from '../..
 import { aggregateName } from '../../core/aggregate-name.ts'
 import { counted } from '../../core/counted.ts'
 import { GlynError } from '../../core/errors.ts'
+import { asCalled } from '../as-called.ts'
 import { confirm, requireTerminal } from '../confirm.ts'
 import { type CommandContext, createPaint, type Io, write, writeJson, writeLine } from '../io.ts'
 import { parseDuration } from '../parse-arguments.ts'
@@ -147,7 +148,7 @@ async function show(io: Io, report: SubjectReport, { isStatus }: { isStatus: boo
   ])
   await write(io.stdout, formatTable(io, ['node', 'peer id', 'state', 'keys', 'note'], rows))
   if (report.keyCopy !== undefined) await writeLine(io.stdout, describeKeyCopy(report.keyCopy))
-  await writeLine(io.stdout, sumUp(report, isStatus))
+  await writeLine(io.stdout, sumUp(io, report, isStatus))
   // A node of the first release does not report this field.
   const notReached = report.notReached ?? []
   if (notReached.length === 0) return
@@ -172,16 +173,17 @@ function noteOf({ state, untold, error }: MemberMemory): string {
   return ''
 }
 
-function sumUp(report: SubjectReport, isStatus: boolean): string {
+function sumUp(io: Io, report: SubjectReport, isStatus: boolean): string {
   const { subject, complete, members } = report
   if (isStatus && isUnknown(report)) return `${nothingFor(subject)}; check the spelling`
   const everyMember = members.length === 1 ? 'the only member' : `all ${members.length} members`
   if (complete) return `${subject} is forgotten on ${everyMember}`
   const count = members.filter(({ state }) => state === 'forgotten').length
   if (count === 0 && isStatus) return `${subject} is not forgotten`
+  const check = `\`${asCalled(io, 'glyn-node forget')} ${subject} --status\``
   if (count === members.length && report.keyCopy?.isRemoved === false)
-    return `the keys of ${subject} are destroyed on ${everyMember}, but a restore could still bring them back. The cluster keeps trying; check with \`glyn-node forget ${subject} --status\``
+    return `the keys of ${subject} are destroyed on ${everyMember}, but a restore could still bring them back. The cluster keeps trying; check with ${check}`
   if (count === members.length)
-    return `the keys of ${subject} are destroyed on ${everyMember}; read models will be notified automatically. Check with \`glyn-node forget ${subject} --status\``
-  return `${subject} is forgotten on ${count} of ${members.length} members; the others will follow automatically. Check with \`glyn-node forget ${subject} --status\``
+    return `the keys of ${subject} are destroyed on ${everyMember}; read models will be notified automatically. Check with ${check}`
+  return `${subject} is forgotten on ${count} of ${members.length} members; the others will follow automatically. Check with ${check}`
 }

@@ -1,7 +1,9 @@
 // `processes` shows the status of process managers, pauses them, migrates their instances, and manages their refused commands.
+
 import { Command } from 'commander'
 import { describeState } from '../../api/describe-calls.ts'
 import { GlynError } from '../../core/errors.ts'
+import { asCalled } from '../as-called.ts'
 import { addDeadLetterCommands, type DeadLetterCommandSpec } from '../dead-letters.ts'
 import { type CommandContext, type Io, write, writeJson } from '../io.ts'
 import { parseDuration } from '../parse-arguments.ts'
@@ -108,7 +110,7 @@ function formatProcesses(io: Io, list: ReactionList, counts: ReadonlyMap<string,
   ])
   const lines = [
     ...list.notes,
-    ...[...counts].map(([name, counted]) => `${name}: ${describeInstances(name, counted)}`),
+    ...[...counts].map(([name, counted]) => `${name}: ${asCalled(io, describeInstances(name, counted))}`),
   ]
   return `${formatTable(io, head, rows)}${lines.length === 0 ? '' : `\n${formatLines(lines)}`}`
 }

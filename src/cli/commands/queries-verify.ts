@@ -7,6 +7,7 @@ import type { ControlClient } from '../../client/control-client.ts'
 import { GlynError, hasCode } from '../../core/errors.ts'
 import { systemClock } from '../../platform/system-clock.ts'
 import { pause } from '../../time/waiting.ts'
+import { asCalled } from '../as-called.ts'
 import { type CommandContext, type Io, write, writeJson } from '../io.ts'
 import { createProgressBar } from '../progress-bar.ts'
 import { formatLines } from '../show-value.ts'
@@ -51,7 +52,7 @@ export function createQueriesVerifyCommand(
           const verification = await verify(io, client, one)
           results.push(verification.result)
           if (flags.json === true) await writeJson(io.stdout, verification)
-          else await write(io.stdout, formatLines(reportVerification(verification)))
+          else await write(io.stdout, formatVerification(io, verification))
         }
         if (flags.json !== true)
           await write(
@@ -112,3 +113,6 @@ async function lookUp(
     `the verification of query ${query} was interrupted by a restart or a rebuild`,
   )
 }
+
+const formatVerification = (io: Io, { repair, ...rest }: QueryVerification): string =>
+  formatLines(reportVerification({ ...rest, repair: repair && asCalled(io, repair) }))

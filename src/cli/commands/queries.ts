@@ -8,6 +8,7 @@ import { counted } from '../../core/counted.ts'
 import { GlynError, isGlynError } from '../../core/errors.ts'
 import { systemClock } from '../../platform/system-clock.ts'
 import { pause } from '../../time/waiting.ts'
+import { asCalled } from '../as-called.ts'
 import { addDeadLetterCommands, type DeadLetterCommandSpec } from '../dead-letters.ts'
 import {
   type CommandContext,
@@ -157,7 +158,10 @@ function createQueriesPauseCommand({ io }: CommandContext, action: 'pause' | 're
         else
           await writeLine(
             io.stdout,
-            `${name} is paused and keeps answering. Resume it with: glyn-node queries resume ${name}`,
+            asCalled(
+              io,
+              `${name} is paused and keeps answering. Resume it with: glyn-node queries resume ${name}`,
+            ),
           )
         await write(io.stdout, await changeScope(client))
       })
@@ -251,7 +255,10 @@ function createQueriesRebuildCommand({ io }: CommandContext): Command {
           await waitForBuild(io, client, { name, isJson: flags.json === true })
         } else if (flags.json === true) await writeJson(io.stdout, { event: 'building', query: begun })
         else
-          await writeLine(io.stdout, `${name} is being rebuilt; glyn-node queries --watch shows the progress`)
+          await writeLine(
+            io.stdout,
+            asCalled(io, `${name} is being rebuilt; glyn-node queries --watch shows the progress`),
+          )
         if (flags.json !== true) await write(io.stdout, await changeScope(client))
       })
     })

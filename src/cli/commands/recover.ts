@@ -8,6 +8,7 @@ import { counted } from '../../core/counted.ts'
 import { GlynError, isGlynError, messageOf } from '../../core/errors.ts'
 import type { ObjectStore } from '../../features/archive/locations/object-store.ts'
 import type { GroupPlan, RecoveryPlan, RecoveryProposal } from '../../features/recovery/index.ts'
+import { asCalled } from '../as-called.ts'
 import { type CommandContext, createPaint, type Io, write, writeJson, writeLine } from '../io.ts'
 import { collect } from '../parse-arguments.ts'
 import { createReadProgress } from '../read-progress.ts'
@@ -78,7 +79,7 @@ export function createRecoverCommand({ io }: CommandContext): Command {
       )
       const warnings = isDone ? recoveryWarnings(plan) : []
       if (flags.json === true) return await writeJson(io.stdout, { recovered: isDone, ...plan, warnings })
-      await writeLine(io.stdout, isDone ? doneText(plan) : nothingText(plan))
+      await writeLine(io.stdout, asCalled(io, isDone ? doneText(plan) : nothingText(plan)))
     })
 }
 

@@ -20,6 +20,7 @@ import type { Databases } from '../../features/log-admin/index.ts'
 import { toFileError } from '../../machine/file-error.ts'
 import { isHalfRestored } from '../../platform/restoring.ts'
 import { type ArchivedFlags, openArchived, openLocation } from '../archived.ts'
+import { asCalled } from '../as-called.ts'
 import { type CommandContext, createPaint, type Io, writeJson, writeLine } from '../io.ts'
 import { describeKeys, describeOldKeys, keyWarnings } from '../key-report.ts'
 import { describeOtherClusters, otherClusterWarnings } from '../other-clusters-report.ts'
@@ -308,15 +309,15 @@ async function printReport(io: Io, directory: string, report: Report): Promise<v
     ...describeKeys(report.keys),
     ...describeDeletions(report),
     ...describeOtherClusters(report.otherClusters),
-    ...describeOldKeys(report.keys),
+    ...describeOldKeys(report.keys).map(line => asCalled(io, line)),
     ...warnings.map(warning => `\n${paint('red', 'WARNING:')} ${warning}`),
     ...(warnings.length === 0 ? [] : ['']),
     'Activities start paused, so that a copy of a cluster calls no outside service.',
-    'If you have any, resume each with: glyn-node handlers resume <name>',
+    asCalled(io, 'If you have any, resume each with: glyn-node handlers resume <name>'),
     ...(isMixed === true
       ? []
       : ['If the old cluster ran with --archive and --keys-to, add them to this command.']),
-    `start it with: ${startCommand}`,
+    `start it with: ${asCalled(io, startCommand)}`,
   ]
   await writeLine(io.stdout, lines.join('\n'))
 }

@@ -46,10 +46,7 @@ export function createStatusCommand({ io, setExitCode }: CommandContext): Comman
         const status = await client.status()
         if (flags.json === true) await writeJson(io.stdout, status)
         else
-          await write(
-            io.stdout,
-            asCalled(io, formatStatus(io, status, io.stdout.isTTY === true && isLocalNode(io, flags))),
-          )
+          await write(io.stdout, formatStatus(io, status, io.stdout.isTTY === true && isLocalNode(io, flags)))
         if (flags.check === true && status.problems.length > 0) setExitCode(1)
       })
     },
@@ -134,7 +131,10 @@ function formatProblems(io: Io, status: NodeStatus, readsSource: boolean): strin
     const label = paint(colour, labels[weight].padEnd(8))
     const said = `${label} ${who.length === 0 ? '' : `on ${who.join(', ')}: `}${what}`
     const excerpt = formatExcerpt(positionsOf(status, what), { cwd: io.cwd, paint, readsSource })
-    return [said, ...[...excerpt, ...(todo === null ? [] : [todo])].map(line => `         ${line}`)]
+    return [
+      said,
+      ...[...excerpt, ...(todo === null ? [] : [asCalled(io, todo)])].map(line => `         ${line}`),
+    ]
   })
   // A node of an earlier release reports no notes.
   const notes = (status.notes ?? []).map(note => `${paint('dim', 'note:   ')} ${note}`)
@@ -274,7 +274,7 @@ function formatMembers(io: Io, status: NodeStatus, names: ReadonlyMap<string, st
       member.addresses,
     ]),
   )
-  return removed === 0 ? table : `${table}${paint('dim', formatRemoved(removed))}\n`
+  return removed === 0 ? table : `${table}${paint('dim', asCalled(io, formatRemoved(removed)))}\n`
 }
 
 function formatQueries(io: Io, { queries }: NodeStatus): string {
