@@ -10,13 +10,13 @@ import type { Positions } from '../core/position.ts'
 import type { StoredEvent } from '../core/record.ts'
 import type { EventPage } from '../store/event-page.ts'
 import { createOrderedReader, type OrderedReader } from '../store/ordered-reader.ts'
+import type { Turns } from '../time/turns.ts'
 import { reaches } from './closed-heads.ts'
 import { type Feed, readPage } from './feed.ts'
 import { createFeedBatch, type FeedBatch, type FollowedAggregate } from './feed-batch.ts'
 import { type MergedFeed, positionsAfter } from './merged-feed.ts'
 import { TailBatches } from './tail-batches.ts'
 import { createTailSchedule } from './tail-schedule.ts'
-import type { Turns } from './turns.ts'
 
 /** The number of events to read at a time from one partition. */
 const pageEvents = 100

@@ -3,10 +3,10 @@
 import { LRUCache } from 'lru-cache'
 import type { Cancel, Clock } from '../core/clock.ts'
 import type { Positions } from '../core/position.ts'
+import type { Turns } from '../time/turns.ts'
 import { type ClosedHeads, reaches } from './closed-heads.ts'
 import type { Feed } from './feed.ts'
 import { type Merged, MergedReader, type MergeRequest } from './merged-reader.ts'
-import type { Turns } from './turns.ts'
 
 /** The readers share this size equally. With uneven pages, and before they shrink, they can take four times as much. */
 const bytesMax = 16 * 1024 * 1024

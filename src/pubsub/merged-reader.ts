@@ -7,10 +7,10 @@ import type { Positions } from '../core/position.ts'
 import type { EventPage } from '../store/event-page.ts'
 import { type MergedRun, type MergeRange, PartitionMerge } from '../store/partition-merge.ts'
 import { liveEntriesMax } from '../time/read-budget.ts'
+import type { Turns } from '../time/turns.ts'
 import { within } from '../time/waiting.ts'
 import type { ClosedHeads } from './closed-heads.ts'
 import { type Feed, readPage } from './feed.ts'
-import type { Turns } from './turns.ts'
 
 /** Reading a page takes about a millisecond. */
 const pageEventsMax = 100

@@ -5,6 +5,7 @@ import { GlynError } from '../core/errors.ts'
 import { chainOf } from '../core/faults.ts'
 import { findCaller } from './callers.ts'
 import { onSocketClose } from './on-socket-close.ts'
+import { streamTurns } from './stream-turns.ts'
 
 /** The longest time that a stream continues after its token is revoked or expires. */
 const checkTokenMs = 1000
@@ -44,7 +45,11 @@ export function createCallSignal(reply: FastifyReply): AbortSignal {
   const watch = mayLoseAccess ? setInterval(checkToken, checkTokenMs).unref() : undefined
   const onClose = (): void => {
     clearInterval(watch)
-    if (!raw.writableFinished) gone.abort(new Disconnected())
+    if (raw.writableFinished) return
+    const abort = (): void => gone.abort(new Disconnected())
+    // Ending a stream costs more than an update, and a proxy that restarts ends all of them at once.
+    if (raw.headersSent) streamTurns.add(abort)
+    else abort()
   }
   // The caller may have disconnected while the request waited for its turn or for its access check.
   if (raw.closed) onClose()

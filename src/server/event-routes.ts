@@ -18,6 +18,7 @@ import { parseBoolean, parseParameter } from './parse-parameter.ts'
 import type { Pending } from './pending.ts'
 import { type ReadAhead, readAhead } from './read-ahead.ts'
 import type { ServerContext } from './server-context.ts'
+import { streamTurns } from './stream-turns.ts'
 import { authorize } from './users/user-caller.ts'
 import { createStreamSignal } from './users/user-streams.ts'
 
@@ -145,10 +146,11 @@ async function stream(
   /** A user's client must learn why its stream ends, so that it renews the JWT or gives up. */
   const hasLostAccess = (): boolean =>
     checkUser !== undefined && !from.context.closing.aborted && !from.request.raw.socket.destroyed
-  const heartbeat = setInterval(() => {
+  function beat(): void {
     // The cursor moves with the writes of others, which a user must not see.
     if (response.isFlushed) response.write((checkUser === undefined && cursorMessage()) || ':\n\n')
-  }, streamHeartbeatMs)
+  }
+  const heartbeat = setInterval(() => streamTurns.add(beat), streamHeartbeatMs)
   try {
     const retry = isForBrowser ? `retry: ${reconnectMs}\n` : ''
     response.write(`event: ready\nid: ${begin}\n${retry}data: ${JSON.stringify(from.ready)}\n\n`)

@@ -9,6 +9,7 @@ import { type ErrorBody, isGlynError } from '../core/errors.ts'
 import { createCallSignal } from './call-signal.ts'
 import type { ClientStream } from './client-stream.ts'
 import type { ServerContext } from './server-context.ts'
+import { streamTurns } from './stream-turns.ts'
 
 /** A shorter answer is copied into its message, because one write is cheaper than three. */
 const sharedLengthMin = 4096
@@ -45,14 +46,15 @@ export function createRunningWatches(closing: AbortSignal): RunningWatches {
 /** Sends heartbeats, and stops the stream if the node is no longer ready. */
 export function keepAlive(response: ClientStream, node: NodeApi, stop: AbortController): Cancel {
   const checkReadiness = createReadinessCheck(node)
-  const heartbeat = setInterval(() => {
+  function beat(): void {
     try {
       checkReadiness()
       if (response.isFlushed) response.write(':\n\n')
     } catch (error) {
       stop.abort(error)
     }
-  }, streamHeartbeatMs)
+  }
+  const heartbeat = setInterval(() => streamTurns.add(beat), streamHeartbeatMs)
   return () => clearInterval(heartbeat)
 }
 

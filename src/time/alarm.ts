@@ -11,6 +11,10 @@ export class Alarm {
     this.#action = action
   }
 
+  get isArmed(): boolean {
+    return this.#armed !== undefined
+  }
+
   /** Runs the action after at most `ms`. An earlier time is kept, so frequent requests cannot postpone the action. */
   within(ms: number): void {
     const atMs = this.#clock.now() + ms

@@ -2,7 +2,7 @@
 import t from 'tap'
 import { toPage } from '../../src/pubsub/feed.ts'
 import { createLiveTail } from '../../src/pubsub/live-tail.ts'
-import { createTurns } from '../../src/pubsub/turns.ts'
+import { createTurns } from '../../src/time/turns.ts'
 import { pause } from '../../src/time/waiting.ts'
 import { createManualClock } from '../mesh/manual-clock.ts'
 import { entryAt } from './entries.ts'

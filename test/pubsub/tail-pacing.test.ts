@@ -3,7 +3,7 @@ import t from 'tap'
 import { GlynError } from '../../src/core/errors.ts'
 import { createLiveTail } from '../../src/pubsub/live-tail.ts'
 import { TailBatches } from '../../src/pubsub/tail-batches.ts'
-import { createTurns } from '../../src/pubsub/turns.ts'
+import { createTurns } from '../../src/time/turns.ts'
 import { pause } from '../../src/time/waiting.ts'
 import { createManualClock } from '../mesh/manual-clock.ts'
 

@@ -19,6 +19,8 @@ import type { Positions } from '../../core/position.ts'
 import { formatToken, packedLevel, packToken, parseToken } from '../../core/token.ts'
 import type { QueryHost } from '../../readers/query/query-host.ts'
 import { interruptible } from '../../time/interruptible.ts'
+import type { ReadBudget } from '../../time/read-budget.ts'
+import { createTurns } from '../../time/turns.ts'
 import type { ResolveAfter } from '../queries/index.ts'
 import { QueryWatches, type QueryWatchesInit } from './query-watches.ts'
 import { visitorWatchLimits, watchLimits } from './watch-limits.ts'
@@ -27,6 +29,7 @@ import { Watcher } from './watcher.ts'
 export interface LiveQueriesNeeds {
   readonly clock: Clock
   readonly host: Pick<QueryHost, 'askJson' | 'revisionOf' | 'onChange' | 'mayBeIncomplete'>
+  readonly readBudget: ReadBudget
   readonly resolveAfter: ResolveAfter
   /** Returns the identity of the cluster's history. */
   readonly history: () => string | undefined
@@ -38,13 +41,15 @@ export interface LiveQueriesNeeds {
 type WatchArguments = Parameters<WatchJsonApi['watchJson']>
 
 /** Watches that share limits. Visitors have one pool, and all other callers have the other. */
-interface Pool extends Pick<QueryWatchesInit, 'kept' | 'limits'> {
+interface Pool extends Pick<QueryWatchesInit, 'kept' | 'limits' | 'turns'> {
   readonly byQuery: Map<string, QueryWatches>
   readonly watchers: Set<Watcher>
 }
 
-const createPool = (limits: Pool['limits']): Pool => ({
+const createPool = ({ clock, readBudget }: LiveQueriesNeeds, limits: Pool['limits']): Pool => ({
   limits,
+  // A run is repeated at most every 100 ms, so its watchers need no further pause.
+  turns: createTurns(clock, () => false, readBudget),
   kept: { characters: 0 },
   byQuery: new Map(),
   watchers: new Set(),
@@ -52,7 +57,7 @@ const createPool = (limits: Pool['limits']): Pool => ({
 
 export function startLiveQueries(needs: LiveQueriesNeeds): WatchApi & WatchJsonApi {
   const { clock, closed, host } = needs
-  const pools = [createPool(watchLimits), createPool(visitorWatchLimits)] as const
+  const pools = [createPool(needs, watchLimits), createPool(needs, visitorWatchLimits)] as const
   const allWatches = (): QueryWatches[] => pools.flatMap(({ byQuery }) => [...byQuery.values()])
   let preparing = 0
 
@@ -70,16 +75,18 @@ export function startLiveQueries(needs: LiveQueriesNeeds): WatchApi & WatchJsonA
   })
   closed.addEventListener('abort', () => {
     unregister?.()
+    // A closed node may get no further turn.
+    for (const { watchers } of pools) for (const watcher of watchers) watcher.fail(closed.reason)
     for (const watches of allWatches()) watches.fail(closed.reason)
   })
 
   const tokenOf = (positions: Positions): string =>
     needs.state().level >= packedLevel ? packToken(positions) : formatToken(positions)
 
-  function watchesOf({ byQuery, kept, limits }: Pool, name: string): QueryWatches {
+  function watchesOf({ byQuery, kept, limits, turns }: Pool, name: string): QueryWatches {
     const onEmpty = (): void => void byQuery.delete(name)
     const watches =
-      byQuery.get(name) ?? new QueryWatches({ name, host, clock, kept, limits, tokenOf, onEmpty })
+      byQuery.get(name) ?? new QueryWatches({ name, host, clock, turns, kept, limits, tokenOf, onEmpty })
     byQuery.set(name, watches)
     return watches
   }
@@ -109,7 +116,7 @@ export function startLiveQueries(needs: LiveQueriesNeeds): WatchApi & WatchJsonA
         preparing -= 1
       },
     )
-    const watcher = new Watcher(clock, after)
+    const watcher = new Watcher(clock, pool.turns, after)
     watcher.mailbox.enter({ history, isReset })
     signal?.throwIfAborted()
     closed.throwIfAborted()

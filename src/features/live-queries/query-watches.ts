@@ -7,6 +7,7 @@ import { decodeJson } from '../../core/json.ts'
 import type { Positions } from '../../core/position.ts'
 import type { QueryHost } from '../../readers/query/query-host.ts'
 import type { WatchResult, WatchSlice, WatchSliceReply } from '../../readers/query/thread/answer-watches.ts'
+import type { Turns } from '../../time/turns.ts'
 import { pause } from '../../time/waiting.ts'
 import { createWaker, type Waker } from '../../time/waker.ts'
 import { watchLimits } from './watch-limits.ts'
@@ -16,6 +17,7 @@ export interface QueryWatchesInit {
   readonly name: string
   readonly host: Pick<QueryHost, 'askJson' | 'revisionOf'>
   readonly clock: Clock
+  readonly turns: Turns
   /** The length of the answers that all queries of the node keep. */
   readonly kept: { characters: number }
   readonly limits: { readonly keptCharactersMax: number; readonly threadShare: number }
@@ -76,6 +78,8 @@ export class QueryWatches {
     }
     // An outdated result could be older than an answer that the caller has already seen.
     if (run.result !== undefined && run.revision === revision) watcher.offer(run.result)
+    // The first answer is the work of the caller's own request, and need not wait behind a crowd.
+    watcher.deliver()
     return () => {
       run.watchers.delete(watcher)
       if (run.watchers.size === 0) this.#remove(run)
@@ -206,7 +210,7 @@ export class QueryWatches {
     return watchLimits.retryMs
   }
 
-  #settle(run: Run, result: WatchResult, at: Omit<RunResult, 'json'>): void {
+  #settle(run: Run, result: WatchResult, at: Omit<RunResult, 'json' | 'hash'>): void {
     if (result !== null && 'error' in result) {
       this.#failRun(run, fromErrorBody(result.error))
       return
@@ -221,7 +225,7 @@ export class QueryWatches {
     }
     kept.characters += json.length - before.length
     run.hash = result?.hash ?? run.hash
-    run.result = { json, positions: at.positions, token: at.token, startedMs: at.startedMs }
+    run.result = { json, hash: run.hash, positions: at.positions, token: at.token, startedMs: at.startedMs }
     this.#unlist(run)
     if (run.startedMs < run.wantedSinceMs) this.#fresh.add(run)
     else this.#queue.add(run)
@@ -230,7 +234,7 @@ export class QueryWatches {
 
   #failRun(run: Run, error: unknown): void {
     const explained = withSuggestion({ UNKNOWN_QUESTION: run.question }, error)
-    for (const watcher of run.watchers) watcher.fail(explained)
+    for (const watcher of run.watchers) this.#init.turns.add(() => watcher.fail(explained))
     this.#remove(run)
   }
 

@@ -3,38 +3,48 @@ import { LatestAnswer, type TimedAnswer } from '../../api/watch-api.ts'
 import type { Clock } from '../../core/clock.ts'
 import type { Positions } from '../../core/position.ts'
 import { Alarm } from '../../time/alarm.ts'
+import type { Turns } from '../../time/turns.ts'
 import { watchLimits } from './watch-limits.ts'
 
 export interface RunResult extends TimedAnswer {
+  /** Identifies the answer, so that no watcher compares the text. */
+  readonly hash: string
   readonly positions: Positions
   /** The answer was computed at this time or later. */
   readonly startedMs: number
 }
+
+/** Writing this much of an answer costs as much as the rest of an update. */
+const charactersPerWeight = 32 * 1024
 
 export class Watcher {
   readonly mailbox = new LatestAnswer()
   /** An answer may depend on the clock, so a run that started earlier is too old, even if no event has arrived. */
   readonly wantedSinceMs: number
   readonly #clock: Clock
+  readonly #turns: Turns
   readonly #after: Positions
   readonly #tokenAlarm: Alarm
-  /** The newest result. It may still be waiting for `#tokenAlarm`. */
+  /** The newest result. It may still be waiting for its turn, or for `#tokenAlarm`. */
   #result: RunResult | undefined
+  #delivered: RunResult | undefined
   #tokenDueMs = Number.NEGATIVE_INFINITY
-  #hasFailed = false
+  #isOver = false
 
   /** The reader gets no result that is older than `after`. */
-  constructor(clock: Clock, after: Positions) {
+  constructor(clock: Clock, turns: Turns, after: Positions) {
     this.wantedSinceMs = clock.now() - watchLimits.firstAnswerAgeMsMax
     this.#clock = clock
+    this.#turns = turns
     this.#after = after
-    this.#tokenAlarm = new Alarm(clock, () => this.#deliverToken())
+    this.#tokenAlarm = new Alarm(clock, () => turns.add(this.deliver))
   }
 
-  /** Whether the reader is still owed its first answer, or a newer token. */
+  /** Whether the reader is still owed its first answer, a newer one, or a newer token. */
   isBehind(): boolean {
-    const { newest } = this.mailbox
-    return !this.#hasFailed && (newest === undefined || newest.token !== this.#result?.token)
+    if (this.#delivered === undefined) return !this.#isOver
+    const { hash, token } = this.#delivered
+    return !this.#isOver && (hash !== this.#result?.hash || token !== this.#result.token)
   }
 
   /** Returns a position of `after` that the results have not reached, or undefined if there is none or no result yet. */
@@ -45,35 +55,42 @@ export class Watcher {
     return missing?.join(':')
   }
 
+  /** A run offers its result to all its watchers at once, so this must stay cheap. A newer result replaces a waiting one. */
   offer(result: RunResult): void {
-    if (this.#hasFailed || result.startedMs < this.wantedSinceMs) return
+    if (result.startedMs < this.wantedSinceMs) return
     this.#result = result
-    const { newest } = this.mailbox
-    if (newest === undefined && this.missingPosition() !== undefined) return
-    if (result.json !== newest?.json) {
-      this.#tokenAlarm.cancel()
-      this.mailbox.put(result)
-    } else if (result.token !== newest.token) {
+    const isChanged = result.hash !== this.#delivered?.hash
+    if (!this.isBehind() || (!isChanged && this.#tokenAlarm.isArmed)) return
+    this.#turns.add(this.deliver, isChanged ? 1 + Math.floor(result.json.length / charactersPerWeight) : 1)
+  }
+
+  /** Wakes the reader with the newest result, if that is due. */
+  readonly deliver = (): void => {
+    const result = this.#result
+    if (result === undefined || !this.isBehind()) return
+    if (this.#delivered === undefined && this.missingPosition() !== undefined) return
+    if (result.hash === this.#delivered?.hash) {
       const waitMs = this.#tokenDueMs - this.#clock.now()
-      if (waitMs > 0) this.#tokenAlarm.within(Math.ceil(waitMs))
-      else this.#deliverToken()
+      if (waitMs > 0) {
+        this.#tokenAlarm.within(Math.ceil(waitMs))
+        return
+      }
+      this.#tokenDueMs = this.#clock.now() + watchLimits.tokenIntervalMs
     }
+    this.#tokenAlarm.cancel()
+    this.#delivered = result
+    this.mailbox.put(result)
   }
 
   fail(error: unknown): void {
-    this.#hasFailed = true
+    this.#isOver = true
     this.#tokenAlarm.cancel()
     this.mailbox.fail(error)
   }
 
   close(): void {
+    this.#isOver = true
     this.#tokenAlarm.cancel()
     this.mailbox.close()
-  }
-
-  #deliverToken(): void {
-    this.#tokenAlarm.cancel()
-    this.#tokenDueMs = this.#clock.now() + watchLimits.tokenIntervalMs
-    if (this.#result !== undefined) this.mailbox.put(this.#result)
   }
 }

@@ -16,8 +16,8 @@ import {
   isEventOf,
 } from '../../pubsub/feed-batch.ts'
 import { type MergedFeed, positionsAfter } from '../../pubsub/merged-feed.ts'
-import type { Turns } from '../../pubsub/turns.ts'
 import { liveEntriesMax } from '../../time/read-budget.ts'
+import type { Turns } from '../../time/turns.ts'
 import {
   createOrderedPages,
   type OrderedPages,

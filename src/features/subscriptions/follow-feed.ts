@@ -16,11 +16,11 @@ import type { Feed } from '../../pubsub/feed.ts'
 import type { FeedBatch, FollowedAggregate } from '../../pubsub/feed-batch.ts'
 import type { LiveTail } from '../../pubsub/live-tail.ts'
 import type { MergedFeed } from '../../pubsub/merged-feed.ts'
-import { createTurns, type Turns } from '../../pubsub/turns.ts'
 import { hasPassed } from '../../store/ordered-reader.ts'
 import type { Truncation } from '../../store/shared-log.ts'
 import { interruptible } from '../../time/interruptible.ts'
 import { withLinkedSignal } from '../../time/linked-signal.ts'
+import { createTurns, type Turns } from '../../time/turns.ts'
 import { createWaker } from '../../time/waker.ts'
 import type { OrderSource } from '../ordering/index.ts'
 import { CatchUpReader, type Paging } from './catch-up-reader.ts'
@@ -139,7 +139,7 @@ async function* iterate(
   const waker = createWaker(ended, clock)
   const connection = new TailConnection(
     causal === undefined ? [feed] : [feed, causal.merged.closedHeads],
-    waker.wake,
+    () => turns.add(waker.wake),
   )
   const reader = new CatchUpReader({
     feed,

@@ -4,8 +4,8 @@ import { parseCursor } from '../../core/event-cursor.ts'
 import { formatToken, parseToken } from '../../core/token.ts'
 import type { Feed } from '../../pubsub/feed.ts'
 import type { FeedBatch } from '../../pubsub/feed-batch.ts'
-import { createTurns } from '../../pubsub/turns.ts'
 import { copyEnvelope } from '../../store/event-envelope.ts'
+import { createTurns } from '../../time/turns.ts'
 import { type FollowInit, followFeed } from './follow-feed.ts'
 
 /** `token` and `history` behave as in `Subscription`. */

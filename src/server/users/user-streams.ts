@@ -4,9 +4,12 @@ import type { EndUserSession } from '../../api/users-api.ts'
 import { createCallSignal } from '../call-signal.ts'
 import { callerOf } from '../callers.ts'
 import type { Pending } from '../pending.ts'
+import { streamTurns } from '../stream-turns.ts'
 
 /** The longest time that an idle stream stays open without permission. Each message is checked too. */
 const checkIntervalMs = 500
+/** A check costs a tenth of an update. */
+const checkWeight = 0.1
 
 /**
  * Counts a stream against the user's limit until `signal` aborts, and calls `onLost` once `check` throws. Throws
@@ -19,14 +22,16 @@ export function guardStream(
 ): void {
   if (stream.signal.aborted) return
   const release = isCounted ? session.countStream() : undefined
-  const timer = setTimeout(async () => {
+  async function check(): Promise<void> {
+    if (stream.signal.aborted) return
     try {
       await stream.check()
       if (!stream.signal.aborted) timer.refresh()
     } catch (error) {
       stream.onLost(error)
     }
-  }, checkIntervalMs).unref()
+  }
+  const timer = setTimeout(() => streamTurns.add(check, checkWeight), checkIntervalMs).unref()
   const end = (): void => {
     clearTimeout(timer)
     release?.()
@@ -42,7 +47,7 @@ export function createStreamSignal(reply: FastifyReply, check: () => Pending<voi
   const stop = new AbortController()
   if (call.aborted) return call
   call.addEventListener('abort', () => stop.abort(call.reason))
-  reply.raw.once('close', () => stop.abort())
+  reply.raw.once('close', () => streamTurns.add(() => stop.abort()))
   guardStream(session, { signal: stop.signal, check, onLost: error => stop.abort(error) })
   return stop.signal
 }

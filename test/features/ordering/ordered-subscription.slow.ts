@@ -8,7 +8,7 @@ import { partitionOf } from '../../../src/core/partition-of.ts'
 import { formatToken, orderOf } from '../../../src/core/token.ts'
 import { subscribeToFeed } from '../../../src/features/subscriptions/subscription.ts'
 import { createLiveTail } from '../../../src/pubsub/live-tail.ts'
-import { createTurns } from '../../../src/pubsub/turns.ts'
+import { createTurns } from '../../../src/time/turns.ts'
 import { counter } from '../../support/counter.ts'
 import {
   add,

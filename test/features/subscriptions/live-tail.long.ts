@@ -10,8 +10,8 @@ import type { FollowInit } from '../../../src/features/subscriptions/follow-feed
 import { subscribeToFeed } from '../../../src/features/subscriptions/subscription.ts'
 import type { Feed } from '../../../src/pubsub/feed.ts'
 import { createLiveTail, type LiveTail } from '../../../src/pubsub/live-tail.ts'
-import { createTurns } from '../../../src/pubsub/turns.ts'
 import { createDice } from '../../../src/testing/simulator/seeded-random.ts'
+import { createTurns } from '../../../src/time/turns.ts'
 import { createManualClock } from '../../mesh/manual-clock.ts'
 
 const partitions = Array.from({ length: 12 }, (_, place) => place + 1)

@@ -63,7 +63,7 @@ function createFeed(eventsPerEntry = 1) {
       subscribeToFeed(feed as Feed, {
         from: 'start',
         partitions: [1, 2],
-        clock: createManualClock(),
+        clock: { ...createManualClock(), soon: setImmediate },
         ...options,
       }),
   }
