@@ -68,6 +68,7 @@ export const parts: readonly Part[] = [
   { name: 'unmatched-readers', summary: 'ten times as many readers that match nothing (5 minutes)' },
   { name: 'watch', page: 'manual', summary: 'a thousand live queries' },
   { name: 'visitors', summary: '5,000 visitors who watch one public answer (Linux)' },
+  { name: 'crowd', summary: 'the latency of commands beside 8,000 streams of each kind (Linux)' },
   { name: 'visibility', page: 'manual', summary: 'the lag of a query on another node' },
   { name: 'projection', page: 'manual', obstacle: postgresIsMissing, summary: 'a read model in PostgreSQL' },
   { name: 'orders', page: 'manual', summary: 'the cost of an order of examples/orders' },
