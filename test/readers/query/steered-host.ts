@@ -75,9 +75,8 @@ export class SteeredHost {
 
   write(code: Code, stem = 'sum'): void {
     const fields = { name: stem, ...code }
-    const text = Object.entries(fields)
-      .map(([key, value]) => `${key}: ${JSON.stringify(value)},`)
-      .join(' ')
+    const properties = Object.entries(fields).map(([key, value]) => `${key}: ${JSON.stringify(value)},`)
+    const text = `export default { ${properties.join(' ')} }`
     const file = join(this.directory, `${stem}.ts`)
     writeFileSync(file, text)
     this.#codeByText.set(text, fields)
