@@ -337,6 +337,7 @@ export type {
   Answer,
   AnswerWithSchema,
   AnyAnswers,
+  BlockingAnswer,
   BuildProgress,
   FailedAnswer,
   IncompleteReadModel,

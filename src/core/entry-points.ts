@@ -14,6 +14,7 @@ export const entryPoints = [
   'readers/query/thread/query-worker',
   'readers/query/sql/sql-child',
   'readers/query/sql/sql-memory',
+  'readers/query/slow-answers/answer-process',
   'readers/handler/handler-worker',
   'features/archive/locations/folder-thread',
   'features/queries/log-reader',

@@ -106,6 +106,8 @@ export interface PluginThread<ToThread> {
   readonly phase: ThreadPhase
   /** The state for status reports. During a reload after a failure, it still shows that failure. A move does not show. */
   readonly state: 'loading' | 'running' | 'retrying' | 'failed' | 'stopped'
+  /** Writes what the plugin has printed to the log. */
+  readonly logOutput: (output: Output) => void
   /** Resolves when the first load has succeeded or failed. */
   start(): Promise<void>
   /** Posts to the current thread, if there is one. */
@@ -362,7 +364,7 @@ class Thread<ToThread, FromThread> implements PluginThread<ToThread> {
         onMessage: message => {
           if (isCurrent()) this.#init.onMessage(message)
         },
-        onOutput: this.#logOutput,
+        onOutput: this.logOutput,
         onExit: error => {
           onGone()
           if (isCurrent()) this.#onExit(error)
@@ -415,7 +417,7 @@ class Thread<ToThread, FromThread> implements PluginThread<ToThread> {
     else this.failToLoad(reason)
   }
 
-  readonly #logOutput = (output: Output): void => {
+  readonly logOutput = (output: Output): void => {
     const { owner, log } = this.#init
     if ('warning' in output) {
       log.warn(owner.fields(), `${owner.label()}: ${output.warning}`)

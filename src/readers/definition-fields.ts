@@ -53,6 +53,7 @@ const query: FieldNames<QueryDefinition> = {
   handle: true,
   onMessage: true,
   answer: true,
+  slowAnswers: true,
   examples: true,
   onError: true,
   attempts: true,

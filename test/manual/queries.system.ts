@@ -27,6 +27,8 @@ t.test('queries', async t => {
 
   await t.test('docs/build/verify.md', t => follow(t, project, stepsOf(t.name)))
 
+  await t.test('docs/build/slow-answers.md', t => follow(t, project, stepsOf(t.name)))
+
   await t.test('docs/build/global-order.md', t => follow(t, project, stepsOf(t.name)))
 
   await t.test('docs/runbooks/failed-events.md: queries', async t => {
@@ -41,7 +43,7 @@ t.test('queries', async t => {
     addExample('sums')
     addExample('richest')
     const client = clientOf(t, project)
-    const expected = 'balance last-seen ledger notice rates richest sums turnover'
+    const expected = 'balance deposits last-seen ledger notice rates richest sums turnover'
     let running = ''
     await eventually(
       async () => {

@@ -42,6 +42,7 @@ const checkQueryHealth = ({ queries, slowLinks, scrubs }: QueryHealthSources): F
   ...queries.flatMap(findOtherUpcasters),
   ...queries.flatMap(findUnsafeWrites),
   ...queries.flatMap(findLateEntries),
+  ...queries.flatMap(findBlockingAnswers),
   ...scrubs.flatMap(scrub => findErasedData(scrub).map(about('query', scrub.name, false))),
   ...queries.flatMap(({ name, parked, held }) => {
     if (parked + held === 0) return []
@@ -78,6 +79,27 @@ function findLateEntries({ name, building, lateEntries }: QueryStatus): Finding[
       tone: 'note',
     },
   ]
+}
+
+/** These are notes, because every question is still answered. */
+function findBlockingAnswers({ name, blockingAnswers = [], slowAnswersError }: QueryStatus): Finding[] {
+  const found = blockingAnswers.map(
+    ({ question, longestMs }): Finding => ({
+      id: `${name} ${question} blocks`,
+      what: `query ${name} delays its other questions and events while it answers ${question}, for up to ${longestMs} ms`,
+      todo: `add an index, or list '${question}' in the query's slowAnswers, which run in another process`,
+      tone: 'note',
+    }),
+  )
+  if (slowAnswersError !== undefined)
+    found.push({
+      id: `${name} slow answers`,
+      what: `query ${name} runs its slowAnswers on its own thread, because their process did not start`,
+      because: slowAnswersError,
+      todo: 'the log has the cause; a later question starts the process again',
+      tone: 'note',
+    })
+  return found
 }
 
 /** These are notes, because an idempotent write does no harm. */

@@ -162,6 +162,7 @@ export function checkQuery(value: unknown): asserts value is AnyQuery {
     throw invalid('onMessage', onMessage, 'a synchronous function (message, { db })')
   checkFilter(filter)
   checkAnswers(answer)
+  checkSlowAnswers(value)
   checkErrorPolicy(value)
 }
 
@@ -299,6 +300,15 @@ function checkAnswers(answer: unknown): void {
     if (typeof own !== 'function')
       throw invalid(`answer.${question}.answer`, own, 'a function (db, parameters)')
   }
+}
+
+function checkSlowAnswers(definition: object): void {
+  const { answer = {}, slowAnswers = [] } = definition as { answer?: object; slowAnswers?: unknown }
+  if (!Array.isArray(slowAnswers)) throw invalid('slowAnswers', slowAnswers, 'a list of questions')
+  const questions = Object.keys(answer)
+  for (const [index, question] of slowAnswers.entries())
+    if (!questions.includes(question))
+      throw invalid(`slowAnswers[${index}]`, question, questions.join(', ') || 'a question in answer')
 }
 
 /** Questions with these names would collide with the HTTP routes that manage a query. */

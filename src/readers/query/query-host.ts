@@ -36,6 +36,7 @@ import type { EventSource, QueryStatus, ScrubState } from './query.ts'
 import { createQueryCopies, type QueryCopies } from './query-copies.ts'
 import { type QueryLimits, queryLimits } from './query-limits.ts'
 import { hashFunctions } from './rebuild-rule.ts'
+import { startInProcess } from './slow-answers/start-in-process.ts'
 import { type ConnectReadModel, removeFiles } from './thread/read-model.ts'
 import {
   inspectReadModel,
@@ -317,6 +318,15 @@ export function createQueryHost(init: QueryHostInit): QueryHost {
         startThread: init.startThread ?? startThread,
         upcasters,
       }),
+      spawnProcess:
+        realFolder === null
+          ? undefined
+          : spawnInThread(plugin, {
+              dataDirectory,
+              limits,
+              startThread: startInProcess,
+              upcasters: undefined,
+            }),
     }
   }
 
@@ -561,4 +571,5 @@ interface Plan {
   readonly file: string | null
   readonly contentHash: string
   readonly spawn: SpawnRunner
+  readonly spawnProcess?: SpawnRunner | undefined
 }

@@ -39,6 +39,8 @@ export interface QueryLimits extends ThreadLimits {
   readonly stallMsMax: number
   /** How long a swap waits for the new version to reach the old one. After that, the swap is retried later. */
   readonly swapMsMax: number
+  /** The process for the slow answers of a query exits after this time without a question. */
+  readonly slowAnswersIdleMs: number
   /** How long the read model is kept after the query's file is removed. */
   readonly graceMs: number
   /** The SQLite page cache of all read models together. Each gets an equal share, up to `cacheBytesPerQueryMax`. */
@@ -74,6 +76,7 @@ export const queryLimits: QueryLimits = {
   startMsMax: 3000,
   stallMsMax: 60_000,
   swapMsMax: 5000,
+  slowAnswersIdleMs: 60_000,
   graceMs: 24 * 60 * 60 * 1000,
   cacheBytesMax: 128 * 1024 * 1024,
   cacheBytesPerQueryMax: 16 * 1024 * 1024,

@@ -113,6 +113,12 @@ export interface QueryDefinition<
    */
   readonly answer?: Answers
   /**
+   * The questions whose answers run in another OS process, on a read-only connection, so that they delay neither the
+   * other questions nor events. That process loads the file and calls `init`, and sees no variable that `handle` sets.
+   * Watches still run on the query's thread, as does everything in a query that is passed in code or kept in memory.
+   */
+  readonly slowAnswers?: readonly string[]
+  /**
    * Parameters with which `glyn-node check` calls the answers, by question: `{ get: [{ id: 'a-1' }] }`. It calls a
    * question that has none without parameters. A node does not use this field.
    */
@@ -241,6 +247,15 @@ export interface FailedAnswer {
   readonly lastError: NonNullable<QueryStatus['lastError']>
 }
 
+/** A question whose answer has repeatedly kept other questions or events waiting for 100 ms or more. */
+export interface BlockingAnswer {
+  readonly question: string
+  /** The number of such calls. @count */
+  readonly calls: number
+  /** @count */
+  readonly longestMs: number
+}
+
 /** Where a query with `copies` runs. Nodes are listed by name. */
 export interface QueryCopiesStatus {
   /** The value of `copies` in the definition. @count */
@@ -312,6 +327,10 @@ export interface QueryStatus extends Partial<ReaderCost> {
    * the node started.
    */
   readonly failedAnswers?: readonly FailedAnswer[]
+  /** The answers that should be listed in `slowAnswers`. Omitted if none has blocked the thread in the last 15 minutes. */
+  readonly blockingAnswers?: readonly BlockingAnswer[]
+  /** Why the process for `slowAnswers` did not start. While it is present, the query's thread runs them. */
+  readonly slowAnswersError?: string
   /**
    * The aggregate types whose upcasters may have changed since the read model was built. Its earlier rows stay as they are
    * until it is rebuilt. Omitted if there are none, or if it was since verified as equal.

@@ -94,6 +94,10 @@ export type ToRunner =
       /** Present if the runner builds a scratch read model for a verification. */
       readonly replay?: ReplayPlan
     }
+  /** Replaces `open` in the process for slow answers, which replies `reader-opened` or `load-failed`. */
+  | Readonly<{ type: 'open-reader'; path: string; cacheBytes: number; answerBytesMax: number }>
+  /** A slow answer has ended after this time. The next one waits for `upkeep-done`. */
+  | { readonly type: 'upkeep'; readonly answerMs: number }
   /** Asks a replay for the facts of the live read model, and for a copy of that state unless `to` is null. */
   | { readonly type: 'copy'; readonly from: ReadModelImage; readonly to: string | null }
   /** Asks a replay that is idle how its rows differ from those of the baseline. */
@@ -185,6 +189,7 @@ export type FromRunner =
       readonly version: number
       readonly rebuildOn: 'code' | 'version'
       readonly questions: readonly string[]
+      readonly slowAnswers?: readonly string[]
       readonly onError: 'retry' | 'park' | 'stop'
       readonly takesMessages: boolean
       readonly reads: QueryReads
@@ -218,6 +223,8 @@ export type FromRunner =
       readonly verification: QueryVerification
       readonly changedUpcasters: readonly string[]
     }
+  | { readonly type: 'reader-opened' }
+  | { readonly type: 'upkeep-done'; readonly error: ErrorText | null }
   | { readonly type: 'copied'; readonly facts: ReadModelFacts }
   /** `facts` and `image` belong to the replay's own read model. */
   | {

@@ -47,6 +47,11 @@ t.test('what is no query is refused with the name of the field and what is allow
     [{ name: 'x', handle, formerly: 'x' }, /formerly is "x"/],
     [{ name: 'x', handle, formerly: 'Old' }, /formerly is "Old"/],
     [{ name: 'x', handle, formerly: 1 }, /formerly is 1/],
+    [{ name: 'x', handle, slowAnswers: 'get' }, /slowAnswers is "get"; allowed: a list of questions/],
+    [
+      { name: 'x', handle, answer: { get: handle }, slowAnswers: ['got'] },
+      /slowAnswers\[0\] is "got"; allowed: get/,
+    ],
     [{ name: 'x', handle, copies: 0 }, /copies is 0/],
     [{ name: 'x', handle, copies: 1.5 }, /copies is 1.5/],
     [{ name: 'x', handle, rebuildOn: 'never' }, /rebuildOn is "never"/],

@@ -74,6 +74,13 @@ export interface AskQueue {
   begin(id: number): void
   /** Returns a sent request to the waiting ones. */
   defer(id: number): void
+  /** Like `defer`, but the request is sent again only by a later call. */
+  recall(id: number): void
+  isPending(id: number): boolean
+  /** Returns undefined if the request is no longer pending. */
+  kindOf(id: number): AskKind | undefined
+  /** Whether a request was sent that the runner has not begun, except for the questions that it does not answer itself. */
+  hasUnbegun(except: readonly string[]): boolean
   /** Describes the work of this request, for timeout messages. */
   workOf(id: number): string
   settle(id: number, result: { readonly json: Uint8Array } | { readonly error: Error }): void
@@ -270,6 +277,13 @@ export function createAskQueue(init: AskQueueInit): AskQueue {
       maybeAnswered()
       maybeSend()
     },
+    recall(id) {
+      const ask = asks.get(id)
+      if (ask !== undefined) ask.phase = 'waiting'
+    },
+    isPending: id => asks.has(id),
+    kindOf: id => asks.get(id)?.kind,
+    hasUnbegun: except => asks.values().some(ask => ask.phase === 'sent' && !except.includes(ask.question)),
     workOf(id) {
       const ask = asks.get(id)
       if (ask === undefined) return 'its answer to an abandoned question'

@@ -9,6 +9,7 @@ import { createPluginThread, type PluginThread } from '../../../plugin/plugin-th
 import { within } from '../../../time/waiting.ts'
 import type { ScrubState } from '../query.ts'
 import type { AskKind, FromRunner, ToRunner } from '../runner-messages.ts'
+import { AnswerRouter } from '../slow-answers/answer-router.ts'
 import type { ReplaySource } from '../verify/replay.ts'
 import type { QueryVerification } from '../verify/verification.ts'
 import { type AskOptions, type AskQueue, createAskQueue } from './ask-queue.ts'
@@ -34,6 +35,7 @@ class Supervisor implements QuerySupervisor {
   readonly #progress: QueryProgress
   readonly #lastError: ErrorMemory
   readonly #asks: AskQueue
+  readonly #answers: AnswerRouter
   readonly #messages: MessageQueue
   readonly #feed: QueryFeed
   readonly #holds: QueryHolds
@@ -74,7 +76,7 @@ class Supervisor implements QuerySupervisor {
       describe: () => describeQueryState(this.#aspects()),
       failure: () => (this.#thread.state === 'retrying' ? lastError.last : this.#aspects().failures.last()),
       send: ({ id, kind, question, parameters, needsComplete, refusesLarge }) =>
-        post({ type: 'ask', id, kind, question, parameters, needsComplete, refusesLarge }),
+        this.#answers.send({ type: 'ask', id, kind, question, parameters, needsComplete, refusesLarge }),
       incomplete: () => completion.describe(),
       takesOperations: () => !identity.isServing && this.isOpen(),
       hasReached: (partition, index, kind) => this.#hasReached(partition, index, kind),
@@ -87,7 +89,10 @@ class Supervisor implements QuerySupervisor {
       failure: 'QUERY_FAILED',
       start: events => spawn(events, identity.kept),
       turns,
-      onMessage: message => this.#reports.receive(message),
+      onMessage: message => {
+        this.#answers.observe(message)
+        this.#reports.receive(message)
+      },
       onCrash: error => this.#failures.crashed(error),
       moves: {
         closeMessage: { type: 'close', isUrgent: false },
@@ -98,6 +103,7 @@ class Supervisor implements QuerySupervisor {
         onMove: () => asks.requeue(),
       },
       onDown: (reason, { isBrief }) => {
+        void this.#answers.stop()
         if (isBrief) asks.suspend(reason)
         else asks.reject(reason)
         this.#reports.down()
@@ -129,6 +135,15 @@ class Supervisor implements QuerySupervisor {
       meter: init.meter,
       onAnswer: init.onAnswer,
       isIdle: () => this.#feed.isIdle,
+    })
+    this.#answers = new AnswerRouter({
+      ...shared,
+      thread,
+      completion,
+      spawn: init.spawnProcess,
+      opening: () => this.#reports.opening?.open,
+      onReply: reply => this.#reports.receive(reply),
+      onAnswer: init.onAnswer,
     })
     this.#reports = new RunnerReports(init, {
       ...this.#aspects(),
@@ -173,6 +188,7 @@ class Supervisor implements QuerySupervisor {
       ...(changedUpcasters.length === 0 ? {} : { changedUpcasters }),
       ...(lateEntries === 0 ? {} : { lateEntries }),
       ...(unsafeWrites.length === 0 ? {} : { unsafeWrites }),
+      ...this.#answers.status(),
       ...(this.#failures.violatesConstraint() ? { violatesConstraint: true } : {}),
     }
   }
@@ -282,6 +298,7 @@ class Supervisor implements QuerySupervisor {
     if (this.#thread.phase === 'open') {
       const { path } = claim(this.identity)
       this.#thread.expectOpen(limits.openMsMax, 'did not replace the old read model')
+      this.#answers.adopt(path)
       this.#thread.post({ type: 'adopt', path })
     }
     // Wait for the move, because until then the file occupies the path where the next version would be built.
@@ -290,6 +307,8 @@ class Supervisor implements QuerySupervisor {
   }
 
   handOver(to: QuerySupervisor): void {
+    // The new version repeats a slow answer, because all its questions would wait for that.
+    void this.#answers.stop()
     to.accept(this.#asks)
   }
 
@@ -316,7 +335,10 @@ class Supervisor implements QuerySupervisor {
   close(why?: string): Promise<void> {
     const code = why === undefined ? 'SHUTTING_DOWN' : 'UNAVAILABLE'
     const reason = new GlynError(code, `${this.identity.label()}: ${why ?? 'the node is stopping'}`)
-    return this.#thread.stop(reason, { type: 'close', isUrgent: false })
+    const { clock, limits } = this.#init
+    const exited = this.#answers.stop()
+    const stopped = this.#thread.stop(reason, { type: 'close', isUrgent: false })
+    return exited === undefined ? stopped : stopped.then(() => within(clock, limits.closeMsMax, exited))
   }
 
   #onComplete(): void {

@@ -46,6 +46,8 @@ export interface SupervisorInit {
   readonly contentHash: string
   readonly history: string
   readonly spawn: SpawnRunner
+  /** Starts a runner in another OS process. Absent if the code or the read model has no file. */
+  readonly spawnProcess?: SpawnRunner | undefined
   /** See {@link PluginThreadInit}. */
   readonly turns: PluginThreadInit<ToRunner, FromRunner>['turns']
   /** False for inline runners, which read through the host. */

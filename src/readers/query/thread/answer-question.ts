@@ -12,7 +12,10 @@ import type { ReadModel } from './read-model.ts'
  * and FORBIDDEN if they lack the values that a user's grant fixes. Rethrows errors of the answer function.
  */
 export async function answerQuestion(
-  { query, model }: { readonly query: NormalQuery; model(): ReadModel | undefined },
+  {
+    query,
+    model,
+  }: { readonly query: NormalQuery; model(): Pick<ReadModel, 'db' | 'own' | 'readOnly'> | undefined },
   { question, parameters }: { readonly question: string; readonly parameters: unknown },
 ): Promise<string> {
   const found = query.definition?.answer?.[question]

@@ -9,6 +9,7 @@ import { createEventUpcaster } from '../../upcast-events.ts'
 import type { NormalQuery } from '../define-query.ts'
 import type { LogFileReader } from '../query.ts'
 import type { FromRunner, RunnerPort, ToRunner } from '../runner-messages.ts'
+import { catchUpOnUpkeep } from '../slow-answers/catch-up-on-upkeep.ts'
 import type { Batch } from './batch.ts'
 import { type BuildLimits, BuildTransaction } from './build-transaction.ts'
 import type { UpcastingAggregate } from './load-upcasters.ts'
@@ -243,6 +244,9 @@ export class QueryRunner {
       case 'ask':
         void this.#reply(message)
         break
+      case 'upkeep':
+        void this.#catchUpOnUpkeep(message.answerMs)
+        break
       case 'hold':
         this.#isHeld = true
         if (!this.#isPumping) this.#post({ type: 'held' })
@@ -442,6 +446,16 @@ export class QueryRunner {
     const reply = await replying
     this.#slices.delete(replying)
     this.#post(reply)
+  }
+
+  async #catchUpOnUpkeep(answerMs: number): Promise<void> {
+    const { now, after } = this.#init
+    try {
+      await catchUpOnUpkeep({ model: this.#committedModel(), scrubs: this.#scrubs, now, after }, answerMs)
+      this.#post({ type: 'upkeep-done', error: null })
+    } catch (error) {
+      this.#post({ type: 'upkeep-done', error: this.#diagnose(error) })
+    }
   }
 
   /** Reports the start of a call into the plugin, and returns a function that reports its end. */

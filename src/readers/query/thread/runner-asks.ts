@@ -56,8 +56,23 @@ export interface RunnerAsks {
 }
 
 /** Other codes describe the request, such as invalid parameters or something that it names and that does not exist. */
-const isFaultOfAnswer = (error: unknown): boolean =>
+export const isFaultOfAnswer = (error: unknown): boolean =>
   !isGlynError(error) || hasCode(error, 'QUERY_FAILED', 'INTERNAL')
+
+/** Returns the error for the caller of a request. */
+export function explainFailure(
+  name: string,
+  { kind, question }: Pick<AskMessage, 'kind' | 'question'>,
+  error: unknown,
+): GlynError {
+  if (isGlynError(error)) return error
+  reportToPreload(error)
+  const why = locatedMessage(error)
+  const what = ['question', 'watch', 'image', 'verified'].includes(kind)
+    ? question
+    : `${kind} of parked entries`
+  return new GlynError('QUERY_FAILED', `query ${name}: ${what} threw: ${why}`)
+}
 
 export function createRunnerAsks(init: RunnerAsksInit): RunnerAsks {
   const { query } = init
@@ -147,7 +162,7 @@ export function createRunnerAsks(init: RunnerAsksInit): RunnerAsks {
           onError(question, error) {
             init.repair(error)
             if (isFaultOfAnswer(error)) calls.push([question, toErrorText(error)])
-            return explain({ kind: 'question', question }, error)
+            return explainFailure(query.name, { kind: 'question', question }, error)
           },
         },
         slice,
@@ -162,16 +177,6 @@ export function createRunnerAsks(init: RunnerAsksInit): RunnerAsks {
     }
   }
 
-  const explain = ({ kind, question }: Pick<AskMessage, 'kind' | 'question'>, error: unknown): unknown => {
-    if (isGlynError(error)) return error
-    reportToPreload(error)
-    const why = locatedMessage(error)
-    const what = ['question', 'watch', 'image', 'verified'].includes(kind)
-      ? question
-      : `${kind} of parked entries`
-    return new GlynError('QUERY_FAILED', `query ${query.name}: ${what} threw: ${why}`)
-  }
-
   return {
     async reply(message) {
       const { id } = message
@@ -180,7 +185,12 @@ export function createRunnerAsks(init: RunnerAsksInit): RunnerAsks {
         return { type: 'answer', id, json: await answer(message, calls), calls }
       } catch (error) {
         init.repair(error)
-        return { type: 'answer-failed', id, error: toErrorBody(explain(message, error)), calls }
+        return {
+          type: 'answer-failed',
+          id,
+          error: toErrorBody(explainFailure(query.name, message, error)),
+          calls,
+        }
       }
     },
     async resume() {

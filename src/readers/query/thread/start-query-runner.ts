@@ -4,6 +4,7 @@ import { toErrorText } from '../../../plugin/error-text.ts'
 import { findDefinitionFields } from '../../definition-fields.ts'
 import type { NormalQuery } from '../define-query.ts'
 import { unpackEvents } from '../packed-events.ts'
+import { type AnswerReader, openAnswerReader } from '../slow-answers/answer-reader.ts'
 import { ReplayThread } from '../verify/replay-thread.ts'
 import { describeQuestions } from './answer-question.ts'
 import { describeUpcasters } from './load-upcasters.ts'
@@ -14,13 +15,22 @@ export function startQueryRunner(init: RunnerInit): void {
   const { port } = init
   let runner: QueryRunner | undefined
   let query: NormalQuery | undefined
+  let reader: AnswerReader | undefined
   const replay = new ReplayThread(init)
   port.onMessage(message => {
     if (message.type === 'close') replay.close()
     if (message.type === 'copy' || message.type === 'compare') replay.receive(message)
     else if (runner !== undefined) runner.receive(unpackEvents(message))
     else if (message.type === 'close') port.close()
-    else if (message.type === 'open' && query !== undefined) {
+    else if (message.type === 'ask') void reader?.(message).then(reply => port.post(reply))
+    else if (message.type === 'open-reader' && query !== undefined) {
+      try {
+        reader = openAnswerReader(query, message)
+        port.post({ type: 'reader-opened' })
+      } catch (error) {
+        port.post({ type: 'load-failed', error: toErrorText(error) })
+      }
+    } else if (message.type === 'open' && query !== undefined) {
       runner = new QueryRunner(init, message.replay ? replay.adapt(query, message.replay) : query, message)
       void runner.open()
     }
@@ -48,6 +58,7 @@ export function startQueryRunner(init: RunnerInit): void {
         type: 'loaded',
         ...declared,
         takesMessages: onMessage !== undefined,
+        ...(definition?.slowAnswers && { slowAnswers: definition.slowAnswers }),
         reads,
         code,
         upcasters,

@@ -57,6 +57,15 @@ export class ScrubSchedule {
     else this.#report([])
   }
 
+  get isInPass(): boolean {
+    return this.#running !== undefined
+  }
+
+  /** Whether the last step has found another connection reading. */
+  get isBlocked(): boolean {
+    return this.#blockedSteps > 0
+  }
+
   stop(): void {
     this.#cancel?.()
   }

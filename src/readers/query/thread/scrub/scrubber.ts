@@ -84,13 +84,25 @@ export class Scrubber {
     for (const _ of this.#purgeVirtualTables()) if (isTimeUp()) yield 'progressed'
     for (let page: number | null = 1; page !== null; ) {
       yield 'progressed'
-      while (!this.#emptyLog()) yield 'blocked'
+      while (!this.emptyLog()) yield 'blocked'
       page = this.#clearPages(page, isTimeUp)
     }
     // A pass that has skipped tables is repeated after a restart, which may bring another SQLite.
     const isComplete = requests === this.#requests && this.distrust === undefined
     if (isComplete && hasTable(db, 'glyn_scrub')) db.exec('update glyn_scrub set is_due = 0')
     this.#served = requests
+  }
+
+  /** Checkpoints the write-ahead log, and truncates it. Returns false if another connection is reading. */
+  emptyLog(): boolean {
+    const db = this.#db
+    const timeoutMs = db.pragma('busy_timeout', { simple: true })
+    db.pragma(`busy_timeout = ${lockWaitMs}`)
+    try {
+      return Number(db.pragma('main.wal_checkpoint(truncate)', { simple: true })) === 0
+    } finally {
+      db.pragma(`busy_timeout = ${timeoutMs}`)
+    }
   }
 
   /** Call this after the database was closed. */
@@ -122,17 +134,6 @@ export class Scrubber {
     this.#db.prepare('replace into glyn_scrub values (1, 1, ?)').run(forgottenSubjects)
     this.#requests += 1
     this.onDue()
-  }
-
-  #emptyLog(): boolean {
-    const db = this.#db
-    const timeoutMs = db.pragma('busy_timeout', { simple: true })
-    db.pragma(`busy_timeout = ${lockWaitMs}`)
-    try {
-      return Number(db.pragma('main.wal_checkpoint(truncate)', { simple: true })) === 0
-    } finally {
-      db.pragma(`busy_timeout = ${timeoutMs}`)
-    }
   }
 
   #clearPages(firstPage: number, isTimeUp: () => boolean): number | null {
