@@ -132,7 +132,7 @@ t.test('a parked event that is retried is late, and status says so until a rebui
     t.match((await rowsOn(node))[0], [{ name: null }])
     isBroken = false
     await node.queries.retryParked('shop', { all: true })
-    t.match(await notes(), [/has handled 1 entry out of order.*queries rebuild shop/])
+    t.match(await notes(), [/has handled 1 entry out of order.*queries verify shop/])
     await rebuild(world, node)
     t.match([await notes(), (await rowsOn(node))[0]], [[], [{ name: 'Ada' }]])
   }),

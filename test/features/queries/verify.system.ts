@@ -30,7 +30,7 @@ const file = (
         ${value.includes('write(') ? value : `write(${value})`}
       }
     },
-    answer: { count: db => Number(db.prepare('select count(*) from list').pluck().get()) } }`
+    answer: { count: db => Number(db.prepare('select count(*) from list').pluck().get()), code: () => ${JSON.stringify(value)} } }`
 
 const aggregate = (type: string, upcast: string): string => `
   export default { type: '${type}', emptyState: 0, upcast: { Added: [${upcast}] },
@@ -97,7 +97,11 @@ t.test('a change that rebuilds nothing leaves stale rows', async t => {
   await first.close()
 
   let node = await release(2)
-  await eventually(() => node.readiness().isReady, 'the new code has taken over')
+  // The stored version of a changed file handles events until the new one has loaded.
+  await eventually(
+    async () => (await node.query('same-version', 'code', {}, { timeoutMs }).catch(() => null)) === '2',
+    'the new code has taken over',
+  )
   await load(node)
   for (const name of [
     'package',
