@@ -2,17 +2,20 @@
 // the cost. The code therefore sees large objects through proxies, which record changes in an overlay. The old and new
 // states share everything else.
 import { type Change, ChangedObject, withChanges } from './changed-object.ts'
+import { LentList } from './lent-list.ts'
 import { copySmall, copyState, isPlain, noteSize, type Parts, type Size, sizeOf } from './own-state.ts'
 
 /** An overlay is merged into a new object when it exceeds this many changes, or this share of the object's values. */
 const changesMax = 1024
 const changesShareMax = 1 / 8
+/** An object with this many keys is slow to enumerate through a proxy. */
+const manyKeys = 16
 /** The limit on remembered paths of objects that the code enumerates. */
 const enumeratedPathsMax = 1000
 
 interface Use {
   readonly name: string
-  /** The paths of objects that the code enumerates. For these, a copy is faster than a proxy. */
+  /** The paths of objects that the code enumerates, and of lists that it uses. For these, a copy is faster than a proxy. */
   readonly enumeratedPaths: Set<string>
   /** True if the code's result is the next state. Otherwise, the result shares nothing with the state. */
   readonly isKept: boolean
@@ -27,11 +30,12 @@ export function lend(state: unknown, code: (state: unknown) => unknown, use: Use
   if (small !== undefined) return code(small.copy)
   const loan = new Loan(use)
   try {
-    const result = loan.takeBack(code(loan.give(state, use.name)))
+    const result = loan.takeBack(code(loan.giveLarge(state as object, use.name)))
     if (!loan.isRefused) return result
   } catch {
     // If a proxy did not cause the error, the second call throws it again.
   }
+  loan.stopLendingLists()
   return code(copyState(state, true))
 }
 
@@ -39,28 +43,55 @@ class Loan {
   /** True if the code attempted an operation that a proxy cannot support, possibly without noticing. */
   isRefused = false
   readonly #use: Use
-  readonly #lent = new Map<unknown, LentObject>()
+  readonly #lent = new Map<unknown, LentObject | LentList>()
   /** The copied parts of the state. While only the root is proxied, they cannot contain a proxy. */
-  readonly #copies = new Set<unknown>()
+  readonly #copies = new Map<unknown, 'small' | 'large'>()
+  #hasLentParts = false
 
   constructor(use: Use) {
     this.#use = use
   }
 
-  give(value: unknown, path: string): unknown {
-    const small = copySmall(value)
-    const object = value as object
-    // Arrays are fast to copy and slow to search through a proxy.
-    const isCopied =
-      !(object instanceof ChangedObject || isPlain(object)) || this.#use.enumeratedPaths.has(path)
-    if (small !== undefined || isCopied) {
-      const copy = small === undefined ? copyState(value, true) : small.copy
-      this.#copies.add(copy)
-      return copy
-    }
-    const lent = new LentObject(object, path, this)
+  /** `pathOf` is called only for lists and large values. */
+  give(value: object, pathOf: () => string): unknown {
+    const isUsedList = Array.isArray(value) && this.#use.enumeratedPaths.has(pathOf())
+    const small = isUsedList ? undefined : copySmall(value)
+    if (small === undefined) return this.giveLarge(value, pathOf())
+    this.#copies.set(small.copy, 'small')
+    return small.copy
+  }
+
+  giveLarge(value: object, path: string): unknown {
+    const isEnumerated = this.#use.enumeratedPaths.has(path)
+    if (!isEnumerated && Array.isArray(value))
+      return this.#keep(new LentList(value, () => this.noteEnumeration(path)), path)
+    if (!isEnumerated && (value instanceof ChangedObject || isPlain(value)))
+      return this.#keep(new LentObject(value, path, this), path)
+    if (isPlain(value) && !sizeOf(value).isLarge) return this.#giveParts(value, path)
+    const copy = copyState(value, true)
+    this.#copies.set(copy, 'large')
+    return copy
+  }
+
+  #keep(lent: LentObject | LentList, path: string): object {
     this.#lent.set(lent.proxy, lent)
+    this.#hasLentParts ||= path !== this.#use.name
     return lent.proxy
+  }
+
+  /** Does at once what enumerating a proxy would do. Large parts are still not copied. */
+  #giveParts(parts: Parts, path: string): Parts {
+    const own = withChanges(parts, noChanges)
+    for (const key in own) {
+      const part = own[key]
+      if (typeof part === 'object' && part !== null) own[key] = this.give(part, () => `${path}/${key}`)
+    }
+    return own
+  }
+
+  /** Makes later calls copy the lists of this one, because their proxies have cost more than they saved. */
+  stopLendingLists(): void {
+    for (const lent of this.#lent.values()) if (lent instanceof LentList) lent.noteUse()
   }
 
   noteEnumeration(path: string): void {
@@ -72,8 +103,12 @@ class Loan {
   takeBack(value: unknown): unknown {
     if (typeof value !== 'object' || value === null) return value
     const lent = this.#lent.get(value)
-    if (lent !== undefined) return this.#use.isKept ? lent.end() : copyState(value, true)
-    if (this.#copies.has(value) && this.#lent.size === 1) return value
+    if (lent !== undefined)
+      return this.#use.isKept ? lent.end(part => this.takeBack(part)) : copyState(value, true)
+    const copied = this.#copies.get(value)
+    if (copied !== undefined && !this.#hasLentParts) return value
+    // Searching a large copy for proxies costs as much as copying it.
+    if (copied === 'large') this.stopLendingLists()
     if (Array.isArray(value)) {
       for (let index = 0; index < value.length; index += 1) {
         const part: unknown = value[index]
@@ -197,7 +232,7 @@ class LentObject {
     if (typeof value !== 'object' || value === null || this.#written.has(key)) return value
     const known = this.#children.get(key)
     if (known !== undefined) return known
-    const child = this.#loan.give(value, `${this.#path}/${this.#size.isLarge ? '*' : key}`)
+    const child = this.#loan.give(value, () => `${this.#path}/${this.#size.isLarge ? '*' : key}`)
     this.#children.set(key, child)
     return child
   }
@@ -223,7 +258,7 @@ class LentObject {
   }
 
   #keys(): (string | symbol)[] {
-    if (this.#size.isLarge) this.#loan.noteEnumeration(this.#path)
+    if (this.#size.count >= manyKeys) this.#loan.noteEnumeration(this.#path)
     if (this.#written.size > 0) this.#whole ??= withChanges(this.#base, this.#changes())
     else if (this.#source instanceof ChangedObject) this.#whole = this.#source.whole()
     return Reflect.ownKeys(this.#whole ?? this.#base)

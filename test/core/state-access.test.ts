@@ -1,4 +1,5 @@
 // Code that gets a large state on loan does with it what it does with a copy, and nobody else notices.
+import { types } from 'node:util'
 import t from 'tap'
 import { ChangedObject } from '../../src/core/changed-object.ts'
 import { copyState } from '../../src/core/own-state.ts'
@@ -13,6 +14,7 @@ interface State {
   list: { n: number }[]
   old?: Record<string, number>
   by?: Record<string, unknown>
+  lists?: { n: number }[][]
 }
 
 const sizes = { numbers: 700, lines: 300, list: 400 }
@@ -71,6 +73,12 @@ const steps: readonly ((state: State, key: number) => State)[] = [
     delete state.old
     for (const [name, { n }] of Object.entries(state.lines)) if (n === key) delete state.lines[name]
     if (`a${key}` in state.numbers) state.count += Object.values(state.numbers).length
+    return state
+  },
+  state => ({ ...state, lists: [state.list], count: state.list.length }),
+  (state, key) => {
+    state.list[key % 9] = { n: key }
+    for (const [item] of state.lists ?? []) if (item !== undefined) item.n += 1
     return state
   },
   (state, key) => {
@@ -143,6 +151,60 @@ t.test('a large object is not copied for each command', async t => {
   t.equal((state as State).lines, lines, 'nor one that was not touched')
   t.match(JSON.parse(JSON.stringify(state)), { numbers: { a5: 505 } })
 })
+
+t.test('a list that the code only passes on is not copied', async t => {
+  const state = newState()
+  const next = onLoan({}).change(state, '', given => ({
+    ...(given as State),
+    count: (given as State).list.length,
+  }))
+  t.equal((next as State).list, state.list)
+  t.equal((next as State).count, sizes.list)
+})
+
+t.test('every way to reach an item of a list gets a copy, also in sloppy mode', async t => {
+  const uses = [
+    'list[0].n = -1',
+    'list[0] = null',
+    'list.length = 1',
+    'delete list[1]',
+    'Object.getOwnPropertyDescriptor(list, 0).value.n = -1',
+    'Object.defineProperty(list, 0, { value: 1 })',
+    'Object.freeze(list)[0].n = -1',
+    '[].concat(list)[0].n = -1',
+    'state.count = structuredClone(list).length',
+  ]
+  const state = { count: 0, list: newState().list }
+  for (const use of uses) {
+    const apply = new Function('state', `const { list } = state; ${use}; return state`) as (
+      state: unknown,
+    ) => unknown
+    const loan = onLoan({})
+    const expected = JSON.stringify(onCopies.change(state, '', apply))
+    for (const call of ['first', 'second'])
+      t.equal(JSON.stringify(loan.change(state, '', apply)), expected, `${use}, ${call} call`)
+  }
+  t.strictSame(state.list, newState().list)
+})
+
+t.test(
+  'a map that the code enumerates is no proxy in later calls, and its large parts are still shared',
+  async t => {
+    const { lines, list } = newState()
+    const state = { lines: { ...lines, list } }
+    const loan = onLoan({})
+    const proxies = [1, 2].map(() => {
+      let isProxy = false
+      const next = loan.change(state, '', given => {
+        isProxy = types.isProxy((given as State).lines)
+        return { lines: { ...(given as State).lines } }
+      })
+      t.equal((next as typeof state).lines.list, list)
+      return isProxy
+    })
+    t.strictSame(proxies, [true, false])
+  },
+)
 
 t.test(
   'a replay copies a large object once, and a constant of the code each time it is taken over',
