@@ -9,7 +9,7 @@ import { deepFreeze } from '../core/deep-freeze.ts'
 import { GlynError, hasCode } from '../core/errors.ts'
 import { copyState } from '../core/own-state.ts'
 import type { RecordedEvent, StoredEvent } from '../core/record.ts'
-import { onLoan } from '../core/state-access.ts'
+import { accessFor, onLoan } from '../core/state-access.ts'
 import { isSystemType } from '../core/system-types.ts'
 import { isCurrent, type Misfit } from '../core/upcast.ts'
 import { wasStopped } from '../core/watched-calls.ts'
@@ -134,7 +134,7 @@ export function stateAfter(
   events: readonly RecordedEvent[],
 ): unknown {
   if (definition === opaqueAggregate) return null
-  const access = onLoan(definition)
+  const access = accessFor(definition, onLoan(definition))
   let next = state
   for (const { type, version, data } of events) {
     const event = { type, version, data: JSON.parse(data) as unknown }
@@ -162,7 +162,7 @@ export function applyStored(definition: AnyAggregate, state: unknown, event: Sto
   try {
     return applyEvent(
       definition,
-      copyState(state, false),
+      definition.frozenState === true ? state : copyState(state, false),
       timed(definition, { type, version, data }, event.timeMs),
     )
   } catch (error) {

@@ -3,12 +3,14 @@
 import type { StandardSchemaV1 } from '@standard-schema/spec'
 import { checkEventSchemas, checkSynchronous, describeValue } from './check-definition.ts'
 import type { Command, CommandContext } from './command.ts'
-import { GlynError } from './errors.ts'
+import { GlynError, messageOf } from './errors.ts'
 import type { DomainEvent, ReceivedEvent } from './event.ts'
 import type { IfAboveHandle } from './field-order.ts'
+import { freezeState } from './frozen-state.ts'
 import type { CodesIn, EventsIn, NamedEvents, ResolvedEventsIn } from './inferred-events.ts'
 import type { AsWritten, Grown, UnlessState } from './inferred-state.ts'
 import type { JsonForm, UnlessJson } from './json-form.ts'
+import { copyState } from './own-state.ts'
 import { checkRetentions, type Retention } from './retention.ts'
 import type { KeepsLiterals, SchemaEvents, WithoutSchema, Writable } from './schema-events.ts'
 import { isSystemType, systemPrefix } from './system-types.ts'
@@ -74,6 +76,11 @@ export interface Aggregate<
    * JSON, so a `Date` arrives as a string.
    */
   apply(state: State, event: ReceivedEvent<Event>): State
+  /**
+   * Gives the code a frozen state instead of a copy, so that a command costs only what it changes. A mutation then fails
+   * with its line. The state must consist of plain objects, arrays and primitives.
+   */
+  readonly frozenState?: boolean
   /** The number of events between snapshots, a positive integer. If omitted, no snapshots are taken. */
   readonly snapshotEvery?: number
   /**
@@ -176,7 +183,7 @@ interface Inferred<
   Listed extends string,
   Retained extends string,
   Subject extends string | undefined,
-> extends Pick<AnyAggregate, 'type' | 'snapshotEvery' | 'claimsOnce'> {
+> extends Pick<AnyAggregate, 'type' | 'frozenState' | 'snapshotEvery' | 'claimsOnce'> {
   readonly grouped?: Grouped
   readonly emptyState: State
   handle(state: State, command: Cmd, context: CommandContext): Result | NamedEvents
@@ -572,8 +579,21 @@ export function checkAggregate(value: unknown): asserts value is AnyAggregate {
   if (grouped !== undefined && typeof grouped !== 'boolean') refuse('grouped', grouped, 'true or false')
   if (commands !== undefined && (typeof commands !== 'object' || commands === null))
     refuse('commands', commands, 'an object of schemas by command type')
-  for (const check of [checkEventSchemas, checkChains, checkRetentions])
+  for (const check of [checkFrozenState, checkEventSchemas, checkChains, checkRetentions])
     check(value, (field, found, allowed) => refuse(`${String(type)}: ${field}`, found, allowed))
+}
+
+function checkFrozenState(
+  definition: object,
+  refuse: (field: string, found: unknown, allowed: string) => never,
+): void {
+  const { frozenState = false, emptyState } = definition as Record<string, unknown>
+  if (typeof frozenState !== 'boolean') refuse('frozenState', frozenState, 'true or false')
+  try {
+    if (frozenState) freezeState(copyState(emptyState, true))
+  } catch (error) {
+    refuse('emptyState', emptyState, `JSON, because ${messageOf(error)}`)
+  }
 }
 
 export const namePattern = /^[A-Za-z][A-Za-z0-9_.-]{0,127}$/

@@ -8,7 +8,7 @@ import { GlynError } from './errors.ts'
 import { showValue } from './format.ts'
 import { locatedMessage } from './located-message.ts'
 import type { Outcome } from './outcome.ts'
-import { onLoan } from './state-access.ts'
+import { accessFor, onLoan } from './state-access.ts'
 import { systemPrefix } from './system-types.ts'
 
 /**
@@ -22,7 +22,7 @@ const claimsMax = 100
 /** In UTF-16 code units. An e-mail address has at most 254. */
 const lengthMax = 512
 
-type Claiming = Pick<AnyAggregate, 'type' | 'claims' | 'claimsOnce'>
+type Claiming = Pick<AnyAggregate, 'type' | 'claims' | 'claimsOnce' | 'frozenState'>
 
 /** Unicode can encode "ü" as one code point or two. Both forms are the same claim. */
 const normalize = (claim: string): string => claim.normalize('NFC')
@@ -45,14 +45,15 @@ export function claimsOf(definition: Claiming, state: unknown, aggregateId: stri
 }
 
 /** Returns the claims as the aggregate's code lists them. Throws AGGREGATE_FAILED. */
-function listedClaims({ type, claims }: Claiming, state: unknown, aggregateId: string): readonly string[] {
+function listedClaims(definition: Claiming, state: unknown, aggregateId: string): readonly string[] {
+  const { type, claims } = definition
   if (claims === undefined) return []
   const fail = (what: string, cause?: unknown): never => {
     throw new GlynError('AGGREGATE_FAILED', `${type}: claims ${what}`, { cause })
   }
   let found: unknown
   try {
-    found = onLoan(claims).read(state, '', own => claims(own, aggregateId))
+    found = accessFor(definition, onLoan(claims)).read(state, '', own => claims(own, aggregateId))
   } catch (cause) {
     return fail(`threw: ${locatedMessage(cause)}`, cause)
   }

@@ -9,7 +9,7 @@ import { limits } from './limits.ts'
 import { checkAggregateKey } from './names.ts'
 import { groupOf } from './partition-of.ts'
 import type { RecordedEvent } from './record.ts'
-import { onCopies, type StateAccess } from './state-access.ts'
+import { accessFor, onCopies, type StateAccess } from './state-access.ts'
 
 /** An aggregate as it is before the command. */
 export interface Member {
@@ -88,12 +88,10 @@ export function decideInGroup(
     otherId === id && definition.type === (typeof target === 'string' ? target : target.type)
 
   const readOnlyGroup: AggregateGroup = {
-    state: (target, otherId) =>
-      access.read(
-        isAddressed(target, otherId) ? addressed.state : take(target, otherId).state,
-        '',
-        own => own,
-      ) as never,
+    state(target, otherId) {
+      const member = isAddressed(target, otherId) ? addressed : take(target, otherId)
+      return accessFor(member.definition, access).read(member.state, '', own => own) as never
+    },
     execute: () =>
       refuse('group.execute cannot be nested: an aggregate that it calls may change only itself'),
   }

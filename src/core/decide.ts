@@ -4,11 +4,14 @@ import type { StandardSchemaV1 } from '@standard-schema/spec'
 import type { AnyAggregate, Rejection } from './aggregate.ts'
 import { isPromise } from './check-definition.ts'
 import type { AggregateKey, Command, CommandContext } from './command.ts'
+import { copiedSoFar, endCommand } from './copy-costs.ts'
 import { guardEmptyState } from './empty-state-guard.ts'
 import { fullMessage, GlynError } from './errors.ts'
 import type { DomainEvent } from './event.ts'
 import { noteEventFields } from './event-fields.ts'
 import { showValue } from './format.ts'
+import { callFrozen } from './frozen-calls.ts'
+import { freezeState } from './frozen-state.ts'
 import { toJson } from './json.ts'
 import { limits } from './limits.ts'
 import { copyState } from './own-state.ts'
@@ -16,7 +19,7 @@ import type { RecordedEvent } from './record.ts'
 import { carriedIn, differenceOf } from './retention.ts'
 import { eventIssues, schemaIssues, validateSync } from './schema-issues.ts'
 import { isLikeSealed, sealedField } from './sealed-data.ts'
-import { onLoan, type StateAccess } from './state-access.ts'
+import { accessFor, onLoan, type StateAccess } from './state-access.ts'
 import {
   type Forgotten,
   forgottenEventType,
@@ -64,6 +67,21 @@ export function decide(
   command: Command,
   context?: CommandContext,
   access: StateAccess = onLoan(aggregate),
+): Decided {
+  if (aggregate.frozenState === true)
+    return decideWith(accessFor(aggregate, access), aggregate, state, command, context)
+  const mark = copiedSoFar()
+  const decided = decideWith(access, aggregate, state, command, context)
+  endCommand(aggregate, mark)
+  return decided
+}
+
+function decideWith(
+  access: StateAccess,
+  aggregate: AnyAggregate,
+  state: unknown,
+  command: Command,
+  context: CommandContext | undefined,
 ): Decided {
   const checked = checkCommand(aggregate, command)
   const decision = access.read(state, command.type, own => callHandle(aggregate, own, checked, context))
@@ -141,7 +159,7 @@ export function applyEvent(aggregate: AnyAggregate, state: unknown, event: Requi
   let next = state
   for (const current of upcastEvent(aggregate, event)) {
     try {
-      next = guardEmptyState(aggregate.emptyState, () => aggregate.apply(next, current))
+      next = nextState(aggregate, call, next, own => aggregate.apply(own, current))
     } catch (cause) {
       throw failedAt(call, cause)
     }
@@ -157,13 +175,25 @@ function applyForgotten(aggregate: AnyAggregate, state: unknown, { type }: Forgo
   let next = state
   for (const name of currentTypes(aggregate, type)) {
     try {
-      next = guardEmptyState(aggregate.emptyState, () => aggregate.forgotten?.(next, name))
+      next = nextState(aggregate, call, next, own => aggregate.forgotten?.(own, name))
     } catch (cause) {
       throw failedAt(call, cause)
     }
     requireSyncResult(next, call, 'apply-failed')
   }
   return next
+}
+
+function nextState(
+  aggregate: AnyAggregate,
+  call: string,
+  state: unknown,
+  code: (state: unknown) => unknown,
+): unknown {
+  if (aggregate.frozenState !== true) return guardEmptyState(aggregate.emptyState, () => code(state))
+  const next = callFrozen(aggregate, call, state, code)
+  // The caller has a better message for a promise.
+  return isPromise(next) ? next : freezeState(next, state)
 }
 
 function failedAt(call: string, cause: unknown): GlynError {
@@ -230,11 +260,24 @@ function callHandle(
   context: CommandContext | undefined,
 ): unknown {
   try {
-    return guardEmptyState(aggregate.emptyState, () => aggregate.handle(state, command, context))
+    const handle = (own: unknown): unknown => aggregate.handle(own, command, context)
+    if (aggregate.frozenState !== true) return guardEmptyState(aggregate.emptyState, () => handle(state))
+    // The second call must neither change the data of the first one's events, nor run commands in the group.
+    return callFrozen(aggregate, command.type, state, handle, own =>
+      aggregate.handle(
+        own,
+        structuredClone(command),
+        context && { ...context, group: { ...context.group, execute: endCall } },
+      ),
+    )
   } catch (cause) {
     const text = `${aggregate.type}: handle(${command.type}) threw: ${fullMessage(cause)}${errorLocationOf(cause)}`
     throw new GlynError('AGGREGATE_FAILED', text, { cause })
   }
+}
+
+function endCall(): never {
+  throw new GlynError('AGGREGATE_FAILED', 'a repeated call ends at its first command to the group')
 }
 
 /** Returns the event in its stored form, and its data as later readers will see it. */

@@ -2,6 +2,7 @@
 // the cost. The code therefore sees large objects through proxies, which record changes in an overlay. The old and new
 // states share everything else.
 import { type Change, ChangedObject, withChanges } from './changed-object.ts'
+import { countCopied } from './copy-costs.ts'
 import { LentList } from './lent-list.ts'
 import { copySmall, copyState, isPlain, noteSize, type Parts, type Size, sizeOf } from './own-state.ts'
 
@@ -57,6 +58,7 @@ class Loan {
     const isUsedList = Array.isArray(value) && this.#use.enumeratedPaths.has(pathOf())
     const small = isUsedList ? undefined : copySmall(value)
     if (small === undefined) return this.giveLarge(value, pathOf())
+    countCopied(small.values)
     this.#copies.set(small.copy, 'small')
     return small.copy
   }

@@ -2,6 +2,7 @@
 // but a state is shared with uncommitted decisions and with readers, and `emptyState` is shared by all aggregates of a
 // type. Aggregate code therefore only receives a copy or a proxy.
 import { ChangedObject } from './changed-object.ts'
+import { copiedSoFar, countCopied, takeCopied } from './copy-costs.ts'
 
 export type Parts = Readonly<Record<string, unknown>>
 
@@ -45,13 +46,15 @@ export function copyState(state: unknown, isShared: boolean): unknown {
   return copyToTheEnd(state)
 }
 
-/** Returns a full copy of a small state, or undefined for a large one. */
-export function copySmall(state: unknown): { readonly copy: unknown } | undefined {
+/** Returns a full copy of a small state and the number of its values, or undefined for a large one. */
+export function copySmall(state: unknown): { readonly copy: unknown; readonly values: number } | undefined {
   budget = smallMax
   isWholeWanted = true
   isPartial = false
+  const mark = copiedSoFar()
   const copied = copyToTheEnd(state)
-  return isPartial ? undefined : { copy: copied }
+  const values = takeCopied(mark)
+  return isPartial ? undefined : { copy: copied, values }
 }
 
 function copyToTheEnd(state: unknown): unknown {
@@ -119,6 +122,7 @@ function copyParts(own: Record<string, unknown>, value: Parts): void {
     own[key] = copy(part)
   }
   budget -= count
+  countCopied(count)
   if (budget < 0) isPartial = true
   // Only the copy is marked. The original may be a constant that other aggregates use too.
   if (count > replayedMax) ownLarge.add(own)
@@ -164,6 +168,7 @@ function adoptList(list: unknown[]): unknown[] {
 function copyList(list: readonly unknown[]): readonly unknown[] {
   if (list.length > budget) return skip(list)
   budget -= list.length
+  countCopied(list.length)
   const copied = list.slice()
   for (let index = 0; index < copied.length; index += 1) {
     if (budget <= 0 && !isWholeWanted) return copied.concat(adoptList(copied.splice(index)))

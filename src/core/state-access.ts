@@ -1,11 +1,12 @@
 // Gives aggregate code a state that it may mutate without affecting the original.
+import { freezeState } from './frozen-state.ts'
 import { lend } from './lent-state.ts'
 import { MutationWatch } from './mutation-watch.ts'
 import { copyState } from './own-state.ts'
 
 /** `name` is the command or event type. Code that enumerates a large state for one type is expected to do so again. */
 export interface StateAccess {
-  /** Calls `handle`. The result shares nothing with the state. */
+  /** Calls `handle`. The result shares nothing mutable with the state. */
   read<Result>(state: unknown, name: string, handle: (state: unknown) => Result): Result
   /** Calls `apply` and returns the next state. `isOwn` means that `state` is not shared. */
   change(state: unknown, name: string, apply: (state: unknown) => unknown, isOwn?: boolean): unknown
@@ -18,6 +19,14 @@ export const accessTo = (own: typeof copyState): StateAccess => ({
 })
 
 export const onCopies: StateAccess = accessTo(copyState)
+
+const onFrozen: StateAccess = accessTo(state => freezeState(state))
+
+/** Returns the access for an aggregate's code. An aggregate with `frozenState` never needs a copy. */
+export const accessFor = (
+  { frozenState }: { readonly frozenState?: boolean },
+  otherwise: StateAccess,
+): StateAccess => (frozenState === true ? onFrozen : otherwise)
 
 /**
  * Uses copy-on-write proxies instead of copying a large state per command. Code that is incompatible with proxies is

@@ -13,6 +13,7 @@ import type { Membership } from '../cluster/membership.ts'
 import type { Reconciler } from '../cluster/reconciler.ts'
 import type { SlowDisks } from '../cluster/slow-disks.ts'
 import type { Clock } from '../core/clock.ts'
+import { dominantCopiesOf } from '../core/copy-costs.ts'
 import { eventFieldsOf } from '../core/event-fields.ts'
 import type { EventFilter } from '../core/event-filter.ts'
 import { nonJsonSchemasOfAggregate } from '../core/non-json-schemas.ts'
@@ -213,6 +214,10 @@ export function createSourceCollector(
     mutations: [...needs.aggregates].flatMap(([type, { definition }]) => {
       const name = mutationBy(definition)
       return name === undefined ? [] : { type, name }
+    }),
+    costlyCopies: [...needs.aggregates].flatMap(([type, { definition }]) => {
+      const values = dominantCopiesOf(definition)
+      return values === undefined ? [] : { type, values }
     }),
     reactions: ownReactions.map(reaction => ({
       ...reaction,

@@ -22,6 +22,7 @@ const aggregate: FieldNames<AnyAggregate & { typesFromSchemas: true }> = {
   emptyState: true,
   handle: true,
   apply: true,
+  frozenState: true,
   snapshotEvery: true,
   grouped: true,
   commands: true,

@@ -20,6 +20,7 @@ import { deepFreeze } from '../core/deep-freeze.ts'
 import { type ErrorCode, GlynError, isGlynError } from '../core/errors.ts'
 import type { DomainEvent } from '../core/event.ts'
 import { eventFields } from '../core/event-fields.ts'
+import { checkAllCalls } from '../core/frozen-calls.ts'
 import { NotJson, toJson } from '../core/json.ts'
 import { limits } from '../core/limits.ts'
 import { contentOf, hasChanged } from '../core/mutation-watch.ts'
@@ -136,6 +137,7 @@ export function given<Definition extends AnyAggregate>(
 
 export function memberAfter(definition: AnyAggregate, events: readonly DomainEvent[]): Member {
   checkAggregate(definition)
+  checkAllCalls(definition)
   warnOfDefinition('aggregate', definition)
   // A test may also pass envelopes that it has read from a node.
   warnOfArgument(

@@ -5,6 +5,7 @@ import { remedyOf } from '../../aggregates/quarantine.ts'
 import { kindAmong } from '../../api/describe-calls.ts'
 import { type Finding, type HealthCheck, healthCheckIntervalMs } from '../../api/health-check.ts'
 import { aggregateName } from '../../core/aggregate-name.ts'
+import { isSystemType } from '../../core/system-types.ts'
 import { inEnglish } from '../../core/upcast-chains.ts'
 import { describeHiddenErasures } from '../filter-names.ts'
 import type { StatusSources } from '../status-sources.ts'
@@ -77,6 +78,17 @@ const noteMutations = ({ mutations }: StatusSources): Finding[] =>
     tone: 'note',
   }))
 
+const noteCostlyCopies = ({ costlyCopies }: StatusSources): Finding[] =>
+  costlyCopies
+    .filter(({ type }) => !isSystemType(type))
+    .map(({ type, values }) => ({
+      id: `copies ${type}`,
+      what: `the commands of ${type} are slow, because the node copies the state for them`,
+      because: `a recent command copied ${values.toLocaleString('en-US')} values on average`,
+      todo: `add frozenState: true to the definition of ${type}, and run glyn-node check to find code that mutates the state`,
+      tone: 'note',
+    }))
+
 const checkHistoryReadable = ({ historyProblems }: StatusSources): Finding[] =>
   historyProblems.map(text => ({ id: text, what: text, todo: null }))
 
@@ -146,6 +158,7 @@ export const aggregatesCheck: HealthCheck<StatusSources> = {
     ...checkLongCalls(sources),
     ...noteSlowLoads(sources),
     ...noteMutations(sources),
+    ...noteCostlyCopies(sources),
   ],
 }
 

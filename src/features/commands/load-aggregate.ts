@@ -114,7 +114,11 @@ export function createLoadApi(needs: LoadNeeds): Pick<NodeApi, 'loadAggregate' |
     async loadAggregate(type, id, options = {}) {
       const aggregate = { type, id }
       checkAggregateKey(aggregate)
-      if (options.at !== undefined) return await loadAt(aggregate, parseHistoryPoint(options.at), options)
+      if (options.at !== undefined) {
+        const loaded = await loadAt(aggregate, parseHistoryPoint(options.at), options)
+        // The state may be frozen, and callers may mutate theirs.
+        return { ...loaded, state: copyState(loaded.state, true) }
+      }
       const partition = partitionOf(aggregate)
       const loading = reads.load(aggregate, {
         timeoutMs: checkPositive('timeoutMs', options.timeoutMs ?? callTimeoutMs),
