@@ -28,6 +28,7 @@ const movement = z.object({ amount: z.number(), balance: z.number() })
 const bankAccount = defineAggregate({
   type: 'bank_account',
   emptyState: { status: 'unopened', balance: 0 },
+  frozenState: true,
   snapshotEvery: 100,
   commands: {
     OpenAccount: account,

@@ -8,6 +8,7 @@ export const reservation = z.object({ seat: z.int().min(1).max(seatCount) })
 export default defineAggregate({
   type: 'show',
   emptyState: { taken: [] as number[] },
+  frozenState: true,
   commands: { Reserve: reservation },
   events: ['Reserved'],
   eventSchemas: { Reserved: z.object({ seat: z.int() }) },

@@ -22,6 +22,7 @@ const closed = ({ hash }: Invitation) => ({ type: 'InvitationClosed' as const, d
 export default defineAggregate({
   type: 'organisation',
   emptyState: { members: {} as Readonly<Record<string, Role>>, invitations: [] as readonly Invitation[] },
+  frozenState: true,
   commands: {
     Create: z.strictObject({}),
     // The page makes a secret for the link, and sends only its hash. Commands are not stored.

@@ -7,6 +7,7 @@ const named = z.strictObject({ name: z.string().trim().min(1).max(80) })
 export default defineAggregate({
   type: 'profile',
   emptyState: { name: '', isErased: false },
+  frozenState: true,
   commands: { SetName: named, Erase: z.strictObject({}) },
   events: ['NameSet', 'ErasureRequested'],
   eventSchemas: { NameSet: named, ErasureRequested: z.object({}) },

@@ -13,6 +13,7 @@ const payment = z.strictObject({ invoice: z.int().positive(), cents: z.int().pos
 export default defineAggregate({
   type: 'subscription',
   emptyState: { isActive: false, invoices: 0, centsDue: {} as Readonly<Record<number, number>> },
+  frozenState: true,
   commands: {
     Subscribe: z.strictObject({ plan }),
     ChangePlan: z.strictObject({ plan }),

@@ -12,6 +12,7 @@ export interface Ticket {
 export default defineAggregate({
   type: 'ticket',
   emptyState: { status: 'none', org: '', title: '', author: '' } as Ticket,
+  frozenState: true,
   commands: {
     Open: z.strictObject({ title: z.string().trim().min(1).max(80) }),
     Close: z.strictObject({}),
