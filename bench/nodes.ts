@@ -30,9 +30,12 @@ export function createConfig(folder: string): string {
   const config = join(folder, 'config')
   mkdirSync(config, { recursive: true })
   cpSync(aggregates, join(config, 'aggregates'), { recursive: true })
-  // This field affects only types, and the older release of `--against` would report it as a problem.
+  // These fields hardly matter for a tiny state, and the older release of `--against` would report them as problems.
   const account = join(config, 'aggregates/bank-account.ts')
-  writeFileSync(account, readFileSync(account, 'utf8').replace('typesFromSchemas: true,', ''))
+  writeFileSync(
+    account,
+    readFileSync(account, 'utf8').replaceAll(/(typesFromSchemas|frozenState): true,/g, ''),
+  )
   return config
 }
 

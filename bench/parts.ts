@@ -113,6 +113,10 @@ export const parts: readonly Part[] = [
   { name: 'large-clusters', summary: 'how fast simulated clusters form' },
   { name: 'threads', summary: 'an experiment with partitions on their own threads' },
   { name: 'costs', summary: 'costs that must not grow, at two sizes' },
+  {
+    name: 'large-states',
+    summary: 'commands to large states, with and without frozenState, beside their limit (takes --against)',
+  },
   { name: 'test-cluster', summary: 'a simulated day with a provider that never answers' },
   { name: 'check', summary: 'time and memory of glyn-node check' },
   { name: 'sql-events', summary: 'time and memory of sql --events' },

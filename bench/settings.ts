@@ -43,6 +43,8 @@ export const fullSizes = {
   check: { orders: 10_000, eventsPerAggregate: 1000 },
   /** The number of timed calls, how long the rate limit is observed, and the number of commands in the larger fan-out. */
   activities: { calls: 8000, limitMs: 20_000, fanOut: 100_000 },
+  /** The cards in the short and in the long list of `large-states`, and the length of one turn. */
+  largeStates: { few: 200, many: 2000, turnMs: 700 },
   /** How often each CLI command runs for one sample. */
   cliRuns: 5,
   /** The sizes of the shop's history, and the number of commands in a load. */
@@ -81,6 +83,7 @@ export const quickSizes: Sizes = {
   costsShare: 0.1,
   check: { orders: 500, eventsPerAggregate: 50 },
   activities: { calls: 400, limitMs: 11_000, fanOut: 2000 },
+  largeStates: { few: 200, many: 400, turnMs: 100 },
   cliRuns: 1,
   aged: { events: [3000], commands: 480 },
   largeBuildEvents: [3000],

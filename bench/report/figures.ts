@@ -57,6 +57,7 @@ export const tableHeadings = {
   'large-clusters': 'simulated nodes',
   threads: 'threads for partitions',
   costs: 'cost',
+  'large-states': 'CPU time of a command',
   'test-cluster': 'a simulated day',
   check: 'check against export',
   'check-memory': 'memory of check',
