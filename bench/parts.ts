@@ -103,6 +103,7 @@ export const parts: readonly Part[] = [
   { name: 'routes', summary: 'a route that sends one command against the plain API' },
   { name: 'tenants', summary: 'a tenant beside ten busy users, and grants by state against claims' },
   { name: 'isolation', summary: 'commands while a query is in an endless loop' },
+  { name: 'slow-questions', summary: 'lookups beside a slow report, against Fastify and better-sqlite3' },
   { name: 'streams', summary: 'replays and followers of the event stream' },
   { name: 'stalled-watchers', summary: 'memory with stalled watchers and large answers' },
   { name: 'timers', summary: 'start time and memory with many timers' },

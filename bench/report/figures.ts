@@ -44,6 +44,7 @@ export const tableHeadings = {
   tenants: 'ten users',
   grants: 'granted commands per second',
   isolation: 'isolation',
+  'slow-questions': 'a lookup beside a slow question',
   streams: 'sequential commands',
   followers: 'followers of the event stream',
   timers: 'waiting timers in a partition',
