@@ -65,7 +65,8 @@ export const errorSummaries: Readonly<Record<ErrorCode, ErrorSummary>> = {
     action: 'Treat it like `TIMEOUT`.',
   },
   OVERLOADED: {
-    meaning: 'A command would wait past its timeout, a queue on the node is full, or a signed-in user has reached a limit.',
+    meaning:
+      'A command would wait past its timeout, a queue on the node is full, or a signed-in user has reached a limit.',
     action: 'Retry with exponential backoff, and make fewer calls at once.',
   },
   NOT_LEADER: {

@@ -11,6 +11,7 @@ import { systemClock } from '../../src/platform/system-clock.ts'
 import { createMemorySharedStore, createSharedMemory } from '../../src/store/memory/memory-shared-store.ts'
 import type { Append, AppendOptions, SharedStore } from '../../src/store/shared-store.ts'
 import { counterAggregate, partition } from './single-host.ts'
+import { turnClock } from './turn-clock.ts'
 
 export interface FaultyStore extends SharedStore {
   /** Every call of `append` so far: how many each had. */
@@ -87,7 +88,7 @@ export async function startSharedHost(
       headOf: () => appended.at(-1) ?? 0,
       onAppended: (_, index) => void appended.push(index),
     }),
-    clock: systemClock,
+    clock: turnClock,
     log: silentLog,
     aggregates: new Map([
       [aggregate.type, { definition: aggregate, definitionId: options.definitionId ?? 'first' }],

@@ -23,6 +23,7 @@ import { noCipher, type SubjectCipher } from '../../src/store/subject-cipher.ts'
 import { noStamps } from '../../src/time/stamp-clock.ts'
 import { eventually } from '../support/eventually.ts'
 import { testTiming } from '../support/test-timing.ts'
+import { turnClock } from './turn-clock.ts'
 
 export const partition = 1
 
@@ -168,7 +169,7 @@ export async function startSingleHost(
       cipher,
     }),
     statusOf: engine.status,
-    clock: systemClock,
+    clock: turnClock,
     log: { ...silentLog, warn, error: warn },
     aggregates: new Map([
       [aggregate.type, { definition: aggregate, definitionId: options.definitionId ?? 'first' }],
