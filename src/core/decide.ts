@@ -159,7 +159,9 @@ export function applyEvent(aggregate: AnyAggregate, state: unknown, event: Requi
   let next = state
   for (const current of upcastEvent(aggregate, event)) {
     try {
-      next = nextState(aggregate, call, next, own => aggregate.apply(own, current))
+      // The first result may contain the event's data, so a repeated call must not change it again.
+      const repeat = (own: unknown): unknown => aggregate.apply(own, structuredClone(current))
+      next = nextState(aggregate, call, next, own => aggregate.apply(own, current), repeat)
     } catch (cause) {
       throw failedAt(call, cause)
     }
@@ -189,9 +191,10 @@ function nextState(
   call: string,
   state: unknown,
   code: (state: unknown) => unknown,
+  repeat = code,
 ): unknown {
   if (aggregate.frozenState !== true) return guardEmptyState(aggregate.emptyState, () => code(state))
-  const next = callFrozen(aggregate, call, state, code)
+  const next = callFrozen(aggregate, call, state, code, repeat)
   // The caller has a better message for a promise.
   return isPromise(next) ? next : freezeState(next, state)
 }

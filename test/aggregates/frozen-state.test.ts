@@ -1,7 +1,7 @@
 // An aggregate with `frozenState` shares its state between calls, and a mutation fails with its line.
 import t from 'tap'
 import { type AnyAggregate, defineAggregate } from '../../src/core/aggregate.ts'
-import { decide } from '../../src/core/decide.ts'
+import { applyEvent, decide } from '../../src/core/decide.ts'
 import { freezeState } from '../../src/core/frozen-state.ts'
 import { createCodeWatch } from '../../src/diagnosis/doctor/doctor-code.ts'
 import { given } from '../../src/testing/given.ts'
@@ -213,3 +213,18 @@ t.test('status suggests frozenState only where commands copy much', t =>
     )
   }),
 )
+
+t.test("an apply that changes its event's data gives the same state as without the field", async t => {
+  const order = defineAggregate({
+    type: 'order',
+    emptyState: { lines: [] },
+    frozenState: true,
+    handle: (_, { data }) => ({ type: 'Added', data }),
+    apply(state, { data }) {
+      data.price *= data.quantity
+      return { lines: [...state.lines, data] }
+    },
+  })
+  const event = { type: 'Added', version: 1, data: { price: 2, quantity: 3 } }
+  t.strictSame(applyEvent(order, { lines: [] }, event), { lines: [{ price: 6, quantity: 3 }] })
+})
