@@ -13,18 +13,26 @@ const installation = fileURLToPath(ownFileUrl(''))
 /** Follows literal paths only, and reads the added files as they are on disk now. */
 export function withNamedFiles(loaded: readonly CodePart[]): readonly CodePart[] {
   const parts = new Map(loaded.map(part => [part.file, part]))
+  /** The modules that only a call of `import` reaches. Such a writer, as for an export, produces only what it names. */
+  const late = new Set<string>()
+  const written = new Set<string>()
   let canWrite = false
   // Iterating over a Map also visits the entries that are added meanwhile.
   for (const [importer, part] of parts) {
     if (!isModule(importer) || importer.startsWith(installation)) continue
     const scan = scanModule(part)
-    canWrite ||= scan.canWrite
+    canWrite ||= scan.canWrite && !late.has(importer)
     // The loader may have resolved a name to another file than `require` would.
     const modules = scan.imports
       .filter(({ specifier, isLazy }) => isLazy || isPath(specifier) || !loaded.includes(part))
-      .flatMap(({ specifier }) => findByName(specifier, importer))
-    for (const file of [...modules, ...scan.sqlPaths.map(path => join(dirname(importer), path))]) {
+      .flatMap(({ specifier, isImportCall }) =>
+        findByName(specifier, importer).map(file => ({ file, isImportCall })),
+      )
+    const scripts = scan.sqlPaths.map(path => ({ file: join(dirname(importer), path), isImportCall: false }))
+    for (const { file, isImportCall } of [...modules, ...scripts]) {
+      if (scan.canWrite) written.add(file)
       if (parts.has(file) || file.includes(`${sep}node_modules${sep}`)) continue
+      if (isImportCall === true || late.has(importer)) late.add(file)
       const source = readIfPossible(file)
       if (source !== null)
         parts.set(file, { file, hash: hashBytes(source), source, isLinked: true, isIncluded: true })
@@ -32,7 +40,7 @@ export function withNamedFiles(loaded: readonly CodePart[]): readonly CodePart[]
   }
   // Code that writes files may produce these, and each rebuild would then cause another.
   const mayBeOutput = ({ file, isIncluded }: CodePart): boolean =>
-    canWrite && isIncluded === true && ['.sql', '.json'].includes(extname(file))
+    (canWrite || written.has(file)) && isIncluded === true && ['.sql', '.json'].includes(extname(file))
   return [...parts.values()].filter(part => !mayBeOutput(part))
 }
 

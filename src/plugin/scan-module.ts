@@ -9,6 +9,7 @@ export interface Import {
   readonly specifier: string
   /** Whether it is a call of `import` or `require`, which may run late or never. */
   readonly isLazy: boolean
+  readonly isImportCall?: boolean
   /** The tokens between `import` and `from`, or those that a declaration assigns the call to. */
   readonly names: Tokens
 }
@@ -53,7 +54,12 @@ function importAt(tokens: Tokens, index: number): Import | undefined {
   // TypeScript writes types as `typeof import('./a')` and `import('./a').Name`.
   const member = tokens[index + 2] === '.' ? tokens[index + 3] : 'then'
   if (second === 'import' && (third === 'typeof' || !((member ?? '') in Promise.prototype))) return undefined
-  return { specifier, isLazy: true, names: assignedFrom(tokens, index - (third === 'await' ? 3 : 2)) }
+  return {
+    specifier,
+    isLazy: true,
+    isImportCall: second === 'import',
+    names: assignedFrom(tokens, index - (third === 'await' ? 3 : 2)),
+  }
 }
 
 /** Returns the tokens between the last of these keywords and the index. */

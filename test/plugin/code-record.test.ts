@@ -24,7 +24,9 @@ const project = {
   '_lazy.js': `import './_plain.js'`,
   '_types.ts': '',
   '_save.cjs': `require('./a.json'); module.exports = require('node:fs').writeFileSync`,
+  '_export.js': `import { writeFile } from 'node:fs'; writeFile('b.sql')`,
   'a.sql': '',
+  'b.sql': '',
   'a.json': '{}',
   node_modules: { 'c.js': '', 'c.sql': '' },
 }
@@ -66,6 +68,7 @@ const cases: readonly (readonly [code: string, parts: string])[] = [
   [`const { createWriteStream } = await import('fs')\n${sql}`, ''],
   [`const log = () => require('fs').open('a.sql')`, ''],
   [`import save from './_save.cjs'\n${sql}`, '_save.cjs'],
+  [`const later = () => import('./_export.js')\n${sql}\nconst dump = 'b.sql'`, '_export.js a.sql'],
 ]
 
 const namesOf = ({ parts }) => parts.slice(1).map(({ file }) => basename(file))
