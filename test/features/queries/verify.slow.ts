@@ -248,7 +248,9 @@ for (const [kind, lose] of Object.entries(losses)) {
     onVirtualTime(t, async world => {
       const { node, plant } = await withLoss(world, { filter: { eventTypes: ['Named', 'Moved'] } })
       const blocked = { result: 'cannot-compare', obstacles: [{ kind }], repair: null, isStale: false }
-      t.match(await node.queries.verify('list'), { ...blocked, tables: [{ extra: 1 }] })
+      const found = await node.queries.verify('list')
+      t.match(found, { ...blocked, tables: [{ extra: 1 }] })
+      t.equal(found.tables[0].samples, undefined, 'the rows may be those of the lost events')
       await node.queries.rebuild('list')
       await world.until(async () => (await node.queries.list())[0].building === null, 'it is rebuilt')
       plant(dropRow)

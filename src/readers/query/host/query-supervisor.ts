@@ -5,6 +5,7 @@ import { GlynError } from '../../../core/errors.ts'
 import { locatedMessage } from '../../../core/located-message.ts'
 import type { QueryMessage } from '../../../core/query-message.ts'
 import { createErrorMemory, type ErrorMemory, toError } from '../../../plugin/error-text.ts'
+import { hashParts } from '../../../plugin/plugin-parts.ts'
 import { createPluginThread, type PluginThread } from '../../../plugin/plugin-thread.ts'
 import { within } from '../../../time/waiting.ts'
 import type { ScrubState } from '../query.ts'
@@ -211,7 +212,8 @@ class Supervisor implements QuerySupervisor {
     const { reads, kept } = this.identity
     const { opening } = this.#reports
     if (!this.isOpen() || reads === null || opening === undefined) return undefined
-    return { ...opening, source, reads, spawn: events => spawn(events, kept) }
+    const codeHash = kept === null ? null : hashParts(kept.parts)
+    return { ...opening, source, reads, codeHash, spawn: events => spawn(events, kept) }
   }
 
   get name(): string {

@@ -5,6 +5,7 @@ import { GlynError } from '../../../core/errors.ts'
 import { locatedMessage } from '../../../core/located-message.ts'
 import type { Positions } from '../../../core/position.ts'
 import { type ErrorText, toError } from '../../../plugin/error-text.ts'
+import { hashParts } from '../../../plugin/plugin-parts.ts'
 import type { ThreadEvents, ThreadHandle } from '../../../plugin/start-thread.ts'
 import { codeDeadlines } from '../../../time/code-deadlines.ts'
 import { backoffMs, withHardDeadline, within } from '../../../time/waiting.ts'
@@ -21,6 +22,8 @@ export interface ReplaySource {
   readonly open: Extract<ToRunner, { type: 'open' }>
   readonly source: EventSource
   readonly reads: QueryReads
+  /** The hash of its files, or null if its code is not kept. */
+  readonly codeHash: string | null
   /** Whether the query parks the events on which it fails. */
   readonly parks: boolean
 }
@@ -66,7 +69,13 @@ export class Replay {
     const abort = (): void => replay.#ended.abort(init.signal.reason)
     init.signal.addEventListener('abort', abort)
     try {
-      await replay.#waitFor(report => (report.type === 'loaded' ? report : undefined))
+      const { code } = await replay.#waitFor(report => (report.type === 'loaded' ? report : undefined))
+      // Kept code reads its included files from the disk.
+      if (code !== null && init.codeHash !== null && hashParts(code.parts) !== init.codeHash)
+        throw new GlynError(
+          'QUERY_FAILED',
+          'a file of the query has changed since it was loaded. Reload it or restart the node first',
+        )
       return await use(replay)
     } finally {
       init.signal.removeEventListener('abort', abort)

@@ -101,6 +101,9 @@ async function compareWithReplays(init: VerifyInit): Promise<Verdict> {
   if (tables.length === 0)
     return { result: 'equal', tables, obstacles: [], lateEntries: first.live.lateEntries }
   const obstacles = await findObstacles(init, first.live, first.facts)
+  // A query that lags may still have the rows of erased events, and the samples would outlive them.
+  if (obstacles.some(({ kind }) => kind === 'erased' || kind === 'removed'))
+    return { result: 'cannot-compare', tables: tables.map(({ samples: _, ...table }) => table), obstacles }
   if (obstacles.length > 0) return { result: 'cannot-compare', tables, obstacles }
 
   const unstable = (table: TableDifference): VerifiedTable => ({
