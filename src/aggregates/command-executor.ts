@@ -129,7 +129,7 @@ export function createCommandExecutor(init: CommandExecutorInit): CommandExecuto
     const { commandId, behind } = envelope
     if (actor.isStale) throw new TryAgain('the state was discarded while the command waited', async () => {})
     actor.skipsCache = envelope.skipsCache === true
-    if (behind !== undefined && actor.lastDecided !== behind) throw new NotNext()
+    if (behind !== undefined && actor.lastDecided !== behind) throw new NotNext(envelope.retry === true)
 
     // 2. A command id that is proposed or committed gets its first outcome again.
     const same = proposals.find(leadership, actor, envelope)

@@ -1,7 +1,6 @@
 // Paces the commands that a leader decides, so that heartbeats and responses get their turn, and refuses those that
 // would wait too long. A command is refused only here, before it is decided, so a refusal means that nothing was stored.
 
-import { callTimeoutMs } from '../api/timeouts.ts'
 import type { Clock } from '../core/clock.ts'
 import type { CommandEnvelope } from '../core/command.ts'
 import { GlynError } from '../core/errors.ts'
@@ -24,6 +23,8 @@ const sampleMsMax = 250
 const measuredMsMin = 300
 /** An overloaded node keeps the wait below this share of a command's timeout. */
 const overloadedShare = 0.1
+/** Releases before 0.10.0 do not send their deadline, so the default timeout is assumed. */
+const defaultLeftMs = 10_000
 /** The same limit as that of the router. */
 const waitingMax = 200_000
 /** How long a refusal is reported. */
@@ -65,6 +66,8 @@ export function createCommandQueue(clock: Clock): CommandQueue {
   const waiting = new Map<string, Waiting>()
   /** A new iterator would have to skip all deleted entries. */
   let next = waiting.values()
+  /** The waiting commands that go first, because their user's permission has expired during an earlier wait. */
+  const ahead: Waiting[] = []
   let state: 'idle' | 'deciding' | 'yielding' = 'idle'
   /** The longest timeout that a refused command had since the queue was last empty. */
   let missedMs = 0
@@ -81,7 +84,7 @@ export function createCommandQueue(clock: Clock): CommandQueue {
       if (++group.size === 1) afterDecisions()
       return undefined
     }
-    const { aggregate, commandId, leftMs = callTimeoutMs } = command
+    const { aggregate, commandId, leftMs = defaultLeftMs } = command
     const arrivedMs = clock.now()
     const usableMs = leftMs - Math.min(1000, leftMs / 20)
     const key = `${aggregate.type}\0${aggregate.id}\0${commandId}`
@@ -98,6 +101,7 @@ export function createCommandQueue(clock: Clock): CommandQueue {
       return Promise.reject(refuse(leftMs, waitMs, arrivedMs))
     const entry = { ...Promise.withResolvers<void>(), key, arrivedMs, leftMs, latestMs: arrivedMs + usableMs }
     waiting.set(key, entry)
+    if (command.retry === true && command.permittedUntilMs !== undefined) ahead.push(entry)
     return entry.promise
   }
 
@@ -175,7 +179,7 @@ export function createCommandQueue(clock: Clock): CommandQueue {
     }
     beginGroup(true)
     for (let dropped = 0; group.size < groupSize && dropped < groupSizeMax && waiting.size > 0; ) {
-      const entry = next.next().value as Waiting
+      const entry = ahead.shift() ?? (next.next().value as Waiting)
       waiting.delete(entry.key)
       if (group.beganMs > entry.latestMs) {
         dropped += 1
@@ -198,6 +202,7 @@ export function createCommandQueue(clock: Clock): CommandQueue {
     flush() {
       for (const entry of waiting.values()) entry.resolve()
       waiting.clear()
+      ahead.length = 0
       next = waiting.values()
     },
   }

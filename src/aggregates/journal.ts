@@ -151,6 +151,13 @@ export class Conflict extends Error {
  */
 export class NotNext extends Error {
   override readonly name = 'NotNext'
+  /** True if an earlier attempt of the command may have arrived. */
+  readonly isRetry: boolean
+
+  constructor(isRetry: boolean) {
+    super()
+    this.isRetry = isRetry
+  }
 }
 
 /**

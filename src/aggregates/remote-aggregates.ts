@@ -194,7 +194,7 @@ export function sendCommand(
               one => parts.remote.execute(peerId, partition, one, attempt.timeoutMs),
               false,
             )
-          : Promise.reject(new NotNext()),
+          : Promise.reject(new NotNext(attempt.isRetry)),
     }),
   )
 }

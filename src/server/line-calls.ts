@@ -171,9 +171,12 @@ function chainByLane(isStrict: boolean) {
     work: (before: CommandUnderWay | undefined) => Promise<object>,
   ): Promise<object> => {
     if (commandId === undefined) return work(undefined)
-    const answer = work(last.get(lane))
-    const settled = answer.then(found => {
+    const before = last.get(lane)
+    const answer = work(before)
+    const settled = answer.then(async found => {
       const error = 'error' in found ? fromErrorBody(found.error as ErrorBody) : undefined
+      // An invalid command fails without waiting for its predecessor, but its successor must wait.
+      if (error !== undefined) await before?.settled
       if (isStrict && error?.retryable === true) throw error
       if (last.get(lane) === own) last.delete(lane)
     })

@@ -1,5 +1,8 @@
 // A node that is offered more commands than it can decide refuses the excess early, and keeps serving the rest.
 import t from 'tap'
+import { NotNext } from '../../src/aggregates/journal.ts'
+import { unknownOutcome } from '../../src/aggregates/leaderships.ts'
+import { GlynError } from '../../src/core/errors.ts'
 import { partitionOf } from '../../src/core/partition-of.ts'
 import { defineAggregate, defineProcess, send } from '../../src/index.ts'
 import { counter } from '../support/counter.ts'
@@ -186,5 +189,42 @@ t.test('a workflow advances while its node refuses commands', t =>
     ])
     t.ok(jobs.sequence - counted.sequence < capacity, `${counted.sequence} of ${jobs.sequence}`)
     await offered
+  }),
+)
+
+t.test("a command whose user's permission expired in the queue does not wait again", t =>
+  onVirtualTime(t, async world => {
+    const [node] = await startAll(world, ['a'])
+    const burst = Promise.all(Array.from({ length: 6 * capacity }, () => node.execute('job', 'j', work)))
+    await world.advance(1000)
+    const envelope = { aggregate: { type: 'job', id: 'own' }, command: work, commandId: 'c', metadata: {} }
+    const permittedUntilMs = world.processOf('a').clock.now() + 750
+    t.match(await node.parts.host.execute(1, { ...envelope, retry: true, permittedUntilMs }), {
+      type: 'accepted',
+    })
+    await burst
+  }),
+)
+
+t.test('a pipelined command that is stored during a change of leader is not reported as refused', t =>
+  onVirtualTime(t, async world => {
+    await startAll(world, ['a', 'b', 'c'])
+    const leader = leaderIn(world)
+    const { execute } = leader.parts.host
+    // The first attempt loses its answer, the second one its predecessor, and the third one is refused.
+    const errors = [
+      unknownOutcome(1),
+      new NotNext(true),
+      new GlynError('OVERLOADED', 'late', { details: { queueWaitMs: 1 } }),
+    ]
+    const retries: unknown[] = []
+    leader.parts.host.execute = (partition, command) => {
+      if (command.aggregate.type !== 'job') return execute(partition, command)
+      retries.push(command.retry)
+      return Promise.reject(errors.shift())
+    }
+    const before = { commandId: 'before', settled: Promise.resolve() }
+    await t.rejects(leader.executeNext(before, 'job', 'j', work), { code: 'OUTCOME_UNKNOWN' })
+    t.strictSame(retries, [undefined, true, true])
   }),
 )

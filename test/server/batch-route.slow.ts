@@ -201,18 +201,23 @@ t.test('a line that an overloaded leader refuses waits, and is not overtaken', a
     ['impatient', 1],
   ])
   node.before(async (_, { commandId }) => {
+    if (commandId === 'invalid') throw new GlynError('INVALID_ARGUMENT', 'it is never sent')
     const left = refusals.get(commandId) ?? 0
     refusals.set(commandId, left - 1)
     if (left > 0) throw new GlynError('OVERLOADED', 'too late', { details: { queueWaitMs: 9000 } })
   })
   const answers = await postAll(
     line(1, 'a', { commandId: 'waits' }) +
+      line(4, 'a', { commandId: 'invalid' }) +
       line(2, 'a') +
       line(3, 'b', { commandId: 'impatient', timeoutMs: 400 }),
   )
-  t.match(answers, [
-    { key: 3, error: { code: 'OVERLOADED' } },
-    { key: 1, outcome: { sequence: 1 } },
-    { key: 2, outcome: { sequence: 2 } },
-  ])
+  t.match(
+    answers.filter(({ key }) => key !== 4),
+    [
+      { key: 3, error: { code: 'OVERLOADED' } },
+      { key: 1, outcome: { sequence: 1 } },
+      { key: 2, outcome: { sequence: 2 } },
+    ],
+  )
 })

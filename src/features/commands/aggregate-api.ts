@@ -12,7 +12,8 @@ import { type Permit, permittedBy } from '../../api/users-api.ts'
 import { type ClusterState, levelForClaims, members } from '../../cluster/cluster-state.ts'
 import type { ControllerLog } from '../../cluster/controller-log.ts'
 import { claimCommand } from '../../core/claims.ts'
-import type { Command, CommandEnvelope } from '../../core/command.ts'
+import { asRetry, type Command, type CommandEnvelope } from '../../core/command.ts'
+import { afterOpenAttempt } from '../../core/errors.ts'
 import { levelForStamps, levelOf } from '../../core/level.ts'
 import type { Outcome } from '../../core/outcome.ts'
 import { checkPartitions, formatToken, parseToken } from '../../core/token.ts'
@@ -120,6 +121,7 @@ async function sendAfter(
   } catch (error) {
     if (!(error instanceof NotNext)) throw error
     await settled
-    return await send(command)
+    if (!error.isRetry) return await send(command)
+    return await send(asRetry(command, true)).catch(last => Promise.reject(afterOpenAttempt(last)))
   }
 }
