@@ -50,7 +50,7 @@ export function createTurns(
     else clock.soon(resumeRound)
   }
 
-  /** Resumes those who wait now. Whoever arrives meanwhile waits for the next round. */
+  /** Resumes the current waiters. One that arrives meanwhile waits for the next round. */
   async function resumeRound(): Promise<void> {
     let room = groupStreamsMax
     for (const [resume, weight] of waiting.entries().take(waiting.size)) {
