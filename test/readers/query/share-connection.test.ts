@@ -146,3 +146,16 @@ t.test('refusesAttachedWrites allows what leaves the file unchanged, and does no
   model.transaction.commit()
   t.strictSame([reports, model.db.prepare('select n from visits').all()], [[], [{ n: 1 }]])
 })
+
+t.test("the stack of an SQL error begins in the query's code", async t => {
+  const { db } = open(t)
+  db.exec('create table once (n unique); insert into once values (1)')
+  for (const fail of [
+    () => db.prepare('select * from nowhere'),
+    () => db.prepare('insert into once values (1)').run(),
+    () => db.exec('selec 1; select 2'),
+  ]) {
+    const error = await (async () => fail())().catch(error => error)
+    t.match(error.stack.split('\n')[1], /share-connection\.test\.ts/)
+  }
+})

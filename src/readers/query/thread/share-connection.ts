@@ -7,7 +7,7 @@ import { guardAnswers } from './read-only.ts'
 import { type Effects, effectsOf, statementsOf } from './statement-effects.ts'
 import { guardTransaction, type TransactionGuard } from './transaction-guard.ts'
 import { UnsafeWrites } from './unsafe-writes.ts'
-import { type Compiled, type Method, type StatementOwner, UserStatement } from './user-statement.ts'
+import { atCaller, type Compiled, type Method, type StatementOwner, UserStatement } from './user-statement.ts'
 
 /** The maximum number of cached statements per read model. Handlers prepare the same few for every aggregate. */
 const statementsMax = 200
@@ -89,13 +89,17 @@ export function shareConnection(db: Database, refusesAttachedWrites: boolean): S
       return new UserStatement(owner, cached(source), settings.hasSafeIntegers) as unknown as Statement
     } catch (error) {
       uncompiledSql.set(Object(error), source)
-      throw error
+      throw atCaller(error, db.prepare)
     }
   }) as Database['prepare']
   db.exec = script => {
     if (typeof script !== 'string') throw new TypeError('db.exec expects a string')
-    for (const { statement } of statementsOf(script, cached))
-      guarded(statement, 'run', () => plain.exec(statement.source))
+    try {
+      for (const { statement } of statementsOf(script, cached))
+        guarded(statement, 'run', () => plain.exec(statement.source))
+    } catch (error) {
+      throw atCaller(error, db.exec)
+    }
     return db
   }
   db.pragma = (source, options) => {

@@ -1,5 +1,5 @@
 // What `db.prepare` returns to a query. Statements with the same text share one compilation, but behave independently.
-import type { Database, Statement } from 'better-sqlite3'
+import Sqlite, { type Database, type Statement } from 'better-sqlite3'
 
 export type Method = 'run' | 'get' | 'all' | 'iterate'
 type Shape = 'pluck' | 'raw' | 'expand' | null
@@ -17,6 +17,12 @@ export interface StatementOwner {
   readonly db: Database
   compile(source: string): Compiled
   execute(statement: Statement, method: Method, values: unknown[]): unknown
+}
+
+/** Starts the stack of SQLite's error at the caller of `method`. A stack has ten frames, and ours would displace the query's. */
+export function atCaller(error: unknown, method: (...values: never[]) => unknown): unknown {
+  if (error instanceof Sqlite.SqliteError) Error.captureStackTrace(error, method)
+  return error
 }
 
 /** A query creates one for each event, so a `Proxy` would slow down rebuilds. */
@@ -66,7 +72,11 @@ export class UserStatement {
   static {
     for (const name of 'run get all iterate pluck raw expand bind safeIntegers columns toString'.split(' ')) {
       function value(this: UserStatement, ...values: unknown[]): unknown {
-        return this.#call(name as keyof Statement, values)
+        try {
+          return this.#call(name as keyof Statement, values)
+        } catch (error) {
+          throw atCaller(error, value)
+        }
       }
       Object.defineProperty(UserStatement.prototype, name, { value, writable: true })
     }
