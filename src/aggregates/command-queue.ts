@@ -23,6 +23,12 @@ const sampleMsMax = 250
 const measuredMsMin = 300
 /** An overloaded node keeps the wait below this share of a command's timeout. */
 const overloadedShare = 0.1
+/**
+ * For `shedMs` after it has turned a command away, the node also drops those that have waited for this share. A queue that
+ * stays near the deadline would be repeated by the routers, and answered too late.
+ */
+const shedShare = 0.25
+const shedMs = 1000
 /** Releases before 0.10.0 do not send their deadline, so the default timeout is assumed. */
 const defaultLeftMs = 10_000
 /** The same limit as that of the router. */
@@ -58,8 +64,8 @@ interface Waiting extends PromiseWithResolvers<void> {
   latestMs: number
 }
 
-/** What the commands that had to wait have cost. `elapsedMs` includes the node's other work. */
-const noPace = () => ({ commands: 0, busyMs: 0, elapsedMs: 0 })
+/** The rate at which waiting commands have started, beside the node's other work. */
+const noPace = () => ({ commands: 0, elapsedMs: 0 })
 
 export function createCommandQueue(clock: Clock): CommandQueue {
   /** In order of arrival. */
@@ -71,6 +77,7 @@ export function createCommandQueue(clock: Clock): CommandQueue {
   let state: 'idle' | 'deciding' | 'yielding' = 'idle'
   /** The longest timeout that a refused command had since the queue was last empty. */
   let missedMs = 0
+  let shedUntilMs = 0
   let group = { size: 0, beganMs: 0, hasWaited: false }
   let groupSize = groupSizeMax
   let usedMs = 0
@@ -94,23 +101,32 @@ export function createCommandQueue(clock: Clock): CommandQueue {
       first.latestMs = Math.max(first.latestMs, arrivedMs + usableMs)
       return first.promise
     }
-    // The node is overloaded once it has failed a similar timeout. Until then, a lower bound gives a burst every chance.
-    const isOverloaded = leftMs <= 2 * missedMs
-    const waitMs = waiting.size * msPerCommand(isOverloaded ? pace.elapsedMs : pace.busyMs)
-    if (waitMs > (isOverloaded ? leftMs * overloadedShare : usableMs) || waiting.size >= waitingMax)
+    const waitMs = waiting.size * msPerCommand()
+    if (
+      waitMs > (isOverloadedFor(leftMs) ? leftMs * overloadedShare : usableMs) ||
+      waiting.size >= waitingMax
+    ) {
+      shedUntilMs = arrivedMs + shedMs
       return Promise.reject(refuse(leftMs, waitMs, arrivedMs))
+    }
     const entry = { ...Promise.withResolvers<void>(), key, arrivedMs, leftMs, latestMs: arrivedMs + usableMs }
     waiting.set(key, entry)
     if (command.retry === true && command.permittedUntilMs !== undefined) ahead.push(entry)
     return entry.promise
   }
 
-  const msPerCommand = (totalMs: number): number =>
-    pace.elapsedMs < measuredMsMin ? 0 : totalMs / pace.commands
+  /** The node is overloaded once it has failed a similar timeout. Until then, a burst may use all of its time. */
+  const isOverloadedFor = (leftMs: number): boolean => leftMs <= 2 * missedMs
+
+  const msPerCommand = (): number => (pace.elapsedMs < measuredMsMin ? 0 : pace.elapsedMs / pace.commands)
+
+  const isLate = ({ arrivedMs, leftMs, latestMs }: Waiting, nowMs: number): boolean =>
+    nowMs > latestMs ||
+    (nowMs < shedUntilMs && isOverloadedFor(leftMs) && nowMs - arrivedMs > leftMs * shedShare)
 
   function refuse(leftMs: number, waitMs: number, nowMs: number): GlynError {
     missedMs = Math.max(missedMs, leftMs)
-    const commandMs = msPerCommand(pace.elapsedMs)
+    const commandMs = msPerCommand()
     refusals = {
       count: nowMs - refusals.lastMs > reportedForMs ? 1 : refusals.count + 1,
       lastMs: nowMs,
@@ -119,7 +135,7 @@ export function createCommandQueue(clock: Clock): CommandQueue {
     const queueWaitMs = Math.ceil(waitMs)
     return new GlynError(
       'OVERLOADED',
-      `the leader is overloaded and refused this attempt: ${waiting.size} commands are waiting, for ${queueWaitMs} ms or more`,
+      `the leader is overloaded and refused this attempt: ${waiting.size} commands are waiting, for about ${queueWaitMs} ms`,
       { details: { queueWaitMs } },
     )
   }
@@ -139,7 +155,7 @@ export function createCommandQueue(clock: Clock): CommandQueue {
     if (size > 0) {
       const fitting = Math.floor((groupMs * size) / busyMs)
       groupSize = Math.max(1, Math.min(groupSizeMax, 2 * groupSize, fitting))
-      if (hasWaited) measure(size, busyMs, nowMs - endedMs)
+      if (hasWaited) measure(size, nowMs - endedMs)
     }
     endedMs = nowMs
     usedMs += busyMs
@@ -150,10 +166,9 @@ export function createCommandQueue(clock: Clock): CommandQueue {
     }
   }
 
-  function measure(commands: number, busyMs: number, elapsedMs: number): void {
+  function measure(commands: number, elapsedMs: number): void {
     const kept = pace.elapsedMs > 10 * measuredMsMin ? 0.5 : 1
     pace.commands = kept * pace.commands + commands
-    pace.busyMs = kept * pace.busyMs + Math.min(busyMs, sampleMsMax)
     pace.elapsedMs = kept * pace.elapsedMs + Math.min(elapsedMs, sampleMsMax)
   }
 
@@ -181,7 +196,7 @@ export function createCommandQueue(clock: Clock): CommandQueue {
     for (let dropped = 0; group.size < groupSize && dropped < groupSizeMax && waiting.size > 0; ) {
       const entry = ahead.shift() ?? (next.next().value as Waiting)
       waiting.delete(entry.key)
-      if (group.beganMs > entry.latestMs) {
+      if (isLate(entry, group.beganMs)) {
         dropped += 1
         entry.reject(refuse(entry.leftMs, group.beganMs - entry.arrivedMs, group.beganMs))
       } else {

@@ -99,6 +99,10 @@ for (const engine of ['raft', 'database'] as const)
             const results = await offered
             for (const second of [0, 10, 20, 30])
               t.ok(goodput(results, second, 10) >= 0.9 * capacity, `from ${second} s`)
+            t.ok(
+              results.every(({ atMs, ms }) => atMs < 15_000 || ms < 4000),
+              'the queue does not stay near the deadline',
+            )
             const late = results.filter(({ atMs }) => atMs > 25_000)
             t.strictSame(new Set(late.map(({ end }) => end)), new Set(['accepted', 'OVERLOADED']))
             t.ok(
