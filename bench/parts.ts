@@ -2,6 +2,7 @@
 import { postgresIsMissing } from '../test/support/postgres-server.ts'
 import { delayedSyncs, straceIsMissing } from './delayed-syncs.ts'
 import { natsIsMissing } from './nats-version.ts'
+import { quotasAreMissing } from './scale-out/control-group.ts'
 
 export interface Part {
   readonly name: string
@@ -137,8 +138,8 @@ export const parts: readonly Part[] = [
   {
     name: 'scale-out',
     isOptIn: true,
-    obstacle: linuxIsMissing,
-    summary: 'costs and estimated capacity of 1, 3, 6 and 9 nodes, also --against (about half an hour)',
+    obstacle: quotasAreMissing,
+    summary: 'the capacity of 3, 6 and 9 nodes under CPU quotas, also --against (20 minutes, as root)',
   },
   {
     name: 'aged',

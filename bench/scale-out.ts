@@ -1,136 +1,109 @@
-// Estimates what more machines give, from the CPU time that a command costs the busiest node of a cluster on this machine.
-// One node runs beside every size, as does the other checkout. README.md has the method and its limits.
+// Measures what more machines give. Every node gets the same small CPU quota, so that all of them fit on this machine, and one
+// node is loaded at the same time as each cluster. README.md has the method and its limits.
+import { mkdtempSync } from 'node:fs'
+import { cpus } from 'node:os'
 import { join } from 'node:path'
 import { executable } from '../test/support/executable.ts'
-import { type Figure, inMicros, plain, type Row, row } from './report/figures.ts'
+import { atLeast, inPercent, plain, type Row, row } from './report/figures.ts'
 import { createScope, runPart } from './run-part.ts'
-import { type Sample, type Summary, summarize } from './scale-out/estimate.ts'
-import {
-  firstClockFactor,
-  type MeasuredCluster,
-  startMeasuredCluster,
-  type Target,
-} from './scale-out/measured-cluster.ts'
-import type { BenchSettings } from './settings.ts'
+import { type Load, type MeasuredCluster, startMeasuredCluster } from './scale-out/measured-cluster.ts'
+import { type Sample, summarize } from './scale-out/samples.ts'
+import type { BenchSettings, CleanUp } from './settings.ts'
 
-const targetsOf = (size: number): readonly Target[] => (size === 1 ? ['leaders'] : ['leaders', 'any'])
-const labelOf = (size: number, target: Target): string =>
-  size === 1 ? '1 node' : `${size} nodes, to ${target === 'any' ? 'any node' : 'the leaders'}`
+/** Each goal is the rate of six nodes, divided by that of one. */
+const loads: readonly (Load & { readonly name: string; readonly goal?: number })[] = [
+  { name: 'commands', target: 'any', questionsPerCommand: 0, goal: 2 },
+  { name: 'commands to the leaders', target: 'leaders', questionsPerCommand: 0 },
+  { name: 'nine questions to each command', target: 'any', questionsPerCommand: 9, goal: 4 },
+]
 
-/**
- * Loads all clusters at once and without a rest. They then share the machine's changes of speed, keep their compiled code,
- * and save no gossip budget. Returns the samples of each target, by cluster.
- */
-async function loadTogether(
-  clusters: readonly MeasuredCluster[],
-  size: number,
-  settings: BenchSettings,
-): Promise<ReadonlyMap<Target, readonly Sample[][]>> {
-  const nodes = clusters.reduce((sum, cluster) => sum + cluster.size, 0)
-  const durationMs = settings.durationMs * Math.max(2, nodes / 2)
-  // How much slower the nodes run here than on separate machines. Their clocks are slowed by that factor, or heartbeats
-  // and gossip would weigh too much.
-  let factor = firstClockFactor(nodes)
-  const sampleAll = (target: Target): Promise<Sample[]> =>
-    Promise.all(clusters.map(cluster => cluster.sample(target, factor, durationMs)))
+const idleMs = (): number => cpus().reduce((total, { times }) => total + times.idle, 0)
 
-  // Compilers count calls, so the warm-up is a number of commands for each node.
-  for (let count = 0; count < settings.scaleOut.warmUpCommands * Math.max(3, size); )
-    for (const target of targetsOf(size)) {
-      const own = (await sampleAll(target)).slice(0, 1)
-      const { estimate, perSecond } = summarize(own)
-      factor = Math.max(1, Math.sqrt((factor * estimate) / perSecond))
-      count += own[0]?.count ?? 0
+/** Compilers count calls, so the warm-up is a number of requests of each load for each node. */
+async function warmUp(cluster: MeasuredCluster, { scaleOut, durationMs }: BenchSettings): Promise<void> {
+  for (const load of loads)
+    for (let count = 0; count < scaleOut.warmUpRequests * Math.max(3, cluster.size); )
+      count += (await cluster.sample(load, durationMs)).count
+}
+
+/** Loads both at once, so that they share the machine's changes of speed. */
+async function compare(
+  label: string,
+  [cluster, single]: readonly [MeasuredCluster, MeasuredCluster],
+  { scaleOut, samples }: BenchSettings,
+): Promise<Row[]> {
+  const rows: Row[] = []
+  for (const quota of scaleOut.quotas) {
+    await Promise.all([cluster.setQuota(quota), single.setQuota(quota)])
+    for (const load of loads) {
+      const sampleBoth = (ms: number): Promise<[Sample, Sample]> =>
+        Promise.all([cluster.sample(load, ms), single.sample(load, ms)])
+      // A node that has rested has cold caches, and has saved gossip budget.
+      await sampleBoth(scaleOut.sampleMs / 3)
+      const [beganMs, idleBeforeMs] = [performance.now(), idleMs()]
+      const pairs: [Sample, Sample][] = []
+      while (pairs.length < samples) pairs.push(await sampleBoth(scaleOut.sampleMs))
+      const idleShare = (idleMs() - idleBeforeMs) / (performance.now() - beganMs) / cpus().length
+      const [many, one] = [summarize(pairs.map(([own]) => own)), summarize(pairs.map(([, own]) => own))]
+      const gain = plain(many.perSecond / one.perSecond)
+      const title = `${label}, ${quota} cores each`
+      rows.push(
+        row('scale-out', title, {
+          [load.name]: cluster.size === 6 && load.goal !== undefined ? atLeast(load.goal, gain) : gain,
+        }),
+        row('scale-out-details', `${title}: ${load.name}`, {
+          'per second': plain(many.perSecond),
+          'one node': plain(one.perSecond),
+          refused: inPercent(many.refusedShare),
+          bytes: plain(many.bytes),
+          'quota used, one node': inPercent(one.meanCores / quota),
+          mean: inPercent(many.meanCores / quota),
+          busiest: inPercent(many.busiestCores / quota),
+          ...Object.fromEntries(
+            [...many.busiestThreads].map(([name, share]) => [`its ${name}`, inPercent(share)]),
+          ),
+          'machine idle': inPercent(idleShare),
+        }),
+      )
     }
-
-  const runs = new Map(targetsOf(size).map(target => [target, clusters.map((): Sample[] => [])]))
-  for (const [target, samples] of runs)
-    for (let turn = 0; turn <= settings.samples; turn += 1)
-      for (const [index, sample] of (await sampleAll(target)).entries()) samples[index]?.push(sample)
-  return runs
-}
-
-const costsOf = ({ bytes, frames, syncs, busiestThreadMicros }: Summary): Record<string, Figure> => ({
-  bytes: plain(bytes),
-  frames: plain(frames),
-  syncs: plain(syncs),
-  'busiest thread': inMicros(busiestThreadMicros),
-})
-
-function compare(size: number, target: Target, own: Summary, other: Summary): Row[] {
-  const label = labelOf(size, target)
-  const bounds = size > 3 ? { required: { min: 1.25 }, goal: { min: 2.5 } } : { goal: { min: 1.5 } }
-  return [
-    row('scale-out-other', label, costsOf(other)),
-    row('scale-out-ratios', label, {
-      estimate: { ...plain(own.estimate / other.estimate), ...bounds },
-      ...(size > 1 && {
-        bytes: {
-          ...plain(own.bytes / other.bytes),
-          ...(size === 9 && { required: { max: 0.4 }, goal: { max: 0.2 } }),
-        },
-        frames: plain(own.frames / other.frames),
-      }),
-      syncs: plain(own.syncs / other.syncs),
-    }),
-  ]
-}
-
-interface Sides {
-  readonly own: MeasuredCluster
-  readonly other: MeasuredCluster | undefined
-  readonly ring: MeasuredCluster | undefined
-  readonly single: MeasuredCluster
-}
-
-async function measureSize({ own, other, ring, single }: Sides, settings: BenchSettings): Promise<Row[]> {
-  const { size } = own
-  const clusters = [...new Set([own, other, ring, single])].filter(cluster => cluster !== undefined)
-  const runs = await loadTogether(clusters, size, settings)
-  const rows = [...runs].flatMap(([target, samples]) => {
-    const of = (cluster: MeasuredCluster): Summary => summarize(samples[clusters.indexOf(cluster)] ?? [])
-    const rowOf = (cluster: MeasuredCluster, suffix: string): Row =>
-      row('scale-out', labelOf(size, target) + suffix, {
-        ...costsOf(of(cluster)),
-        'estimated capacity': plain(of(cluster).estimate / of(single).estimate),
-      })
-    return [
-      rowOf(own, ''),
-      ...(ring === undefined ? [] : [rowOf(ring, ', on a ring')]),
-      ...(other === undefined ? [] : compare(size, target, of(own), of(other))),
-    ]
-  })
-  for (const cluster of clusters) if (cluster !== single) await cluster.verify()
+  }
+  await Promise.all([cluster.setQuota(null), single.setQuota(null)])
   return rows
 }
 
 await runPart(async (settings, cleanUp) => {
   const { otherPackage, scaleOut } = settings
+  const other = otherPackage === null ? [] : [join(otherPackage, 'bin/glyn-node.js')]
+  const shapes = scaleOut.sizes.flatMap(size => [
+    { label: `${size} nodes`, size, executable, onRing: false },
+    ...(size > 3 ? [{ label: `${size} nodes on a ring`, size, executable, onRing: true }] : []),
+    ...other.map(path => ({
+      label: `${size} nodes of the other checkout`,
+      size,
+      executable: path,
+      onRing: false,
+    })),
+  ])
+  async function start(
+    { label, ...shape }: (typeof shapes)[number],
+    ending: CleanUp,
+  ): Promise<MeasuredCluster> {
+    process.stderr.write(`scale-out: ${label} …\n`)
+    const folder = mkdtempSync(join(settings.folder, 'c-'))
+    const cluster = await startMeasuredCluster({ ...shape, folder }, settings, ending)
+    await warmUp(cluster, settings)
+    return cluster
+  }
+
+  const single = await start({ label: '1 node', size: 1, executable, onRing: false }, cleanUp)
   const rows: Row[] = []
-  let single: MeasuredCluster | undefined
-  for (const size of scaleOut.sizes) {
-    process.stderr.write(`scale-out: clusters of ${size} …\n`)
+  for (const shape of shapes) {
     const scope = createScope(cleanUp)
-    const start = (name: string, program: string, ending = scope.cleanUp): Promise<MeasuredCluster> =>
-      startMeasuredCluster(
-        {
-          folder: join(settings.folder, `${name}${size}`),
-          size,
-          executable: program,
-          onRing: name === 'ring',
-        },
-        settings,
-        ending,
-      )
-    // The first size is one node, which stays.
-    const own = await start('own', executable, single === undefined ? cleanUp : scope.cleanUp)
-    single ??= own
-    const other =
-      otherPackage === null ? undefined : await start('other', join(otherPackage, 'bin/glyn-node.js'))
-    const ring = size > 3 ? await start('ring', executable) : undefined
-    rows.push(...(await measureSize({ own, other, ring, single }, settings)))
+    const cluster = await start(shape, scope.cleanUp)
+    rows.push(...(await compare(shape.label, [cluster, single], settings)))
+    await cluster.verify()
     await scope.end()
   }
-  await single?.verify()
+  await single.verify()
   return rows
 })

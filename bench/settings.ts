@@ -35,8 +35,8 @@ export const fullSizes = {
   /** `restMs` passes before idle nodes are measured, because new nodes still publish their leaderships. */
   partitions: { counts: [1, 32, 256, 1024], restMs: 45_000 },
   simulatedNodes: [10, 50, 100],
-  /** The sizes of the clusters, which begin with 1, and the commands for each node before it is measured. */
-  scaleOut: { sizes: [1, 3, 6, 9], warmUpCommands: 8000 },
+  /** `quotas` are shares of a core for each node. The largest cluster, one more node and the clients must fit on the machine. */
+  scaleOut: { sizes: [3, 6, 9], quotas: [0.06, 0.12], warmUpRequests: 5000, sampleMs: 5000 },
   /** The share of their full sizes at which costs are measured. */
   costsShare: 1,
   /** The history that `check` is timed on, and the shorter of the two aggregate lengths at which its memory is measured. */
@@ -79,7 +79,7 @@ export const quickSizes: Sizes = {
   timers: [100, 10_000],
   partitions: { counts: [1, 64], restMs: 1000 },
   simulatedNodes: [3, 6],
-  scaleOut: { sizes: [1, 4], warmUpCommands: 1 },
+  scaleOut: { sizes: [4], quotas: [0.25], warmUpRequests: 1, sampleMs: 500 },
   costsShare: 0.1,
   check: { orders: 500, eventsPerAggregate: 50 },
   activities: { calls: 400, limitMs: 11_000, fanOut: 2000 },

@@ -36,6 +36,8 @@ export interface Sample extends Measurement {
 export interface Driver {
   /** Opens new accounts. */
   openAccounts(count?: number): Promise<readonly string[]>
+  /** Deposits 1, and counts it for `verify` once it is acknowledged. */
+  deposit(id: string): Promise<void>
   /** Deposits once in each account. */
   depositInAll(ids: readonly string[]): Promise<void>
   /** Runs the workload until the code of the system is compiled. */
@@ -116,6 +118,7 @@ export function createDriver(bank: Bank, workload: Workload): Driver {
   return {
     openAccounts,
     sample,
+    deposit,
     depositInAll: ids => forEach(ids, deposit),
     async warmUp(durationMs = workload.compileMs) {
       const ids = await openAccounts()

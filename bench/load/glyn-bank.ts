@@ -28,6 +28,8 @@ export interface HttpCluster {
   readonly http: HttpClient
   /** Sends each command to the leader of its partition, with one plain HTTP request each. */
   readonly bank: Bank
+  /** Asks for an account's balance, and checks whose it is. The accounts are spread evenly over the nodes. */
+  askBalance(id: string): Promise<void>
   /** Makes later accounts send their commands to the nodes in turn, as a load balancer does. */
   ignoreLeaders(): void
   /** Makes the bank send its commands through `connect`, with the HTTP addresses of all nodes. */
@@ -144,11 +146,19 @@ export async function startHttpCluster(
     },
   }
 
+  let asked = 0
+  const ask = requestPerAccount(id => [clientAt(asked++ % count), `/v1/queries/balance/get?id=${id}`])
+
   return {
     nodes,
     control,
     http: clientAt(0),
     bank,
+    async askBalance(id) {
+      const answer = await ask(id)
+      if (!answer.includes(`"id":"${id}"`))
+        throw new Error(`the balance of ${id} was answered with ${answer}`)
+    },
     async useClient(connectTo = connect) {
       const client = await connectTo(
         nodes.flatMap(({ http }) => http ?? []),

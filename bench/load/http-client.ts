@@ -12,6 +12,16 @@ export interface HttpClient {
   close(): void
 }
 
+/** A response that is not a success. */
+export class ResponseError extends Error {
+  readonly status: number
+
+  constructor(host: string, { status, body }: { readonly status: number; readonly body: string }) {
+    super(`${host} responded with ${status}: ${body}`)
+    this.status = status
+  }
+}
+
 interface Connection {
   readonly socket: Socket
   waiting: PromiseWithResolvers<string> | null
@@ -53,8 +63,7 @@ export function createHttpClient(url: string, headers: Readonly<Record<string, s
       if (response === null) return true
       received = ''
       if (response instanceof Error) fail(response)
-      else if (response.status < 200 || response.status > 299)
-        fail(new Error(`${host} responded with ${response.status}: ${response.body}`))
+      else if (response.status < 200 || response.status > 299) fail(new ResponseError(host, response))
       else if (connection.waiting === null) fail(new Error(`${host} responded without a request`))
       else {
         connection.waiting.resolve(response.body)

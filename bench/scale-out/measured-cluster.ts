@@ -1,60 +1,67 @@
-// A cluster of real nodes with the bank, which reports what each of its nodes spends on a load.
-import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
+// A cluster of real nodes with the bank, each under a CPU quota, which reports what its nodes spend on a load.
+import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { connect } from 'node:net'
-import { availableParallelism, setPriority } from 'node:os'
+import { availableParallelism } from 'node:os'
 import { join } from 'node:path'
 import { json } from 'node:stream/consumers'
 import { createSwarmKey } from '../../src/mesh/libp2p/swarm-key.ts'
 import { createDriver } from '../load/driver.ts'
 import { startHttpCluster } from '../load/glyn-bank.ts'
-import { type ChildNode, processOf } from '../nodes.ts'
+import { ResponseError } from '../load/http-client.ts'
+import { measure } from '../measure.ts'
+import type { ChildNode } from '../nodes.ts'
 import type { BenchSettings, CleanUp } from '../settings.ts'
-import type { Costs, Sample } from './estimate.ts'
+import { createControlGroup } from './control-group.ts'
+import type { Costs, Sample, Thread } from './samples.ts'
 
-export type Target = 'leaders' | 'any'
-export type MeasuredCluster = Awaited<ReturnType<typeof startMeasuredCluster>>
+export interface Load {
+  /** Where the commands go. Questions always go to any node. */
+  readonly target: 'leaders' | 'any'
+  readonly questionsPerCommand: number
+}
 
-const inFlightPerNode = 64
-const nodeNiceness = 10
+export interface MeasuredCluster {
+  readonly size: number
+  /** Gives each node this share of a core, and slows its clock to match. Null removes the quota. */
+  setQuota(cores: number | null): Promise<void>
+  /** The time includes the wait until the read model of every node has caught up. */
+  sample(load: Load, durationMs: number): Promise<Sample>
+  /** Throws unless the ledger and every read model have exactly the acknowledged deposits. */
+  verify(): Promise<void>
+}
 
-const tasksOf = (node: ChildNode): readonly string[] => readdirSync(`/proc/${node.pid()}/task`)
+export interface ClusterShape {
+  readonly folder: string
+  readonly size: number
+  readonly executable: string
+  readonly onRing: boolean
+}
 
-/** A guess for this many loaded nodes, which the warm-up corrects. */
-export const firstClockFactor = (size: number): number => Math.max(1, (1.5 * size) / availableParallelism())
+const inFlightPerNode = 128
+const overloaded = 429
 
 /** Also sets the node's clock factor. */
 async function costsOf(node: ChildNode, clockFactor: number): Promise<Costs> {
   const socket = connect(`\0glyn-scale-out-${node.pid()}`)
   socket.write(String(clockFactor))
-  const counts = (await json(socket)) as Pick<Costs, 'frames' | 'bytes'>
+  const bytes = (await json(socket)) as number
   const micros = { main: 0, store: 0, query: 0, other: 0 }
-  for (const task of tasksOf(node)) {
+  for (const task of readdirSync(`/proc/${node.pid()}/task`)) {
     const read = (file: string): string => readFileSync(`/proc/${node.pid()}/task/${task}/${file}`, 'utf8')
     const kind = Number(task) === node.pid() ? 'main' : (/store|query/.exec(read('comm'))?.[0] ?? 'other')
-    micros[kind as keyof typeof micros] += Number.parseInt(read('schedstat'), 10) / 1000
+    micros[kind as Thread] += Number.parseInt(read('schedstat'), 10) / 1000
   }
-  return { ...counts, ...micros, syncs: (await processOf(node.control)).syncs }
+  return { bytes, ...micros }
 }
 
 export async function startMeasuredCluster(
-  {
-    folder,
-    size,
-    executable,
-    onRing,
-  }: {
-    readonly folder: string
-    readonly size: number
-    readonly executable: string
-    readonly onRing: boolean
-  },
+  { folder, size, executable, onRing }: ClusterShape,
   settings: BenchSettings,
   cleanUp: CleanUp,
-) {
-  mkdirSync(folder)
+): Promise<MeasuredCluster> {
   const secretFile = join(folder, 'swarm.key')
   writeFileSync(secretFile, createSwarmKey(), { mode: 0o600 })
-  const { nodes, bank, control, ignoreLeaders } = await startHttpCluster(folder, cleanUp, {
+  const { nodes, bank, control, askBalance, ignoreLeaders } = await startHttpCluster(folder, cleanUp, {
     nodes: size,
     queries: ['balance.ts'],
     executable,
@@ -63,20 +70,29 @@ export async function startMeasuredCluster(
     flags: ['--secret-file', secretFile, '--http-keep-alive', '10m'],
     nodeFlags: ['--require', join(import.meta.dirname, 'probe.cjs')],
   })
-  const measureAll = (clockFactor: number) => Promise.all(nodes.map(node => costsOf(node, clockFactor)))
+  const groups = nodes.map(node => {
+    const group = createControlGroup(Number(node.pid()))
+    cleanUp(() => group.remove())
+    return group
+  })
+  let clockFactor = 1
+  const measureAll = (): Promise<Costs[]> => Promise.all(nodes.map(node => costsOf(node, clockFactor)))
   const terms = async (): Promise<string> =>
     (await control.status()).partitions.map(({ term }) => term).join()
-  // Real clients have machines of their own, and the load generator must not be the limit.
-  for (const node of nodes) for (const task of tasksOf(node)) setPriority(Number(task), nodeNiceness)
-  // At full speed, starved nodes would hold elections during the first load.
-  await measureAll(firstClockFactor(size))
-  // A question would shrink the query's batches, so only the final check asks one.
-  const { readModelTotals, ...unread } = bank
-  const driver = createDriver(unread, settings)
+
+  async function setQuota(cores: number | null): Promise<void> {
+    // Without a quota the nodes share the machine, and at full speed the starved ones would hold elections.
+    clockFactor = cores === null ? Math.max(1, (1.5 * size) / availableParallelism()) : 1 / cores
+    await measureAll()
+    for (const group of groups) group.setQuota(cores)
+  }
+
+  await setQuota(null)
+  const driver = createDriver(bank, settings)
 
   /** An account keeps the node to which its first deposit went. */
   async function openAccounts(): Promise<readonly string[]> {
-    const ids = await driver.openAccounts(2 * settings.accounts)
+    const ids = await driver.openAccounts(4 * settings.accounts)
     await driver.depositInAll(ids)
     return ids
   }
@@ -84,21 +100,30 @@ export async function startMeasuredCluster(
   ignoreLeaders()
   const accounts = { leaders, any: await openAccounts() }
 
-  return {
-    size,
-    async sample(target: Target, clockFactor: number, durationMs: number): Promise<Sample> {
-      const termsBefore = await terms()
-      const before = await measureAll(clockFactor)
-      const { count, seconds } = await driver.sample(accounts[target], inFlightPerNode * size, durationMs)
-      const after = await measureAll(clockFactor)
-      if ((await terms()) !== termsBefore)
-        process.stderr.write(`A leadership moved during a sample of ${size} nodes, which raises its costs.\n`)
-      return { count, seconds, before, after }
-    },
-    async verify(): Promise<void> {
-      await measureAll(1)
-      Object.assign(unread, { readModelTotals })
-      await driver.verify()
-    },
+  async function sample({ target, questionsPerCommand }: Load, durationMs: number): Promise<Sample> {
+    const ids = accounts[target]
+    const idAt = (number: number): string => ids[number % ids.length] ?? ''
+    let refused = 0
+    async function send(number: number): Promise<void> {
+      const command = number / (questionsPerCommand + 1)
+      try {
+        await (Number.isInteger(command) ? driver.deposit(idAt(command)) : askBalance(idAt(number)))
+      } catch (error) {
+        if (!(error instanceof ResponseError) || error.status !== overloaded) throw error
+        refused += 1
+      }
+    }
+    const termsBefore = await terms()
+    const before = await measureAll()
+    const beganMs = performance.now()
+    const { count } = await measure({ inFlight: inFlightPerNode * size, warmUpMs: 0, durationMs, send })
+    await bank.readModelTotals?.()
+    const seconds = (performance.now() - beganMs) / 1000
+    const after = await measureAll()
+    if ((await terms()) !== termsBefore)
+      process.stderr.write(`A leadership moved during a sample of ${size} nodes, which lowers its rate.\n`)
+    return { count: count - refused, refused, seconds, before, after }
   }
+
+  return { size, setQuota, sample, verify: driver.verify }
 }

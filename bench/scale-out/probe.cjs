@@ -1,4 +1,4 @@
-// Runs in each thread of a measured node. It slows the node's clock down on request, and counts the writes to other nodes.
+// Runs in each thread of a measured node. It slows the node's clock down on request, and counts the bytes sent to other nodes.
 const { syncBuiltinESMExports } = require('node:module')
 const net = require('node:net')
 const timers = require('node:timers')
@@ -38,22 +38,19 @@ if (threads.isMainThread && process.argv[2] === 'start') {
   }
   syncBuiltinESMExports()
 
-  const counts = { frames: 0, bytes: 0 }
+  let bytes = 0
   const { write } = net.Socket.prototype
   net.Socket.prototype.write = function (data, encoding, done) {
     // Only the sockets of HTTP have a parser.
-    if (typeof data !== 'string' && !this.parser && this.remotePort) {
-      counts.frames += 1
-      counts.bytes += data.length
-    }
+    if (typeof data !== 'string' && !this.parser && this.remotePort) bytes += data.length
     return write.call(this, data, encoding, done)
   }
 
-  // A caller sends the clock factor, and gets the counts.
+  // A caller sends the clock factor, and gets the bytes.
   const answer = socket =>
     socket.once('data', text => {
       factor[0] = Number(text)
-      socket.end(JSON.stringify(counts))
+      socket.end(String(bytes))
     })
   net.createServer(answer).listen(`\0glyn-scale-out-${process.pid}`).unref()
 }
