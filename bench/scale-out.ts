@@ -30,16 +30,19 @@ async function warmUp(cluster: MeasuredCluster, { scaleOut, durationMs }: BenchS
 async function compare(
   label: string,
   [cluster, single]: readonly [MeasuredCluster, MeasuredCluster],
-  { scaleOut, samples }: BenchSettings,
+  { scaleOut, samples, durationMs }: BenchSettings,
 ): Promise<Row[]> {
   const rows: Row[] = []
+  // The single node has rested while the cluster started.
+  for (const load of loads)
+    await Promise.all([cluster.sample(load, durationMs), single.sample(load, durationMs)])
   for (const quota of scaleOut.quotas) {
     await Promise.all([cluster.setQuota(quota), single.setQuota(quota)])
     for (const load of loads) {
       const sampleBoth = (ms: number): Promise<[Sample, Sample]> =>
         Promise.all([cluster.sample(load, ms), single.sample(load, ms)])
       // A node that has rested has cold caches, and has saved gossip budget.
-      await sampleBoth(scaleOut.sampleMs / 3)
+      await sampleBoth(scaleOut.sampleMs / 2)
       const [beganMs, idleBeforeMs] = [performance.now(), idleMs()]
       const pairs: [Sample, Sample][] = []
       while (pairs.length < samples) pairs.push(await sampleBoth(scaleOut.sampleMs))

@@ -36,7 +36,7 @@ export const fullSizes = {
   partitions: { counts: [1, 32, 256, 1024], restMs: 45_000 },
   simulatedNodes: [10, 50, 100],
   /** `quotas` are shares of a core for each node. The largest cluster, one more node and the clients must fit on the machine. */
-  scaleOut: { sizes: [3, 6, 9], quotas: [0.06, 0.12], warmUpRequests: 5000, sampleMs: 5000 },
+  scaleOut: { sizes: [3, 6, 9], quotas: [0.14, 0.07], warmUpRequests: 8000, sampleMs: 5000 },
   /** The share of their full sizes at which costs are measured. */
   costsShare: 1,
   /** The history that `check` is timed on, and the shorter of the two aggregate lengths at which its memory is measured. */

@@ -68,7 +68,13 @@ export async function startMeasuredCluster(
     onRing,
     // This timeout is not slowed, and would close idle connections between the samples.
     flags: ['--secret-file', secretFile, '--http-keep-alive', '10m'],
-    nodeFlags: ['--require', join(import.meta.dirname, 'probe.cjs')],
+    // V8's own clock is not slowed, so it would take a throttled or resting node for idle, and drop its compiled code.
+    nodeFlags: [
+      '--no-memory-reducer',
+      '--no-flush-bytecode',
+      '--require',
+      join(import.meta.dirname, 'probe.cjs'),
+    ],
   })
   const groups = nodes.map(node => {
     const group = createControlGroup(Number(node.pid()))
