@@ -9,7 +9,7 @@ import { type TargetFlags, withControlClient } from './target.ts'
 export interface PauseCommandSpec {
   readonly group: 'handlers' | 'processes'
   readonly argument: readonly [name: string, description: string]
-  readonly examples: string
+  readonly examples: { readonly pause: string; readonly resume: string }
   /** The descriptions of the two commands. */
   readonly pause: string
   readonly resume: string
@@ -22,7 +22,7 @@ export function addPauseCommands(parent: Command, { io }: CommandContext, spec: 
     const subcommand = new Command(action)
       .description(spec[action])
       .argument(...spec.argument)
-      .addHelpText('after', spec.examples)
+      .addHelpText('after', `\nExamples:\n  $ ${spec.examples[action]}`)
       .action(async (name: string, _: object, command: Command) => {
         const flags = command.optsWithGlobals<TargetFlags & { readonly json?: boolean }>()
         await withControlClient(io, flags, async client => {

@@ -83,8 +83,10 @@ Examples:
   $ glyn-node processes migrate fees
 
 An instance is migrated with its next event or timer. This command migrates the
-others, so that you can delete old migrations. It sends no command and changes
-no due time. You can stop it with Ctrl-C and run it again at any time. See
+others, so that you can delete old migrations, and so that the timers that a
+migration moves get their new times. It sends no command itself.
+
+You can stop it with Ctrl-C and run it again at any time. See
 docs/build/process-migrations.md.
 
 Exit code: 1 if an instance could not be migrated.`

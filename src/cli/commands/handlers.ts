@@ -74,10 +74,7 @@ export function createHandlersCommand(context: CommandContext): Command {
 const pauses: PauseCommandSpec = {
   group: 'handlers',
   argument: ['<handler>', 'the name of the handler or the activity'],
-  examples: `
-Examples:
-  $ glyn-node handlers pause charge
-  $ glyn-node handlers resume charge`,
+  examples: { pause: 'glyn-node handlers pause charge', resume: 'glyn-node handlers resume charge' },
   pause:
     'Stops new calls of a handler or an activity in the whole cluster, also across restarts. Running calls finish.',
   resume: 'Resumes a paused handler or activity, including one that was paused by a restore.',

@@ -24,7 +24,8 @@ Examples:
   $ glyn-node lost-events accept --unconfirmed
 
 A released aggregate continues from the events that it still has. Correct its
-state with your own commands afterwards. See docs/runbooks/restore.md.`
+state with your own commands afterwards. See
+docs/runbooks/unusual-restores.md#restore-from-a-damaged-archive.`
 
 /** Commands in flight. */
 const concurrency = 32

@@ -118,10 +118,7 @@ function formatProcesses(io: Io, list: ReactionList, counts: ReadonlyMap<string,
 const pauses: PauseCommandSpec = {
   group: 'processes',
   argument: ['<process>', 'the name of the process manager'],
-  examples: `
-Examples:
-  $ glyn-node processes pause welcome
-  $ glyn-node processes resume welcome`,
+  examples: { pause: 'glyn-node processes pause welcome', resume: 'glyn-node processes resume welcome' },
   pause:
     'Stops the events, timers and commands of a process manager in the whole cluster, also across restarts. The pause counts as downtime.',
   resume: 'Resumes a paused process manager. Overdue timers fire after the earlier events.',
