@@ -1,4 +1,5 @@
 // Generates docs/reference/cli-reference.md from the help of every command. `npm run settings` writes it.
+import { readFileSync } from 'node:fs'
 import type { Command, Option } from 'commander'
 import { createProgram } from '../src/cli/create-program.ts'
 import { processIo } from '../src/cli/io.ts'
@@ -10,7 +11,7 @@ const introduction = `# Command reference
 
 <!-- \`npm run settings\` writes this page from the output of --help -->
 
-This page describes every command, and \`glyn-node <command> --help\` has more examples. [Command line](cli.md) explains how to pass data, and lists the exit codes.
+This page describes every command, and links to its guide. \`glyn-node <command> --help\` also summarises that guide, and has more examples. [Command line](cli.md) explains how to pass data, and lists the exit codes.
 \`--json\` prints the result as JSON, and \`--yes\` skips a confirmation prompt. Subcommands also take the options of their command.`
 
 /** The introduction explains these options, so only the usage line names them. */
@@ -18,6 +19,12 @@ const commonOption = /^(print the result as JSON|skip the confirmation prompt)$/
 /** The usage line already says this about an argument. */
 const obviousArgument =
   /\n {2}\w+ +the (name of the (query|consumer|process manager|access token)|aggregate (id|type(, such as \w+)?))$/gm
+/** A paragraph of the help that ends like this summarises a guide, so the page links to the guide instead. */
+const guideReference = /(?:See|Follow the steps in)\s+docs\/([\w/-]+\.md)(#[\w-]+)?\.$/
+/** The guides of these commands also have what the other paragraphs of their help say. */
+const fullyExplained = new Set(['token', 'archive delete-keys', 'restore', 'recover', 'keep-cluster'])
+/** The page shows these paragraphs even if a guide repeats them. */
+const essential = /^(WARNING|Exit code):/
 /** The anchors that released manuals have for renamed groups. */
 const formerAnchors: Readonly<Record<string, string>> = {
   'Reactions and consumers':
@@ -60,16 +67,30 @@ const connectionOptionsOf = ({ options }: Command): readonly Option[] =>
 const takesSettings = (command: Command): boolean => ['start', 'dev'].includes(command.name())
 
 function sectionsOf(command: Command, path: readonly string[]): string[] {
+  const { help, guides } = helpOf(command, fullyExplained.has(path.join(' ')))
+  const sentences = [
+    command.description(),
+    ...(takesSettings(command) ? ['It takes all [settings](settings.md) as flags.'] : []),
+    ...(guides.length > 0 ? [`See ${guides.join(' and ')}.`] : []),
+  ]
   return [
     `${'#'.repeat(2 + path.length)} ${path.join(' ')}`,
-    command.description() + (takesSettings(command) ? ' It takes all [settings](settings.md) as flags.' : ''),
-    `\`\`\`text\n${helpOf(command)}\n\`\`\``,
+    sentences.join(' '),
+    `\`\`\`text\n${help}\n\`\`\``,
     ...command.commands.flatMap(child => sectionsOf(child, [...path, child.name()])),
   ]
 }
 
-/** The output of `--help`, with one example, and without what the page says elsewhere. */
-function helpOf(command: Command): string {
+/** A link to the guide that a paragraph refers to, with the title of its page. */
+function guideOf(paragraph: string): string[] {
+  const [, page, anchor = ''] = guideReference.exec(paragraph) ?? []
+  if (page === undefined) return []
+  const [, title] = /^# (.+)/.exec(readFileSync(new URL(`../docs/${page}`, import.meta.url), 'utf8')) ?? []
+  return [`[${title}](../${page}${anchor})`]
+}
+
+/** The output of `--help`, with one example, and without what the manual says elsewhere. */
+function helpOf(command: Command, isFullyExplained: boolean): { help: string; guides: string[] } {
   let text = ''
   command.configureOutput({
     writeOut(part) {
@@ -94,11 +115,16 @@ function helpOf(command: Command): string {
   const shortened = sections.flatMap(section => {
     if (/^(Global Options:|Commands:| {2}[#$] )/.test(section) || section.startsWith(connectionHeading))
       return []
-    if (takesSettings(command) && /^[\w ]+ options:\n/.test(section)) return []
+    if (takesSettings(command) && /^[\w ]+ options:\n|docs\/reference\/settings\.md/.test(section)) return []
     if (section.startsWith('Examples:')) return /\$ .*glyn-node \S+ .*/.exec(section)?.[0] ?? []
-    if (!/^(Arguments|Options):\n/.test(section)) return section
+    if (essential.test(section)) return section.replace(guideReference, '').trimEnd()
+    if (!/^(Arguments|Options):\n/.test(section))
+      return isFullyExplained || (guideReference.test(section) && !takesSettings(command)) ? [] : section
     const [, ...lines] = section.replace(omitted, '').replace(obviousArgument, '').split('\n')
     return lines.length === 0 ? [] : lines.join('\n')
   })
-  return [usage.replace('Usage: ', '') + named.join(''), ...shortened].join('\n\n')
+  return {
+    help: [usage.replace('Usage: ', '') + named.join(''), ...shortened].join('\n\n'),
+    guides: takesSettings(command) ? [] : [...new Set(sections.flatMap(guideOf))],
+  }
 }
