@@ -124,7 +124,8 @@ export class LatestAnswer {
   #isClosed = false
   #history: string | undefined
   #isReset = false
-  #wake = (): void => {}
+  /** The reader sets this, and is then called after every change. */
+  wake = (): void => {}
 
   get newest(): TimedAnswer | undefined {
     return this.#newest
@@ -143,38 +144,63 @@ export class LatestAnswer {
 
   put(answer: TimedAnswer): void {
     this.#newest = answer
-    this.#wake()
+    this.wake()
   }
 
   /** The reader still gets the newest answer, and then the error. */
   fail(error: unknown): void {
     this.#failure ??= { error }
-    this.#wake()
+    this.wake()
   }
 
   /** Ends the reader's loop at once, without an error. */
   close(): void {
     this.#isClosed = true
-    this.#wake()
+    this.wake()
+  }
+
+  get isClosed(): boolean {
+    return this.#isClosed
+  }
+
+  /** Whether `take` has an update or an error. */
+  get hasUnread(): boolean {
+    return !this.#isClosed && (this.#hasUpdate() || this.#failure !== undefined)
+  }
+
+  /** Returns the newest update, unless the reader has had it. After the last update, it throws the error of `fail`. */
+  take(): JsonUpdate | undefined {
+    if (!this.hasUnread) return undefined
+    if (this.#newest === undefined || !this.#hasUpdate()) throw this.#failure?.error
+    const { json, token } = this.#newest
+    const [history, isReset] = [this.#history, this.#isReset]
+    const isChanged = isReset || json !== this.#delivered?.json
+    this.#delivered = this.#newest
+    this.#isReset = false
+    return { json, token, isChanged, ...(history && { history }), ...(isReset && { isReset }) }
   }
 
   async *read(): AsyncGenerator<JsonUpdate> {
     while (!this.#isClosed) {
-      const newest = this.#newest
-      const history = this.#history
-      const isReset = this.#isReset
-      const isChanged = isReset || newest?.json !== this.#delivered?.json
-      if (newest !== undefined && (isChanged || newest.token !== this.#delivered?.token)) {
-        this.#delivered = newest
-        this.#isReset = false
-        const { json, token } = newest
-        yield { json, token, isChanged, ...(history && { history }), ...(isReset && { isReset }) }
-        continue
-      }
-      if (this.#failure !== undefined) throw this.#failure.error
-      await new Promise<void>(resolve => {
-        this.#wake = resolve
-      })
+      const update = this.take()
+      if (update !== undefined) yield update
+      else await new Promise<void>(resolve => (this.wake = resolve))
     }
   }
+
+  #hasUpdate(): boolean {
+    if (this.#newest === undefined) return false
+    const { json, token } = this.#newest
+    return this.#isReset || token !== this.#delivered?.token || json !== this.#delivered.json
+  }
+}
+
+/**
+ * An option of `watchJson` for the node's own servers. Its function reads the mailbox until that is closed, and the
+ * iterator yields nothing.
+ */
+export const readDirectly = Symbol('read directly')
+
+export interface DirectReader {
+  readonly [readDirectly]?: (mailbox: LatestAnswer) => Promise<void>
 }

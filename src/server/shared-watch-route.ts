@@ -19,7 +19,7 @@ import { openWatch } from './open-watch.ts'
 import type { ServerContext } from './server-context.ts'
 import { checkNesting } from './users/user-input.ts'
 import { endUserOf } from './users/user-requests.ts'
-import { describeFailure, keepAlive, type RunningWatches, writeAnswer } from './watch-stream.ts'
+import { describeFailure, keepAlive, type RunningWatches, roomIn, writeAnswer } from './watch-stream.ts'
 
 /** A client's new request can overtake the end of its previous one, whose watches still count against the limits. */
 const roomRetries = 5
@@ -58,21 +58,31 @@ export function addSharedWatchRoute(
       checkNesting(request, wanted.parameters ?? '')
       // The watch itself checks that the parameters are an object.
       const parameters = parseJson(wanted.parameters ?? '{}', 'parameters') as Record<string, unknown>
-      answers = joinWatchers(name, question, parameters)
+      const sharing = joinWatchers(name, question, parameters)
+      answers = sharing
       const options = { after, history, failover: true, signal, ...(timeoutMs && { timeoutMs }) }
       let sentDigest = wanted.digest
-      const open = () => openWatch(request, context, { name, question, parameters }, options)
-      for await (const update of waitingForRoom(open, signal)) {
-        const { json, isChanged: _, ...fields } = update
-        const digest = answers.share(json).digest()
-        if (digest === sentDigest) response.write(`data: ${JSON.stringify({ watch, ...fields })}\n\n`)
-        else {
-          const before = `data: ${JSON.stringify({ watch, ...fields, digest }).slice(0, -1)},"answer":`
-          writeAnswer(response, answers, { before, json, after: '}\n\n' })
-        }
+      let retries = roomRetries
+      function write({ json, token, history, isReset }: JsonUpdate): void {
+        // Opening it again with the same `after` could yield an older answer.
+        retries = 0
+        const digest = sharing.share(json).digest()
+        const fields = `data: ${JSON.stringify({ watch, token, history, isReset }).slice(0, -1)}`
+        if (digest === sentDigest) response.write(`${fields}}\n\n`)
+        else
+          writeAnswer(response, sharing, {
+            before: `${fields},"digest":"${digest}","answer":`,
+            json,
+            after: '}\n\n',
+          })
         sentDigest = digest
-        // Each watch queues at most one message. While the socket is full, newer answers replace each other in the watch.
-        await response.flushed(signal)
+      }
+      const writer = { room: () => roomIn(response, signal), write }
+      for (; ; retries -= 1) {
+        await openWatch(request, context, { name, question, parameters }, options, writer).catch(error => {
+          if (retries === 0 || !hasCode(error, 'OVERLOADED')) throw error
+        })
+        await pause(realTimers, roomRetryMs, signal)
       }
     } catch (error) {
       // Expired credentials concern the request, and the client renews them for all watches. A visitor has none.
@@ -142,25 +152,6 @@ function chargeUser(request: FastifyRequest, count: number): number {
   const cost = Math.min(Math.ceil(Math.min(count, watches) / watchesPerRequest), burst)
   for (let paid = 1; paid < cost; paid += 1) session.countRequest()
   return watches
-}
-
-async function* waitingForRoom(
-  open: () => AsyncIterable<JsonUpdate>,
-  signal: AbortSignal,
-): AsyncGenerator<JsonUpdate> {
-  for (let retries = roomRetries; ; retries -= 1) {
-    try {
-      for await (const update of open()) {
-        // Opening it again with the same `after` could yield an older answer.
-        retries = 0
-        yield update
-      }
-      return
-    } catch (error) {
-      if (retries === 0 || !hasCode(error, 'OVERLOADED')) throw error
-      await pause(realTimers, roomRetryMs, signal)
-    }
-  }
 }
 
 function readWatches(body: unknown): readonly RequestedWatch[] {

@@ -2,22 +2,22 @@
 import type { FastifyInstance, FastifyRequest } from 'fastify'
 import { parseJson } from '../api/command-request.ts'
 import { eventStream, streamHeaders } from '../api/media-types.ts'
-import type { NodeApi } from '../api/node-api.ts'
-import { type AnswerSharing, createSharedAnswers } from '../api/shared-answers.ts'
+import { createSharedAnswers } from '../api/shared-answers.ts'
 import type { JsonUpdate } from '../api/watch-api.ts'
 import { watchOperations, watchRoute } from '../api/watch-operations.ts'
-import type { ErrorBody } from '../core/errors.ts'
+import type { Cancel } from '../core/clock.ts'
 import { beginStream } from './begin-stream.ts'
 import { readParameters } from './call-routes.ts'
 import type { ClientStream } from './client-stream.ts'
 import { openWatch } from './open-watch.ts'
-import { type ReadAhead, readAhead } from './read-ahead.ts'
 import type { ServerContext } from './server-context.ts'
 import { addSharedWatchRoute } from './shared-watch-route.ts'
-import { createRunningWatches, describeFailure, keepAlive, writeAnswer } from './watch-stream.ts'
+import { createRunningWatches, describeFailure, keepAlive, roomIn, writeAnswer } from './watch-stream.ts'
 
 /** The event id after a permanent failure. An EventSource reconnects after every end of stream until it gets 204. */
 const endId = 'end'
+/** Ends the watch of a HEAD request, which only checks that there is a first answer. */
+const headAnswered = Symbol('HEAD is answered')
 
 interface WatchRequest {
   readonly Params: { readonly name: string; readonly question: string }
@@ -59,62 +59,40 @@ export function addWatchRoute(app: FastifyInstance, context: ServerContext): voi
         ...(timeoutMs === undefined ? {} : { timeoutMs }),
       }
       const answers = joinWatchers(name, question, parameters)
+      /** It begins with the first answer, because an earlier error determines the HTTP status. */
+      let response: ClientStream | undefined
+      let stopHeartbeat: Cancel | undefined
+      function write(update: JsonUpdate): void {
+        const { json, token, isChanged, isReset } = update
+        if (response === undefined) {
+          response = beginStream(reply, streamHeaders(eventStream), 'watch', node)
+          stopHeartbeat = keepAlive(response, node, stop)
+          // A client that has not asked for this event may take any message for an answer.
+          if (history !== undefined)
+            response.write(
+              `event: history\ndata: ${JSON.stringify({ history: update.history, isReset })}\n\n`,
+            )
+        }
+        if (!isChanged) response.write(`event: token\nid: ${token}\ndata: {}\n\n`)
+        else writeAnswer(response, answers, { before: `id: ${token}\ndata: `, json, after: '\n\n' })
+      }
       try {
-        const watch = openWatch(request, context, { name, question, parameters }, options)
-        const updates = readAhead(watch[Symbol.asyncIterator]())
-        // Errors before the first answer determine the HTTP status.
-        await updates.started
-        stop.signal.throwIfAborted()
-        if (request.method === 'HEAD') return void reply.headers(streamHeaders(eventStream)).send()
-        await stream(beginStream(reply, streamHeaders(eventStream), 'watch', node), {
-          reportsHistory: history !== undefined,
-          updates,
-          answers,
-          stop,
-          node,
-          toErrorBody: error => describeFailure(request, context, error),
-        })
+        const room = () => response && roomIn(response, stop.signal)
+        const writer = { room, write: request.method === 'HEAD' ? () => stop.abort(headAnswered) : write }
+        await openWatch(request, context, { name, question, parameters }, options, writer)
+      } catch (thrown) {
+        const error = stop.signal.aborted ? stop.signal.reason : thrown
+        if (error === headAnswered) return void reply.headers(streamHeaders(eventStream)).send()
+        if (response === undefined) throw error
+        const body = describeFailure(request, context, error)
+        const id = body.retryable ? '' : `id: ${endId}\n`
+        response.write(`event: failure\n${id}data: ${JSON.stringify({ error: body })}\n\n`)
       } finally {
+        stopHeartbeat?.()
+        response?.end()
         answers.leave()
       }
     })
     return reply
   })
-}
-
-interface Stream {
-  /** False for a client that has not asked for `event: history`, and may take any message for an answer. */
-  readonly reportsHistory: boolean
-  readonly updates: ReadAhead<JsonUpdate>
-  readonly answers: AnswerSharing
-  /** Ends the watch. The client gets the reason as its error. */
-  readonly stop: AbortController
-  readonly node: NodeApi
-  toErrorBody(error: unknown): ErrorBody
-}
-
-async function stream(response: ClientStream, from: Stream): Promise<void> {
-  const { updates, stop } = from
-  const { signal } = stop
-  const stopHeartbeat = keepAlive(response, from.node, stop)
-  try {
-    let isHistoryDue = from.reportsHistory
-    for (let next = await updates.next(); next.done !== true; next = await updates.next()) {
-      const { json, token, isChanged, history, isReset } = next.value
-      if (isHistoryDue) response.write(`event: history\ndata: ${JSON.stringify({ history, isReset })}\n\n`)
-      isHistoryDue = false
-      if (!isChanged) response.write(`event: token\nid: ${token}\ndata: {}\n\n`)
-      else writeAnswer(response, from.answers, { before: `id: ${token}\ndata: `, json, after: '\n\n' })
-      // While the socket is full, newer answers replace each other in the watch.
-      await response.flushed(signal)
-    }
-    signal.throwIfAborted()
-  } catch (thrown) {
-    const body = from.toErrorBody(signal.aborted ? signal.reason : thrown)
-    const id = body.retryable ? '' : `id: ${endId}\n`
-    response.write(`event: failure\n${id}data: ${JSON.stringify({ error: body })}\n\n`)
-  } finally {
-    stopHeartbeat()
-    response.end()
-  }
 }

@@ -8,11 +8,16 @@ import type { Cancel } from '../core/clock.ts'
 import { type ErrorBody, isGlynError } from '../core/errors.ts'
 import { createCallSignal } from './call-signal.ts'
 import type { ClientStream } from './client-stream.ts'
+import type { Pending } from './pending.ts'
 import type { ServerContext } from './server-context.ts'
 import { streamTurns } from './stream-turns.ts'
 
 /** A shorter answer is copied into its message, because one write is cheaper than three. */
 const sharedLengthMin = 4096
+
+/** The latest short messages, by the text before their answer. The watchers of one answer get their turns in a row. */
+const recentMessages = new Map<string, { readonly json: string; readonly bytes: Uint8Array }>()
+const recentMessagesMax = 32
 
 export interface RunningWatches {
   /** `stop` aborts when the caller disconnects or loses access, when the server closes, and after `serve` has ended. */
@@ -58,15 +63,27 @@ export function keepAlive(response: ClientStream, node: NodeApi, stop: AbortCont
   return () => clearInterval(heartbeat)
 }
 
-/** `before` and `after` are the rest of the event. */
+export const roomIn = (response: ClientStream, signal: AbortSignal): Pending<void> =>
+  response.isFlushed ? undefined : response.flushed(signal)
+
+/** `before` and `after` are the rest of the event. `before` must determine `after`. */
 export function writeAnswer(
   response: ClientStream,
   answers: AnswerSharing,
   { before, json, after }: { readonly before: string; readonly json: string; readonly after: string },
 ): void {
-  const parts =
-    json.length < sharedLengthMin ? [before + json + after] : [before, answers.share(json).bytes(), after]
-  for (const part of parts) response.write(part)
+  if (json.length >= sharedLengthMin) {
+    for (const part of [before, answers.share(json).bytes(), after]) response.write(part)
+    return
+  }
+  let message = recentMessages.get(before)
+  if (message?.json !== json) {
+    if (recentMessages.size === recentMessagesMax) recentMessages.clear()
+    message = { json, bytes: Buffer.from(before + json + after) }
+    recentMessages.set(before, message)
+  }
+  // TLS copies a short message whole, so each stream is charged for a view of its own.
+  response.write(message.bytes.subarray())
 }
 
 /** Returns what the caller may see of the error that has ended a watch. */

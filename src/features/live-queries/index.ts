@@ -3,9 +3,11 @@ import { checkPositive } from '../../api/check-arguments.ts'
 import { withSuggestion } from '../../api/suggest.ts'
 import { ofVisitor } from '../../api/users-api.ts'
 import {
+  type DirectReader,
   encodeWatchParameters,
   type JsonUpdate,
   parseUpdates,
+  readDirectly,
   type WatchApi,
   type WatchJsonApi,
   type WatchOptions,
@@ -140,6 +142,8 @@ export function startLiveQueries(needs: LiveQueriesNeeds): WatchApi & WatchJsonA
     }
     signal?.addEventListener('abort', release)
     try {
+      const read = (options as DirectReader)[readDirectly]
+      if (read !== undefined) return await read(watcher.mailbox)
       for await (const update of watcher.mailbox.read()) {
         cancelDeadline()
         yield update
