@@ -68,7 +68,16 @@ export const parts: readonly Part[] = [
   },
   { name: 'unmatched-readers', summary: 'ten times as many readers that match nothing (5 minutes)' },
   { name: 'watch', page: 'manual', summary: 'a thousand live queries' },
-  { name: 'visitors', summary: '5,000 visitors who watch one public answer (Linux)' },
+  {
+    name: 'visitors',
+    obstacle: linuxIsMissing,
+    summary: '5,000 visitors who watch one public answer, beside their limit (takes --against)',
+  },
+  {
+    name: 'start',
+    obstacle: linuxIsMissing,
+    summary: 'from the start to the first answer, beside its limit (takes --against)',
+  },
   { name: 'crowd', summary: 'the latency of commands beside 8,000 streams of each kind (Linux)' },
   { name: 'visibility', page: 'manual', summary: 'the lag of a query on another node' },
   { name: 'projection', page: 'manual', obstacle: postgresIsMissing, summary: 'a read model in PostgreSQL' },

@@ -28,6 +28,7 @@ export const tableHeadings = {
   'reader-ratios': 'ratio of readers',
   watch: 'watchers',
   visitors: 'visitors',
+  start: 'from the start to the first answer',
   crowd: '8,000 streams',
   'stalled-watchers': 'stalled watchers of a 900 KiB answer',
   'large-answers': 'concurrent answers of 200 MB',
