@@ -1,7 +1,9 @@
 // Linearizable reads on a partition's leader. Each read includes everything acknowledged before it began.
+
 import type { AggregateKey } from '../core/command.ts'
-import { GlynError } from '../core/errors.ts'
+import { GlynError, messageOf } from '../core/errors.ts'
 import { checkAggregateKey } from '../core/names.ts'
+import { stringify } from '../core/non-json-values.ts'
 import type { StoredEvent } from '../core/record.ts'
 import type { AggregateActors } from './aggregate-actors.ts'
 import { type AggregateBindings, findBinding, findBindingOrOpaque } from './aggregate-code.ts'
@@ -75,9 +77,9 @@ export function createAggregateReads(init: {
 /** Copies the state as a remote caller would receive it, because callers may mutate it. */
 function asRemote(type: string, state: unknown): unknown {
   try {
-    const text = JSON.stringify(state)
+    const text = stringify(state, 'state')
     return text === undefined ? undefined : (JSON.parse(text) as unknown)
   } catch (cause) {
-    throw new GlynError('AGGREGATE_FAILED', `${type}: the state is not JSON: ${String(cause)}`, { cause })
+    throw new GlynError('AGGREGATE_FAILED', `${type}: the state is not JSON: ${messageOf(cause)}`, { cause })
   }
 }

@@ -3,8 +3,9 @@
 import { isDeepStrictEqual } from 'node:util'
 import { aggregateName } from '../core/aggregate-name.ts'
 import type { Clock } from '../core/clock.ts'
-import { faultOf } from '../core/faults.ts'
+import type { AggregateKey } from '../core/command.ts'
 import type { Log } from '../core/log.ts'
+import { explainState } from '../core/non-json-values.ts'
 import { copyState } from '../core/own-state.ts'
 import type { Snapshot } from '../store/store.ts'
 import type { SubjectCipher } from '../store/subject-cipher.ts'
@@ -13,6 +14,7 @@ import type { AggregateActor } from './aggregate-actor.ts'
 type Snapped = Pick<
   AggregateActor,
   | 'key'
+  | 'definition'
   | 'committedSequence'
   | 'committedIndex'
   | 'committedState'
@@ -85,16 +87,34 @@ export function snapshotOf(
 }
 
 /** Returns undefined for a state that does not survive a JSON round trip, such as a Map, a Date or a class instance. */
-function textOf({ key, committedState }: Snapped, log: Log): string | undefined {
+export function stateText(state: unknown): string | undefined {
   try {
-    const text = JSON.stringify(committedState)
-    if (isDeepStrictEqual(JSON.parse(text), copyState(committedState, true))) return text
-    throw new TypeError('the state changes when it is serialized to JSON and parsed again')
-  } catch (error) {
-    log.warn(
-      { aggregate: aggregateName(key), error: String(error), fault: faultOf(error) },
-      'aggregate: no snapshot, because the state is not JSON',
-    )
+    const text = JSON.stringify(state)
+    return isDeepStrictEqual(JSON.parse(text), copyState(state, true)) ? text : undefined
+  } catch {
+    // The caller explains the state with `explainState`.
     return undefined
   }
+}
+
+/** An aggregate whose state has kept it from getting a snapshot. */
+export interface MissedSnapshot extends ReturnType<typeof explainState> {
+  readonly aggregate: AggregateKey
+}
+
+/** The key is the aggregate's definition, so reloaded code starts without one. */
+const missed = new WeakMap<object, MissedSnapshot>()
+
+/** Returns the last aggregate of this definition that missed a snapshot, unless it has got one since. */
+export const missedSnapshotOf = (definition: object): MissedSnapshot | undefined => missed.get(definition)
+
+function textOf({ key, committedState, definition }: Snapped, log: Log): string | undefined {
+  const text = stateText(committedState)
+  if (text === undefined) {
+    const { because, todo } = explainState(committedState)
+    missed.set(definition, { aggregate: key, because, todo })
+    const fields = { aggregate: aggregateName(key), error: `${because}. ${todo}` }
+    log.warn(fields, 'aggregate: no snapshot, because the state is not JSON')
+  } else if (missed.get(definition)?.aggregate.id === key.id) missed.delete(definition)
+  return text
 }

@@ -1,8 +1,10 @@
 // Builds the reply to a decided command. A reply waits until the state it depends on is committed. If a command
 // produced no events and its outcome must be durable, the outcome is proposed first.
+
 import type { Clock } from '../core/clock.ts'
 import type { CommandEnvelope } from '../core/command.ts'
 import type { Decided } from '../core/decide.ts'
+import { checkDetails } from '../core/non-json-values.ts'
 import type { Outcome } from '../core/outcome.ts'
 import { type StoredEvent, toStoredEvents } from '../core/record.ts'
 import { isSystemType } from '../core/system-types.ts'
@@ -109,6 +111,7 @@ export function createCommandAnswers({
       return undefined
     // An ended aggregate refuses every command permanently, so nothing needs storing.
     if (hasEnded(actor)) return undefined
+    if (keepsOutcome && decided.type === 'rejected') checkDetails(actor.key, command, decided.rejection)
     const details = { sequence: actor.proposedSequence, hasSubject: actor.definition.subject !== undefined }
     const { events } = keepsOutcome
       ? toKeep(details.hasSubject ? sealed(decided, actor, commandId) : decided, details.sequence)

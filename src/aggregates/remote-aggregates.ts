@@ -12,6 +12,7 @@ import { GlynError, hasCode } from '../core/errors.ts'
 import { isUnsupportedMethod } from '../core/foreign-texts/older-releases.ts'
 import { decodeJson } from '../core/json.ts'
 import { checkAggregateKey, checkName } from '../core/names.ts'
+import { checkDetails } from '../core/non-json-values.ts'
 import type { Outcome } from '../core/outcome.ts'
 import type { StoredEvent } from '../core/record.ts'
 import { refuseOwnNames } from '../core/system-types.ts'
@@ -221,7 +222,9 @@ export function serveAggregates(
         permittedForMs === undefined
           ? command
           : { ...command, permittedUntilMs: init.clock.now() + permittedForMs }
-      return encode(await leaderWait.run(partition, () => host.execute(partition, timed)))
+      const outcome = await leaderWait.run(partition, () => host.execute(partition, timed))
+      if (outcome.type === 'rejected') checkDetails(command.aggregate, command.command, outcome)
+      return encode(outcome)
     })
   rpc.serve(loadMethod, async (_from, body) => {
     const { partition, aggregate } = decodeJson<{ partition: number; aggregate: AggregateKey }>(body)

@@ -95,7 +95,10 @@ export interface TypedCalls<OptionsOfWatch extends WatchOptions = WatchOptions> 
     options?: ExecuteOptions,
   ): Promise<OutcomeTo<Target>>
 
-  /** Returns the state of an aggregate, including every command that was acknowledged before the call. */
+  /**
+   * Returns the state of an aggregate, including every command that was acknowledged before the call. The state has passed
+   * through JSON, so if it holds a `Date`, a `Map` or a class instance, its true type is `LoadedStateOf`.
+   */
   loadAggregate<Definition extends AnyAggregate>(
     aggregate: Definition,
     id: string,

@@ -1,7 +1,9 @@
 // Helper types that extract the state, commands, events and rejection codes from an aggregate definition.
+
 import type { Aggregate, AnyAggregate } from './aggregate.ts'
 import type { Command, WithOptionalData } from './command.ts'
 import type { DomainEvent, EnvelopeOf, ReceivedEvent } from './event.ts'
+import type { JsonForm } from './json-form.ts'
 import type { Outcome } from './outcome.ts'
 import type { ForgottenEvent, RemovedEvent } from './system-events.ts'
 
@@ -16,6 +18,20 @@ export type StateOf<Definition extends AnyAggregate> =
   >
     ? State
     : never
+
+/**
+ * The state as `loadAggregate` returns it, which is its JSON form: a `Date` is a string, and a `Map` is empty. Use it as
+ * `(await node.loadAggregate(purse.type, id)).state as LoadedStateOf<typeof purse>`.
+ */
+export type LoadedStateOf<Definition extends AnyAggregate> = Emptied<JsonForm<StateOf<Definition>>>
+
+type Emptied<Value> = Value extends string | number | boolean
+  ? Value
+  : Value extends ReadonlyMap<unknown, unknown> | ReadonlySet<unknown>
+    ? Record<string, never>
+    : Value extends object
+      ? { [Name in keyof Value]: Emptied<Value[Name]> }
+      : Value
 
 /** The commands that a caller may send: `CommandOf<typeof bankAccount>`. */
 export type CommandOf<Definition extends AnyAggregate> = NonNullable<Definition['~types']>['sent']

@@ -323,6 +323,11 @@ function record(
   try {
     read = data === undefined ? {} : toJson(data, 'data')
   } catch (cause) {
+    // The author of a process manager knows neither this aggregate nor its events.
+    if (aggregate.type.startsWith(processPrefix)) {
+      const text = `process ${aggregate.type.slice(processPrefix.length)} returned a state or a command that is not JSON`
+      throw new GlynError('AGGREGATE_FAILED', `${text}: ${fullMessage(cause).replace(/^data\./, '')}`)
+    }
     return refuse(`${type} with data that is not JSON: ${fullMessage(cause)}`)
   }
   if (read === undefined) return refuse(`${type} with data that is not JSON`)

@@ -69,7 +69,7 @@ function convertObject(value: object, path: string): unknown {
     if (isRaw(value)) return fromJson(value.rawJSON, path)
     const tag = tagOf(value)
     if (tag === 'Number' || tag === 'String' || tag === 'Boolean') return convert(value.valueOf(), path, null)
-    if (hasInternalState(value, tag)) return refuse(path, `${/^[AEIO]/.test(tag) ? 'an' : 'a'} ${tag}`)
+    if (hasInternalState(value, tag)) return refuse(path, withArticle(tag))
   }
   const parts = value as Readonly<Record<string, unknown>>
   const converted: Record<string, unknown> = {}
@@ -101,10 +101,27 @@ const isRaw = (value: object): value is { readonly rawJSON: string } =>
   (JSON as unknown as { isRawJSON?(value: unknown): boolean }).isRawJSON?.(value) === true
 
 const refuse = (path: string, found: string): never => {
-  throw new NotJson(`${path} is ${found}; allowed: JSON`)
+  throw new NotJson(describeRefusal(path, found))
 }
 
-const pathOf = (parentPath: string, key: Key): string => {
+export const withArticle = (noun: string): string => `${/^[AEIO]/i.test(noun) ? 'an' : 'a'} ${noun}`
+
+export const describeRefusal = (path: string, found: string): string =>
+  `${path} is ${found}; allowed: JSON. ${remedyForValue(found)}`
+
+const remedies: Readonly<Record<string, string>> = {
+  'a bigint': 'Convert it with String(), and back with BigInt()',
+  'a Date': 'Use an ISO 8601 string',
+  'a Map': 'Use a plain object',
+  'a Set': 'Use an array',
+  undefined: 'Use null, or leave the field out',
+}
+
+/** `found` describes a value that JSON cannot hold, such as `a Map`. */
+export const remedyForValue = (found: string): string =>
+  remedies[found] ?? 'Use a string, a finite number or a plain object'
+
+export const pathOf = (parentPath: string, key: Key): string => {
   if (key === null) return parentPath
   if (typeof key === 'number') return `${parentPath}[${key}]`
   if (!/^[\p{L}_$][\p{L}\p{N}_$]*$/u.test(key)) return `${parentPath}[${JSON.stringify(key)}]`

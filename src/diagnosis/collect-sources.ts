@@ -2,6 +2,7 @@
 
 import type { AggregateBinding } from '../aggregates/aggregate-code.ts'
 import type { AggregateHost } from '../aggregates/aggregate-host.ts'
+import { missedSnapshotOf } from '../aggregates/aggregate-snapshot.ts'
 import type { Quarantine } from '../aggregates/quarantine.ts'
 import type { ArchiveState } from '../api/archive-status.ts'
 import type { ConsumerStatus } from '../api/consumers-api.ts'
@@ -215,6 +216,7 @@ export function createSourceCollector(
       const name = mutationBy(definition)
       return name === undefined ? [] : { type, name }
     }),
+    missedSnapshots: [...aggregates.values()].flatMap(({ definition }) => missedSnapshotOf(definition) ?? []),
     costlyCopies: [...needs.aggregates].flatMap(([type, { definition }]) => {
       const values = dominantCopiesOf(definition)
       return values === undefined ? [] : { type, values }

@@ -1,5 +1,6 @@
 // The inputs of `status` and of the health checks: everything that a node knows about itself and its cluster.
 
+import type { MissedSnapshot } from '../aggregates/aggregate-snapshot.ts'
 import type { Overload } from '../aggregates/command-queue.ts'
 import type { QuarantineStatus } from '../aggregates/quarantine.ts'
 import type { SlowLoad } from '../aggregates/slow-loads.ts'
@@ -137,6 +138,7 @@ export interface StatusSources
   /** Aggregates that this node failed to load. */
   readonly quarantined: QuarantineStatus
   readonly slowLoads: readonly SlowLoad[]
+  readonly missedSnapshots: readonly MissedSnapshot[]
   /** Recent calls of application code that were stopped or slow. */
   readonly longCalls: readonly LongCall[]
   /** The aggregate types whose code has mutated a shared state, each with the command or event type. */

@@ -9,6 +9,7 @@ import { statusOfRejection } from '../api/status-of-error.ts'
 import { type ErrorBody, GlynError, hasCode, toErrorBody } from '../core/errors.ts'
 import type { EventEnvelope } from '../core/event.ts'
 import { acceptLossCommand } from '../core/lost-events.ts'
+import { checkDetails } from '../core/non-json-values.ts'
 import type { Outcome } from '../core/outcome.ts'
 import { isTraceparent } from '../platform/tracing.ts'
 import { beginStream } from './begin-stream.ts'
@@ -127,6 +128,7 @@ export async function executeCommand(
           { ...options, metadata: metadata ?? {}, signal, before: before?.settled },
           execute,
         ))
+    if (outcome.type === 'rejected') checkDetails({ type }, { type: command }, outcome)
     metrics.countCommand(outcome.type)
     return outcome
   } catch (error) {

@@ -1,5 +1,7 @@
 // Reports a failed expectation with a diff and a stack trace that starts in the test.
+
 import { AssertionError, deepStrictEqual } from 'node:assert'
+import { stringify } from '../core/non-json-values.ts'
 
 // biome-ignore lint/complexity/noBannedTypes: what AssertionError takes.
 export type From = Function
@@ -27,4 +29,4 @@ export function compare(
 }
 
 export const throughJson = (value: unknown): unknown =>
-  value === undefined ? undefined : (JSON.parse(JSON.stringify(value)) as unknown)
+  value === undefined ? undefined : (JSON.parse(stringify(value, 'value') as string) as unknown)

@@ -15,8 +15,14 @@ import { answerQuestion } from '../readers/query/thread/answer-question.ts'
 import { applyBatch } from '../readers/query/thread/apply-batch.ts'
 import { entriesOf, groupByAggregate } from '../readers/query/thread/event-groups.ts'
 import { openReadModel, type ReadModel } from '../readers/query/thread/read-model.ts'
+import {
+  describeWholeNumbers,
+  watchWholeNumbers,
+  wholeNumbersRemedy,
+} from '../readers/query/whole-numbers.ts'
 import { compare, throughJson } from './compare.ts'
-import { aggregateKeyFields, warnOfArgument, warnOfDefinition } from './test-warnings.ts'
+import { warnOfNonJson } from './non-json-warnings.ts'
+import { aggregateKeyFields, warnOfArgument, warnOfDefinition, warnOnce } from './test-warnings.ts'
 
 /** An input event for a test. Omitted fields get defaults. */
 export interface QueryEvent {
@@ -110,9 +116,22 @@ export function givenEvents<Definition extends AnyQuery>(
     return await withModel(normal, async model => {
       await handleAll(normal, model, [envelopes])
       const jsonParameters = throughJson(parameters ?? {})
-      return JSON.parse(
-        await answerQuestion({ query: normal, model: () => model }, { question, parameters: jsonParameters }),
-      ) as unknown
+      let result: unknown
+      function readOnly<Result>(action: () => Result): Result {
+        result = model.readOnly(action)
+        return result as Result
+      }
+      const json = await answerQuestion(
+        { query: normal, model: () => ({ ...model, readOnly }) },
+        { question, parameters: jsonParameters },
+      )
+      const owner = `query ${normal.name}, question ${question}`
+      warnOfNonJson(query, await result, {
+        owner,
+        name: 'answer',
+        consequence: 'which callers do not receive as one',
+      })
+      return JSON.parse(json) as unknown
     })
   }
   const self: GivenEvents<Definition> = {
@@ -159,8 +178,13 @@ async function withModel<Result>(
   const identity = { name: query.name, version: query.version, contentHash: 'given', history: 'given' }
   const { model } = openReadModel(':memory:', identity)
   try {
+    const findWholeNumbers = watchWholeNumbers(model)
     query.definition?.init?.(model.db)
-    return await use(model)
+    const result = await use(model)
+    const columns = findWholeNumbers()
+    const text = `query ${query.name} ${describeWholeNumbers(columns)}. ${wholeNumbersRemedy}`
+    if (columns.length > 0) warnOnce(query.definition ?? query, text, 'GLYN_NUMBER_AS_TEXT')
+    return result
   } finally {
     model.close()
   }

@@ -24,6 +24,7 @@ import { checkAllCalls } from '../core/frozen-calls.ts'
 import { NotJson, toJson } from '../core/json.ts'
 import { limits } from '../core/limits.ts'
 import { contentOf, hasChanged } from '../core/mutation-watch.ts'
+import { checkDetails } from '../core/non-json-values.ts'
 import { copyState } from '../core/own-state.ts'
 import type { RecordedEvent } from '../core/record.ts'
 import { carriedIn } from '../core/retention.ts'
@@ -33,6 +34,7 @@ import { currentVersion } from '../core/upcast.ts'
 import type { User } from '../core/user.ts'
 import { findCarriedData } from './carried-data.ts'
 import { compare, type From, throughJson } from './compare.ts'
+import { warnOfNonJson, warnOfState } from './non-json-warnings.ts'
 import { commandFields, warnOfArgument, warnOfCode, warnOfDefinition, warnOfEvents } from './test-warnings.ts'
 
 /**
@@ -151,6 +153,7 @@ export function memberAfter(definition: AnyAggregate, events: readonly DomainEve
     state = applyGiven(definition, state, { type, version, data: dataOf({ type, data }) })
   }
   deepFreeze(state)
+  warnOfState(definition, state)
   return { definition, state, sequence: events.length }
 }
 
@@ -229,10 +232,12 @@ function createWhen<Definition extends AnyAggregate>(
 ): When<Definition> {
   const { before, command, happened: result } = turn
   const after = result.type === 'accepted' ? deepFreeze(result.state) : before.state
+  warnOfState(aggregate, after)
   const changes = result.type === 'accepted' ? (result.others ?? []) : []
   const others = new Map(before.others)
   for (const { aggregate: key, definition, events, state } of changes) {
     const name = aggregateName(key)
+    warnOfState(definition, state)
     const sequence = sequenceAfter(definition, others.get(name)?.sequence ?? 0, events)
     others.set(name, { definition, state: deepFreeze(state), sequence })
   }
@@ -308,12 +313,19 @@ function runCommand(
 ): CommandResult {
   const { definition, state, sequence } = scenario
   const { id } = context
+  function checked(decided: Extract<Decided, { type: 'rejected' }>): Decided {
+    checkDetails(definition, command, decided.rejection)
+    const owner = `aggregate ${definition.type}, rejection ${decided.rejection.code}`
+    const consequence = 'which callers on other nodes do not receive as one'
+    warnOfNonJson(definition, decided.rejection.details, { owner, name: 'details', consequence })
+    return decided
+  }
   const once = (access: StateAccess): CommandResult => {
     try {
       const json = toJsonCommand(command)
       if (definition.grouped !== true) {
         const decided = decide(definition, state, json, deepFreeze({ ...context, group: noGroup }), access)
-        if (decided.type === 'rejected') return decided
+        if (decided.type === 'rejected') return checked(decided)
         const before = { id, state, sequence }
         const refused = newClaims(definition, before, decided.state).find(claim => isAmong(taken, claim))
         const rejection =
@@ -327,7 +339,7 @@ function runCommand(
         access,
       })
       invariant(decided.type !== 'missing', 'all that is not given has no events')
-      return decided
+      return decided.type === 'rejected' ? checked(decided) : decided
     } catch (error) {
       if (isGlynError(error)) return { type: 'failed', error }
       throw error

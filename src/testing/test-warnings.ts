@@ -32,6 +32,15 @@ export const warnOfEvents = (aggregate: AnyAggregate): void =>
 export const warnOfCode = ({ type }: AnyAggregate, text: string): void =>
   process.emitWarning(`aggregate ${type}: ${text}`, { code: 'GLYN_UNSAFE_CODE' })
 
+const warned = new WeakMap<object, Set<string>>()
+
+/** Many tests use the same definition, and would repeat its warning. */
+export function warnOnce(definition: object, text: string, code: string): void {
+  const texts = warned.get(definition) ?? new Set()
+  if (!texts.has(text)) process.emitWarning(text, { code })
+  warned.set(definition, texts.add(text))
+}
+
 /** Returns a process manager that warns about the unknown fields of the actions that it returns. */
 export const warningOfActions = <Process extends AnyProcess>(process: Process): Process =>
   watchActionFields(process, fields => warnOfUnknownFields(`process ${process.name}`, fields))

@@ -77,7 +77,7 @@ t.test('what would be lost is refused with its path', async t => {
     t.throws(() => toJson(value, 'data'), { name: 'NotJson', message: `${found}; allowed: JSON` })
   t.throws(() => toJsonCommand({ type: 'Tag', data: { tags: new Set() } }), {
     code: 'INVALID_ARGUMENT',
-    message: 'command Tag: data.tags is a Set; allowed: JSON',
+    message: 'command Tag: data.tags is a Set; allowed: JSON. Use an array',
   })
 })
 

@@ -162,6 +162,7 @@ export function sources(
     overload: null,
     longCalls: [],
     mutations: [],
+    missedSnapshots: [],
     costlyCopies: [],
     commands: { ...createCallCounts().commands(), pending: 0 },
     leaderships: 0,

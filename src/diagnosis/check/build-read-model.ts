@@ -1,4 +1,5 @@
 // Builds the read model of a query in a scratch database, with the code that a node uses for it.
+
 import type { Database } from 'better-sqlite3'
 import { aggregateNameOfRow } from '../../core/aggregate-name.ts'
 import { eventIdOf, type StoredEvent } from '../../core/record.ts'
@@ -7,6 +8,7 @@ import { callHandle } from '../../readers/query/thread/apply-batch.ts'
 import { checkInit } from '../../readers/query/thread/check-init.ts'
 import { isReadModelFailure, openReadModel, type ReadModel } from '../../readers/query/thread/read-model.ts'
 import { unknownTables } from '../../readers/query/thread/scrub/virtual-tables.ts'
+import { watchWholeNumbers } from '../../readers/query/whole-numbers.ts'
 import { toEventEnvelope } from '../../store/event-envelope.ts'
 import { type AnswerCall, callAnswers, type Question } from './call-answers.ts'
 import { type CheckContext, deliveredBy, withProgress } from './context.ts'
@@ -33,6 +35,8 @@ export type Build =
       readonly db: Database
       /** The virtual tables from which erased values cannot be removed. */
       readonly unscrubbed: readonly string[]
+      /** Returns the columns in which a whole number has become a text with a fraction. */
+      findWholeNumbers(): readonly string[]
       /** One for each requested question, unless the build ended early. */
       readonly answers: readonly AnswerCall[]
     }
@@ -53,6 +57,7 @@ export async function buildReadModel(
     refusesAttachedWrites: true,
   })
   openModels.push(model)
+  const findWholeNumbers = watchWholeNumbers(model)
   try {
     context.code.run(() => {
       query.definition?.init?.(model.db)
@@ -70,7 +75,14 @@ export async function buildReadModel(
     { query, model },
     filled.failures.size < failuresMax ? questions : [],
   )
-  return { type: 'built', ...filled, db: model.own, unscrubbed: unknownTables(model.own), answers }
+  return {
+    type: 'built',
+    ...filled,
+    db: model.own,
+    unscrubbed: unknownTables(model.own),
+    findWholeNumbers,
+    answers,
+  }
 }
 
 export function closeReadModels(models: readonly ReadModel[]): void {

@@ -119,7 +119,9 @@ export async function checkAggregate(
   const newWords = new Set(wordsOf(codeOf(loaded)))
   const isFormerWord = (word: string): boolean => redaction.isInCode(word) && !newWords.has(word)
   const fields = createFieldChanges([before?.emptyState, aggregate.emptyState], isFormerWord)
-  const watch = createCodeWatch()
+  const watch = createCodeWatch(({ keys }) =>
+    keys.length === 0 ? 'the state' : `the field ${redaction.path(keys)}`,
+  )
   const [throws, threwBefore, differs, invalid, invalidBefore] = [
     new Tally(),
     new Tally(),
@@ -245,12 +247,18 @@ export async function checkAggregate(
     )
   for (const { state, text, remedy } of watch.checks())
     if (state !== 'ok') findings.push(finding(state, 'replay', loaded, text.replace(`${type}: `, ''), remedy))
-  if (findings.length > 0 || counts.unreadable > 0) return findings
+  const ofSnapshots = watch
+    .snapshotChecks()
+    .map(({ text, remedy }) =>
+      finding('warning', 'state', loaded, text.replace(`${type}: `, ''), `${remedy}.`),
+    )
+  if (findings.length > 0 || counts.unreadable > 0) return [...findings, ...ofSnapshots]
   if (counts.events === 0 && history.kinds().some(kind => kind.aggregateType === type))
     return [leftOut(context, 'replay', loaded, 'none of its events is in the checked part of the history')]
   const replayed = `replayed ${plural(counts.aggregates, 'aggregate')} with ${plural(counts.events, 'event')}`
   return [
     finding('ok', 'replay', loaded, before === undefined ? replayed : `${replayed}, and no state differs`),
+    ...ofSnapshots,
   ]
 }
 

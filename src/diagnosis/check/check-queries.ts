@@ -1,4 +1,5 @@
 // Builds each read model with the new code, and predicts whether the nodes will rebuild it.
+
 import { messageOf } from '../../core/errors.ts'
 import { passesSinceRenamed } from '../../core/event-filter.ts'
 import { capitalized } from '../../core/format.ts'
@@ -6,6 +7,7 @@ import type { NormalQuery } from '../../readers/query/define-query.ts'
 import { fingerprintOf, whyRebuilt } from '../../readers/query/rebuild-rule.ts'
 import type { ReadModel } from '../../readers/query/thread/read-model.ts'
 import { describeUnscrubbed, unscrubbedAdvice } from '../../readers/query/thread/scrub/virtual-tables.ts'
+import { describeWholeNumbers, wholeNumbersRemedy } from '../../readers/query/whole-numbers.ts'
 import { type Build, buildReadModel, closeReadModels, failuresMax } from './build-read-model.ts'
 import { type AnswerCall, type Question, questionsOf } from './call-answers.ts'
 import { checkAnswers } from './check-answers.ts'
@@ -75,6 +77,9 @@ async function checkBuilds(
     isChanged ? ((await buildOld(failed))?.answers ?? []) : build.answers
   const answers = callsAnswers ? await checkAnswers(context, query, { build, callOld }) : []
   const ofBuild = [...answers, ...findUnscrubbed(context, query, build)]
+  const columns = build.findWholeNumbers()
+  if (columns.length > 0)
+    ofBuild.push(finding('warning', 'tables', query, describeWholeNumbers(columns), wholeNumbersRemedy))
   if (build.failures.size > 0)
     return [
       describeFailures(context, query, { build, old: await buildOld(), isKept }),

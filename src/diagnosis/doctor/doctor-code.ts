@@ -1,12 +1,14 @@
-// Detects bugs in aggregate code that do not make a replay fail: an `apply` that returns nothing or mutates its input
-// state.
+// Detects bugs in aggregate code that do not make a replay fail: an `apply` that returns nothing, mutates its input
+// state, or returns a state that turns snapshots off.
 
 import { applyStored } from '../../aggregates/aggregate-code.ts'
+import { stateText } from '../../aggregates/aggregate-snapshot.ts'
 import type { AnyAggregate } from '../../core/aggregate.ts'
 import { applyEvent } from '../../core/decide.ts'
 import { deepFreeze } from '../../core/deep-freeze.ts'
+import { explainState, type NonJsonValue } from '../../core/non-json-values.ts'
 import { copyState } from '../../core/own-state.ts'
-import type { StoredEvent } from '../../core/record.ts'
+import { eventIdOf, type StoredEvent } from '../../core/record.ts'
 import { type DoctorCheck, notOk, ok } from './doctor-check.ts'
 
 /** The number of events per type that are also applied to a frozen copy of the state. */
@@ -16,6 +18,8 @@ export interface CodeWatch {
   /** An instrumented `applyStored`. */
   readonly apply: typeof applyStored
   checks(): DoctorCheck[]
+  /** One warning for each type with a state that cannot be stored in a snapshot. */
+  snapshotChecks(): DoctorCheck[]
 }
 
 interface ApplyStats {
@@ -25,8 +29,27 @@ interface ApplyStats {
   readonly lost: { count: number; first: StoredEvent | null }
 }
 
-export function createCodeWatch(): CodeWatch {
+/** `showPath` formats the path of a field in a state. */
+export function createCodeWatch(showPath?: (value: NonJsonValue) => string): CodeWatch {
   const seen = new Map<string, ApplyStats>()
+  const withoutSnapshots = new Map<string, DoctorCheck>()
+
+  function trySnapshot(
+    { type, snapshotEvery }: AnyAggregate,
+    state: unknown,
+    event: StoredEvent,
+    isEarly: boolean,
+  ) {
+    if (snapshotEvery === undefined || withoutSnapshots.has(type)) return
+    // Trying only the 1st, 2nd, 4th and so on of the snapshots keeps the cost linear for a growing state.
+    const isDue =
+      event.sequence >= snapshotEvery && Number.isInteger(Math.log2(event.sequence / snapshotEvery))
+    if (!(isEarly || isDue) || stateText(state) !== undefined) return
+    const { because, todo } = explainState(state, showPath)
+    const text = `${type}: a state that is not JSON turns snapshots off: ${because} after ${eventIdOf(event)}`
+    withoutSnapshots.set(type, notOk('snapshots', text, { state: 'warning', remedy: todo }))
+  }
+
   return {
     apply: (definition, state, event) => {
       const kind = `${definition.type}: apply(${event.type} v${event.version})`
@@ -46,8 +69,10 @@ export function createCodeWatch(): CodeWatch {
         stats.lost.count += 1
         stats.lost.first ??= event
       }
+      trySnapshot(definition, next, event, before !== undefined)
       return next
     },
+    snapshotChecks: () => [...withoutSnapshots.values()],
     checks: () => {
       const all = [...seen]
       const inPlace = all.filter(([, { isInPlace }]) => isInPlace).map(([kind]) => kind)

@@ -224,7 +224,12 @@ export async function checkReplay(
       if (page.length < pageAggregates) break
     }
   }
-  return [...replayChecks(found, misfits), ...code.checks(), ...snapshotChecks(found, differences)]
+  return [
+    ...replayChecks(found, misfits),
+    ...code.checks(),
+    ...snapshotChecks(found, differences),
+    ...code.snapshotChecks(),
+  ]
 }
 
 function replay(

@@ -58,6 +58,17 @@ const noteSlowLoads = ({ slowLoads }: StatusSources): Finding[] =>
     tone: 'note',
   }))
 
+const noteMissedSnapshots = ({ missedSnapshots }: StatusSources): Finding[] =>
+  missedSnapshots
+    .filter(({ aggregate }) => !isSystemType(aggregate.type))
+    .map(({ aggregate, because, todo }) => ({
+      id: `snapshots ${aggregate.type}`,
+      what: `${aggregateName(aggregate)} gets no snapshots, because its state is not JSON`,
+      because,
+      todo,
+      tone: 'note',
+    }))
+
 const checkLongCalls = ({ longCalls }: StatusSources): Finding[] =>
   longCalls.map(({ name, isStopped, ms, atMs }) => ({
     id: `${isStopped ? 'stopped' : 'long'} ${name}`,
@@ -157,6 +168,7 @@ export const aggregatesCheck: HealthCheck<StatusSources> = {
     ...checkOverload(sources),
     ...checkLongCalls(sources),
     ...noteSlowLoads(sources),
+    ...noteMissedSnapshots(sources),
     ...noteMutations(sources),
     ...noteCostlyCopies(sources),
   ],

@@ -11,6 +11,7 @@ import type { AggregateKey } from '../../core/command.ts'
 import { GlynError, toErrorBody } from '../../core/errors.ts'
 import type { Log } from '../../core/log.ts'
 import { lossAfter, type OpenLoss } from '../../core/lost-events.ts'
+import { explainState } from '../../core/non-json-values.ts'
 import { copyState } from '../../core/own-state.ts'
 import { forgottenEventType, removedEventType } from '../../core/system-types.ts'
 import type { PartitionEngine } from '../../replication/partition-engine.ts'
@@ -77,8 +78,10 @@ export async function rebuildSnapshot(needs: RebuildNeeds, work: RebuildWork): P
           error: 'it is quarantined because of lost events',
         }
       const written = await write(needs, work, replayed)
-      if (written === undefined)
-        return { aggregate, result: 'failed', sequence, differences, error: 'the state is not JSON' }
+      if (written === undefined) {
+        const error = `the state is not JSON: ${explainState(replayed.state).because}`
+        return { aggregate, result: 'failed', sequence, differences, error }
+      }
       if (attempt === 1 && differences.length === 0) {
         const inMemory = await compareMemory(needs, work, replayed)
         if (inMemory !== null) differences.push(inMemory)
@@ -162,6 +165,7 @@ async function write(
   const snapshot = snapshotOf(
     {
       key: aggregate,
+      definition: binding.definition,
       partition,
       committedSequence: sequence,
       committedIndex: index,

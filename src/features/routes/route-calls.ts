@@ -1,4 +1,5 @@
 // Performs the calls of a route's context on the main thread: as the request's user, or as the application.
+
 import { checkMetadata } from '../../api/check-arguments.ts'
 import { pickSent } from '../../api/execute-options.ts'
 import type { QueryOptions } from '../../api/glyn-node.ts'
@@ -8,6 +9,8 @@ import type { Command } from '../../core/command.ts'
 import { GlynError } from '../../core/errors.ts'
 import { checkDepth } from '../../core/json-depth.ts'
 import { checkAggregateKey, checkName } from '../../core/names.ts'
+import { checkDetails } from '../../core/non-json-values.ts'
+import type { Outcome } from '../../core/outcome.ts'
 import { callerName, isSystemType, refuseOwnNames, withoutOwnMetadata } from '../../core/system-types.ts'
 import { routeNamePrefix } from '../../core/user.ts'
 import { authorize, callerOfSession } from '../../server/users/user-caller.ts'
@@ -54,15 +57,16 @@ export async function performCall(
   const [type, id] = input as Load
   checkAggregateKey({ type, id })
   refuseOwnNames({ type, commandId: '' })
-  return JSON.stringify(
-    await (name === 'execute' ? execute(origin, input as Execute) : load(origin, input as Load)),
-  )
+  if (name !== 'execute') return JSON.stringify(await load(origin, input as Load))
+  const outcome = await execute(origin, input as Execute)
+  if (outcome.type === 'rejected') checkDetails({ type }, (input as Execute)[2], outcome)
+  return JSON.stringify(outcome)
 }
 
 async function execute(
   { node, route, session, traceparent }: CallOrigin,
   [type, id, command, sent]: Execute,
-): Promise<unknown> {
+): Promise<Outcome> {
   checkName('command', command.type)
   if (isSystemType(command.type))
     throw new GlynError('FORBIDDEN', `a route may not send ${command.type}, which is for operators`)

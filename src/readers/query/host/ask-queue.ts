@@ -3,6 +3,7 @@
 import type { Cancel, Clock } from '../../../core/clock.ts'
 import { GlynError, messageOf } from '../../../core/errors.ts'
 import { locatedMessage } from '../../../core/located-message.ts'
+import { stringify } from '../../../core/non-json-values.ts'
 import type { Positions } from '../../../core/position.ts'
 import { type ErrorText, toError } from '../../../plugin/error-text.ts'
 import type { IncompleteReadModel } from '../query.ts'
@@ -344,7 +345,7 @@ export const isOperation = (kind: AskKind | undefined): boolean =>
 
 function toJson(parameters: Readonly<Record<string, unknown>>): string {
   try {
-    return JSON.stringify(parameters)
+    return stringify(parameters, 'parameters') as string
   } catch (cause) {
     const why = messageOf(cause)
     throw new GlynError('INVALID_ARGUMENT', `parameters are not JSON: ${why}`, { cause })
