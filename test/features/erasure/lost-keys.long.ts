@@ -8,11 +8,11 @@ import { eventually } from '../../support/eventually.ts'
 import { type Keeper, startKeepers, tell } from './customers.ts'
 
 /** As after the loss of the disks that had them. */
-function loseKey({ directory }: Keeper, customer: string): void {
+function loseKey({ directory }: Keeper, customer: string, { keepsReadModels = false } = {}): void {
   const database = new Database(join(directory, 'keys.db'))
   database.prepare('delete from keys where aggregate_id = ?').run(customer)
   database.close()
-  rmSync(join(directory, 'queries'), { recursive: true })
+  if (!keepsReadModels) rmSync(join(directory, 'queries'), { recursive: true })
 }
 
 t.test('keys that are declared lost hold up nobody any more', async t => {
@@ -78,4 +78,31 @@ t.test('keys that are declared lost hold up nobody any more', async t => {
   }
   await tell(node, '1', 'Register', { name: 'Grace again' })
   t.match((await node.loadAggregate('customer', '1')).state, { name: 'Grace again', forgotten: 2 })
+})
+
+t.test('rows from events whose keys are lost cannot be compared with a replay', async t => {
+  const names = defineQuery({
+    name: 'names',
+    filter: { eventTypes: ['Registered'] },
+    init: db => void db.exec('create table if not exists names (name text) strict'),
+    handle(_id, events, { db }) {
+      for (const { data } of events) db.prepare('insert into names values (?)').run(data.name)
+    },
+    answer: { count: db => db.prepare('select count(*) from names').pluck().get() },
+  })
+  const [keeper] = await startKeepers(t, 1, { queries: [names], partitions: 1 })
+  await tell(keeper.node, '1', 'Register', { name: 'Grace' })
+  await tell(keeper.node, '2', 'Register', { name: 'Ada' })
+  t.equal(await keeper.node.query('names', 'count', {}, { after: 'now', timeoutMs: 60_000 }), 2)
+  await keeper.close()
+  loseKey(keeper, '1', { keepsReadModels: true })
+  await keeper.reopen()
+  await keeper.node.forgetLostKeys()
+  await keeper.node.query('names', 'count', {}, { after: 'now', timeoutMs: 60_000 })
+  t.match(await keeper.node.queries.verify('names'), {
+    result: 'cannot-compare',
+    obstacles: [{ kind: 'erased' }],
+    tables: [{ extra: 1 }],
+    repair: null,
+  })
 })

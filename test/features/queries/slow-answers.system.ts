@@ -210,3 +210,17 @@ t.test('a query in memory or in code answers on its thread', async t => {
   t.match(await ask('report'), { total: 2, pid: process.pid })
   t.equal(await host.ask('inline', 'report', {}, patient), process.pid)
 })
+
+t.test('a slow answer needs the permission for its question', async t => {
+  const http = { port: 0, token: 'the-token-of-the-administrator' }
+  const { node } = await startQueryNode(t, { 'sales.ts': sales() }, { http })
+  const ask = async (name: string, may: string) => {
+    const headers = { authorization: `Bearer ${(await node.tokens.create(name, { may: [may] })).token}` }
+    return await fetch(`${node.http}/v1/queries/sales/report`, { headers })
+  }
+  await node.query('sales', 'lookup', {}, patient)
+  t.equal((await ask('clerk', 'query sales lookup')).status, 403)
+  const allowed = await ask('manager', 'query sales report')
+  t.equal(allowed.status, 200)
+  t.notMatch(await allowed.text(), `"pid":${process.pid}`, 'it has run in the other process')
+})

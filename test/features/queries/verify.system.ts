@@ -185,3 +185,71 @@ t.test('writes outside the transaction, the clock, attached files and extensions
   )
   t.ok(readFileSync(outside).equals(bytes), 'it has not written there')
 })
+
+t.test(
+  'rows from another node, a mixed release, a script beside output, or an event as it was stored',
+  async t => {
+    const place = createPlace(t)
+    const loadsScript = `import { writeFileSync } from 'node:fs'
+    const script = readFileSync(new URL('./_rate.sql', import.meta.url), 'utf8')
+    export const save = () => writeFileSync('unused', '')`
+    const failsInQueries = `() => {
+      if (!process.getBuiltinModule('node:worker_threads').isMainThread) throw new Error('not here')
+      return { value: 2 } }`
+    let nodeName = ''
+    const byNode = {
+      name: 'by-node',
+      filter: { aggregateTypes: ['counter'] },
+      init: db => db.exec('create table if not exists list (id text primary key, value)'),
+      handle: (_, events, { db }) =>
+        events.map(({ id }) => db.prepare('insert into list values (?, ?)').run(id, nodeName)),
+      answer: { count: () => 0 },
+    }
+    function release(number: number) {
+      // A read model that a joining node has copied was built under the other node's name.
+      nodeName = `node-${number}`
+      place.write({
+        'aggregates/old.ts': aggregate('old', number === 1 ? failsInQueries : '() => ({ value: 2 })'),
+        'queries/_rate.sql': `select ${number}`,
+        'queries/_rate.ts': `export default ${number}`,
+        'queries/writer.ts': file('writer', 'db.prepare(script).pluck().get()', { head: loadsScript }),
+        'queries/as-stored.ts': file('as-stored', 'event.data.value ?? 0', { type: 'old' }),
+        // The new query has arrived before its new helper. Without `rebuildOn`, the helper's arrival rebuilds it.
+        'queries/mixed.ts': file('mixed', 'rate', {
+          head: "import rate from './_rate.ts'",
+          fields: "rebuildOn: 'version',",
+        }).replace(/code: \(\) => "rate"/, 'code: () => rate'),
+      })
+      return place.start({ queries: [byNode] })
+    }
+    const first = await release(1)
+    await load(first, ['counter', 'old'])
+    await first.close()
+    const node = await release(2)
+    await eventually(
+      async () => (await node.query('mixed', 'code', {}, { timeoutMs }).catch(() => null)) === 2,
+      'the new helper has taken over',
+    )
+    await load(node, [])
+    for (const name of ['by-node', 'writer', 'as-stored', 'mixed'])
+      t.match(await node.queries.verify(name), stale, name)
+  },
+)
+
+t.test('a replay does not run with other included files than the query has loaded', async t => {
+  const place = createPlace(t)
+  const choice = join(place.folder, 'choice')
+  writeFileSync(choice, 'one')
+  // An edited file would start a rebuild, so the query picks another one instead.
+  const head = `import { createRequire } from 'node:module'
+    const rate = createRequire(import.meta.url)('./_' + readFileSync('${choice}', 'utf8') + '.cjs')`
+  place.write({
+    'queries/_one.cjs': 'module.exports = 1',
+    'queries/_two.cjs': 'module.exports = 2',
+    'queries/rated.ts': file('rated', 'rate', { head }),
+  })
+  const node = await place.start()
+  await load(node)
+  writeFileSync(choice, 'two')
+  t.match(await node.queries.verify('rated'), { result: 'failed', error: /has changed since it was loaded/ })
+})
