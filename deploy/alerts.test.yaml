@@ -22,12 +22,29 @@ tests:
       - { series: 'glyn_query_state{instance="a",query="balance",state="running"}', values: 1x60 }
       - { series: 'glyn_query_lag_seconds{instance="a",query="balance"}', values: 2x60 }
       - { series: 'glyn_promise_lost{instance="a",promise="copies",severity="warning"}', values: 0x60 }
+      - { series: 'glyn_notes_needing_action{instance="a",promise="copies"}', values: 0x60 }
       # The clock of one of the three members, b, is wrong.
       - { series: 'glyn_clock_offset_seconds{instance="a",member="a"}', values: 0x60 }
       - { series: 'glyn_clock_offset_seconds{instance="a",member="b"}', values: 35x60 }
       - { series: 'glyn_clock_offset_seconds{instance="a",member="c"}', values: 0.02x60 }
     promql_expr_test:
       - { eval_time: 1h, expr: 'ALERTS{alertstate="firing"}', exp_samples: [] }
+
+  - name: two nodes see a note that needs action, and another note ends in time
+    interval: 1m
+    input_series:
+      - { series: 'glyn_notes_needing_action{instance="a",promise="queries"}', values: 1x60 }
+      - { series: 'glyn_notes_needing_action{instance="b",promise="queries"}', values: 1x60 }
+      - { series: 'glyn_notes_needing_action{instance="a",promise="links"}', values: 1x20 0x39 }
+    alert_rule_test:
+      - { eval_time: 19m, alertname: GlynNoteNeedsAction, exp_alerts: [] }
+      - eval_time: 31m
+        alertname: GlynNoteNeedsAction
+        exp_alerts:
+          - exp_labels: { severity: warning, promise: queries }
+            exp_annotations:
+              summary: "The health check queries has a note that needs action"
+              description: "Run `glyn-node status` on any node. It marks the note, and shows the fix. See docs/operate/health-checks.md#notes"
 
   - name: a node is down, and the quorum is lost
     interval: 1m

@@ -207,6 +207,14 @@ groups:
         annotations:
           summary: "{{ $value }} aggregates on {{ $labels.instance }} are quarantined, and accept no commands"
           description: "Their history cannot be read. `glyn-node status` names them, and shows the fix. See docs/build/event-versions.md#quarantine-the-history-does-not-match-the-code"
+      # Such a note fails no health check. If you accept its risk, silence the alert for its label `promise`.
+      - alert: GlynNoteNeedsAction
+        expr: max by (promise) (glyn_notes_needing_action) > 0
+        for: 30m
+        labels: { severity: warning }
+        annotations:
+          summary: "The health check {{ $labels.promise }} has a note that needs action"
+          description: "Run `glyn-node status` on any node. It marks the note, and shows the fix. See docs/operate/health-checks.md#notes"
       # Covers every health check that has no alert of its own above, including checks that later releases add. The alert takes the
       # severity of the check. `glyn-node status --json` lists the checks under `promises`.
       - alert: GlynPromiseLost

@@ -264,8 +264,10 @@ export interface NodeStatus {
   readonly problemKinds: readonly ProblemKind[]
   /** The same problems in structured form, in the same order. */
   readonly problemDetails: readonly ProblemDetails[]
-  /** Informational notes that are not problems, one line each. */
+  /** Findings that fail no health check, one line each. Some need action; see `noteDetails`. */
   readonly notes: readonly string[]
+  /** The health check of each note, and whether it needs action, in the same order. Releases before 0.10.0 omit it. */
+  readonly noteDetails?: readonly { readonly promise: string; readonly needsAction: boolean }[]
   /** All health checks. `lost` is the number of problems that fail the check. */
   readonly promises: readonly (Pick<ProblemDetails, 'severity'> & {
     readonly name: string

@@ -40,3 +40,12 @@ export function describeProblems(status: NodeStatus, nowMs: number): readonly Fo
     })
     .toSorted((a, b) => order.indexOf(a.weight) - order.indexOf(b.weight))
 }
+
+/** Returns the notes, with those that need action first. A node of an earlier release may lack both fields. */
+export const describeNotes = ({
+  notes = [],
+  noteDetails = [],
+}: Partial<Pick<NodeStatus, 'notes' | 'noteDetails'>>): readonly { text: string; needsAction: boolean }[] =>
+  notes
+    .map((text, index) => ({ text, needsAction: noteDetails[index]?.needsAction === true }))
+    .sort((a, b) => Number(b.needsAction) - Number(a.needsAction))

@@ -35,10 +35,12 @@ export interface Finding {
   /** The wall-clock time at which the problem began. Defaults to the time at which this node first detected it. */
   readonly sinceMs?: number
   /**
-   * `passing` marks a transient condition that needs no action, and `note` is informational. Neither fails the check.
-   * If omitted, the check fails.
+   * If omitted, the check fails. No tone fails it:
+   * - `passing`: a problem that the cluster is fixing.
+   * - `action-note`: a risk of wrong, lost or exposed data, or of an outage, that lasts until an operator or a developer acts.
+   * - `harmless-note`: it ends automatically, is advice on speed, or can be caused by any visitor.
    */
-  readonly tone?: 'passing' | 'note' | undefined
+  readonly tone?: 'passing' | 'action-note' | 'harmless-note' | undefined
 }
 
 /** A documented guarantee. */

@@ -28,6 +28,7 @@ export function mergeProblems(
     const nodes = isClusterWide ? [] : [...(known?.nodes ?? []), { peerId, name }]
     found.set(key, {
       ...(known ?? { ...problem, text: '' }),
+      ...(problem.needsAction && { needsAction: true }),
       nodes,
       sinceMs: Math.min(problem.sinceMs, known?.sinceMs ?? problem.sinceMs),
     })
@@ -43,6 +44,7 @@ export function mergeProblems(
 /** Converts problems to the fields of `status`. */
 export function toStatus(all: readonly ClusterProblem[]): HealthReport {
   const problems = all.filter(({ tone }) => tone !== 'note')
+  const notes = all.filter(({ tone }) => tone === 'note')
   return {
     problems: problems.map(({ text }) => text),
     problemKinds: problems.map(({ kind }) => kind),
@@ -60,7 +62,8 @@ export function toStatus(all: readonly ClusterProblem[]): HealthReport {
         isPassing: tone === 'passing',
       }),
     ),
-    notes: all.filter(({ tone }) => tone === 'note').map(({ text }) => text),
+    notes: notes.map(({ text }) => text),
+    noteDetails: notes.map(({ promise, needsAction = false }) => ({ promise, needsAction })),
     promises: healthChecks.map(({ name, holds, severity }) => ({
       name,
       holds,

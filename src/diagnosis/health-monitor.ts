@@ -126,7 +126,7 @@ function createFilterProblemLog(log: Log): (sources: StatusSources) => void {
       const text = textOf(finding)
       if (logged.has(text) || logged.size >= loggedFiltersMax) continue
       logged.add(text)
-      log[finding.tone === 'note' ? 'info' : 'warn']({}, text)
+      log[finding.tone === 'harmless-note' ? 'info' : 'warn']({}, text)
     }
   }
 }

@@ -34,6 +34,8 @@ export interface ReportedProblem {
   readonly subject?: ProblemDetails['subject'] | undefined
   readonly todo: string | null
   readonly tone?: 'passing' | 'note' | undefined
+  /** Set for a note that needs action. Releases before 0.10.0 neither send nor read it. */
+  readonly needsAction?: true
   readonly sinceMs: number
 }
 
@@ -137,5 +139,7 @@ export function toReported({
   sinceMs,
 }: TrackedProblem): ReportedProblem {
   const { name, kind, severity } = promise
-  return { promise: name, kind, severity, id, what, because, fault, subject, todo, tone, sinceMs }
+  const reported = { promise: name, kind, severity, id, what, because, fault, subject, todo, sinceMs }
+  if (tone === 'action-note') return { ...reported, tone: 'note', needsAction: true }
+  return { ...reported, tone: tone === 'harmless-note' ? 'note' : tone }
 }

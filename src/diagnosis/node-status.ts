@@ -158,7 +158,7 @@ function archiveOf({ running, self }: StatusSources): NodeStatus['archive'] {
 /** The fields of `status` that come from health checks. See `cluster-problems.ts`. */
 export type HealthReport = Pick<
   NodeStatus,
-  'problems' | 'problemKinds' | 'problemDetails' | 'notes' | 'promises'
+  'problems' | 'problemKinds' | 'problemDetails' | 'notes' | 'noteDetails' | 'promises'
 >
 
 export function nodeStatus(

@@ -19,7 +19,7 @@ export function textOf({
   because,
   todo,
   tone,
-}: Pick<Finding, 'what' | 'because' | 'todo' | 'tone'>): string {
+}: Pick<Finding, 'what' | 'because' | 'todo'> & { readonly tone?: string | undefined }): string {
   if (tone === 'passing') return `${what}; ${todo ?? ''}`
   if (because === undefined) return todo === null ? what : `${what}: ${todo}`
   if (todo === null) return `${what}: ${because}`

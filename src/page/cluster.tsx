@@ -1,7 +1,7 @@
 // The cluster view: problems with advice, members, activity and partitions.
 import type { JSX } from 'preact'
 import { useState } from 'preact/hooks'
-import { describeProblems } from '../api/describe-problems.ts'
+import { describeNotes, describeProblems } from '../api/describe-problems.ts'
 import type { MemberStatus, NodeStatus, PlacementStatus } from '../api/node-api.ts'
 import { formatDuration } from '../core/format.ts'
 import { Activity } from './activity.tsx'
@@ -75,9 +75,10 @@ function Problems({ status }: { readonly status: NodeStatus }): JSX.Element | nu
             </li>
           )
         })}
-        {status.notes.map(note => (
-          <li key={note} class="quiet">
-            <span>{withoutIds(note)}</span>
+        {describeNotes(status).map(({ text, needsAction }) => (
+          <li key={text} class={needsAction ? 'warning' : 'quiet'}>
+            {needsAction && <strong>Needs action</strong>}
+            <span>{withoutIds(text)}</span>
           </li>
         ))}
       </ol>

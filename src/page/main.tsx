@@ -59,6 +59,8 @@ function judge(status: NodeStatus | null, error: CallError | null, answeredAtMs:
   if (status === null) return { state: 'asking', words: 'Connecting …' }
   const loud = status.problemDetails.filter(({ isPassing }) => !isPassing).length
   if (loud > 0) return { state: 'wrong', words: formatCount(loud, 'problem') }
+  const marked = status.noteDetails?.filter(({ needsAction }) => needsAction).length ?? 0
+  if (marked > 0) return { state: 'well', words: `Healthy, with ${formatCount(marked, 'note')} to act on` }
   return {
     state: 'well',
     words: status.problems.length === 0 ? 'Healthy' : 'Healthy, with changes in progress',

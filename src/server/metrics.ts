@@ -167,6 +167,17 @@ async function metricsOfNode(seen: {
     known => known.promises.map(({ name: promise, severity, lost }) => [{ promise, severity }, lost]),
   )
 
+  gauge(
+    'glyn_notes_needing_action',
+    'Notes that this node sees and that need action, by health check',
+    ['promise'],
+    ({ promises, noteDetails = [] }) =>
+      promises.map(({ name }) => [
+        { promise: name },
+        noteDetails.filter(({ promise, needsAction }) => needsAction && promise === name).length,
+      ]),
+  )
+
   // The cluster, as this node sees it.
   gauge(
     'glyn_members',

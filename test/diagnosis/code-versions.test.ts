@@ -69,7 +69,7 @@ t.test('which differences count as a mix', async t => {
   t.same(findingsFor('full', undefined), [], 'a member of release 0.4.0')
   t.same(findingsFor('full', { ...shared, 'handler mails': '2' }), ['problem'], 'a changed handler')
   t.same(findingsFor('full', { ...shared, 'aggregate seat': '1' }), ['problem'], 'a new aggregate')
-  t.same(findingsFor('full', { ...shared, 'query report': '1' }), ['note'], 'a query on one node')
+  t.same(findingsFor('full', { ...shared, 'query report': '1' }), ['harmless-note'], 'a query on one node')
   t.same(
     findingsFor('query', { 'query report': '1', 'handler mails': '2' }),
     [],

@@ -309,7 +309,7 @@ t.test('one or two nodes that never had more are told how to have copies, and ha
       [names, names],
     )
     const found = problemsOf(sources({ state, statusOf: () => leads('a', names) }))
-    t.match(found, [{ tone: 'note', text: pattern }])
+    t.match(found, [{ tone: 'harmless-note', text: pattern }])
     t.equal(found.length, 1)
     const { problems, notes, promises } = toStatus(
       mergeProblems(

@@ -2,7 +2,7 @@
 
 import { Command } from 'commander'
 import { describeKind, describeState, describeWork } from '../../api/describe-calls.ts'
-import { describeProblems } from '../../api/describe-problems.ts'
+import { describeNotes, describeProblems } from '../../api/describe-problems.ts'
 import type { NodeStatus } from '../../api/node-api.ts'
 import type { QueryStatus } from '../../api/queries-api.ts'
 import { counted } from '../../core/counted.ts'
@@ -136,8 +136,10 @@ function formatProblems(io: Io, status: NodeStatus, readsSource: boolean): strin
       ...[...excerpt, ...(todo === null ? [] : [asCalled(io, todo)])].map(line => `         ${line}`),
     ]
   })
-  // A node of an earlier release reports no notes.
-  const notes = (status.notes ?? []).map(note => `${paint('dim', 'note:   ')} ${note}`)
+  const notes = describeNotes(status).map(
+    ({ text, needsAction }) =>
+      `${needsAction ? paint('yellow', 'note:    [needs action]') : paint('dim', 'note:   ')} ${text}`,
+  )
   return formatLines([...problems, ...fine, ...notes])
 }
 

@@ -6,6 +6,7 @@ import { join } from 'node:path'
 import { multiaddr } from '@multiformats/multiaddr'
 import { gatherAggregates, type LoadedAggregates } from '../../aggregates/loaded-aggregates.ts'
 import { nameLinkedCode } from '../../aggregates/name-linked-code.ts'
+import { describeNotes } from '../../api/describe-problems.ts'
 import type { NodeStatus } from '../../api/node-api.ts'
 import type { ClusterNode } from '../../cluster/cluster-state.ts'
 import { describeEarlierClusters } from '../../cluster/earlier-clusters.ts'
@@ -206,6 +207,9 @@ function checkRunningNode(options: DoctorOptions, running: NodeStatus | Error | 
         },
       ),
     )
+  for (const { text, needsAction } of describeNotes(running))
+    if (needsAction)
+      checks.push(notOk('notes', text, { state: 'warning', remedy: 'follow the advice in this note' }))
   checks.push(
     problems.length === 0
       ? ok('problems', 'the node reports none')

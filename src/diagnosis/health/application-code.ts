@@ -55,7 +55,7 @@ const noteSlowLoads = ({ slowLoads }: StatusSources): Finding[] =>
     what: `${aggregateName(aggregate)} took ${(ms / 1000).toFixed(1)} s to load, and its commands waited meanwhile`,
     because: `${aggregate.type} has no snapshots, so ${events.toLocaleString('en-US')} events were replayed`,
     todo: `add snapshotEvery: 100 to the definition of ${aggregate.type}`,
-    tone: 'note',
+    tone: 'harmless-note',
   }))
 
 const noteMissedSnapshots = ({ missedSnapshots }: StatusSources): Finding[] =>
@@ -63,10 +63,10 @@ const noteMissedSnapshots = ({ missedSnapshots }: StatusSources): Finding[] =>
     .filter(({ aggregate }) => !isSystemType(aggregate.type))
     .map(({ aggregate, because, todo }) => ({
       id: `snapshots ${aggregate.type}`,
-      what: `${aggregateName(aggregate)} gets no snapshots, because its state is not JSON`,
+      what: `aggregate ${aggregateName(aggregate)} gets no snapshots, because its state is not JSON`,
       because,
       todo,
-      tone: 'note',
+      tone: 'action-note',
     }))
 
 const checkLongCalls = ({ longCalls }: StatusSources): Finding[] =>
@@ -77,7 +77,7 @@ const checkLongCalls = ({ longCalls }: StatusSources): Finding[] =>
       ? 'look for an endless loop in that code, or raise --code-timeout'
       : 'move long computations to the caller or to an activity',
     sinceMs: atMs,
-    tone: isStopped ? undefined : 'note',
+    tone: isStopped ? undefined : 'harmless-note',
   }))
 
 const noteMutations = ({ mutations }: StatusSources): Finding[] =>
@@ -86,7 +86,7 @@ const noteMutations = ({ mutations }: StatusSources): Finding[] =>
     what: `aggregate ${type} may have wrong states, or data of other aggregates`,
     because: `a class instance that the node cannot copy changed during ${JSON.stringify(name)}`,
     todo: 'unless that is a cache or a clock, return a new instance instead. Then restart each node, and check the events that were decided meanwhile',
-    tone: 'note',
+    tone: 'action-note',
   }))
 
 const noteCostlyCopies = ({ costlyCopies }: StatusSources): Finding[] =>
@@ -97,7 +97,7 @@ const noteCostlyCopies = ({ costlyCopies }: StatusSources): Finding[] =>
       what: `the commands of ${type} are slow, because the node copies the state for them`,
       because: `a recent command copied ${values.toLocaleString('en-US')} values on average`,
       todo: `add frozenState: true to the definition of ${type}, and run glyn-node check to find code that mutates the state`,
-      tone: 'note',
+      tone: 'harmless-note',
     }))
 
 const checkHistoryReadable = ({ historyProblems }: StatusSources): Finding[] =>
@@ -125,7 +125,7 @@ export const checkFilterNames = ({ filterNameIssues, reactions }: StatusSources)
         todo: former.some(([, now]) => now.length === 0)
           ? 'upcast drops these events, so update the filter when you next change the file'
           : 'these events are still delivered; use the new name when you next change the file',
-        tone: 'note',
+        tone: 'harmless-note',
       })
     for (const type of hidesErasuresOf) {
       const { what, todo } = describeHiddenErasures(type)
@@ -133,7 +133,7 @@ export const checkFilterNames = ({ filterNameIssues, reactions }: StatusSources)
         id: `${reader} erasures ${type}`,
         what: `the filter of ${reader} ${what}`,
         todo,
-        tone: 'note',
+        tone: 'action-note',
       })
     }
     return findings

@@ -44,7 +44,7 @@ function checkSameCode({ running, state, nowMs }: StatusSources): Finding[] {
 function describeMix(mix: Pick<Finding, 'id' | 'what'>, members: readonly Member[], nowMs: number): Finding {
   const settledForMs = Math.min(...members.map(member => member.settledForMs))
   if (settledForMs < rolloutPauseMsMax)
-    return { ...mix, todo: 'this is normal during a rollout', tone: 'note' }
+    return { ...mix, todo: 'this is normal during a rollout', tone: 'harmless-note' }
   const todo = 'finish the deployment or roll it back, so that every member runs the same code'
   return { ...mix, todo, sinceMs: nowMs - settledForMs }
 }
@@ -78,7 +78,12 @@ function noteLocalQueries(names: readonly string[], members: readonly Member[]):
   if (local.length === 0) return []
   const what = `only some members have ${formatNames(local)}, so their code versions differ`
   return [
-    { id: 'queries', what, todo: 'glyn-node subscribers lists the queries of each member', tone: 'note' },
+    {
+      id: 'queries',
+      what,
+      todo: 'glyn-node subscribers lists the queries of each member',
+      tone: 'harmless-note',
+    },
   ]
 }
 

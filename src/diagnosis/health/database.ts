@@ -107,11 +107,11 @@ function checkServerLimits(database: DatabaseHealth, { keyExposure }: StatusSour
       id: 'identity',
       what: `the database ${database.location} does not reveal its identity, so empty nodes would not notice a restore`,
       todo: 'after any restore, run glyn-node store adopt before you start a node. See docs/operate/postgresql-connections.md#managed-services',
-      tone: 'note',
+      tone: 'harmless-note',
     })
   if (keyExposure !== undefined) {
     const what = `encryption keys can reach the key store's server log, where forget cannot remove them: ${keyExposure}`
-    found.push({ id: 'logged keys', what, todo: null, tone: 'note' })
+    found.push({ id: 'logged keys', what, todo: null, tone: 'action-note' })
   }
   return found
 }

@@ -54,7 +54,7 @@ export function findCallProblem(reaction: ReactionStatus): Finding | undefined {
       what: `${who} is retrying an event`,
       because,
       todo: 'this needs no action unless the failure lasts',
-      tone: 'note',
+      tone: 'harmless-note',
     }
   if (calls === undefined || state !== 'retrying') return undefined
   return {

@@ -67,7 +67,8 @@ function checkRelayedLinks(sources: StatusSources): Finding[] {
       const id = `${first} and ${others.join()} through ${kind}`
       const what = `${nameOf(first)} and ${others.map(nameOf).join(', ')} cannot reach each other directly, so ${nameOf(links[0]?.relay ?? '')} relays between them`
       const because = refusalIn(sources, first, others)
-      if (links.some(({ link }) => isOfLeaf(link))) return { id, what, because, todo: null, tone: 'note' }
+      if (links.some(({ link }) => isOfLeaf(link)))
+        return { id, what, because, todo: null, tone: 'harmless-note' }
       const todo =
         'let one of them dial the other: check the firewalls and routes, or forward a port and announce it. Until then, members with direct links are preferred as leaders'
       return { id, what, because, todo }
@@ -98,7 +99,7 @@ function noteVitalRelays(sources: StatusSources): Finding[] {
         id: `${relay} is a vital relay`,
         what: `the loss of ${describeNode(sources, relay)} would cost a quorum, because other voters reach each other only through it`,
         todo: 'make a second member reachable, for example by forwarding its port',
-        tone: 'note',
+        tone: 'action-note',
       },
     ]
   })
@@ -131,7 +132,7 @@ const noteUnannouncedAddresses = (sources: StatusSources): Finding[] =>
     id: `${peerId} announces other addresses`,
     what: `${describeNode(sources, peerId)} can be dialled at ${address}, but at no address that it announces, so clients and new nodes may need a relay to reach it`,
     todo: `restart it with --announce ${address}`,
-    tone: 'note',
+    tone: 'action-note',
   }))
 
 /** This is a note, because it only explains a member that is already reported as unreachable or relayed. */
@@ -140,14 +141,14 @@ const noteRefusedSecrets = (sources: StatusSources): Finding[] =>
     id: `${peerId} has another secret`,
     what: `${describeNode(sources, peerId)} ${secretAdvice.what}`,
     todo: secretAdvice.todo,
-    tone: 'note',
+    tone: 'action-note',
   }))
 
 /** A node that was forgotten after the first pass stays connected, although it still accepts the old secret. */
 function noteRotation({ self, hasNextSecret }: StatusSources): Finding[] {
   const what = 'this node has two cluster secrets, so the old one may still give access'
   const todo = 'finish the three passes in docs/operate/security.md before you delete the old file'
-  return hasNextSecret ? [{ id: `${self} rotates`, what, todo, tone: 'note' }] : []
+  return hasNextSecret ? [{ id: `${self} rotates`, what, todo, tone: 'action-note' }] : []
 }
 
 export const addressesCheck: HealthCheck<StatusSources> = {

@@ -62,7 +62,7 @@ function checkUnreachableMembers(sources: StatusSources): Finding[] {
       if (sources.only !== undefined && without.length === 0) return []
       if (sources.engineHealth.isScaledDown?.(sources, peerId)) {
         const what = `node ${name} has stopped, and the cluster is about to remove it`
-        return [{ id: peerId, what, todo: null, tone: 'note' }]
+        return [{ id: peerId, what, todo: null, tone: 'harmless-note' }]
       }
       const replicas = isMissing
         ? '. Other nodes have taken over its replicas'
@@ -160,13 +160,13 @@ const checkUnresponsiveMembers = ({ silent, slowLinks, slowCpuPeers }: StatusSou
   silent.flatMap(({ peerId, name, why }): Finding | [] => {
     if (slowCpuPeers.includes(peerId)) return []
     const id = peerId
-    if (why === 'starting') return { id, what: `node ${name} is starting`, todo: null, tone: 'note' }
+    if (why === 'starting') return { id, what: `node ${name} is starting`, todo: null, tone: 'harmless-note' }
     if (why === 'older')
       return {
         id,
         what: `node ${name} runs an older release, which does not report its problems to other members`,
         todo: 'run glyn-node status on that node',
-        tone: 'note',
+        tone: 'harmless-note',
       }
     const what = `node ${name} (${peerId}) is connected, but did not respond to the health check`
     const link = slowLinks.find(slow => slow.peerId === peerId)
@@ -190,7 +190,7 @@ const checkMemberReleases = (sources: StatusSources): Finding[] =>
   )
 
 const noteProxy = ({ self, proxyNote }: StatusSources): Finding[] =>
-  proxyNote === null ? [] : [{ id: `${self} proxy`, what: proxyNote, todo: null, tone: 'note' }]
+  proxyNote === null ? [] : [{ id: `${self} proxy`, what: proxyNote, todo: null, tone: 'action-note' }]
 
 export const nodeCheck: HealthCheck<StatusSources> = {
   name: 'node',

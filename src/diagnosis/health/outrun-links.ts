@@ -19,7 +19,7 @@ export function noteOutrunLinks({ self, state, store, commandMs, roundTripOf }: 
         id: `${self} outruns ${peerId}`,
         what: `this node commits in ${Math.ceil(commitMs)} ms, but its messages take ${Math.round(delayMs)} ms to ${name}. If a client has a faster path to both, readers may get its commands in the wrong order`,
         todo: 'send dependent commands through the same node, or give the members a link that is as fast as those of their clients',
-        tone: 'note',
+        tone: 'action-note',
       },
     ]
   })

@@ -63,7 +63,7 @@ function checkProcessVersions(sources: StatusSources): Finding[] {
     const { process, version } = activation
     const name = processes.find(({ formerly }) => formerly === process)?.name ?? process
     const what = `process ${name}: version ${version} is not active yet`
-    return { id: process, what, ...obstacleTo(activation, sources), tone: 'note' }
+    return { id: process, what, ...obstacleTo(activation, sources), tone: 'harmless-note' }
   })
   return [...held, ...notes]
 }

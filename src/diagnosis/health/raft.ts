@@ -55,7 +55,7 @@ function checkReplicaCount({ state, store }: StatusSources): Finding[] {
         id,
         what: `events are stored ${where}; with ${nodes}, the cluster tolerates the loss of any one node`,
         todo: null,
-        tone: 'note',
+        tone: 'harmless-note',
       },
     ]
   }

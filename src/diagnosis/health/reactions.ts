@@ -86,7 +86,7 @@ function checkReactionHealth(sources: StatusSources): Finding[] {
       id: `${kind} ${name} ${other}`,
       what: `${describeKind({ kind, isActivity })} ${name} is new, and no file defines ${kind} ${other} any more`,
       todo: `if you renamed it, add formerly: '${other}' to its definition; otherwise the pending work of ${other} is never done. If the two are unrelated, hand that work over or drop it with glyn-node left-behind`,
-      tone: 'note',
+      tone: 'action-note',
     })),
   )
   others.push(...parked, ...reactions.flatMap(findUnhandledRejections), ...renamed)
@@ -132,7 +132,7 @@ const checkStuckTimers = ({ stuckTimers }: StatusSources): Finding[] =>
         because: error ?? undefined,
         ...(wait.isFault
           ? { todo: 'fix the cause; the timers then fire automatically' }
-          : { todo: null, tone: 'note' }),
+          : { todo: null, tone: 'harmless-note' }),
       }
     const waiting = timers === 1 ? 'a timer' : `${timers} timers`
     return error === null
@@ -172,7 +172,7 @@ const checkTimeZones = ({ reactions }: StatusSources): Finding[] =>
         id: `${name} zone ${zone}`,
         what: `process ${name}: ${abbreviationText(zone)}`,
         todo: null,
-        tone: 'note',
+        tone: 'action-note',
       }),
     ),
   )
@@ -187,7 +187,7 @@ const checkOwnChains = ({ reactions }: StatusSources): Finding[] =>
         what: `instance ${instance} of process ${name} keeps reacting to the events of its own commands`,
         because: `it has done so ${rounds} times in a row, most recently to ${eventType}`,
         todo: `if that is not intended, stop it with glyn-node processes pause ${name}, and fix its filter or react`,
-        tone: 'note',
+        tone: 'action-note',
       },
     ]
   })

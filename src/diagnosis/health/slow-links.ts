@@ -9,5 +9,5 @@ export const noteSlowLinks = ({ self, slowLinks }: StatusSources): Finding[] =>
     id: link.direction === 'from' ? `${link.peerId} slow to ${self}` : `${self} slow to ${link.peerId}`,
     what: describeSlowLink(link),
     todo: slowLinkAdvice,
-    tone: 'note',
+    tone: 'harmless-note',
   }))

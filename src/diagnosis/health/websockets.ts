@@ -17,6 +17,6 @@ export function noteWebSocketsOfOlderReleases({ state }: StatusSources): Finding
       id: `${peerId} WebSockets`,
       what: `node ${name} announces only WebSocket addresses, which the older release of ${older.map(node => node.name).join(', ')} cannot dial`,
       todo: `upgrade all members. Until then, let ${name} also listen on a host:port, and announce it`,
-      tone: 'note',
+      tone: 'action-note',
     }))
 }

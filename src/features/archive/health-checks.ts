@@ -28,7 +28,7 @@ export const archiveConfiguredCheck: HealthCheck<ArchiveHealthSources> = {
     ...checkMissingLocations(sources),
     ...(sources.earlierClusters === null
       ? []
-      : [{ id: 'earlier clusters', tone: 'note' as const, ...sources.earlierClusters }]),
+      : [{ id: 'earlier clusters', tone: 'action-note' as const, ...sources.earlierClusters }]),
   ],
 }
 

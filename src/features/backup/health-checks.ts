@@ -34,7 +34,7 @@ export function checkBackupAge({ state, store, nowMs, running }: BackupHealthSou
     if (!isOnMachines || createdMs === undefined || nowMs - createdMs < withoutMsMax) return []
     const what =
       'no backup of this cluster has been recorded. Replication is not a backup, because a mistake reaches every replica'
-    return [{ id: 'none', what, todo: 'see glyn-node backup --help', tone: 'note' }]
+    return [{ id: 'none', what, todo: 'see glyn-node backup --help', tone: 'action-note' }]
   }
   if (!isOnMachines && !last.isRepeated) return []
   const lastMs = Date.parse(last.takenAt)

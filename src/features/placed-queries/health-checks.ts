@@ -43,7 +43,7 @@ function checkCopies(
       id: `${name} moving`,
       what: `query ${name} is moving to ${list(holders)}; it stays on ${list(retiring)} until they have caught up`,
       todo: null,
-      tone: 'note',
+      tone: 'harmless-note',
     },
   ]
 }

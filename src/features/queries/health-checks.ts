@@ -76,7 +76,7 @@ function findLateEntries({ name, building, lateEntries }: QueryStatus): Finding[
       id: `${name} late entries`,
       what: `query ${name} has handled ${counted(lateEntries, 'entry', 'entries')} out of order, after a partition was unavailable or an event had failed`,
       todo: `run \`glyn-node queries verify ${name}\` on this node, which shows whether its rows depend on that order`,
-      tone: 'note',
+      tone: 'action-note',
     },
   ]
 }
@@ -88,7 +88,7 @@ function findBlockingAnswers({ name, blockingAnswers = [], slowAnswersError }: Q
       id: `${name} ${question} blocks`,
       what: `query ${name} delays its other questions and events while it answers ${question}, for up to ${longestMs} ms`,
       todo: `add an index, or list '${question}' in the query's slowAnswers, which run in another process`,
-      tone: 'note',
+      tone: 'harmless-note',
     }),
   )
   if (slowAnswersError !== undefined)
@@ -97,7 +97,7 @@ function findBlockingAnswers({ name, blockingAnswers = [], slowAnswersError }: Q
       what: `query ${name} runs its slowAnswers on its own thread, because their process did not start`,
       because: slowAnswersError,
       todo: 'the log has the cause; a later question starts the process again',
-      tone: 'note',
+      tone: 'harmless-note',
     })
   return found
 }
@@ -106,7 +106,7 @@ function findBlockingAnswers({ name, blockingAnswers = [], slowAnswersError }: Q
 const findUnsafeWrites = ({ name, unsafeWrites = [] }: QueryStatus): Finding[] =>
   unsafeWrites.map(kind => {
     const { what, todo } = unsafeWriteTexts[kind]
-    return { id: `${name} ${kind} writes`, what: `query ${name} ${what}`, todo, tone: 'note' }
+    return { id: `${name} ${kind} writes`, what: `query ${name} ${what}`, todo, tone: 'action-note' }
   })
 
 /** Both are notes: the user has chosen when the query is rebuilt, and its new version ends the second one. */
@@ -117,14 +117,14 @@ function findOtherUpcasters({ name, building, changedUpcasters, newerEvents }: Q
       id: `${name} upcasters`,
       what: `query ${name} was not rebuilt after a change in the upcasters of ${changedUpcasters.join(', ')}, or in code that they can use`,
       todo: `its earlier rows stay as they are; on each node, \`glyn-node queries verify ${name}\` shows whether they differ, and \`glyn-node queries rebuild ${name}\` updates them`,
-      tone: 'note',
+      tone: 'action-note',
     })
   if (newerEvents !== undefined)
     found.push({
       id: `${name} newer events`,
       what: `query ${name} answers with its old version, which may not understand ${newerEvents.join(', ')}`,
       todo: 'its answers may be wrong until the new version takes over; to avoid that, change an event in two deployments',
-      tone: 'note',
+      tone: 'harmless-note',
     })
   return found
 }
@@ -144,13 +144,17 @@ function findErasedData({
   if (obstacle !== undefined)
     found.push({ ...overdue, because: obstacle, todo: 'the pass is retried automatically' })
   else if (isOverdue)
-    found.push({ ...overdue, todo: 'the pass is making progress, and reads the whole file', tone: 'note' })
+    found.push({
+      ...overdue,
+      todo: 'the pass is making progress, and reads the whole file',
+      tone: 'harmless-note',
+    })
   if (tables.length > 0)
     found.push({
       id: `${name} tables`,
       what: `query ${name} ${describeUnscrubbed(tables)}`,
       todo: unscrubbedAdvice,
-      tone: 'note',
+      tone: 'action-note',
     })
   return found
 }
@@ -163,7 +167,7 @@ function findBuild(query: QueryStatus): Finding | null {
     id: `${name} building`,
     what: `query ${name} is being built on this node`,
     todo: buildAdvice,
-    tone: 'note',
+    tone: 'harmless-note',
   }
 }
 
@@ -225,7 +229,7 @@ const findFailedAnswers = ({ queries }: QueryHealthSources): Finding[] =>
               what: `query ${name} occasionally fails to answer ${question}`,
               because,
               todo,
-              tone: 'note',
+              tone: 'harmless-note',
             },
           ]
     }),

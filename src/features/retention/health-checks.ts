@@ -77,7 +77,7 @@ const checkBlockedRemovals = ({ blockedRemovals = [], nowMs }: RetentionHealthSo
         .join('; '),
       todo: null,
       sinceMs,
-      tone: by.every(({ wait }) => wait === 'planned') ? 'note' : undefined,
+      tone: by.every(({ wait }) => wait === 'planned') ? 'harmless-note' : undefined,
     }
   })
 

@@ -38,7 +38,7 @@ function checkRoutes({ self, nowMs, web }: RoutesHealthSources): Finding[] {
         because: lastError.message,
         todo: 'the log has its request id and its stack',
         // Any visitor can make a route fail, for example with a malformed body.
-        tone: 'note',
+        tone: 'harmless-note',
       })
   return findings
 }

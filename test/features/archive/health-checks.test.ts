@@ -18,7 +18,7 @@ t.test('the writer reports the lag of the archive and of the key copy', async t 
   t.equal(found({ completeUntil }), 'lost: the archive file:///mnt/archive is 60 min behind')
   t.match(found({ completeUntil: null, problem: 'it is full' }), /^lost: .* is not confirmed to be complete/)
   t.match(found({ completeUntil, copying: { done: 1, total: 3 } }), /^passing: the history is being copied/)
-  t.match(found({}, true), /^note: the archive has no keys/)
+  t.match(found({}, true), /^action-note: the archive has no keys/)
   const location = 'file:///mnt/keys'
   t.equal(found({ keys: { location, problem: null } }, true), '')
   t.match(
@@ -66,7 +66,7 @@ t.test('damage, an unreachable archive and blocked offloading are reported', t =
   t.match(found({ left: { ...left, problem: 'no folder' } }), /^lost: old events that node a has offloaded/)
   t.match(
     found({ left: { ...left, heldUpBy: 'query balance has not read them' } }),
-    /^note: .* query balance/,
+    /^harmless-note: .* query balance/,
   )
   t.end()
 })

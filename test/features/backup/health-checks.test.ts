@@ -37,7 +37,7 @@ t.test('a missing or single old backup is reported only for a cluster on several
   t.equal(reported(laptop, [at(9 * dayMs, false)]), 'nothing')
   t.match(reported(machines, [at(9 * dayMs, false)]), /^late/)
   t.equal(reported(machines, [], 2 * dayMs), 'nothing')
-  t.match(reported(machines, []), /^note: no backup of this cluster has been recorded/)
+  t.match(reported(machines, []), /^action-note: no backup of this cluster has been recorded/)
   t.same(checkBackupAge(sources({ state: { ...stateOf(machines, []), backups: [] } })), [], 'of no known age')
 })
 

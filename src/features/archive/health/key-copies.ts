@@ -16,7 +16,12 @@ export function checkKeyCopyHealth({ self, running, nowMs, hasKeys }: ArchiveHea
   if (!hasKeys) return []
   const what = 'the archive has no keys, so encrypted data cannot be read after a restore'
   return [
-    { id: 'keys', what, todo: 'start all members with --keys-to and a separate location', tone: 'note' },
+    {
+      id: 'keys',
+      what,
+      todo: 'start all members with --keys-to and a separate location',
+      tone: 'action-note',
+    },
   ]
 }
 
@@ -54,7 +59,7 @@ export function checkRecoveredErasures({ unappliedErasures }: ArchiveHealthSourc
     const what =
       'the erasures of the key copy were skipped after the recovery, so forgotten subjects may be readable'
     const todo = 'forget those subjects again; the erasures are also applied as soon as the copy can be read'
-    return [{ id: 'skipped', what, because, todo, tone: 'note' }]
+    return [{ id: 'skipped', what, because, todo, tone: 'action-note' }]
   }
   const what = 'encrypted data waits until the erasures of the key copy are applied after the recovery'
   const todo = 'make the key copy readable, or end the wait with glyn-node archive skip-erasures'

@@ -41,7 +41,7 @@ export function checkOffloadedEvents({ running }: ArchiveHealthSources): Finding
               id: `${peerId}/held`,
               what: `old events stay on node ${name}: ${left.heldUpBy}`,
               todo: null,
-              tone: 'note',
+              tone: 'harmless-note',
             },
           ]
     return [...damaged, ...unreadable, ...blocked]
