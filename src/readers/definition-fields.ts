@@ -55,6 +55,7 @@ const query: FieldNames<QueryDefinition> = {
   onMessage: true,
   answer: true,
   slowAnswers: true,
+  watchKeys: true,
   examples: true,
   onError: true,
   attempts: true,

@@ -10,6 +10,7 @@ import type { WatchResult, WatchSlice, WatchSliceReply } from '../../readers/que
 import type { Turns } from '../../time/turns.ts'
 import { pause } from '../../time/waiting.ts'
 import { createWaker, type Waker } from '../../time/waker.ts'
+import { KeyedRuns } from './keyed-runs.ts'
 import { watchLimits } from './watch-limits.ts'
 import type { RunResult, Watcher } from './watcher.ts'
 
@@ -46,6 +47,7 @@ export class QueryWatches {
   readonly #runs = new Map<string, Run>()
   /** The runs without a result, or with one that is too old for a new watcher. */
   readonly #fresh = new Set<Run>()
+  readonly #keyed = new KeyedRuns<Run>()
   /** The other runs, the least recently run first. Those that are due are therefore always at the front. */
   readonly #queue = new Set<Run>()
   /** Runs whose slice failed as a whole, as when one of them crashed the thread. Each is repeated alone. */
@@ -55,7 +57,7 @@ export class QueryWatches {
   /** The positions of the last slice. Every slice waits for them, because a replaced read model may be further behind. */
   #positions: Positions = new Map()
   #failingSinceMs: number | undefined
-  #isFreshFirst = false
+  #turn = 0
   #isIdle = false
 
   constructor(init: QueryWatchesInit) {
@@ -73,6 +75,7 @@ export class QueryWatches {
     run.wantedSinceMs = watcher.wantedSinceMs
     if (run.result !== undefined && run.startedMs < run.wantedSinceMs) {
       this.#queue.delete(run)
+      this.#keyed.runs.delete(run)
       this.#fresh.add(run)
       this.wake()
     }
@@ -80,6 +83,10 @@ export class QueryWatches {
     if (run.result !== undefined && run.revision === revision) watcher.offer(run.result)
     // The first answer is the work of the caller's own request, and need not wait behind a crowd.
     watcher.deliver()
+    if (watcher.isBehind() && this.#keyed.runs.has(run)) {
+      this.#keyed.affect(run)
+      this.wake()
+    }
     return () => {
       run.watchers.delete(watcher)
       if (run.watchers.size === 0) this.#remove(run)
@@ -127,15 +134,17 @@ export class QueryWatches {
       this.#isIdle = false
       const revision = host.revisionOf(name)
       const slice = this.#takeDue(revision)
-      if (slice.length > 0) {
+      const keyedInMs = this.#keyed.dueMs(revision) - clock.now()
+      if (slice.length > 0 || keyedInMs <= 0) {
         const restMs = await this.#runSlice(slice, revision)
         if (restMs > 0) await pause(clock, Math.ceil(restMs), signal)
         continue
       }
       const [next] = this.#queue
       const isOutdated = next !== undefined && next.revision !== revision
-      this.#isIdle = !isOutdated
-      await this.#waker.next(isOutdated ? Math.ceil(this.#dueInMs(next)) : undefined)
+      const dueInMs = isOutdated ? Math.min(this.#dueInMs(next), keyedInMs) : keyedInMs
+      this.#isIdle = dueInMs === Number.POSITIVE_INFINITY
+      await this.#waker.next(this.#isIdle ? undefined : Math.ceil(dueInMs))
     }
   }
 
@@ -154,8 +163,14 @@ export class QueryWatches {
       if (due.length === sliceQuestionsMax || run.revision === revision || this.#dueInMs(run) > 0) break
       due.push(run)
     }
-    this.#isFreshFirst = !this.#isFreshFirst
-    return (this.#isFreshFirst ? [...fresh, ...due] : [...due, ...fresh]).slice(0, sliceQuestionsMax)
+    this.#turn += 1
+    const unkeyed = this.#turn % 2 === 1 ? [...fresh, ...due] : [...due, ...fresh]
+    // Within the slice, these take turns with the affected and the skipped runs.
+    return [unkeyed, ...this.#keyed.takeDue(this.#init.clock.now())]
+      .flatMap((list, kind) => list.map((run, at) => ({ run, rank: 3 * at + ((kind + this.#turn) % 3) })))
+      .sort((a, b) => a.rank - b.rank)
+      .slice(0, sliceQuestionsMax)
+      .map(({ run }) => run)
   }
 
   /** Returns how long to pause before the next slice. */
@@ -165,6 +180,8 @@ export class QueryWatches {
       budgetMs: watchLimits.sliceMs,
       bytesMax: watchLimits.answerBytesMax,
       questions: slice.map(({ question, parameters, hash }) => [question, parameters, hash]),
+      since: this.#keyed.cursor,
+      skipped: this.#keyed.cursor && slice.map(run => this.#keyed.runs.get(run)?.key),
     }
     const startedMs = clock.now()
     let reply: WatchSliceReply
@@ -178,8 +195,10 @@ export class QueryWatches {
         }),
       )
     } catch (error) {
+      this.#keyed.learn(undefined, revision, startedMs)
       return this.#onSliceFailed(slice, error, startedMs)
     }
+    this.#keyed.learn(reply.changes, revision, startedMs)
     this.#failingSinceMs = undefined
     const positions = new Map(reply.positions)
     const token = this.#init.tokenOf(positions)
@@ -190,9 +209,9 @@ export class QueryWatches {
       if (run === undefined || this.#runs.get(run.key) !== run) continue
       run.revision = revision
       run.startedMs = startedMs
-      this.#settle(run, result, { positions, token, startedMs })
+      this.#settle(run, result, { positions, token, startedMs }, reply.keys?.[index])
     }
-    return reply.tookMs * (1 / this.#init.limits.threadShare - 1)
+    return slice.length === 0 ? 0 : reply.tookMs * (1 / this.#init.limits.threadShare - 1)
   }
 
   #onSliceFailed(slice: readonly Run[], error: unknown, startedMs: number): number {
@@ -210,7 +229,7 @@ export class QueryWatches {
     return watchLimits.retryMs
   }
 
-  #settle(run: Run, result: WatchResult, at: Omit<RunResult, 'json' | 'hash'>): void {
+  #settle(run: Run, result: WatchResult, at: Omit<RunResult, 'json' | 'hash'>, key?: string): void {
     if (result !== null && 'error' in result) {
       this.#failRun(run, fromErrorBody(result.error))
       return
@@ -227,9 +246,11 @@ export class QueryWatches {
     run.hash = result?.hash ?? run.hash
     run.result = { json, hash: run.hash, positions: at.positions, token: at.token, startedMs: at.startedMs }
     this.#unlist(run)
-    if (run.startedMs < run.wantedSinceMs) this.#fresh.add(run)
-    else this.#queue.add(run)
     for (const watcher of run.watchers) watcher.offer(run.result)
+    if (run.startedMs < run.wantedSinceMs) this.#fresh.add(run)
+    // A change of any key may bring the position that a first answer waits for.
+    else if (!key || run.watchers.values().some(watcher => watcher.missingPosition())) this.#queue.add(run)
+    else this.#keyed.runs.set(run, { key, dueMs: Number.POSITIVE_INFINITY })
   }
 
   #failRun(run: Run, error: unknown): void {
@@ -249,6 +270,7 @@ export class QueryWatches {
   #unlist(run: Run): void {
     this.#fresh.delete(run)
     this.#queue.delete(run)
+    this.#keyed.runs.delete(run)
     this.#suspects.delete(run)
   }
 

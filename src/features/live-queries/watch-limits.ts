@@ -9,6 +9,10 @@ export const watchLimits = {
   keptCharactersMax: 256 * 1024 ** 2,
   /** The minimum interval between two runs of one watched question. */
   intervalMs: 100,
+  /** A watch that a change has skipped, because it had other keys, is rerun this long afterwards. */
+  recheckMs: 5000,
+  /** A slice that only fetches the changed keys starts at least this long after the previous slice. */
+  keysIntervalMs: 5,
   /** A new watch shares the result of an identical one only if its run started at most this long ago. */
   firstAnswerAgeMsMax: 1000,
   /** The minimum interval between two updates of a watch that only move its token. */

@@ -163,6 +163,7 @@ export function checkQuery(value: unknown): asserts value is AnyQuery {
   checkFilter(filter)
   checkAnswers(answer)
   checkSlowAnswers(value)
+  checkWatchKeys(value)
   checkErrorPolicy(value)
 }
 
@@ -309,6 +310,19 @@ function checkSlowAnswers(definition: object): void {
   for (const [index, question] of slowAnswers.entries())
     if (!questions.includes(question))
       throw invalid(`slowAnswers[${index}]`, question, questions.join(', ') || 'a question in answer')
+}
+
+function checkWatchKeys({ answer = {}, watchKeys }: Partial<AnyQuery>): void {
+  if (watchKeys === undefined) return
+  const { questions, ofEvent } = Object(watchKeys)
+  if (typeof ofEvent !== 'function' || isAsync(ofEvent))
+    throw invalid('watchKeys.ofEvent', ofEvent, 'a synchronous function (event, { db })')
+  const allowed = `the name of a parameter, for any of these questions: ${Object.keys(answer).join(', ')}`
+  if (typeof questions !== 'object' || questions === null)
+    throw invalid('watchKeys.questions', questions, allowed)
+  for (const [question, name] of Object.entries(questions))
+    if (typeof name !== 'string' || !Object.hasOwn(answer, question))
+      throw invalid(`watchKeys.questions.${question}`, name, allowed)
 }
 
 /** Questions with these names would collide with the HTTP routes that manage a query. */

@@ -118,6 +118,8 @@ export interface QueryDefinition<
    * Watches still run on the query's thread, as does everything in a query that is passed in code or kept in memory.
    */
   readonly slowAnswers?: readonly string[]
+  /** Lets an event rerun only the watches with its key, such as a customer. The others are rerun five seconds later. */
+  readonly watchKeys?: WatchKeys<Event, NoInfer<Answers>>
   /**
    * Parameters with which `glyn-node check` calls the answers, by question: `{ get: [{ id: 'a-1' }] }`. It calls a
    * question that has none without parameters. A node does not use this field.
@@ -141,6 +143,23 @@ export interface QueryDefinition<
    */
   readonly afterParked?: 'hold' | 'handle'
 }
+
+export interface WatchKeys<Event extends DomainEvent = DomainEvent, Answers = AnyAnswers> {
+  /** The parameter that holds the key, by question: `{ mine: 'customer' }`. Every change reruns the other questions. */
+  readonly questions: {
+    readonly [Question in keyof Answers]?: string extends Question ? string : NamesOf<Answers[Question]>
+  }
+  /**
+   * Returns the key or keys that an event affects, as strings or numbers. It must only read. It is called both before and
+   * after `handle`, so a row may be missing. An empty list reruns no keyed watch, and undefined from both calls reruns all.
+   */
+  ofEvent(
+    event: EnvelopeOf<Exclude<Event, { type: `glyn.${string}` }>>,
+    context: { db: QueryDatabase },
+  ): unknown
+}
+
+type NamesOf<Found> = Found extends Answer<infer In> | { answer: Answer<infer In> } ? keyof In : never
 
 /** Untyped parameters: strings from a command line, or any JSON. */
 export type QueryParameters = Readonly<Record<string, unknown>>

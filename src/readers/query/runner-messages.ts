@@ -238,6 +238,7 @@ export type FromRunner =
   | { readonly type: 'replay-failed'; readonly error: ErrorText }
   /** Sent once for each kind after `opened`. */
   | { readonly type: 'unsafe-write'; readonly kind: UnsafeWrite }
+  | { readonly type: 'wrong-watch-keys'; readonly text: string }
   /** One of the query's own upcasters has failed, so the query receives the event as stored. */
   | { readonly type: 'not-upcast'; readonly fields: LogFields; readonly text: string }
   /** The building mark could not be removed from the file. The read model counts as complete until it is reopened. */

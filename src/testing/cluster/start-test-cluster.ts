@@ -42,7 +42,10 @@ interface Run {
 export async function startTestCluster(options: TestClusterOptions): Promise<TestCluster> {
   const { names, seed, startTimeMs, partitions, ioTimeoutMs, hasExactRetries } = checkOptions(options)
   const firstApplication = await loadApplication(options)
-  const world = createVirtualWorld({ seed, startTimeMs, hasExactRetries })
+  const onLog = (node: string, fields: object, message: string): void => {
+    if ('wrongWatchKeys' in fields) driver.fail(new Error(`on node ${node}, ${message}`))
+  }
+  const world = createVirtualWorld({ seed, startTimeMs, hasExactRetries, onLog })
   const { clock, driver } = world
   const userCalls = createUserCalls(driver, ioTimeoutMs)
   const testUsers = createTestUsers(driver)

@@ -33,6 +33,7 @@ export interface VirtualWorldInit {
   readonly startTimeMs?: number | undefined
   /** See {@link TimeSkips}. */
   readonly hasExactRetries?: boolean
+  readonly onLog?: (node: string, fields: object, message: string) => void
   /** Creates the store of a node that compresses events, which the memory store cannot do. */
   readonly createPackedStore?: (storageId: string, packing: PackingOptions) => LocalStore
   readonly openObjectStore?: (location: string, node: string, clock: Clock) => ObjectStore
@@ -200,6 +201,7 @@ export function createVirtualWorld(init: VirtualWorldInit): VirtualWorld {
 
   function logOf(name: string): Log {
     const at = (level: string) => (fields: object, message: string) => {
+      init.onLog?.(name, fields, message)
       if (logs.length >= logLinesMax) logs.splice(0, logLinesMax / 2)
       logs.push(`${Math.round(elapsedMs())} ${name} ${level} ${message} ${JSON.stringify(fields)}`)
     }

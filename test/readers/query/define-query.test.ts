@@ -52,6 +52,27 @@ t.test('what is no query is refused with the name of the field and what is allow
       { name: 'x', handle, answer: { get: handle }, slowAnswers: ['got'] },
       /slowAnswers\[0\] is "got"; allowed: get/,
     ],
+    [{ name: 'x', handle, watchKeys: null }, /watchKeys.ofEvent is missing/],
+    [{ name: 'x', handle, watchKeys: { ofEvent: async () => 1 } }, /watchKeys.ofEvent is an async function/],
+    [{ name: 'x', handle, watchKeys: { ofEvent: handle } }, /watchKeys.questions is missing/],
+    [
+      {
+        name: 'x',
+        handle,
+        answer: { get: handle },
+        watchKeys: { ofEvent: handle, questions: { got: 'id' } },
+      },
+      /watchKeys.questions.got is "id"; allowed: the name of a parameter, for any of these questions: get/,
+    ],
+    [
+      {
+        name: 'x',
+        handle,
+        answer: { get: handle },
+        watchKeys: { ofEvent: handle, questions: { get: handle } },
+      },
+      /watchKeys.questions.get is a function/,
+    ],
     [{ name: 'x', handle, copies: 0 }, /copies is 0/],
     [{ name: 'x', handle, copies: 1.5 }, /copies is 1.5/],
     [{ name: 'x', handle, rebuildOn: 'never' }, /rebuildOn is "never"/],

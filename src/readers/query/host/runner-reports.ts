@@ -149,6 +149,10 @@ export class RunnerReports {
         this.unsafeWrites = [...this.unsafeWrites, message.kind]
         this.#log('warn', `it ${unsafeWriteTexts[message.kind].what}; ${unsafeWriteTexts[message.kind].todo}`)
         return
+      case 'wrong-watch-keys':
+        lastError.remember({ message: message.text, stack: null })
+        this.#log('warn', message.text, { wrongWatchKeys: true })
+        return
       case 'not-upcast':
         this.#init.log.warn({ ...identity.fields(), ...message.fields }, message.text)
         return
@@ -391,7 +395,8 @@ export class RunnerReports {
     return this.#parts.failures.whileReading(read)
   }
 
-  #log(level: 'warn' | 'error', note: string): void {
-    this.#init.log[level](this.#parts.identity.fields(), `${this.#parts.identity.label()}: ${note}`)
+  #log(level: 'warn' | 'error', note: string, fields = {}): void {
+    const { identity } = this.#parts
+    this.#init.log[level]({ ...identity.fields(), ...fields }, `${identity.label()}: ${note}`)
   }
 }

@@ -17,6 +17,7 @@ export async function answerQuestion(
     model,
   }: { readonly query: NormalQuery; model(): Pick<ReadModel, 'db' | 'own' | 'readOnly'> | undefined },
   { question, parameters }: { readonly question: string; readonly parameters: unknown },
+  onChecked?: (checked: unknown) => void,
 ): Promise<string> {
   const found = query.definition?.answer?.[question]
   if (found === undefined) throw new Error('there is no such question')
@@ -35,6 +36,7 @@ export async function answerQuestion(
     checked = result.value
   }
   check(checked)
+  onChecked?.(checked)
   // Get the read model only now, because it may have been reopened during validation.
   const open = model()
   if (open === undefined) throw new Error('the read model is closed')

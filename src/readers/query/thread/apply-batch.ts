@@ -261,9 +261,11 @@ export function callHandle(
   group: Pick<EventGroup, 'aggregate' | 'events'>,
 ): void {
   const { model, query } = run
-  const result = model.withinTransaction(() =>
-    query.definition?.handle(group.aggregate.id, group.events, { db: model.db }),
-  )
+  const { definition } = query
+  const handle = (): unknown =>
+    model.withinTransaction(() => definition?.handle(group.aggregate.id, group.events, { db: model.db }))
+  const keys = definition?.watchKeys
+  const result = keys ? model.changedKeys.around(model, keys, group.events, handle) : handle()
   if (typeof result === 'object' && result !== null && 'then' in result) {
     throw new Error(`query ${query.name}: handle returned a promise; it must be synchronous`)
   }

@@ -26,6 +26,7 @@ export function applyMessage(
       return 'repeated'
     }
     forget.run(Number(lastInsertRowid) - rememberedMax)
+    model.changedKeys.touchAll()
     const result = model.inputs.recordMessage(() =>
       model.withinTransaction(() => definition.onMessage?.(message, { db })),
     )

@@ -17,6 +17,7 @@ import {
   removeMark,
   writeMark,
 } from './building-mark.ts'
+import { ChangedKeys } from './changed-keys.ts'
 import { HandledInputs, handledInputsTable } from './handled-inputs.ts'
 import { LateEntries, lateEntriesTable } from './late-entries.ts'
 import { limitGrowth } from './limit-growth.ts'
@@ -40,6 +41,7 @@ export interface ReadModel extends SharedConnection {
   readonly lateEntries: LateEntries
   readonly inputs: HandledInputs
   readonly scrubber: Scrubber
+  readonly changedKeys: ChangedKeys
   /** Null if the read model is complete. */
   readonly mark: BuildingMark | null
   /** Changes SQLite's settings until the read model is complete, or until the plan is null. */
@@ -327,6 +329,7 @@ function prepare(
       lateEntries,
       inputs,
       scrubber,
+      changedKeys: new ChangedKeys(),
       get mark() {
         return mark
       },

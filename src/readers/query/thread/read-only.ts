@@ -26,8 +26,9 @@ export function guardAnswers(db: Database) {
   function undone<Result>(action: () => Result): Result {
     if (isInSavepoint) return action()
     drainIterators()
-    const before = changes.get()
     begin.run()
+    // Within a transaction, a savepoint makes a full-text index write what it has buffered.
+    const before = changes.get()
     isInSavepoint = true
     try {
       const result = action()

@@ -154,10 +154,11 @@ export function createRunnerAsks(init: RunnerAsksInit): RunnerAsks {
         {
           ...init,
           name: query.name,
-          answer(question, parameters) {
+          watchKeys: query.definition?.watchKeys,
+          answer(question, parameters, onChecked) {
             if (!query.questions.includes(question))
               throw unknownQuestion(query.name, question, query.questions)
-            return answerQuestion({ query, model: init.model }, { question, parameters })
+            return answerQuestion({ query, model: init.model }, { question, parameters }, onChecked)
           },
           onError(question, error) {
             init.repair(error)

@@ -95,6 +95,11 @@ export function createRunnerModel(init: RunnerModelInit): RunnerModel {
     })
     reportNotes(opened)
     opened.unsafeWrites.follow(kind => post({ type: 'unsafe-write', kind }))
+    const reported = new Set<string>()
+    opened.changedKeys.report = (part, text) => {
+      if (!reported.has(part)) post({ type: 'wrong-watch-keys', text })
+      reported.add(part)
+    }
   }
 
   const reportNotes = ({ own, lateEntries }: ReadModel): void => {
