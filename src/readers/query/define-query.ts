@@ -318,8 +318,7 @@ function checkWatchKeys({ answer = {}, watchKeys }: Partial<AnyQuery>): void {
   if (typeof ofEvent !== 'function' || isAsync(ofEvent))
     throw invalid('watchKeys.ofEvent', ofEvent, 'a synchronous function (event, { db })')
   const allowed = `the name of a parameter, for any of these questions: ${Object.keys(answer).join(', ')}`
-  if (typeof questions !== 'object' || questions === null)
-    throw invalid('watchKeys.questions', questions, allowed)
+  if (Object(questions) !== questions) throw invalid('watchKeys.questions', questions, allowed)
   for (const [question, name] of Object.entries(questions))
     if (typeof name !== 'string' || !Object.hasOwn(answer, question))
       throw invalid(`watchKeys.questions.${question}`, name, allowed)

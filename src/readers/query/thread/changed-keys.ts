@@ -3,9 +3,9 @@ import { randomUUID } from 'node:crypto'
 import type { EventEnvelope } from '../../../core/event.ts'
 import { locatedMessage } from '../../../core/located-message.ts'
 import { systemPrefix } from '../../../core/system-types.ts'
-import type { WatchKeys } from '../query.ts'
-import type { ReadModel } from './read-model.ts'
+import type { QueryDatabase, WatchKeys } from '../query.ts'
 
+type Model = { readonly db: QueryDatabase; readOnly(read: () => unknown): unknown }
 /** A position in one log of keys. It means nothing in another log, such as that of another version or node. */
 export type KeyCursor = readonly [log: string, count: number]
 
@@ -40,7 +40,7 @@ export class ChangedKeys {
   }
 
   /** Records the keys of the events both before and after `handle`, because a row may move to another key. */
-  around(model: ReadModel, declared: WatchKeys, events: readonly EventEnvelope[], handle: () => unknown) {
+  around(model: Model, declared: WatchKeys, events: readonly EventEnvelope[], handle: () => unknown) {
     if (events.some(({ type }) => type.startsWith(systemPrefix))) this.touchAll()
     const log = this.#log
     if (log === undefined) return handle()
