@@ -30,6 +30,12 @@ export const parts: readonly Part[] = [
   { name: 'emmett', ...peer, obstacle: postgresIsMissing, summary: 'Emmett behind an HTTP server' },
   { name: 'restate', ...peer, summary: 'Restate with virtual objects' },
   { name: 'nats', ...peer, obstacle: natsIsMissing, summary: 'NATS JetStream on one node and on three' },
+  {
+    name: 'shop',
+    page: 'readme',
+    obstacle: linuxIsMissing,
+    summary: 'one node with a realistic application',
+  },
   { name: 'failover', page: 'readme', summary: 'the pause after a leader is killed, frozen or stopped' },
   {
     name: 'slow-syncs',
@@ -38,13 +44,6 @@ export const parts: readonly Part[] = [
     wrapper: delayedSyncs,
     obstacle: () => natsIsMissing() ?? straceIsMissing(),
     summary: 'glyn-node and NATS JetStream with 2 ms added to every sync',
-  },
-  {
-    name: 'cpu-time',
-    page: 'manual',
-    isPeer: true,
-    obstacle: () => natsIsMissing() ?? linuxIsMissing(),
-    summary: 'CPU time per command and node, beside NATS JetStream',
   },
   {
     name: 'overload',

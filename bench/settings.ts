@@ -49,6 +49,8 @@ export const fullSizes = {
   cliRuns: 5,
   /** The sizes of the shop's history, and the number of commands in a load. */
   aged: { events: [0, 150_000, 1_500_000], commands: 24_000 },
+  /** The size of that history in the part `shop`. */
+  shopEvents: 150_000,
   largeBuildEvents: [1_500_000, 10_000_000],
 }
 
@@ -86,6 +88,7 @@ export const quickSizes: Sizes = {
   largeStates: { few: 200, many: 400, turnMs: 100 },
   cliRuns: 1,
   aged: { events: [3000], commands: 480 },
+  shopEvents: 3000,
   largeBuildEvents: [3000],
 }
 

@@ -1,7 +1,8 @@
 // Commands to orders that are not in memory, on a newly started node. A load lasts until the queries have caught up.
 import { randomUUID } from 'node:crypto'
+import { meanCpuMicros } from '../load/driver.ts'
 import { summarize } from '../measure.ts'
-import { inMegabytes, inMs, plain, type Row } from '../report/figures.ts'
+import { type Figure, inMegabytes, inMicros, inMs, plain } from '../report/figures.ts'
 import {
   type Cases,
   queriesCaughtUp,
@@ -13,7 +14,7 @@ import {
 } from './shop-node.ts'
 import { orderId, payloadOf, perStep } from './workload.ts'
 
-const inFlight = 32
+export const loadInFlight = 32
 /** A prime, so that a load visits every order once before it repeats one. */
 const stride = 104_729
 const notes = Array.from({ length: 100 }, (_, number) => payloadOf(`note ${number}`))
@@ -30,14 +31,24 @@ export async function sendAll(count: number, send: () => Promise<unknown>): Prom
       latencies.push(performance.now() - sentMs)
     }
   }
-  await Promise.all(Array.from({ length: inFlight }, caller))
+  await Promise.all(Array.from({ length: loadInFlight }, caller))
   return latencies
 }
 
-async function load(
+export async function load(
   shop: Shop,
   { share = 1, hasReads = false, hasSlowDisk = false },
-): Promise<Row['figures']> {
+): Promise<
+  Record<
+    | 'per second'
+    | 'CPU time per command'
+    | 'p99'
+    | 'kB written per command'
+    | 'of these to the store'
+    | 'memory',
+    Figure
+  >
+> {
   const node = await startSettled(shop, { hasSlowDisk })
   const orders = shop.steps * perStep.orders
   const count = shop.commands * share
@@ -50,12 +61,14 @@ async function load(
   }
   await sendAll(count / 3, send)
   await queriesCaughtUp(node)
+  const microsBefore = meanCpuMicros([node.pid()])
   const before = { ms: performance.now(), all: writtenBytes(node.pid()), store: storeBytes(node) }
   const latencies = await sendAll(count, send)
   await queriesCaughtUp(node)
-  const { perSecond, p99Ms } = summarize(inFlight, latencies, performance.now() - before.ms)
+  const { perSecond, p99Ms } = summarize(loadInFlight, latencies, performance.now() - before.ms)
   return {
     'per second': plain(perSecond),
+    'CPU time per command': inMicros((meanCpuMicros([node.pid()]) - microsBefore) / count),
     p99: inMs(p99Ms),
     'kB written per command': plain((writtenBytes(node.pid()) - before.all) / count / 1000),
     'of these to the store': plain((storeBytes(node) - before.store) / count / 1000),

@@ -63,7 +63,7 @@ async function forEach(ids: Iterable<string>, work: (id: string) => Promise<unkn
 }
 
 /** The mean user and system time of the processes. The kernel reports it in steps of 10 ms. */
-function meanCpuMicros(pids: Bank['pids']): number {
+export function meanCpuMicros(pids: Bank['pids']): number {
   if (pids === undefined || process.platform !== 'linux') return Number.NaN
   let steps = 0
   for (const pid of pids) {
@@ -180,11 +180,12 @@ export const rateRow = (table: TableName, label: string, samples: readonly Measu
 export function comparisonRows(label: string, samples: readonly Sample[]): Row[] {
   return [
     rateRow('throughput', label, samples),
-    ...samples.flatMap(({ inFlight, p50Ms, p99Ms, generatorMicros }) => {
+    ...samples.flatMap(({ inFlight, p50Ms, p99Ms, generatorMicros, nodeMicros }) => {
       const column = inFlightColumn(inFlight)
       return [
         row('latency', label, { [`p50, ${column}`]: inMs(p50Ms), [`p99, ${column}`]: inMs(p99Ms) }),
         row('generator', label, { [column]: inMicros(generatorMicros) }),
+        ...(Number.isNaN(nodeMicros) ? [] : [row('cpu-time', label, { [column]: inMicros(nodeMicros) })]),
       ]
     }),
   ]

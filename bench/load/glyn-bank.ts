@@ -131,6 +131,9 @@ export async function startHttpCluster(
   const controls = nodes.map(node => clientOf(node, cleanUp))
 
   const bank: Bank = {
+    get pids() {
+      return nodes.map(node => node.pid())
+    },
     open: id => route(id).call(pathOf(id), { command: 'OpenAccount' }),
     deposit: requestPerAccount(id => [
       route(id),

@@ -19,8 +19,7 @@ export async function measureBesideNats(settings: BenchSettings, cleanUp: CleanU
     const scope = createScope(cleanUp)
     const options = { nodes, queries: ['balance.ts'] }
     const cluster = await startHttpCluster(join(settings.folder, `glyn-${nodes}`), scope.cleanUp, options)
-    const bank = { ...cluster.bank, pids: cluster.nodes.map(node => node.pid()) }
-    ours.set(label, await measureBank(bank, { ...settings, compileMs: warmUps * settings.compileMs }))
+    ours.set(label, await measureBank(cluster.bank, { ...settings, compileMs: warmUps * settings.compileMs }))
     await scope.end()
   }
   return [...ours, ...(await measureNats(settings, cleanUp))]

@@ -6,7 +6,6 @@ export const tableHeadings = {
   latency: 'latency of a command',
   'slow-syncs': 'commands per second with slow syncs',
   'cpu-time': 'CPU time per command and node',
-  'cpu-time-rates': 'commands per second',
   paired: 'three nodes',
   variants: 'commands per second',
   'hot-aggregate': 'commands per second',

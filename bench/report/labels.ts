@@ -5,8 +5,6 @@ export const labels = {
   threeNodes: 'glyn-node, three nodes',
   oneNodeClient: 'glyn-node, one node, through `connect`',
   threeNodesClient: 'glyn-node, three nodes, through `connect`',
-  agedNode: 'glyn-node, one node, aged shop, a read per write',
-  agedReads: 'a read per write, 1,500,000 events',
   emmett: 'Emmett on PostgreSQL',
   restate: 'Restate, one node',
   nats: 'NATS JetStream, one node',

@@ -1,14 +1,5 @@
 // Formats a report as Markdown, for the terminal and for the pages of the manual.
-import {
-  type Bound,
-  type Figure,
-  findFigure,
-  inFlightColumn,
-  type Row,
-  row,
-  type TableName,
-  tableHeadings,
-} from './figures.ts'
+import { type Bound, type Figure, findFigure, type Row, type TableName, tableHeadings } from './figures.ts'
 import { labels } from './labels.ts'
 import { type Report, rowsOf } from './report.ts'
 
@@ -86,8 +77,6 @@ function formatHeadline(rows: readonly Row[]): string | null {
         : one,
     )
   if (systems.length === 0) return null
-  const aged = findFigure(rows, 'aged-loads', labels.agedReads, 'per second')
-  if (aged !== undefined) systems.push(row('throughput', labels.agedNode, { [inFlightColumn(32)]: aged }))
   return [formatTable(tableHeadings.throughput, systems), compare(systems)].join('\n\n').trim()
 }
 

@@ -16,7 +16,15 @@ t.test('every part has its program', async t => {
 })
 
 t.test('the flags select parts', async t => {
-  t.same(selected({ readme: true }), ['one-node', 'three-nodes', 'emmett', 'restate', 'nats', 'failover'])
+  t.same(selected({ readme: true }), [
+    'one-node',
+    'three-nodes',
+    'emmett',
+    'restate',
+    'nats',
+    'shop',
+    'failover',
+  ])
   t.same(selected({ only: ['history', 'nats'] }), ['nats', 'history'])
   const leftOut = (names: readonly string[]) =>
     parts.map(({ name }) => name).filter(name => !names.includes(name))
@@ -25,7 +33,6 @@ t.test('the flags select parts', async t => {
     'restate',
     'nats',
     'slow-syncs',
-    'cpu-time',
     'overload',
     'log-throughput',
     'log-snapshot',

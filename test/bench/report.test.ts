@@ -52,14 +52,6 @@ t.test("the README's table has throughput and failover, and says where a peer is
   ])
 })
 
-t.test("the README's table includes the aged shop", async t => {
-  const report = reportOf([
-    rates(labels.oneNode, 1, 2),
-    row('aged-loads', labels.agedReads, { 'per second': plain(3) }),
-  ])
-  t.match(blocksOf(report).get('readme'), `| ${labels.agedNode} | – | – | 3 |`)
-})
-
 t.test('a part that was added later names its own machine', async t => {
   const first = reportOf([])
   const later = { ...first.results[0], part: 'later', machine: { ...machine, processor: 'Other CPU' } }
