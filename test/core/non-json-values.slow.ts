@@ -76,7 +76,7 @@ const table = [
       ...refused(bigint),
       state: `AGGREGATE_FAILED purse: the state is not JSON: state.value is ${bigint}`,
       rejection: `AGGREGATE_FAILED ${inRejection}`,
-      answer: 'QUERY_FAILED query rates: get threw: ',
+      answer: `QUERY_FAILED query rates: get threw: answer.value is ${bigint}`,
       rejectionInWorkflow: inRejection,
     },
   ],

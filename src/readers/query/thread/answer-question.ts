@@ -2,6 +2,7 @@
 import { GlynError } from '../../../core/errors.ts'
 import { splitFixed } from '../../../core/fixed-parameters.ts'
 import { toJsonSchema } from '../../../core/json-schema.ts'
+import { stringify } from '../../../core/non-json-values.ts'
 import { schemaIssues } from '../../../core/schema-issues.ts'
 import type { NormalQuery, QueryQuestion } from '../define-query.ts'
 import { explainMismatch } from './full-text-mismatch.ts'
@@ -42,7 +43,7 @@ export async function answerQuestion(
   if (open === undefined) throw new Error('the read model is closed')
   const answer = typeof found === 'function' ? found : found.answer.bind(found)
   try {
-    return JSON.stringify(await open.readOnly(() => answer(open.db, checked as never))) ?? 'null'
+    return stringify(await open.readOnly(() => answer(open.db, checked as never)), 'answer') ?? 'null'
   } catch (error) {
     throw explainMismatch(open.own, error)
   }
