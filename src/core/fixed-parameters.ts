@@ -30,6 +30,20 @@ export const withFixed = (parameters: Parameters, choices: readonly FixedParamet
   [fixedField]: choices,
 })
 
+/** Earlier releases skip a choice that is not an object, so the mark can accompany a question that is forwarded to them. */
+const visitorMark = 'visitor'
+
+/** Like {@link withFixed}, and marks the parameters as those of a visitor. An empty choice allows any values. */
+export const asVisitor = (parameters: Parameters, choices: readonly FixedParameters[]): Parameters => ({
+  ...parameters,
+  [fixedField]: [...choices, visitorMark],
+})
+
+export function isOfVisitor(parameters: unknown): boolean {
+  const field = isObject(parameters) ? parameters[fixedField] : undefined
+  return Array.isArray(field) && field.includes(visitorMark)
+}
+
 /** Undoes {@link withFixed}. `check` takes what the answer is about to receive, and throws FORBIDDEN. */
 export function splitFixed(parameters: unknown): {
   readonly sent: unknown
@@ -41,7 +55,7 @@ export function splitFixed(parameters: unknown): {
   return {
     sent,
     check(received) {
-      if (choices.some(fixed => hasValues(fixed, received))) return
+      if (choices.some(fixed => hasValues(fixed, isObject(received) ? received : {}))) return
       const names = [...new Set(choices.flatMap(Object.keys))].join(', ')
       throw new GlynError(
         'FORBIDDEN',

@@ -14,7 +14,7 @@ export function checkPublicQuestions(
   next: Rights,
   before: Rights | null,
 ): readonly ReleaseFinding[] {
-  return next.map(grant => {
+  return next.flatMap(grant => {
     const [name, question = ''] = grant.patterns.flat()
     const query = queries.values().find(one => one.name === name)
     const found = query?.definition.definition?.answer?.[question]
@@ -31,9 +31,17 @@ export function checkPublicQuestions(
             .filter(parameter => !Object.hasOwn(fixed ?? {}, parameter))
             .join(', ') || 'none'
     const details = `${fixed === undefined ? '' : ` for ${JSON.stringify(fixed)}`}. Free parameters: ${free}`
-    return before === null || before.some(old => includes(old, grant))
-      ? finding('ok', 'users', subject, `${labelOf(grant)} is public${details}`)
-      : finding('warning', 'users', subject, `${labelOf(grant)} becomes public${details}`, remedy)
+    const listed =
+      before === null || before.some(old => includes(old, grant))
+        ? finding('ok', 'users', subject, `${labelOf(grant)} is public${details}`)
+        : finding('warning', 'users', subject, `${labelOf(grant)} becomes public${details}`, remedy)
+    // An answer that declares no parameters has no use for a schema.
+    if (typeof found !== 'function' || found.length < 2) return listed
+    const text = `${labelOf(grant)} has no schema, so a visitor's parameters can make it throw`
+    return [
+      listed,
+      finding('warning', 'users', subject, text, 'Define it as { parameters, answer }, with a schema.'),
+    ]
   })
 }
 

@@ -211,7 +211,7 @@ export const queriesCheck: HealthCheck<QueryHealthSources> = {
 
 const findFailedAnswers = ({ queries }: QueryHealthSources): Finding[] =>
   queries.flatMap(({ name, failedAnswers = [] }) =>
-    failedAnswers.flatMap(({ question, state, lastError }): Finding[] => {
+    failedAnswers.flatMap(({ question, state, lastError, isOfVisitors }): Finding[] => {
       if (state === 'recovered') return []
       const id = `${name} ${question}`
       const { message: because, fault } = lastError
@@ -226,7 +226,7 @@ const findFailedAnswers = ({ queries }: QueryHealthSources): Finding[] =>
         : [
             {
               id,
-              what: `query ${name} occasionally fails to answer ${question}`,
+              what: `query ${name} ${isOfVisitors ? `fails to answer ${question} for some visitors` : `occasionally fails to answer ${question}`}`,
               because,
               todo,
               tone: 'harmless-note',

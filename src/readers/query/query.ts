@@ -257,13 +257,15 @@ export interface FailedAnswer {
   readonly question: string
   /**
    * - `failing`: at least a tenth of its recent calls failed.
-   * - `occasional`: fewer of them failed.
+   * - `occasional`: fewer of them failed, or see `isOfVisitors`.
    * - `recovered`: it has not failed for 15 minutes, or since the query's code was replaced.
    */
   readonly state: 'failing' | 'occasional' | 'recovered'
   /** The number of failed calls since the node started. @count */
   readonly failures: number
   readonly lastError: NonNullable<QueryStatus['lastError']>
+  /** Set if the question has no schema, and has recently thrown only for visitors. */
+  readonly isOfVisitors?: true
 }
 
 /** A question whose answer has repeatedly kept other questions or events waiting for 100 ms or more. */

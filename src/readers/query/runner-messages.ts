@@ -331,7 +331,10 @@ export type FromRunner =
     }
 
 /** A call of an answer function. `error` is null if it succeeded. Calls that the caller got wrong are not reported. */
-export type AnswerCall = readonly [question: string, error: ErrorText | null]
+export type AnswerCall = readonly [question: string, error: AnswerError | null]
+
+/** `isOfVisitor` marks an exception of an answer that has received a visitor's parameters without a schema. */
+export type AnswerError = ErrorText & { readonly isOfVisitor?: true }
 
 /** The runner's end of the message channel. */
 export interface RunnerPort {

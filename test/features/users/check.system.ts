@@ -54,7 +54,7 @@ t.test('changed rules, and members that can be erased, are warnings', async t =>
 })
 
 t.test('a question that becomes public is reported with its free parameters', async t => {
-  const answer = `answer: { all: () => [], of: { parameters: z.object({ shop: z.string(), page: z.int() }), answer: () => [] } }, init:`
+  const answer = `answer: { all: () => [], find: (db, { id }) => id, of: { parameters: z.object({ shop: z.string(), page: z.int() }), answer: () => [] } }, init:`
   const granting = (...grants: readonly string[]) => ({
     ...shop,
     'queries/orders.js': `import { z } from 'glyn-node/zod'\n${shop['queries/orders.js'].replace('init:', answer)}`,
@@ -63,12 +63,14 @@ t.test('a question that becomes public is reported with its free parameters', as
   })
   const { check } = await runShop(t, granting("'of', { shop: 'a' }"))
   const checked = await check(
-    granting("'of', { shop: 'a', page: 1 }", "'of', { shop: 'b' }", "'of'", "'all'", "'al'"),
+    granting("'of', { shop: 'a', page: 1 }", "'of', { shop: 'b' }", "'of'", "'all'", "'find'", "'al'"),
   )
   t.same(textsOf(checked, 'warning').slice(1), [
     'file users.js: orders.of becomes public for {"shop":"b"}. Free parameters: page',
     'file users.js: orders.of becomes public. Free parameters: shop, page',
     'file users.js: orders.all becomes public. Free parameters: all, because no schema lists them',
+    'file users.js: orders.find becomes public. Free parameters: all, because no schema lists them',
+    "file users.js: orders.find has no schema, so a visitor's parameters can make it throw",
     'file users.js: `public` lists orders.al, but this release has no such question',
   ])
   t.match(

@@ -2,9 +2,10 @@
 // events while its answers throw, so its state does not show them.
 import type { Clock } from '../../../core/clock.ts'
 import type { Log } from '../../../core/log.ts'
-import type { ErrorText, LastError } from '../../../plugin/error-text.ts'
+import type { LastError } from '../../../plugin/error-text.ts'
 import { throttledLog } from '../../../time/throttled-log.ts'
 import type { FailedAnswer } from '../query.ts'
+import type { AnswerError } from '../runner-messages.ts'
 import type { QueryIdentity } from './query-identity.ts'
 
 /** A question that has not failed for this long counts as recovered. */
@@ -25,6 +26,8 @@ interface Failures {
   readonly version: WeakRef<Version>
   /** True for each recent call that failed, oldest first. It begins with the first failure after a recovery. */
   readonly recent: boolean[]
+  /** Set while only the parameters of visitors have caused failures. */
+  readonly isOfVisitors: boolean
 }
 
 export class FailedAnswers {
@@ -39,23 +42,28 @@ export class FailedAnswers {
   }
 
   /** Records one call of an answer. `error` is null if the call succeeded. */
-  record(version: Version, question: string, error: ErrorText | null): void {
+  record(version: Version, question: string, failure: AnswerError | null): void {
     const before = this.#byQuestion.get(question)
-    const recent = before !== undefined && this.#isCurrent(before, version) ? before.recent : []
-    if (recent.push(error !== null) > recentCallsMax) recent.shift()
-    if (error === null) return
+    const isCounting = before !== undefined && !before.isOfVisitors && this.#isCurrent(before, version)
+    const recent = isCounting ? before.recent : []
+    if (failure?.isOfVisitor !== true && recent.push(failure !== null) > recentCallsMax) recent.shift()
+    if (failure === null) return
     const clock = this.#clock
-    this.#byQuestion.set(question, {
-      total: (before?.total ?? 0) + 1,
+    const { isOfVisitor = false, ...error } = failure
+    const failures = {
       lastError: { ...error, time: new Date(clock.wallTime()).toISOString() },
       lastAtMs: clock.now(),
       version: new WeakRef(version),
       recent,
-    })
+      isOfVisitors: isOfVisitor,
+    }
+    // A visitor must neither hide nor prolong the failures of other callers.
+    const kept = isOfVisitor && isCounting ? before : failures
+    this.#byQuestion.set(question, { ...kept, total: (before?.total ?? 0) + 1 })
     // The key omits the message, which may differ with the parameters of each call.
-    const what = `${version.label()}: the answer to ${question} failed`
+    const what = `${version.label()}: the answer to ${question} failed${isOfVisitor ? ' for a visitor' : ''}`
     const fields = { ...version.fields(), question, stack: error.stack, fault: error.fault }
-    throttledLog(this.#log, clock, what).error(fields, `${what}: ${error.message}`)
+    throttledLog(this.#log, clock, what)[isOfVisitor ? 'warn' : 'error'](fields, `${what}: ${error.message}`)
   }
 
   /** Sorted by question. */
@@ -66,12 +74,14 @@ export class FailedAnswers {
       state: this.#stateOf(failures, serving),
       failures: failures.total,
       lastError: failures.lastError,
+      ...(failures.isOfVisitors && { isOfVisitors: true }),
     }))
   }
 
   #stateOf(failures: Failures, serving: Version): FailedAnswer['state'] {
     if (!this.#isCurrent(failures, serving)) return 'recovered'
-    const { recent } = failures
+    const { recent, isOfVisitors } = failures
+    if (isOfVisitors) return 'occasional'
     return recent.filter(hasFailed => hasFailed).length >= failingShareMin * recent.length
       ? 'failing'
       : 'occasional'

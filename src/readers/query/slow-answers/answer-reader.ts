@@ -1,12 +1,11 @@
 // Answers questions in the process for slow answers, from a read model that the query's thread writes.
 import { toErrorBody } from '../../../core/errors.ts'
-import { toErrorText } from '../../../plugin/error-text.ts'
 import type { NormalQuery } from '../define-query.ts'
-import type { AnswerCall, FromRunner, ToRunner } from '../runner-messages.ts'
+import type { FromRunner, ToRunner } from '../runner-messages.ts'
 import { answerQuestion } from '../thread/answer-question.ts'
 import { readMark } from '../thread/building-mark.ts'
 import { isDamage } from '../thread/read-model.ts'
-import { type AskMessage, explainFailure, isFaultOfAnswer } from '../thread/runner-asks.ts'
+import { type AskMessage, explainFailure, failedCalls } from '../thread/runner-asks.ts'
 import { createSizeGuard } from '../thread/size-guard.ts'
 import { openForReading } from './open-for-reading.ts'
 
@@ -37,7 +36,7 @@ export function openAnswerReader(
       return { type: 'answer', id, json, calls: [[question, null]] }
     } catch (error) {
       if (isDamage(error)) return { type: 'answer-deferred', id }
-      const calls: AnswerCall[] = isFaultOfAnswer(error) ? [[question, toErrorText(error)]] : []
+      const calls = failedCalls(query, message, error)
       const body = toErrorBody(explainFailure(query.name, message, error))
       return { type: 'answer-failed', id, error: body, calls }
     } finally {

@@ -44,7 +44,7 @@ export interface AnswerWatchesInit {
   /** Returns the answer as JSON. `onChecked` gets the parameters as the answer receives them. */
   answer(question: string, parameters: unknown, onChecked: (checked: unknown) => void): Promise<string>
   /** Handles the failure of one question, and returns the error for its watchers. */
-  onError(question: string, error: unknown): unknown
+  onError(question: string, error: unknown, parameters: string): unknown
 }
 
 /** The caller must not apply a batch until this has settled, or the positions would not describe the answers. */
@@ -83,7 +83,7 @@ export async function answerWatches(init: AnswerWatchesInit, slice: WatchSlice):
     try {
       results.push(await run(question, parameters, before))
     } catch (error) {
-      results.push({ error: toErrorBody(init.onError(question, error)) })
+      results.push({ error: toErrorBody(init.onError(question, error, parameters)) })
     }
     if (model === undefined || init.model() !== model)
       throw new GlynError('UNAVAILABLE', `the read model of query ${init.name} is being reopened`)

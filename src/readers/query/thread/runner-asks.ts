@@ -1,6 +1,7 @@
 // Serves the requests that a runner receives: questions for the plugin, and operations on dead letters.
 import type { AggregateKey } from '../../../core/command.ts'
 import { GlynError, hasCode, isGlynError, toErrorBody } from '../../../core/errors.ts'
+import { isOfVisitor } from '../../../core/fixed-parameters.ts'
 import { encodeJson } from '../../../core/json.ts'
 import { locatedMessage } from '../../../core/located-message.ts'
 import { toErrorText } from '../../../plugin/error-text.ts'
@@ -56,8 +57,22 @@ export interface RunnerAsks {
 }
 
 /** Other codes describe the request, such as invalid parameters or something that it names and that does not exist. */
-export const isFaultOfAnswer = (error: unknown): boolean =>
+const isFaultOfAnswer = (error: unknown): boolean =>
   !isGlynError(error) || hasCode(error, 'QUERY_FAILED', 'INTERNAL')
+
+/** Returns the call to report for this error, if there is one. */
+export function failedCalls(
+  { definition }: NormalQuery,
+  { question, parameters }: Pick<AskMessage, 'question' | 'parameters'>,
+  error: unknown,
+): AnswerCall[] {
+  if (!isFaultOfAnswer(error)) return []
+  const text = toErrorText(error)
+  const isException = !isGlynError(error) && text.fault === undefined
+  const isUnchecked =
+    typeof definition?.answer?.[question] === 'function' && isOfVisitor(JSON.parse(parameters))
+  return [[question, isException && isUnchecked ? { ...text, isOfVisitor: true } : text]]
+}
 
 /** Returns the error for the caller of a request. */
 export function explainFailure(
@@ -115,7 +130,7 @@ export function createRunnerAsks(init: RunnerAsksInit): RunnerAsks {
           calls.push([question, null])
           return json
         } catch (error) {
-          if (isFaultOfAnswer(error)) calls.push([question, toErrorText(error)])
+          calls.push(...failedCalls(query, message, error))
           throw error
         } finally {
           end()
@@ -160,9 +175,9 @@ export function createRunnerAsks(init: RunnerAsksInit): RunnerAsks {
               throw unknownQuestion(query.name, question, query.questions)
             return answerQuestion({ query, model: init.model }, { question, parameters }, onChecked)
           },
-          onError(question, error) {
+          onError(question, error, parameters) {
             init.repair(error)
-            if (isFaultOfAnswer(error)) calls.push([question, toErrorText(error)])
+            calls.push(...failedCalls(query, { question, parameters }, error))
             return explainFailure(query.name, { kind: 'question', question }, error)
           },
         },
