@@ -68,6 +68,11 @@ export const parts: readonly Part[] = [
   { name: 'unmatched-readers', summary: 'ten times as many readers that match nothing (5 minutes)' },
   { name: 'watch', page: 'manual', summary: 'a thousand live queries' },
   {
+    name: 'own-rows',
+    obstacle: linuxIsMissing,
+    summary: '1,000 users who watch their own 50 rows, beside their limit (takes --against)',
+  },
+  {
     name: 'visitors',
     obstacle: linuxIsMissing,
     summary: '5,000 visitors who watch one public answer, beside their limit (takes --against)',

@@ -87,11 +87,12 @@ function toRunning(
   }
 }
 
-/** The limit comes first. `moreFiles` are further files of the nodes' config directory. */
+/** The limit comes first. `moreFiles` are further files of the nodes' config directory, and `variables` are for all systems. */
 export function createSystems(
   { folder, otherPackage }: BenchSettings,
   cleanUp: CleanUp,
   moreFiles: Readonly<Record<string, string>> = {},
+  variables: Readonly<Record<string, string>> = {},
 ): readonly [limit: System, own: System, ...other: System[]] {
   const [config, program, token] = [join(folder, 'config'), join(folder, 'limit.mjs'), crypto.randomUUID()]
   for (const [name, source] of Object.entries({ ...files, ...moreFiles })) {
@@ -111,6 +112,7 @@ export function createSystems(
   })
   symlinkSync(join(import.meta.dirname, '../../node_modules'), join(folder, 'node_modules'))
   const environment = {
+    ...variables,
     GLYN_HTTP_TOKEN: token,
     XDG_CACHE_HOME: folder,
     NODE_COMPILE_CACHE: join(folder, 'compiled'),

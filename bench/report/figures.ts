@@ -26,6 +26,7 @@ export const tableHeadings = {
   readers: 'readers',
   'reader-ratios': 'ratio of readers',
   watch: 'watchers',
+  'own-rows': 'users who watch their own rows',
   visitors: 'visitors',
   start: 'from the start to the first answer',
   crowd: '8,000 streams',
