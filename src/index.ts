@@ -111,12 +111,19 @@ export type {
   Subscription,
 } from './api/node-api.ts'
 export type {
+  EndInstanceOptions,
+  FinishedInstance,
   InstanceCounts,
+  InstanceEnd,
+  InstanceList,
   InstancesOptions,
+  ListInstancesOptions,
   MigratedInstances,
   ProcessesApi,
+  ProcessInstance,
   RefusedOutcome,
   RefusedSelection,
+  WaitForEndOptions,
 } from './api/processes-api.ts'
 export type {
   CheckpointStore,

@@ -31,6 +31,8 @@ type Label =
   | 'subject'
   | 'kind'
   | 'name'
+  | 'id'
+  | 'reason'
   | 'lease'
   | 'text'
 
@@ -157,6 +159,9 @@ const callFields: Table<Omit<NodeApi, 'executeNext'>> = {
     resume: ['name', read],
     countInstances: ['name', { after: true, ...read }],
     migrateInstances: ['name', { after: true, ...read }],
+    listInstances: ['name', { after: true, status: true, idleMs: true, limit: true, ...read }],
+    endInstance: ['name', 'id', 'reason', { run: true, ...read }],
+    waitForEnd: ['name', 'id', { fromSequence: true, ...read }],
     refused: ['name', read],
     retryRefused: ['name', selection, read],
     dropRefused: ['name', selection, read],

@@ -2,7 +2,7 @@
 // client method of those with a `call`.
 import type { z } from 'zod'
 import { type ErrorCode, GlynError } from '../core/errors.ts'
-import type { everything, Verb } from '../core/rights.ts'
+import type { About, everything, Verb } from '../core/rights.ts'
 import type { ConsumersApi } from './consumers-api.ts'
 import type { MemberApi, NodeApi } from './node-api.ts'
 import type { Responses } from './responses.ts'
@@ -28,6 +28,8 @@ export interface Operation {
    * every valid token.
    */
   readonly right: Verb | typeof everything | 'any' | 'open'
+  /** Derives the target of the permission from the path, if that names it in another way. */
+  aboutOf?(path: Readonly<Record<string, string>>): About
   /**
    * Callers with `operate` are allowed too. Others need the `events` permission for everything that the body's `filter`
    * matches, because they will receive those events.
@@ -181,7 +183,7 @@ export interface Parameter extends Option {
   readonly sameAs?: string
 }
 
-const positive = { type: 'integer', minimum: 1 }
+export const positive = { type: 'integer', minimum: 1 }
 
 export const timeoutMs: Parameter = {
   name: 'timeoutMs',

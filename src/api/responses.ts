@@ -24,7 +24,15 @@ import type {
 } from './inspection.ts'
 import type { LeftBehind } from './left-behind-api.ts'
 import type { LeaveProgress, LoadedAggregate, NodeSubscribers, PublishedMessage } from './node-api.ts'
-import type { InstanceCounts, MigratedInstances, RefusedCommand, RefusedOutcome } from './processes-api.ts'
+import type {
+  FinishedInstance,
+  InstanceCounts,
+  InstanceEnd,
+  InstanceList,
+  MigratedInstances,
+  RefusedCommand,
+  RefusedOutcome,
+} from './processes-api.ts'
 import type { OpenedProjection, PartitionProgress, ProjectionPage } from './projections-api.ts'
 import type { ParkedList, ParkedOutcome, QueryStatus, QueryVerification, SqlAnswer } from './queries-api.ts'
 import type { ReactionTotal } from './reaction-totals.ts'
@@ -57,8 +65,11 @@ export interface Responses {
   readonly FailureOutcome: FailureOutcome
   readonly Failures: FailureList
   readonly Flow: Flow
+  readonly FinishedInstance: FinishedInstance
   readonly Found: FoundList
   readonly InstanceCounts: InstanceCounts
+  readonly InstanceEnd: InstanceEnd
+  readonly InstanceList: InstanceList
   readonly LeaveProgress: { readonly event: 'leaving' } & LeaveProgress
   readonly LeftBehind: LeftBehind
   readonly LoadedAggregate: LoadedAggregate

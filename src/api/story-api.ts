@@ -4,6 +4,7 @@
 import { aggregateName } from '../core/aggregate-name.ts'
 import type { AggregateKey } from '../core/command.ts'
 import { parseEventId } from '../core/record.ts'
+import { processPrefix } from '../core/system-types.ts'
 
 /** A column of a story: the events of one aggregate, or the steps of one process instance. */
 export interface StoryLane {
@@ -63,6 +64,8 @@ export interface StoryBox {
   readonly timers: readonly StoryTimer[]
   /** True if the process instance has ended. */
   readonly isEnd: boolean
+  /** The reason of the operator who ended the instance in this step. */
+  readonly endReason?: string
   /** True if a timer triggered this step. */
   readonly isTimer: boolean
 }
@@ -171,7 +174,12 @@ export function visibleStory(story: Story, maySee: (aggregate: AggregateKey) => 
     // Timers and refusals reveal no event. They are visible to callers who may read any event that the instance
     // received.
     const withInput = story.boxes.filter(box => box.lane === lane && box.told !== null)
-    return withInput.length === 0 || withInput.some(maySeeInput)
+    if (withInput.length > 0) return withInput.some(maySeeInput)
+    // The story of an instance can be requested without knowing any of its events.
+    return (
+      !story.about.id.startsWith(processPrefix) ||
+      maySee({ ...aggregate, type: processPrefix + aggregate.type })
+    )
   })
   // A step reveals its input event, and its commands reveal their targets.
   const boxes = story.boxes

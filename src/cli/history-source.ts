@@ -6,31 +6,34 @@ import { subscribeOptions } from '../api/subscribe-options.ts'
 import { GlynError, hasCode } from '../core/errors.ts'
 import { noOrder } from '../core/event-order.ts'
 import { findLoss, historyLost } from '../core/history-identity.ts'
+import { partitionOf } from '../core/partition-of.ts'
 import { parseToken } from '../core/token.ts'
 import { type EventSource, runningSource } from '../features/export/index.ts'
 import { openStoppedSource } from '../features/export/stopped-source.ts'
+import { countStored, type RunningCounts } from '../features/process-instances/count-stored.ts'
+import { localSteps, sharedSteps } from '../features/process-instances/local-instances.ts'
+import { countOnNode } from './count-running.ts'
 import { withDirectStore } from './direct-store.ts'
 import type { HistoryFlags } from './history-flags.ts'
 import { type Io, writeLine } from './io.ts'
 import { readFlags } from './option-flags.ts'
 import { openControlClient } from './target.ts'
 
+/** The instances of process managers are counted only if `running` is read. */
+type UseSource = (source: EventSource, running: RunningCounts) => Promise<void>
+
 /**
  * Reads from a shared store, from the selected node, or from its data directory if the node is not running. Throws
  * HISTORY_TRUNCATED if the source lacks entries before `--from` that `--history` had.
  */
-export async function withEventSource(
-  io: Io,
-  flags: HistoryFlags,
-  use: (source: EventSource) => Promise<void>,
-): Promise<void> {
-  const call = async (source: EventSource): Promise<void> => {
+export async function withEventSource(io: Io, flags: HistoryFlags, use: UseSource): Promise<void> {
+  const call: UseSource = async (source, running) => {
     const loss = findLoss(
       { history: flags.history, positions: parseToken(flags.from ?? '') },
       source.identity,
     )
     if (loss !== null) throw historyLost('the earlier export', loss)
-    await use(source)
+    await use(source, running)
   }
   const { upcast = false } = flags
   const { order } = readFlags({ order: subscribeOptions.order }, flags) as Pick<HistoryFlags, 'order'>
@@ -38,7 +41,7 @@ export async function withEventSource(
     if (upcast) throw needsNode('a store without a node')
     if (order === 'cluster') throw new GlynError('INVALID_ARGUMENT', noOrder)
     const { sharedSource } = await import('../features/export/shared-store.ts')
-    await call(await sharedSource(opened))
+    await call(await sharedSource(opened), countStored(sharedSteps(opened.store)))
   })
   if (isShared) return
   const client = await openControlClient(io, flags)
@@ -59,7 +62,7 @@ export async function withEventSource(
       await callStopped(io, directory, call)
       return
     }
-    await call(source)
+    await call(source, countOnNode(client))
   } finally {
     await client.close()
   }
@@ -72,15 +75,12 @@ const needsNode = (source: string): GlynError =>
     `--upcast: ${source} shows events only as they are stored; name a running node that has loaded the aggregates`,
   )
 
-async function callStopped(
-  io: Io,
-  directory: string,
-  call: (source: EventSource) => Promise<void>,
-): Promise<void> {
+async function callStopped(io: Io, directory: string, call: UseSource): Promise<void> {
   const source = openStoppedSource(directory)
   try {
     await writeLine(io.stderr, `no node runs on ${directory}: reading its database`)
-    await call(source)
+    const steps = localSteps(source.store, key => partitionOf(key, source.partitions), source.heads)
+    await call(source, countStored(steps))
   } finally {
     source.close()
   }

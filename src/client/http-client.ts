@@ -85,6 +85,7 @@ export function createHttpClient(target: HttpTarget, options: ControlOptions = {
     })
   const mayRetry = ({ retryable }: GlynError): boolean => retryable && !node.isClosed()
   const { onSilence } = node
+  const { listInstances, endInstance, waitForEnd } = node.processes
   const hooks = { mayRetry, onSilence }
   return {
     ...createRetryingCalls(node),
@@ -105,6 +106,7 @@ export function createHttpClient(target: HttpTarget, options: ControlOptions = {
       retryRead(systemClock, { ...options, timeoutMs }, own => node.forgetStatus(subject, own), { mayRetry }),
     deleteAggregate: (aggregate, id, options = {}) =>
       retryRead(systemClock, options, own => node.deleteAggregate(typeOf(aggregate), id, own), { mayRetry }),
+    processes: { listInstances, endInstance, waitForEnd },
     ...createTicketCalls((path, body, options) =>
       retryRead(
         systemClock,

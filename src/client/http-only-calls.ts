@@ -11,15 +11,18 @@ import type { TicketCalls } from './ticket-calls.ts'
 export interface HttpOnlyCalls extends TicketCalls, Pick<NodeApi, 'forget' | 'forgetStatus'> {
   /** Permanently removes the events of an aggregate, as on a node. The access token needs the permission `delete`. */
   deleteAggregate(aggregate: AnyAggregate | string, id: string, options?: ReadOptions): Promise<Deletion>
+  /** Lists, ends and awaits the instances of process managers, as on a node. They are not retried, but are safe to repeat. */
+  readonly processes: Pick<NodeApi['processes'], 'listInstances' | 'endInstance' | 'waitForEnd'>
 }
 
-const refuse = (call: keyof HttpOnlyCalls) => (): Promise<never> =>
-  Promise.reject(
-    new GlynError(
-      'INVALID_ARGUMENT',
-      `${call} is not available over the mesh. Connect to the HTTP address or the control socket of a node`,
-    ),
-  )
+const refuse =
+  (call: keyof HttpOnlyCalls | `processes.${keyof HttpOnlyCalls['processes']}`) => (): Promise<never> =>
+    Promise.reject(
+      new GlynError(
+        'INVALID_ARGUMENT',
+        `${call} is not available over the mesh. Connect to the HTTP address or the control socket of a node`,
+      ),
+    )
 
 export const refusedOverMesh: HttpOnlyCalls = {
   createAnswerTicket: refuse('createAnswerTicket'),
@@ -27,4 +30,9 @@ export const refusedOverMesh: HttpOnlyCalls = {
   forget: refuse('forget'),
   forgetStatus: refuse('forgetStatus'),
   deleteAggregate: refuse('deleteAggregate'),
+  processes: {
+    listInstances: refuse('processes.listInstances'),
+    endInstance: refuse('processes.endInstance'),
+    waitForEnd: refuse('processes.waitForEnd'),
+  },
 }

@@ -48,6 +48,9 @@ export const levelForRing = 9
 /** From this level on, leaders stamp their entries, and members close heads for the causal order. */
 export const levelForStamps = 10
 
+/** Members that understand this level list, end and await the instances of a process manager. Earlier releases can read such an end. */
+export const levelForInstanceCalls = 10
+
 /** Returns the error for a member whose release is too old for the cluster's data. */
 export function releaseTooOld(
   who: string,

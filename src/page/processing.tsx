@@ -15,6 +15,7 @@ import { Cost, type ReportedCost } from './cost.tsx'
 import { confirm, Failure, Section, useDoing } from './elements.tsx'
 import { Failures } from './failures.tsx'
 import { formatCount, formatNumber, formatSince } from './format.ts'
+import { Instances } from './instances.tsx'
 import { Lag, rememberLags } from './lag.tsx'
 import { useMay } from './rights.ts'
 import { hrefOf } from './routes.ts'
@@ -117,6 +118,7 @@ export function ProcessingView({ status, refresh, path }: ViewProps): JSX.Elemen
           </ul>
         </Section>
       )}
+      {path[0] === 'process' && shownReactions[0] && <Instances key={wanted} name={shownReactions[0].name} />}
       {(isWhole || shownConsumers.length > 0) && (
         <Section id="consumers" title="Consumers" about="workers outside the cluster">
           {consumers.length === 0 && <p class="dim">There are none.</p>}
@@ -325,6 +327,7 @@ function ReactionItem(props: {
             ...(activeVersion > 1 ? [`version ${activeVersion} is active`] : []),
           ]}
         >
+          {kind === 'process' && <a href={hrefOf(['processing', kind, name])}>Instances</a>}
           {missing.length > 0 && <p>{describeMissing(missing)}</p>}
           {describeWork(reaction, Date.now()).map(line => (
             <p key={line}>{line}</p>

@@ -141,7 +141,7 @@ function Box(props: {
   readonly row: number
 }): JSX.Element {
   const { box, lane, row } = props
-  const { id, kind, title, data, reason, commands, timers, isEnd, isTimer } = box
+  const { id, kind, title, data, reason, commands, timers, isEnd, endReason, isTimer } = box
   const json = JSON.stringify(data) ?? ''
   const classes = ['box', kind, ...(isTimer ? ['timer'] : []), ...(reason === null ? [] : ['failed'])]
   const quiet = kind === 'step' && commands.length + timers.length === 0 && !isEnd && reason === null
@@ -197,7 +197,8 @@ function Box(props: {
             </p>
           ))}
           {reason !== null && <p class="bad">{reason}</p>}
-          {isEnd && <strong class="good">finished</strong>}
+          {isEnd && endReason === undefined && <strong class="good">finished</strong>}
+          {endReason !== undefined && <strong class="wait">{`${title}: ${endReason}`}</strong>}
           {quiet && <p class="dim">{isTimer ? '' : 'no action'}</p>}
         </>
       )}

@@ -179,7 +179,9 @@ export function createItemCheck(
 }
 
 /** Returns the target of a call. The path takes precedence over the body. */
-function aboutOf({ params, body }: FastifyRequest, verb: Verb): About {
+function aboutOf(request: FastifyRequest, verb: Verb): About {
+  const { body } = request
+  const params = operationOf(request)?.aboutOf?.(request.params as Record<string, string>) ?? request.params
   const about: Record<string, string> = {}
   for (const subject of verbs[verb]) {
     const value = (params as Fields)[subject] ?? (body as Fields | null | undefined)?.[subject]

@@ -286,6 +286,8 @@ export interface LocalStore {
     readonly after?: AggregateKey
     readonly limit: number
     readonly commitIndexOf?: (partition: number) => number
+    /** Lists those with only a tombstone too, with sequence 0. `limit` then bounds the work, however many were removed. */
+    readonly includesRemoved?: boolean
   }): readonly (AggregateKey & { readonly sequence: number })[]
   /** Waits for pending batches and closes the store. It is idempotent. Later reads and writes fail with SHUTTING_DOWN. */
   close(): Promise<void>

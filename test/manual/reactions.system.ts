@@ -1,9 +1,10 @@
 // Follows the pages about handlers, process managers and timers.
 import { once } from 'node:events'
-import { rmSync } from 'node:fs'
+import { rmSync, symlinkSync } from 'node:fs'
 import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
-import { join } from 'node:path'
+import { dirname, join } from 'node:path'
+import { fileURLToPath } from 'node:url'
 import t from 'tap'
 import { eventually } from '../support/eventually.ts'
 import { clientOf } from './support/client.ts'
@@ -15,9 +16,24 @@ import { quotedIn } from './support/prose.ts'
 
 t.setTimeout(900_000)
 
-t.test('docs/build/timers.md', async t =>
-  follow(t, await createGuideProject(t), stepsOf(t.name), { 'node --test': { output: /pass 1$/m } }),
-)
+t.test('docs/build/process-instances.md', async t => {
+  const project = await createProject(t)
+  const express = dirname(fileURLToPath(import.meta.resolve('express')))
+  symlinkSync(express, join(project.folder, 'node_modules/express'))
+  project.replace('listen(3000', `listen(${new URL(project.adapt('http://127.0.0.1:3000')).port}`)
+  await follow(
+    t,
+    project,
+    stepsOf('docs/start/designing-an-application.md#transfer-between-any-two-accounts'),
+  )
+  await follow(t, project, stepsOf(t.name), {
+    curl: { before: () => project.background('exec node server.js').waitFor('listening') },
+  })
+  const [, curl = ''] = /^\$ (.*)/.exec(blockWith(t.name, '$ curl').text) ?? []
+  await check(t, project, curl.replace('bob', 'eve'), { output: /"endedBy":"code","isDelivered":false/ })
+  await project.succeed('npx glyn-node processes pause transfer')
+  await check(t, project, curl, { output: /^\{"transfer":"ann\/\d+"\}/ })
+})
 
 t.test('docs/build/process-managers.md', async t => {
   const page = t.name

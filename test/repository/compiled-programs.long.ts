@@ -34,7 +34,6 @@ const documents = [
   'docs/operate/stores.md',
   'docs/operate/shared-stores.md',
   'docs/build/testing.md',
-  'docs/build/timers.md',
   'docs/start/tutorial.md',
   'docs/start/designing-an-application.md',
   'docs/build/types.md',

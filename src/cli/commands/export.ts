@@ -11,6 +11,7 @@ import {
   exportToSqlite,
   exportToStream,
 } from '../../features/export/index.ts'
+import { countRunning, describeRunning, type RunningCount } from '../count-running.ts'
 import { addStoreOptions } from '../direct-store.ts'
 import { addHistoryOptions, type HistoryFlags, readSelection, showProgressOn } from '../history-flags.ts'
 import { withEventSource } from '../history-source.ts'
@@ -49,6 +50,9 @@ docs/connect/import-and-export.md.
 A SQLite export cannot be resumed or imported. See
 docs/connect/history-sql.md.`
 
+/** The count of running instances may take as long as the export itself, and at least this long. */
+const countMsMin = 5000
+
 interface ExportFlags extends HistoryFlags {
   readonly format: ExportFormatName | 'sqlite'
   readonly json?: boolean
@@ -76,7 +80,9 @@ export function createExportCommand({ io }: CommandContext): Command {
       try {
         let summary: ExportSummary | undefined
         let history: string | undefined
-        await withEventSource(io, flags, async source => {
+        let running: RunningCount | undefined
+        await withEventSource(io, flags, async (source, counts) => {
+          const startedMs = performance.now()
           history = source.identity
           const options = { ...selection, signal, onProgress: showProgressOn(bar) }
           const path = resolve(io.cwd, file)
@@ -84,9 +90,12 @@ export function createExportCommand({ io }: CommandContext): Command {
           else if (file !== '-') summary = await exportToFile(source, path, { ...options, format })
           else
             summary = await exportToStream(source, text => writeData(io.stdout, text), { ...options, format })
+          if (format === 'sqlite') return
+          const untilMs = performance.now() + Math.max(countMsMin, performance.now() - startedMs)
+          running = await countRunning(counts, () => signal.aborted || performance.now() > untilMs)
         })
         bar.stop()
-        if (summary !== undefined) await printSummary(io, file, flags, { ...summary, history })
+        if (summary !== undefined) await printSummary(io, file, flags, { ...summary, history, running })
       } finally {
         bar.stop()
       }
@@ -108,11 +117,15 @@ async function printSummary(
   io: Io,
   file: string,
   flags: ExportFlags,
-  summary: ExportSummary & { readonly history: string | undefined },
+  summary: ExportSummary & {
+    readonly history: string | undefined
+    readonly running?: RunningCount | undefined
+  },
 ): Promise<void> {
   const output = file === '-' ? io.stderr : io.stdout
   if (flags.json === true) return await writeJson(output, { file, ...summary })
-  const { events, commands, hash, token, history, resumedAfter, remarks } = summary
+  const { events, commands, hash, token, history, resumedAfter, running } = summary
+  const remarks = [...summary.remarks, ...(running === undefined ? [] : describeRunning(running))]
   const paint = createPaint(io, io.stderr)
   for (const remark of remarks) await writeLine(io.stderr, `${paint('yellow', 'not exported:')} ${remark}`)
   const resumed = resumedAfter === 0 ? '' : `, ${resumedAfter} of them before the interruption`

@@ -1,10 +1,11 @@
-// `processes` shows the status of process managers, pauses them, migrates their instances, and manages their refused commands.
+// `processes` shows the status of process managers, pauses them, and manages their instances and refused commands.
 
 import { Command } from 'commander'
 import { describeState } from '../../api/describe-calls.ts'
 import { GlynError } from '../../core/errors.ts'
 import { asCalled } from '../as-called.ts'
 import { addDeadLetterCommands, type DeadLetterCommandSpec } from '../dead-letters.ts'
+import { addInstanceCommands } from '../instance-commands.ts'
 import { type CommandContext, type Io, write, writeJson } from '../io.ts'
 import { parseDuration } from '../parse-arguments.ts'
 import { addPauseCommands, type PauseCommandSpec } from '../pause-commands.ts'
@@ -63,7 +64,7 @@ export function createProcessesCommand(context: CommandContext): Command {
   const { io } = context
   const processes = new Command('processes')
     .description(
-      'Lists, pauses and resumes process managers, migrates their instances, and retries or drops their refused commands.',
+      'Lists, pauses and resumes process managers, manages their instances, and retries or drops their refused commands.',
     )
     .option('--count-timeout <duration>', 'how long to count the instances of each version', '5s')
     .option('--no-instances', 'do not count the instances, which reads each of them')
@@ -90,6 +91,7 @@ export function createProcessesCommand(context: CommandContext): Command {
       )
     })
   })
+  addInstanceCommands(processes, context)
   addPauseCommands(processes, context, pauses)
   return addDeadLetterCommands(processes.addCommand(createMigrateCommand(context)), context, deadLetters)
 }

@@ -92,10 +92,11 @@ function formatStory(io: Io, story: Story): string {
 }
 
 function linesOf(
-  { kind, title, data, reason, commands, timers, isEnd }: StoryBox,
+  { kind, title, data, reason, commands, timers, isEnd, endReason }: StoryBox,
   paint: ReturnType<typeof createPaint>,
 ): readonly string[] {
   if (kind === 'refusal') return [paint('red', `refused ${showText(title)}: ${showText(reason ?? '')}`)]
+  if (endReason !== undefined) return [paint('yellow', showText(`${title}: ${endReason}`))]
   if (kind === 'event') {
     const json = JSON.stringify(data) ?? ''
     const shown = json.length > dataMax ? `${json.slice(0, dataMax)} …` : json

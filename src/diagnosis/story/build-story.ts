@@ -212,7 +212,10 @@ export async function buildStory(
 
   async function visitEvent(event: EventEnvelope): Promise<void> {
     const { id, aggregate, commandId, metadata } = event
-    if (boxes.has(id) || processOf(aggregate.type) !== undefined || isFull()) return
+    const process = processOf(aggregate.type)
+    if (process !== undefined)
+      return await visitStepAt({ process, instance: aggregate.id, sequence: event.sequence })
+    if (boxes.has(id) || isFull()) return
     const step = stepOfCommand(commandId)
     const cause = metadata[causationName]
     const because =
@@ -279,6 +282,9 @@ export async function buildStory(
         (trigger.type === 'timer' && trigger.setBy === sequence) ||
         (trigger.type === 'rejection' && ids.includes(trigger.commandId)),
     )
+    // No event leads to the step in which an operator ended this run.
+    const end = box.isEnd ? undefined : reacted.find(({ data }) => data.ended === true)
+    if (end?.data.operator !== undefined) next.push(end)
     await Promise.all([
       ...results.map(async result => result.type === 'accepted' && visitAll(result.events)),
       ...next.map(one => visitStep(instance, one.step)),

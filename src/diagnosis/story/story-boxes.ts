@@ -90,6 +90,7 @@ export function stepBox(
     told: input.type === 'event' ? input.id : null,
     reason: data.why?.message ?? null,
     isEnd: data.ended === true,
+    ...(data.operator && { endReason: data.operator.reason }),
     isTimer: input.type === 'timer',
     timers: timersOf(step, later),
     of: {
@@ -108,7 +109,7 @@ export function withResult(command: StoryCommand, result: CommandResult = { type
   return { ...command, state: 'refused', reason: result.reason }
 }
 
-const titleOf = ({ input, version }: Reacted): string => {
+const titleOf = ({ input, version, operator }: Reacted): string => {
   switch (input.type) {
     case 'event':
       return input.event
@@ -119,7 +120,7 @@ const titleOf = ({ input, version }: Reacted): string => {
     case 'migration':
       return `migrated from version ${input.from} to ${version}`
     case 'none':
-      return 'internal step'
+      return operator === undefined ? 'internal step' : 'ended by an operator'
   }
 }
 

@@ -33,7 +33,7 @@ const pageBytes = 32 * 1024
  * Throws ENTITY_NOT_FOUND for a directory without a database or a cluster, ALREADY_RUNNING, and INVALID_ARGUMENT if
  * some partitions are stored only on other nodes. Reading can throw STORE_CORRUPT and KEY_UNAVAILABLE.
  */
-export function openStoppedSource(directory: string): EventSource & { close(): void } {
+export function openStoppedSource(directory: string): EventSource & { store: StoppedStore; close(): void } {
   refuseHalfRestored(directory)
   const store = openStoppedStore(join(directory, 'glyn.db'))
   let keys: SqliteKeyReader | undefined
@@ -84,6 +84,7 @@ export function openStoppedSource(directory: string): EventSource & { close(): v
               `partition ${uncertain.join(', ')}: the last entries here are not known to be committed, and were ` +
                 'omitted. For a complete export, start the nodes and export from one of them',
             ],
+      store,
       close,
     }
   } catch (error) {

@@ -1,35 +1,66 @@
-// Counts the instances of a process manager by version, and migrates the idle ones. Each call handles a part of the
-// instances and returns a cursor, so no call is long and no node keeps state for it.
+// Lists, counts, migrates, ends and awaits the instances of a process manager. A call for many instances handles a part
+// of them and returns a cursor, so it is never long and no node keeps state for it.
 import { type CommandPath, createCommandSender } from '../../aggregates/command-path.ts'
-import { checkPositive } from '../../api/check-arguments.ts'
+import { checkPositive, refuseField } from '../../api/check-arguments.ts'
 import type {
   InstanceCounts,
+  InstanceList,
   InstancesOptions,
+  ListInstancesOptions,
   MigratedInstances,
   ProcessesApi,
 } from '../../api/processes-api.ts'
+import { membersLevel } from '../../cluster/cluster-state.ts'
+import { levelError } from '../../cluster/level-wait.ts'
 import { activeVersionOf, pendingActivations } from '../../cluster/process-versions.ts'
 import { GlynError, hasCode } from '../../core/errors.ts'
+import { levelForInstanceCalls } from '../../core/level.ts'
 import { migrateCommand } from '../../readers/process/migrate-command.ts'
+import { instanceType } from '../../readers/process/process-aggregate.ts'
 import type { Reactions } from '../../readers/reaction-host/reactions.ts'
+import { byBytes } from '../../store/key-order.ts'
+import { createInstanceEnds, type InstanceEndsNeeds } from './instance-ends.ts'
 import { createInstancePages, type InstancePagesNeeds } from './instance-pages.ts'
 
+const listLimit = { default: 100, max: 1000 }
 const countTimeoutMs = 10_000
 const migrateTimeoutMs = 60_000
 /** The number of concurrent migrations. They share commits, and leave room for the application's commands. */
 const migrationsAtOnce = 32
 
-export interface ProcessInstancesNeeds extends InstancePagesNeeds, CommandPath {
+export interface ProcessInstancesNeeds extends InstancePagesNeeds, InstanceEndsNeeds {
   readonly host: CommandPath['host']
-  readonly reactions: Pick<Reactions, 'originalName'>
+  readonly reactions: InstanceEndsNeeds['reactions'] & Pick<Reactions, 'originalName'>
 }
 
-export function startProcessInstances(
-  needs: ProcessInstancesNeeds,
-): Pick<ProcessesApi, 'countInstances' | 'migrateInstances'> {
+type InstanceCall = `${'list' | 'count' | 'migrate'}Instances` | 'endInstance' | 'waitForEnd'
+
+export function startProcessInstances(needs: ProcessInstancesNeeds): Pick<ProcessesApi, InstanceCall> {
   const { clock, reactions } = needs
   const readPage = createInstancePages(needs)
   const send = createCommandSender(needs)
+
+  /** Returns the original name of the process, if every member can answer the call. */
+  function requireProcess(name: string, what: string): string {
+    const state = needs.state()
+    if (membersLevel(state) >= levelForInstanceCalls) return reactions.originalName('process', name)
+    throw levelError(state, levelForInstanceCalls, { what, leftMs: null, olderCode: 'UNAVAILABLE' })
+  }
+
+  async function listInstances(name: string, options: ListInstancesOptions = {}): Promise<InstanceList> {
+    const process = requireProcess(name, 'listing instances')
+    const { status = null, idleMs, limit = listLimit.default } = options
+    if (![null, 'running', 'ended'].includes(status))
+      refuseField('instances', 'status', status, 'running, ended')
+    if (checkPositive('limit', limit) > listLimit.max)
+      refuseField('instances', 'limit', limit, `1 to ${listLimit.max}`)
+    const lastStepMsMax = idleMs === undefined ? null : clock.wallTime() - checkPositive('idleMs', idleMs)
+    const filter = { status, lastStepMsMax, limit }
+    const page = await readPage(process, { ...checkOptions(options, countTimeoutMs), filter })
+    const instances = page.instances.toSorted((a, b) => byBytes(a.id, b.id))
+    const next = instances.length > limit ? (instances[limit - 1]?.id ?? null) : page.next
+    return { aggregateType: instanceType(process), instances: instances.slice(0, limit), next }
+  }
 
   async function countInstances(name: string, options: InstancesOptions = {}): Promise<InstanceCounts> {
     const process = reactions.originalName('process', name)
@@ -84,7 +115,7 @@ export function startProcessInstances(
     )
   }
 
-  return { countInstances, migrateInstances }
+  return { listInstances, countInstances, migrateInstances, ...createInstanceEnds(needs, requireProcess) }
 }
 
 function checkOptions({ after, timeoutMs, signal }: InstancesOptions, timeoutMsDefault: number) {

@@ -26,7 +26,7 @@ export interface InstancePagesNeeds extends LocalInstancesNeeds {
   readonly dataPartitions: () => readonly number[]
 }
 
-type PageOptions = CallOptions & Pick<PageRequest, 'after'>
+type PageOptions = CallOptions & Pick<PageRequest, 'after' | 'filter'>
 
 /** The returned function takes the original name. It throws UNAVAILABLE unless every partition's leader answers in time. */
 export function createInstancePages(
@@ -57,10 +57,10 @@ export function createInstancePages(
     }
   }
 
-  async function askLeaders(process: string, { after, ...call }: PageOptions): Promise<InstancePage> {
+  async function askLeaders(process: string, { after, filter, ...call }: PageOptions): Promise<InstancePage> {
     const byLeader = Map.groupBy(needs.dataPartitions(), partition => table.leaderOf(partition).leader)
     const pages = [...byLeader].map(([peerId, partitions]) =>
-      askLeader(peerId, { process, partitions, after }, call),
+      askLeader(peerId, { process, partitions, after, ...(filter && { filter }) }, call),
     )
     return mergePages(await Promise.all(pages))
   }

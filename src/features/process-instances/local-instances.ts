@@ -1,11 +1,13 @@
-// Reads the versions of the instances in the partitions that this node leads. It reads the store directly, because loading
+// Reads the instances in the partitions that this node leads. It reads the store directly, because loading
 // every instance would evict the aggregates that are in use from the host's cache.
 import type { AggregateHost } from '../../aggregates/aggregate-host.ts'
+import type { ProcessInstance } from '../../api/processes-api.ts'
 import type { Clock } from '../../core/clock.ts'
 import type { AggregateKey } from '../../core/command.ts'
 import type { StoredEvent } from '../../core/record.ts'
 import { removedEventType } from '../../core/system-types.ts'
 import { versionOf } from '../../readers/process/define-migrations.ts'
+import { runOf } from '../../readers/process/instance-state.ts'
 import {
   applyStep,
   emptyInstance,
@@ -28,6 +30,8 @@ const idsPerRead = 250
 const instancesPerRead = 16
 const stepsPerRead = 200
 
+const noRun = { status: 'ended', run: null, version: null, timers: 0, isParked: false } as const
+
 export interface LocalInstancesNeeds {
   readonly clock: Clock
   readonly readBudget: ReadBudget
@@ -44,16 +48,17 @@ export interface PageRequest {
   readonly partitions: readonly number[]
   /** The page begins after this id. */
   readonly after: string | null
-}
-
-export interface ListedInstance {
-  readonly id: string
-  /** Null if the instance has ended. */
-  readonly version: number | null
+  /** Selects instances, and ends the page once it has `limit` of them. `lastStepMsMax` is a wall time. */
+  readonly filter?: {
+    readonly status: ProcessInstance['status'] | null
+    readonly lastStepMsMax: number | null
+    readonly limit: number
+  }
 }
 
 export interface InstancePage {
-  readonly instances: readonly ListedInstance[]
+  /** Release 0.9.0 sends only `id` and `version`. */
+  readonly instances: readonly ProcessInstance[]
   /** The last id that the page covers, or null if no instance follows. */
   readonly next: string | null
 }
@@ -61,7 +66,8 @@ export interface InstancePage {
 type StoredKey = AggregateKey & { readonly sequence: number }
 
 /** The reads that a local and a shared store have in common. */
-interface Steps {
+export interface Steps {
+  /** A removed instance has sequence 0. */
   list(filter: Parameters<SharedStore['aggregates']>[0]): Promise<readonly StoredKey[]>
   read(key: AggregateKey, fromSequence: number, limit: number): Promise<readonly StoredEvent[]>
   snapshot(key: AggregateKey): Promise<{ readonly sequence: number; readonly state: string } | undefined>
@@ -73,11 +79,17 @@ export async function readLocalPage(needs: LocalInstancesNeeds, request: PageReq
   const heads = new Map(
     await Promise.all(request.partitions.map(async one => [one, await host.head(one)] as const)),
   )
-  const steps = needs.gate === undefined ? localSteps(needs, heads) : sharedSteps(needs.gate.store)
+  const steps =
+    needs.gate === undefined ? localSteps(needs.store, partitionOf, heads) : sharedSteps(needs.gate.store)
   const type = instanceType(request.process)
   const nextPage = (): Promise<void> => readBudget.nextPage('awaited')
   const untilMs = clock.now() + pageMsMax
-  const instances: ListedInstance[] = []
+  const { status = null, lastStepMsMax = null, limit = Number.POSITIVE_INFINITY } = request.filter ?? {}
+  const isWanted = (one: ProcessInstance): boolean =>
+    one.status === (status ?? one.status) &&
+    (lastStepMsMax === null || Date.parse(one.lastStepAt) <= lastStepMsMax)
+  const instances: ProcessInstance[] = []
+  let last: StoredKey | undefined
   let { after } = request
   for (let count = 0; count < idsPerPage; count += idsPerRead) {
     await nextPage()
@@ -86,13 +98,15 @@ export async function readLocalPage(needs: LocalInstancesNeeds, request: PageReq
       ...(after === null ? {} : { after: { type, id: after } }),
       limit: idsPerRead,
     })
-    const own = listed.filter(key => heads.has(partitionOf(key)))
+    const own = listed.filter(key => key.sequence > 0 && heads.has(partitionOf(key)))
     for (let from = 0; from < own.length; from += instancesPerRead) {
-      const last = instances.at(-1)
-      if (last !== undefined && clock.now() > untilMs) return { instances, next: last.id }
+      if (last !== undefined && (instances.length >= limit || clock.now() > untilMs))
+        return { instances, next: last.id }
       await nextPage()
       const group = own.slice(from, from + instancesPerRead)
-      instances.push(...(await Promise.all(group.map(key => readInstance(steps, key, nextPage)))))
+      const found = await Promise.all(group.map(key => readInstance(steps, key, nextPage)))
+      instances.push(...found.filter(isWanted))
+      last = group.at(-1)
     }
     if (listed.length < idsPerRead) return { instances, next: null }
     after = listed.at(-1)?.id ?? null
@@ -100,11 +114,11 @@ export async function readLocalPage(needs: LocalInstancesNeeds, request: PageReq
   return { instances, next: after }
 }
 
-async function readInstance(
+export async function readInstance(
   steps: Steps,
   stored: StoredKey,
   nextPage: () => Promise<void>,
-): Promise<ListedInstance> {
+): Promise<ProcessInstance> {
   const { sequence, ...key } = stored
   // Most instances have ended, which their last step shows. Only notes of refused commands can follow it.
   const [last] = await steps.read(key, sequence, 1)
@@ -114,15 +128,17 @@ async function readInstance(
     const [previous] = await steps.read(key, step.sequence - 1, 1)
     step = previous?.sequence === step.sequence - 1 ? previous : undefined
   }
+  const lastStepAt = new Date((step ?? last)?.timeMs ?? 0).toISOString()
+  const ended = { id: key.id, lastStepAt, ...noRun }
   if (
     last === undefined ||
     step === undefined ||
     step.type === removedEventType ||
     dataOf(step).ended === true
   )
-    return { id: key.id, version: null }
+    return ended
   const snapshot = sequence === 1 ? undefined : await steps.snapshot(key)
-  // The version and the end do not depend on the code that took a snapshot.
+  // Nothing that is listed depends on the code that took a snapshot.
   let instance =
     snapshot === undefined || snapshot.sequence > sequence
       ? emptyInstance({ emptyState: null })
@@ -139,17 +155,28 @@ async function readInstance(
     if (rows.length < limit) break
     if (instance.sequence < sequence) await nextPage()
   }
-  return { id: key.id, version: instance.ended ? null : versionOf(instance) }
+  const isParked = instance.waiting !== undefined
+  if (instance.ended) return { ...ended, isParked }
+  const timers = Object.keys(instance.timers).length
+  return { ...ended, status: 'running', run: runOf(instance), version: versionOf(instance), timers, isParked }
 }
 
-const dataOf = ({ data }: StoredEvent): Reacted => JSON.parse(data) as Reacted
+export const dataOf = ({ data }: StoredEvent): Reacted => JSON.parse(data) as Reacted
 
-function localSteps({ store, partitionOf }: LocalInstancesNeeds, heads: ReadonlyMap<number, number>): Steps {
+export function localSteps(
+  store: Pick<LocalStore, 'aggregates' | 'readAggregate' | 'latestSnapshot' | 'fetch'>,
+  partitionOf: LocalInstancesNeeds['partitionOf'],
+  heads: ReadonlyMap<number, number>,
+): Steps {
   const headOf = (partition: number): number => heads.get(partition) ?? 0
   return {
-    // Ids in other partitions count towards the limit, or one call could scan the whole store.
+    // Removed ids and those in other partitions count towards the limit, or one call could scan the whole store.
     list: async filter =>
-      store.aggregates({ ...filter, commitIndexOf: one => heads.get(one) ?? Number.MAX_SAFE_INTEGER }),
+      store.aggregates({
+        ...filter,
+        includesRemoved: true,
+        commitIndexOf: one => heads.get(one) ?? Number.MAX_SAFE_INTEGER,
+      }),
     async read(key, fromSequence, limit) {
       const partition = partitionOf(key)
       const range = { partition, fromSequence, throughIndex: headOf(partition), limit }
@@ -159,7 +186,7 @@ function localSteps({ store, partitionOf }: LocalInstancesNeeds, heads: Readonly
   }
 }
 
-const sharedSteps = (store: SharedStore): Steps => ({
+export const sharedSteps = (store: SharedStore): Steps => ({
   list: filter => store.aggregates(filter),
   read: (key, fromSequence, limit) => store.readStream(key, { fromSequence, limit }),
   snapshot: key => store.latestSnapshot(key),

@@ -50,10 +50,15 @@ export interface Reacted {
   /** The timers that a migration renamed or gave other commands. */
   readonly changed?: readonly ChangedTimer[]
   readonly ended?: true
+  /** Set if an operator ended the instance. `dropped` is the step of the parked input that this discarded. */
+  readonly operator?: { readonly reason: string; readonly dropped?: number }
 }
 
 /** A waiting input and the step that queued it. */
 export type QueuedInput = Waiting & { readonly step: number }
+
+/** A run lasts from the start or a restart of an instance to its end. It is identified by its first step. */
+export const runOf = ({ restartedBy = 1 }: InstanceState): number => restartedBy
 
 export interface InstanceState {
   /** The user-defined state. */

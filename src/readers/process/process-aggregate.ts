@@ -11,7 +11,7 @@ import { type Actions, type Firing, noActions, type ProcessAction, sortActions }
 import { versionOf } from './define-migrations.ts'
 import type { AnyProcess, ProcessReaction, ProcessRejection } from './define-process.ts'
 import { type EventInput, upcastInput } from './event-input.ts'
-import type { InstanceState, ParkReason, Reacted } from './instance-state.ts'
+import { type InstanceState, type ParkReason, type Reacted, runOf } from './instance-state.ts'
 import {
   applyTimers,
   fireTimer,
@@ -70,6 +70,8 @@ export type InstanceCommand =
   | Command<'TakeOver', TakenOver>
   /** Migrates an idle instance. Any other instance is migrated with its next input. */
   | Command<'Migrate', object>
+  /** Ends this run of the instance, for an operator. */
+  | Command<'End', { readonly run: number; readonly reason: string }>
 
 type DataOf<Type> = Extract<InstanceCommand, { readonly type: Type }>['data']
 
@@ -167,6 +169,8 @@ export function processAggregate(
     context?: Pick<CommandContext, 'time'> & Partial<Pick<CommandContext, 'id'>>,
   ) {
     if (command.type === 'Unlisted') return { type: unlistedType, data: command.data }
+    // An end runs no code, so it also works for an instance whose migration fails.
+    if (command.type === 'End') return endRun(stored, command.data)
     requireActiveVersion(stored)
     if (command.type === 'TakeOver') return stored.sequence > 0 ? [] : takeOver(command.data)
     const timeMs = context === undefined ? 0 : Date.parse(context.time)
@@ -341,6 +345,16 @@ export function processAggregate(
   }
 }
 
+/** Drops a parked input too. The inputs behind it then reach the ended instance, like any later ones. */
+function endRun(instance: InstanceState, { run, reason }: DataOf<'End'>): Step | readonly [] {
+  if (instance.sequence === 0 || instance.ended || runOf(instance) !== run) return []
+  const [parked, next = null] = instance.waiting ?? []
+  const queue =
+    parked === undefined ? { operator: { reason } } : { operator: { reason, dropped: parked.step }, next }
+  const cancelled = Object.keys(instance.timers)
+  return { type: reactedType, data: { input: { type: 'none' }, cancelled, ended: true, ...queue } }
+}
+
 function withVersion(process: AnyProcess, state: unknown): Pick<Reacted, 'state' | 'version'> {
   const version = versionOf(process)
   return version === 1 ? { state } : { state, version }
@@ -411,6 +425,7 @@ function waitingStep(timers: InstanceTimers, { type, data }: InstanceCommand): R
     case 'PassOver':
     case 'TakeOver':
     case 'Migrate':
+    case 'End':
     case 'Unlisted':
       return undefined
   }

@@ -100,10 +100,15 @@ const reasonOf = (error: ParkReason): ParkReason => ({
 export async function followWaiting(
   context: ProcessContext,
   row: StoredEvent,
-  { why, next }: Reacted,
+  { why, next, operator }: Reacted,
   performing: PerformContext,
 ): Promise<void> {
   if (why !== undefined) await listParked(context, { row, step: row }, why, performing)
+  if (operator?.dropped !== undefined) {
+    const entry = outputEntry(row.aggregateId, { sequence: operator.dropped, ordinal: 0 })
+    const options = { timeoutMs: sendTimeoutMs, signal: performing.signal }
+    await context.environment.send(unlist(context.process.name, entry, row.sequence), options)
+  }
   if (next !== undefined && next !== null) await deliverOrList(context, row, next, performing)
 }
 

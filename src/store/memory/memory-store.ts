@@ -418,7 +418,7 @@ export function createMemoryStore(options: MemoryStoreOptions = {}): LocalStore 
     settings: () => new Map(settings),
     statistics: () => ({ ...statistics }),
     problems: () => [],
-    aggregates({ type, after, limit, commitIndexOf }) {
+    aggregates({ type, after, limit, commitIndexOf, includesRemoved }) {
       const committed = commitIndexOf ?? (partition => partitions.get(partition)?.hardState.commit ?? 0)
       const listed = []
       const wanted = [...streams.values()]
@@ -430,8 +430,9 @@ export function createMemoryStore(options: MemoryStoreOptions = {}): LocalStore 
           location => location !== undefined && location.index <= committed(location.partition),
         )
         const removed = removedThrough(stream.key)
-        if (sequence < 0 || (removed > 0 && sequence <= removed)) continue
-        listed.push({ ...stream.key, sequence: sequence + 1 })
+        const isLeft = sequence >= 0 && (removed === 0 || sequence > removed)
+        if (isLeft || includesRemoved === true)
+          listed.push({ ...stream.key, sequence: isLeft ? sequence + 1 : 0 })
       }
       return listed
     },

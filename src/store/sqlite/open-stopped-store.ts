@@ -12,6 +12,9 @@ import { createSqliteReader } from './sqlite-reader.ts'
 
 export interface StoppedStore
   extends Pick<LocalStore, 'storageId' | 'location' | 'recover' | 'log' | 'readPartition' | 'settings'> {
+  readonly aggregates: LocalStore['aggregates']
+  readonly readAggregate: LocalStore['readAggregate']
+  readonly latestSnapshot: LocalStore['latestSnapshot']
   close(): void
 }
 
@@ -39,6 +42,9 @@ export function openStoppedStore(inputPath: string, heldLock?: DirectoryLock): S
         recover: () => reading(() => reader.recover()),
         log: partition => guardedLog(reader.log(partition), reading),
         readPartition: (partition, range) => reading(() => reader.readPartition(partition, range)),
+        aggregates: filter => reading(() => reader.aggregates(filter)),
+        readAggregate: (key, range) => reading(() => reader.readAggregate(key, range)),
+        latestSnapshot: key => reading(() => reader.latestSnapshot(key)),
         settings: () => reading(() => reader.settings()),
         close() {
           database.close()

@@ -392,7 +392,7 @@ export function createSqliteReader(
 
   const aggregates: LocalStore['aggregates'] = readTransaction(
     database,
-    ({ type, after, limit, commitIndexOf }: Parameters<LocalStore['aggregates']>[0]) => {
+    ({ type, after, limit, commitIndexOf, includesRemoved }: Parameters<LocalStore['aggregates']>[0]) => {
       const stored = commitIndexOf === undefined ? storedCommits() : undefined
       const committed = commitIndexOf ?? (partition => stored?.get(partition) ?? 0)
       const listed: (AggregateKey & { readonly sequence: number })[] = []
@@ -415,6 +415,7 @@ export function createSqliteReader(
         const removed = sequence === null ? 0 : removals.through(key)
         const isLeft = sequence !== null && (removed === 0 || sequence > removed + 1)
         if (isLeft) listed.push({ type: key.type, id: key.id, sequence })
+        else if (includesRemoved === true) listed.push({ type: key.type, id: key.id, sequence: 0 })
         if (order >= 0) inTail = tail.next().value
         if (order <= 0) inLog = nextInLog(key)
       }
