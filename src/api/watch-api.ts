@@ -173,11 +173,17 @@ export class LatestAnswer {
     if (!this.hasUnread) return undefined
     if (this.#newest === undefined || !this.#hasUpdate()) throw this.#failure?.error
     const { json, token } = this.#newest
-    const [history, isReset] = [this.#history, this.#isReset]
-    const isChanged = isReset || json !== this.#delivered?.json
+    // Spreading the optional fields would cost a server a tenth of an update.
+    const update: { -readonly [Field in keyof JsonUpdate]: JsonUpdate[Field] } = {
+      json,
+      token,
+      isChanged: this.#isReset || json !== this.#delivered?.json,
+    }
+    if (this.#history) update.history = this.#history
+    if (this.#isReset) update.isReset = true
     this.#delivered = this.#newest
     this.#isReset = false
-    return { json, token, isChanged, ...(history && { history }), ...(isReset && { isReset }) }
+    return update
   }
 
   async *read(): AsyncGenerator<JsonUpdate> {

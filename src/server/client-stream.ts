@@ -17,6 +17,18 @@ interface Part {
   readonly release: Cancel | undefined
 }
 
+/** A message that is encoded once for many streams. `chunk` has it in the framing of HTTP/1.1. */
+export interface ShortMessage {
+  readonly bytes: Uint8Array
+  readonly chunk: Uint8Array
+}
+
+export function toShortMessage(text: string): ShortMessage {
+  const head = `${Buffer.byteLength(text).toString(16)}\r\n`
+  const chunk = Buffer.from(`${head}${text}\r\n`)
+  return { bytes: chunk.subarray(head.length, -2), chunk }
+}
+
 /** Destroys the connection, or the stream of HTTP/2. Without an error, that stream would look complete. */
 export function cutResponse({ req }: ServerResponse): void {
   req.socket.destroy(req.httpVersionMajor === 2 ? new Error('the response was cut') : undefined)
@@ -31,6 +43,8 @@ export class ClientStream {
   /** The number of bytes of the first part that were passed to the socket. */
   #offset = 0
   #state: 'open' | 'ending' | 'closed' = 'open'
+  /** True once the headers have left, if the body goes to a plain socket in chunks of HTTP/1.1. */
+  #takesChunks = false
   readonly #onFlushed = new Set<() => void>()
   readonly #stopListening: Cancel = () => {}
 
@@ -59,6 +73,22 @@ export class ClientStream {
     const bytes = typeof message === 'string' ? Buffer.from(message) : message
     const release = this.#account?.hold(bytes, bytes.length)
     if (this.#queue.push({ bytes, release }) === 1) this.#writeSlice()
+  }
+
+  /**
+   * Like `write`. The kernel usually takes a short message at once, and then there is nothing to queue or count. Otherwise
+   * each stream is charged for a view of its own, because TLS copies such a message whole.
+   */
+  writeShort({ bytes, chunk }: ShortMessage): void {
+    const socket = this.#socket
+    if (this.#takesChunks && this.#state === 'open' && this.isFlushed && socket.writable) {
+      socket.write(chunk)
+      if (socket.writableLength === 0) return
+      // An empty write completes after the rest of the chunk.
+      const release = this.#account?.hold(chunk.subarray(), chunk.length)
+      this.#queue.push({ bytes: bytes.subarray(0, 0), release })
+      socket.write('', this.#onWritten)
+    } else this.write(bytes.subarray())
   }
 
   /** Resolves when the socket has taken everything. Throws the reason of the signal, which must abort on a disconnect. */
@@ -111,6 +141,7 @@ export class ClientStream {
       part.release?.()
     }
     this.#account?.progress()
+    this.#takesChunks ||= this.#response.chunkedEncoding === true && !('encrypted' in this.#socket)
     if (!this.isFlushed) {
       this.#writeSlice()
       return

@@ -46,11 +46,11 @@ export async function openWatch(
 
   function read(mailbox: LatestAnswer): Promise<void> {
     const history = historyFor(caller, mailbox.history)
-    return forward(mailbox, writer, update =>
+    return forward(mailbox, writer, ({ json, token, isChanged, isReset }) =>
       whenReady(check(), () => {
         // Users get no updates of only the token, which would reveal the cluster's write volume.
-        if (!signal.aborted && (update.isChanged || session === undefined))
-          writer.write(history === update.history ? update : { ...update, history })
+        if (!signal.aborted && (isChanged || session === undefined))
+          writer.write({ json, token, isChanged, history, isReset })
       }),
     )
   }

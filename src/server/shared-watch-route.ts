@@ -19,7 +19,14 @@ import { openWatch } from './open-watch.ts'
 import type { ServerContext } from './server-context.ts'
 import { checkNesting } from './users/user-input.ts'
 import { endUserOf } from './users/user-requests.ts'
-import { describeFailure, keepAlive, type RunningWatches, roomIn, writeAnswer } from './watch-stream.ts'
+import {
+  describeFailure,
+  type Frame,
+  keepAlive,
+  type RunningWatches,
+  roomIn,
+  writeAnswer,
+} from './watch-stream.ts'
 
 /** A client's new request can overtake the end of its previous one, whose watches still count against the limits. */
 const roomRetries = 5
@@ -36,6 +43,14 @@ interface SharedStream {
   /** Ends all watches. The client gets the reason as the error of the stream. */
   readonly stop: AbortController
 }
+
+const beginMessage = ({ token, history, isReset }: JsonUpdate, watch: number): string =>
+  `data: ${JSON.stringify({ watch, token, history, isReset }).slice(0, -1)}`
+
+const frame: Frame = (update, answers, watch) => [
+  `${beginMessage(update, watch)},"digest":"${answers.share(update.json).digest()}","answer":`,
+  '}\n\n',
+]
 
 export function addSharedWatchRoute(
   app: FastifyInstance,
@@ -63,18 +78,12 @@ export function addSharedWatchRoute(
       const options = { after, history, failover: true, signal, ...(timeoutMs && { timeoutMs }) }
       let sentDigest = wanted.digest
       let retries = roomRetries
-      function write({ json, token, history, isReset }: JsonUpdate): void {
+      function write(update: JsonUpdate): void {
         // Opening it again with the same `after` could yield an older answer.
         retries = 0
-        const digest = sharing.share(json).digest()
-        const fields = `data: ${JSON.stringify({ watch, token, history, isReset }).slice(0, -1)}`
-        if (digest === sentDigest) response.write(`${fields}}\n\n`)
-        else
-          writeAnswer(response, sharing, {
-            before: `${fields},"digest":"${digest}","answer":`,
-            json,
-            after: '}\n\n',
-          })
+        const digest = sharing.share(update.json).digest()
+        if (digest === sentDigest) response.write(`${beginMessage(update, watch)}}\n\n`)
+        else writeAnswer(response, frame, update, sharing, watch)
         sentDigest = digest
       }
       const writer = { room: () => roomIn(response, signal), write }

@@ -12,12 +12,21 @@ import type { ClientStream } from './client-stream.ts'
 import { openWatch } from './open-watch.ts'
 import type { ServerContext } from './server-context.ts'
 import { addSharedWatchRoute } from './shared-watch-route.ts'
-import { createRunningWatches, describeFailure, keepAlive, roomIn, writeAnswer } from './watch-stream.ts'
+import {
+  createRunningWatches,
+  describeFailure,
+  type Frame,
+  keepAlive,
+  roomIn,
+  writeAnswer,
+} from './watch-stream.ts'
 
 /** The event id after a permanent failure. An EventSource reconnects after every end of stream until it gets 204. */
 const endId = 'end'
 /** Ends the watch of a HEAD request, which only checks that there is a first answer. */
 const headAnswered = Symbol('HEAD is answered')
+
+const frame: Frame = ({ token }) => [`id: ${token}\ndata: `, '\n\n']
 
 interface WatchRequest {
   readonly Params: { readonly name: string; readonly question: string }
@@ -63,7 +72,7 @@ export function addWatchRoute(app: FastifyInstance, context: ServerContext): voi
       let response: ClientStream | undefined
       let stopHeartbeat: Cancel | undefined
       function write(update: JsonUpdate): void {
-        const { json, token, isChanged, isReset } = update
+        const { token, isChanged, isReset } = update
         if (response === undefined) {
           response = beginStream(reply, streamHeaders(eventStream), 'watch', node)
           stopHeartbeat = keepAlive(response, node, stop)
@@ -74,7 +83,7 @@ export function addWatchRoute(app: FastifyInstance, context: ServerContext): voi
             )
         }
         if (!isChanged) response.write(`event: token\nid: ${token}\ndata: {}\n\n`)
-        else writeAnswer(response, answers, { before: `id: ${token}\ndata: `, json, after: '\n\n' })
+        else writeAnswer(response, frame, update, answers)
       }
       try {
         const room = () => response && roomIn(response, stop.signal)

@@ -4,10 +4,11 @@ import { streamHeartbeatMs } from '../api/media-types.ts'
 import type { NodeApi } from '../api/node-api.ts'
 import { createReadinessCheck } from '../api/readiness-check.ts'
 import type { AnswerSharing } from '../api/shared-answers.ts'
+import type { JsonUpdate } from '../api/watch-api.ts'
 import type { Cancel } from '../core/clock.ts'
 import { type ErrorBody, isGlynError } from '../core/errors.ts'
 import { createCallSignal } from './call-signal.ts'
-import type { ClientStream } from './client-stream.ts'
+import { type ClientStream, type ShortMessage, toShortMessage } from './client-stream.ts'
 import type { Pending } from './pending.ts'
 import type { ServerContext } from './server-context.ts'
 import { streamTurns } from './stream-turns.ts'
@@ -15,9 +16,12 @@ import { streamTurns } from './stream-turns.ts'
 /** A shorter answer is copied into its message, because one write is cheaper than three. */
 const sharedLengthMin = 4096
 
-/** The latest short messages, by the text before their answer. The watchers of one answer get their turns in a row. */
-const recentMessages = new Map<string, { readonly json: string; readonly bytes: Uint8Array }>()
-const recentMessagesMax = 32
+/** The text of an event before and after its answer. `watch` is the index of the watch in its request. */
+export type Frame = (update: JsonUpdate, answers: AnswerSharing, watch: number) => readonly [string, string]
+
+/** The latest short events, newest first. A few are enough, because the watchers of one answer get their turns in a row. */
+let recent: readonly { update: JsonUpdate; frame: Frame; watch: number; message: ShortMessage }[] = []
+const recentMax = 8
 
 export interface RunningWatches {
   /** `stop` aborts when the caller disconnects or loses access, when the server closes, and after `serve` has ended. */
@@ -66,24 +70,28 @@ export function keepAlive(response: ClientStream, node: NodeApi, stop: AbortCont
 export const roomIn = (response: ClientStream, signal: AbortSignal): Pending<void> =>
   response.isFlushed ? undefined : response.flushed(signal)
 
-/** `before` and `after` are the rest of the event. `before` must determine `after`. */
 export function writeAnswer(
   response: ClientStream,
+  frame: Frame,
+  update: JsonUpdate,
   answers: AnswerSharing,
-  { before, json, after }: { readonly before: string; readonly json: string; readonly after: string },
+  watch = 0,
 ): void {
-  if (json.length >= sharedLengthMin) {
-    for (const part of [before, answers.share(json).bytes(), after]) response.write(part)
+  const { json, token, history, isReset } = update
+  for (const known of recent) {
+    const { update: other } = known
+    if (known.frame !== frame || known.watch !== watch || other.json !== json || other.token !== token)
+      continue
+    if (other.history !== history || other.isReset !== isReset) continue
+    response.writeShort(known.message)
     return
   }
-  let message = recentMessages.get(before)
-  if (message?.json !== json) {
-    if (recentMessages.size === recentMessagesMax) recentMessages.clear()
-    message = { json, bytes: Buffer.from(before + json + after) }
-    recentMessages.set(before, message)
-  }
-  // TLS copies a short message whole, so each stream is charged for a view of its own.
-  response.write(message.bytes.subarray())
+  const [before, after] = frame(update, answers, watch)
+  if (json.length < sharedLengthMin) {
+    const message = toShortMessage(before + json + after)
+    recent = [{ update, frame, watch, message }, ...recent.slice(0, recentMax - 1)]
+    response.writeShort(message)
+  } else for (const part of [before, answers.share(json).bytes(), after]) response.write(part)
 }
 
 /** Returns what the caller may see of the error that has ended a watch. */

@@ -2,7 +2,7 @@
 
 import { GlynError } from '../../core/errors.ts'
 import { type FixedParameters, hasValues, withFixed } from '../../core/fixed-parameters.ts'
-import { choicesFor } from '../../core/rights.ts'
+import { choicesFor, type Rights } from '../../core/rights.ts'
 import type { Caller } from '../callers.ts'
 import { type Pending, whenReady } from '../pending.ts'
 import { describeCall, notGranted } from './user-caller.ts'
@@ -33,17 +33,25 @@ export function grantQuestion(caller: Caller, asked: AskedQuestion): Pending<Gra
     return { parameters, check }
   }
   caller.check('query', { about, isPart: true })
-  const choicesNow = (): Pending<Choices> =>
-    whenReady(session.rightsFor({ verb: 'query', about, parameters }), rights => {
-      const choices = choicesFor(rights, asked)
-      if (choices.length === 0)
-        throw notGranted(session, `${describeCall('query', about)} with these parameters`)
-      return choices
-    })
-  return whenReady(choicesNow(), choices => ({
-    parameters: choices === 'any' ? parameters : withFixed(parameters, choices),
-    check: () => whenReady(choicesNow(), now => checkStillFixed(choices, now)),
-  }))
+  const call = { verb: 'query', about, parameters } as const
+  const choicesOf = (rights: Rights): Choices => {
+    const choices = choicesFor(rights, asked)
+    if (choices.length === 0)
+      throw notGranted(session, `${describeCall('query', about)} with these parameters`)
+    return choices
+  }
+  return whenReady(session.rightsFor(call), checked => {
+    const choices = choicesOf(checked)
+    // Permissions are immutable, and a watch is checked before each update.
+    function checkRights(rights: Rights): void {
+      if (rights !== checked) checkStillFixed(choices, choicesOf(rights))
+      checked = rights
+    }
+    return {
+      parameters: choices === 'any' ? parameters : withFixed(parameters, choices),
+      check: () => whenReady(session.rightsFor(call), checkRights),
+    }
+  })
 }
 
 /** The query's thread checks only the values that were fixed at the start. */
