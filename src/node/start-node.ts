@@ -134,7 +134,7 @@ async function attemptStart(
   const startedAt = ports.clock.now()
   const shutdown = createNodeShutdown(options, ports.clock)
   // Filling a cache leaves as much garbage as a burst of commands does.
-  if (options.ownProcess === true) limitHeapGrowth()
+  if (options.ownProcess === true && logChoice !== undefined) limitHeapGrowth()
   try {
     const shortages = ports.watchMachine?.(options.log) ?? (() => [])
     const code = await loadApplicationCode(options, shared)
@@ -550,6 +550,7 @@ function serve(
   }
   shutdown.onClose(start.code.watch(context, onProcessReloaded))
   if (options.ownProcess === true) {
+    limitHeapGrowth()
     const written = (): number => [...feed.heads().values()].reduce((sum, head) => sum + head, 0)
     shutdown.onClose(releaseMemoryWhenIdle({ log, written }))
   }

@@ -56,7 +56,8 @@ function collectGarbage(): void {
 
 /**
  * Lets a heap grow to twice its live size between major collections. On a machine with much memory, V8 allows four times,
- * which a long burst of commands fills with garbage. The setting applies to the whole process.
+ * which a long burst of commands fills with garbage. The setting applies to the whole process. Call it late:
+ * after any change of a flag, V8 rejects the compiled code that Node.js ships with, so each new thread starts more slowly.
  */
 export function limitHeapGrowth(): void {
   setFlagsFromString('--heap-growing-percent=100')
