@@ -16,6 +16,7 @@ import { type LoadedUsers, loadUsers } from '../features/users/index.ts'
 import type { CompleteNodeOptions } from '../options/node-defaults.ts'
 import type { AggregateFile } from '../plugin/aggregate-files.ts'
 import type { ErrorText } from '../plugin/error-text.ts'
+import { warmTypeStripper } from '../plugin/type-stripper.ts'
 import type { HostedHandler, HostedProcess } from '../readers/reaction-host/hosted-reactions.ts'
 import { loadReactions } from '../readers/reaction-host/load-reactions.ts'
 import type { SharedStore } from '../store/shared-store.ts'
@@ -60,6 +61,8 @@ export async function loadApplicationCode(
 ): Promise<ApplicationCode> {
   const { configDirectory, log } = options
   const onDisk = configDirectory === null ? null : await readCodeOnDisk(configDirectory)
+  if (options.ownProcess && onDisk?.aggregates.files.some(({ file }) => file.endsWith('.ts')))
+    warmTypeStripper()
   const loaded = await gatherAggregates({ configDirectory, aggregates: options.aggregates ?? [] })
   const { bindings } = loaded
   checkShareable(bindings, shared)

@@ -152,10 +152,16 @@ async function attemptStart(
       settings: undefined,
     }
     const storage = await openStorage(start, { shared, logChoice })
+    // Routes need nothing of the cluster, so their threads start meanwhile. A failure is thrown below.
+    const loadingRoutes = loadRoutes(start, storage)
+    const settledRoutes = loadingRoutes.catch(() => undefined)
+    shutdown.onClose(async () => await (await settledRoutes)?.close())
     const { mesh, parts, clients } = await startParts(start, storage)
     const { settings, unknownHeads } = await enterCluster(start, storage, parts)
     const context = await createContext(start, storage, { mesh, parts, settings })
-    const routes = await loadRoutes(start, storage)
+    const routes = await loadingRoutes
+    // They must close before the parts that they call.
+    if (routes !== undefined) shutdown.onClose(routes.close)
     const { api, finish, retryProcess } = serve(start, storage, context, { unknownHeads, routes })
     if (wrapper !== undefined)
       shutdown.onClose(
@@ -482,20 +488,18 @@ async function createContext(
 
 /** Without a public listener, a `routes` folder is not even listed, because a released application may have one of its own. */
 async function loadRoutes(
-  { options, ports, shutdown, code }: Start,
+  { options, ports, code }: Start,
   { threads }: Storage,
 ): Promise<RunningRoutes | undefined> {
   const from = ports.routes ?? (options.web === undefined ? null : options.configDirectory)
   if (from === null) return undefined
-  const routes = await startRoutes({
+  return await startRoutes({
     from,
     hasUsers: code.users !== undefined,
     clock: ports.clock,
     log: options.log,
     startThread: threads.start,
   })
-  shutdown.onClose(routes.close)
-  return routes
 }
 
 /** Starts the features. `finish` is what a graceful stop does before anything closes. */

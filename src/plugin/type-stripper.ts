@@ -41,6 +41,13 @@ export function shareTypeStripper(): { readonly types: TypeStripper; readonly re
   }
 }
 
+/** Lets the shared thread load its parser while the node starts, so that the first plugin does not wait for that. */
+export function warmTypeStripper(): void {
+  const { types, release } = shareTypeStripper()
+  types.port.postMessage('')
+  release()
+}
+
 function endShared(): void {
   void shared?.terminate()
   shared = undefined
