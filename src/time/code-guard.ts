@@ -3,6 +3,7 @@ import { invariant } from '../core/assert.ts'
 import type { Clock } from '../core/clock.ts'
 import type { Log } from '../core/log.ts'
 import type { CodeCall, Watchdog } from '../core/watched-calls.ts'
+import { type AsyncContext, currentContext, isSameContext } from './async-context.ts'
 import { createLongCalls, type LongCalls } from './long-calls.ts'
 import { nativeMicrotask } from './native-timers.ts'
 
@@ -18,7 +19,7 @@ export interface CodeGuard extends Pick<LongCalls, 'recent' | 'forget'> {
    * `catch` and `finally` blocks, and the error is thrown from here.
    */
   share<Result>(work: () => Result): Result
-  /** Like `share`, but in a microtask, together with the work of other callers and in their order. */
+  /** Like `share`, but in a microtask, in the order of the callers. Those with the same async context share one. */
   queue<Result>(work: () => Result | Promise<Result>): Promise<Result>
   /** Like `run`, for code that `share` or `queue` may surround. A longer `extendedMs` replaces the limit. */
   call<Result>(name: () => CodeCall, code: () => Result, extendedMs?: number): Result
@@ -74,8 +75,8 @@ export function createCodeGuard(init: {
   /** The running call, and its limit. */
   let running: (() => CodeCall) | undefined
   let limitMs = init.limitMs
-  /** It is bounded because the host limits the number of waiting callers. */
-  let queued: Queued[] = []
+  /** The newest batch, until it runs. It is bounded because the host limits the number of waiting callers. */
+  let open: { readonly context: AsyncContext; readonly batch: Queued[] } | undefined
 
   function share<Result>(work: () => Result): Result {
     // Application code that calls into its node remains one call.
@@ -120,9 +121,19 @@ export function createCodeGuard(init: {
     }
   }
 
-  function runQueued(): void {
-    const batch = queued
-    queued = []
+  /** A batch runs in the async context of its first caller. Switching it inside would corrupt Node's state at a stop. */
+  function enqueue(one: Queued): void {
+    const context = currentContext()
+    if (open === undefined || !isSameContext(open.context, context)) {
+      const batch: Queued[] = []
+      open = { context, batch }
+      nativeMicrotask(() => runQueued(batch))
+    }
+    open.batch.push(one)
+  }
+
+  function runQueued(batch: readonly Queued[]): void {
+    if (open?.batch === batch) open = undefined
     shareAmong(
       { share },
       batch,
@@ -135,10 +146,9 @@ export function createCodeGuard(init: {
     run: (name, code) => share(() => call(name, code)),
     share,
     queue: <Result>(work: () => Result | Promise<Result>) =>
-      new Promise<Result>((resolve, reject) => {
-        if (queued.push({ work, resolve: resolve as Queued['resolve'], reject }) === 1)
-          nativeMicrotask(runQueued)
-      }),
+      new Promise<Result>((resolve, reject) =>
+        enqueue({ work, resolve: resolve as Queued['resolve'], reject }),
+      ),
     call,
     recent: longCalls.recent,
     forget: longCalls.forget,

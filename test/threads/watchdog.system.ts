@@ -1,4 +1,5 @@
 // The real watchdog stops real loops, and nothing else.
+import { AsyncLocalStorage } from 'node:async_hooks'
 import { execFile } from 'node:child_process'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
@@ -70,4 +71,28 @@ t.test('an embedded node stops a command, and keeps nothing that it has changed'
   t.match(bad, { reason: { message: /aggregate loan "bad": command Pay did not return within 0.5 s/ } })
   t.match(good, { value: { sequence: 1 } })
   t.match(await node.loadAggregate('loan', 'good'), { state: { total: { cents: 100 } } })
+})
+
+t.test('concurrent commands each run in the async context of their own caller', async t => {
+  const users = new AsyncLocalStorage<string>()
+  const note = defineAggregate({
+    type: 'note',
+    emptyState: {},
+    handle: () => ({ type: 'Signed', data: { by: users.getStore() ?? null } }),
+    apply: state => state,
+  })
+  const node = await createNode({ topic: 'notes', dataDirectory: null, aggregates: [note], partitions: 1 })
+  t.teardown(() => node.close())
+  const callers = ['ann', 'bob', null, null, 'ann']
+  const sign = (id: number) => node.execute(note, `n-${id}`, { type: 'Sign', data: {} })
+  for (const round of ['while the aggregates are loaded', 'when they are in memory']) {
+    const outcomes = await Promise.all(
+      callers.map((user, id) => (user ? users.run(user, sign, id) : sign(id))),
+    )
+    t.strictSame(
+      outcomes.map(({ events }) => events[0].data.by),
+      callers,
+      round,
+    )
+  }
 })
