@@ -48,8 +48,8 @@ function findInstances(value: unknown, outer: readonly object[]): readonly Watch
   return isInstance ? [...inner, { instance: value, fields: copyState({ ...value }, true), path }] : inner
 }
 
-/** The functions through which TypeScript and esbuild reach private members when they compile for an older language. */
-const compiledAccess = /^__(private(Get|Set|Add|Method|Wrapper)|classPrivateField(Get|Set))$/
+/** The functions through which TypeScript and esbuild reach private members in an older language. A bundler may number them. */
+const compiledAccess = /^__(private(Get|Set|Add|Method|Wrapper)|classPrivateField(Get|Set))[$\d]*$/
 const privateByPrototype = new WeakMap<object, boolean>()
 
 /** A copy would lack these members. JavaScript has no reflection on them, so only the tokens of a class reveal them. */

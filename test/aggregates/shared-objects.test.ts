@@ -153,6 +153,26 @@ t.test('an instance keeps its identity if a compiler has lowered its private mem
   t.equal(live(mutating({ rate }, { Read: state => state.rate.read() }), ['Read', 'Read']).rate, rate)
 })
 
+t.test('that also holds if a bundler has renamed the helper for those members', async t => {
+  const percents = new WeakMap<object, number>()
+  const __privateGet2 = (instance: object) => percents.get(instance)
+  const __classPrivateFieldGet$1 = __privateGet2
+  class FromEsbuild {
+    cached: number | undefined = 0
+    read(): void {
+      this.cached = __privateGet2(this)
+    }
+  }
+  class FromRollup {
+    cached: number | undefined = 0
+    read(): void {
+      this.cached = __classPrivateFieldGet$1(this)
+    }
+  }
+  for (const rate of [new FromEsbuild(), new FromRollup()])
+    t.equal(live(mutating({ rate }, { Read: state => state.rate.read() }), ['Read', 'Read']).rate, rate)
+})
+
 t.test('instances that are not mutated, or have private members, keep their identity', async t => {
   class Currency {
     code = 'EUR'
