@@ -4,6 +4,7 @@ import Sqlite from 'better-sqlite3'
 import t from 'tap'
 import { openReadModel } from '../../../src/readers/query/thread/read-model.ts'
 import { moveReadModel } from '../../../src/readers/query/thread/read-model-files.ts'
+import { statementsOf } from '../../../src/readers/query/thread/statement-effects.ts'
 import { counter } from '../../support/counter.ts'
 import { directoryOf } from '../../support/directory-of.ts'
 import { add } from '../../support/steering.ts'
@@ -93,6 +94,28 @@ for (const script of [
     t.teardown(() => void plain.close())
     t.strictSame(resultOn(open(t).db), resultOn(plain))
   })
+
+t.test('a semicolon in a string, a name or a comment costs no compilation', async t => {
+  const db = new Sqlite(':memory:')
+  t.teardown(() => void db.close())
+  const compiled: string[] = []
+  const statements = ["select 'a;''b' as [c;], 1 as `d;`, 2 as \"e;\" /* f; */ -- g;\n;", " select '--;'"]
+  const found = statementsOf(statements.join(''), source => {
+    compiled.push(source)
+    return db.prepare(source).source
+  })
+  t.strictSame([[...found], compiled], [statements, statements])
+})
+
+t.test('the columns of a statement follow a change of its table', async t => {
+  const { db } = open(t)
+  const names = () =>
+    [db.prepare('select * from a'), db.prepare('select * from a').raw()].map(one => one.columns().length)
+  db.exec('create table a (n)')
+  t.strictSame(names(), [1, 1])
+  db.exec('alter table a add m')
+  t.strictSame(names(), [2, 2])
+})
 
 function withAttached(t) {
   const file = join(directoryOf(t), 'other.db')

@@ -1,4 +1,4 @@
-// Asks SQLite where the statements of a script end, and what a statement would do. Nothing here reads the SQL itself.
+// Asks SQLite where the statements of a script end, and what a statement would do.
 import Sqlite, { type Database } from 'better-sqlite3'
 
 export interface Effects {
@@ -41,8 +41,14 @@ function programOf(db: Database, source: string): readonly Instruction[] {
   }
 }
 
-/** This is a comment after a complete statement, but a syntax error if the semicolon before it lies in a comment. */
-const probe = '/*/\n!*/'
+/** The semicolon, and the tokens of SQL that can contain one. Compiling up to each of those would take quadratic time. */
+const withSemicolon = /'[^']*'|"[^"]*"|`[^`]*`|\[[^\]]*\]|--[^\n]*|\/\*.*?(?:\*\/|$)|;/gs
+
+function* possibleEnds(script: string): Generator<number> {
+  for (const { 0: token, index } of script.matchAll(withSemicolon))
+    if (token === ';' && index + 1 < script.length) yield index + 1
+  yield script.length
+}
 
 /** Compiles each statement only after the previous one has run. A semicolon ends a statement if the text up to it compiles. */
 export function* statementsOf<Compiled>(
@@ -56,10 +62,11 @@ export function* statementsOf<Compiled>(
       return error as Error
     }
   }
-  for (let start = 0, end = 0; end < script.length; ) {
-    const isFirstAttempt = start === end
-    end = script.indexOf(';', end) + 1 || script.length
-    const found = attempt(script.slice(start, end) + (end < script.length ? probe : ''))
+  let [start, previous] = [0, 0]
+  for (const end of possibleEnds(script)) {
+    const isFirstAttempt = start === previous
+    previous = end
+    const found = attempt(script.slice(start, end))
     if (found instanceof Sqlite.SqliteError) {
       // The rest of the script compiles up to its first statement's end, unless that statement is really wrong.
       const rest = isFirstAttempt || end === script.length ? attempt(script.slice(start)) : undefined

@@ -44,10 +44,9 @@ export class UserStatement {
   }
 
   #call(name: keyof Statement, values: unknown[]): unknown {
-    if (
-      this.#isShared &&
-      (name === 'bind' || (this.#compiled.wasIterated && this.#compiled.statement.busy))
-    ) {
+    // A compilation learns of a changed table only when it runs, so a shared one may have outdated columns.
+    const needsOwn = name === 'bind' || name === 'columns'
+    if (this.#isShared && (needsOwn || (this.#compiled.wasIterated && this.#compiled.statement.busy))) {
       this.#compiled = this.#owner.compile(this.#compiled.statement.source)
       this.#isShared = false
     }
