@@ -7,6 +7,7 @@ import type { CheckContext } from './context.ts'
 import { finding, type ReleaseFinding } from './finding.ts'
 import type { Definition } from './release.ts'
 import { openScratchDatabase } from './scratch-database.ts'
+import { CodeStalled } from './user-code.ts'
 
 type Built = { readonly db: Database }
 
@@ -26,7 +27,11 @@ export async function findChangedTables(
     isKept,
   }: { readonly build: Built; buildOld(): Promise<Built | null>; readonly isKept: boolean },
 ): Promise<TableChanges | null> {
-  const old = await buildOld()
+  const old = await buildOld().catch((error: unknown) => {
+    // A rebuild replaces the old code, so its endless loop is no fault of the release.
+    if (isKept || !(error instanceof CodeStalled)) throw error
+    return null
+  })
   if (old === null) return null
   // A table that the new code no longer creates stays in a read model that is kept, and does no harm.
   const names = [...new Set([...listTables(build.db), ...(isKept ? [] : listTables(old.db))])]

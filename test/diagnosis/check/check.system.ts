@@ -387,6 +387,21 @@ t.test('an endless loop fails', async t => {
   )
 })
 
+t.test('a release that ends the endless loop of a query passes', async t => {
+  const { node, write } = await runShop(t)
+  const { findings } = await checkRelease({
+    config: write(shop),
+    against: write(edited(shop, ['queries', 'for (const', "while (id === 'o-2'); for (const"])),
+    readHistory: fromNode('data', node),
+    stallMs: 2000,
+    signal: AbortSignal.timeout(60_000),
+  })
+  t.match(
+    findings.filter(({ name }) => name === 'orders'),
+    [{ state: 'ok' }, { check: 'rebuild' }],
+  )
+})
+
 /** The open temporary files of SQLite in this process, each with its path and mode. */
 const scratchFiles = (): readonly (readonly [string, number])[] =>
   readdirSync('/proc/self/fd').flatMap(fd => {
