@@ -200,6 +200,7 @@ export type {
   EitherFormOf,
   EnvelopesOf,
   EventOf,
+  LoadedStateOf,
   OutcomeOf,
   StateOf,
   SystemTypeOf,
@@ -358,6 +359,7 @@ export type {
   QueryParameters,
   QueryState,
   QueryStatus,
+  WatchKeys,
 } from './readers/query/query.ts'
 export type { AnswerOf, JsonOf, ParametersOf, QuestionOf } from './readers/query/query-types.ts'
 export type { SqlAnswer, SqlValue } from './readers/query/sql/sql-limits.ts'

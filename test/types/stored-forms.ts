@@ -12,6 +12,7 @@ import {
   type EventOf,
   type GlynNode,
   type JsonForm,
+  type LoadedStateOf,
   reject,
 } from 'glyn-node'
 import { eventsOf, given } from 'glyn-node/testing'
@@ -26,6 +27,13 @@ declare class Point {
   x: number
   distance(): number
 }
+
+declare const purse: Aggregate<
+  { usedAt: Date | null; sums: Decimal[]; byName: Map<string, number> },
+  Command,
+  never
+>
+same<LoadedStateOf<typeof purse>, { usedAt: string | null; sums: string[]; byName: Record<string, never> }>()
 
 same<JsonForm<Date | null>, string | null>()
 same<JsonForm<{ price: Decimal; days?: readonly Date[] }>, { price: string; days?: readonly string[] }>()

@@ -144,6 +144,7 @@ export interface QueryDefinition<
   readonly afterParked?: 'hold' | 'handle'
 }
 
+/** Tells a query which watches an event can affect. See {@link QueryDefinition.watchKeys}. */
 export interface WatchKeys<Event extends DomainEvent = DomainEvent, Answers = AnyAnswers> {
   /** The parameter that holds the key, by question: `{ mine: 'customer' }`. Every change reruns the other questions. */
   readonly questions: {
