@@ -1,7 +1,7 @@
 // Applies the fixed parameters of a user's grants to a question.
 
 import { GlynError } from '../../core/errors.ts'
-import { type FixedParameters, hasValues, withFixed } from '../../core/fixed-parameters.ts'
+import { asVisitor, type FixedParameters, hasValues, withFixed } from '../../core/fixed-parameters.ts'
 import { choicesFor, type Rights } from '../../core/rights.ts'
 import type { Caller } from '../callers.ts'
 import { type Pending, whenReady } from '../pending.ts'
@@ -48,10 +48,15 @@ export function grantQuestion(caller: Caller, asked: AskedQuestion): Pending<Gra
       checked = rights
     }
     return {
-      parameters: choices === 'any' ? parameters : withFixed(parameters, choices),
+      parameters: toAsk(parameters, choices, session.type === 'visitor'),
       check: () => whenReady(session.rightsFor(call), checkRights),
     }
   })
+}
+
+function toAsk(parameters: AskedQuestion['parameters'], choices: Choices, isVisitor: boolean) {
+  if (isVisitor) return asVisitor(parameters, choices === 'any' ? [{}] : choices)
+  return choices === 'any' ? parameters : withFixed(parameters, choices)
 }
 
 /** The query's thread checks only the values that were fixed at the start. */
