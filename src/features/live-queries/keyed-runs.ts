@@ -2,9 +2,9 @@
 import type { WatchSliceReply } from '../../readers/query/thread/answer-watches.ts'
 import { watchLimits } from './watch-limits.ts'
 
-export class KeyedRuns<Run extends { readonly startedMs: number }> {
+export class KeyedRuns<Run> {
   /** The least recently run first. A run loses its key when it is affected, and `dueMs` is infinite while it is current. */
-  readonly runs = new Map<Run, { key: string | undefined; dueMs: number }>()
+  readonly runs = new Map<Run, { key: string | undefined; dueMs: number; readonly earliestMs: number }>()
   /** Invariant: no change up to this cursor has had the key of a run. */
   cursor: NonNullable<WatchSliceReply['changes']>['cursor'] | undefined
   #learned: { readonly revision?: symbol; readonly atMs: number } = { atMs: 0 }
@@ -12,8 +12,8 @@ export class KeyedRuns<Run extends { readonly startedMs: number }> {
   #dueMs = Number.POSITIVE_INFINITY
 
   affect(run: Run): void {
-    if (this.runs.has(run))
-      this.runs.set(run, { key: undefined, dueMs: run.startedMs + watchLimits.intervalMs })
+    const state = this.runs.get(run)
+    if (state !== undefined) this.runs.set(run, { ...state, key: undefined, dueMs: state.earliestMs })
     this.#dueMs = 0
   }
 

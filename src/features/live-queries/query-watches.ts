@@ -245,12 +245,14 @@ export class QueryWatches {
     kept.characters += json.length - before.length
     run.hash = result?.hash ?? run.hash
     run.result = { json, hash: run.hash, positions: at.positions, token: at.token, startedMs: at.startedMs }
+    // A recheck must not delay a change that follows it.
+    const earliestMs = this.#keyed.runs.get(run)?.key ? 0 : run.startedMs + watchLimits.intervalMs
     this.#unlist(run)
     for (const watcher of run.watchers) watcher.offer(run.result)
     if (run.startedMs < run.wantedSinceMs) this.#fresh.add(run)
     // A change of any key may bring the position that a first answer waits for.
     else if (!key || run.watchers.values().some(watcher => watcher.missingPosition())) this.#queue.add(run)
-    else this.#keyed.runs.set(run, { key, dueMs: Number.POSITIVE_INFINITY })
+    else this.#keyed.runs.set(run, { key, dueMs: Number.POSITIVE_INFINITY, earliestMs })
   }
 
   #failRun(run: Run, error: unknown): void {

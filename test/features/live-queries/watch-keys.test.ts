@@ -79,6 +79,16 @@ t.test('an affected watch keeps its minimum interval, and gets the last answer',
   }),
 )
 
+t.test('a recheck does not delay the change that follows it', t =>
+  withNode(t, keyedTotals(), async ({ node, world, watch, runs }) => {
+    const seen = await watch({ id: 'c-1' })
+    await Promise.all([add(node, 'c-2'), world.advance(recheckMs - 100)])
+    while (runs.length === 0) await world.advance(5)
+    await Promise.all([add(node, 'c-1'), world.advance(50)])
+    t.same(seen.answers, [0, 1])
+  }),
+)
+
 t.test('a first answer does not wait for the recheck', t =>
   withNode(t, keyedTotals(), async ({ node, world, watch }) => {
     await watch({ id: 'c-1' })
