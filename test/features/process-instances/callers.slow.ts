@@ -1,7 +1,9 @@
 // The command line, HTTP and clients list, end and await instances, and `export` counts those that it leaves out.
 import { join } from 'node:path'
 import t from 'tap'
+import { countRunning, describeRunning } from '../../../src/cli/count-running.ts'
 import { connect } from '../../../src/client/connect.ts'
+import { GlynError } from '../../../src/core/errors.ts'
 import { silentLog } from '../../../src/core/log.ts'
 import { countStored } from '../../../src/features/process-instances/count-stored.ts'
 import { sharedSteps } from '../../../src/features/process-instances/local-instances.ts'
@@ -117,6 +119,16 @@ t.test('an export counts what an import would not bring back, from a running and
   t.match(await runCli(cwd, ['export', 'stopped.ndjson']), { code: 0, err: remark })
   const { out } = await runCli(cwd, ['export', 'other.ndjson', '--json'])
   t.same(JSON.parse(out).running, { instances: 2, timers: 2, incomplete: null })
+})
+
+t.test('a count that fails or takes too long gives a lower bound', async t => {
+  async function* counts() {
+    yield { instances: 2, timers: 1 }
+    throw new GlynError('UNAVAILABLE', 'no leader')
+  }
+  const describe = async (isOver: boolean) => describeRunning(await countRunning(counts(), () => isOver))
+  t.match(await describe(false), [/^at least 2 running instances .* and 1 timer \(no leader\)/])
+  t.match(await describe(true), [/^at least 2 running instances .*longer than the export/])
 })
 
 t.test('a shared store is counted without a node', t =>

@@ -1,5 +1,6 @@
 // Instances are listed, ended and awaited on one node. clusters.slow.ts and callers.slow.ts have the rest.
 import t from 'tap'
+import { visibleStory } from '../../../src/api/story-api.ts'
 import { onVirtualTime } from '../../support/virtual-cluster.ts'
 import { input, running } from './orders.ts'
 
@@ -66,6 +67,20 @@ onNode(
         { timers: [{ name: 'late', state: 'cancelled' }] },
         { title: 'ended by an operator', endReason: 'a duplicate', isEnd: true },
       ])
+  },
+)
+
+onNode(
+  'the story of an instance is hidden from callers who may read none of it',
+  async (t, { node, give, processes }) => {
+    await give('a', 'begin')
+    await processes.endInstance('orders', 'a', 'private')
+    const whole = await node.story('glyn.process.orders/a')
+    // The last steps of a long-lived instance may have no event among them.
+    const story = { ...whole, boxes: whole.boxes.slice(-1) }
+    const seenWith = (allowed: string) => visibleStory(story, ({ type }) => type === allowed).boxes
+    t.same(seenWith('other'), [])
+    t.match(seenWith('glyn.process.orders'), [{ endReason: 'private' }])
   },
 )
 
