@@ -3,7 +3,16 @@
 import { existsSync, readFileSync } from 'node:fs'
 import { dirname, extname, join, relative, sep } from 'node:path'
 import { fileURLToPath } from 'node:url'
+import { getEnvironmentData, isMainThread, setEnvironmentData } from 'node:worker_threads'
 import { hasDependencyText, readDependencyText } from '../core/foreign-texts/dependencies.ts'
+
+/** A thread cannot see the options of the main thread, but receives a copy of its environment data. */
+const loaderKey = 'glyn-node/may-have-loader'
+const flags = `${process.execArgv.join(' ')} ${process.env['NODE_OPTIONS']}`
+if (isMainThread) setEnvironmentData(loaderKey, /--(import|require|(experimental-)?loader)\b/.test(flags))
+
+/** Node.js caches each package.json, and a node does not watch the installed packages. */
+const thenRestart = 'and then restart the node'
 
 /**
  * Returns a hint that starts with `; `, or an empty string if the error needs none. `file` is the plugin whose import
@@ -11,7 +20,9 @@ import { hasDependencyText, readDependencyText } from '../core/foreign-texts/dep
  */
 export function importHint(error: Error, file: string): string {
   const hint = hintOf(error, file)
-  return hint === undefined ? '' : `; ${hint}`
+  if (hint === undefined) return ''
+  const mayLackLoader = !isMainThread && getEnvironmentData(loaderKey) === true
+  return `; ${hint}${mayLackLoader ? '. If the file needs tsx or the like: threads get a loader only from --thread-preload' : ''}`
 }
 
 function hintOf(error: Error, file: string): string | undefined {
@@ -20,13 +31,15 @@ function hintOf(error: Error, file: string): string | undefined {
     return hintOfPath(fileURLToPath(url), file)
   const name = readDependencyText(error, 'missingPackage') ?? ''
   if (/^(?:@$|@\/|~)/.test(name))
-    return `Node.js ignores \`paths\` in tsconfig.json: use a relative path, or a name that begins with # and is listed in \`imports\` of package.json`
-  if (name !== '') return `if it is a package: npm install ${name}`
+    return `Node.js ignores \`paths\` in tsconfig.json: use a relative path. Or list a name that begins with # in \`imports\` of package.json, ${thenRestart}`
+  if (name !== '') return `if it is a package: npm install ${name}, ${thenRestart}`
+  if (code === 'ERR_PACKAGE_IMPORT_NOT_DEFINED' || code === 'ERR_PACKAGE_PATH_NOT_EXPORTED')
+    return `add it to that package.json, ${thenRestart}`
   const exported = readDependencyText(error, 'missingExport')
   if (exported !== undefined)
     return `if ${exported} is a type, write \`import type\`: Node.js only strips types, and does not compile`
   if (code === 'ERR_UNSUPPORTED_TYPESCRIPT_SYNTAX')
-    return 'Node.js only strips types, and does not compile: write this in plain JavaScript'
+    return 'Node.js only strips types, and does not compile: write this in plain JavaScript, or restart with NODE_OPTIONS=--experimental-transform-types'
   const text = textOf(file)
   if (/^```/.test(text)) return 'the file begins with a Markdown fence (```): remove the fence lines'
   if (!(error instanceof SyntaxError || code === 'ERR_INVALID_TYPESCRIPT_SYNTAX')) return undefined

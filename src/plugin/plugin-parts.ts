@@ -16,6 +16,8 @@ export interface CodePart extends FileHash {
   readonly isLinked: boolean
   /** Whether Node.js or the plugin reads the file itself, so that a kept copy cannot replace it. */
   readonly isIncluded?: boolean
+  /** What another loader, such as tsx, has made of the source. That loader reads only the disk, so a kept copy runs this. */
+  readonly compiled?: string | undefined
 }
 
 export const hashBytes = (bytes: Uint8Array): string => createHash('sha256').update(bytes).digest('hex')

@@ -79,7 +79,10 @@ function resolvePart(...[specifier, context, nextResolve]: Parameters<ResolveHoo
   // An application may be installed as a package, and its queries still need an identity and a copy of their code.
   const isInstalledPart = isOwn && scope.recorder !== undefined && (!isImported || isInPackage(parent))
   if (!isProjectFile(resolved.url) && !isInstalledPart) return resolved
-  const known = formats.get(extname(new URL(resolved.url).pathname))
+  const native = formats.get(extname(new URL(resolved.url).pathname))
+  // Node.js never gives these formats to TypeScript, so another loader will compile the file.
+  const isClaimed = native === 'module-typescript' && /^(module|commonjs)$/.test(resolved.format ?? '')
+  const known = isClaimed ? 'module' : native
   // A package declares the format of its own files.
   const hasImpliedFormat = isOwn && !isInPackage(resolved.url)
   const format = hasImpliedFormat || known === resolved.format ? known : undefined
@@ -108,13 +111,21 @@ function installLoadHook(): void {
       const file = fileURLToPath(url)
       // Otherwise the file belongs to a package that is not an ES module, or does not declare its format.
       const isSupplied = !isIncluded && plainFormats.has(context.format ?? '')
-      const source = (isSupplied ? recorder?.keptSources.get(file) : undefined) ?? readFileSync(file)
+      const kept = isSupplied ? recorder?.keptParts.get(file) : undefined
+      const source = kept?.source ?? readFileSync(file)
       if (!isUtf8(source) && extname(file) !== '.node') warnOfMisread(file, source)
       if (renewed.has(url)) forgetCommonJs(file)
-      loadedParts.set(url, { file, hash: hashBytes(source), source, isIncluded })
+      const part = { file, hash: hashBytes(source), source, isIncluded }
+      loadedParts.set(url, part)
       latestUrls.set(pathToFileURL(file).href, url)
       usedBy.delete(url)
       if (!isSupplied) return loadWithSource(url, () => nextLoad(url, context))
+      if (kept?.compiled !== undefined || (context.format === 'module' && /\.(m?ts|[jt]sx)$/.test(file))) {
+        const output = kept?.compiled ?? nextLoad(url, context).source
+        const compiled = typeof output === 'string' ? output : new TextDecoder().decode(output)
+        loadedParts.set(url, { ...part, compiled })
+        return { format: 'module', source: compiled, shortCircuit: true }
+      }
       const isTyped = context.format === 'module-typescript' && !isInPackage(url)
       const plain = isTyped ? withoutTypes(scope, source) : null
       if (plain !== null) return { format: 'module', source: plain, shortCircuit: true }
@@ -163,8 +174,8 @@ export interface Companions {
 export function recordRequests(kept: KeptCode | null, scopeId: ScopeId): KeptCode['requested'] {
   const scope = scopeOf(scopeId)
   const keptParts = copiedParts([...(kept?.parts ?? []), ...(kept?.companions?.parts ?? [])])
-  const keptSources = new Map(keptParts.map(({ file, source }) => [file, source]))
-  scope.recorder = { requested: new Map(kept?.requested), keptSources }
+  const byFile = new Map(keptParts.map(part => [part.file, part]))
+  scope.recorder = { requested: new Map(kept?.requested), keptParts: byFile }
   for (const { file, isLinked } of keptParts) if (!isLinked) scope.ownFiles.add(file)
   return scope.recorder.requested
 }
@@ -278,7 +289,7 @@ function keptPart(
   specifier: string,
   parent: string | undefined,
 ): { url: string; format: string } | undefined {
-  if (recorder === undefined || recorder.keptSources.size === 0) return undefined
+  if (recorder === undefined || recorder.keptParts.size === 0) return undefined
   if (parent === undefined && !specifier.startsWith('file:')) return undefined
   const kept = recorder.requested.get(absolute(specifier, parent))
   if (kept === undefined) return undefined
@@ -301,7 +312,7 @@ const absolute = (specifier: string, parent: string | undefined): string =>
 
 interface Recorder {
   readonly requested: Map<string, string>
-  readonly keptSources: ReadonlyMap<string, Uint8Array>
+  readonly keptParts: ReadonlyMap<string, CodePart>
 }
 
 /** The state that the hooks keep for the modules of one scope. */

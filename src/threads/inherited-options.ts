@@ -2,10 +2,14 @@
 import { parseArgs } from 'node:util'
 import type { WorkerOptions } from 'node:worker_threads'
 
-/** The options for diagnosis. The name of a profile is not among them, because all threads would write to that file. */
-const inherited = /^(cpu-prof(-dir|-interval)?|heap-prof(-dir)?|diagnostic-dir|enable-source-maps)$/
+/** The options for diagnosis and for loading code. The name of a profile is left out, because all threads would write to that file. */
+const inherited =
+  /^(cpu-prof(-dir|-interval)?|heap-prof(-dir)?|diagnostic-dir|enable-source-maps|conditions|experimental-transform-types)$/
 const withValue = ['cpu-prof-dir', 'cpu-prof-interval', 'heap-prof-dir', 'diagnostic-dir']
-const options = Object.fromEntries(withValue.map(name => [name, { type: 'string' } as const]))
+const options = {
+  ...Object.fromEntries(withValue.map(name => [name, { type: 'string' } as const])),
+  conditions: { type: 'string', short: 'C', multiple: true },
+} as const
 
 /** Returns the options that start a thread with this environment, and with these further arguments for Node.js. */
 export function inheritedOptions(environment = process.env, more: readonly string[] = []): WorkerOptions {
@@ -13,7 +17,11 @@ export function inheritedOptions(environment = process.env, more: readonly strin
   const words = text?.match(/(?:"[^"]*"|\S)+/g)?.map(word => word.replaceAll('"', '')) ?? []
   const { values } = parseArgs({ args: [...words, ...process.execArgv], options, strict: false })
   const kept = Object.entries(values).filter(([name]) => inherited.test(name))
-  const flags = kept.map(([name, value]) => (value === true ? `--${name}` : `--${name}=${value}`))
+  const flags = kept.flatMap(([name, value]) =>
+    [value].flat().map(one => (one === true ? `--${name}` : `--${name}=${one}`)),
+  )
+  // The main thread has warned of this option already.
+  if ('experimental-transform-types' in values) flags.push('--disable-warning=ExperimentalWarning')
   return { env, execArgv: [...flags, ...more] }
 }
 

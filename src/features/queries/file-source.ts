@@ -1,4 +1,4 @@
-// Supplies one version of a query file with events. Its thread upcasts them, except for the aggregates that are defined in code.
+// Supplies one version of a query file with events. Its thread upcasts them, except for the aggregates that it cannot import.
 import type { AggregateBinding } from '../../aggregates/aggregate-host.ts'
 import type { AnyAggregate } from '../../core/aggregate.ts'
 import { type EventFilter, passesSinceRenamed } from '../../core/event-filter.ts'
@@ -23,11 +23,11 @@ export function fileSources(needs: FileSourceNeeds, databasePath: string | null)
   const inCode: ReadonlyMap<string, AggregateBinding> = new Map(
     [...aggregates].filter(([type]) => options.aggregates?.some(one => one.type === type)),
   )
-  // A reload can break a file, and only reads through the host wait for such a file.
-  const upcaster = createEventUpcaster({ aggregates: inCode, log, mayChange: options.reload })
 
   return () => {
-    const renamed = new Map(upcaster.renamed)
+    const renamed = new Map<string, ReadonlyMap<string, readonly string[]>>()
+    /** The aggregates whose events this thread upcasts. */
+    let byNode = inCode
     const typesAtStart = new Set(aggregates.keys())
     let own = noUpcasters
     let ownFilter: EventFilter = {}
@@ -51,7 +51,7 @@ export function fileSources(needs: FileSourceNeeds, databasePath: string | null)
     /** Whether the event has a version, or a name from a rename or a split, that only the node's aggregate knows. */
     function isNewer({ aggregateType, eventType, version }: EventKind): boolean {
       const definition = aggregates.get(aggregateType)?.definition
-      if (definition === undefined || inCode.has(aggregateType)) return false
+      if (definition === undefined || byNode.has(aggregateType)) return false
       const known = own.versions.get(aggregateType)?.get(eventType) ?? 1
       if (version > known) return version <= currentVersion(definition, eventType)
       return [...(needs.upcaster.renamed.get(aggregateType) ?? [])].some(
@@ -60,20 +60,30 @@ export function fileSources(needs: FileSourceNeeds, databasePath: string | null)
       )
     }
 
+    function createSource(): EventSource {
+      // A reload can break a file, and only reads through the host wait for such a file.
+      const upcaster = createEventUpcaster({ aggregates: byNode, log, mayChange: options.reload })
+      renamed.clear()
+      for (const [type, names] of [...own.renamed, ...upcaster.renamed]) renamed.set(type, names)
+      const upcasting = { ...needs, upcaster: { ...upcaster, renamed } }
+      return eventSource(upcasting, databasePath, options.reload === true ? files : needs)
+    }
+    let source = createSource()
+
     return {
-      ...eventSource(
-        { ...needs, upcaster: { ...upcaster, renamed } },
-        databasePath,
-        options.reload === true ? files : needs,
-      ),
+      ...source,
+      read: (...args) => source.read(...args),
+      get localLog() {
+        return source.localLog
+      },
       upcasterHashes: filter => hashesOf(inCode, filter),
       own: {
-        takesStored: aggregateType => !inCode.has(aggregateType),
+        takesStored: aggregateType => !byNode.has(aggregateType),
         learn(upcasters, filter) {
           own = upcasters
           ownFilter = filter
-          renamed.clear()
-          for (const [type, names] of [...upcasters.renamed, ...upcaster.renamed]) renamed.set(type, names)
+          byNode = new Map([...inCode, ...[...aggregates].filter(([type]) => own.leftToNode?.includes(type))])
+          source = createSource()
         },
         findNewer: filter =>
           needs.store

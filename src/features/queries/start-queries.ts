@@ -1,6 +1,7 @@
 // Starts the queries (projections) of a node: the files in the config directory, and those passed in code.
 
 import { join, resolve } from 'node:path'
+import { pathToFileURL } from 'node:url'
 import { checkPositive } from '../../api/check-arguments.ts'
 import { checkPartial, type QueriesApi } from '../../api/queries-api.ts'
 import type { Clock } from '../../core/clock.ts'
@@ -73,6 +74,7 @@ export interface QueriesNeeds extends FileSourceNeeds, PlacedQueriesNeeds, Omit<
     readonly configDirectory: string | null
     readonly queries?: readonly (AnyQuery | AnyQueryFunction)[]
     readonly answerMbMax?: number
+    readonly threadPreload?: string
   }
   readonly directory: Pick<DataDirectory, 'path' | 'databasePath'>
   /** Identifies the event history that the read models are built from. */
@@ -117,12 +119,14 @@ export async function startQueries(needs: QueriesNeeds & SeedingNeeds): Promise<
               files: needs.aggregateFiles(),
               typesInCode,
             }),
-            createSource: () => ({ ...createFileSource(), ...ofNode }),
+            // A copy would lose the getter of `localLog`.
+            createSource: () => Object.assign(createFileSource(), ofNode),
           },
     clock,
     log,
     history: needs.history,
     startThread,
+    preloadUrl: options.threadPreload && pathToFileURL(options.threadPreload).href,
     ...(answerMbMax === undefined
       ? {}
       : { limits: { answerBytesMax: checkPositive('answerMbMax', answerMbMax) * 1024 ** 2 } }),

@@ -26,6 +26,8 @@ export interface OwnUpcasters {
   readonly renamed: RenamedTypes
   /** The newest version of each event type that has upcasters, by aggregate type. */
   readonly versions: ReadonlyMap<string, ReadonlyMap<string, number>>
+  /** The types whose files load only on the main thread, for example with tsx. The node upcasts their events. */
+  readonly leftToNode?: readonly string[]
 }
 
 export const noUpcasters: OwnUpcasters = { hashes: new Map(), renamed: new Map(), versions: new Map() }

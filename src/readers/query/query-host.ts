@@ -75,6 +75,8 @@ export interface QueryHostInit {
   readonly turns?: StartTurns
   /** Starts the thread of a query file. Defaults to a worker thread. */
   readonly startThread?: StartThread
+  /** The module that the thread of slow answers loads first. */
+  readonly preloadUrl?: string | undefined
   /** Opens the read models of definitions passed in code. Defaults to files. The simulator overrides it. */
   readonly connect?: ConnectReadModel
   /** Deletes a read model that `connect` has opened. */
@@ -324,7 +326,7 @@ export function createQueryHost(init: QueryHostInit): QueryHost {
           : spawnInThread(plugin, {
               dataDirectory,
               limits,
-              startThread: startInProcess,
+              startThread: (code, events) => startInProcess(code, events, init.preloadUrl),
               upcasters: undefined,
             }),
     }

@@ -60,6 +60,7 @@ interface StoredPart {
   /** Base64. */
   readonly source: string
   readonly isLinked: boolean
+  readonly compiled?: string | undefined
 }
 
 interface RelativeUrl {
@@ -147,10 +148,11 @@ function toContent({ code, ...rest }: ServingCode): Content {
     path: relative(base, fileURLToPath(url)),
     search: new URL(url).search + new URL(url).hash,
   })
-  const toStored = ({ file, source, isLinked }: CodePart): StoredPart => ({
+  const toStored = ({ file, source, isLinked, compiled }: CodePart): StoredPart => ({
     path: relative(base, file),
     source: Buffer.from(source).toString('base64'),
     isLinked,
+    compiled,
   })
   const { companions } = code
   const included = code.parts.filter(({ isIncluded }) => isIncluded)
@@ -175,9 +177,9 @@ function toVersion(content: Content, current: QueryPlugin): StoredVersion {
   const base = dirname(ownFile)
   const toUrl = ({ path, search }: RelativeUrl): string =>
     `${pathToFileURL(resolve(base, path)).href}${search}`
-  const toPart = ({ path, source: encoded, isLinked }: StoredPart): CodePart => {
+  const toPart = ({ path, source: encoded, ...rest }: StoredPart): CodePart => {
     const source = Buffer.from(encoded, 'base64')
-    return { file: resolve(base, path), hash: hashBytes(source), source, isLinked }
+    return { file: resolve(base, path), hash: hashBytes(source), source, ...rest }
   }
   const parts = content.parts
     .map(toPart)

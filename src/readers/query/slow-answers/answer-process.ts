@@ -3,6 +3,7 @@
 import type { ErrorText } from '../../../plugin/error-text.ts'
 import { startThread, type ThreadCode } from '../../../plugin/start-thread.ts'
 import type { Output } from '../../../plugin/thread-output.ts'
+import { connectPreload } from '../../../plugin/thread-preload.ts'
 
 /** The first message to the process is a `ThreadCode`, and the later ones are for its thread. */
 export type FromProcess<FromThread> =
@@ -18,7 +19,9 @@ process.on('disconnect', die)
 // A terminal or a service manager signals the whole group, while the node still finishes its requests.
 for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP']) process.on(signal, () => {})
 
-process.once('message', (code: ThreadCode) => {
+process.once('message', ({ preloadUrl, ...rest }: ThreadCode & { readonly preloadUrl?: string }) => {
+  const code =
+    preloadUrl === undefined ? rest : { ...rest, preload: () => connectPreload(preloadUrl, new Set()) }
   const thread = startThread(code, {
     onMessage: message => send({ type: 'message', message }),
     onOutput: output => send({ type: 'output', output }),

@@ -31,12 +31,15 @@ export class AnswerRouter {
   readonly #init: AnswerRouterInit
   readonly #slow: SlowAnswers | undefined
   readonly #blocking: BlockingAnswers
+  /** A version that serves from its start never moves its read model. */
+  readonly #isInPlace: boolean
   #declared: readonly string[] = []
   #adoptedPath: string | undefined
 
   constructor(init: AnswerRouterInit) {
     this.#init = init
     const { spawn, identity, thread, asks, progress, clock, limits, onReply, onAnswer } = init
+    this.#isInPlace = identity.isServing
     this.#blocking = new BlockingAnswers({
       clock,
       isDelayingOthers: ask =>
@@ -104,7 +107,7 @@ export class AnswerRouter {
     const opening = this.#init.opening()
     if (kept === null || opening === undefined) return undefined
     const { cacheBytes, answerBytesMax } = opening
-    const path = opening.nextPath === null ? this.#adoptedPath : opening.path
+    const path = opening.nextPath === null && !this.#isInPlace ? this.#adoptedPath : opening.path
     return path === undefined
       ? undefined
       : { kept, open: { type: 'open-reader', path, cacheBytes, answerBytesMax } }

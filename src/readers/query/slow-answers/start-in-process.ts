@@ -4,17 +4,18 @@ import { fileURLToPath } from 'node:url'
 import { entryPointUrl } from '../../../core/entry-points.ts'
 import { cutText, type ErrorText, toOwnErrorText } from '../../../plugin/error-text.ts'
 import type { ThreadCode, ThreadEvents, ThreadHandle } from '../../../plugin/start-thread.ts'
-import { helperEnvironment } from '../../../threads/inherited-options.ts'
+import { helperEnvironment, inheritedOptions } from '../../../threads/inherited-options.ts'
 import type { FromProcess } from './answer-process.ts'
 
-/** A `StartThread` whose `terminate` kills the process. The thread has no preload. May throw. */
+/** A `StartThread` whose `terminate` kills the process. `preloadUrl` is the node's preload for threads. May throw. */
 export function startInProcess<ToThread, FromThread>(
   code: ThreadCode,
   events: ThreadEvents<FromThread>,
+  preloadUrl: string | undefined,
 ): ThreadHandle<ToThread> {
   const child = fork(fileURLToPath(entryPointUrl('readers/query/slow-answers/answer-process')), {
     env: helperEnvironment(),
-    execArgv: [],
+    execArgv: inheritedOptions().execArgv ?? [],
     serialization: 'advanced',
     stdio: ['ignore', 'ignore', 'pipe', 'ipc'],
   })
@@ -39,6 +40,6 @@ export function startInProcess<ToThread, FromThread>(
     const message = `its OS process exited with ${exitCode ?? signal}`
     events.onExit(cause ?? { message, stack: stderr || null })
   })
-  post(code)
+  post({ ...code, preloadUrl })
   return { post, terminate }
 }

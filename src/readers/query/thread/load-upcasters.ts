@@ -1,14 +1,16 @@
 // Imports the aggregates whose upcasters a query file needs, on its thread and right after the query itself. The node's own
-// aggregates cannot serve, because they may belong to another release than this version of the query.
+// aggregates may belong to another release than this version of the query, so they serve only if a thread cannot import the file.
 import { type AnyAggregate, checkAggregate } from '../../../core/aggregate.ts'
 import { GlynError, messageOf } from '../../../core/errors.ts'
 import type { EventFilter } from '../../../core/event-filter.ts'
+import { faultOf } from '../../../core/faults.ts'
 import { currentVersion, hasUpcasters, renamedTypes } from '../../../core/upcast.ts'
 import { isShortage } from '../../../machine/machine-faults.ts'
 import { isUnchanged, mentionsUpcast, realPathOf } from '../../../plugin/aggregate-files.ts'
 import { checkDefinition } from '../../../plugin/import-plugin.ts'
 import type { CompanionLoader } from '../../../plugin/inside-thread.ts'
 import { listPluginFiles } from '../../../plugin/plugin-files.ts'
+import { hashBytes } from '../../../plugin/plugin-parts.ts'
 import { type OwnUpcasters, readsType, type UpcasterRequest } from '../own-upcasters.ts'
 import { hashUpcasters } from './hash-upcasters.ts'
 
@@ -19,8 +21,12 @@ export interface UpcastingAggregate {
   readonly hash: string
 }
 
-interface Loaded<Aggregate> {
+type LoadedFile = Extract<UpcasterRequest['files'][number], { readonly aggregateType: string }>
+
+export interface Loaded<Aggregate = UpcastingAggregate> {
   readonly aggregates: readonly Aggregate[]
+  /** The files with upcasters that the node has loaded, and this thread cannot. */
+  readonly leftToNode: readonly LoadedFile[]
   /** False if a file that does not load may have further upcasters for the query. */
   readonly isComplete: boolean
 }
@@ -32,25 +38,47 @@ export async function loadUpcasters(
   request: UpcasterRequest,
   filter: EventFilter,
   loader: CompanionLoader,
-): Promise<Loaded<UpcastingAggregate>> {
-  const { aggregates, isComplete } =
-    loader.kept === undefined
-      ? await loadFromDisk(request, filter, loader)
-      : await loadKept(loader.kept, loader)
+): Promise<Loaded> {
+  const { aggregates, ...rest } =
+    loader.kept === undefined ? await loadFromDisk(request, filter, loader) : await loadKept(request, loader)
   const hashed = aggregates
     .filter(({ definition }) => hasUpcasters(definition))
     .map(one => ({ ...one, hash: hashUpcasters(one.definition, loader.partsOf(one.file)) }))
-  return { aggregates: hashed, isComplete }
+  return { aggregates: hashed, ...rest }
 }
 
-async function loadKept(files: readonly string[], loader: CompanionLoader): Promise<Loaded<Imported>> {
+async function loadKept({ files }: UpcasterRequest, loader: CompanionLoader): Promise<Loaded<Imported>> {
   const aggregates: Imported[] = []
-  for (const file of files) aggregates.push({ file, definition: await importAggregate(file, loader) })
-  return { aggregates, isComplete: true }
+  const leftToNode: LoadedFile[] = []
+  for (const file of loader.kept ?? []) {
+    try {
+      aggregates.push({ file, definition: await importAggregate(file, loader) })
+    } catch (error) {
+      const known = files.find(one => realPathOf(one.file) === file)
+      if (!canLeaveToNode(known, error)) throw error
+      leftToNode.push(known)
+    }
+  }
+  return { aggregates, leftToNode, isComplete: true }
 }
 
-export const describeUpcasters = (aggregates: readonly UpcastingAggregate[]): OwnUpcasters => ({
-  hashes: new Map(aggregates.map(({ definition, hash }) => [definition.type, hash])),
+/** A fault of the machine passes, so the thread tries again instead. */
+const canLeaveToNode = (known: { hasUpcasters: boolean } | undefined, error: unknown): known is LoadedFile =>
+  known?.hasUpcasters === true && faultOf(error) === undefined
+
+/** Returns the real paths of the files that a later thread of the same version must import. */
+export const filesToKeep = ({ aggregates, leftToNode }: Loaded): readonly string[] =>
+  [...aggregates, ...leftToNode].map(({ file }) => realPathOf(file))
+
+const hashOfFiles = ({ parts }: LoadedFile): string =>
+  hashBytes(Buffer.from(parts.map(part => part.hash).join()))
+
+export const describeUpcasters = ({ aggregates, leftToNode }: Loaded): OwnUpcasters => ({
+  hashes: new Map([
+    ...aggregates.map(({ definition, hash }) => [definition.type, hash] as const),
+    ...leftToNode.map(one => [one.aggregateType, hashOfFiles(one)] as const),
+  ]),
+  leftToNode: leftToNode.map(one => one.aggregateType),
   renamed: renamedTypes(aggregates.map(({ definition }) => definition)),
   versions: new Map(aggregates.map(({ definition }) => [definition.type, versionsOf(definition)])),
 })
@@ -66,6 +94,7 @@ async function loadFromDisk(
 ): Promise<Loaded<Imported>> {
   const isWanted = (type: string): boolean => readsType(filter, type) && !typesInCode.includes(type)
   const loaded = new Map<string, Imported>()
+  const leftToNode: LoadedFile[] = []
   const defined = new Set(typesInCode)
   /** The problems of the files that seem to have upcasters, and whose types are unknown. */
   const unknown: string[] = []
@@ -85,6 +114,11 @@ async function loadFromDisk(
       definition = await importAggregate(file, loader)
     } catch (error) {
       if (isShortage(error)) throw error
+      if (known !== undefined && isUnchanged(known) && canLeaveToNode(known, error)) {
+        leftToNode.push(known)
+        defined.add(known.aggregateType)
+        continue
+      }
       const mayUpcast = mentionsUpcast([file, ...loader.partsOf(file).map(part => part.file)])
       if (known?.hasUpcasters === true || (mayUpcast && knownType !== null)) throw missing(messageOf(error))
       if (mayUpcast) unknown.push(messageOf(error))
@@ -103,7 +137,7 @@ async function loadFromDisk(
   const isEachDefined = filter.aggregateTypes?.every(type => defined.has(type)) === true
   const [problem] = isEachDefined ? [] : unknown
   if (canWait && problem !== undefined) throw missing(problem)
-  return { aggregates: [...loaded.values()], isComplete: problem === undefined }
+  return { aggregates: [...loaded.values()], leftToNode, isComplete: problem === undefined }
 }
 
 async function importAggregate(file: string, loader: CompanionLoader): Promise<AnyAggregate> {

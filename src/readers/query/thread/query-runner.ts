@@ -12,7 +12,7 @@ import type { FromRunner, RunnerPort, ToRunner } from '../runner-messages.ts'
 import { catchUpOnUpkeep } from '../slow-answers/catch-up-on-upkeep.ts'
 import type { Batch } from './batch.ts'
 import { type BuildLimits, BuildTransaction } from './build-transaction.ts'
-import type { UpcastingAggregate } from './load-upcasters.ts'
+import type { Loaded } from './load-upcasters.ts'
 import { MergedOrder } from './merged-order.ts'
 import type { ConnectReadModel, ReadModel } from './read-model.ts'
 import { RoutedPages } from './routed-pages.ts'
@@ -30,7 +30,7 @@ export interface RunnerInit {
   /** Returns the source files that `load` has loaded. */
   code?(): KeptCode
   /** Returns the aggregates whose upcasters `load` has loaded. Absent for a definition in code, whose host upcasts. */
-  aggregates?(): readonly UpcastingAggregate[]
+  upcasters?(): Loaded
   /** Runs the action after pending messages and I/O have been processed. */
   soon(action: () => void): void
   after(delayMs: number, action: () => void): Cancel
@@ -134,9 +134,9 @@ export class QueryRunner {
       filter: query.definition?.filter,
       until: settings.replay?.until,
       upcaster:
-        init.aggregates &&
+        init.upcasters &&
         createEventUpcaster({
-          aggregates: new Map(init.aggregates().map(one => [one.definition.type, one])),
+          aggregates: new Map(init.upcasters().aggregates.map(one => [one.definition.type, one])),
           log: { warn: (fields, text) => post({ type: 'not-upcast', fields, text }) },
         }),
     })

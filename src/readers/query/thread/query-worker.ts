@@ -11,7 +11,7 @@ import type { UpcasterRequest } from '../own-upcasters.ts'
 import type { LogFileReader } from '../query.ts'
 import type { FromRunner, ToRunner } from '../runner-messages.ts'
 import { deliverGroup } from './deliver-group.ts'
-import { loadUpcasters, type UpcastingAggregate } from './load-upcasters.ts'
+import { filesToKeep, type Loaded, loadUpcasters } from './load-upcasters.ts'
 import { createReportBuffer } from './report-buffer.ts'
 import { startQueryRunner } from './start-query-runner.ts'
 
@@ -22,7 +22,7 @@ runPlugins(runQuery)
 
 function runQuery(thread: InsideThread<readonly ToRunner[], readonly FromRunner[]>): void {
   const request = thread.input as UpcasterRequest | undefined
-  let aggregates: readonly UpcastingAggregate[] = []
+  let upcasters: Loaded = { aggregates: [], leftToNode: [], isComplete: true }
   let handled = 0
   let hasBeenIdle = false
 
@@ -50,12 +50,11 @@ function runQuery(thread: InsideThread<readonly ToRunner[], readonly FromRunner[
     load: () =>
       thread.load('query', normalizeQuery, async ({ definition }, loader) => {
         if (request === undefined) return []
-        const loaded = await loadUpcasters(request, definition?.filter ?? {}, loader)
-        aggregates = loaded.aggregates
-        return loaded.isComplete ? aggregates.map(({ file }) => file) : null
+        upcasters = await loadUpcasters(request, definition?.filter ?? {}, loader)
+        return upcasters.isComplete ? filesToKeep(upcasters) : null
       }),
     code: thread.code,
-    aggregates: () => aggregates,
+    upcasters: () => upcasters,
     soon: action => void setImmediate(action),
     after(delayMs, action) {
       const timer = setTimeout(action, delayMs)

@@ -53,7 +53,7 @@ export function startQueryRunner(init: RunnerInit): void {
       }
       const declared = { name, formerly, version, rebuildOn, questions, onError, attempts }
       const code = init.code?.() ?? null
-      const upcasters = init.aggregates && describeUpcasters(init.aggregates())
+      const upcasters = init.upcasters && describeUpcasters(init.upcasters())
       port.post({
         type: 'loaded',
         ...declared,
