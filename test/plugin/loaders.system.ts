@@ -140,7 +140,7 @@ for (const flags of [[], ['--shared-threads=1']])
     const head = `import { Amount, Unit } from '@/unit'\nimport { Local } from './_local'\nconst none: Amount = Local.None`
     const files = {
       'tsconfig.json': tsconfig,
-      'preload.mjs': `import '${tsx}'\nglobalThis.sign = '!'\nexport const onError = error => console.log('reported: ' + error.message)`,
+      'preload.mjs': `import { register } from '${import.meta.resolve('tsx/esm/api')}'\nregister()\nglobalThis.sign = '!'\nexport const onError = error => console.log('reported: ' + error.message)`,
       'src/unit.ts': unit,
       'config/aggregates/account.ts': `enum Own { One }\n${creditingAccount}`,
       'config/queries/_local.ts': 'export enum Local { None }',

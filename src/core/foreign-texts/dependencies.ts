@@ -4,7 +4,7 @@ import { fieldOf } from '../thrown-value.ts'
 
 const texts = {
   // Node.js
-  noSource: [/"source".* got null/, 'ERR_INVALID_RETURN_PROPERTY_VALUE'],
+  noSource: [/"source".* got (null|undefined)/, 'ERR_INVALID_RETURN_PROPERTY_VALUE'],
   missingPackage: [/^Cannot find package '([^']+)'/, 'ERR_MODULE_NOT_FOUND'],
   missingExport: [/^The requested module .* does not provide an export named '([^']+)'/, 'SyntaxError'],
   unexpectedToken: [/unexpected token/i, 'SyntaxError'],
