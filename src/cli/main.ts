@@ -26,7 +26,7 @@ export async function run(args: readonly string[], io: Io): Promise<number> {
   }
   // A later word may equal the name of another command, which the build of everyday commands does not contain.
   const names = /^(help$|-)/.test(argv[0] ?? '') ? argv : argv.slice(0, 1)
-  const load = (also?: string) => createProgram(context, name => names.includes(name) || name === also)
+  const load = (isWhole = false) => createProgram(context, name => isWhole || names.includes(name))
   try {
     const program = await load()
     refuseLongDashes(argv, program)

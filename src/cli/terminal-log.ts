@@ -30,6 +30,7 @@ export function createTerminalLog(
   { isDebug }: { readonly isDebug: boolean },
 ): (level: LogLevel, fields: LogFields & HintFields, text: string) => void {
   const starts = new Map<string, NodeJS.Timeout>()
+  const shown = { syntaxError: '' }
   return (level, fields, text) => {
     const hints = fields[terminalHints] ?? {}
     const { subject } = hints
@@ -38,7 +39,7 @@ export function createTerminalLog(
       starts.delete(subject)
     }
     if (hints.isRoutine === true && level === 'info' && !isDebug) return
-    const lines = formatRecord(io, { level, fields, text, hints, isDebug })
+    const lines = formatRecord(io, { level, fields, text, hints, isDebug, shown })
     const print = (): void => void io.stderr.write(onTerminal(`${lines.join('\n')}\n`))
     if (subject === undefined || hints.isStart !== true || isDebug) print()
     else starts.set(subject, setTimeout(print, startDelayMs).unref())
@@ -53,6 +54,7 @@ function formatRecord(
     readonly text: string
     readonly hints: TerminalHints
     readonly isDebug: boolean
+    readonly shown: { syntaxError: string }
   },
 ): readonly string[] {
   const { level, text, hints, isDebug } = record
@@ -73,8 +75,15 @@ function formatRecord(
   // The frames of glyn-node say nothing about a mistake in the application's file.
   const isOfApplication = positions.length > 0 || hints.stack !== undefined || 'file' in fields
   const hasTrace = stack !== undefined && (isDebug || err !== undefined || !isOfApplication)
+  const excerpt = formatExcerpt(positions, { cwd: io.cwd, paint, readsSource: true })
+  // Each importer of a file reports its syntax error, whose stack has a single frame.
+  if (hints.effect && !isDebug && excerpt.length > 0 && stack?.split('\n    at ').length === 2) {
+    const same = `${short(text.split(': ', 1).join())}: the same error ${excerpt[0]}. ${hints.effect}`
+    if (record.shown.syntaxError === excerpt.join()) return [`${time} ${paint(colour, label)}${same}`]
+    record.shown.syntaxError = excerpt.join()
+  }
   const below = [
-    ...formatExcerpt(positions, { cwd: io.cwd, paint, readsSource: true }),
+    ...excerpt,
     ...(hints.effect === undefined || (stack === undefined && level !== 'error')
       ? []
       : [showText(hints.effect)]),

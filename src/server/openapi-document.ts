@@ -69,12 +69,12 @@ export function createDocument(
   for (const type of aggregates.keys())
     paths[`/v1/aggregates/${type}/{id}/commands`] ??= { post: describeCommandsOf(type, []) }
   for (const [query, asked] of questions)
-    for (const { question, parameters } of asked) {
+    for (const { question, parameters, names } of asked) {
       const id = nameOfSchema(query, question)
       if (parameters !== null) data[id] = moveReferences(parameters, refOf(id)) as object
-      paths[`/v1/queries/${query}/${encodeURIComponent(question)}`] = {
-        post: describeQuestion(query, question, parameters === null ? undefined : { $ref: refOf(id) }),
-      }
+      const post = describeQuestion(query, question, parameters === null ? undefined : { $ref: refOf(id) })
+      const path = `/v1/queries/${query}/${encodeURIComponent(question)}`
+      paths[path] = { post: { ...post, ...(names && { 'x-parameter-names': names }) } }
     }
   return {
     openapi: '3.1.1',

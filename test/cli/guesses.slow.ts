@@ -77,7 +77,32 @@ const others: Rows = {
   frobnicate: /See all commands: glyn-node --help/,
 }
 
-for (const [name, rows] of Object.entries({ guesses, others }))
+/** No list of guesses has these words. */
+const fromTheTable: Rows = {
+  rebuild:
+    /^error: unknown command 'rebuild'\n\n.*\n {2}snapshot rebuild +\w.*\n {2}queries rebuild +\w.*\n$/,
+  'verify balance': /queries verify.*backup verify/s,
+  'revoke ci': /^error: unknown command 'revoke'\n\n.*\n {2}token revoke/,
+  'handlers rebuild x': /handlers has no command "rebuild".*queries rebuild/s,
+  activities: /\n {2}handlers +list and pause/,
+  'queries balance pause': 'queries pause balance',
+  'resume queries balance': 'queries resume balance',
+  'queries list': 'queries',
+  'list queries': 'queries',
+  'process list': 'processes',
+  'consumer create mail': 'consumers create mail',
+  'query balance top --limit 1': 'query balance top limit:=1',
+  'query balance get acc-1': 'query balance get id=acc-1',
+  'query balance top --format json': /unknown option '--format'\n\nUsage:\n.* top \[limit=<value>\]\n$/,
+  'query deposits totals --verbose': /unknown option '--verbose'\n\nUsage:\n.* deposits totals\n$/,
+  'query deposits find --any 1': 'query deposits find any:=1',
+  'query deposits rest --any 1': 'query deposits rest any:=1',
+  'query deposits strict --any 1': /Usage:\n.* deposits strict\n$/,
+  'token ls': /\(Did you mean list\?\)\n$/,
+  stauts: /one of stats, status/,
+}
+
+for (const [name, rows] of Object.entries({ guesses, others, fromTheTable }))
   t.test(name, async t => {
     const { type } = await startBank(t)
     for (const [line, expected] of Object.entries(rows)) {

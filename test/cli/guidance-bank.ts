@@ -3,12 +3,22 @@ import { execFileSync } from 'node:child_process'
 import type { Test } from 'tap'
 // The node loads this with the first request for its OpenAPI document, for which the CLI waits only briefly.
 import '../../src/server/openapi-document.ts'
-import { defineQuery } from '../../src/index.ts'
+import { defineAnswer, defineQuery } from '../../src/index.ts'
+import { z } from '../../src/zod.ts'
 import { balance, bankAccount } from '../support/bank.ts'
 import { type CliResult, runCli } from '../support/memory-io.ts'
 import { createServedWorld } from '../support/served-world.ts'
 
-const deposits = defineQuery({ name: 'deposits', handle() {}, answer: { totals: () => [] } })
+const deposits = defineQuery({
+  name: 'deposits',
+  handle() {},
+  answer: {
+    totals: () => [],
+    find: (_db, all) => all,
+    rest: (_db, { id, ...others }) => [id, others],
+    strict: defineAnswer({ parameters: z.object({}), answer: () => [] }),
+  },
+})
 
 /** Splits a line as bash does, so that the quoting of advice is tested too. */
 export const wordsOf = (line: string): string[] =>

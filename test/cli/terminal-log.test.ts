@@ -90,3 +90,28 @@ t.test('an error of the application shows its source', async t => {
     'the text of an event neither chooses the file nor starts a line',
   )
 })
+
+t.test('a syntax error is shown once, however many files import it', async t => {
+  const cwd = await createFolder(t)
+  const file = join(cwd, 'rules.ts')
+  const { log, screen } = open({ cwd })
+  const report = (label: string, frames = `    at ${file}:1:11`) =>
+    log.error(hints({ stack: `Error\n${frames}`, effect: 'It waits.' }), `${label}: Expression expected`)
+  await writeFile(file, 'const a = ;')
+  for (const label of ['rules.ts', 'query top', 'handler mail']) report(label)
+  t.strictSame(screen().split('\n'), [
+    'error: rules.ts: Expression expected',
+    '    at rules.ts:1:11',
+    '    1 | const a = ;',
+    '      |           ^',
+    '    It waits.',
+    'error: query top: the same error at rules.ts:1:11. It waits.',
+    'error: handler mail: the same error at rules.ts:1:11. It waits.',
+    '',
+  ])
+  await writeFile(file, 'const b = ;')
+  report('query top')
+  t.match(screen(), 'const b', 'a changed line is shown again')
+  for (const label of ['one', 'two']) report(label, `    at f (${file}:1:11)\n    at g (node:vm:1:1)`)
+  t.match(screen(), 'error: two: Expression expected', 'errors of running code are all shown')
+})

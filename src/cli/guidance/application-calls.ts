@@ -41,17 +41,17 @@ export async function teachApplicationCall(io: Io, call: Call, isCorrected: bool
   const [typedName, ...data] = rest
   const name = findName(typedName, own)
   if (name === undefined) {
-    const rows = [...own].map(([one, fields]) => [one, fields.map(describeField).join(' ')] as const)
+    const rows = [...own].map(([one, fields = []]) => [one, fields.map(describeField).join(' ')] as const)
     return { list: { heading: `${calls} of ${owner}:`, rows }, usage: usage(head) }
   }
   const operands = [...head, name]
-  const fields = own.get(name) ?? []
+  const fields = own.get(name)
   const meant = correctData({ ...call, operands }, data, fields)
   // Writing `type/id` as two words corrects nothing.
   const asTyped = kind === 'commands' ? words : call.operands
   const differs = call.unknown.length > 0 || meant?.operands.join('\0') !== asTyped.join('\0')
   if (meant !== null && (isCorrected || differs)) return { meant }
-  return { usage: [...operands, ...(fields.length === 0 ? [dataPlaceholder] : fields.map(describeField))] }
+  return { usage: [...operands, ...(fields?.map(describeField) ?? [dataPlaceholder])] }
 }
 
 /** Reads `balance.get` and `balance/get` as two words, unless a query has that name. */
@@ -72,6 +72,6 @@ function findName(typed: string | undefined, known: ReadonlyMap<string, unknown>
 }
 
 function describeField({ name, kind, isText, isRequired }: Field): string {
-  const pair = `${name}${isText ? '=' : ':='}<${kind}>`
+  const pair = `${name}${isText || kind === 'value' ? '=' : ':='}<${kind}>`
   return isRequired ? pair : `[${pair}]`
 }

@@ -16,8 +16,8 @@ export interface Field {
   readonly isRequired: boolean
 }
 
-/** The fields of each command by aggregate type, or of each question by query. Without a schema, no fields are known. */
-export type Catalog = ReadonlyMap<string, ReadonlyMap<string, readonly Field[]>>
+/** The fields of each command by aggregate type, or of each question by query. They are undefined if it may take any. */
+export type Catalog = ReadonlyMap<string, ReadonlyMap<string, readonly Field[] | undefined>>
 
 interface Schema {
   readonly $ref?: string
@@ -30,12 +30,17 @@ interface Schema {
   readonly allOf?: readonly Schema[]
 }
 
+interface Operation {
+  readonly requestBody?: { content?: Record<string, { schema?: Schema }> }
+  readonly 'x-parameter-names'?: readonly string[]
+}
+
 interface ApiDocument {
-  readonly paths?: Readonly<
-    Record<string, { post?: { requestBody?: { content?: Record<string, { schema?: Schema }> } } }>
-  >
+  readonly paths?: Readonly<Record<string, { post?: Operation }>>
   readonly components?: { readonly schemas?: Readonly<Record<string, Schema>> }
 }
+
+const untyped = { kind: 'value', isText: false, isRequired: false }
 
 const pathsOf = {
   commands: /^\/v1\/aggregates\/([^/{]+)\/\{id\}\/commands$/,
@@ -44,7 +49,7 @@ const pathsOf = {
 
 /** Returns an empty catalog if no node answers. The mesh does not serve the document, so a peer is not asked. */
 export async function readCatalog(io: Io, flags: TargetFlags, of: keyof typeof pathsOf): Promise<Catalog> {
-  const catalog = new Map<string, Map<string, readonly Field[]>>()
+  const catalog = new Map<string, Map<string, readonly Field[] | undefined>>()
   const isNodeNamed = flags.dataDir !== undefined || flags.url !== undefined
   if (flags.peer !== undefined || (io.env['GLYN_PEER'] && !isNodeNamed)) return catalog
   const { paths = {}, components } = await fetchDocument(io, flags)
@@ -56,7 +61,8 @@ export async function readCatalog(io: Io, flags: TargetFlags, of: keyof typeof p
     const calls = catalog.get(owner) ?? new Map()
     catalog.set(owner, calls)
     const body = post?.requestBody?.content?.['application/json']?.schema
-    if (question !== undefined) calls.set(decodeURIComponent(question), fieldsOf(resolve(body)))
+    const named = post?.['x-parameter-names']?.map(name => ({ ...untyped, name }))
+    if (question !== undefined) calls.set(decodeURIComponent(question), named ?? fieldsOf(resolve(body)))
     else
       for (const { title, allOf } of body?.oneOf ?? [])
         calls.set(title, fieldsOf(resolve(allOf?.at(-1)?.properties?.['data'])))
@@ -76,10 +82,11 @@ async function fetchDocument(io: Io, flags: TargetFlags): Promise<ApiDocument> {
   }
 }
 
-const fieldsOf = (schema: Schema | undefined): readonly Field[] =>
-  Object.entries(schema?.properties ?? {}).map(([name, { type, enum: choices }]) => ({
+const fieldsOf = (schema: Schema | undefined): readonly Field[] | undefined =>
+  schema?.properties &&
+  Object.entries(schema.properties).map(([name, { type, enum: choices }]) => ({
     name,
     kind: choices?.join('|') ?? (type === 'string' ? 'text' : [type ?? 'json'].flat().join('|')),
     isText: [type].flat().includes('string'),
-    isRequired: schema?.required?.includes(name) === true,
+    isRequired: schema.required?.includes(name) === true,
   }))

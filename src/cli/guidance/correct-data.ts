@@ -8,7 +8,8 @@ import { type Call, replaceNodeOption, type UnknownOption } from './read-call.ts
  * Returns the call with `words` as its data. Unknown options become pairs, unless they are mistyped options. Returns null if
  * a word cannot be understood.
  */
-export function correctData(call: Call, words: readonly string[], fields: readonly Field[]): Call | null {
+export function correctData(call: Call, words: readonly string[], known?: readonly Field[]): Call | null {
+  const fields = known ?? []
   const flags = call.command.options.flatMap(({ long }) => long?.slice(2) ?? [])
   const options = [...call.options]
   const pairs: string[] = []
@@ -16,7 +17,7 @@ export function correctData(call: Call, words: readonly string[], fields: readon
   for (const option of call.unknown) {
     const replaced = replaceNodeOption(call, option)
     const mayBeData =
-      fields.length === 0 && !option.name.startsWith('-') && findNearest(option.name, flags) === null
+      known === undefined && !option.name.startsWith('-') && findNearest(option.name, flags) === null
     if (findField(fields, option.name) !== undefined) pairs.push(pairOf(option, fields))
     else if (replaced !== null) options.push(...replaced)
     else if (option.name === 'data') pending.push(option.value ?? '')
@@ -48,7 +49,7 @@ export const plain = (name: string): string => name.toLowerCase().replace(/[-_]/
 function pairOf({ name, value = 'true' }: UnknownOption, fields: readonly Field[], typed?: string): string {
   const field = findField(fields, name)
   const needsJson = field?.isText !== true && jsonIn(value) !== undefined
-  const isRight = typed === ':=' || (typed === '=' && field?.kind === 'json')
+  const isRight = typed === ':=' || (typed === '=' && /^(json|value)$/.test(field?.kind ?? ''))
   return `${field?.name ?? name}${isRight ? typed : needsJson ? ':=' : '='}${value}`
 }
 

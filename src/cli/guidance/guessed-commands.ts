@@ -20,11 +20,11 @@ export const synonyms = byWord({
   start: 'run serve up',
   init: 'new',
   stats: 'aggregates',
-  '--version': 'version',
 })
 
 /** What to do instead of a command that does not exist. */
 export const explanations = byWord({
+  'Did you mean this?\n  glyn-node --version': 'version',
   'A node serves the dashboard at the address in --http:\n  glyn-node start --http 127.0.0.1:8080':
     'dashboard ui web open',
   'Stop a node with Ctrl-C or SIGTERM, and run the same command to start it again.': 'stop down restart',

@@ -8,7 +8,8 @@ import { quoted } from '../quoted.ts'
 import { showText } from '../show-value.ts'
 import { type Lesson, teachApplicationCall } from './application-calls.ts'
 import { correctData } from './correct-data.ts'
-import { explanations, needlessWords, synonyms } from './guessed-commands.ts'
+import { listCommandsWith, reorder } from './find-command.ts'
+import { explanations, needlessWords } from './guessed-commands.ts'
 import { type Call, isFlag, readCall, replaceNodeOption } from './read-call.ts'
 
 export interface Guidance {
@@ -20,26 +21,35 @@ export interface Guidance {
 
 const topicNote = 'Only a node takes --topic. Other commands find it by --data-dir or --url.'
 
-/** `load` returns the program with that one command. */
+/** `load` returns the program with the typed command, or with all commands. The build of everyday commands lacks the others. */
 export async function guide(
   io: Io,
   error: unknown,
   argv: readonly string[],
-  load: (name: string) => Promise<Command>,
+  load: (isWhole?: boolean) => Promise<Command>,
 ): Promise<Guidance> {
-  const [first = '', ...rest] = argv
+  const [first = ''] = argv
   const code = error instanceof CommanderError ? error.code : undefined
   const explanation = explanations.get(first)
-  const name = synonyms.get(first) ?? first
   const unknownCommand = new GlynError('INVALID_ARGUMENT', `unknown command '${first}'`)
   if (explanation !== undefined) return { error: unknownCommand, text: asCalled(io, `\n${explanation}\n`) }
-  const call = readCall(await load(name), [name, ...rest])
-  if (name !== first) return { error: unknownCommand, text: format(io, call, await teach(io, call, true)) }
-  if (call.path.length === 0)
-    return {
-      error,
-      text: code === 'commander.unknownCommand' ? asCalled(io, '\nSee all commands: glyn-node --help\n') : '',
-    }
+  const call = readCall(await load(), argv)
+  const { path, command, operands } = call
+  const [word = ''] = operands
+  const isTop = path.length === 0
+  if (isTop && (word === '' || word !== first)) return { error, text: '' }
+  if (isTop || (command.commands.length > 0 && command.registeredArguments.length === 0 && word !== '')) {
+    const program = await load(true)
+    const found = readCall(program, reorder(program, argv))
+    const isNeedless = !isTop && code === undefined && needlessWords.test(word) && operands.length === 1
+    const known = isTop ? unknownCommand : error
+    if (found.path.length > path.length || isNeedless)
+      return { error: known, text: format(io, found, await teach(io, found, true)) }
+    const rows = listCommandsWith(program, word)
+    if (rows.length > 0)
+      return { error: known, text: format(io, call, { list: { heading: `Commands with "${word}":`, rows } }) }
+    return { error, text: isTop ? asCalled(io, '\nSee all commands: glyn-node --help\n') : '' }
+  }
   const isRefused = !hasCode(error, 'INVALID_ARGUMENT')
   if (code === undefined && !(takesData(call) && (isRefused || hasBareData(call)))) return { error, text: '' }
   const lesson = await teach(io, call, false)
@@ -69,7 +79,7 @@ async function teach(io: Io, call: Call, isCorrected: boolean): Promise<Lesson> 
   const wanted = command.registeredArguments
   const usage = wanted.length === 0 ? {} : { usage: command.usage().split(/ (?![^(]*\))/) }
   if (takesData(call) && operands.length > 0)
-    return { ...usage, meant: correctData({ ...call, operands: [word] }, others, []) ?? undefined }
+    return { ...usage, meant: correctData({ ...call, operands: [word] }, others) ?? undefined }
   const replaced = unknown.map(option => replaceNodeOption(call, option))
   if (replaced.includes(null) && !isCorrected) return {}
   if (path.join(' ') === 'backup' && word === 'restore' && others.length > 0)

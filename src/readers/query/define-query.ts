@@ -191,6 +191,8 @@ export interface QueryQuestion {
   readonly question: string
   /** The JSON Schema of the parameters, or null if none is available. */
   readonly parameters: object | null
+  /** The names that a function without a schema destructures. The CLI uses them for its advice. Absent if they are unknown. */
+  readonly names?: readonly string[]
 }
 
 /** The current and the original name of a query. The read model is always stored under the original name. */

@@ -49,9 +49,16 @@ export async function answerQuestion(
   }
 }
 
+/** Understands `db =>`, `(db)` and `(db, { id, limit = 10 })`. Any other function may take any name. */
+function namesIn(source: string): Pick<QueryQuestion, 'names'> {
+  const head = /^[\w\s]*(?:=>|\([\w\s]*(?:\)(?! \{ \[native)|,\s*\{([\w\s,:=]*)\}))/.exec(source)
+  return head === null ? {} : { names: head[1]?.match(/(?<=(^|,)\s*)\w+/g) ?? [] }
+}
+
 /** Describes the questions of a query as plain data that can be sent to another thread. */
 export const describeQuestions = ({ definition }: NormalQuery): readonly QueryQuestion[] =>
   Object.entries(definition?.answer ?? {}).map(([question, found]) => {
-    const schema = typeof found === 'function' ? undefined : toJsonSchema(found.parameters)
+    if (typeof found === 'function') return { question, parameters: null, ...namesIn(String(found)) }
+    const schema = toJsonSchema(found.parameters)
     return { question, parameters: schema === undefined ? null : JSON.parse(JSON.stringify(schema)) }
   })
