@@ -2,6 +2,8 @@
 import { mkdirSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
+import { defineAnswer, defineQuery } from '../../src/index.ts'
+import { z } from '../../src/zod.ts'
 import { startBank } from './guidance-bank.ts'
 
 const deposit = 'send-command bank_account acc-1 DepositMoney amount:=5'
@@ -77,6 +79,16 @@ const others: Rows = {
   frobnicate: /See all commands: glyn-node --help/,
 }
 
+const odd = defineQuery({
+  name: 'odd',
+  handle() {},
+  answer: {
+    find: (_db, all) => all,
+    rest: (_db, { id, ...others }) => [id, others],
+    strict: defineAnswer({ parameters: z.object({}), answer: () => [] }),
+  },
+})
+
 /** No list of guesses has these words. */
 const fromTheTable: Rows = {
   rebuild:
@@ -95,16 +107,16 @@ const fromTheTable: Rows = {
   'query balance get acc-1': 'query balance get id=acc-1',
   'query balance top --format json': /unknown option '--format'\n\nUsage:\n.* top \[limit=<value>\]\n$/,
   'query deposits totals --verbose': /unknown option '--verbose'\n\nUsage:\n.* deposits totals\n$/,
-  'query deposits find --any 1': 'query deposits find any:=1',
-  'query deposits rest --any 1': 'query deposits rest any:=1',
-  'query deposits strict --any 1': /Usage:\n.* deposits strict\n$/,
+  'query odd find --any 1': 'query odd find any:=1',
+  'query odd rest --any 1': 'query odd rest any:=1',
+  'query odd strict --any 1': /Usage:\n.* odd strict\n$/,
   'token ls': /\(Did you mean list\?\)\n$/,
   stauts: /one of stats, status/,
 }
 
 for (const [name, rows] of Object.entries({ guesses, others, fromTheTable }))
   t.test(name, async t => {
-    const { type } = await startBank(t)
+    const { type } = await startBank(t, [odd])
     for (const [line, expected] of Object.entries(rows)) {
       const { code, err } = await type(line)
       if (expected === works) t.match({ code, err }, { code: 0, err: /^$/ }, line)
