@@ -35,10 +35,10 @@ export function createDice(seed: number): Dice {
     chance: probability => random() < probability,
     between: (from, to) => from + random() * (to - from),
     integer: (from, to) => from + Math.floor(random() * (to - from + 1)),
-    pick: from => {
-      const picked = from[Math.floor(random() * from.length)]
-      if (picked === undefined) throw new Error('nothing to pick from')
-      return picked
+    pick: <T>(from: readonly T[]) => {
+      const index = Math.floor(random() * from.length)
+      if (from.length === 0) throw new Error('nothing to pick from')
+      return from[index] as T
     },
     apart: purpose => createDice(mix(seed, purpose)),
   }
