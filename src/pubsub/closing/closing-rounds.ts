@@ -72,6 +72,11 @@ export function createClosingRounds(init: {
   const appended = new Map<number, number>()
   let proposedStamp = 0
   let attemptedStamp = 0
+  /**
+   * `cut-off` means that every partition is left out. The first sign of a return starts one more wait for all of them,
+   * because readers would otherwise receive the backlog partition by partition. It stays `awaited` if that wait fails.
+   */
+  let contact: 'present' | 'cut-off' | 'awaited' = 'present'
   let isStopped = false
 
   const isOpen = (): boolean => stamps.reading() === 0
@@ -126,6 +131,10 @@ export function createClosingRounds(init: {
   function review(): void {
     for (const [partition, sinceStamp] of leftOut)
       if (reports.isAvailable(partition, sinceStamp)) leftOut.delete(partition)
+    if (contact === 'cut-off' && (leftOut.size < omitted.length || !reaches(closed, feed.heads()))) {
+      contact = 'awaited'
+      leftOut.clear()
+    }
     if (round === undefined) return
     const { attempt } = round
     reports.ask(attempt.stamp, { isRetry: false })
@@ -147,6 +156,8 @@ export function createClosingRounds(init: {
     overdue = known
     if (omitted.length !== leftOut.size || !omitted.every(partition => leftOut.has(partition))) notifySoon()
     omitted = [...leftOut.keys()].sort((a, b) => a - b)
+    if (leftOut.size === 0 || leftOut.size < known.size) contact = 'present'
+    else if (contact === 'present') contact = 'cut-off'
     alarm.cancel()
     if (leftOut.size > 0) alarm.within(probeMs)
     publish(ends, feed.heads())
