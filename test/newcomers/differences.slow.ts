@@ -1,0 +1,46 @@
+// Where a node still differs from a plain log. Each case is a trap for a newcomer, so delete its test when it is fixed.
+import t from 'tap'
+import { bikeRental, sagaOfBike, sagaThatOnlyMutates } from './applications/bike-rental.ts'
+import { giftCard } from './applications/gift-card.ts'
+import { helpdesk } from './applications/helpdesk.ts'
+import { type Difference, startComparison } from './compare.ts'
+
+/** Not every workload runs into each trap. */
+const seed = 1
+
+const partsOf = (differences: readonly Difference[]) => [...new Set(differences.map(({ part }) => part))]
+
+t.test("the comparison finds a wrong order: `order: 'partition'` changes a rebuilt read model", async t => {
+  const queries = helpdesk.queries.map(query => ({ ...query, order: 'partition' as const }))
+  await using comparison = await startComparison({ ...helpdesk, queries }, 1, seed)
+  await comparison.runRound()
+  t.strictSame(partsOf(await comparison.rebuilt()), ['readModels'])
+})
+
+t.test('a saga with a backlog receives a redemption before its purchase, which stays unpaid', async t => {
+  await using comparison = await startComparison(giftCard, 1, seed)
+  const [{ processes }] = comparison.cluster.nodes
+  await processes.pause('settlement')
+  await comparison.runRound()
+  await processes.resume('settlement')
+  const states = (await comparison.differences()).filter(({ part }) => part === 'states')
+  t.match(states[0], { key: /^purchase\//, found: '{ isPaid: false }', wanted: '{ isPaid: true }' })
+})
+
+t.test('a saga that mutates its state without returning it forgets the renter', async t => {
+  await using comparison = await startComparison({ ...bikeRental, processes: [sagaThatOnlyMutates] }, 1, seed)
+  await comparison.runRound()
+  const differences = await comparison.differences()
+  t.strictSame(partsOf(differences), ['outcomes', 'events', 'states', 'readModels'])
+  const state = differences.find(({ part }) => part === 'states')
+  t.match(state, { key: /^bike\//, found: /status: 'requested'/, wanted: /status: 'free'/ })
+})
+
+t.test("a saga with the bike's id has ended for good after the first rental", async t => {
+  await using comparison = await startComparison({ ...bikeRental, processes: [sagaOfBike] }, 1, seed)
+  await comparison.runRound()
+  t.strictSame(await comparison.differences(), [])
+  await comparison.runRound()
+  const payment = (await comparison.differences()).find(({ key }) => key.startsWith('payment/'))
+  t.match(payment, { part: 'events', found: 'undefined', wanted: /Prepared/ })
+})
