@@ -42,3 +42,11 @@ export const ownFileUrl = (path: string): URL => new URL(`../${path}`, import.me
 
 export const entryPointUrl = (name: (typeof entryPoints)[number] | typeof clientEntryPoint): URL =>
   ownFileUrl(`${name}${import.meta.url.endsWith('.ts') ? '.ts' : '.js'}`)
+
+const chunks = ownFileUrl('chunks/').href
+
+/** For a resolve hook. The chunks of our bundle import each other a thousand times, and Node would check the disk each time. */
+export const resolveOwnChunk = (specifier: string, parent: string | undefined) =>
+  specifier.startsWith('./chunk-') && parent?.startsWith(chunks)
+    ? { url: chunks + specifier.slice('./'.length), format: 'module', shortCircuit: true }
+    : undefined
