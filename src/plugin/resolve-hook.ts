@@ -7,7 +7,7 @@ import { readFileSync } from 'node:fs'
 import nodeModule, { type LoadFnOutput, type ResolveFnOutput, type ResolveHookSync } from 'node:module'
 import { extname } from 'node:path'
 import { fileURLToPath, pathToFileURL } from 'node:url'
-import { clientEntryPoint, entryPointUrl, ownFileUrl } from '../core/entry-points.ts'
+import { clientEntryPoint, entryPointUrl, resolveOwnChunk } from '../core/entry-points.ts'
 import { hasDependencyText } from '../core/foreign-texts/dependencies.ts'
 import { tokensOf } from '../core/source-tokens.ts'
 import { inScope, noScope, type ScopeId, scopeIdOf, withoutScope } from './module-scope.ts'
@@ -41,8 +41,8 @@ export function installResolveHook(): void {
   nodeModule.registerHooks({
     resolve(specifier, context, nextResolve) {
       const parent = context.parentURL
-      const chunk = ownChunk(specifier, parent)
-      if (chunk !== undefined) return { url: chunk, format: 'module', shortCircuit: true }
+      const chunk = resolveOwnChunk(specifier, parent)
+      if (chunk !== undefined) return chunk
       const installed = installation.get(specifier)
       if (installed !== undefined && !isInPackage(parent)) return nextResolve(installed, context)
       // `require` knows its caller only by the path.
@@ -252,14 +252,6 @@ const installation: ReadonlyMap<string, string> = new Map([
   ['glyn-node/testing', entryPointUrl('testing/index').href],
   ['glyn-node/zod', entryPointUrl('zod').href],
 ])
-
-const chunks = ownFileUrl('chunks/').href
-
-/** The chunks of our bundle import each other a thousand times per start, and Node would check the disk each time. */
-const ownChunk = (specifier: string, parent: string | undefined): string | undefined =>
-  specifier.startsWith('./chunk-') && parent?.startsWith(chunks)
-    ? chunks + specifier.slice('./'.length)
-    : undefined
 
 const formats: ReadonlyMap<string, string> = new Map([
   ['.ts', 'module-typescript'],
