@@ -3,7 +3,13 @@ import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { clientEntryPoint, entryPointUrl as sourceUrl } from '../../src/core/entry-points.ts'
 
-export { clientEntryPoint, entryPoints, ownFileUrl, reactEntryPoint } from '../../src/core/entry-points.ts'
+export {
+  clientEntryPoint,
+  entryPoints,
+  ownFileUrl,
+  reactEntryPoint,
+  resolveOwnChunk,
+} from '../../src/core/entry-points.ts'
 
 const dist = join(process.env['PACKAGE_UNDER_TEST'], 'dist')
 /** A plugin on the main thread must get the same classes as its node, which runs from `src`. */
