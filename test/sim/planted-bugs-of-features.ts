@@ -214,8 +214,8 @@ export const featureBugs: readonly PlantedBug[] = [
     changes: [
       {
         file: 'src/features/live-queries/query-watches.ts',
-        find: 'isOutdated ? Math.ceil(this.#dueInMs(next)) : undefined',
-        replace: 'undefined',
+        find: 'isOutdated ? Math.min(this.#dueInMs(next), keyedInMs) : keyedInMs',
+        replace: 'keyedInMs',
       },
     ],
   },
