@@ -462,6 +462,12 @@ t.test('a token that may only look is offered nothing else', async t => {
   t.equal(await page.getByRole('link', { name: /Processing|Questions/ }).count(), 0)
 })
 
+t.test('the note about the entries that were retried out of order is marked', async t => {
+  const page = await openPage(t)
+  await page.getByRole('status').getByText('Healthy, with 1 note to act on').waitFor()
+  t.match(await page.locator('.problems li').allTextContents(), [/^Needs action.*payments .* out of order/])
+})
+
 t.test('somebody sees that the cluster is healthy, and which node is dead after one was killed', async t => {
   const page = await openPage(t)
   const status = page.getByRole('status')
