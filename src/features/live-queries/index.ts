@@ -50,7 +50,7 @@ interface Pool extends Pick<QueryWatchesInit, 'kept' | 'limits' | 'turns'> {
 
 const createPool = ({ clock, readBudget }: LiveQueriesNeeds, limits: Pool['limits']): Pool => ({
   limits,
-  // A run is repeated at most every 100 ms, so its watchers need no further pause.
+  // A run is repeated at most ten times a second, so its watchers need no further pause.
   turns: createTurns(clock, () => false, readBudget),
   kept: { characters: 0 },
   byQuery: new Map(),

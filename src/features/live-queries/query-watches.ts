@@ -38,6 +38,8 @@ interface Run {
   /** The revision of the read model just before the last run. */
   revision: symbol | undefined
   startedMs: number
+  /** The earliest time of the next run. */
+  nextMs: number
   /** The newest watcher accepts only a run that starts at this time or later. */
   wantedSinceMs: number
 }
@@ -48,7 +50,7 @@ export class QueryWatches {
   /** The runs without a result, or with one that is too old for a new watcher. */
   readonly #fresh = new Set<Run>()
   readonly #keyed = new KeyedRuns<Run>()
-  /** The other runs, the least recently run first. Those that are due are therefore always at the front. */
+  /** The other runs, the least recently run first. Only the first is checked, so the others catch up no sooner than it does. */
   readonly #queue = new Set<Run>()
   /** Runs whose slice failed as a whole, as when one of them crashed the thread. Each is repeated alone. */
   readonly #suspects = new Set<Run>()
@@ -118,6 +120,7 @@ export class QueryWatches {
       hash: '',
       revision: undefined,
       startedMs: 0,
+      nextMs: 0,
       wantedSinceMs: 0,
     }
     this.#runs.set(run.key, run)
@@ -149,7 +152,7 @@ export class QueryWatches {
   }
 
   #dueInMs(run: Run): number {
-    return run.startedMs + watchLimits.intervalMs - this.#init.clock.now()
+    return run.nextMs - this.#init.clock.now()
   }
 
   /** New and outdated runs take turns at the front of a slice, so that neither kind starves the other. */
@@ -209,6 +212,9 @@ export class QueryWatches {
       if (run === undefined || this.#runs.get(run.key) !== run) continue
       run.revision = revision
       run.startedMs = startedMs
+      // A run that was wanted early, as for a new watcher, does not postpone the later ones further.
+      run.nextMs =
+        Math.max(Math.min(run.nextMs, startedMs), startedMs - watchLimits.catchUpMs) + watchLimits.intervalMs
       this.#settle(run, result, { positions, token, startedMs }, reply.keys?.[index])
     }
     return slice.length === 0 ? 0 : reply.tookMs * (1 / this.#init.limits.threadShare - 1)
@@ -246,7 +252,7 @@ export class QueryWatches {
     run.hash = result?.hash ?? run.hash
     run.result = { json, hash: run.hash, positions: at.positions, token: at.token, startedMs: at.startedMs }
     // A recheck must not delay a change that follows it.
-    const earliestMs = this.#keyed.runs.get(run)?.key ? 0 : run.startedMs + watchLimits.intervalMs
+    const earliestMs = this.#keyed.runs.get(run)?.key ? 0 : run.nextMs
     this.#unlist(run)
     for (const watcher of run.watchers) watcher.offer(run.result)
     if (run.startedMs < run.wantedSinceMs) this.#fresh.add(run)

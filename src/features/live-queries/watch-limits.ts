@@ -7,8 +7,10 @@ export const watchLimits = {
   answerBytesMax: 1024 ** 2,
   /** The maximum length of all distinct answers that a node keeps for its watches. */
   keptCharactersMax: 256 * 1024 ** 2,
-  /** The minimum interval between two runs of one watched question. */
+  /** The minimum interval between the runs of one watched question, on average. */
   intervalMs: 100,
+  /** After a late run, the next one may come this much sooner. Otherwise one delay would shift all later runs of a busy watch. */
+  catchUpMs: 50,
   /** A watch that a change has skipped, because it had other keys, is rerun this long afterwards. */
   recheckMs: 5000,
   /** A slice that only fetches the changed keys starts at least this long after the previous slice. */

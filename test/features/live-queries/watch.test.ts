@@ -292,3 +292,17 @@ t.test('a new watch does not take the result of a slow run that began long befor
     t.same([runs.length, first.answers, late.answers], [2, runs, [runs[1]]])
   })
 })
+
+t.test('one late change does not delay the later ones of a steady stream', t =>
+  withNode(t, plain, async (node, world) => {
+    const seen = record(node.watch('totals', 'of', { id: 'c-1' }))
+    await world.advance(1000)
+    const startedMs = world.clock.now()
+    for (const [before, atMs] of [0, 100, 245, 300, 400, 500].entries()) {
+      await world.advance(startedMs + atMs - world.clock.now())
+      await add(node, 'c-1')
+      await world.advance(25)
+      t.equal(seen.answers.at(-1), before + 1, `the change at ${atMs} ms`)
+    }
+  }),
+)
