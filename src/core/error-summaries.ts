@@ -158,7 +158,7 @@ export const errorSummaries: Readonly<Record<ErrorCode, ErrorSummary>> = {
   },
   SEQUENCE_CONFLICT: {
     meaning:
-      'The aggregate or its group has changed since it was read, or an import conflicts with stored events.',
+      'The aggregate or its group has changed since it was read, an instance to end has restarted, or an import conflicts with stored events.',
     action: 'Read the aggregate again, and send a new command if it still applies.',
     see: '[Expected sequence](../build/commands.md#expected-sequence)',
   },
