@@ -43,13 +43,16 @@ export async function openWatch(
   const { signal } = ended
   const end = (): void => ended.abort(options.signal.reason)
   options.signal.addEventListener('abort', end)
+  // With thousands of signals, reading `aborted` takes a tenth of an update.
+  let hasEnded = false
+  signal.addEventListener('abort', () => (hasEnded = true))
 
   function read(mailbox: LatestAnswer): Promise<void> {
     const history = historyFor(caller, mailbox.history)
     return forward(mailbox, writer, ({ json, token, isChanged, isReset }) =>
       whenReady(check(), () => {
         // Users get no updates of only the token, which would reveal the cluster's write volume.
-        if (!signal.aborted && (isChanged || session === undefined))
+        if (!hasEnded && (isChanged || session === undefined))
           writer.write({ json, token, isChanged, history, isReset })
       }),
     )

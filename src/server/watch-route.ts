@@ -86,7 +86,7 @@ export function addWatchRoute(app: FastifyInstance, context: ServerContext): voi
         else writeAnswer(response, frame, update, answers)
       }
       try {
-        const room = () => response && roomIn(response, stop.signal)
+        const room = () => response && roomIn(response, options.signal)
         const writer = { room, write: request.method === 'HEAD' ? () => stop.abort(headAnswered) : write }
         await openWatch(request, context, { name, question, parameters }, options, writer)
       } catch (thrown) {

@@ -22,17 +22,19 @@ export function guardStream(
 ): void {
   if (stream.signal.aborted) return
   const release = isCounted ? session.countStream() : undefined
+  let hasEnded = false
   async function check(): Promise<void> {
-    if (stream.signal.aborted) return
+    if (hasEnded) return
     try {
       await stream.check()
-      if (!stream.signal.aborted) timer.refresh()
+      if (!hasEnded) timer.refresh()
     } catch (error) {
       stream.onLost(error)
     }
   }
   const timer = setTimeout(() => streamTurns.add(check, checkWeight), checkIntervalMs).unref()
   const end = (): void => {
+    hasEnded = true
     clearTimeout(timer)
     release?.()
   }
