@@ -118,7 +118,7 @@ t.test('poison in queries', { timeout: 240_000 }, async t => {
     node.query('good', 'big', {}).catch(String),
   ])
   t.match(wrong, 'query good: poison threw: no answer to this')
-  t.match(big, /query good: big threw: Do not know how to serialize a BigInt/)
+  t.match(big, /query good: big threw: answer is a bigint; allowed: JSON/)
 
   await eventually(
     () => commands > 30,
