@@ -152,7 +152,7 @@ export const parts: readonly Part[] = [
     name: 'scale-out',
     isOptIn: true,
     obstacle: quotasAreMissing,
-    summary: 'the capacity of 3, 6 and 9 nodes under CPU quotas, also --against (20 minutes, as root)',
+    summary: 'the capacity of 3, 6 and 9 nodes under CPU quotas, also --against (half an hour, as root)',
   },
   {
     name: 'aged',
