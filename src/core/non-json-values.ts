@@ -29,7 +29,7 @@ export function findNonJson(
   try {
     JSON.stringify(root, visit)
   } catch {
-    // A cycle or a `toJSON` that throws ends the search. Whoever serializes the value gets that error.
+    // A cycle or a `toJSON` that throws ends the search. The code that serializes the value gets that error.
   }
   return first
 }
