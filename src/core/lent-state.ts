@@ -9,8 +9,6 @@ import { copySmall, copyState, isPlain, noteSize, type Parts, type Size, sizeOf 
 /** An overlay is merged into a new object when it exceeds this many changes, or this share of the object's values. */
 const changesMax = 1024
 const changesShareMax = 1 / 8
-/** An object with this many keys is slow to enumerate through a proxy. */
-const manyKeys = 16
 /** The limit on remembered paths of objects that the code enumerates. */
 const enumeratedPathsMax = 1000
 
@@ -112,6 +110,8 @@ class Loan {
     // Searching a large copy for proxies costs as much as copying it.
     if (copied === 'large') this.stopLendingLists()
     if (Array.isArray(value)) {
+      // Without proxies, the search serves only to cache the sizes of large objects, which lists rarely hold.
+      if (this.#lent.size === 0) return value
       for (let index = 0; index < value.length; index += 1) {
         const part: unknown = value[index]
         if (typeof part !== 'object' || part === null) continue
@@ -136,7 +136,7 @@ class Loan {
       const own = this.takeBack(part)
       if (own !== part) parts[key] = own
     }
-    if (isPlain(value)) noteSize(value, count, hasParts)
+    noteSize(value, count, hasParts)
     return value
   }
 }
@@ -260,7 +260,7 @@ class LentObject {
   }
 
   #keys(): (string | symbol)[] {
-    if (this.#size.count >= manyKeys) this.#loan.noteEnumeration(this.#path)
+    this.#loan.noteEnumeration(this.#path)
     if (this.#written.size > 0) this.#whole ??= withChanges(this.#base, this.#changes())
     else if (this.#source instanceof ChangedObject) this.#whole = this.#source.whole()
     return Reflect.ownKeys(this.#whole ?? this.#base)

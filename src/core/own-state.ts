@@ -82,36 +82,40 @@ export function sizeOf(parts: Parts): Size {
     count += 1
     hasParts ||= typeof parts[key] === 'object' && parts[key] !== null
   }
-  return noteSize(parts, count, hasParts)
+  noteSize(parts, count, hasParts)
+  return { count, isLarge: count > smallMax, hasParts }
 }
 
 /** Caches the size of a large object for which the caller has already counted the values. */
-export function noteSize(parts: Parts, count: number, hasParts: boolean): Size {
-  const size = { count, isLarge: count > smallMax, hasParts }
-  if (size.isLarge) sizes.set(parts, size)
-  return size
+export function noteSize(value: object, count: number, hasParts: boolean): void {
+  if (count > smallMax) sizes.set(value, { count, isLarge: true, hasParts })
+}
+
+/** Arithmetic with an infinite budget would allocate a number for each object. */
+function spend(values: number): void {
+  if (budget !== Number.POSITIVE_INFINITY) budget -= values
+  countCopied(values)
 }
 
 function copy(value: unknown): unknown {
   if (typeof value !== 'object' || value === null) return value
   if (Array.isArray(value)) return copyList(value)
-  if (!isCopyable(value)) return copyOther(value)
+  const prototype: object | null = Object.getPrototypeOf(value)
+  if (!isCopyable(prototype)) return copyOther(value)
   if (budget !== Number.POSITIVE_INFINITY && (budget <= 0 || isKnownLarge(value))) return skip(value)
-  const own = shallowCopy(value)
+  const own = shallowCopy(value, prototype)
   copyParts(own, value)
   return own
 }
 
-const isCopyable = (value: object): value is Parts =>
-  isPlain(value) || mutablePrototypes.has(Object.getPrototypeOf(value))
+const isCopyable = (prototype: object | null): boolean =>
+  prototype === Object.prototype || prototype === null || mutablePrototypes.has(prototype)
 
-function shallowCopy(value: Parts): Record<string, unknown> {
-  const prototype: object | null = Object.getPrototypeOf(value)
-  return prototype === Object.prototype ? { ...value } : Object.assign(Object.create(prototype), value)
-}
+const shallowCopy = (value: object, prototype: object | null): Record<string, unknown> =>
+  prototype === Object.prototype ? { ...value } : Object.assign(Object.create(prototype), value)
 
 /** Deepens `own`, which is a shallow copy of `value`. */
-function copyParts(own: Record<string, unknown>, value: Parts): void {
+function copyParts(own: Record<string, unknown>, value: object): void {
   let count = 0
   let hasParts = false
   for (const key in own) {
@@ -121,8 +125,7 @@ function copyParts(own: Record<string, unknown>, value: Parts): void {
     hasParts = true
     own[key] = copy(part)
   }
-  budget -= count
-  countCopied(count)
+  spend(count)
   if (budget < 0) isPartial = true
   // Only the copy is marked. The original may be a constant that other aggregates use too.
   if (count > replayedMax) ownLarge.add(own)
@@ -142,8 +145,9 @@ function adopt(value: unknown, isMarked = true): unknown {
   if (typeof value !== 'object' || value === null) return value
   if (Array.isArray(value)) return adoptList(value)
   if (value instanceof ChangedObject) return adopt(value.whole())
-  if (adopted.has(value) || ownLarge.has(value) || !isCopyable(value)) return value
-  const own = shallowCopy(value)
+  const prototype: object | null = Object.getPrototypeOf(value)
+  if (adopted.has(value) || ownLarge.has(value) || !isCopyable(prototype)) return value
+  const own = shallowCopy(value, prototype)
   for (const key in own) if (typeof own[key] === 'object') own[key] = adopt(own[key])
   if (isMarked) adopted.add(own)
   return own
@@ -167,8 +171,7 @@ function adoptList(list: unknown[]): unknown[] {
 
 function copyList(list: readonly unknown[]): readonly unknown[] {
   if (list.length > budget) return skip(list)
-  budget -= list.length
-  countCopied(list.length)
+  spend(list.length)
   const copied = list.slice()
   for (let index = 0; index < copied.length; index += 1) {
     if (budget <= 0 && !isWholeWanted) return copied.concat(adoptList(copied.splice(index)))
