@@ -18,11 +18,33 @@ This page describes every command, and links to its guide. \`glyn-node <command>
 const commonOption = /^(print the result as JSON|skip the confirmation prompt)$/
 /** The usage line already says this about an argument. */
 const obviousArgument =
-  /\n {2}\w+ +the (name of the (query|consumer|process manager|access token)|aggregate (id|type(, such as \w+)?))$/gm
+  /\n {2}\w+ +the (name of the (query|consumer|process manager|access token|handler or (the )?activity)|aggregate (id|type(, such as \w+)?))$/gm
 /** A paragraph of the help that ends like this summarises a guide, so the page links to the guide instead. */
 const guideReference = /(?:See|Follow the steps in)\s+docs\/([\w/-]+\.md)(#[\w-]+)?\.$/
 /** The guides of these commands also have what the other paragraphs of their help say. */
 const fullyExplained = new Set(['token', 'archive delete-keys', 'restore', 'recover', 'keep-cluster'])
+/** The beginnings of further paragraphs whose facts are all in a guide, with that guide. */
+const repeatedParagraphs: Readonly<Record<string, string>> = {
+  '`dev` takes the same options': 'reference/cli.md#what-reloads',
+  'Stop the node with Ctrl-C': 'operate/routine-operations.md#stop-a-node',
+  'key=text passes a string': 'reference/cli.md#pass-data',
+  'Each line of a batch': 'build/commands.md',
+  'The events of one aggregate are printed': 'build/global-order.md',
+  'The aggregate accepts no more commands': 'build/retention.md#delete-an-aggregate',
+  'Queries, reactions and consumers that read': 'build/retention.md#delete-an-aggregate',
+  'An entry holds the events of one command': 'runbooks/failed-events.md#queries',
+  'The table covers all members': 'operate/monitoring.md#busy-time',
+  'The columns "events/s" and "busy"': 'operate/monitoring.md#busy-time',
+  'An instance is migrated with': 'build/process-migrations.md',
+  'Repeating the same command': 'connect/consumers.md#on-the-command-line',
+  'Create the consumer first': 'connect/consumers.md',
+  '`doctor` changes nothing': 'runbooks/troubleshooting.md#check-an-installation-with-doctor',
+  '--deep reads only': 'runbooks/troubleshooting.md#check-an-installation-with-doctor',
+  "The node's replicas and leaderships move": 'runbooks/node-and-disk-faults.md#replace-a-node',
+  'replicas is the maximum': 'operate/routine-operations.md',
+  'When the database server changes': 'runbooks/database.md#after-a-failover',
+  'Stop all nodes first. The history': 'runbooks/database.md#after-a-restore-of-the-database',
+}
 /** The page shows these paragraphs even if a guide repeats them. */
 const essential = /^(WARNING|Exit code):/
 /** The anchors that released manuals have for renamed groups. */
@@ -35,16 +57,17 @@ const formerAnchors: Readonly<Record<string, string>> = {
 export async function commandsPage(): Promise<string> {
   const program = await createProgram({ io: processIo(), setExitCode() {} }, () => true)
   const groups = [...Map.groupBy(program.commands, command => command.helpGroup().replace(/:$/, ''))]
-  const index = groups.flatMap(([heading, commands]) => [
-    `| **${heading}** | |`,
-    ...commands.map(command => `| [\`${command.name()}\`](#${command.name()}) | ${command.summary()} |`),
-  ])
+  const index = groups.map(
+    ([heading, commands]) =>
+      `| ${heading} | ${commands.map(command => `[\`${command.name()}\`](#${command.name()})`).join(', ')} |`,
+  )
+  const firstUses = new Map<string, string>()
   const connection = new Map(
     program.commands.flatMap(connectionOptionsOf).map(({ flags, description }) => [flags, description]),
   )
   const blocks = [
     introduction,
-    ['| command | purpose |', '| --- | --- |', ...index].join('\n'),
+    ['| purpose | commands |', '| --- | --- |', ...index].join('\n'),
     '## Connection options',
     'These options select the node. A command with `[connection]` in its usage takes the first six, and one with `[connection|peer]` takes all.',
     [
@@ -55,7 +78,7 @@ export async function commandsPage(): Promise<string> {
     ...groups.flatMap(([heading, commands]) => [
       `## ${heading}`,
       formerAnchors[heading] ?? [],
-      ...commands.flatMap(command => sectionsOf(command, [command.name()])),
+      ...commands.flatMap(command => sectionsOf(command, [command.name()], firstUses)),
     ]),
   ]
   return `${blocks.flat().join('\n\n')}\n`
@@ -66,7 +89,7 @@ const connectionOptionsOf = ({ options }: Command): readonly Option[] =>
 
 const takesSettings = (command: Command): boolean => ['start', 'dev'].includes(command.name())
 
-function sectionsOf(command: Command, path: readonly string[]): string[] {
+function sectionsOf(command: Command, path: readonly string[], firstUses: Map<string, string>): string[] {
   const { help, guides } = helpOf(command, fullyExplained.has(path.join(' ')))
   const sentences = [
     command.description(),
@@ -76,9 +99,25 @@ function sectionsOf(command: Command, path: readonly string[]): string[] {
   return [
     `${'#'.repeat(2 + path.length)} ${path.join(' ')}`,
     sentences.join(' '),
-    `\`\`\`text\n${help}\n\`\`\``,
-    ...command.commands.flatMap(child => sectionsOf(child, [...path, child.name()])),
+    `\`\`\`text\n${withoutRepeatedOptions(help, path.join(' '), firstUses)}\n\`\`\``,
+    ...command.commands.flatMap(child => sectionsOf(child, [...path, child.name()], firstUses)),
   ]
+}
+
+/** Describes an option of more than one line only once. `firstUses` remembers under which command. */
+function withoutRepeatedOptions(help: string, command: string, firstUses: Map<string, string>): string {
+  return help.replace(/^( {2}--.+? {2,})\S.*(?:\n {4,}\S.*)+/gm, (option, flags: string) => {
+    const text = option.replace(/\s+/g, ' ')
+    const first = firstUses.get(text)
+    if (first === undefined) firstUses.set(text, command)
+    return first === undefined ? option : `${flags}as for \`${first}\``
+  })
+}
+
+/** Adds the reference to its guide to a paragraph that only repeats one. */
+function withGuide(paragraph: string): string {
+  const [, guide] = Object.entries(repeatedParagraphs).find(([start]) => paragraph.startsWith(start)) ?? []
+  return guide === undefined ? paragraph : `${paragraph} See docs/${guide}.`
 }
 
 /** A link to the guide that a paragraph refers to, with the title of its page. */
@@ -100,7 +139,9 @@ function helpOf(command: Command, isFullyExplained: boolean): { help: string; gu
     getOutHasColors: () => false,
   })
   command.outputHelp()
-  const [usage = '', _description, ...sections] = text.trimEnd().split('\n\n')
+  const [usage = '', _description, ...sections] = text.trimEnd().split('\n\n').map(withGuide)
+  // No guide has the token file of `dev`, so that paragraph stays.
+  const summaries = sections.filter(section => guideReference.test(section) && !section.includes('dev-token'))
   const common = command.options.filter(({ description }) => commonOption.test(description))
   const connection = connectionOptionsOf(command)
   const named = [
@@ -119,12 +160,12 @@ function helpOf(command: Command, isFullyExplained: boolean): { help: string; gu
     if (section.startsWith('Examples:')) return /\$ .*glyn-node \S+ .*/.exec(section)?.[0] ?? []
     if (essential.test(section)) return section.replace(guideReference, '').trimEnd()
     if (!/^(Arguments|Options):\n/.test(section))
-      return isFullyExplained || (guideReference.test(section) && !takesSettings(command)) ? [] : section
+      return isFullyExplained || summaries.includes(section) ? [] : section
     const [, ...lines] = section.replace(omitted, '').replace(obviousArgument, '').split('\n')
     return lines.length === 0 ? [] : lines.join('\n')
   })
   return {
     help: [usage.replace('Usage: ', '') + named.join(''), ...shortened].join('\n\n'),
-    guides: takesSettings(command) ? [] : [...new Set(sections.flatMap(guideOf))],
+    guides: [...new Set(summaries.flatMap(guideOf))].filter(link => !link.includes('reference/settings.md')),
   }
 }
