@@ -66,7 +66,7 @@ export const parts: readonly Part[] = [
     summary: 'many queries, handlers and process managers, with and without shared threads',
   },
   { name: 'unmatched-readers', summary: 'ten times as many readers that match nothing (5 minutes)' },
-  { name: 'watch', page: 'manual', summary: 'a thousand live queries' },
+  { name: 'watch', summary: 'a thousand live queries' },
   {
     name: 'own-rows',
     obstacle: linuxIsMissing,
