@@ -33,6 +33,8 @@ const shedMs = 1000
 const defaultLeftMs = 10_000
 /** The same limit as that of the router. */
 const waitingMax = 200_000
+/** Without schemas, callers can invent command types. With more than this many, all count as equally slow. */
+const kindsMax = 100
 /** How long a refusal is reported. */
 const reportedForMs = 10_000
 
@@ -58,6 +60,7 @@ export interface CommandQueue {
 
 interface Waiting extends PromiseWithResolvers<void> {
   readonly key: string
+  readonly kind: Kind
   readonly arrivedMs: number
   readonly leftMs: number
   /** After this time, the command could no longer be committed and answered before its deadline. */
@@ -66,6 +69,22 @@ interface Waiting extends PromiseWithResolvers<void> {
 
 /** The rate at which waiting commands have started, beside the node's other work. */
 const noPace = () => ({ commands: 0, elapsedMs: 0 })
+type Pace = ReturnType<typeof noPace>
+
+/** The waiting commands of one type. */
+interface Kind extends Pace {
+  readonly name: string
+  count: number
+}
+
+const msPerCommand = (pace: Pace): number =>
+  pace.elapsedMs < measuredMsMin ? 0 : pace.elapsedMs / pace.commands
+
+function measure(pace: Pace, commands: number, elapsedMs: number): void {
+  const kept = pace.elapsedMs > 10 * measuredMsMin ? 0.5 : 1
+  pace.commands = kept * pace.commands + commands
+  pace.elapsedMs = kept * pace.elapsedMs + elapsedMs
+}
 
 export function createCommandQueue(clock: Clock): CommandQueue {
   /** In order of arrival. */
@@ -74,11 +93,12 @@ export function createCommandQueue(clock: Clock): CommandQueue {
   let next = waiting.values()
   /** The waiting commands that go first, because their user's permission has expired during an earlier wait. */
   const ahead: Waiting[] = []
+  const kinds = new Map<string, Kind>()
   let state: 'idle' | 'deciding' | 'yielding' = 'idle'
   /** The longest timeout that a refused command had since the queue was last empty. */
   let missedMs = 0
   let shedUntilMs = 0
-  let group = { size: 0, beganMs: 0, hasWaited: false }
+  let group = { size: 0, beganMs: 0, hasWaited: false, kinds: [] as Kind[] }
   let groupSize = groupSizeMax
   let usedMs = 0
   let endedMs = 0
@@ -101,15 +121,19 @@ export function createCommandQueue(clock: Clock): CommandQueue {
       first.latestMs = Math.max(first.latestMs, arrivedMs + usableMs)
       return first.promise
     }
-    const waitMs = waiting.size * msPerCommand()
-    if (
-      waitMs > (isOverloadedFor(leftMs) ? leftMs * overloadedShare : usableMs) ||
-      waiting.size >= waitingMax
-    ) {
+    const waitMs = waiting.size * msPerCommand(pace)
+    const isTooLong = isOverloadedFor(leftMs)
+      ? waitMs > leftMs * overloadedShare
+      : waitMs > usableMs && (kinds.size > kindsMax || waitByKindMs() > usableMs)
+    if (isTooLong || waiting.size >= waitingMax) {
       shedUntilMs = arrivedMs + shedMs
       return Promise.reject(refuse(leftMs, waitMs, arrivedMs))
     }
-    const entry = { ...Promise.withResolvers<void>(), key, arrivedMs, leftMs, latestMs: arrivedMs + usableMs }
+    const name = `${aggregate.type}\0${command.command.type}`
+    const kind = kinds.get(name) ?? { name, count: 0, ...noPace() }
+    if (++kind.count === 1) kinds.set(name, kind)
+    const latestMs = arrivedMs + usableMs
+    const entry = { ...Promise.withResolvers<void>(), key, kind, arrivedMs, leftMs, latestMs }
     waiting.set(key, entry)
     if (command.retry === true && command.permittedUntilMs !== undefined) ahead.push(entry)
     return entry.promise
@@ -118,7 +142,9 @@ export function createCommandQueue(clock: Clock): CommandQueue {
   /** The node is overloaded once it has failed a similar timeout. Until then, a burst may use all of its time. */
   const isOverloadedFor = (leftMs: number): boolean => leftMs <= 2 * missedMs
 
-  const msPerCommand = (): number => (pace.elapsedMs < measuredMsMin ? 0 : pace.elapsedMs / pace.commands)
+  /** The pace of a few slow commands says nothing about a burst of other ones behind them. */
+  const waitByKindMs = (): number =>
+    kinds.values().reduce((sum, one) => sum + one.count * msPerCommand(one), 0)
 
   const isLate = ({ arrivedMs, leftMs, latestMs }: Waiting, nowMs: number): boolean =>
     nowMs > latestMs ||
@@ -126,7 +152,7 @@ export function createCommandQueue(clock: Clock): CommandQueue {
 
   function refuse(leftMs: number, waitMs: number, nowMs: number): GlynError {
     missedMs = Math.max(missedMs, leftMs)
-    const commandMs = msPerCommand()
+    const commandMs = msPerCommand(pace)
     refusals = {
       count: nowMs - refusals.lastMs > reportedForMs ? 1 : refusals.count + 1,
       lastMs: nowMs,
@@ -142,7 +168,7 @@ export function createCommandQueue(clock: Clock): CommandQueue {
 
   function beginGroup(hasWaited: boolean): void {
     state = 'deciding'
-    group = { size: 0, beganMs: clock.now(), hasWaited }
+    group = { size: 0, beganMs: clock.now(), hasWaited, kinds: [] }
   }
 
   /** A command that has started is decided in a microtask; see `CodeGuard.queue`. */
@@ -155,7 +181,9 @@ export function createCommandQueue(clock: Clock): CommandQueue {
     if (size > 0) {
       const fitting = Math.floor((groupMs * size) / busyMs)
       groupSize = Math.max(1, Math.min(groupSizeMax, 2 * groupSize, fitting))
-      if (hasWaited) measure(size, nowMs - endedMs)
+      const elapsedMs = Math.min(nowMs - endedMs, sampleMsMax)
+      if (hasWaited) measure(pace, size, elapsedMs)
+      for (const kind of group.kinds) measure(kind, 1, elapsedMs / size)
     }
     endedMs = nowMs
     usedMs += busyMs
@@ -164,12 +192,6 @@ export function createCommandQueue(clock: Clock): CommandQueue {
       state = 'yielding'
       yieldUntil(nowMs + yieldMsMax)
     }
-  }
-
-  function measure(commands: number, elapsedMs: number): void {
-    const kept = pace.elapsedMs > 10 * measuredMsMin ? 0.5 : 1
-    pace.commands = kept * pace.commands + commands
-    pace.elapsedMs = kept * pace.elapsedMs + Math.min(elapsedMs, sampleMsMax)
   }
 
   /** The first callback may run in the current turn, so its delay says nothing about the load. */
@@ -196,11 +218,13 @@ export function createCommandQueue(clock: Clock): CommandQueue {
     for (let dropped = 0; group.size < groupSize && dropped < groupSizeMax && waiting.size > 0; ) {
       const entry = ahead.shift() ?? (next.next().value as Waiting)
       waiting.delete(entry.key)
+      if (--entry.kind.count === 0) kinds.delete(entry.kind.name)
       if (isLate(entry, group.beganMs)) {
         dropped += 1
         entry.reject(refuse(entry.leftMs, group.beganMs - entry.arrivedMs, group.beganMs))
       } else {
         group.size += 1
+        group.kinds.push(entry.kind)
         entry.resolve()
       }
     }
@@ -217,6 +241,7 @@ export function createCommandQueue(clock: Clock): CommandQueue {
     flush() {
       for (const entry of waiting.values()) entry.resolve()
       waiting.clear()
+      kinds.clear()
       ahead.length = 0
       next = waiting.values()
     },

@@ -142,6 +142,18 @@ t.test('a burst that fits its timeout succeeds in order, on the leader and throu
   }),
 )
 
+t.test('a burst of fast commands is not judged by the slow ones before it', t =>
+  onVirtualTime(t, async world => {
+    const [node] = await startAll(world, ['a'])
+    const slow = Promise.all(Array.from({ length: 5 * capacity }, () => node.execute('job', 'j', work)))
+    await world.advance(3000)
+    const fast = Array.from({ length: 20 * capacity }, () => node.execute('counter', 'c', add(1)))
+    const ends = await Promise.allSettled(fast)
+    t.equal(ends.filter(({ status }) => status === 'rejected').length, 0)
+    await slow
+  }),
+)
+
 t.test('a command whose deadline has passed is not decided', t =>
   onVirtualTime(t, async world => {
     const [node] = await startAll(world, ['a'])
