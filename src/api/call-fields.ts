@@ -10,7 +10,7 @@ import {
   findUnknownFields,
   type UnknownField,
 } from '../core/unknown-fields.ts'
-import { findMisspelt } from './misspelt.ts'
+import { findRefused } from './check-option-names.ts'
 import type { NodeApi, ReadOptions } from './node-api.ts'
 
 /** The fields of a parameter, or `never` if it is no object with fixed fields. A list stands for its items. */
@@ -243,6 +243,7 @@ export function watchCallFields<Api extends object>(api: Api, report: Report, { 
       names === null || typeof names === 'string' ? [] : { names, index },
     )
     const refusedIndex = isTyped && refusingCalls.has(name) ? row.length - 1 : -1
+    const isUnrelated = (field: UnknownField): boolean => findRefused(name, field.name, field.known) === null
     return (...parameters) => {
       try {
         checkTexts(row, parameters)
@@ -273,5 +274,3 @@ function checkTexts(row: AnyRow, parameters: readonly unknown[]): void {
     toText(label, (label === 'aggregate type' ? type : label === 'query' ? name : undefined) ?? value)
   }
 }
-
-const isUnrelated = ({ name, known }: UnknownField): boolean => findMisspelt(name, known) === null

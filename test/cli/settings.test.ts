@@ -140,6 +140,11 @@ t.test('a variable that was meant to be a setting is refused, also where that on
   }
 })
 
+t.test('a variable that was accepted before a similar setting existed still is', async t => {
+  const sources = { flags: {}, env: { GLYN_CODE: '7' }, cwd: await createFolder(t) }
+  t.strictSame(loadSettings(['code-timeout'], sources).unknownVariables, ['GLYN_CODE'])
+})
+
 t.test('variables of plugins and of Kubernetes are no mistakes, and the former are told', async t => {
   const read = (env: Record<string, string>) =>
     load(t, { flags: { topic: 'bank' }, env }).then(run => run().unknownVariables)
