@@ -130,3 +130,13 @@ t.test('entries, positions and sequences are those of a log', async t => {
   t.strictSame(places, ['a/1/1 1 v1 00:00:00', 'a/1/2 1 v2 00:00:01', 'a/2/1 2 v1 00:00:02'])
   t.throws(() => givenEvents((() => {}) as unknown as typeof balance, []), { code: 'INVALID_ARGUMENT' })
 })
+
+t.test('a query may keep its orders in a table named glyn_order', async t => {
+  const orders = defineQuery({
+    name: 'orders',
+    init: db => void db.exec('create table if not exists glyn_order (name text primary key)'),
+    handle: (id, _events, { db }) => void db.prepare('replace into glyn_order (name) values (?)').run(id),
+    answer: { all: db => db.prepare('select name from glyn_order order by name').pluck().all() },
+  })
+  t.strictSame(await givenEvents(orders, history).answer('all', {}), ['ann', 'bob'])
+})

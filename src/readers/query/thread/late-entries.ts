@@ -16,7 +16,7 @@ export interface HandledBatch {
 /** `stamp` and `partition` belong to the handled entry that comes last in the causal order. */
 type Row = [stamp: number, partition: number, late: number]
 
-export const lateEntriesTable = `create table if not exists glyn_order
+export const lateEntriesTable = `create table if not exists glyn_late_entries
   (id integer primary key, stamp integer not null, partition integer not null, late integer not null) strict;`
 
 export class LateEntries {
@@ -25,8 +25,8 @@ export class LateEntries {
   #mayHaveChanged = false
 
   constructor(db: Database) {
-    this.#read = db.prepare<[], Row>('select stamp, partition, late from glyn_order').raw()
-    this.#write = db.prepare<Row>('insert or replace into glyn_order values (1, ?, ?, ?)')
+    this.#read = db.prepare<[], Row>('select stamp, partition, late from glyn_late_entries').raw()
+    this.#write = db.prepare<Row>('insert or replace into glyn_late_entries values (1, ?, ?, ?)')
   }
 
   /** Records the entries of the batches that lie between the old and the new checkpoints. */
