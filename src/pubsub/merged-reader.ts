@@ -1,6 +1,6 @@
 // Merges the partitions of a feed for one stream, and decides how long the stream waits for a partition that it cannot read.
 import type { LRUCache } from 'lru-cache'
-import { unavailableWaitMs } from '../core/causal-order.ts'
+import { renewedWaitMs, unavailableWaitMs } from '../core/causal-order.ts'
 import type { Clock } from '../core/clock.ts'
 import type { SubscriptionFilter } from '../core/event-filter.ts'
 import type { Positions } from '../core/position.ts'
@@ -54,6 +54,8 @@ interface PendingRead {
   readonly leaveOutAtMs: number
   readonly cancel: AbortController
   lastError?: unknown
+  /** True once an event has been about to overtake the partition. */
+  isOvertaken?: true
   state:
     | { readonly type: 'due'; readonly atMs: number }
     | { readonly type: 'running'; readonly ended: Promise<void> }
@@ -113,11 +115,35 @@ export class MergedReader {
       if (ranges.some(range => isOld(range, request))) await turns.nextOldPage()
       else if (turns.isOver()) await turns.next()
       const runs = await this.#merge.step(ranges, { eventsMax, readsMax, read })
+      if (step.hasLeftOut && runs.some(run => run.events.length > 0) && this.#renewWaits()) this.#interrupt()
       return step.isInterrupted ? { runs: [], hasLeftOut: false } : { runs, hasLeftOut: step.hasLeftOut }
     } finally {
       this.#step = undefined
       signal.removeEventListener('abort', this.#interrupt)
     }
+  }
+
+  /** Returns whether any partition is awaited again. Its read starts anew, because one from the outage may last long. */
+  #renewWaits(): boolean {
+    const { clock, closedHeads } = this.#needs
+    const nowMs = clock.now()
+    const waitMs = renewedWaitMs(Math.max(...this.#pending.values().map(read => read.leaveOutAtMs)), nowMs)
+    let hasRenewed = false
+    for (const [partition, read] of this.#pending) {
+      if (read.isOvertaken) continue
+      read.isOvertaken = true
+      if (waitMs <= retryMs || closedHeads.leftOut().includes(partition)) continue
+      hasRenewed = true
+      read.cancel.abort()
+      const state = { type: 'due', atMs: nowMs } as const
+      this.#pending.set(partition, {
+        ...read,
+        leaveOutAtMs: nowMs + waitMs,
+        cancel: new AbortController(),
+        state,
+      })
+    }
+    return hasRenewed
   }
 
   readonly #interrupt = (): void => {

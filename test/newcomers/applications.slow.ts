@@ -27,8 +27,12 @@ for (const [name, application] of Object.entries(applications))
       t.strictSame(unknown, [], 'after a failover')
     })
 
-// This is not guaranteed yet: with the seeds 3 and 4, the node still handles a few entries late.
-t.test('a node that was cut off waits for all partitions when it returns', async t => {
-  await using comparison = await startComparison(helpdesk, 3, 1)
-  for (let count = 0; count < 4; count += 1) t.strictSame(await comparison.afterIsolation(), [])
-})
+// With the seeds 3 and 9, the node is cut off while it reads an entry.
+for (const seed of [1, 3, 9])
+  t.test(
+    `a node that was cut off waits for all partitions when it returns, with the seed ${seed}`,
+    async t => {
+      await using comparison = await startComparison(helpdesk, 3, seed)
+      for (let count = 0; count < 4; count += 1) t.strictSame(await comparison.afterIsolation(), [])
+    },
+  )

@@ -243,6 +243,24 @@ for (const fault of ['fails', 'hangs']) {
         },
       )
 
+  for (const isBack of [true, false])
+    t.test(`a wait for a partition that ${fault} is renewed once, if no event has overtaken it`, async t => {
+      const { clock, state, write, follow } = setUp()
+      const { seen } = follow()
+      await clock.advance(10)
+      block(state, [1])
+      write(1)
+      await clock.advance(10_000)
+      if (isBack) state.faults = { 1: () => pause(clock, 500) }
+      write(2)
+      await clock.advance(1900)
+      t.same(seen, isBack ? [1, 2] : [])
+      await clock.advance(5000)
+      write(2)
+      await clock.advance(300)
+      t.same(seen, isBack ? [1, 2, 3] : [2, 3])
+    })
+
   t.test(
     `bounded readers never omit a partition that ${fault}, and a short fault keeps the order`,
     async t => {

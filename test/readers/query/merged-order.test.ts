@@ -44,6 +44,23 @@ for (const isFunction of [false, true])
       },
     )
 
+for (const read of ['hangs', 'fails'])
+  for (const isBack of [true, false])
+    t.test(`a wait for a read that ${read} is renewed once, if no event has overtaken it`, async t => {
+      const { clock, send, commit, names, failRead, reports, source, late } = await open(t)
+      await send(heads(unrouted(commit(2, 'customer'))))
+      if (read === 'fails') await failRead()
+      await clock.advance(10_000)
+      await send(heads(commit(1, 'order')))
+      await clock.advance(1999)
+      t.same(names, [])
+      const second = reports('read')[1]
+      if (isBack) await send({ type: 'events', id: second.id, ...(await source.read(2, second)) })
+      await clock.advance(5000)
+      await send(heads(commit(1, 'payment')))
+      t.same([names, late()], [[...(isBack ? ['customer'] : []), 'order', 'payment'], 0])
+    })
+
 t.test('the wait of the host counts against the two seconds', async t => {
   const { clock, send, commit, names } = await open(t)
   await send({ ...heads(unrouted(commit(2, 'customer')), commit(1, 'order')), waitedMs: 1000 })

@@ -1,6 +1,6 @@
 // Decides what a query in the causal or the global order handles next, and how long it waits for a partition that it
 // cannot read. A live query in the causal order waits once, and then leaves that partition out. All others keep waiting.
-import { unavailableWaitMs } from '../../../core/causal-order.ts'
+import { renewedWaitMs, unavailableWaitMs } from '../../../core/causal-order.ts'
 import type { Cancel, Clock } from '../../../core/clock.ts'
 import { cutsPartition } from '../../../core/event-order.ts'
 import { type EntryRef, entryRefOf } from '../../../core/record.ts'
@@ -61,6 +61,8 @@ export class MergedOrder {
   /** Defined while a live query waits for reads or retries. */
   #cancelDeadline: Cancel | undefined
   #waitMs = unavailableWaitMs
+  /** When the last wait ended, until an event overtakes the partitions that it left out. */
+  #leftOutAtMs: number | undefined
   #isClosed = false
 
   constructor(init: MergedOrderInit) {
@@ -118,7 +120,15 @@ export class MergedOrder {
     const { partitions, isGlobal } = this.#init
     const mayLeaveOut = model.mark === null && !isGlobal
     if (!mayLeaveOut) this.#leftOut.clear()
-    const runs = this.#isBlocked() ? [] : await this.#step(model, eventsMax, mayLeaveOut)
+    let runs = this.#isBlocked() ? [] : await this.#step(model, eventsMax, mayLeaveOut)
+    if (this.#leftOutAtMs !== undefined && runs.some(run => run.events.length > 0)) {
+      const waitMs = Math.min(this.#waitMs, renewedWaitMs(this.#leftOutAtMs, this.#init.now()))
+      if (waitMs > graceMs && this.#leftOut.size > 0) {
+        this.#awaitLeftOut(waitMs)
+        runs = await this.#step(model, eventsMax, mayLeaveOut)
+      }
+      this.#leftOutAtMs = undefined
+    }
     if (mayLeaveOut && !this.#isClosed && this.#awaited.size > 0) this.#setDeadline()
     else this.#clearDeadline()
     this.#waitMs = unavailableWaitMs
@@ -146,6 +156,17 @@ export class MergedOrder {
       if (isAlone) break
     }
     return batches
+  }
+
+  /** Reads them again at once, because a read or a backoff that began during the outage may last long. */
+  #awaitLeftOut(waitMs: number): void {
+    for (const partition of this.#leftOut) {
+      this.#hostReads.delete(partition)
+      this.#init.partitions.wake(partition)
+    }
+    this.#leftOut.clear()
+    this.#clearDeadline()
+    this.#waitMs = waitMs
   }
 
   #isBlocked(): boolean {
@@ -257,6 +278,7 @@ export class MergedOrder {
   #setDeadline(): void {
     this.#cancelDeadline ??= this.#init.after(this.#waitMs, () => {
       this.#cancelDeadline = undefined
+      this.#leftOutAtMs = this.#init.now()
       for (const partition of this.#awaited) this.#leftOut.add(partition)
       this.#awaited.clear()
       for (const [partition, { endWait }] of this.#hostReads) {
