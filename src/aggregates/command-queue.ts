@@ -2,9 +2,10 @@
 // would wait too long. A command is refused only here, before it is decided, so a refusal means that nothing was stored.
 
 import type { Clock } from '../core/clock.ts'
-import type { CommandEnvelope } from '../core/command.ts'
+import type { AggregateKey, CommandEnvelope } from '../core/command.ts'
 import { GlynError } from '../core/errors.ts'
 import { nativeMicrotask } from '../time/native-timers.ts'
+import { actorName } from './aggregate-actor.ts'
 
 /** Commands start in groups of about this duration, because their cost is only known afterwards. */
 const groupMs = 2
@@ -51,6 +52,8 @@ export interface CommandQueue {
    * their arrival. The promise rejects with an early refusal; see `isEarlyRefusal`.
    */
   enter(command: CommandEnvelope): Promise<void> | undefined
+  /** Returns the turn of the aggregate's last waiting command, if any. Reads and appends follow it, and so keep their order. */
+  lastTurnOf(aggregate: AggregateKey): Promise<void> | undefined
   length(): number
   /** Returns null unless a command was refused recently. */
   overload(): Overload | null
@@ -60,6 +63,7 @@ export interface CommandQueue {
 
 interface Waiting extends PromiseWithResolvers<void> {
   readonly key: string
+  readonly actor: string
   readonly kind: Kind
   readonly arrivedMs: number
   readonly leftMs: number
@@ -94,6 +98,7 @@ export function createCommandQueue(clock: Clock): CommandQueue {
   /** The waiting commands that go first, because their user's permission has expired during an earlier wait. */
   const ahead: Waiting[] = []
   const kinds = new Map<string, Kind>()
+  const lastByActor = new Map<string, Waiting>()
   let state: 'idle' | 'deciding' | 'yielding' = 'idle'
   /** The longest timeout that a refused command had since the queue was last empty. */
   let missedMs = 0
@@ -114,7 +119,8 @@ export function createCommandQueue(clock: Clock): CommandQueue {
     const { aggregate, commandId, leftMs = defaultLeftMs } = command
     const arrivedMs = clock.now()
     const usableMs = leftMs - Math.min(1000, leftMs / 20)
-    const key = `${aggregate.type}\0${aggregate.id}\0${commandId}`
+    const actor = actorName(aggregate)
+    const key = `${actor}\0${commandId}`
     // A retry shares the turn of its first attempt, whose caller has stopped waiting.
     const first = waiting.get(key)
     if (first !== undefined) {
@@ -133,9 +139,10 @@ export function createCommandQueue(clock: Clock): CommandQueue {
     const kind = kinds.get(name) ?? { name, count: 0, ...noPace() }
     if (++kind.count === 1) kinds.set(name, kind)
     const latestMs = arrivedMs + usableMs
-    const entry = { ...Promise.withResolvers<void>(), key, kind, arrivedMs, leftMs, latestMs }
+    const entry = { ...Promise.withResolvers<void>(), key, actor, kind, arrivedMs, leftMs, latestMs }
     waiting.set(key, entry)
     if (command.retry === true && command.permittedUntilMs !== undefined) ahead.push(entry)
+    else lastByActor.set(actor, entry)
     return entry.promise
   }
 
@@ -218,6 +225,7 @@ export function createCommandQueue(clock: Clock): CommandQueue {
     for (let dropped = 0; group.size < groupSize && dropped < groupSizeMax && waiting.size > 0; ) {
       const entry = ahead.shift() ?? (next.next().value as Waiting)
       waiting.delete(entry.key)
+      if (lastByActor.get(entry.actor) === entry) lastByActor.delete(entry.actor)
       if (--entry.kind.count === 0) kinds.delete(entry.kind.name)
       if (isLate(entry, group.beganMs)) {
         dropped += 1
@@ -233,6 +241,7 @@ export function createCommandQueue(clock: Clock): CommandQueue {
 
   return {
     enter,
+    lastTurnOf: aggregate => lastByActor.get(actorName(aggregate))?.promise,
     length: () => waiting.size,
     overload() {
       const { count, lastMs, commandsPerSecond } = refusals
@@ -242,6 +251,7 @@ export function createCommandQueue(clock: Clock): CommandQueue {
       for (const entry of waiting.values()) entry.resolve()
       waiting.clear()
       kinds.clear()
+      lastByActor.clear()
       ahead.length = 0
       next = waiting.values()
     },

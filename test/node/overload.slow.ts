@@ -209,6 +209,33 @@ t.test('a workflow advances while its node refuses commands', t =>
   }),
 )
 
+t.test('other calls to an aggregate do not overtake its waiting commands', t =>
+  onVirtualTime(t, async world => {
+    const [node] = await startAll(world, ['a'])
+    const burst = Promise.all(Array.from({ length: 50 }, () => node.execute('job', 'j', work)))
+    const events = [{ type: 'Worked', version: 1, data: '{}' }]
+    const order: string[] = []
+    const [loaded, read, [appended]] = await Promise.all([
+      node.loadAggregate('job', 'j').finally(() => order.push('j')),
+      node.loadEvents('job', 'j'),
+      node.append([
+        {
+          aggregate: { type: 'job', id: 'j' },
+          commandId: 'c',
+          timeMs: 0,
+          metadata: '{}',
+          expectedSequence: 50,
+          events,
+        },
+      ]),
+      node.loadAggregate('job', 'other').finally(() => order.push('other')),
+    ])
+    t.ok(Math.min(loaded.state, read.length) >= 50, `it read ${loaded.state} and ${read.length} events`)
+    t.same([appended.type, order], ['appended', ['other', 'j']])
+    t.same(new Set((await burst).map(({ type }) => type)), new Set(['accepted']))
+  }),
+)
+
 t.test("a command whose user's permission expired in the queue does not wait again", t =>
   onVirtualTime(t, async world => {
     const [node] = await startAll(world, ['a'])
