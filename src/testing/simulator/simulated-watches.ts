@@ -27,6 +27,9 @@ export interface SimulatedWatches {
   stop(): void
 }
 
+/** A longer wait would hide a missed change, because a query also advances its checkpoints twice a minute. */
+export const lastAnswerMsMax = 15_000
+
 const question = 'simulatedCheckpoints'
 /** The probability that a client drops its connection after a message. One client stays, and one moves between nodes. */
 const dropChances = [0, 0.5]

@@ -18,7 +18,7 @@ import { startRoutingWatch } from './routing-watch.ts'
 import { assembleCluster, ownQueriesOf, type SimulatedCluster } from './simulated-cluster.ts'
 import { exportKeys } from './simulated-keys.ts'
 import { firstWallTimeMs } from './simulated-node.ts'
-import { startSimulatedWatches } from './simulated-watches.ts'
+import { lastAnswerMsMax, startSimulatedWatches } from './simulated-watches.ts'
 import { type Checks, createChecks } from './simulation-checks.ts'
 import type { SimulationInit, SimulationReport } from './simulation-plan.ts'
 import { createRun, type SimulationRun } from './simulation-run.ts'
@@ -266,7 +266,7 @@ async function checkHealedCluster(
   await phases.fireLateTimers()
   if (!isViolated()) await phases.handleParked()
   if (plan.watches && !isViolated())
-    await converge(convergenceMsMax, 'the last answer reaches every watch', watches.expectCommitted())
+    await converge(lastAnswerMsMax, 'the last answer reaches every watch', watches.expectCommitted())
   watches.stop()
   if (ends.hasRules && !isViolated())
     await runRemovalPhases({
