@@ -32,7 +32,7 @@ const usage = `  npm run bench                       runs all parts except the p
   npm run bench -- --against <folder> compares this checkout with another one, in the part paired or that of --only
 
 Parts:
-${parts.map(({ name, summary }) => `  ${name.padEnd(16)}${summary}`).join('\n')}`
+${parts.map(({ name, summary }) => `  ${name.padEnd(19)}${summary}`).join('\n')}`
 
 const flags = parseFlags(usage, {
   readme: { type: 'boolean', default: false },
