@@ -685,3 +685,16 @@ t.test('events for many aggregates are not appended in one turn: others have the
   store.release()
   t.same(new Set((await answers).map(({ type }) => type)), new Set(['appended']))
 })
+
+t.test(
+  'a host that stops fails the commands that wait for their turn, and counts them no longer',
+  async t => {
+    const { host, add, stop } = await startSingleHost()
+    t.teardown(stop)
+    const ends = Promise.allSettled(Array.from({ length: 300 }, () => add('a', 1)))
+    t.ok(host.queue.length() > 0)
+    host.stop()
+    t.equal(host.queue.length(), 0)
+    t.same(new Set((await ends).map(({ reason }) => reason?.retryable)), new Set([true]))
+  },
+)

@@ -148,3 +148,11 @@ t.test('a rejection with a bigint fails in the same way when another node forwar
     })
   }),
 )
+
+t.test('a caller in the same thread gets a rejection with a bigint for a retry too', t =>
+  onVirtualTime(t, async world => {
+    const [node] = await startCluster(world, 1, { partitions: 1, aggregates: applicationWith(5n).aggregates })
+    const outcome = await node.execute('purse', 'a', { type: 'Reject' }, { commandId: 'c', retry: true })
+    t.strictSame([outcome.code, outcome.details], ['no', { value: 5n }])
+  }),
+)
