@@ -1,6 +1,7 @@
 // `queries.verify` on whole nodes: what it calls equal, stale, not deterministic, or impossible to compare.
 import t from 'tap'
 import { defineAggregate, defineQuery } from '../../../src/index.ts'
+import { sqliteError } from '../../readers/query/open-runner.ts'
 import { counter } from '../../support/counter.ts'
 import { onVirtualTime } from '../../support/virtual-cluster.ts'
 
@@ -348,6 +349,20 @@ t.test('code that can no longer handle the history fails the verification, and t
     t.match(await node.queries.list(), [
       { state: 'running', lastError: null, verification: { result: 'failed' } },
     ])
+  }),
+)
+
+t.test('a replay whose database is damaged fails the verification, and does not start again', t =>
+  onVirtualTime(t, async world => {
+    const errors = []
+    const skips = () => {
+      if (errors.length > 0) throw errors.pop()
+    }
+    const node = await start(world, listing({}, { skips }).query)
+    // After a failure, the entries of the aggregate are handled again one by one.
+    errors.push(sqliteError('CORRUPT'), sqliteError('CORRUPT'))
+    t.match(await node.queries.verify('list'), { result: 'failed', error: /CORRUPT/ })
+    t.match(await node.queries.verify('list'), { result: 'equal' })
   }),
 )
 

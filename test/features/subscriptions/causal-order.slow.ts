@@ -4,6 +4,7 @@ import { closedEnd } from '../../../src/api/closed-end.ts'
 import { GlynError } from '../../../src/core/errors.ts'
 import { readPage } from '../../../src/features/projections/read-page.ts'
 import { createSubscriptionsApi } from '../../../src/features/subscriptions/index.ts'
+import { MergedReader } from '../../../src/pubsub/merged-reader.ts'
 import { createDice } from '../../../src/testing/simulator/seeded-random.ts'
 import { pause } from '../../../src/time/waiting.ts'
 import { createManualClock } from '../../mesh/manual-clock.ts'
@@ -106,7 +107,19 @@ function setUp(partitions = 2) {
     void read(new Map())
     return { seen }
   }
-  return { clock, state, subscribe, commit, close, write, follow, project, forget: forgotten.notify }
+  return {
+    clock,
+    state,
+    feed,
+    closedHeads,
+    subscribe,
+    commit,
+    close,
+    write,
+    follow,
+    project,
+    forget: forgotten.notify,
+  }
 }
 
 const upTo = count => Array.from({ length: count }, (_, at) => at + 1)
@@ -280,6 +293,20 @@ for (const fault of ['fails', 'hangs']) {
     },
   )
 
+  t.test(`a page that waits for all never omits a partition that ${fault} live`, async t => {
+    const { clock, state, write, project } = setUp()
+    write(1, 2)
+    const { seen } = project({ waitsForAll: true, waitMs: 60_000 })
+    await clock.advance(1000)
+    const heal = block(state, [2])
+    write(2, 1)
+    await clock.advance(10_000)
+    t.same(seen, [1, 2])
+    heal()
+    await clock.advance(1000)
+    t.same(seen, [1, 2, 3, 4])
+  })
+
   t.test(`the waits do not add up if each of many partitions ${fault}`, async t => {
     const { clock, state, write, follow } = setUp(100)
     block(state, upTo(99))
@@ -289,6 +316,22 @@ for (const fault of ['fails', 'hangs']) {
     t.same(seen, [100])
   })
 }
+
+t.test('an interrupted step does not use up the wait for a partition that it has not read', async t => {
+  const { clock, feed, closedHeads, write } = setUp()
+  write(2, 1)
+  const turns = { isOver: () => false }
+  const reader = new MergedReader({ feed, closedHeads, clock, turns, outages: new Map() })
+  reader.resize(2 ** 20)
+  const ranges = [1, 2].map(partition => ({ partition, afterIndex: 0, throughIndex: 1 }))
+  const step = signal => reader.step(ranges, { eventsMax: 10, signal })
+  t.same(await step(AbortSignal.abort()), { runs: [], hasLeftOut: false })
+  await clock.advance(10_000)
+  t.match(await step(new AbortController().signal), {
+    runs: [{ partition: 2 }, { partition: 1 }],
+    hasLeftOut: false,
+  })
+})
 
 t.test('a bounded reader fails after ten seconds without a key, and at once on damage', async t => {
   const { clock, state, write, follow } = setUp()

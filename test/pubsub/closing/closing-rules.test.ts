@@ -3,10 +3,12 @@
 import t from 'tap'
 import { createReportedStampBound } from '../../../src/log-engine/reported-stamp-bound.ts'
 import { createRpc } from '../../../src/mesh/create-rpc.ts'
+import { createClosingRounds } from '../../../src/pubsub/closing/closing-rounds.ts'
 import { createMemberReports } from '../../../src/pubsub/closing/member-reports.ts'
 import { ProposalLedger } from '../../../src/pubsub/closing/proposal-ledger.ts'
 import { majorityOf } from '../../../src/raft/quorum.ts'
 import { createStampClock } from '../../../src/time/stamp-clock.ts'
+import { createManualClock } from '../../mesh/manual-clock.ts'
 import { onVirtualTime } from '../../support/virtual-cluster.ts'
 
 const clock = { now: () => 0, after: () => () => {} }
@@ -46,6 +48,35 @@ t.test('a leader closes a partition only with a majority of voters that know no 
   t.equal(await endWith({ terms: [] }), undefined, 'no replica')
   t.equal(await endWith({ id: 'b/2' }), undefined, 'another disk')
   t.equal(await endWith({ stamp: 0 }), undefined, 'no durable bound')
+})
+
+t.test('an appended entry that never commits causes only one round', async t => {
+  const clock = createManualClock()
+  const stamps = createStampClock(clock)
+  stamps.observe(1000)
+  const asked = new Set()
+  const answered = new Set()
+  const rounds = createClosingRounds({
+    feed: { heads: () => new Map([[1, 4]]) },
+    reports: {
+      ask(stamp) {
+        if (asked.has(stamp)) return
+        asked.add(stamp)
+        clock.after(10, () => {
+          answered.add(stamp)
+          rounds.review()
+        })
+      },
+      endOf: (_partition, stamp) => (answered.has(stamp) ? 4 : undefined),
+    },
+    stamps,
+    clock,
+    isAlone: () => false,
+  })
+  rounds.anticipate(1000)
+  rounds.appended(1, 5)
+  await clock.advance(2000)
+  t.same([asked.size, rounds.heads().get(1)], [1, 4])
 })
 
 t.test('the ledger ends a partition before higher stamps, and only at committed entries', async t => {

@@ -171,3 +171,35 @@ t.test('a checkpoint that becomes due during a batch joins the next one, and the
     t.equal(takeHeads(runner), sent)
   }
 })
+
+t.test('a runner that replaces one which awaited the closed heads receives them', async t => {
+  const runner = new ScriptedRunner()
+  const { source, clock } = runner
+  const listeners = new Set()
+  let closed = source.heads()
+  Object.assign(source.closedHeads, {
+    heads: () => closed,
+    onAdvance(listener) {
+      listeners.add(listener)
+      return () => listeners.delete(listener)
+    },
+  })
+  function begin(): void {
+    runner.load()
+    runner.open()
+    runner.report('idle')
+  }
+  begin()
+  await runner.append()
+  await clock.advance(unreadPaceMs)
+  t.equal(listeners.size, 1, 'the first runner waits')
+  runner.thread.terminate()
+  await clock.advance(2000)
+  t.equal(runner.starts, 2)
+  begin()
+  await clock.advance(unreadPaceMs)
+  runner.take()
+  closed = source.heads()
+  for (const listener of [...listeners]) listener()
+  t.match(takeHeads(runner), /^1:2\+/)
+})
