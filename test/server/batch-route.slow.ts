@@ -198,6 +198,7 @@ t.test('a line that an overloaded leader refuses waits, and is not overtaken', a
   const { node, postAll } = await serve(t)
   const refusals = new Map([
     ['waits', 2],
+    ['follows', 1],
     ['impatient', 1],
   ])
   node.before(async (_, { commandId }) => {
@@ -210,6 +211,7 @@ t.test('a line that an overloaded leader refuses waits, and is not overtaken', a
     line(1, 'a', { commandId: 'waits' }) +
       line(4, 'a', { commandId: 'invalid' }) +
       line(2, 'a') +
+      line(5, 'a', { commandId: 'follows' }) +
       line(3, 'b', { commandId: 'impatient', timeoutMs: 400 }),
   )
   t.match(
@@ -218,6 +220,7 @@ t.test('a line that an overloaded leader refuses waits, and is not overtaken', a
       { key: 3, error: { code: 'OVERLOADED' } },
       { key: 1, outcome: { sequence: 1 } },
       { key: 2, outcome: { sequence: 2 } },
+      { key: 5, outcome: { sequence: 3 } },
     ],
   )
 })

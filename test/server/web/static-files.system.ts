@@ -1,6 +1,7 @@
 // The static folder of the public listener.
 import { execFileSync } from 'node:child_process'
-import { rm, symlink, utimes } from 'node:fs/promises'
+import fs, { rm, symlink, utimes } from 'node:fs/promises'
+import { syncBuiltinESMExports } from 'node:module'
 import { join } from 'node:path'
 import t from 'tap'
 import { eventually } from '../../support/eventually.ts'
@@ -163,4 +164,19 @@ t.test('after a rollback, the date of the newer file validates neither a copy no
   for (const name of ['if-range', 'if-unmodified-since'])
     t.has(await get('/', { range, [name]: current }), { status: 206, text: 'page' }, name)
   t.has(await get('/', { range, 'if-range': (await get('/')).etag }), { status: 206 })
+})
+
+t.test('an I/O error is a fault of the server, and not a missing file', async t => {
+  const { get } = await serve(t, 'HTTP/2', { 'dist/unreadable.txt': 'text' })
+  const { stat } = fs
+  t.teardown(() => {
+    fs.stat = stat
+    syncBuiltinESMExports()
+  })
+  const error = Object.assign(new Error('i/o error'), { code: 'EIO' })
+  fs.stat = (path, options) =>
+    String(path).endsWith('unreadable.txt') ? Promise.reject(error) : stat(path, options)
+  syncBuiltinESMExports()
+  t.has(await get('/unreadable.txt'), { status: 500 })
+  t.has(await get('/missing.txt'), { status: 404 })
 })
