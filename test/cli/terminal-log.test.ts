@@ -115,3 +115,16 @@ t.test('a syntax error is shown once, however many files import it', async t => 
   for (const label of ['one', 'two']) report(label, `    at f (${file}:1:11)\n    at g (node:vm:1:1)`)
   t.match(screen(), 'error: two: Expression expected', 'errors of running code are all shown')
 })
+
+t.test('at the debug level, a syntax error is shown in full for each file', async t => {
+  const cwd = await createFolder(t)
+  const file = join(cwd, 'rules.ts')
+  await writeFile(file, 'const a = ;')
+  const { log, screen } = open({ cwd, level: 'debug' })
+  for (const label of ['query top', 'handler mail'])
+    log.error(
+      hints({ stack: `Error\n    at ${file}:1:11`, effect: 'It waits.' }),
+      `${label}: Expression expected`,
+    )
+  t.match(screen(), 'error: handler mail: Expression expected\n    at rules.ts:1:11\n    1 | const a = ;')
+})

@@ -1,7 +1,10 @@
 // A node whose disk or CPU is much slower than those of its peers is named, and gives up its leaderships.
 import t from 'tap'
+import { createSlowDisks } from '../../src/cluster/slow-disks.ts'
+import { silentLog } from '../../src/core/log.ts'
 import { createSyncCounter } from '../../src/store/sync-times.ts'
 import { repeat } from '../../src/time/waiting.ts'
+import { createManualClock } from '../mesh/manual-clock.ts'
 import { note } from '../sim/bandwidth-world.ts'
 import { counter } from '../support/counter.ts'
 import { add, idIn, leaderOf, membersOf, settle, startMember } from '../support/steering.ts'
@@ -174,3 +177,28 @@ t.test('data that queues up for a starved node is not blamed on the link', t =>
     raft,
   ),
 )
+
+t.test('a member whose announcement expires may lead again, and the revision shows that', async t => {
+  const clock = createManualClock()
+  const serve = t.captureFn(() => {})
+  const disks = createSlowDisks({
+    self: 'a',
+    rpc: { serve },
+    clock,
+    log: silentLog,
+    store: {},
+    peers: () => ['b'],
+    isMember: () => true,
+    isFull: () => true,
+  })
+  disks.start()
+  t.teardown(disks.stop)
+  const [, announce] = serve.calls[0].args
+  announce('b', Uint8Array.of(1))
+  const revision = disks.revision()
+  await clock.advance(10_000)
+  t.same([disks.mayLead('b'), disks.revision()], [false, revision])
+  await clock.advance(10_000)
+  t.ok(disks.mayLead('b'))
+  t.not(disks.revision(), revision, 'the reconciler scans only after a change')
+})

@@ -96,6 +96,14 @@ const scenes = {
     const pause = `sleep 0.25; kill -STOP ${process.pid}; sleep 2; kill -CONT ${process.pid}; sleep 0.2`
     return run('paused', () => execFileSync('sh', ['-c', pause]) && 'returned')
   },
+  async slow() {
+    const { run, guard } = startGuard()
+    run('loop', forever)
+    const name = () => ({ definition: 'slow', id: 'i', input: 'slow' })
+    guard.call(name, () => execFileSync('sleep', ['2']), 60_000)
+    run('quick', () => 7)
+    return guard.recent().flatMap(({ definition, isStopped }) => (isStopped ? [] : definition))
+  },
   async native() {
     const { run } = startGuard()
     run('loop', forever)

@@ -36,6 +36,10 @@ t.test('a suspended process does not count', async t => {
   t.equal(await play('suspended'), 'returned')
 })
 
+t.test('a slow call that returns is reported, and the quick one after it is not', async t => {
+  t.strictSame(await play('slow'), ['slow'])
+})
+
 t.test('a call that blocks in native code is stopped when that returns', async t => {
   t.equal(await play('native'), 'stopped')
 })
