@@ -32,6 +32,9 @@ async function start(t: Test, flags: readonly string[]) {
   const { ready } = await workplace.start('node', args, { command: 'dev' })
   const body = { subject: 'ann', claims: { org: 'acme', role: 'admin' } }
   const { jwt } = (await httpAt(ready.http).ask('POST /v1/dev/sign-in', { body })).json
+  // On a busy machine, the query loads long after the node is ready, and the first tab's watch would give up.
+  const askDesk = () => httpAt(ready.http).ask('GET /v1/queries/desk/list?org=acme', { as: ready.token })
+  await eventually(async () => (await askDesk()).status === 200, 'the query answers')
   writeFileSync(`${dist}/client.js`, code)
   writeFileSync(
     `${dist}/index.html`,
@@ -47,6 +50,7 @@ async function start(t: Test, flags: readonly string[]) {
   context.setDefaultTimeout(120_000)
   const warnings: string[] = []
   context.on('console', message => message.type() === 'warning' && warnings.push(message.text()))
+  context.on('weberror', failure => t.fail(`a tab failed: ${failure.error().message}`))
   async function openTabs(count: number) {
     for (let opened = 0; opened < count; opened += 1) {
       const tab = await context.newPage()
