@@ -92,7 +92,8 @@ function formatPlot(heading: string, { label, figures }: Row): string {
 /** Returns the blocks that a page can include, by name. A table without rows is absent. */
 export function blocksOf(report: Report, showsGoals = false): Map<string, string> {
   const rows = rowsOf(report)
-  const blocks = new Map([['machine', describeMachine(report)]])
+  const ofThisRun = report.results.filter(({ machine }) => machine === undefined)
+  const blocks = new Map([['machine', describeMachine({ ...report, results: ofThisRun })]])
   for (const [name, heading] of Object.entries(tableHeadings) as [TableName, string][]) {
     const own = rows.filter(({ table }) => table === name)
     if (own.length > 0) blocks.set(name, formatTable(heading, own, showsGoals))
