@@ -1,5 +1,6 @@
 // Runs all health checks and returns their findings. The result is empty if the node sees no problem.
 
+import { joinLines } from '../api/describe-problems.ts'
 import type { Finding, HealthCheck } from '../api/health-check.ts'
 import { capitalized } from '../core/format.ts'
 import { withCpuAdvice } from './health/machine.ts'
@@ -36,8 +37,6 @@ export const onOneLine = <Found extends Pick<Finding, 'what' | 'because' | 'todo
   ...(finding.because === undefined ? {} : { because: joinLines(finding.because) }),
   todo: finding.todo === null ? null : joinLines(finding.todo),
 })
-
-const joinLines = (text: string): string => text.replace(/[\n\v\f\r\u0085\u2028\u2029]\s*/g, ' ')
 
 /** If `only` is set, runs just the partition checks, for that partition. */
 export function problemsOf(sources: StatusSources, only?: number): Problem[] {

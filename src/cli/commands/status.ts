@@ -16,7 +16,7 @@ import { type CommandContext, createPaint, type Io, write, writeJson } from '../
 import { describeOneNode } from '../one-node.ts'
 import { formatRoutes } from '../routes-table.ts'
 import { formatLines } from '../show-value.ts'
-import { findPositions, formatExcerpt, type SourcePosition } from '../source-excerpt.ts'
+import { findPositions, formatExcerpt } from '../source-excerpt.ts'
 import { formatRemoved, formatTable } from '../table.ts'
 import {
   addPeerOptions,
@@ -91,16 +91,6 @@ function formatStatus(io: Io, status: NodeStatus, readsSource: boolean): string 
   return parts.join('')
 }
 
-/** Returns where in the application's code the error happened that a problem quotes. */
-function positionsOf(status: NodeStatus, problem: string): readonly SourcePosition[] {
-  const { queries, reactions, routes = [], loadErrors = [] } = status
-  const readers = [...queries.flatMap(query => [query.building, query]), ...reactions, ...routes]
-  const errors = [...loadErrors, ...readers.flatMap(reader => reader?.lastError ?? [])]
-  // biome-ignore lint/plugin: This only finds the stack of a message, to show its source.
-  const quoted = errors.find(({ message, stack }) => stack && problem.indexOf(message) !== -1)
-  return quoted?.stack ? findPositions(quoted.stack, quoted.message) : []
-}
-
 const labels = { critical: 'problem:', warning: 'problem:', info: 'problem:', passing: 'wait:' } as const
 
 /** The builds of other members are known only from their notes. */
@@ -126,11 +116,12 @@ function formatProblems(io: Io, status: NodeStatus, readsSource: boolean): strin
   const paint = createPaint(io, io.stdout)
   const descriptions = describeProblems(status, Date.now())
   const fine = descriptions.length > 0 ? [] : [`${paint('green', 'No problems.')} ${describeHealthy(status)}`]
-  const problems = descriptions.flatMap(({ weight, who, what, todo }) => {
+  const problems = descriptions.flatMap(({ weight, who, what, todo, error }) => {
     const colour = weight === 'critical' ? 'red' : weight === 'passing' ? 'dim' : 'yellow'
     const label = paint(colour, labels[weight].padEnd(8))
     const said = `${label} ${who.length === 0 ? '' : `on ${who.join(', ')}: `}${what}`
-    const excerpt = formatExcerpt(positionsOf(status, what), { cwd: io.cwd, paint, readsSource })
+    const positions = error?.stack ? findPositions(error.stack, error.message) : []
+    const excerpt = formatExcerpt(positions, { cwd: io.cwd, paint, readsSource })
     return [
       said,
       ...[...excerpt, ...(todo === null ? [] : [asCalled(io, todo)])].map(line => `         ${line}`),
