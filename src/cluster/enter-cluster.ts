@@ -157,7 +157,10 @@ export async function awaitClusterState(
     parts.state().nodes.has(self) &&
     parts.state().wanted.size === settings.partitions
   const signal = options.signal
-  const mustRegister = (): boolean => parts.controller.isLeader() && !parts.state().nodes.has(self)
+  // With Raft, no other node lists the founder, so it continues even if it has lost the controller meanwhile.
+  let isFounder = false
+  const mustRegister = (): boolean =>
+    (isFounder || parts.controller.isLeader()) && !parts.state().nodes.has(self)
   while (!isListed()) {
     await waitUntil(() => isListed() || mustRegister(), {
       clock: options.clock,
@@ -165,6 +168,7 @@ export async function awaitClusterState(
       ...(signal === undefined ? {} : { signal }),
     })
     if (isListed()) break
+    isFounder = parts.raft !== undefined
     try {
       // With Raft, a joining node may be listed before the founder gets here.
       if (parts.raft !== undefined || parts.state().nodes.size === 0)
@@ -172,8 +176,8 @@ export async function awaitClusterState(
       // The node is registered last, because formation is not resumed once a node is listed.
       await parts.membership.putSelf()
     } catch (error) {
-      // A database may fail for a while, or give the controller to another node, which then continues.
-      if (parts.raft !== undefined || !isTransientClusterError(error)) throw error
+      // A busy machine may stall. A database may fail for a while, or give the controller to another node, which then continues.
+      if (!isTransientClusterError(error)) throw error
       options.onProgress?.(`waiting for the controller: ${messageOf(error)}`)
     }
     signal?.throwIfAborted()
