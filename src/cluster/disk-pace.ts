@@ -1,6 +1,6 @@
 // Detects a disk that is persistently slow, because it is failing or busy with other work. The disk is sampled a few
 // times per second, and the detector counts the samples with a slow sync. A paused process or one long sync therefore
-// counts only once.
+// counts only once. Without CPU time, a sync takes long on any disk, so those samples do not count.
 import { type SyncTimes, slowSyncMs, slowSyncsOf } from '../store/sync-times.ts'
 import { createProbation, type ProbationLimits } from './probation.ts'
 
@@ -14,6 +14,8 @@ export interface PaceLimits extends ProbationLimits {
 }
 
 export const sampleIntervalMs = 250
+/** A lack of CPU time cannot explain a sync that takes this long while the samples are on time. */
+const hangingSyncMs = 10_000
 
 /** The disk is slow if its syncs were slow for 6 of the last 30 seconds. */
 export const paceLimits: PaceLimits = {
@@ -32,8 +34,8 @@ export interface SlowDisk {
 }
 
 export interface DiskPace {
-  /** Must be called every `sampleIntervalMs`. */
-  sample(times: SyncTimes): void
+  /** Must be called every `sampleIntervalMs`. `isStarved` means that the node is short of CPU time. */
+  sample(times: SyncTimes, isStarved: boolean): void
   /** Returns null if the disk is healthy. */
   slow(): SlowDisk | null
   /** Counts the samples with a slow sync in the window, or in its last `withinMs`. */
@@ -51,7 +53,7 @@ export function createDiskPace(now: () => number, limits: PaceLimits = paceLimit
     samples.slice(-withinMs / sampleIntervalMs).filter(sample => sample.isSlow).length
 
   return {
-    sample(times) {
+    sample(times, isStarved) {
       const atMs = now()
       // After a pause of the process, the current sync appears to have lasted for the whole pause.
       const isLate = atMs - lastSampleMs > 4 * sampleIntervalMs
@@ -59,7 +61,8 @@ export function createDiskPace(now: () => number, limits: PaceLimits = paceLimit
       const slowNow = slowSyncsOf(times)
       const isSlow = slowNow > slowSyncs || (!isLate && times.underWayMs > slowSyncMs)
       slowSyncs = slowNow
-      samples.push({ isSlow, slowMs: times.slowMs, slowSyncs })
+      const isExcused = isStarved && (isLate || times.underWayMs < hangingSyncMs)
+      samples.push({ isSlow: isSlow && !isExcused, slowMs: times.slowMs, slowSyncs })
       if (samples.length > limits.samplesMax) samples.shift()
       const first = samples[0] ?? { slowMs: 0, slowSyncs: 0 }
       const ended = slowSyncs - first.slowSyncs

@@ -27,8 +27,8 @@ const recentSamples = 8
 const starvedMs = 20_000
 
 export interface NodePace {
-  /** Must be called every `sampleIntervalMs`. */
-  sample(syncs: SyncTimes | undefined, thread: ThreadTimes | undefined): void
+  /** Must be called every `sampleIntervalMs`. Returns whether the node lacked CPU time in this sample. */
+  sample(syncs: SyncTimes | undefined, thread: ThreadTimes | undefined): boolean
   /** The figures that three quarters of the samples stay within. Peers compare themselves with these. */
   atWorst(): Pace
   /** The figure that three quarters of the samples reach, if that is above the floor. */
@@ -78,12 +78,13 @@ export function createNodePace(now: () => number): NodePace {
     sample(syncs, thread) {
       const isStarved = sampleCpu(thread)
       if (isStarved && countSlow('cpu', recentSamples) >= recentSamples / 2) starvedAtMs = now()
-      if (syncs === undefined) return
+      if (syncs === undefined) return isStarved
       const count = syncs.counts.reduce((sum, bucket) => sum + bucket.count, 0)
       // Without a CPU, a sync takes long on any disk.
       if (count > lastSyncs.count && !isStarved)
         record('disk', (syncs.sumMs - lastSyncs.sumMs) / (count - lastSyncs.count))
       lastSyncs = { count, sumMs: syncs.sumMs }
+      return isStarved
     },
     atWorst: () => ({ disk: quantile('disk', 0.75), cpu: quantile('cpu', 0.75) }),
     excess: resource =>

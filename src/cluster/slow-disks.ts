@@ -107,8 +107,8 @@ export function createSlowDisks(init: {
 
   function sample(): void {
     const times = store.syncs?.()
-    if (times !== undefined) diskPace.sample(times)
-    pace.sample(times, clock.threadTimes?.())
+    const lackedCpu = pace.sample(times, clock.threadTimes?.())
+    if (times !== undefined) diskPace.sample(times, lackedCpu || pace.isStarved())
     for (const [peerId, { atMs, isSlow }] of announced)
       if (now() - atMs >= forgetMs) {
         announced.delete(peerId)

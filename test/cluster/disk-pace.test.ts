@@ -3,7 +3,7 @@ import t from 'tap'
 import { createDiskPace, paceLimits, sampleIntervalMs } from '../../src/cluster/disk-pace.ts'
 import { createSyncCounter } from '../../src/store/sync-times.ts'
 
-function watched() {
+function watched({ isStarved = false } = {}) {
   let nowMs = 0
   const counter = createSyncCounter()
   const pace = createDiskPace(() => nowMs)
@@ -19,13 +19,13 @@ function watched() {
           counter.took(syncMs)
           beganMs += Math.max(everyMs, syncMs)
         }
-        pace.sample(counter.times(Math.max(0, nowMs - beganMs)))
+        pace.sample(counter.times(Math.max(0, nowMs - beganMs)), isStarved)
       }
     },
     /** Neither the process nor its looks go on meanwhile, and a sync is under way. */
     pause(forMs: number): void {
       nowMs += forMs
-      pace.sample(counter.times(forMs))
+      pace.sample(counter.times(forMs), isStarved)
       counter.took(forMs)
     },
   }
@@ -91,3 +91,11 @@ t.test(
     t.equal(Math.round(untilGood() / minuteMs), 1, 'an hour later that is forgotten')
   },
 )
+
+t.test('a lack of CPU time explains slow syncs, but not one that hangs while the node runs', async t => {
+  const { pace, syncs } = watched({ isStarved: true })
+  syncs(minuteMs, 3000)
+  t.equal(pace.slow(), null)
+  syncs(20_000, minuteMs)
+  t.match(pace.slow(), { syncMs: 20_000 })
+})

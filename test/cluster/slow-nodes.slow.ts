@@ -158,6 +158,26 @@ t.test('nothing moves if all nodes become slow and recover, one after the other'
   ),
 )
 
+t.test('no disk is blamed while all nodes are short of CPU time, but a slow one is afterwards', t =>
+  onVirtualTime(
+    t,
+    async world => {
+      const { a, b, c, problems } = await startThree(world)
+      // The machine recovers for a moment every few seconds.
+      for (let turn = 0; turn < 10; turn += 1)
+        for (const waiting of [0.95, 0.95, 0]) {
+          for (const machine of [a, b, c]) Object.assign(machine, { waiting, syncMs: 600 })
+          await world.advance(1000)
+        }
+      t.same(await problems(), [])
+      for (const machine of [a, b]) machine.syncMs = 2
+      await world.advance(30_000)
+      t.match(await problems(), [/^disk-speed of c: /])
+    },
+    raft,
+  ),
+)
+
 t.test('data that queues up for a starved node is not blamed on the link', t =>
   onVirtualTime(
     t,
