@@ -95,6 +95,7 @@ const processManager: FieldNames<AnyProcess> = {
   migrations: true,
   stateSchema: true,
   filter: true,
+  order: true,
   handlesRemoved: true,
   correlate: true,
   emptyState: true,

@@ -73,6 +73,11 @@ export interface ProcessDefinition<State, Event extends DomainEvent = DomainEven
   readonly migrations?: ProcessMigrations<NoInfer<State>>
   readonly filter?: EventFilter
   /**
+   * By default, an instance receives causes before their effects. `partition` orders only the events of each partition,
+   * and waits for no other one.
+   */
+  readonly order?: 'partition'
+  /**
    * Declares that the process handles `glyn.Removed`, which it receives when an aggregate is deleted. This adds
    * the event to the inferred event types, and `glyn-node delete` no longer warns. It does not change which events pass
    * `filter`.
@@ -190,6 +195,7 @@ export function checkProcess(value: unknown): asserts value is AnyProcess {
     name,
     formerly,
     filter,
+    order,
     handlesRemoved,
     correlate,
     react,
@@ -204,6 +210,8 @@ export function checkProcess(value: unknown): asserts value is AnyProcess {
   checkReactionName('process', name)
   checkFormerly('process', formerly, name)
   checkFilter('process', filter)
+  if (order !== undefined && order !== 'partition')
+    complain('order', order, "'partition', or none for the causal order")
   if (handlesRemoved !== undefined && typeof handlesRemoved !== 'boolean')
     complain('handlesRemoved', handlesRemoved, 'true or false')
   checkStartFrom('process', startFrom)

@@ -34,6 +34,7 @@ t.test('an invalid field of a definition is refused by name', async t => {
       'name',
       'formerly',
       'filter',
+      'order',
       'handlesRemoved',
       'startFrom',
       'backfill',
