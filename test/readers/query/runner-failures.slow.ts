@@ -245,18 +245,16 @@ t.test('a handler that closes the database is blamed, even if its batch has an e
 t.test(
   'an entry that succeeds while the host decides to park it does not get the next one parked',
   async t => {
-    // A merge chooses after its read, so it still parks the entry that the host means.
-    for (const [order, handled] of [
-      ['partition', [1, 2]],
-      [undefined, [2]],
-    ]) {
+    // The runner chooses after its read, so it still parks the entry that the host means.
+    for (const order of ['partition', undefined]) {
       const query = { onError: 'park', afterParked: 'handle', order }
       const { send, append, route, serveRead, seen } = await openRunner(t, { query })
-      await send(heads(append(1)))
+      await send(heads(append(2)))
       await send(park(1))
       await serveRead()
       await send(heads(route(1)))
-      t.same(seen.handled, handled)
+      if (order === 'partition') await serveRead()
+      t.same(seen.handled, [2, 3])
     }
   },
 )

@@ -23,15 +23,15 @@ t.test('messages that arrive during a read start no second batch', async t => {
   t.equal(seen.yields, 0, 'it reports that it is idle in the same turn')
 })
 
-t.test('a hold is confirmed after the batch in progress, and no other batch starts', async t => {
+t.test('a hold is confirmed after the read in progress, and no batch starts', async t => {
   const { send, append, serveRead } = await openRunner(t, inTurn)
   await send(heads(append(1), append(1, 2)))
   t.same(await send({ type: 'hold' }), [])
-  t.same(await serveRead(), ['progress', 'held'])
+  t.same(await serveRead(), ['held'])
   t.same(await send(heads(append(1)), ask('count')), ['answer'])
   t.same(await send({ type: 'hold' }), ['held'])
   t.same(await send({ type: 'release' }, { type: 'hold' }), ['read'])
-  t.same(await serveRead(), ['progress', 'held'])
+  t.same(await serveRead(), ['held'])
   t.same(await send({ type: 'release' }), ['read'])
 })
 
@@ -129,7 +129,7 @@ t.test('only the entry that failed is parked', async t => {
 for (const [when, settings, transactions, merged] of [
   ['normally', {}, 1, 1],
   ['if they exceed the size of a batch', { batchEventsMax: 4 }, 2, 2],
-  ['while tracing is on', { isTracing: true }, 3, 1],
+  ['while tracing is on', { isTracing: true }, 1, 1],
   ['after a crash', { suspects: [[9, 1]] }, 3, 6],
   ['if one of them has crashed the thread', { suspects: [[2, 2]] }, 4, 6],
 ] as const)

@@ -8,6 +8,7 @@ import { toEventEnvelope } from '../../../store/event-envelope.ts'
 import { OrderedMerge } from '../../../store/ordered-merge.ts'
 import { type MergedRun, type MergeRange, PartitionMerge } from '../../../store/partition-merge.ts'
 import { type Batch, firstEntryOf } from './batch.ts'
+import type { BatchOrder } from './batch-order.ts'
 import type { ReadModel } from './read-model.ts'
 import type { RunnerPartitions } from './runner-partitions.ts'
 import { type Range, type RunnerReads, unreadable } from './runner-reads.ts'
@@ -28,8 +29,9 @@ export interface MergedOrderInit extends Pick<Clock, 'after' | 'now'> {
   readonly isGlobal: boolean
   /** The memory limit of the query's thread. */
   readonly memoryMbMax: number
+  readonly batchEventsMax: number
   readonly partitions: RunnerPartitions
-  readonly reads: Pick<RunnerReads, 'readPage' | 'readCuts'>
+  readonly reads: Pick<RunnerReads, 'readPage' | 'readCuts' | 'eventsMax'>
   /** Returns a promise if the runner has worked for so long that its messages must go first. */
   endTurn(): Promise<void> | undefined
   /** Must make the partition back off. */
@@ -48,7 +50,9 @@ interface HostRead {
   endWait: (() => void) | undefined
 }
 
-export class MergedOrder {
+export class MergedOrder implements BatchOrder {
+  /** A step is one entry. */
+  readonly stepsMax: number
   readonly #init: MergedOrderInit
   readonly #merge: PartitionMerge<Range> | OrderedMerge<Range>
   readonly #hostReads = new Map<number, HostRead>()
@@ -67,6 +71,7 @@ export class MergedOrder {
 
   constructor(init: MergedOrderInit) {
     this.#init = init
+    this.stepsMax = init.batchEventsMax
     const bytesMax = 1024 * 1024 * Math.min(readAheadMbMax, memoryShare * init.memoryMbMax)
     const readAhead = { bytesMax, pageEventsMax }
     this.#merge = init.isGlobal
@@ -79,7 +84,6 @@ export class MergedOrder {
       : new PartitionMerge(readAhead)
   }
 
-  /** Whether known entries are unhandled because a cut or a partition is awaited. */
   get isEarly(): boolean {
     return (
       this.#isBlocked() ||
@@ -92,17 +96,14 @@ export class MergedOrder {
     return [...this.#leftOut]
   }
 
-  /** The time that the host has waited for the next heads counts against the wait of their step. */
   hasWaited(ms: number): void {
     this.#waitMs = Math.max(graceMs, unavailableWaitMs - ms)
   }
 
-  /** Stops the merge until this partition is retried. */
   waitForRetry(partition: number): void {
     this.#blameless.add(partition)
   }
 
-  /** Drops all that was read ahead. A call of `gather` in progress returns nothing, and must be repeated. */
   forget(): void {
     this.#merge.forget()
     for (const read of this.#hostReads.values()) read.endWait?.()
@@ -115,9 +116,9 @@ export class MergedOrder {
     this.forget()
   }
 
-  /** Returns the next batches, for one transaction. An entry that must be handled alone is the only batch. */
-  async gather(model: ReadModel, eventsMax: number): Promise<readonly Batch[]> {
-    const { partitions, isGlobal } = this.#init
+  async gather(model: ReadModel, { isStep }: { readonly isStep: boolean }): Promise<readonly Batch[]> {
+    const { partitions, isGlobal, reads } = this.#init
+    const eventsMax = isStep ? 1 : reads.eventsMax()
     const mayLeaveOut = model.mark === null && !isGlobal
     if (!mayLeaveOut) this.#leftOut.clear()
     let runs = this.#isBlocked() ? [] : await this.#step(model, eventsMax, mayLeaveOut)

@@ -10,7 +10,7 @@ import type { NormalQuery } from '../define-query.ts'
 import type { LogFileReader } from '../query.ts'
 import type { FromRunner, RunnerPort, ToRunner } from '../runner-messages.ts'
 import { catchUpOnUpkeep } from '../slow-answers/catch-up-on-upkeep.ts'
-import type { Batch } from './batch.ts'
+import type { BatchOrder } from './batch-order.ts'
 import { type BuildLimits, BuildTransaction } from './build-transaction.ts'
 import type { Loaded } from './load-upcasters.ts'
 import { MergedOrder } from './merged-order.ts'
@@ -19,9 +19,10 @@ import { RoutedPages } from './routed-pages.ts'
 import { type AskMessage, createRunnerAsks, type RunnerAsks } from './runner-asks.ts'
 import { createRunnerModel, type RunnerModel } from './runner-model.ts'
 import { createRunnerPartitions, type RunnerPartitions } from './runner-partitions.ts'
-import { createRunnerReads, type RunnerReads, unreadable } from './runner-reads.ts'
+import { createRunnerReads, type RunnerReads } from './runner-reads.ts'
 import { RunnerWrites, type Work } from './runner-writes.ts'
 import { ScrubSchedule } from './scrub/scrub-schedule.ts'
+import { createTurnOrder } from './turn-order.ts'
 
 export interface RunnerInit {
   readonly port: RunnerPort
@@ -46,9 +47,6 @@ export interface RunnerInit {
 /** A runner that reads the log file applies batches for this long before it looks for new messages. */
 const turnMs = 1
 
-/** After a crash, this many batches get a transaction each, if the query reads its partitions in turn. */
-const turnsMax = 256
-
 type Open = Extract<ToRunner, { type: 'open' }>
 
 export class QueryRunner {
@@ -64,8 +62,7 @@ export class QueryRunner {
   readonly #build: BuildTransaction
   readonly #scrubs: ScrubSchedule
   #forgottenSubjects = 0
-  /** Undefined with `order: 'partition'`. */
-  readonly #merged: MergedOrder | undefined
+  readonly #order: BatchOrder
   /** The slices of watched questions that are running. No batch is applied meanwhile, so each sees one state. */
   readonly #slices = new Set<Promise<unknown>>()
   /** Async answers may overlap, and their time counts once. */
@@ -86,9 +83,6 @@ export class QueryRunner {
     this.#init = init
     this.#query = query
     this.#settings = settings
-    const order = query.definition?.order
-    const batchesMax = order === 'partition' ? turnsMax : settings.batchEventsMax
-    this.#steps = settings.suspects.length > 0 ? batchesMax : 0
     const post = (message: FromRunner): void => this.#post(message)
     // After a crash, short transactions find the entry that caused it.
     const staysShort = settings.path === ':memory:' || settings.suspects.length > 0
@@ -117,7 +111,7 @@ export class QueryRunner {
       onOpened: ({ scrubber }) => {
         // The file of a replay is deleted instead.
         if (settings.replay === undefined) this.#scrubs.follow(scrubber)
-        this.#merged?.forget()
+        this.#order.forget()
         this.#isPumpDue = true
         void this.#asks.resume()
       },
@@ -140,19 +134,24 @@ export class QueryRunner {
           log: { warn: (fields, text) => post({ type: 'not-upcast', fields, text }) },
         }),
     })
-    if (order !== 'partition')
-      this.#merged = new MergedOrder({
-        memoryMbMax: settings.memoryMbMax,
-        isGlobal: order === 'cluster',
-        after: init.after,
-        now: init.now,
-        partitions: this.#partitions,
-        reads: this.#reads,
-        endTurn: () => (settings.localLog !== null && this.#isTurnOver() ? this.#endTurn() : undefined),
-        onUnreadable: (partition, cause) => this.#failToRead(partition, cause),
-        onDue: () => void this.#pump(),
-      })
-    for (const partition of settings.unproven ?? []) this.#merged?.waitForRetry(partition)
+    const order = query.definition?.order
+    const { batchEventsMax, memoryMbMax } = settings
+    const onUnreadable = (partition: number, cause: unknown): void => this.#failToRead(partition, cause)
+    const onDue = (): void => void this.#pump()
+    const common = { batchEventsMax, partitions: this.#partitions, reads: this.#reads, onUnreadable, onDue }
+    this.#order =
+      order === 'partition'
+        ? createTurnOrder({ ...common, routed: this.#routed })
+        : new MergedOrder({
+            ...common,
+            memoryMbMax,
+            isGlobal: order === 'cluster',
+            after: init.after,
+            now: init.now,
+            endTurn: () => (settings.localLog !== null && this.#isTurnOver() ? this.#endTurn() : undefined),
+          })
+    this.#steps = settings.suspects.length > 0 ? this.#order.stepsMax : 0
+    for (const partition of settings.unproven ?? []) this.#order.waitForRetry(partition)
     const time = (): string => new Date(init.wallTime()).toISOString()
     this.#writes = new RunnerWrites({
       query,
@@ -166,7 +165,7 @@ export class QueryRunner {
       build: this.#build,
       post,
       begin: what => this.#begin(what),
-      onUnwritable: partition => this.#merged?.waitForRetry(partition),
+      onUnwritable: partition => this.#order.waitForRetry(partition),
     })
     this.#asks = createRunnerAsks({
       query,
@@ -214,13 +213,13 @@ export class QueryRunner {
       case 'heads':
         this.#partitions.learn(message.heads)
         this.#routed.add(message.heads, message.renamed)
-        this.#merged?.hasWaited(message.waitedMs ?? 0)
+        this.#order.hasWaited(message.waitedMs ?? 0)
         void this.#pump()
         break
       case 'discard':
         this.#routed.clear()
-        this.#merged?.forget()
-        if (this.#merged !== undefined && this.#partitions.hasWork()) void this.#pump()
+        this.#order.forget()
+        if (this.#partitions.hasWork()) void this.#pump()
         break
       case 'forgotten':
         this.#forgottenSubjects = message.subjects
@@ -283,7 +282,7 @@ export class QueryRunner {
     this.#turnBeganMs = this.#init.now()
     for (;;) {
       this.#isPumpDue = false
-      const hasWorked = await (this.#merged === undefined ? this.#takeTurn() : this.#takeStep(this.#merged))
+      const hasWorked = await this.#applyNext()
       if (this.#isClosed) return
       if (!hasWorked) {
         if (this.#build.commit() && !this.#isPumpDue) break
@@ -299,13 +298,13 @@ export class QueryRunner {
     this.#noteForgotten()
     // What is left belongs to partitions that have failed or are done. Only the global order waits with routed events.
     if (this.#query.definition?.order !== 'cluster') this.#routed.clear()
-    const leftOut = this.#merged?.leftOut() ?? []
+    const leftOut = this.#order.leftOut()
     this.#post(
       this.#isHeld
         ? { type: 'held' }
         : {
             type: 'idle',
-            ...(this.#merged?.isEarly === true ? { isEarly: true } : {}),
+            ...(this.#order.isEarly ? { isEarly: true } : {}),
             ...(leftOut.length > 0 ? { leftOut } : {}),
           },
     )
@@ -327,18 +326,19 @@ export class QueryRunner {
     return this.#nextTurn
   }
 
-  /** Applies the next entries of the merge. Returns false if there are none. */
-  async #takeStep(merged: MergedOrder): Promise<boolean> {
+  /** Applies the next batches. Returns false if there are none. */
+  async #applyNext(): Promise<boolean> {
     const model = this.#model.current
     if (this.#isHeld || model === undefined) return false
     const isStep = this.#steps > 0
-    const [first, ...others] = await merged.gather(model, isStep ? 1 : this.#reads.eventsMax())
+    const [first, ...others] = await this.#order.gather(model, { isStep })
     if (first === undefined || this.#isHeld) return false
-    if (isStep && first.events.length > 0) this.#steps -= 1
+    const isLimited = this.#partitions.limitOf(first.partition) === 1
+    if (isStep && !isLimited && first.events.length > 0) this.#steps -= 1
     const parking = this.#partitions.toPark(first.partition)
     while (this.#slices.size > 0) await Promise.all(this.#slices)
     const { definition } = this.#query
-    const isAlone = isStep || this.#partitions.limitOf(first.partition) === 1
+    const isAlone = isStep || isLimited
     const leavesOpen = !isAlone && definition !== null && this.#build.isWanted(model)
     if (!leavesOpen) this.#build.commit()
     if (!this.#isCurrent(model)) return true
@@ -346,14 +346,6 @@ export class QueryRunner {
     else if (isAlone || (others.length === 0 && !leavesOpen)) await this.#writes.apply(model, first)
     else if (definition === null) await this.#writes.callTogether(model, first, others)
     else this.#writes.applyTogether({ ...this.#writes.runOn(model), definition, leavesOpen }, first, others)
-    return true
-  }
-
-  /** Applies the next entries with `order: 'partition'`. Returns false if there are none. */
-  async #takeTurn(): Promise<boolean> {
-    const partition = this.#isHeld || this.#model.current === undefined ? undefined : this.#partitions.next()
-    if (partition === undefined) return false
-    await this.#advance(partition)
     return true
   }
 
@@ -374,65 +366,9 @@ export class QueryRunner {
     }
   }
 
-  async #advance(partition: number): Promise<void> {
-    const model = this.#model.current
-    if (model === undefined) return
-    const parking = this.#partitions.toPark(partition)
-    const limit = this.#partitions.limitOf(partition)
-    let batch: Batch
-    try {
-      const afterIndex = this.#model.positionOf(partition)
-      const readable = this.#partitions.readableOf(partition)
-      batch = await this.#reads.read(partition, {
-        afterIndex,
-        readable,
-        limit,
-        last: model.lastEntryOf(partition),
-      })
-    } catch (cause) {
-      this.#failToRead(partition, unreadable(partition, cause))
-      return
-    }
-    while (this.#slices.size > 0) await Promise.all(this.#slices)
-    const { definition } = this.#query
-    const leavesOpen = limit > 1 && this.#build.isWanted(model)
-    if (!leavesOpen) this.#build.commit()
-    if (!this.#isCurrent(model)) return
-    if (parking !== undefined) this.#writes.park(model, batch, parking)
-    else if (definition === null || limit === 1 || this.#isTakingSteps(leavesOpen))
-      await this.#writes.apply(model, batch)
-    else {
-      const others = this.#takeRouted(batch)
-      if (others.length === 0 && !leavesOpen) await this.#writes.apply(model, batch)
-      else this.#writes.applyTogether({ ...this.#writes.runOn(model), definition, leavesOpen }, batch, others)
-    }
-  }
-
   /** A question may have found the read model damaged and replaced it while a batch was being read or applied. */
   #isCurrent(model: ReadModel): boolean {
     return !this.#isClosed && this.#model.current === model
-  }
-
-  /** Returns the routed batches of the other partitions. One that is limited to a single entry, as after a failure, is left out. */
-  #takeRouted(first: Batch): readonly Batch[] {
-    const batches: Batch[] = []
-    let room = this.#settings.batchEventsMax - first.events.length
-    for (const partition of this.#routed.partitions()) {
-      if (partition === first.partition) continue
-      const limit = Math.min(room, this.#partitions.limitOf(partition))
-      const afterIndex = this.#model.positionOf(partition)
-      const batch = limit > 1 ? this.#reads.readRouted(partition, { afterIndex, limit }) : undefined
-      if (batch === undefined) continue
-      batches.push(batch)
-      room -= batch.events.length
-    }
-    return batches
-  }
-
-  /** Each batch gets its own transaction while it is unknown which batch crashed the thread, or for tracing outside a build. */
-  #isTakingSteps(isBuild: boolean): boolean {
-    this.#steps -= 1
-    return this.#steps >= 0 || (this.#settings.isTracing && !isBuild)
   }
 
   async #reply(message: AskMessage): Promise<void> {
@@ -475,7 +411,7 @@ export class QueryRunner {
   #close(isUrgent: boolean): void {
     this.#isClosed = true
     this.#scrubs.stop()
-    this.#merged?.close()
+    this.#order.close()
     this.#reads.cancel()
     this.#writes.close(() => this.#release(), isUrgent)
   }
