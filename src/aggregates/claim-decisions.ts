@@ -1,6 +1,6 @@
 // The decisions about claims on the path of a command. `claims.ts` has the protocol and its proof.
 
-import { claimed, claimedTwice, heldBy, newClaims } from '../core/claims.ts'
+import { claimed, heldBy, wantedBy } from '../core/claims.ts'
 import type { CommandEnvelope } from '../core/command.ts'
 import type { Decided } from '../core/decide.ts'
 import { GlynError, hasCode } from '../core/errors.ts'
@@ -14,6 +14,7 @@ import { type ClaimAttempt, type Claims, holderOf } from './claims.ts'
 import { stateCall } from './code-calls.ts'
 import type { Leadership } from './leaderships.ts'
 import { acceptedWithoutEvents, rejectedWith } from './outcomes.ts'
+import type { OtherEvents } from './proposals.ts'
 
 export interface ClaimDecisionsInit {
   readonly aggregates: AggregateBindings
@@ -23,29 +24,45 @@ export interface ClaimDecisionsInit {
   readonly codeGuard: CodeGuard
 }
 
+interface ClaimingAttempt {
+  readonly leadership: Leadership
+  readonly actor: AggregateActor
+  readonly envelope: CommandEnvelope
+  readonly claimAttempt: ClaimAttempt
+}
+
+const hasClaims = ({ actor }: Pick<OtherEvents, 'actor'>): boolean => actor.definition.claims !== undefined
+
 export function createClaimDecisions({ aggregates, calls, actors, claims, codeGuard }: ClaimDecisionsInit) {
   const nameHeld = (actor: AggregateActor) => () =>
     stateCall(actor, { input: 'claims', dataId: String(actor.proposedSequence) })
 
-  /** Returns undefined if all claims that the events take are reserved. */
+  /** Returns undefined if all claims that the command takes are reserved. `others` are the members that it changes. */
   function refuseTaken(
-    leadership: Leadership,
-    actor: AggregateActor,
-    { command, commandId }: CommandEnvelope,
+    { leadership, actor, envelope, claimAttempt }: ClaimingAttempt,
     stateAfter: unknown,
-    claimAttempt: ClaimAttempt,
+    others: readonly OtherEvents[] | undefined,
   ): DecidedOrFailed | undefined {
-    try {
-      const before = holderOf(actor)
-      const { taken, twice } = codeGuard.call(
-        () => stateCall(actor, { input: `claims after command ${command.type}`, dataId: commandId }),
-        () => ({
-          taken: newClaims(actor.definition, before, stateAfter),
-          twice: claimedTwice(actor.definition, before, stateAfter),
-        }),
+    if (actor.definition.claims === undefined && others?.some(hasClaims) !== true) return undefined
+    const changed = [{ actor, stateAfter }, ...(others ?? [])].filter(hasClaims)
+    const changes = changed.map(({ actor: one, stateAfter: state }) => ({
+      aggregate: one.key,
+      definition: one.definition,
+      before: holderOf(one),
+      state,
+    }))
+    const name = () =>
+      stateCall(
+        actor,
+        { input: `claims after command ${envelope.command.type}`, dataId: envelope.commandId },
+        new Map(changed.map(one => [one.actor.name, one.actor])),
       )
+    try {
+      const wanted = codeGuard.call(name, () => wantedBy(changes))
       const rejection =
-        twice ?? claims.check(leadership, actor, { claims: taken, isHeld: false }, claimAttempt)
+        'rejected' in wanted
+          ? wanted
+          : claims.check(leadership, { claims: wanted, isHeld: false }, claimAttempt)
       return rejection === undefined ? undefined : { type: 'rejected', rejection }
     } catch (error) {
       if (hasCode(error, 'AGGREGATE_FAILED')) return { type: 'failed', error }
@@ -60,11 +77,9 @@ export function createClaimDecisions({ aggregates, calls, actors, claims, codeGu
       const text = `${key.type} has no claims. Add \`claims\` to its definition, and restart the nodes`
       throw new GlynError('UNKNOWN_COMMAND', text)
     }
-    const held = {
-      claims: codeGuard.call(nameHeld(actor), () => heldBy(definition, holderOf(actor))),
-      isHeld: true,
-    }
-    const rejection = claims.check(leadership, actor, held, claimAttempt)
+    const held = codeGuard.call(nameHeld(actor), () => heldBy(definition, holderOf(actor)))
+    const wanted = { claims: held.map(claim => ({ claim, by: key })), isHeld: true }
+    const rejection = claims.check(leadership, wanted, claimAttempt)
     return rejection === undefined ? { type: 'accepted', events: [], state } : { type: 'rejected', rejection }
   }
 

@@ -3,15 +3,30 @@
 // asks the aggregate's leader, and takes over the register if the answer is no. Releasing a claim is therefore free,
 // and a crash needs no cleanup.
 //
-// There are never two holders, because:
-// - A register changes hands only from the entry that was checked (`after`).
-// - A leader answers for its aggregate only while it has a quorum, and only after the commands that reserved the claim
-//   have finished. A deposed leader cannot commit what it believes it has reserved.
+// A command may change several members of a group. It reserves each new claim in the name of the member that takes it,
+// and is then decided again. From the moment it sends a reservation until it has finished, it keeps a mark on that
+// member and claim. A group has one leader, so every question to the member meets the mark, whichever aggregate the
+// command was addressed to.
 //
-// Commands reserve claims in sorted order and wait only for registered claims, so they cannot deadlock.
+// An aggregate that holds a claim is always the one that its register names, so there are never two holders:
+// 1. A command is proposed only if it has reserved each new claim for the same member, under the same leadership.
+// 2. A register changes hands only from the entry that was checked (`after`), and only if the aggregate of that entry
+//    has answered no.
+// 3. A leader answers no only without a mark, with a quorum, and once the aggregate's proposals are committed. Its
+//    entries commit with their whole command, and a deposed leader cannot commit what it believes it has reserved.
+//    After a no, the aggregate can therefore take the claim only with a new reservation, which competes under 2.
+// 4. No command moves a claim between members (`wantedBy`). The register would have to name the new member before the
+//    old one has let go, and if the command were then lost, a third aggregate could take the claim.
+//
+// Commands cannot deadlock, because a command waits for another only at a mark, and:
+// 1. It reserves the claims of all its members in one sorted order, and removes its marks before it starts over. So
+//    while it waits at a claim, it has marks only on smaller ones, and the owner of a mark waits only at a greater one.
+// 2. It wants each claim for one member only (`wantedBy`), so it never waits for its own mark.
+// 3. It waits for the reservation passes of all its types before it sets a mark, because a pass waits at marks too.
+// 4. It pins no actor while it waits, and a question bypasses the command queue, so its own members can be asked.
 import { type AnyAggregate, type Rejection, reject } from '../core/aggregate.ts'
 import { invariant } from '../core/assert.ts'
-import { claimed, type Holder, heldBy, isAmong, spellingsOf } from '../core/claims.ts'
+import { claimed, type Holder, heldBy, isAmong, spellingsOf, type WantedClaim } from '../core/claims.ts'
 import type { AggregateKey, Command, CommandEnvelope } from '../core/command.ts'
 import { hasCode } from '../core/errors.ts'
 import type { DomainEvent } from '../core/event.ts'
@@ -54,7 +69,7 @@ export interface ClaimsInit {
 
 /** The claims that a command must reserve before it is answered. */
 export interface WantedClaims {
-  readonly claims: readonly string[]
+  readonly claims: readonly WantedClaim[]
   /**
    * True if the aggregate already holds the claims, perhaps from before its type declared any. All conflicts are then
    * reported, not only the first.
@@ -62,12 +77,16 @@ export interface WantedClaims {
   readonly isHeld: boolean
 }
 
+interface Taken extends WantedClaim {
+  readonly holder: AggregateKey
+}
+
 /** The reservations of a pending command. */
 export interface ClaimAttempt {
   reserved?: WantedClaims & {
     /** Under a new leadership the command must reserve again, because this one may be unable to commit. */
     readonly leadership: Leadership
-    readonly taken: { readonly claim: string; readonly aggregate: AggregateKey }[]
+    readonly taken: Taken[]
     readonly marks: (() => void)[]
   }
 }
@@ -76,12 +95,7 @@ export interface Claims {
   /**
    * Returns undefined if all claims are reserved, or else the rejection. Throws {@link TryAgain} to reserve them first.
    */
-  check(
-    leadership: Leadership,
-    actor: AggregateActor,
-    wanted: WantedClaims,
-    claimAttempt: ClaimAttempt,
-  ): Rejection | undefined
+  check(leadership: Leadership, wanted: WantedClaims, claimAttempt: ClaimAttempt): Rejection | undefined
   /** Must be called when the command has finished. */
   end(claimAttempt: ClaimAttempt): void
   /**
@@ -91,11 +105,19 @@ export interface Claims {
   holds(leadership: Leadership, actor: AggregateActor, claim: string): boolean
 }
 
-/** Counts the pending commands that have entered their aggregate in a claim's register. */
+/** Counts the pending commands that have entered one aggregate in a claim's register. */
 interface Mark {
   count: number
   readonly gone: Promise<void>
   readonly resolve: () => void
+}
+
+const nameOf = ({ by, claim }: WantedClaim): string => `${actorName(by)}\u0000${claim}`
+
+/** A repeated decision may want the same claim for another member, so the members are compared too. */
+function includesAll(all: readonly WantedClaim[], some: readonly WantedClaim[]): boolean {
+  const names = new Set(all.map(nameOf))
+  return some.every(one => names.has(nameOf(one)))
 }
 
 /** `init` is undefined where a deposed leader can still write, as on a shared store. */
@@ -103,8 +125,6 @@ export function createClaims(init: ClaimsInit | undefined, wallTime: () => numbe
   /** The inner map is keyed by aggregate and claim. */
   const marks = new WeakMap<Leadership, Map<string, Mark>>()
   let attempts = 0
-
-  const nameOf = (aggregate: AggregateKey, claim: string): string => `${actorName(aggregate)}\u0000${claim}`
 
   /** Returns a function that removes the mark. */
   function mark(leadership: Leadership, name: string): () => void {
@@ -129,8 +149,7 @@ export function createClaims(init: ClaimsInit | undefined, wallTime: () => numbe
   /** Enters the aggregate in the register. If another aggregate holds the claim, returns that one instead. */
   async function reserve(
     { registerOf, send }: ClaimsInit,
-    key: AggregateKey,
-    claim: string,
+    { by, claim }: WantedClaim,
     {
       leadership,
       isHeld,
@@ -140,13 +159,13 @@ export function createClaims(init: ClaimsInit | undefined, wallTime: () => numbe
   ): Promise<AggregateKey | undefined> {
     const register = { type: claimAggregate.type, id: await registerOf(claim) }
     for (let after = 0; ; ) {
-      own.push(mark(leadership, nameOf(key, claim)))
-      const command = { type: 'Reserve', data: { by: key, after } }
+      own.push(mark(leadership, nameOf({ by, claim })))
+      const command = { type: 'Reserve', data: { by, after } }
       const outcome = await send({ aggregate: register, command, commandId, metadata: {} })
       if (outcome.type === 'accepted') return undefined
       own.pop()?.()
       const { last, sequence } = outcome.details as { readonly last: AggregateKey; readonly sequence: number }
-      const isOwn = actorName(last) === actorName(key)
+      const isOwn = actorName(last) === actorName(by)
       if (isOwn && isHeld) return undefined
       if (!isOwn && (await isHeldBy(send, last, claim))) return last
       after = sequence
@@ -155,50 +174,53 @@ export function createClaims(init: ClaimsInit | undefined, wallTime: () => numbe
 
   async function reserveAll(
     sending: ClaimsInit,
-    key: AggregateKey,
     reserved: NonNullable<ClaimAttempt['reserved']>,
   ): Promise<void> {
     const { leadership, claims, isHeld, taken } = reserved
-    if (!isHeld) await sending.ready?.(key.type)
+    const types = new Set(claims.map(({ by }) => by.type))
+    if (!isHeld) await Promise.all([...types].map(type => sending.ready?.(type)))
     attempts += 1
     // The id is unique to this attempt, even in a restored cluster where terms restart, so no earlier outcome is
     // replayed.
     const attempt = `${leadership.partition}.${leadership.term}.${attempts}.${wallTime()}`
     const commandId = `${ownIdPrefix}claim/${attempt}`
-    const spellings = claims.flatMap(claim => spellingsOf(claim).map(spelling => ({ claim, spelling })))
-    for (const { claim, spelling } of spellings.sort((a, b) => (a.spelling < b.spelling ? -1 : 1))) {
-      const aggregate = await reserve(sending, key, spelling, { ...reserved, commandId })
-      if (aggregate === undefined || taken.some(one => one.claim === claim)) continue
-      taken.push({ claim, aggregate })
+    const spellings = claims.flatMap(one => spellingsOf(one.claim).map(spelling => ({ ...one, spelling })))
+    for (const { by, claim, spelling } of spellings.sort((a, b) => (a.spelling < b.spelling ? -1 : 1))) {
+      const holder = await reserve(sending, { by, claim: spelling }, { ...reserved, commandId })
+      if (holder === undefined || taken.some(one => one.claim === claim)) continue
+      taken.push({ by, claim, holder })
       if (!isHeld) return
     }
   }
 
   return {
-    check(leadership, { key }, wanted, claimAttempt) {
+    check(leadership, wanted, claimAttempt) {
       const { claims, isHeld } = wanted
-      if (claims.length === 0) return undefined
+      const key = claims[0]?.by
+      if (key === undefined) return undefined
       const { reserved } = claimAttempt
-      if (reserved?.leadership === leadership && claims.every(claim => reserved.claims.includes(claim))) {
-        const { taken } = reserved
-        const [first] = taken
+      if (reserved?.leadership === leadership && includesAll(reserved.claims, claims)) {
+        const [first] = reserved.taken
         if (first === undefined) return undefined
-        if (isHeld) return { ...claimed(first.claim), details: { claim: first.claim, taken } }
-        if (claims.includes(first.claim)) return claimed(first.claim)
+        if (isHeld) {
+          const taken = reserved.taken.map(({ claim, holder }) => ({ claim, aggregate: holder }))
+          return { ...claimed(first.claim), details: { claim: first.claim, taken } }
+        }
+        if (includesAll(claims, [first])) return claimed(first.claim)
       }
       invariant(init !== undefined, `${key.type} has claims where a deposed leader can still write`)
       endAttempt(claimAttempt)
       const next = { ...wanted, leadership, taken: [], marks: [] }
       claimAttempt.reserved = next
       throw new TryAgain(`${key.type} ${key.id}: its unique values are not reserved yet`, () =>
-        reserveAll(init, key, next),
+        reserveAll(init, next),
       )
     },
     end: endAttempt,
     holds(leadership, actor, claim) {
       const { key, definition } = actor
       if (isAmong(heldBy(definition, holderOf(actor)), claim)) return true
-      const busy = marks.get(leadership)?.get(nameOf(key, claim))
+      const busy = marks.get(leadership)?.get(nameOf({ by: key, claim }))
       if (busy === undefined) return false
       throw new TryAgain(
         `${key.type} ${key.id}: another command that claims the same value is in progress`,

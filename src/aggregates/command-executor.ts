@@ -209,18 +209,18 @@ export function createCommandExecutor(init: CommandExecutorInit): CommandExecuto
 
   /** Returns the proposal, or the reason why the events cannot be proposed. */
   function propose(
-    { leadership, actor, envelope, kind, claimAttempt }: Attempt,
+    attempt: Attempt,
     others: GroupMembers,
     timeMs: number,
     decided: Extract<DecidedOrFailed, { readonly type: 'accepted' }>,
   ): Proposal | DecidedOrFailed {
-    // An ended aggregate holds no claims, whatever `claims` returns for the empty state.
-    if (actor.definition.claims !== undefined && kind.name !== 'remove') {
-      const refused = refuseTaken(leadership, actor, envelope, decided.state, claimAttempt)
-      if (refused !== undefined) return refused
-    }
+    const { leadership, actor, envelope, kind } = attempt
     const { commandId, command, metadata } = envelope
     try {
+      const changes = decided.others && group.changesOf(leadership, envelope, decided.others, others)
+      // An ended aggregate holds no claims, whatever `claims` returns for the empty state.
+      const refused = kind.name === 'remove' ? undefined : refuseTaken(attempt, decided.state, changes)
+      if (refused !== undefined) return refused
       return proposals.propose(
         leadership,
         actor,
@@ -234,7 +234,7 @@ export function createCommandExecutor(init: CommandExecutorInit): CommandExecuto
           kind: 'events',
           keepsOutcome: envelope.keepsOutcome === true,
         },
-        decided.others && group.changesOf(leadership, envelope, decided.others, others),
+        changes,
       )
     } catch (error) {
       // Events that together exceed the entry size are rejected like a single oversized event.

@@ -560,12 +560,6 @@ export function checkAggregate(value: unknown): asserts value is AnyAggregate {
     refuse('forgotten', forgotten, 'a function (state, eventType) => state')
   if (claims !== undefined && typeof claims !== 'function')
     refuse('claims', claims, 'a function (state, aggregateId) => a list of strings')
-  if (claims !== undefined && grouped === true)
-    refuse(
-      'claims',
-      claims,
-      'no claims together with `grouped: true`; move them to a separate aggregate type',
-    )
   if (claimsOnce !== undefined && typeof claimsOnce !== 'boolean')
     refuse('claimsOnce', claimsOnce, 'true or false')
   if (claimsOnce === true && claims === undefined)

@@ -2,8 +2,10 @@
 // them from its state.
 
 import { type AnyAggregate, type Rejection, reject } from './aggregate.ts'
+import { aggregateName } from './aggregate-name.ts'
 import { isPromise } from './check-definition.ts'
 import type { AggregateKey } from './command.ts'
+import type { OtherChange } from './decide.ts'
 import { GlynError } from './errors.ts'
 import { showValue } from './format.ts'
 import { locatedMessage } from './located-message.ts'
@@ -110,6 +112,44 @@ export function claimedTwice(
     left.set(normalized, before - 1)
   }
   return undefined
+}
+
+/** An aggregate that a command changes. */
+export interface ClaimChange extends Pick<OtherChange, 'aggregate' | 'definition' | 'state'> {
+  readonly before: Holder
+}
+
+export interface WantedClaim {
+  readonly claim: string
+  readonly by: AggregateKey
+}
+
+/**
+ * Returns the claims that a command adds to the aggregates that it changes, or the rejection if they conflict among
+ * themselves. No claim is listed twice. Throws AGGREGATE_FAILED, also if a claim moves from one aggregate to another.
+ */
+export function wantedBy(changes: readonly ClaimChange[]): readonly WantedClaim[] | Rejection<'claimed'> {
+  const wanted = new Map<string, WantedClaim>()
+  for (const { aggregate, definition, before, state } of changes) {
+    const twice = claimedTwice(definition, before, state)
+    if (twice !== undefined) return twice
+    for (const claim of newClaims(definition, before, state)) {
+      if (wanted.has(normalize(claim)))
+        return reject('claimed', `${claim} is wanted by two aggregates of this command`, { claim })
+      wanted.set(normalize(claim), { claim, by: aggregate })
+    }
+  }
+  if (wanted.size === 0 || changes.length === 1) return [...wanted.values()]
+  for (const { aggregate, definition, before, state } of changes)
+    for (const held of heldBy(definition, before)) {
+      const taker = wanted.get(normalize(held))
+      if (taker === undefined) continue
+      if (isAmong(claimsOf(definition, state, aggregate.id), held)) return claimed(taker.claim)
+      // The message omits the value, because failures are logged and the value may be personal data.
+      const text = `one command cannot move a unique value from ${aggregateName(aggregate)} to ${aggregateName(taker.by)}. Release the value in one command, and claim it in the next`
+      throw new GlynError('AGGREGATE_FAILED', text)
+    }
+  return [...wanted.values()]
 }
 
 export interface TakenClaim {

@@ -5,7 +5,7 @@ import { type AnyAggregate, checkAggregate, type Decision, type Rejection } from
 import { aggregateName } from '../core/aggregate-name.ts'
 import type { CodeOf, CommandOf, EitherFormOf, EventOf, StateOf } from '../core/aggregate-types.ts'
 import { invariant } from '../core/assert.ts'
-import { claimed, claimedTwice, isAmong, newClaims } from '../core/claims.ts'
+import { claimed, heldBy, isAmong, wantedBy } from '../core/claims.ts'
 import {
   type AggregateKey,
   type Command,
@@ -61,8 +61,8 @@ export interface GivenContext {
   /** The signed-in user who sends the command, such as `givenUser(users, claims).user`. Defaults to none. */
   readonly user?: { readonly subject: string } & Partial<User>
   /**
-   * Unique values that other aggregates hold. A command that claims one is rejected with the code `claimed`. Defaults
-   * to none.
+   * Unique values that other aggregates hold, besides those added with `and`. A command that claims one is rejected
+   * with the code `claimed`. Defaults to none.
    */
   readonly taken?: readonly string[]
 }
@@ -325,13 +325,7 @@ function runCommand(
       const json = toJsonCommand(command)
       if (definition.grouped !== true) {
         const decided = decide(definition, state, json, deepFreeze({ ...context, group: noGroup }), access)
-        if (decided.type === 'rejected') return checked(decided)
-        const before = { id, state, sequence }
-        const refused = newClaims(definition, before, decided.state).find(claim => isAmong(taken, claim))
-        const rejection =
-          claimedTwice(definition, before, decided.state) ??
-          (refused === undefined ? refused : claimed(refused))
-        return rejection === undefined ? decided : { type: 'rejected', rejection }
+        return decided.type === 'rejected' ? checked(decided) : unlessClaimed(scenario, id, decided, taken)
       }
       const decided = decideInGroup({ definition, state, sequence, id }, json, {
         find: (key, other) => findOther(scenario, key, other),
@@ -339,7 +333,7 @@ function runCommand(
         access,
       })
       invariant(decided.type !== 'missing', 'all that is not given has no events')
-      return decided.type === 'rejected' ? checked(decided) : decided
+      return decided.type === 'rejected' ? checked(decided) : unlessClaimed(scenario, id, decided, taken)
     } catch (error) {
       if (isGlynError(error)) return { type: 'failed', error }
       throw error
@@ -360,6 +354,33 @@ function runCommand(
     from: runCommand,
   })
   return refuseOversized(definition, command, first)
+}
+
+/** Rejects a command whose new claims conflict with each other, with `taken`, or with the other aggregates of the test. */
+function unlessClaimed(
+  { definition, state, sequence, others }: Scenario,
+  id: string,
+  decided: Extract<Decided, { type: 'accepted' }>,
+  taken: readonly string[],
+): Decided {
+  const own = { aggregate: { type: definition.type, id }, definition, state: decided.state }
+  const wanted = wantedBy([
+    { ...own, before: { id, state, sequence } },
+    ...(decided.others ?? []).map(change => {
+      const before = others.get(aggregateName(change.aggregate)) ?? { state: undefined, sequence: 0 }
+      return { ...change, before: { ...before, id: change.aggregate.id } }
+    }),
+  ])
+  if ('rejected' in wanted) return { type: 'rejected', rejection: wanted }
+  if (wanted.length === 0) return decided
+  const held = [...others].flatMap(([name, other]) =>
+    name === aggregateName(own.aggregate)
+      ? []
+      : heldBy(other.definition, { ...other, id: name.slice(other.definition.type.length + 1) }),
+  )
+  const refused = wanted.map(({ claim }) => claim).filter(claim => isAmong([...taken, ...held], claim))
+  const [first] = refused.sort()
+  return first === undefined ? decided : { type: 'rejected', rejection: claimed(first) }
 }
 
 /** A node also counts the names and the metadata, so it refuses slightly smaller commands too. */

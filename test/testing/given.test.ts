@@ -220,9 +220,6 @@ t.test('what other aggregates hold cannot be taken', async t => {
   t.throws(() => defineAggregate({ ...guest, claims: ['email'] as never }), {
     message: /claims is \["email"\]/,
   })
-  t.throws(() => defineAggregate({ ...guest, grouped: true }), {
-    message: /no claims together with `grouped: true`/,
-  })
 })
 
 t.test('an aggregate that takes a text again is refused only where its type says so', async t => {

@@ -1,6 +1,5 @@
 // The reservations of a command last only as long as its leadership. Few seeds of the simulator reach this case.
 import t from 'tap'
-import type { AggregateActor } from '../../../src/aggregates/aggregate-actor.ts'
 import { createClaims } from '../../../src/aggregates/claims.ts'
 import { TryAgain } from '../../../src/aggregates/journal.ts'
 import type { Leadership } from '../../../src/aggregates/leaderships.ts'
@@ -12,11 +11,11 @@ t.test('a leader that is elected again notices that a reserved claim was taken m
     { registerOf: async claim => claim, send: async () => answer as Outcome },
     () => 0,
   )
-  const actor = { key: { type: 'member', id: 'ann' } } as AggregateActor
+  const wanted = { claims: [{ claim: 'x', by: { type: 'member', id: 'ann' } }], isHeld: false }
   const attempt = {}
   async function decideIn(term: number) {
     const leadership = { partition: 1, term } as Leadership
-    const check = () => claims.check(leadership, actor, { claims: ['x'], isHeld: false }, attempt)
+    const check = () => claims.check(leadership, wanted, attempt)
     try {
       return check()
     } catch (error) {
