@@ -192,8 +192,10 @@ t.test('an imported member reserves its values with the command of `glyn-node cl
     const node = await world.start('a', options)
     await node.execute(club, 'x', assign({ ann: ['ann'] }))
     const aggregate = { type: 'member', id: 'y/bob' }
-    const events = [{ type: 'WasSet', data: { emails: ['ann', 'bob'] } }]
-    await node.append([{ aggregate, expectedSequence: 0, commandId: 'imported', timeMs: 0, events }])
+    const events = [{ type: 'WasSet', version: 1, data: JSON.stringify({ emails: ['ann', 'bob'] }) }]
+    await node.append([
+      { aggregate, expectedSequence: 0, commandId: 'imported', timeMs: 0, metadata: '{}', events },
+    ])
 
     t.match(await node.execute('member', 'y/bob', { type: claimCommand, data: {} }), {
       details: { taken: [{ claim: 'email:ann', aggregate: { type: 'member', id: 'x/ann' } }] },
