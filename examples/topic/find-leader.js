@@ -65,9 +65,10 @@ async function recordOf(partition) {
 
 await peer.dial(multiaddr(address))
 // Every cluster has partition 1, and every record tells how aggregates map to partitions.
-const { partitions, groupedTypes } = await recordOf(1)
+const { partitions, groupedTypes, groupNames } = await recordOf(1)
 if (partitions === 0) throw new Error('the leader of partition 1 runs a release before 0.8.0')
-const name = groupedTypes.includes(type) ? `\0${id.split('/')[0]}` : `${type}\0${id}`
+const group = groupedTypes.includes(type) ? id.split('/')[0] : new Map(Object.entries(groupNames)).get(type)
+const name = group === undefined ? `${type}\0${id}` : `\0${group}`
 const { partition, term, leader, addresses } = await recordOf(1 + (hash(name) % partitions))
 console.log(`${type}/${id} is in partition ${partition}, led by ${leader} in term ${term}`)
 console.log(addresses.join('\n'))

@@ -4,6 +4,7 @@
 
 import type { CommandEnvelope } from '../core/command.ts'
 import { GlynError, hasCode } from '../core/errors.ts'
+import { isGrouped } from '../core/grouping.ts'
 import type { Log } from '../core/log.ts'
 import { checkAggregateKey, checkName } from '../core/names.ts'
 import type { Outcome } from '../core/outcome.ts'
@@ -62,6 +63,8 @@ interface CommandExecutorInit extends CommandAnswersInit, ClaimDecisionsInit, Ot
   readonly refusals: Refusals
   readonly timings: Timings
   readonly traffic: TrafficCounts
+  /** Returns the types that are recorded in a named group. */
+  readonly recordedTypesOf: (name: string) => readonly string[]
   /** See `AggregateHostInit`. */
   readonly whenAllReached?: ((positions: Positions) => Promise<void> | undefined) | undefined
 }
@@ -77,7 +80,7 @@ export function createCommandExecutor(init: CommandExecutorInit): CommandExecuto
   const { answerOf, replayed, withoutEvents } = createCommandAnswers(init)
   const { refuseTaken, claimHeld, answerHoldsRequest } = createClaimDecisions(init)
   const group = createOtherMembers(init)
-  const refuseChangedGroup = createGroupCondition({ aggregates, clock, log: init.log })
+  const refuseChangedGroup = createGroupCondition(init)
 
   async function execute(partition: number, envelope: CommandEnvelope, kind: CommandKind): Promise<Outcome> {
     const { aggregate, commandId } = envelope
@@ -99,7 +102,7 @@ export function createCommandExecutor(init: CommandExecutorInit): CommandExecuto
       const outcome = await calls.run(partition, leadership =>
         actors.use(leadership, aggregate, find(aggregates, aggregate.type), actor => {
           const attempt = { leadership, actor, envelope, kind, claimAttempt }
-          return actor.definition.grouped === true
+          return isGrouped(actor.definition)
             ? group.holdMembers(leadership, others => executeOn(attempt, others))
             : executeOn(attempt, noOthers)
         }),
@@ -200,7 +203,10 @@ export function createCommandExecutor(init: CommandExecutorInit): CommandExecuto
             decideOrFail(actor.definition, actor.proposedState, envelope, {
               sequence: actor.proposedSequence,
               timeMs,
-              find: others === noOthers ? undefined : key => group.findOther(leadership, others, key),
+              find:
+                others === noOthers
+                  ? undefined
+                  : key => group.findOther(leadership, others, key, actor.definition),
             }),
           envelope.longTimeoutMs,
         )

@@ -8,6 +8,7 @@ import type { CommandEnvelope, Unless } from '../core/command.ts'
 import type { Decided } from '../core/decide.ts'
 import { GlynError } from '../core/errors.ts'
 import { showValue } from '../core/format.ts'
+import { type Grouping, groupingOf, showGrouping } from '../core/grouping.ts'
 import type { Log } from '../core/log.ts'
 import { groupOf } from '../core/partition-of.ts'
 import { removedEventType } from '../core/system-types.ts'
@@ -41,25 +42,31 @@ export function createGroupCondition({
   aggregates,
   clock,
   log,
+  recordedTypesOf,
 }: {
   readonly aggregates: AggregateBindings
   readonly clock: Clock
   readonly log: Log
+  /** Returns the types of a named group, including those whose code this node lacks. */
+  readonly recordedTypesOf: (name: string) => readonly string[]
 }): CheckGroupCondition {
   /**
    * The index up to which each command's scan has got. Committed entries never change, so the scan can resume there.
    */
   const scannedThrough = new WeakMap<CommandEnvelope, number>()
 
-  const isGrouped = (type: string): boolean => findBinding(aggregates, type).definition.grouped === true
+  const declaredOf = (type: string): Grouping => groupingOf(findBinding(aggregates, type).definition)
   const currentNames = (aggregateType: string, type: string): readonly string[] => {
     const definition = aggregates.get(aggregateType)?.definition
     return definition === undefined ? [type] : currentTypes(definition, type)
   }
 
-  function typesOf({ aggregateTypes }: Unless): readonly string[] {
-    if (aggregateTypes === undefined) return [...aggregates.keys()].filter(isGrouped)
-    for (const type of aggregateTypes) if (!isGrouped(type)) refuseUngrouped(type)
+  function typesOf({ aggregateTypes }: Unless, grouping: Grouping): readonly string[] {
+    const recorded = typeof grouping === 'string' ? recordedTypesOf(grouping) : []
+    const isOfGroup = (type: string): boolean => recorded.includes(type) || declaredOf(type) === grouping
+    if (aggregateTypes === undefined)
+      return [...new Set([...recorded, ...aggregates.keys()])].filter(isOfGroup)
+    for (const type of aggregateTypes) if (!isOfGroup(type)) refuseOutsider(type, showGrouping(grouping))
     return aggregateTypes
   }
 
@@ -67,8 +74,10 @@ export function createGroupCondition({
   function warnOfUnknownTypes(eventTypes: readonly string[], types: readonly string[]): void {
     const isKnown = (eventType: string): boolean =>
       types.some(type => {
-        const { definition } = findBinding(aggregates, type)
-        return misfitOf(definition, { type: eventType, version: 1 }) !== 'unknown-type'
+        const definition = aggregates.get(type)?.definition
+        return (
+          definition === undefined || misfitOf(definition, { type: eventType, version: 1 }) !== 'unknown-type'
+        )
       })
     for (const eventType of eventTypes) {
       if (isKnown(eventType)) continue
@@ -79,12 +88,14 @@ export function createGroupCondition({
 
   return (leadership, { key, definition }, envelope) => {
     if (envelope.unless === undefined) return undefined
-    if (definition.grouped !== true) refuseUngrouped(key.type)
-    const { unless = envelope.unless } = checkUnless(envelope.unless, key.id)
+    const grouping = groupingOf(definition)
+    if (grouping === false) refuseOutsider(key.type, '`grouped`')
+    const isNamed = grouping !== true
+    const { unless = envelope.unless } = checkUnless(envelope.unless, isNamed ? undefined : key.id)
     const { partition, journal, pendingProposals } = leadership
     invariant(journal.scan !== undefined, 'a grouped type where a deposed leader can still write')
     const { eventTypes, aggregateIds } = unless
-    const types = typesOf(unless)
+    const types = typesOf(unless, grouping)
     if (eventTypes !== undefined) warnOfUnknownTypes(eventTypes, types)
     const isWanted = (aggregateType: string, type: string): boolean => {
       // A removed event may have matched.
@@ -93,7 +104,7 @@ export function createGroupCondition({
       return eventTypes.some(wanted => currentNames(aggregateType, wanted).some(name => now.includes(name)))
     }
     const counts = ({ aggregateType, aggregateId, type }: Found): boolean =>
-      groupOf(aggregateId) === groupOf(key.id) &&
+      (isNamed || groupOf(aggregateId) === groupOf(key.id)) &&
       types.includes(aggregateType) &&
       (aggregateIds?.includes(aggregateId) ?? true) &&
       isWanted(aggregateType, type)
@@ -137,7 +148,7 @@ export function createGroupCondition({
   }
 }
 
-function refuseUngrouped(type: string): never {
-  const text = `unless is for types that are declared with \`grouped: true\`, and ${type} is not; allowed: expectedSequence`
+function refuseOutsider(type: string, declaration: string): never {
+  const text = `unless is for types that are declared with ${declaration}, and ${type} is not; allowed: expectedSequence`
   throw new GlynError('INVALID_ARGUMENT', text)
 }

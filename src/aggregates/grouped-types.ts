@@ -1,54 +1,106 @@
-// Tracks which aggregate types are grouped, which determines an aggregate's partition. The code declares it, and the
+// Tracks how each aggregate type is grouped, which determines an aggregate's partition. The code declares it, and the
 // controller's log records it before the first event. Nodes without the code can therefore find the aggregates, and
 // later code changes do not lose them.
+//
+// A record that involves a group name can be replaced while the type has no events. That is safe because only leaders
+// write, a leader writes only if its code fits the record, and the record is replaced only while every leader has the
+// new declaration.
 
-import { type ClusterState, isGroupedType } from '../cluster/cluster-state.ts'
+import { type ClusterState, recordedGrouping } from '../cluster/cluster-state.ts'
 import type { ControllerLog } from '../cluster/controller-log.ts'
 import type { MemberCalls } from '../cluster/member-calls.ts'
 import type { Clock } from '../core/clock.ts'
 import type { AggregateKey } from '../core/command.ts'
-import { GlynError, isGlynError } from '../core/errors.ts'
+import { GlynError, isGlynError, messageOf } from '../core/errors.ts'
+import { explainRegrouping, fitsRecord, type Grouping, groupingOf, showGrouping } from '../core/grouping.ts'
+import { levelForNamedGroups } from '../core/level.ts'
+import type { Log } from '../core/log.ts'
 import { partitionOf } from '../core/partition-of.ts'
 import { firstEvent } from '../store/event-page.ts'
 import { readWithFetch } from '../store/read-with-fetch.ts'
 import type { LocalStore } from '../store/store.ts'
+import { Alarm } from '../time/alarm.ts'
 import { pause } from '../time/waiting.ts'
 import type { AggregateBinding, AggregateHost } from './aggregate-host.ts'
+import { checkPartition } from './remote-aggregates.ts'
 
 const timeoutMs = 5000
 const pollIntervalMs = 10
+/** The pause before the node tries again to record a named group. */
+const retryMs = 5000
+
+/** A type whose commands fail because of its `grouped`. */
+export interface GroupingProblem {
+  readonly type: string
+  readonly what: string
+  readonly todo: string
+}
 
 export interface GroupedTypes {
   /** Returns a number from 1 to the partition count. */
   partitionOf(aggregate: AggregateKey): number
   /**
    * Must be awaited before any operation on aggregates of this type. Returns undefined if no wait is needed. Throws
-   * INVALID_ARGUMENT if the type already has ungrouped events, or while a member's release does not support groups.
+   * INVALID_ARGUMENT if the type has events of another grouping, and the error of a level that is too low.
    */
   record(type: string): Promise<void> | undefined
+  /** Like `record`, but also rejects like `checkPartition` if the record was replaced after a request was routed. */
+  admit(partition: number, aggregate: AggregateKey): Promise<void> | undefined
+  /** Returns the types that are recorded in a named group, whether or not this node has their code. */
+  typesOf(name: string): readonly string[]
+  /** Records named groups before their first command. Call it when the code or the cluster's state has changed. */
+  review(): void
+  problems(): readonly GroupingProblem[]
+  start(): void
+  stop(): void
 }
+
+/** What a leader knows about a type. `declared` is absent if it lacks the code. */
+interface View {
+  readonly declared?: Grouping | undefined
+  readonly recorded?: Grouping | undefined
+}
+
+type Question = { readonly partition: number; readonly type: string }
 
 export function createGroupedTypes(init: {
   readonly members: MemberCalls
   readonly clock: Clock
+  readonly log: Log
   readonly host: () => Pick<AggregateHost, 'head'>
   readonly store: Pick<LocalStore, 'readPartition' | 'fetch'>
   readonly aggregates: ReadonlyMap<string, AggregateBinding>
   readonly state: () => ClusterState
-  readonly controller: () => Pick<ControllerLog, 'submit'>
+  readonly controller: () => Pick<ControllerLog, 'submit' | 'requireLevel'>
   readonly dataPartitions: () => readonly number[]
+  readonly codeMayChange?: boolean
 }): GroupedTypes {
-  const { members, clock, aggregates, state, dataPartitions } = init
+  const { members, clock, log, aggregates, state, dataPartitions } = init
   const recording = new Map<string, Promise<void>>()
+  /** The record under which each type was found to have events. */
+  const withEvents = new Map<string, Grouping>()
+  const alarm = new Alarm(clock, recordNames)
+  let isRunning = false
 
-  const isDeclared = (type: string): boolean => aggregates.get(type)?.definition.grouped === true
-  /** Returns undefined if nothing is recorded for the type yet. */
-  const recorded = (type: string): boolean | undefined => {
-    const { settings } = state()
-    return settings === undefined ? undefined : isGroupedType(settings, type)
+  function declaredOf(type: string): Grouping | undefined {
+    const binding = aggregates.get(type)
+    return binding && groupingOf(binding.definition)
   }
 
-  async function hasTypeLocally(partition: number, type: string): Promise<boolean> {
+  function recordedOf(type: string): Grouping | undefined {
+    const { settings } = state()
+    return settings && recordedGrouping(settings, type)
+  }
+
+  function fits(type: string): boolean {
+    const declared = declaredOf(type)
+    return declared === undefined || fitsRecord(declared, recordedOf(type))
+  }
+
+  const involvesName = (type: string): boolean =>
+    typeof declaredOf(type) === 'string' || typeof recordedOf(type) === 'string'
+
+  async function hasTypeLocally({ partition, type }: Question): Promise<boolean> {
     const throughIndex = await init.host().head(partition)
     const filter = { aggregateTypes: [type] }
     const read: LocalStore['readPartition'] = (id, range) =>
@@ -59,63 +111,171 @@ export function createGroupedTypes(init: {
     return first !== undefined
   }
 
-  const hasType = members.method<{ readonly partition: number; readonly type: string }, boolean>(
-    'aggregate.has-type',
-    ({ partition, type }) => hasTypeLocally(partition, type),
-    { partitionOf: ({ partition }) => partition },
+  const onLeader = { partitionOf: ({ partition }: Question) => partition }
+  const hasType = members.method<Question, boolean>('aggregate.has-type', hasTypeLocally, onLeader)
+  const view = members.method<Question, View>(
+    'aggregate.grouping',
+    async ({ partition, type }) => {
+      // This throws unless the node leads the partition.
+      await init.host().head(partition)
+      return { declared: declaredOf(type), recorded: recordedOf(type) }
+    },
+    onLeader,
   )
 
-  /**
-   * Asks all leaders whether the type is new, and records the result. Only code without `grouped` could write a first
-   * event in between, and running different code for one type is an error anyway.
-   */
-  async function record(type: string): Promise<void> {
+  const viewsOf = (type: string, partitions = dataPartitions()): Promise<View[]> =>
+    Promise.all(partitions.map(partition => view.onLeader(partition, { partition, type }, { timeoutMs })))
+
+  async function partitionsWith(type: string): Promise<readonly number[]> {
+    const partitions = dataPartitions()
     const found = await Promise.all(
-      dataPartitions().map(partition => hasType.onLeader(partition, { partition, type }, { timeoutMs })),
+      partitions.map(partition => hasType.onLeader(partition, { partition, type }, { timeoutMs })),
     )
-    const isGrouped = !found.includes(true)
-    const command = { type: 'group-type', aggregateType: type, isGrouped } as const
-    await init
-      .controller()
-      .submit(command, { timeoutMs })
-      .catch((cause: unknown) => {
-        if (!isGlynError(cause)) throw cause
-        const text = `${type} is declared with \`grouped: true\`, which the cluster could not record yet: ${cause.message}`
-        throw new GlynError(cause.code, text, { cause })
-      })
-    // The first record wins: another node may have been faster and written events since.
+    return partitions.filter((_, at) => found[at])
+  }
+
+  async function submit(type: string, command: Parameters<ControllerLog['submit']>[0]): Promise<void> {
+    try {
+      await init.controller().submit(command, { timeoutMs })
+    } catch (cause) {
+      if (!isGlynError(cause)) throw cause
+      const text = `the cluster could not record ${showGrouping(declaredOf(type) ?? false)} of ${type} yet: ${cause.message}`
+      throw new GlynError(cause.code, text, { cause })
+    }
+  }
+
+  async function untilKnown(type: string, isKnown: () => boolean | Promise<boolean>): Promise<void> {
     const untilMs = clock.now() + timeoutMs
-    while (recorded(type) === undefined) {
+    while (!(await isKnown())) {
       if (clock.now() > untilMs)
-        throw new GlynError(
-          'UNAVAILABLE',
-          `${type} was recorded as grouped, but this node has not received that change yet`,
-        )
+        throw new GlynError('UNAVAILABLE', `the grouping of ${type} has not reached all nodes yet`)
       await pause(clock, pollIntervalMs)
     }
-    refuseHistory(type)
   }
 
-  function refuseHistory(type: string): void {
-    if (recorded(type) !== false) return
-    throw new GlynError(
-      'INVALID_ARGUMENT',
-      `${type} is declared with \`grouped: true\`, but already has ungrouped events. Remove \`grouped\`, or use a new type name`,
-    )
+  /** The first record wins: another node may have been faster and written events since. */
+  async function recordFirst(type: string, isGrouped: boolean): Promise<void> {
+    await submit(type, { type: 'group-type', aggregateType: type, isGrouped })
+    await untilKnown(type, () => recordedOf(type) !== undefined)
   }
+
+  async function regroup(type: string, to: Grouping): Promise<void> {
+    await init.controller().requireLevel(levelForNamedGroups, `${showGrouping(to)} of ${type}`, 'UNAVAILABLE')
+    const from = recordedOf(type)
+    const views = await viewsOf(type)
+    const found = await partitionsWith(type)
+    if (found.length > 0 && !(from === undefined && hasLostRecord(type, found))) {
+      if (from === undefined) return await recordFirst(type, false)
+      // This node's copy of the controller's log may lag.
+      if ((await viewsOf(type, found)).some(({ recorded }) => fitsRecord(to, recorded)))
+        return await untilKnown(type, () => recordedOf(type) !== from)
+      withEvents.set(type, from)
+      return
+    }
+    if (views.some(({ declared = to }) => declared !== to)) {
+      const text = `the members disagree about \`grouped\` of ${type}. Its commands wait until all of them run the same code`
+      throw new GlynError('UNAVAILABLE', text)
+    }
+    await submit(type, { type: 'regroup-type', aggregateType: type, from: from ?? null, to })
+    // A leader with the former record would redirect commands to the former partition.
+    const isNew = ({ recorded }: View): boolean => recorded !== from
+    await untilKnown(type, async () => recordedOf(type) !== from && (await viewsOf(type)).every(isNew))
+  }
+
+  /** A recovery or a restore can keep a group's first events, and lose the record that preceded them. */
+  const hasLostRecord = (type: string, found: readonly number[]): boolean =>
+    state().settings?.history !== undefined && found.every(id => id === locate({ type, id: '' }))
+
+  /** Returns the advice if the type is known to have events that its declaration does not fit. */
+  function contradictionOf(type: string): ReturnType<typeof explainRegrouping> | undefined {
+    const recorded = recordedOf(type)
+    if (recorded === undefined || fits(type)) return undefined
+    if (recorded !== false && withEvents.get(type) !== recorded) return undefined
+    const isDevelopment = init.codeMayChange === true
+    return explainRegrouping(declaredOf(type) ?? false, recorded, { isDevelopment })
+  }
+
+  async function settle(type: string): Promise<void> {
+    if (contradictionOf(type) === undefined) {
+      if (involvesName(type)) await regroup(type, declaredOf(type) ?? false)
+      // Only code without `grouped` could write a first event in between, which is an error anyway.
+      else await recordFirst(type, (await partitionsWith(type)).length === 0)
+    }
+    const found = contradictionOf(type)
+    if (found !== undefined) throw new GlynError('INVALID_ARGUMENT', `${type} ${found.what}. ${found.todo}`)
+    if (!fits(type)) throw new GlynError('UNAVAILABLE', `\`grouped\` of ${type} has just changed`)
+  }
+
+  function record(type: string): Promise<void> | undefined {
+    const known = recording.get(type)
+    if (known !== undefined || fits(type)) return known
+    const promise = settle(type)
+    recording.set(type, promise)
+    const forget = (): void => void recording.delete(type)
+    promise.then(forget, forget)
+    return promise
+  }
+
+  const unrecordedNames = (): readonly string[] =>
+    [...aggregates.keys()].filter(
+      type => involvesName(type) && !fits(type) && contradictionOf(type) === undefined,
+    )
+
+  function recordNames(): void {
+    for (const type of unrecordedNames())
+      record(type)?.catch((error: unknown) => {
+        if (!isRunning) return
+        if (contradictionOf(type) !== undefined) return log.error({}, messageOf(error))
+        log.debug({ type, error: messageOf(error) }, 'groups: a type is not recorded yet; retrying')
+        alarm.within(retryMs)
+      })
+  }
+
+  function review(): void {
+    if (isRunning && unrecordedNames().length > 0) alarm.within(0)
+  }
+
+  function problemsOf(type: string): readonly GroupingProblem[] {
+    const found = contradictionOf(type)
+    if (found !== undefined) return [{ type, what: `${type} ${found.what}`, todo: found.todo }]
+    const declared = declaredOf(type)
+    if (typeof declared !== 'string' || fits(type) || state().level >= levelForNamedGroups) return []
+    const what = `${type} is declared with ${showGrouping(declared)}, and accepts no commands before the cluster reaches level ${levelForNamedGroups}`
+    return [
+      {
+        type,
+        what,
+        todo: 'upgrade all members, and run none with --hold-level. The level rises an hour later',
+      },
+    ]
+  }
+
+  const locate = (aggregate: AggregateKey): number =>
+    partitionOf(aggregate, dataPartitions().length, recordedOf(aggregate.type) ?? declaredOf(aggregate.type))
 
   return {
-    partitionOf: aggregate =>
-      partitionOf(aggregate, dataPartitions().length, recorded(aggregate.type) ?? isDeclared(aggregate.type)),
-    record(type) {
-      if (!isDeclared(type) || recorded(type) === true) return undefined
-      const known = recording.get(type)
-      if (known !== undefined) return known
-      const promise = recorded(type) === false ? Promise.resolve(type).then(refuseHistory) : record(type)
-      recording.set(type, promise)
-      const forget = (): void => void recording.delete(type)
-      promise.then(forget, forget)
-      return promise
+    partitionOf: locate,
+    record,
+    admit(partition, aggregate) {
+      const check = (): void => checkPartition(partition, aggregate, locate(aggregate))
+      const recorded = record(aggregate.type)
+      if (recorded !== undefined) return recorded.then(check)
+      const mayHaveMoved = state().settings?.groupNames !== undefined && aggregates.has(aggregate.type)
+      return mayHaveMoved && partition !== locate(aggregate) ? Promise.resolve().then(check) : undefined
+    },
+    typesOf: name =>
+      Object.entries(state().settings?.groupNames ?? {}).flatMap(([type, own]) =>
+        own === name ? [type] : [],
+      ),
+    review,
+    problems: () => [...aggregates.keys()].flatMap(problemsOf),
+    start() {
+      isRunning = true
+      review()
+    },
+    stop() {
+      isRunning = false
+      alarm.cancel()
     },
   }
 }

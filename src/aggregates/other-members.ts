@@ -1,9 +1,10 @@
 // The other members of a group that a command reads or changes.
+import type { AnyAggregate } from '../core/aggregate.ts'
 import { aggregateName } from '../core/aggregate-name.ts'
 import { invariant } from '../core/assert.ts'
 import type { AggregateKey, CommandEnvelope } from '../core/command.ts'
 import type { OtherChange } from '../core/decide.ts'
-import type { Member } from '../core/decide-in-group.ts'
+import { checkSameGrouping, type Member } from '../core/decide-in-group.ts'
 import { GlynError } from '../core/errors.ts'
 import type { Outcome } from '../core/outcome.ts'
 import { type AggregateActor, actorName, hasEnded } from './aggregate-actor.ts'
@@ -63,15 +64,17 @@ export function createOtherMembers({
     })
   }
 
-  /** Returns another group member, or undefined if it is not in memory. Throws if its type is unknown or ungrouped. */
-  function findOther(leadership: Leadership, others: GroupMembers, key: AggregateKey): Member | undefined {
+  /** Returns another group member, or undefined if it is not in memory. Throws if its type is unknown or outside the group. */
+  function findOther(
+    leadership: Leadership,
+    others: GroupMembers,
+    key: AggregateKey,
+    addressed: AnyAggregate,
+  ): Member | undefined {
     const name = actorName(key)
     let actor = others.get(name)
     if (actor === undefined) {
-      if (findBinding(aggregates, key.type).definition.grouped !== true) {
-        const text = `${key.type} is not grouped; allowed: types that are declared with \`grouped: true\``
-        throw new GlynError('AGGREGATE_FAILED', text)
-      }
+      checkSameGrouping(addressed, findBinding(aggregates, key.type).definition)
       actor = recordGrouped(key.type) === undefined ? actors.hold(leadership, key) : undefined
       if (actor === undefined) return undefined
       others.set(name, actor)

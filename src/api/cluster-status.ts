@@ -352,6 +352,13 @@ export interface PlacementStatus {
     /** @count */
     readonly wantedReplicas: number
   }[]
+  /** The named groups, sorted by name. Omitted if there are none. */
+  readonly groups?: readonly {
+    readonly name: string
+    /** @count */
+    readonly partition: number
+    readonly aggregateTypes: readonly string[]
+  }[]
   /** The moves that are needed until every partition has its assigned replicas. */
   readonly moves: readonly {
     /** @count */

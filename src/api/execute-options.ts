@@ -15,8 +15,7 @@ import { type Option, timeoutMsMax } from './operation.ts'
 type SentOptions = Omit<ExecuteOptions, 'signal'>
 
 interface ExecuteOption extends Option {
-  /** `id` is the aggregate id, if known. */
-  check(value: unknown, name: string, id?: string): void
+  check(value: unknown, name: string): void
 }
 
 const names = { minItems: 1, type: 'array', items: { type: 'string' } }
@@ -76,7 +75,7 @@ export const executeOptions: {
       required: ['after'],
       additionalProperties: false,
     },
-    check: (value, _name, id) => void checkUnless(value, id),
+    check: value => void checkUnless(value),
     flag: [
       '--unless <token>',
       'refuse the command if its group has events after this position token; also takes JSON with after, eventTypes, …',
@@ -122,19 +121,15 @@ export const pickSent = (options: object): SentOptions => pickOptions(options, e
 /** Copies and validates the serialisable options. Throws INVALID_ARGUMENT. */
 export const readSent = (options: object): SentOptions => read(options, sentOptions)
 
-/** Copies and validates the options for the leader of the aggregate `id`. Throws INVALID_ARGUMENT. */
-export const readForLeader = (options: object, id: string): CommandOptions => read(options, leaderOptions, id)
+/** Copies and validates the options for the leader of an aggregate. Throws INVALID_ARGUMENT. */
+export const readForLeader = (options: object): CommandOptions => read(options, leaderOptions)
 
-function read(
-  options: object,
-  known: readonly (readonly [keyof SentOptions, ExecuteOption])[],
-  id?: string,
-): SentOptions {
+function read(options: object, known: readonly (readonly [keyof SentOptions, ExecuteOption])[]): SentOptions {
   const found: Record<string, unknown> = {}
   for (const [name, option] of known) {
     const value = (options as SentOptions)[name]
     if (value === undefined) continue
-    option.check(value, name, id)
+    option.check(value, name)
     found[name] = value
   }
   return found

@@ -32,7 +32,7 @@ export function toEnvelope(
   // The server has put a user's id into that user's scope, which is reserved.
   refuseOwnNames({ type: aggregate.type, commandId: user === undefined ? commandId : '' })
   const metadata = withCause(checkMetadata(options.metadata ?? {}), aggregate.type)
-  const conditions = readForLeader(options, aggregate.id)
+  const conditions = readForLeader(options)
   const envelope = { ...conditions, aggregate, command: toJsonCommand(command), commandId, metadata }
   if (user !== undefined) return asRetry({ ...envelope, user }, checkRetry(options))
   // Clients also send a timeout that nobody chose, which must not override a lower limit of the node.

@@ -1,8 +1,10 @@
 // Sends each command straight to its leader if the client has several node addresses, which saves a hop. Leadership
 // comes from each node's status and is only a hint. Any node forwards a command, and after a failure the client uses
 // the default route.
+
 import type { NodeApi } from '../api/node-api.ts'
 import type { Clock } from '../core/clock.ts'
+import type { AggregateKey } from '../core/command.ts'
 import { hasCode, isGlynError } from '../core/errors.ts'
 import { partitionOf } from '../core/partition-of.ts'
 import type { ControlClient } from './control-client.ts'
@@ -31,8 +33,8 @@ export function createLeadingNodes(init: {
   const { nodes, usual, clock } = init
   const leaders = new Map<number, LedNode>()
   const cooldownUntil = new Map<LedNode, number>()
-  /** Aggregate types that are partitioned by their group. */
-  const grouped = new Set<string>()
+  /** What outcomes have shown about grouped types: true if the id names the group, or the partition of a named group. */
+  const grouped = new Map<string, true | number>()
   let partitions = 0
   let learnedMs = Number.NEGATIVE_INFINITY
 
@@ -61,9 +63,19 @@ export function createLeadingNodes(init: {
     for (const [partition, leader] of leaders) if (leader === node) leaders.delete(partition)
   }
 
+  function expectedPartition(aggregate: AggregateKey): number {
+    const known = grouped.get(aggregate.type)
+    return typeof known === 'number' ? known : partitionOf(aggregate, partitions, known)
+  }
+
+  function learnGrouping(aggregate: AggregateKey, partition: number): void {
+    if (partitions === 0 || partition === expectedPartition(aggregate)) return
+    grouped.set(aggregate.type, partition === partitionOf(aggregate, partitions, true) || partition)
+  }
+
   function leaderOf(type: string, id: string): LedNode | undefined {
     if (partitions === 0) return undefined
-    const leader = leaders.get(partitionOf({ type, id }, partitions, grouped.has(type)))
+    const leader = leaders.get(expectedPartition({ type, id }))
     return leader !== undefined && clock.now() >= (cooldownUntil.get(leader) ?? 0) ? leader : undefined
   }
 
@@ -73,9 +85,7 @@ export function createLeadingNodes(init: {
       const leader = options?.retry === true ? undefined : leaderOf(type, id)
       try {
         const outcome = await (leader ?? usual).execute(type, id, command, options)
-        if (partitions > 0 && outcome.type === 'accepted') {
-          if (outcome.position.partition !== partitionOf({ type, id }, partitions)) grouped.add(type)
-        }
+        if (outcome.type === 'accepted') learnGrouping({ type, id }, outcome.position.partition)
         return outcome
       } catch (error) {
         if (leader === undefined) throw error

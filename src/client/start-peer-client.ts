@@ -7,7 +7,7 @@ import { isFromMistakenCluster } from '../api/cluster-standing.ts'
 import { defaultEventsLimit } from '../api/glyn-node.ts'
 import { suggesting } from '../api/suggest.ts'
 import { toEnvelope } from '../api/to-envelope.ts'
-import { type ClusterDescription, type ClusterNode, isGroupedType } from '../cluster/cluster-state.ts'
+import { type ClusterDescription, type ClusterNode, recordedGrouping } from '../cluster/cluster-state.ts'
 import { describeMethod } from '../cluster/known-peers.ts'
 import { forAttempt } from '../core/command.ts'
 import { GlynError, hasCode, isGlynError } from '../core/errors.ts'
@@ -247,9 +247,9 @@ export async function startPeerClient(options: PeerClientOptions): Promise<PeerC
       const deadline = clock.now() + timeoutMs
       for (let { ask } = request; ; ) {
         const before = routing
-        const isGrouped = isGroupedType(settings, aggregate.type)
+        const grouping = recordedGrouping(settings, aggregate.type)
         try {
-          return await inPartition(partitionOf(aggregate, settings.partitions, isGrouped), partition =>
+          return await inPartition(partitionOf(aggregate, settings.partitions, grouping), partition =>
             routeTo(partition, deadline, { ...request, ask }),
           )
         } catch (error) {

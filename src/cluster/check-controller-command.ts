@@ -53,6 +53,11 @@ const schemas: Readonly<Record<ControllerCommand['type'], z.ZodType>> = {
   }),
   'choose-placement': z.looseObject({ strategy: name }),
   'group-type': z.looseObject({ aggregateType: name, isGrouped: z.boolean() }),
+  'regroup-type': z.looseObject({
+    aggregateType: name,
+    from: z.union([name, z.boolean(), z.null()]),
+    to: z.union([name, z.boolean()]),
+  }),
   'begin-cuts': z.looseObject({ list: name, replaces: name.optional() }),
   'fork-history': z.looseObject({ history: name }),
   'mark-node': z.looseObject({

@@ -1,7 +1,9 @@
 // The state in the controller's log: the cluster's settings, its nodes, and the desired replicas of every partition. It
 // is a pure fold over the committed entries of group 0, so every node has the same state at the same index.
 import { GlynError } from '../core/errors.ts'
-import { firstLevel, levelForRing, levelForStamps, levelOf } from '../core/level.ts'
+import type { Grouping } from '../core/grouping.ts'
+import { firstLevel, levelForNamedGroups, levelForRing, levelForStamps, levelOf } from '../core/level.ts'
+import { partitionOfGroup } from '../core/partition-of.ts'
 import type { Placement, PlacementStrategy } from '../core/placement.ts'
 import type { ReplicaId } from '../core/replica-id.ts'
 import { type AccessToken, isExpired } from '../core/rights.ts'
@@ -20,9 +22,11 @@ export interface ClusterSettings {
   readonly replaceAfterMs?: number
   /**
    * The aggregate types that were declared as grouped. The value is true if each aggregate lives in the partition of
-   * its group (see `groupOf`), and false if the type already had ungrouped events. A value never changes.
+   * its group (see `groupOf`), and false if the type already had ungrouped events. It never changes after the first event.
    */
   readonly groupedTypes?: Readonly<Record<string, boolean>>
+  /** The name of the group of each type that is in a named one. Such a type is not in `groupedTypes`. */
+  readonly groupNames?: Readonly<Record<string, string>>
   /**
    * Set if events are kept in a store that all nodes share, and Raft only elects leaders. If omitted, events are stored
    * on the nodes' disks.
@@ -85,9 +89,27 @@ export interface ClusterNode {
   readonly wasSilent?: boolean
 }
 
+type GroupRecords = Pick<ClusterSettings, 'groupedTypes' | 'groupNames'>
+
 /** Returns undefined for a type that was never declared as grouped. */
-export const isGroupedType = ({ groupedTypes }: ClusterSettings, type: string): boolean | undefined =>
-  groupedTypes !== undefined && Object.hasOwn(groupedTypes, type) ? groupedTypes[type] : undefined
+export function recordedGrouping(
+  { groupedTypes, groupNames }: GroupRecords,
+  type: string,
+): Grouping | undefined {
+  if (groupNames !== undefined && Object.hasOwn(groupNames, type)) return groupNames[type]
+  return groupedTypes !== undefined && Object.hasOwn(groupedTypes, type) ? groupedTypes[type] : undefined
+}
+
+/** Returns the partition of all their events if the types are recorded in one named group. No list means all types. */
+export function namedGroupPartition(
+  settings: ClusterSettings | undefined,
+  types: readonly string[] = [],
+): number | undefined {
+  if (settings?.groupNames === undefined) return undefined
+  const [name, ...others] = types.map(type => recordedGrouping(settings, type))
+  if (typeof name !== 'string' || others.some(other => other !== name)) return undefined
+  return partitionOfGroup(name, settings.partitions)
+}
 
 /** A member's description of its cluster. */
 export interface ClusterDescription {
@@ -137,6 +159,13 @@ export type ControllerCommand =
     }
   /** Records whether a type is grouped, which is possible only before its first event. The first such command wins. */
   | { readonly type: 'group-type'; readonly aggregateType: string; readonly isGrouped: boolean }
+  /** Replaces the record of a type without events, provided that it equals `from`. Null means that there is none. */
+  | {
+      readonly type: 'regroup-type'
+      readonly aggregateType: string
+      readonly from: Grouping | null
+      readonly to: Grouping
+    }
   /** Switches to this list of cuts, provided that the current list equals `replaces`, or both are absent. */
   | { readonly type: 'begin-cuts'; readonly list: string; readonly replaces?: string }
   /** Records that a recovery has forked the history. An older release ignores this command, and reports no identity. */
@@ -212,6 +241,7 @@ export const commandLevels: Readonly<Record<ControllerCommand['type'], number>> 
   'activate-process': levelForProcessVersions,
   'place-query': levelForPlacedQueries,
   'choose-placement': levelForRing,
+  'regroup-type': levelForNamedGroups,
 }
 
 /**
@@ -344,9 +374,23 @@ export function applyControllerCommand(state: ClusterState, command: ControllerC
       return { ...state, settings: replaceAfterMs === undefined ? settings : { ...settings, replaceAfterMs } }
     }
     case 'group-type': {
-      if (state.settings === undefined) return state
-      const groupedTypes = { [command.aggregateType]: command.isGrouped, ...state.settings.groupedTypes }
-      return { ...state, settings: { ...state.settings, groupedTypes } }
+      const { settings } = state
+      if (settings === undefined || recordedGrouping(settings, command.aggregateType) !== undefined)
+        return state
+      const groupedTypes = { [command.aggregateType]: command.isGrouped, ...settings.groupedTypes }
+      return { ...state, settings: { ...settings, groupedTypes } }
+    }
+    case 'regroup-type': {
+      const { settings } = state
+      const { aggregateType: type, from, to } = command
+      if (settings === undefined || (recordedGrouping(settings, type) ?? null) !== from) return state
+      const { [type]: _, ...groupedTypes } = settings.groupedTypes ?? {}
+      const { [type]: __, ...groupNames } = settings.groupNames ?? {}
+      const records = {
+        groupedTypes: to === true ? { ...groupedTypes, [type]: to } : groupedTypes,
+        groupNames: typeof to === 'string' ? { ...groupNames, [type]: to } : groupNames,
+      }
+      return { ...state, settings: { ...settings, ...records } }
     }
     case 'begin-cuts': {
       if (state.settings === undefined || state.settings.cuts !== command.replaces) return state

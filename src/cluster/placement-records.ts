@@ -39,8 +39,9 @@ export function createPlacementRecords(init: {
     Object.entries(state().settings?.groupedTypes ?? {}).flatMap(([type, isGrouped]) =>
       isGrouped ? [type] : [],
     )
-  /** Grouped types are only ever added, so their number reveals a change. */
-  let groupedCount = 0
+  const groupNames = (): Readonly<Record<string, string>> => state().settings?.groupNames ?? {}
+  const describeGroups = (): string => JSON.stringify([groupedTypes(), groupNames()])
+  let announcedGroups = JSON.stringify([[], {}])
 
   const isOfMember = (record: PlacementRecord): boolean =>
     record.clusterId === clusterId() && init.lookup.isMember(record.leader)
@@ -59,6 +60,7 @@ export function createPlacementRecords(init: {
       issuedAtMs: clock.wallTime(),
       partitions: init.dataPartitions().length,
       groupedTypes: groupedTypes(),
+      groupNames: groupNames(),
     }
   }
 
@@ -76,9 +78,9 @@ export function createPlacementRecords(init: {
     announcer,
     stateChanged() {
       announcer.holdersChanged()
-      const count = groupedTypes().length
-      if (count !== groupedCount) announcer.announceAll()
-      groupedCount = count
+      const groups = describeGroups()
+      if (groups !== announcedGroups) announcer.announceAll()
+      announcedGroups = groups
     },
     rules: placementRecordRules({
       scope,

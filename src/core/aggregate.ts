@@ -84,11 +84,11 @@ export interface Aggregate<
   /** The number of events between snapshots, a positive integer. If omitted, no snapshots are taken. */
   readonly snapshotEvery?: number
   /**
-   * Enables multi-aggregate commands. Aggregates of grouped types whose ids share the key before the first slash
-   * (`course-7/seat-12`) form a group, and `handle` can change several of them atomically through `group` in its
-   * context. The setting cannot change once the type has events.
+   * Lets `handle` read and change several aggregates atomically, through `group` in its context. All types with the same
+   * name, such as `'library'`, form one group. With `true`, the part of an id before its first slash names the group, so
+   * each tenant can have one (`acme/invoice-7`). The setting cannot change once the type has events.
    */
-  readonly grouped?: boolean
+  readonly grouped?: boolean | string
   /** Schemas by command type. If set, other command types are refused before they reach `handle`. */
   readonly commands?: { readonly [Type in Cmd['type']]?: StandardSchemaV1 }
   /**
@@ -179,7 +179,7 @@ interface Inferred<
   Erased,
   Upcasters extends Upcasts,
   Claim extends readonly string[],
-  Grouped extends boolean,
+  Grouped extends boolean | string,
   Listed extends string,
   Retained extends string,
   Subject extends string | undefined,
@@ -206,7 +206,7 @@ interface Inferred<
 type CodeWith<Code extends string, Claim, Grouped> =
   | Code
   | ([Claim] extends [never] ? never : 'claimed')
-  | (Grouped extends true ? string & {} : never)
+  | (Grouped extends true | string ? string & {} : never)
 
 /** The types of the events that glyn-node adds. Each parameter is `never` if its fields are omitted. */
 type SystemTypes<Retained, Subject> =
@@ -348,7 +348,7 @@ export function defineAggregate<
   Erased extends AsWritten<Part> = State,
   const Upcasters extends Upcasts = Upcasts,
   Claim extends readonly string[] = never,
-  Grouped extends boolean = false,
+  Grouped extends boolean | string = false,
   Listed extends string = never,
   Retained extends string = never,
   Subject extends string | undefined = never,
@@ -393,7 +393,7 @@ export function defineAggregate<
   Erased extends AsWritten<Part> = State,
   const Upcasters extends Upcasts = Upcasts,
   Claim extends readonly string[] = never,
-  Grouped extends boolean = false,
+  Grouped extends boolean | string = false,
   Listed extends string = never,
   Retained extends string = never,
   Subject extends string | undefined = never,
@@ -473,7 +473,7 @@ export function defineAggregate<
   const Upcasters extends Upcasts = Upcasts,
   Versioned extends string = never,
   Claim extends readonly string[] = never,
-  Grouped extends boolean = false,
+  Grouped extends boolean | string = false,
   Retained extends string = never,
   Subject extends string | undefined = never,
 >(
@@ -570,7 +570,14 @@ export function checkAggregate(value: unknown): asserts value is AnyAggregate {
       `aggregate ${String(type)}: snapshotEvery is ${describeValue(snapshotEvery)}; allowed: a positive integer`,
     )
   }
-  if (grouped !== undefined && typeof grouped !== 'boolean') refuse('grouped', grouped, 'true or false')
+  const isGroupName =
+    typeof grouped === 'string' && namePattern.test(grouped) && !/^(true|false)$/.test(grouped)
+  if (grouped !== undefined && typeof grouped !== 'boolean' && !isGroupName)
+    refuse(
+      'grouped',
+      grouped,
+      'true or false without quotes, or the name of a group: letters, digits, _ . -, starting with a letter, at most 128',
+    )
   if (commands !== undefined && (typeof commands !== 'object' || commands === null))
     refuse('commands', commands, 'an object of schemas by command type')
   for (const check of [checkFrozenState, checkEventSchemas, checkChains, checkRetentions])

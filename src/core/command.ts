@@ -64,8 +64,7 @@ type Target =
     }
 
 /**
- * Lets a command read and change other aggregates whose ids start with the same key (`course-7/…`). All changes commit
- * atomically.
+ * Lets a command read and change the other aggregates of its group (see `grouped`). All changes commit atomically.
  */
 export interface AggregateGroup {
   /**

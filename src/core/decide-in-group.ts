@@ -5,6 +5,7 @@ import { aggregateName } from './aggregate-name.ts'
 import { type AggregateGroup, type AggregateKey, type CommandContext, toJsonCommand } from './command.ts'
 import { checkCarried, type Decided, decide } from './decide.ts'
 import { GlynError } from './errors.ts'
+import { groupingOf, showGrouping } from './grouping.ts'
 import { limits } from './limits.ts'
 import { checkAggregateKey } from './names.ts'
 import { groupOf } from './partition-of.ts'
@@ -26,8 +27,8 @@ export type DecidedInGroup =
 
 /** The group for types that are not grouped. Every call throws. */
 export const noGroup: AggregateGroup = {
-  state: () => refuse('`group` requires an aggregate that is declared with `grouped: true`'),
-  execute: () => refuse('`group` requires an aggregate that is declared with `grouped: true`'),
+  state: () => refuse('`group` requires an aggregate that is declared with `grouped`'),
+  execute: () => refuse('`group` requires an aggregate that is declared with `grouped`'),
 }
 
 /**
@@ -64,7 +65,7 @@ export function decideInGroup(
     const aggregate = { type: typeof target === 'string' ? target : target.type, id: otherId }
     checkAggregateKey(aggregate)
     const name = `${aggregate.type}/${otherId}`
-    if (groupOf(otherId) !== groupOf(id))
+    if (definition.grouped === true && groupOf(otherId) !== groupOf(id))
       refuse(
         `${name} is not in the group of ${definition.type}/${id}; allowed: the id ${groupOf(id)}, and those that begin with ${groupOf(id)}/`,
       )
@@ -79,6 +80,7 @@ export function decideInGroup(
       missing = aggregate
       return refuse(`${name} is not loaded yet`)
     }
+    checkSameGrouping(definition, found.definition)
     const other = { ...found, aggregate, events: [] }
     others.set(name, other)
     return other
@@ -141,6 +143,16 @@ export function decideInGroup(
   // An aggregate may have received several commands, so check their events together.
   for (const other of changed) checkCarried(other.definition, other.events, other.state)
   return { ...decided, others: changed }
+}
+
+/** Throws AGGREGATE_FAILED unless aggregates of the two types can share a group. */
+export function checkSameGrouping(addressed: AnyAggregate, other: AnyAggregate): void {
+  const [wanted, found] = [groupingOf(addressed), groupingOf(other)]
+  if (found === wanted) return
+  const is = found === false ? 'not grouped' : `declared with ${showGrouping(found)}`
+  refuse(
+    `${other.type} is ${is}; allowed: types that are declared with ${showGrouping(wanted)}, like ${addressed.type}`,
+  )
 }
 
 function refuse(text: string): never {

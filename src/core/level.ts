@@ -31,7 +31,7 @@ export interface ReleaseLevels {
  * The first change after a release that needs a gate raises `needed` to `understood`; later ones share that level until the next
  * release, whose `understood` is one higher. CONTRIBUTING.md lists the releases with their levels.
  */
-export const thisRelease: ReleaseLevels = { understood: 11, needed: 10, wayBackMs: 3_600_000 }
+export const thisRelease: ReleaseLevels = { understood: 11, needed: 11, wayBackMs: 3_600_000 }
 
 /** From this level on, a commit to PostgreSQL updates no row. */
 export const levelForLockingCommits = 7
@@ -50,6 +50,9 @@ export const levelForStamps = 10
 
 /** Members that understand this level list, end and await the instances of a process manager. Earlier releases can read such an end. */
 export const levelForInstanceCalls = 10
+
+/** Earlier releases would look for the aggregates of a named group in other partitions. */
+export const levelForNamedGroups = 11
 
 /** Returns the error for a member whose release is too old for the cluster's data. */
 export function releaseTooOld(

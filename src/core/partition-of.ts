@@ -1,5 +1,6 @@
 // Maps an aggregate to its partition. The mapping is part of the data format and must never change.
 import type { AggregateKey } from './command.ts'
+import type { Grouping } from './grouping.ts'
 import { hash32 } from './hash.ts'
 
 /** The controller's group. Data partitions are 1..partitions. */
@@ -14,7 +15,11 @@ export function groupOf(id: string): string {
 }
 
 /** Returns a number in 1..partitions. All aggregates of a group share a partition, regardless of their types. */
-export function partitionOf(aggregate: AggregateKey, partitions: number, isGrouped = false): number {
-  const text = isGrouped ? `\u0000${groupOf(aggregate.id)}` : `${aggregate.type}\u0000${aggregate.id}`
-  return 1 + (hash32(text) % partitions)
+export function partitionOf(aggregate: AggregateKey, partitions: number, grouping: Grouping = false): number {
+  if (grouping === false) return 1 + (hash32(`${aggregate.type}\u0000${aggregate.id}`) % partitions)
+  return partitionOfGroup(grouping === true ? groupOf(aggregate.id) : grouping, partitions)
 }
+
+/** `group` is the name of a named group, or the start that the ids of a group share. */
+export const partitionOfGroup = (group: string, partitions: number): number =>
+  1 + (hash32(`\u0000${group}`) % partitions)

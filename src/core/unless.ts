@@ -12,8 +12,8 @@ import { parseToken } from './token.ts'
 const lists = ['aggregateTypes', 'eventTypes', 'aggregateIds'] as const
 
 /**
- * Returns `{ unless }`, or `{}` if the value is undefined. `id` is the aggregate's id, if known. Throws
- * INVALID_ARGUMENT.
+ * Returns `{ unless }`, or `{}` if the value is undefined. `id` is the aggregate's id, if its start names the group.
+ * Throws INVALID_ARGUMENT.
  */
 export function checkUnless(value: unknown, id?: string): { readonly unless?: Unless } {
   if (value === undefined) return {}

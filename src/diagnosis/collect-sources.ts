@@ -3,6 +3,7 @@
 import type { AggregateBinding } from '../aggregates/aggregate-code.ts'
 import type { AggregateHost } from '../aggregates/aggregate-host.ts'
 import { missedSnapshotOf } from '../aggregates/aggregate-snapshot.ts'
+import type { GroupedTypes } from '../aggregates/grouped-types.ts'
 import type { Quarantine } from '../aggregates/quarantine.ts'
 import type { ArchiveState } from '../api/archive-status.ts'
 import type { ConsumerStatus } from '../api/consumers-api.ts'
@@ -91,6 +92,7 @@ export interface SourceNeeds extends Pick<StatusSources, 'missingOf' | 'historyP
   readonly aggregates: ReadonlyMap<string, AggregateBinding>
   readonly host: Pick<AggregateHost, 'pendingCount' | 'queue' | 'slowLoads' | 'timings'>
   readonly quarantine: Pick<Quarantine, 'status'>
+  readonly groupedTypes: Pick<GroupedTypes, 'problems'>
   readonly codeGuard: Pick<CodeGuard, 'recent'>
   readonly counts: CallCounts
   readonly queries: NodeQueries
@@ -210,6 +212,7 @@ export function createSourceCollector(
     commands: { ...needs.counts.commands(), pending: needs.host.pendingCount() },
     overload: needs.host.queue.overload(),
     quarantined: needs.quarantine.status(),
+    groupingProblems: needs.groupedTypes.problems(),
     slowLoads: needs.host.slowLoads(),
     longCalls: needs.codeGuard.recent(),
     mutations: [...needs.aggregates].flatMap(([type, { definition }]) => {

@@ -2,8 +2,9 @@
 // pending moves.
 
 import type { PlacementStatus } from '../api/node-api.ts'
+import type { ClusterSettings } from '../cluster/cluster-state.ts'
 import { countCopiesToSwitch, placementChanges } from '../cluster/wanted-placement.ts'
-import { controllerPartition } from '../core/partition-of.ts'
+import { controllerPartition, partitionOfGroup } from '../core/partition-of.ts'
 import { peerIdOf } from '../core/replica-id.ts'
 import { movesOf, partitionStatuses } from './node-status.ts'
 import type { StatusSources } from './status-sources.ts'
@@ -33,9 +34,11 @@ export function placementStatus(sources: StatusSources): PlacementStatus {
   const isLedAsWanted = nodes.every(({ leads, wantedLeads }) => leads === wantedLeads)
   // After a node joins, the controller may not have recorded the new placement yet.
   const isPlanned = Object.keys(placementChanges(sources.state)).length === 0
+  const groups = sources.state.settings === undefined ? [] : namedGroups(sources.state.settings)
   return {
     partitions,
     nodes,
+    ...(groups.length > 0 && { groups }),
     moves,
     asWanted: isPlanned && moves.length === 0 && isLedAsWanted,
     ...(sources.state.settings?.engine !== 'database' && {
@@ -43,4 +46,16 @@ export function placementStatus(sources: StatusSources): PlacementStatus {
       copiesToSwitch: countCopiesToSwitch(sources.state),
     }),
   }
+}
+
+function namedGroups({
+  groupNames = {},
+  partitions,
+}: ClusterSettings): NonNullable<PlacementStatus['groups']> {
+  const types = Object.keys(groupNames).sort()
+  return [...new Set(Object.values(groupNames))].sort().map(name => ({
+    name,
+    partition: partitionOfGroup(name, partitions),
+    aggregateTypes: types.filter(type => groupNames[type] === name),
+  }))
 }

@@ -2,6 +2,7 @@
 
 import type { MissedSnapshot } from '../aggregates/aggregate-snapshot.ts'
 import type { Overload } from '../aggregates/command-queue.ts'
+import type { GroupingProblem } from '../aggregates/grouped-types.ts'
 import type { QuarantineStatus } from '../aggregates/quarantine.ts'
 import type { SlowLoad } from '../aggregates/slow-loads.ts'
 import type { Explanation } from '../api/explanation.ts'
@@ -137,6 +138,7 @@ export interface StatusSources
   readonly stuckTimers: readonly StuckTimers[]
   /** Aggregates that this node failed to load. */
   readonly quarantined: QuarantineStatus
+  readonly groupingProblems: readonly GroupingProblem[]
   readonly slowLoads: readonly SlowLoad[]
   readonly missedSnapshots: readonly MissedSnapshot[]
   /** Recent calls of application code that were stopped or slow. */

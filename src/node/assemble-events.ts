@@ -28,7 +28,8 @@ export function assembleEvents(init: NodePartsInit, kernel: Kernel, later: () =>
     order: () => later().order,
     logCopy: () => later().logCopy,
   }
-  const { partitionOf, record: recordGrouped } = createGroupedTypes(base)
+  const groupedTypes = createGroupedTypes(base)
+  const { partitionOf } = groupedTypes
   const pubsub = assemblePubsub({
     ...base,
     onSharedHead: (partition, index) => reactions.committed(partition, index),
@@ -57,12 +58,13 @@ export function assembleEvents(init: NodePartsInit, kernel: Kernel, later: () =>
   const claimReservations = createClaimReservations({ ...common, ...registers })
   const claims = { ...registers, ready: claimReservations.ready }
   const host: AggregateHost = guardHost(
-    assembleHost({ ...common, cipher, quarantine, reactions, pubsub, claims, recordGrouped }),
+    assembleHost({ ...common, cipher, quarantine, reactions, pubsub, claims, groupedTypes }),
     () => later().cluster.membership.refusal(),
     reactions.holds.refusalFor,
   )
   return {
     partitionOf,
+    groupedTypes,
     readBudget,
     pubsub,
     feed,

@@ -6,6 +6,7 @@ import {
   createAggregateHost,
 } from '../aggregates/aggregate-host.ts'
 import { type ClaimsInit, claimAggregate } from '../aggregates/claims.ts'
+import type { GroupedTypes } from '../aggregates/grouped-types.ts'
 import type { Quarantine } from '../aggregates/quarantine.ts'
 import { createRaftJournal } from '../aggregates/raft-journal.ts'
 import { createSharedJournal } from '../aggregates/shared-journal.ts'
@@ -83,7 +84,7 @@ export function assembleHost(init: {
   readonly quarantine: Quarantine
   readonly codeGuard: CodeGuard
   /** See `AggregateHostInit`. */
-  readonly recordGrouped: (type: string) => Promise<void> | undefined
+  readonly groupedTypes: GroupedTypes
   readonly self: string
   readonly state: () => ClusterState
   /** The cluster's feature level. */
@@ -130,7 +131,7 @@ export function assembleHost(init: {
     },
     quarantine,
     codeGuard,
-    recordGrouped: init.recordGrouped,
+    groupedTypes: init.groupedTypes,
     ...(init.actorsMax === undefined ? {} : { cache: { actorsMax: init.actorsMax } }),
   }
   if (shared === undefined || pubsub.sharedFeed === undefined)

@@ -62,6 +62,7 @@ export function assembleNode(init: NodePartsInit): NodeParts {
       ? createEventOrder({ ...common, controller, host: () => host, headOf })
       : undefined
   controller.onChange(placementRecords.stateChanged)
+  controller.onChange(events.groupedTypes.review)
   const listenerOf = createGroupListeners({ ...common, controller, announcer })
   serveCommands(common)
   const logCopy = createLogCopy(common)

@@ -1,6 +1,7 @@
 // Declares the inputs for assembling a node, and the parts that higher layers use.
 
 import type { AggregateBinding, AggregateHost } from '../aggregates/aggregate-host.ts'
+import type { GroupedTypes } from '../aggregates/grouped-types.ts'
 import type { Quarantine } from '../aggregates/quarantine.ts'
 import type { RemoteAggregates } from '../aggregates/remote-aggregates.ts'
 import type { CatchUp } from '../cluster/catch-up.ts'
@@ -182,6 +183,7 @@ export interface EventParts {
   readonly host: AggregateHost
   readonly quarantine: Quarantine
   readonly codeGuard: CodeGuard
+  readonly groupedTypes: GroupedTypes
   readonly claimReservations: ClaimReservations
   readonly erasure: Erasure
   readonly upcaster: EventUpcaster

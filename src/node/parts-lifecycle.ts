@@ -55,6 +55,7 @@ export function lifecycleOf(parts: ManagedParts): Pick<NodeParts, 'start' | 'sta
       for (const part of parts.replicaUpkeep) part.start()
       parts.levelRaiser.start()
       parts.processActivator.start()
+      parts.groupedTypes.start()
       parts.leadershipDecliner.start()
     },
 
@@ -75,6 +76,7 @@ export function lifecycleOf(parts: ManagedParts): Pick<NodeParts, 'start' | 'sta
       for (const part of parts.replicaUpkeep) part.stop()
       parts.levelRaiser.stop()
       parts.processActivator.stop()
+      parts.groupedTypes.stop()
       parts.leadershipDecliner.stop()
       parts.membership.stop()
       parts.memberContacts.stop()

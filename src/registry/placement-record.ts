@@ -18,9 +18,11 @@ export interface PlacementRecord {
   readonly replicas: readonly string[]
   /** The leader's wall time in milliseconds since 1970 UTC. It orders the records of one term and gives their age. */
   readonly issuedAtMs: number
-  /** With these two, other programs can compute the partition of an aggregate. Releases before 0.8.0 leave them empty. */
+  /** With these three, other programs can compute the partition of an aggregate. Releases before 0.8.0 leave them empty. */
   readonly partitions: number
   readonly groupedTypes: readonly string[]
+  /** The name of the group of each type that is in a named one. */
+  readonly groupNames: Readonly<Record<string, string>>
 }
 
 export const placementKey = (scope: string, partition: number): string =>
@@ -133,7 +135,18 @@ function encodeContent(record: PlacementRecord): Uint8Array {
   writer.writeVarintField(7, record.issuedAtMs)
   writer.writeVarintField(8, record.partitions)
   for (const type of record.groupedTypes) writer.writeStringField(9, type)
+  for (const pair of Object.entries(record.groupNames)) writer.writeMessage(10, writePair, pair)
   return writer.finish()
+}
+
+/** Writes an entry of a protobuf map. */
+function writePair([key, value]: readonly [string, string], writer: PbfWriter): void {
+  writer.writeStringField(1, key)
+  writer.writeStringField(2, value)
+}
+
+function readPair(tag: number, pair: [string, string], reader: PbfReader): void {
+  if (tag === 1 || tag === 2) pair[tag - 1] = reader.readString()
 }
 
 function decodeContent(content: Uint8Array): PlacementRecord {
@@ -151,6 +164,7 @@ function readContent(reader: PbfReader): PlacementRecord {
     issuedAtMs: 0,
     partitions: 0,
     groupedTypes: [] as string[],
+    groupNames: {} as Record<string, string>,
   }
   return reader.readFields((tag, result: typeof record) => {
     if (tag === 1) result.clusterId = reader.readString()
@@ -162,5 +176,9 @@ function readContent(reader: PbfReader): PlacementRecord {
     else if (tag === 7) result.issuedAtMs = reader.readVarint()
     else if (tag === 8) result.partitions = reader.readVarint()
     else if (tag === 9) result.groupedTypes.push(reader.readString())
+    else if (tag === 10) {
+      const [type, name] = reader.readMessage(readPair, ['', ''])
+      result.groupNames[type] = name
+    }
   }, record)
 }

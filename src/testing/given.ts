@@ -21,6 +21,7 @@ import { type ErrorCode, GlynError, isGlynError } from '../core/errors.ts'
 import type { DomainEvent } from '../core/event.ts'
 import { eventFields } from '../core/event-fields.ts'
 import { checkAllCalls } from '../core/frozen-calls.ts'
+import { isGrouped } from '../core/grouping.ts'
 import { NotJson, toJson } from '../core/json.ts'
 import { limits } from '../core/limits.ts'
 import { contentOf, hasChanged } from '../core/mutation-watch.ts'
@@ -323,7 +324,7 @@ function runCommand(
   const once = (access: StateAccess): CommandResult => {
     try {
       const json = toJsonCommand(command)
-      if (definition.grouped !== true) {
+      if (!isGrouped(definition)) {
         const decided = decide(definition, state, json, deepFreeze({ ...context, group: noGroup }), access)
         return decided.type === 'rejected' ? checked(decided) : unlessClaimed(scenario, id, decided, taken)
       }

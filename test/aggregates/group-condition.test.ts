@@ -163,7 +163,7 @@ t.test('what cannot be checked is refused by name', async t => {
     alone.host.execute(partition, { ...add, commandId: 'x', metadata: {}, unless: { after } }),
     {
       message:
-        /^unless is for types that are declared with `grouped: true`, and counter is not; allowed: exp/,
+        /^unless is for types that are declared with `grouped(: true)?`, and counter is not; allowed: exp/,
     },
   )
 })

@@ -23,7 +23,11 @@ function setUp(groupedTypes: readonly string[] = []) {
     async execute(type: string, id: string) {
       asked.push(peerId)
       if (failure !== undefined && peerId !== 'any') throw failure
-      const partition = partitionOf({ type, id }, partitions, groupedTypes.includes(type))
+      const partition = partitionOf(
+        { type, id },
+        partitions,
+        type === 'book' ? 'library' : groupedTypes.includes(type),
+      )
       return { type: 'accepted', position: { partition, index: 1 } } as never
     },
     async status() {
@@ -49,6 +53,14 @@ t.test('to the leader, once the nodes have said what they lead', async t => {
   for (const id of ['a', 'b', 'c', 'd', 'e', 'f'])
     t.equal(await send('counter', id), leaderOf(partitionOf({ type: 'counter', id }, partitions)), id)
   t.equal(await send('counter', 'a', { retry: true }), 'any', 'a retry goes the usual way')
+})
+
+t.test('all aggregates of a named group go to one leader', async t => {
+  const { send, leaderOf } = setUp()
+  const ids = ['a', 'b', 'c', 'd', 'e', 'f', 'g', 'h']
+  for (const id of ids) await send('book', id)
+  const leader = leaderOf(partitionOf({ type: 'book', id: '' }, partitions, 'library'))
+  for (const id of ids) t.equal(await send('book', `${id}-2`), leader)
 })
 
 t.test('aggregates of a group lie together, which the first answer says', async t => {

@@ -7,8 +7,8 @@ import {
   type ControllerCommand,
   checkMember,
   emptyClusterState,
-  isGroupedType,
   placeableNodes,
+  recordedGrouping,
 } from '../../src/cluster/cluster-state.ts'
 import { controllerPlacement, placementChanges } from '../../src/cluster/wanted-placement.ts'
 
@@ -51,12 +51,12 @@ t.test('whether a type is grouped never changes', async t => {
   ])
   const found = state.settings ?? settings
   t.same(
-    ['seat', 'book', 'course', 'constructor'].map(type => isGroupedType(found, type)),
+    ['seat', 'book', 'course', 'constructor'].map(type => recordedGrouping(found, type)),
     [true, false, undefined, undefined],
   )
   const restored = fold([{ type: 'form', settings: found }])
   t.equal(
-    isGroupedType(restored.settings ?? settings, 'seat'),
+    recordedGrouping(restored.settings ?? settings, 'seat'),
     true,
     'a restored cluster knows it from its settings',
   )

@@ -158,6 +158,7 @@ export function sources(
     stuckTimers: [],
     reactions: [],
     quarantined: { count: 0, first: [] },
+    groupingProblems: [],
     slowLoads: [],
     overload: null,
     longCalls: [],

@@ -291,6 +291,7 @@ const placement = fc.record({
   issuedAtMs: count,
   partitions: count,
   groupedTypes: few(name),
+  groupNames: fc.dictionary(fc.constantFrom('book', 'member'), name, { noNullPrototype: true }),
 })
 
 property(

@@ -39,6 +39,7 @@ t.test('a record is later than the one before, also when the clock was set back'
       issuedAtMs: wallTimeMs,
       partitions: 1,
       groupedTypes: [],
+      groupNames: {},
     }),
   })
   t.teardown(() => announcer.stop())
@@ -84,6 +85,7 @@ t.test('everything is announced again when a member comes, and not for clients',
             issuedAtMs: 1,
             partitions: 2,
             groupedTypes: [],
+            groupNames: {},
           },
   })
   announcer.start()

@@ -31,6 +31,7 @@ const recordOf = (more: Partial<PlacementRecord> = {}): PlacementRecord => ({
   issuedAtMs: 1_700_000_000_000,
   partitions: 32,
   groupedTypes: ['seat'],
+  groupNames: { book: 'library' },
   ...more,
 })
 const key = placementKey('bank', 7)

@@ -87,3 +87,11 @@ t.test('records name a type as soon as it is grouped', t =>
     t.same((await stored()).groupedTypes, ['counter'])
   }),
 )
+
+t.test('records name the group of a type', t =>
+  onVirtualTime(t, async world => {
+    const { stored } = await startWithoutTopic(world, [{ ...counter, grouped: 'team' }])
+    await world.advance(2000)
+    t.match(await stored(), { groupedTypes: [], groupNames: { counter: 'team' } })
+  }),
+)

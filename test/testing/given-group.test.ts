@@ -114,7 +114,7 @@ t.test('what cannot be done in a group is an error that says so', async t => {
   fails(
     alone as typeof course,
     enrol('ann', [one]),
-    /`group` requires an aggregate that is declared with `grouped: true`/,
+    /`group` requires an aggregate that is declared with `grouped`/,
   )
   const self = defineAggregate({
     type: 'self',
@@ -135,7 +135,7 @@ t.test('what cannot be done in a group is an error that says so', async t => {
   t.throws(() => ask('seat', 'a/1'), {
     message: /seat\/a\/1 is unknown in this test; add it with given\(…\)\.and\(seat, 'a\/1'\)/,
   })
-  t.throws(() => defineAggregate({ ...seat, grouped: 'yes' as unknown as boolean }), {
-    message: 'aggregate: grouped is "yes"; allowed: true or false',
+  t.throws(() => defineAggregate({ ...seat, grouped: 'true' }), {
+    message: /^aggregate: grouped is "true"; allowed: true or false without quotes, or the name of a group/,
   })
 })

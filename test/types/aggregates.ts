@@ -295,6 +295,20 @@ const chair = defineAggregate({
   apply: state => state,
 })
 same<CodeOf<typeof chair>, 'closed' | (string & {})>()
+const desk = defineAggregate({
+  type: 'desk',
+  grouped: 'office',
+  emptyState: { isFree: true },
+  commands: { Take: z.object({}) },
+  handle(_state, _command, { group }) {
+    group.execute(chair, 'chair-1', { type: 'Take', data: {} })
+    // @ts-expect-error a chair has no such command
+    group.execute(chair, 'chair-1', { type: 'Fold', data: {} })
+    return Date.now() > 0 ? reject('closed', '') : { type: 'Taken', data: {} }
+  },
+  apply: state => state,
+})
+same<CodeOf<typeof desk>, 'closed' | (string & {})>()
 // @ts-expect-error a list is asked for
 defineAggregate({ ...account, claims: () => 'email' })
 defineAggregate({

@@ -32,6 +32,7 @@ export function createPlacementCommand({ io }: CommandContext): Command {
         await write(
           io.stdout,
           formatPlacement(io, placement) +
+            formatGroups(placement) +
             formatStrategy(placement) +
             formatMoves(io, placement, unreachable),
         )
@@ -90,6 +91,16 @@ function formatSpread(io: Io, { nodes }: PlacementStatus): string {
       return `${name.padEnd(width)}  ${bar}${space}  ${replicas}, ${leaderships}\n`
     })
     .join('')
+}
+
+function formatGroups({ groups = [], partitions, nodes }: PlacementStatus): string {
+  const lines = groups.map(({ name, partition, aggregateTypes }) => {
+    const leader = partitions.find(({ id }) => id === partition)?.leader
+    const node = nodes.find(({ peerId }) => peerId === leader)
+    const led = node === undefined ? 'without a known leader' : `led by ${node.name}`
+    return `group ${name} is in partition ${partition}, ${led}: ${aggregateTypes.join(', ')}\n`
+  })
+  return lines.length === 0 ? '' : `${lines.join('')}\n`
 }
 
 /** The strategy matters only with more nodes than replicas. */

@@ -1,6 +1,15 @@
 // Finds features that the cluster's format version (its level) does not allow yet.
-import { commandLevels, levelForClaims, levelForCuts, levelForRemovals } from '../../cluster/cluster-state.ts'
+
+import {
+  commandLevels,
+  levelForClaims,
+  levelForCuts,
+  levelForRemovals,
+  recordedGrouping,
+} from '../../cluster/cluster-state.ts'
 import type { AnyAggregate } from '../../core/aggregate.ts'
+import { explainRegrouping, fitsRecord, groupingOf } from '../../core/grouping.ts'
+import { levelForNamedGroups } from '../../core/level.ts'
 import { levelForActivities } from '../../readers/activity/activity-steps.ts'
 import type { NormalHandler } from '../../readers/handler/define-handler.ts'
 import { levelNeededBy } from '../../readers/process/action-level.ts'
@@ -20,6 +29,11 @@ type Features<Value> = readonly (Feature & { readonly isUsed: (value: Value) => 
 const ofAggregates: Features<AnyAggregate> = [
   { name: '`claims`', level: levelForClaims, isUsed: ({ claims }) => claims !== undefined },
   { name: '`grouped`', level: commandLevels['group-type'], isUsed: ({ grouped }) => grouped === true },
+  {
+    name: 'a name in `grouped`',
+    level: levelForNamedGroups,
+    isUsed: ({ grouped }) => typeof grouped === 'string',
+  },
   { name: '`ends`', level: levelForRemovals, isUsed: ({ ends }) => ends !== undefined },
   { name: '`carry`', level: levelForRemovals, isUsed: ({ carry }) => carry !== undefined },
 ]
@@ -93,19 +107,13 @@ export function checkAggregateFeatures(
   )
   const { cluster } = context.facts
   // A subscription to a shared store does not show which types are grouped.
-  const wasGrouped =
-    cluster.store === 'shared' ? (before ?? definition).grouped : cluster.groupedTypes?.[name]
-  if (
-    definition.grouped !== true ||
-    wasGrouped === true ||
-    !context.history.kinds().some(kind => kind.aggregateType === name)
-  )
+  const recorded =
+    cluster.store === 'shared' ? groupingOf(before ?? definition) : (recordedGrouping(cluster, name) ?? false)
+  const declared = groupingOf(definition)
+  if (fitsRecord(declared, recorded) || !context.history.kinds().some(kind => kind.aggregateType === name))
     return findings
-  const text = 'is declared with `grouped: true`, but already has events that are not grouped'
-  return [
-    ...findings,
-    finding('failed', 'replay', loaded, text, 'Remove `grouped`, or use a new aggregate type.'),
-  ]
+  const { what, todo } = explainRegrouping(declared, recorded)
+  return [...findings, finding('failed', 'replay', loaded, what, todo)]
 }
 
 export function checkHandlerFeatures(

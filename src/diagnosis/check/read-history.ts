@@ -25,7 +25,7 @@ import type { ScratchHistory } from './scratch-history.ts'
 
 /** What a source knows besides its events. */
 export interface HistoryFacts {
-  readonly cluster: Pick<ClusterSettings, 'clusterId' | 'cuts' | 'groupedTypes' | 'store'>
+  readonly cluster: Pick<ClusterSettings, 'clusterId' | 'cuts' | 'groupedTypes' | 'groupNames' | 'store'>
   /** The cluster's format version, or null if the source does not record it. */
   readonly level: number | null
   /** The highest level that all members understand, if the source shows it. */

@@ -5,6 +5,8 @@ import { setImmediate as turn } from 'node:timers/promises'
 import { type MisfitDetails, misfitDetailsOf } from '../../aggregates/aggregate-code.ts'
 import type { AggregateBinding } from '../../aggregates/aggregate-host.ts'
 import type { SnapshotDifference } from '../../api/inspection.ts'
+import { recordedGrouping } from '../../cluster/cluster-state.ts'
+import { foldController } from '../../cluster/fold-controller.ts'
 import { readClusterSettings } from '../../cluster/node-settings.ts'
 import type { AnyAggregate } from '../../core/aggregate.ts'
 import { aggregateName } from '../../core/aggregate-name.ts'
@@ -13,7 +15,7 @@ import { counted } from '../../core/counted.ts'
 import { hasDependencyText } from '../../core/foreign-texts/dependencies.ts'
 import { HistoryOffloaded } from '../../core/history-offloaded.ts'
 import { copyState } from '../../core/own-state.ts'
-import { partitionOf } from '../../core/partition-of.ts'
+import { controllerPartition, partitionOf } from '../../core/partition-of.ts'
 import { isLikeSealed } from '../../core/sealed-data.ts'
 import { isForReaders } from '../../core/system-types.ts'
 import { hashEntry } from '../../store/hash-entry.ts'
@@ -189,7 +191,8 @@ export async function checkReplay(
   input: { readonly bindings: Bindings; readonly options: DoctorOptions; readonly ends: EndIndexes },
 ): Promise<DoctorCheck[]> {
   const { bindings, options, ends } = input
-  const partitions = readClusterSettings(store)?.partitions ?? 1
+  const { state } = foldController(store.log(controllerPartition), ends.get(controllerPartition) ?? 0)
+  const settings = state.settings ?? readClusterSettings(store)
   const total = store
     .eventKinds()
     .filter(({ aggregateType }) => bindings.has(aggregateType))
@@ -199,6 +202,7 @@ export async function checkReplay(
   const differences: SnapshotDifference[] = []
   const code = createCodeWatch()
   for (const [type, binding] of bindings) {
+    const grouping = (settings && recordedGrouping(settings, type)) ?? false
     let after: AggregateKey | undefined
     for (;;) {
       const page = store.aggregates({
@@ -209,7 +213,8 @@ export async function checkReplay(
       })
       for (const key of page) {
         found.aggregates += 1
-        const replayed = replay(store, { key, binding, partitions, ends, code })
+        const partition = partitionOf(key, settings?.partitions ?? 1, grouping)
+        const replayed = replay(store, { key, binding, partition, ends, code })
         found.events += replayed.events
         if (replayed.isSealed) found.sealed += 1
         if (replayed.isElsewhere === true) found.elsewhere += 1
@@ -238,7 +243,7 @@ function replay(
     readonly key: AggregateKey
     readonly binding: AggregateBinding
     /** The cluster's partition count. */
-    readonly partitions: number
+    readonly partition: number
     readonly ends: EndIndexes
     readonly code: CodeWatch
   },
@@ -252,7 +257,7 @@ function replay(
   /** The replay stopped because old events of the aggregate are offloaded to the archive. */
   readonly isElsewhere?: boolean
 } {
-  const { key, binding, partitions, ends, code } = work
+  const { key, binding, partition, ends, code } = work
   const { definition, definitionId } = binding
   const aggregate = { type: key.type, id: key.id }
   const stored = store.latestSnapshot(aggregate)
@@ -261,7 +266,6 @@ function replay(
   const differences: SnapshotDifference[] = []
   let state: unknown = copyState((definition as AnyAggregate).emptyState, true)
   let events = 0
-  const partition = partitionOf(aggregate, partitions, definition.grouped)
   const throughIndex = ends.get(partition) ?? 0
   try {
     for (;;) {

@@ -165,6 +165,7 @@ export const aggregatesCheck: HealthCheck<StatusSources> = {
   reportedWithinMs: healthCheckIntervalMs,
   find: sources => [
     ...checkQuarantinedAggregates(sources),
+    ...sources.groupingProblems.map(({ type, what, todo }) => ({ id: `grouped ${type}`, what, todo })),
     ...checkOverload(sources),
     ...checkLongCalls(sources),
     ...noteSlowLoads(sources),

@@ -9,6 +9,8 @@ export type { Gap }
 export const backupVersion = 1
 /** The same format, with stamped entries. 0.9.0 must refuse it, because it would append unstamped entries to them. */
 export const stampedBackupVersion = 2
+/** The same format, with named groups. 0.10.0 must refuse it, because it would not find their aggregates. */
+export const groupedBackupVersion = 3
 
 export interface BackupHeader {
   readonly version: number

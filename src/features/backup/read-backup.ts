@@ -17,6 +17,7 @@ import {
   type BackupPart,
   backupVersion,
   type Gap,
+  groupedBackupVersion,
   stampedBackupVersion,
 } from './backup-contents.ts'
 import { backupMagic, type Frame, type FramingError, readFrames } from './backup-frames.ts'
@@ -205,8 +206,8 @@ class BackupParser {
 
   #takeHeader(frame: Frame): BackupPart {
     const found = this.#parse<BackupHeader>(frame)
-    if (found.version !== backupVersion && found.version !== stampedBackupVersion) {
-      const text = `${this.#name} is a backup of version ${String(found.version)}; this glyn-node reads ${backupVersion} and ${stampedBackupVersion}`
+    if (![backupVersion, stampedBackupVersion, groupedBackupVersion].includes(found.version)) {
+      const text = `${this.#name} is a backup of version ${String(found.version)}; this glyn-node reads ${backupVersion} to ${groupedBackupVersion}`
       throw new GlynError('STORE_FORMAT', text)
     }
     this.#state = { type: 'body', header: found, heads: parseToken(found.token) }

@@ -4,7 +4,7 @@
 import { open, readdir, rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { v7 as uuidv7 } from 'uuid'
-import type { ClusterSettings } from '../../cluster/cluster-state.ts'
+import { type ClusterSettings, recordedGrouping } from '../../cluster/cluster-state.ts'
 import { clusterSettingsRow, readClusterSettings } from '../../cluster/node-settings.ts'
 import { aggregateName } from '../../core/aggregate-name.ts'
 import type { AggregateKey } from '../../core/command.ts'
@@ -249,7 +249,11 @@ export async function fillStore(
       const voter = replicaId({ peerId, storageId: store.storageId })
       const cluster = restoredSettings(summary, { clusterId, timeMs, engine: options.engine })
       const locate = (aggregate: AggregateKey) => {
-        const partition = partitionOf(aggregate, cluster.partitions, cluster.groupedTypes?.[aggregate.type])
+        const partition = partitionOf(
+          aggregate,
+          cluster.partitions,
+          recordedGrouping(cluster, aggregate.type),
+        )
         return { partition, throughIndex: filler.last(partition)?.index ?? 0 }
       }
       for (const wanted of summary.removedLater?.undeleted ?? []) {

@@ -9,6 +9,7 @@ import {
   type BackupHeader,
   backupVersion,
   type Gap,
+  groupedBackupVersion,
   type HistoryPart,
   stampedBackupVersion,
 } from './backup-contents.ts'
@@ -54,9 +55,11 @@ export async function* writeBackup(init: {
   const partitions = Array.from({ length: init.settings().partitions }, (_, index) => index + 1)
   const point = await restorePoints.make(partitions, signal)
   const heads = point.type === 'made' ? point.positions : await readHeads(copy, partitions, signal)
+  const cluster = init.settings()
+  const plainVersion = init.hasStamps?.() === true ? stampedBackupVersion : backupVersion
   const header: BackupHeader = {
-    version: init.hasStamps?.() === true ? stampedBackupVersion : backupVersion,
-    cluster: init.settings(),
+    version: Object.keys(cluster.groupNames ?? {}).length > 0 ? groupedBackupVersion : plainVersion,
+    cluster,
     token: formatToken(heads),
     restorePoint:
       point.type === 'made' ? { isMade: true, closedMs: point.closedMs } : { isMade: false, why: point.why },

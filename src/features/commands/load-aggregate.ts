@@ -119,13 +119,12 @@ export function createLoadApi(needs: LoadNeeds): Pick<NodeApi, 'loadAggregate' |
         // The state may be frozen, and callers may mutate theirs.
         return { ...loaded, state: copyState(loaded.state, true) }
       }
-      const partition = partitionOf(aggregate)
       const loading = reads.load(aggregate, {
         timeoutMs: checkPositive('timeoutMs', options.timeoutMs ?? callTimeoutMs),
         signal: options.signal,
       })
       const found = await suggesting({ UNKNOWN_AGGREGATE_TYPE: type }, loading)
-      const { sequence, state, index } = found
+      const { sequence, state, partition, index } = found
       return { aggregate, sequence, state, position: { partition, index } }
     },
 

@@ -4,6 +4,7 @@ import type { AggregateBinding } from '../../aggregates/aggregate-host.ts'
 import type { ClusterSettings } from '../../cluster/cluster-state.ts'
 import type { AnyAggregate } from '../../core/aggregate.ts'
 import { GlynError } from '../../core/errors.ts'
+import { isGrouped } from '../../core/grouping.ts'
 import type { SharedStore } from '../../store/shared-store.ts'
 
 /**
@@ -49,11 +50,7 @@ export function checkShareable(
     'has a subject, whose data cannot be kept encrypted',
     'its subject',
   )
-  refuse(
-    ({ grouped }) => grouped === true,
-    'is grouped, and one command cannot change several aggregates',
-    '`grouped: true`',
-  )
+  refuse(isGrouped, 'is grouped, and one command cannot change several aggregates', '`grouped`')
   refuse(({ claims }) => claims !== undefined, 'has claims, which cannot be kept unique', 'its claims')
   refuse(
     ({ ends, carry }) => ends !== undefined || carry !== undefined,

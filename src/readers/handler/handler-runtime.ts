@@ -39,9 +39,9 @@ export function createHandlerRuntime(
       clock: environment.clock,
       concurrency: () => settings().concurrency ?? Number.POSITIVE_INFINITY,
       perSecond() {
-        const { rateLimit } = settings()
+        const { rateLimit, filter } = settings()
         if (rateLimit === undefined) return Number.POSITIVE_INFINITY
-        return callsPerSecond(rateLimit) / environment.leadingNodes()
+        return callsPerSecond(rateLimit) / environment.leadingNodes(filter)
       },
     })
   }

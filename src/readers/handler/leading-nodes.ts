@@ -1,6 +1,8 @@
 // Counts the nodes that lead partitions. Each of them gets an equal share of a rate limit.
-import { type ClusterState, members } from '../../cluster/cluster-state.ts'
+
+import { type ClusterState, members, namedGroupPartition } from '../../cluster/cluster-state.ts'
 import type { Clock } from '../../core/clock.ts'
+import type { EventFilter } from '../../core/event-filter.ts'
 import type { LeaderTable } from '../../registry/leader-table.ts'
 
 const cacheMs = 250
@@ -11,9 +13,10 @@ export function createLeadingNodes(init: {
   readonly table: Pick<LeaderTable, 'leaderOf'>
   readonly state: () => ClusterState
   readonly dataPartitions: () => readonly number[]
-}): () => number {
+}): (filter: EventFilter) => number {
   let known = { count: 1, untilMs: Number.NEGATIVE_INFINITY }
-  return () => {
+  return ({ aggregateTypes }) => {
+    if (namedGroupPartition(init.state().settings, aggregateTypes) !== undefined) return 1
     const nowMs = init.clock.now()
     if (nowMs < known.untilMs) return known.count
     const leaders = new Set(init.dataPartitions().map(id => init.table.leaderOf(id).leader ?? id))

@@ -205,8 +205,8 @@ export interface ReactionEnvironment {
     event: EventEnvelope,
     call: (traceparent: string | undefined) => Promise<Result>,
   ) => Promise<Result>
-  /** Returns the number of nodes that share a rate limit. */
-  readonly leadingNodes: () => number
+  /** Returns the number of nodes that share the rate limit of a reaction with this filter. */
+  readonly leadingNodes: (filter: EventFilter) => number
   /** Reads the events of a command from the leader of its aggregate. */
   readCommand(
     command: Pick<CommandEnvelope, 'aggregate' | 'commandId'>,

@@ -272,7 +272,7 @@ export function createClient(init: ClientInit): ClientHandle {
         command,
         commandId: commandId ?? `${init.number}-${commands}`,
         metadata: {},
-        ...readForLeader(options, id),
+        ...readForLeader(options),
       }
       // The outcome's type follows from the definition, and cannot be checked at run time.
       return orConflict(await execute(envelope, { attemptsMax: attempts, retry }), envelope) as never

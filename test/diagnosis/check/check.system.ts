@@ -338,6 +338,18 @@ t.test('an activity fails while a member may still run 0.4.0', async t => {
   ])
 })
 
+t.test('the name of a group cannot be added, changed or removed once the type has events', async t => {
+  const grouped = (value: string) => edited(shop, ['aggregates', 'events:', `grouped: ${value}, events:`])
+  const ungrouped = await runShop(t)
+  t.match(textsOf(await ungrouped.check(grouped("'shop'")), 'failed'), [/already has ungrouped events/])
+  const { check } = await runShop(t, grouped("'shop'"))
+  t.same(textsOf(await check(grouped("'shop'")), 'failed'), [])
+  for (const value of ["'store'", 'true', 'false'])
+    t.match(textsOf(await check(grouped(value)), 'failed'), [
+      /events that were stored with `grouped: 'shop'`/,
+    ])
+})
+
 t.test('other broken releases', async t => {
   const { check, world, write } = await runShop(t)
   const failuresOf = async (files: Files) => textsOf(await check(files), 'failed')
@@ -349,7 +361,7 @@ t.test('other broken releases', async t => {
     /^process hold: 3 waiting timers send the command Expire, whose aggregate type order is not defined/,
   ])
   t.match(await failuresOf(edited(shop, ['aggregates', 'events:', 'grouped: true, events:'])), [
-    /already has events that are not grouped/,
+    /already has ungrouped events/,
   ])
   t.match(await failuresOf(edited(shop, ['queries', 'table if not exists', 'table'])), [
     /init fails when it runs a second time/,

@@ -1,0 +1,59 @@
+// Named groups on a real node: reloading their code, and a client of the previous release.
+import { join } from 'node:path'
+import t from 'tap'
+import { partitionOfGroup } from '../../../src/core/partition-of.ts'
+import { createPlace } from '../../readers/reactions/on-a-node.ts'
+import { checkOut, hasRelease } from '../../released/check-out.ts'
+import { eventually } from '../../support/eventually.ts'
+
+t.setTimeout(180_000)
+
+const fileWith = (grouped: string) => ({
+  'aggregates/order.ts': `export default { type: 'order', grouped: '${grouped}', emptyState: 0, handle: () => ({ type: 'Placed', data: {} }), apply: count => count + 1 }`,
+})
+const place = { type: 'Place', data: {} }
+
+t.test(
+  'under dev, the name can change until the first event, and then the message says how to start afresh',
+  async t => {
+    const project = createPlace(t)
+    project.write(fileWith('shop'))
+    const node = await project.start({ partitions: 8, reload: true })
+    const hasGroup = (name: string) =>
+      eventually(async () => (await node.placement()).groups?.[0]?.name === name, name)
+    await hasGroup('shop')
+    project.write(fileWith('store'))
+    await hasGroup('store')
+    t.match(await node.execute('order', 'o-1', place), {
+      position: { partition: partitionOfGroup('store', 8) },
+    })
+
+    project.write(fileWith('market'))
+    const message = /Declare `grouped: 'store'` again.*start afresh: stop the node, delete its data directory/
+    await eventually(() => project.lines.some(line => message.test(line.message)), 'the log has the advice')
+    await t.rejects(node.execute('order', 'o-1', place), { code: 'INVALID_ARGUMENT', message })
+  },
+)
+
+const skip = !hasRelease('0.10.0') && 'this clone lacks the release'
+
+t.test('a libp2p client of 0.10.0 is served', { skip }, async t => {
+  const released = checkOut('0.10.0', { sharesPackages: true })
+  t.teardown(() => released.close())
+  const project = createPlace(t)
+  project.write(fileWith('shop'))
+  const node = await project.start({ partitions: 8, listen: ['/ip4/127.0.0.1/tcp/0'] })
+  const { connect } = await import(join(released.folder, 'src/index.ts'))
+  const { node: self, cluster } = await node.status()
+  const client = await connect(self.addresses[0], { scope: cluster.scope })
+  const position = { partition: partitionOfGroup('shop', 8) }
+  try {
+    for (const id of ['o-1', 'o-2', 'o-3']) {
+      t.match(await client.execute('order', id, place), { type: 'accepted', position })
+      t.match(await client.loadAggregate('order', id), { state: 1, position })
+      t.match(await client.loadEvents('order', id), [{ type: 'Placed' }])
+    }
+  } finally {
+    await client.close()
+  }
+})
