@@ -46,6 +46,12 @@ export const parts: readonly Part[] = [
     summary: 'glyn-node and NATS JetStream with 2 ms added to every sync',
   },
   {
+    name: 'one-group',
+    isPeer: true,
+    obstacle: natsIsMissing,
+    summary: 'one group, a group for each tenant, and none, beside NATS JetStream (takes --against)',
+  },
+  {
     name: 'overload',
     page: 'manual',
     isOptIn: true,

@@ -60,7 +60,7 @@ async function startServers(folder: string, count: number, cleanUp: CleanUp): Pr
   return started
 }
 
-async function startBank(folder: string, replicas: number, streams: number, cleanUp: CleanUp): Promise<Bank> {
+export async function startBank(folder: string, replicas: number, streams: number, cleanUp: CleanUp): Promise<Bank> {
   const servers = await startServers(folder, replicas, cleanUp)
   const connections = new Map<string | undefined, NatsConnection>()
   for (const { name, listen } of servers) {

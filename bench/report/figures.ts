@@ -7,6 +7,7 @@ export const tableHeadings = {
   'slow-syncs': 'commands per second with slow syncs',
   'cpu-time': 'CPU time per command and node',
   paired: 'three nodes',
+  groups: 'three nodes, 32 in flight',
   variants: 'commands per second',
   'hot-aggregate': 'commands per second',
   http: 'requests per second',

@@ -33,6 +33,7 @@ t.test('the flags select parts', async t => {
     'restate',
     'nats',
     'slow-syncs',
+    'one-group',
     'overload',
     'log-throughput',
     'log-snapshot',
