@@ -22,13 +22,14 @@ export interface Checkout {
   close(): void
 }
 
-/** Whether the checkout `here` installs every package of the checkout `other`. The project's own version and additional packages do not matter. */
+/** Whether the checkout `here` installs every package of the checkout `other`. Its own version, additional packages and which ones are for development do not matter. */
 export function hasPackagesOf(other: string, here: string): boolean {
   const packagesOf = (folder: string): Readonly<Record<string, object>> =>
     JSON.parse(readFileSync(join(folder, 'package-lock.json'), 'utf8')).packages
   const installed = packagesOf(here)
   return Object.entries(packagesOf(other)).every(
-    ([path, locked]) => path === '' || isDeepStrictEqual(locked, installed[path]),
+    ([path, locked]) =>
+      path === '' || isDeepStrictEqual({ ...locked, dev: true }, { ...installed[path], dev: true }),
   )
 }
 
