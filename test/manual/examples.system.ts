@@ -32,6 +32,16 @@ t.test('examples/orders/README.md', async t => {
   await check(t, project, instance, { output: /^glyn.process.fulfilment\/o-3/ })
 })
 
+t.test('examples/school/README.md', async t => {
+  const page = 'examples/school/README.md'
+  const project = await createProject(t)
+  project.copy('examples/school')
+  await follow(t, project, stepsOf(page))
+  await check(t, project, quotedIn(page, 'node --test examples/school/test/school.test.ts'), {
+    output: /^\S* ?pass 3$/m,
+  })
+})
+
 t.test('examples/services/README.md', async t => {
   const project = await createProject(t)
   project.copy('examples/services')

@@ -41,6 +41,13 @@ const applications = {
       ['account', `a-${n}`, 'CloseYear', {}],
     ],
   },
+  'examples/school/config': {
+    commands: n => [
+      ['student', `s-${n}`, 'Register', { email: `s-${n}@example.org` }],
+      ['course', `c-${n}`, 'Offer', { seats: 1 }],
+      ['course', `c-${n}`, 'Enrol', { student: `s-${n}` }],
+    ],
+  },
   'examples/shop/config': {
     commands: n => [
       ['show', `s-${n}`, 'ScheduleShow', { title: 'Hamlet', seats: ['A1', 'A2'], cents: 100 }],
