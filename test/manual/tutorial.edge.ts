@@ -27,14 +27,14 @@ for (const version of ['22', '24']) {
       'npm install': { timeoutMs, after: output => t.notMatch(output, /npm warn/i) },
       'npm test': { output: /^\S* ?pass [1-9]/m },
       'npx tsc': { timeoutMs },
-      'dune-1 LendBook': {
+      'dune-1 AddBook': { before: () => project.node().waitFor('book: the new code is live') },
+      'dune-1 LendBook member=ann': {
         after: () =>
           check(t, project, 'npx glyn-node send-command book dune-1 LendBook member=bob', {
             output: 'rejected already_lent: ann has it',
           }),
       },
       JoinLibrary: {
-        before: () => project.node().waitFor('member: the new code is live'),
         after: () =>
           check(t, project, 'npx glyn-node send-command member bob JoinLibrary email=ann@example.org', {
             output: 'rejected claimed…',
@@ -52,12 +52,12 @@ for (const version of ['22', '24']) {
 async function followSecondPart(t: Test, project: Project): Promise<void> {
   const page = 'docs/start/tutorial-web.md'
   const book = 'config/aggregates/book.ts'
-  const line = quotedIn(page, 'handle(book, command) {')
+  const line = quotedIn(page, 'handle(book, command, { id, group }) {')
   project.save(book, project.read(book).replace(line, blockWith(page, 'const borrower').text))
   pinVersions(project, 'react react-dom esbuild @types/react @types/react-dom')
   await follow(t, project, stepsOf(page), {
     'npm install': { timeoutMs },
-    'npm test': { output: /^\S* ?pass 5/m },
+    'npm test': { output: /^\S* ?pass 6/m },
     'npx tsc': { timeoutMs },
   })
   const signIn = await fetch(project.adapt('http://127.0.0.1:3000/v1/dev/sign-in'), {
@@ -111,6 +111,7 @@ async function useServer(t: Test, project: Project): Promise<void> {
   const post = async (path: string, fields: Record<string, string>): Promise<string> =>
     await (await fetch(`${address}${path}`, { method: 'POST', body: new URLSearchParams(fields) })).text()
   t.match(await post('/return', { book: 'emma-1' }), /Emma [^/]*placeholder="member"/)
+  await project.succeed("npx glyn-node send-command member '<b>bob</b>' JoinLibrary email=bold@example.org")
   t.match(await post('/lend', { book: 'emma-1', member: '<b>bob</b>' }), /&#60;b&#62;bob&#60;\/b&#62; has it/)
   t.match(await post('/lend', { book: 'emma-1', member: 'cyd' }), /<p>.*bob.* has it<\/p>/)
   await server.stop()

@@ -58,9 +58,8 @@ t.test('a process is renamed while its timers are pending, and each timer fires 
       const outcome = await anyNode().execute(aggregateType, id, { type, data })
       if (outcome.type !== 'accepted') throw new Error(`${type}: ${JSON.stringify(outcome)}`)
     }
-    /** A library member has one event for joining, and one for each reminder. */
     const remindersOf = async (id: string): Promise<number> =>
-      (await anyNode().loadAggregate('member', id)).sequence - 1
+      (await anyNode().loadEvents('member', id)).filter(({ type }) => type === 'MemberReminded').length
     const timers = (): number =>
       membersOf(world)
         .flatMap(({ parts }) => parts.reactions.status())
