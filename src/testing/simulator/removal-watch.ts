@@ -28,6 +28,14 @@ const keepMsAwaited = 10_000
 
 type Reason = NonNullable<Removed['reason']>
 
+interface ReadModel {
+  /** The member that runs the query, and since when. Nothing waited for the query while its node was removed. */
+  readonly peerId: string
+  readonly sinceMs: number
+  /** Every event that the query has ever handled. A crash may roll some of them back. */
+  readonly handled: Set<string>
+}
+
 export interface RemovalWatch {
   /** True if any definition has a finite retention period. */
   readonly hasRules: boolean
@@ -75,11 +83,14 @@ export function createRemovalWatch(init: {
     ),
   ])
   const committedMs = new WeakMap<StoredEvent, number>()
-  /**
-   * By node and query, the start time and every event that the query has ever handled. A crash may roll some of them
-   * back.
-   */
-  const readers = new Map<string, { readonly sinceMs: number; readonly handled: Set<string> }>()
+  /** By the result of `keyOf`. */
+  const readModels = new Map<string, ReadModel>()
+
+  const nodeOf = (on: string): SimulatedNode | undefined =>
+    init.nodes().find(({ peerId, formerPeerIds }) => peerId === on || formerPeerIds.includes(on))
+
+  /** A removed node can return with a new peer id. It keeps its read models, so they belong to its first id. */
+  const keyOf = (query: string, on: string): string => `${nodeOf(on)?.formerPeerIds[0] ?? on} ${query}`
 
   const isNeeded = (type: string): boolean =>
     processOf(type) === undefined &&
@@ -126,8 +137,8 @@ export function createRemovalWatch(init: {
       init.nodes().some(({ parts }) => parts?.state().nodes.get(peerId)?.state === 'removed')
     for (const { peerId } of processOf(row.aggregateType) === undefined ? init.nodes() : [])
       for (const query of init.queries) {
-        const reader = readers.get(`${peerId} ${query.formerly ?? query.name}`)
-        if (reader === undefined || reader.sinceMs >= sinceMs) continue
+        const reader = readModels.get(keyOf(query.formerly ?? query.name, peerId))
+        if (reader?.peerId !== peerId || reader.sinceMs >= sinceMs) continue
         const lacked = dueTo(query, oracle, oracle.toCurrent(row)).find(
           one => !reader.handled.has(eventIdOf(one)),
         )
@@ -179,18 +190,22 @@ export function createRemovalWatch(init: {
     isRemovalDisabled: init.aggregates.some(
       ({ type, ends, carry }) => (ends ?? carry) !== undefined && isNeeded(type),
     ),
-    dropped: (query, on) => void readers.delete(`${on} ${query}`),
+    dropped: (query, on) => void readModels.delete(keyOf(query, on)),
     watch(query, on) {
-      const name = `${on} ${query.formerly ?? query.name}`
+      const key = keyOf(query.formerly ?? query.name, on)
       return {
         ...query,
         init(database) {
-          if (!readers.has(name)) readers.set(name, { sinceMs: now(), handled: new Set() })
+          // The process may have taken a new peer id since it started.
+          const peerId = nodeOf(on)?.peerId ?? on
+          const known = readModels.get(key)
+          if (known?.peerId !== peerId)
+            readModels.set(key, { peerId, sinceMs: now(), handled: known?.handled ?? new Set() })
           query.init?.(database)
         },
         handle(aggregateId, events, context) {
           query.handle(aggregateId, events, context)
-          for (const { id } of events) readers.get(name)?.handled.add(id)
+          for (const { id } of events) readModels.get(key)?.handled.add(id)
         },
       }
     },
