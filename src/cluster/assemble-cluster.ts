@@ -105,6 +105,8 @@ export function assembleCluster(init: {
   readonly memberContacts: Pick<MemberContacts, 'isThere' | 'lastingLossesOf'>
   /** Erasure delays a change of voters until the new voters hold the encryption keys. */
   readonly erasure: { readonly gate: Required<Pick<ReconcilerInit, 'mayChange'>> }
+  /** The reactions delay a promotion until the learner has the checkpoints that are stored outside the log. */
+  readonly reactions: Required<Pick<ReconcilerInit, 'mayPromote'>>
   /** Called when the replica of a partition has moved off this node. */
   readonly onReplicaRetired: (partition: number) => void
   /** Called when the local log of a partition is dropped and can no longer be read. */
@@ -195,6 +197,7 @@ export function assembleCluster(init: {
     sayGoodbye: () => membership.sayGoodbye(shutdownReason()),
     mayChange: (partition, voters) =>
       partition === controllerPartition || erasure.gate.mayChange(partition, voters),
+    mayPromote: init.reactions.mayPromote,
     self: engine.id,
     copyLimits: init.copyLimits,
   })

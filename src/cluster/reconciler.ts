@@ -85,6 +85,8 @@ export interface ReconcilerInit {
     partition: number,
     voters: { readonly now: readonly string[]; readonly next: readonly string[] },
   ) => boolean
+  /** Called just before a learner gets a vote. If it returns false, it is called again in a later round. */
+  readonly mayPromote?: (partition: number, learner: ReplicaId) => boolean
   /** Tests and simulations use smaller limits. */
   readonly copyLimits?: CopyLimits | undefined
 }
@@ -242,6 +244,7 @@ export function createReconciler(init: ReconcilerInit): Reconciler {
       if (needsCapacity && !copying.hasCapacity(change.id, status)) return 'room'
       if (!isNew && init.mayChange?.(partition, votersAfter(status.configuration.voters, change)) === false)
         return 'keys'
+      if (change.type === 'promote' && init.mayPromote?.(partition, change.id) === false) return 'copy'
       if (init.raft?.group(partition)?.changeConfiguration(change).type !== 'appended') return 'commit'
       hasChanged = true
       if (isNew) copying.add(change.id, status)

@@ -49,6 +49,7 @@ import type { LogCopy } from '../readers/log-copy.ts'
 import type { HostedHandler, HostedProcess } from '../readers/reaction-host/hosted-reactions.ts'
 import type { ReactionLeadership } from '../readers/reaction-host/reaction-leadership.ts'
 import type { Reactions } from '../readers/reaction-host/reactions.ts'
+import type { CheckpointNotes } from '../readers/reactions/checkpoint-notes.ts'
 import type { EventUpcaster } from '../readers/upcast-events.ts'
 import type { Announcer } from '../registry/announcer.ts'
 import type { LeaderTable } from '../registry/leader-table.ts'
@@ -197,7 +198,7 @@ export interface EventParts {
   readonly inbox: MessageInbox
   /** Delivers new commits to the queries and reactions that want them. */
   readonly eventRouter: EventRouter
-  readonly reactions: Reactions
+  readonly reactions: Reactions & Pick<CheckpointNotes, 'mayPromote'>
   readonly reactionLeadership: ReactionLeadership
   /** Returns the aggregate's partition, whether or not the aggregate exists. */
   partitionOf(aggregate: AggregateKey): number

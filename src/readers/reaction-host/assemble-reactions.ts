@@ -36,7 +36,7 @@ import { processOf } from '../process/process-aggregate.ts'
 import { createProgressReader } from '../process/process-progress.ts'
 import type { AllEvents } from '../reactions/all-events.ts'
 import { createBacklogCommands } from '../reactions/backlog-commands.ts'
-import { createCheckpointNotes, storeInNotes } from '../reactions/checkpoint-notes.ts'
+import { type CheckpointNotes, createCheckpointNotes, storeInNotes } from '../reactions/checkpoint-notes.ts'
 import type { ReactionEnvironment, ReactionLog } from '../reactions/reaction.ts'
 import { readEvent } from '../read-event.ts'
 import { type EventUpcaster, upcastPage } from '../upcast-events.ts'
@@ -93,9 +93,10 @@ export function assembleReactions(init: {
   readonly partitionOf: (aggregate: AggregateKey) => number
   /** A getter, because the host runs the reactions' aggregates and is created after them. */
   readonly host: () => AggregateHost
-}): Reactions {
+}): Reactions & Pick<CheckpointNotes, 'mayPromote'> {
   const { store, shared, sharedFeed, clock, log, cipher, upcaster, router, remote, host, logEngine } = init
   const reads = createLeaderReads(init)
+  const notes = shared || logEngine ? undefined : createCheckpointNotes(init)
   const reactions: Reactions = createReactions({
     startThread: init.startThread,
     activeVersions: init.activeVersions,
@@ -137,7 +138,8 @@ export function assembleReactions(init: {
       level: init.level,
       membersLevel: () => membersLevel(init.state()),
       ...(shared === undefined ? {} : { checkpointScope: () => `${init.clusterId()}/` }),
-      ...(!shared && { places: logEngine ? storeInNotes(logEngine.notes) : createCheckpointNotes(init) }),
+      ...(notes && { places: notes }),
+      ...(!shared && logEngine && { places: storeInNotes(logEngine.notes) }),
       clock,
       log,
       execute: (partition, command) => host().execute(partition, command),
@@ -167,7 +169,7 @@ export function assembleReactions(init: {
     stepsOf: () => store.eventKinds().flatMap(({ aggregateType }) => processOf(aggregateType) ?? []),
   })
   upcaster.onCodeChanged(reactions.aggregatesChanged)
-  return reactions
+  return Object.assign(reactions, { mayPromote: notes?.mayPromote ?? (() => true) })
 }
 
 /** Creates the event source for consumers in the global order. */

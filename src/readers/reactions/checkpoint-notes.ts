@@ -1,10 +1,10 @@
 // Stores the checkpoints of a partition's handlers outside the log, which would keep every update permanently. Each
-// voter keeps only the leader's latest note. A new leader also asks the other voters, because a newly promoted voter
-// has no note. An engine with a place for notes keeps them itself.
+// voter keeps only the leader's latest note, and a learner gets a copy before it gets a vote. A new leader also asks the
+// other voters, because releases up to 0.10.0 made no such copy. An engine with a place for notes keeps them itself.
 
 import type { MemberCalls, MemberMethod } from '../../cluster/member-calls.ts'
 import { hasCode } from '../../core/errors.ts'
-import { peerIdOf } from '../../core/replica-id.ts'
+import { peerIdOf, type ReplicaId } from '../../core/replica-id.ts'
 import type { LogReader } from '../../raft/raft.ts'
 import type { LeaderNotes, PartitionEngine } from '../../replication/partition-engine.ts'
 import { readWithFetch } from '../../store/read-with-fetch.ts'
@@ -28,6 +28,22 @@ interface Note {
   readonly hash: string
 }
 
+/** A learner that is about to vote. Until it misses a note, it gets every note like a voter. */
+interface NextVoter {
+  readonly id: ReplicaId
+  /** The term of the leader that sends the notes. */
+  readonly term: number
+  hasNote: boolean
+}
+
+export interface CheckpointNotes extends PositionStore {
+  /**
+   * Called by the leader just before it promotes a learner. Returns true if the learner has the latest note. Otherwise
+   * it sends the note, and the caller asks again later.
+   */
+  mayPromote(partition: number, learner: ReplicaId): boolean
+}
+
 const settingOf = (partition: number): string => `places/${partition}`
 
 export function createCheckpointNotes(init: {
@@ -35,12 +51,13 @@ export function createCheckpointNotes(init: {
   readonly store: Pick<LocalStore, 'settings' | 'write' | 'log' | 'fetch'>
   readonly engine: Pick<PartitionEngine, 'status'>
   readonly isConnected: (peerId: string) => boolean
-}): PositionStore {
+}): CheckpointNotes {
   const { members, store, engine } = init
   const { self } = members
   let number = 0
   /** The newest note that was accepted for each partition. Asking the store instead would read all partitions' notes. */
-  const accepted = new Map<number, Pick<Note, 'term' | 'number'>>()
+  const accepted = new Map<number, Note>()
+  const nextVoters = new Map<number, NextVoter>()
 
   const noteOf = (partition: number): Note | undefined => {
     const text = store.settings().get(settingOf(partition))
@@ -55,7 +72,7 @@ export function createCheckpointNotes(init: {
       known !== undefined &&
       (known.term > note.term || (known.term === note.term && known.number > note.number))
     if (isLate) return false
-    accepted.set(partition, { term: note.term, number: note.number })
+    accepted.set(partition, note)
     const settings = { [settingOf(partition)]: JSON.stringify(note) }
     await store.write({ partitions: [], snapshots: [], settings })
     return true
@@ -100,7 +117,38 @@ export function createCheckpointNotes(init: {
     }
   }
 
+  /** Returns whether the learner has stored the note. If it is unreachable, its promotion starts over. */
+  async function sendToNextVoter(partition: number, next: NextVoter, note: Note): Promise<boolean> {
+    const peerId = peerIdOf(next.id)
+    const answer = init.isConnected(peerId) ? await ask(peerId, keepNote, { partition, note }) : 'silent'
+    // Any answer will do. A learner that refuses has a later note, a later leader, or a release without notes.
+    if (answer !== 'silent') next.hasNote = true
+    else if (nextVoters.get(partition) === next) nextVoters.delete(partition)
+    return answer === true
+  }
+
+  function nextVoterOf(partition: number): NextVoter | undefined {
+    const next = nextVoters.get(partition)
+    if (next === undefined) return undefined
+    const status = engine.status(partition)
+    if (status?.term === next.term && status.configuration.learners.includes(next.id)) return next
+    nextVoters.delete(partition)
+    return undefined
+  }
+
   return {
+    mayPromote(partition, id) {
+      const known = nextVoterOf(partition)
+      if (known?.id === id) return known.hasNote
+      const last = accepted.get(partition) ?? noteOf(partition)
+      const term = engine.status(partition)?.term
+      if (last === undefined || term === undefined) return true
+      const next = { id, term, hasNote: false }
+      nextVoters.set(partition, next)
+      number += 1
+      void sendToNextVoter(partition, next, { ...last, term, number })
+      return false
+    },
     async keep(partition, positions) {
       const { term, commitIndex = 0 } = engine.status(partition) ?? {}
       const indexes = Object.values(positions)
@@ -121,6 +169,8 @@ export function createCheckpointNotes(init: {
       const kept = votersOf(partition).map(peerId =>
         peerId === self ? saveLocally(partition, note) : ask(peerId, keepNote, { partition, note }),
       )
+      const next = nextVoterOf(partition)
+      if (next !== undefined) kept.push(sendToNextVoter(partition, next, note))
       return (await Promise.all(kept)).every(isKept => isKept === true)
     },
     async kept(partition, signal) {

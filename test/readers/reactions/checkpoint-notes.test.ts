@@ -13,10 +13,12 @@ import { createCheckpointer } from '../../../src/readers/reactions/checkpointer.
 import type { PositionStore, ReactionEnvironment } from '../../../src/readers/reactions/reaction.ts'
 import type { StoreBatch } from '../../../src/store/store.ts'
 import { createManualClock } from '../../mesh/manual-clock.ts'
-import { add, leaderOf, required, startCluster } from '../../support/steering.ts'
+import { add, leaderOf, required, startCluster, startMember } from '../../support/steering.ts'
 import { onVirtualTime } from '../../support/virtual-cluster.ts'
 
 type Served = (from: string, body: Uint8Array) => Promise<Uint8Array> | Uint8Array
+
+const replicaIdOf = (name: string): string => `${name}/disk`
 
 /** Replicas of one partition; each has a log of its own. `hash`: how the entry at an index is hashed there. */
 function createReplicas(names: readonly string[]) {
@@ -25,6 +27,7 @@ function createReplicas(names: readonly string[]) {
   /** In contact, and too busy to answer this often. */
   const busy = new Map<string, number>()
   const voters = [...names]
+  const learners: string[] = []
   const replica = (self: string) => {
     const settings = new Map<string, string>()
     const own = new Map<string, Served>()
@@ -52,7 +55,7 @@ function createReplicas(names: readonly string[]) {
           ({
             term: facts.term,
             commitIndex: 9,
-            configuration: { voters: voters.map(name => `${name}/disk`) },
+            configuration: { voters: voters.map(replicaIdOf), learners: learners.map(replicaIdOf) },
           }) as never,
       },
       store: {
@@ -71,9 +74,9 @@ function createReplicas(names: readonly string[]) {
         }),
       },
     })
-    return { facts, places, forget: () => own.clear() }
+    return { facts, places, settings, forget: () => own.clear() }
   }
-  return { away, busy, voters, replicas: names.map(replica) }
+  return { away, busy, voters, learners, replicas: names.map(replica) }
 }
 
 t.test('every voter has the last note, and whoever leads next finds it', async t => {
@@ -266,3 +269,69 @@ t.test('a note needs a hash, for which it passes only removed and committed entr
     t.equal(await places.keep(2, { x: 3 }), false, 'a node without the replica keeps nothing')
   }
 })
+
+t.test('a learner gets a vote only when it has the last note, however fast the notes change', async t => {
+  const { replicas, away, voters, learners } = createReplicas(['a', 'b'])
+  const [a, b] = replicas
+  learners.push(...voters.splice(1, 1))
+  const mayPromote = (): boolean => a.places.mayPromote(1, 'b/disk')
+  const storedOnLearner = () => JSON.parse(b.settings.get('places/1') ?? '{}').positions
+  t.equal(mayPromote(), true, 'without a note, nothing waits')
+
+  await a.places.keep(1, { x: 7 })
+  a.facts.term = b.facts.term = 2
+  away.add('b')
+  for (let round = 0; round < 2; round += 1)
+    t.equal(await turn().then(mayPromote), false, 'it is unreachable')
+  await turn()
+  away.delete('b')
+  t.equal(mayPromote(), false, 'the note is on its way')
+  await turn()
+  t.strictSame(storedOnLearner(), { x: 7 }, 'a note of an earlier term is copied too')
+
+  away.add('b')
+  t.equal(await a.places.keep(1, { x: 8 }), false, 'a note that the learner misses is not durable')
+  t.equal(await a.places.keep(1, { x: 9 }), true, 'and the next one does not wait for it')
+  away.delete('b')
+  t.equal(mayPromote(), false, 'it needs another copy')
+  t.equal(await a.places.keep(1, { x: 10 }), true)
+  await turn()
+  t.strictSame(storedOnLearner(), { x: 10 })
+  t.equal(mayPromote(), true)
+})
+
+t.test('a learner that answers without storing the note is not kept waiting', async t => {
+  const { replicas, voters, learners } = createReplicas(['a', 'b'])
+  const [a, b] = replicas
+  learners.push(...voters.splice(1, 1))
+  await a.places.keep(1, { x: 7 })
+  b.forget()
+  t.equal(a.places.mayPromote(1, 'b/disk'), false)
+  await turn()
+  t.equal(a.places.mayPromote(1, 'b/disk'), true, 'its release has no notes')
+})
+
+t.test(
+  'finished work is not repeated when the only voter that stored it fails after the cluster has grown',
+  t =>
+    onVirtualTime(t, async world => {
+      const handled: string[] = []
+      const mail = defineHandler({ name: 'mail', handle: event => void handled.push(event.id) })
+      const options = { partitions: 1, handlers: [mail] }
+      const first = await startMember(world, 'a', options)
+      await first.consumers.create('invoices', { from: 'start' })
+      await first.execute('counter', 'one', add(1))
+      await world.until(() => handled.length === 1, 'the event is handled')
+      const { lease } = await first.consumers.pull('invoices')
+      await first.consumers.ack('invoices', lease ?? '')
+
+      const second = await startMember(world, 'b', options)
+      await startMember(world, 'c', options)
+      await world.untilVoters(second, 3)
+      world.kill('a')
+      await second.execute('counter', 'two', add(1))
+      await world.until(() => handled.includes('counter/two/1'), 'the next event is handled')
+      t.strictSame(handled, ['counter/one/1', 'counter/two/1'])
+      t.match(await second.consumers.pull('invoices'), { events: [{ id: 'counter/two/1' }] })
+    }),
+)
