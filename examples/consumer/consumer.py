@@ -1,7 +1,8 @@
-# A program that shares the events of a cluster with others like it: see docs/connect/subscriptions.md#consumers. Python 3, and nothing else.
+# A worker of a named consumer: see docs/connect/consumers.md. It needs only Python 3.
 import http.client, json, os, sys, time, urllib.error, urllib.parse, urllib.request
 
 consumer, *nodes = sys.argv[1:]  # reports http://10.0.0.1:8080 http://10.0.0.2:8080
+LEASE_MS = 10_000  # must exceed the time of your slowest event by a few seconds
 headers = {}
 if "GLYN_HTTP_TOKEN" in os.environ:
     headers["authorization"] = "Bearer " + os.environ["GLYN_HTTP_TOKEN"]
@@ -46,17 +47,18 @@ routes = {one["operationId"]: (method.upper(), path) for path, methods in paths.
 
 call("createConsumer", {"from": "start"})
 while True:
-    pulled = call("pullEvents", max=50, leaseMs=10_000)
-    lease = pulled["lease"]
+    pulled = call("pullEvents", max=50, leaseMs=LEASE_MS)
+    lease, events, renewed = pulled["lease"], pulled["events"], time.monotonic()
     try:
-        for event in pulled["events"]:
+        for event in events:
             try:
                 handle(event)
             except Exception as error:
                 call("nackEvents", {"lease": lease, "event": event["id"], "error": repr(error)})
                 break
-        else:
-            if lease:
-                call("ackEvents", {"lease": lease})
+            # An acknowledgement also renews the lease for the remaining events.
+            if event is events[-1] or time.monotonic() - renewed > 1:
+                call("ackEvents", {"lease": lease, "through": event["id"]})
+                renewed = time.monotonic()
     except Refused as error:
-        print(error, file=sys.stderr)  # the lease has ended: the events come again
+        print(error, file=sys.stderr)  # the lease has expired, so its events are redelivered

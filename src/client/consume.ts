@@ -12,11 +12,13 @@ import type { HandlerContext, HandlerFunction, WithUuid } from '../readers/handl
 import { runHandler } from '../readers/handler/run-handler.ts'
 import { idempotencyKeyOf } from '../readers/reactions/restores.ts'
 import { linkSignal } from '../time/linked-signal.ts'
-import { backoffMs, pause, repeat } from '../time/waiting.ts'
+import { backoffMs, nextTurn, pause, repeat } from '../time/waiting.ts'
 
 /** How often the lease is renewed and progress is checkpointed while the function runs. */
 const renewMs = 5000
 const leaseMs = 30_000
+/** A function that never awaits I/O would block timers, signals and responses, so the loop yields this often. */
+const yieldMs = 100
 /** How long pulls may keep failing before the loop gives up. */
 const unreachedMsMax = 60_000
 /** A stop lets a pull run until it is this old. An older pull is almost always idle, and is abandoned at once. */
@@ -116,7 +118,10 @@ export async function consumeEvents<Event extends DomainEvent = DomainEvent>(
       })
       return reporting
     }
-    const stop = repeat(clock, renewMs, () => {
+    let renewedMs = clock.now()
+    let yieldedMs = renewedMs
+    const renew = (): Promise<void> => {
+      renewedMs = clock.now()
       const through = done > reported ? events[done - 1]?.id : undefined
       reported = done
       return report(() =>
@@ -124,7 +129,14 @@ export async function consumeEvents<Event extends DomainEvent = DomainEvent>(
           ? consumers.extend(name, lease, { leaseMs })
           : consumers.ack(name, lease, { through }),
       )
-    })
+    }
+    const stop = repeat(clock, renewMs, renew)
+    /** Waits for a renewal that is due or in progress, because it needs several turns of the event loop. */
+    const yieldToEventLoop = async (): Promise<void> => {
+      await nextTurn(clock)
+      await (clock.now() - renewedMs >= renewMs ? renew() : reporting)
+      yieldedMs = clock.now()
+    }
     /** Stops renewing, and sends the final report for the lease. */
     const end = (call: () => Promise<void>): Promise<void> => {
       stop()
@@ -132,6 +144,7 @@ export async function consumeEvents<Event extends DomainEvent = DomainEvent>(
     }
     try {
       for (const [index, event] of events.entries()) {
+        if (clock.now() - yieldedMs >= yieldMs) await yieldToEventLoop()
         if (lost.signal.aborted) return
         if (over.aborted) return await end(() => consumers.nack(name, lease, { event: event.id }))
         const idempotencyKey = idempotencyKeyOf(name, event.id, event.metadata[restoreName])

@@ -120,3 +120,26 @@ for (const [idleMs, stopMs] of [
       t.ok((await stop()) <= stopMs)
     }),
   )
+
+t.test('a function that never awaits does not block the renewal of its lease, nor a stop', async t => {
+  let nowMs = 0
+  const clock = { ...systemClock, now: () => nowMs }
+  const batch = Array.from({ length: 100 }, (_, index) => ({ id: `thing/a/${index + 1}`, metadata: {} }))
+  const stop = new AbortController()
+  const said: string[] = []
+  const consumers = {
+    pull: async () => ({ ...pulled, events: batch }),
+    async ack(_name, _lease, { through = 'all' } = {}) {
+      // A request needs several turns of the event loop.
+      for (let turns = 0; turns < 3; turns += 1) await new Promise(setImmediate)
+      said.push(`ack ${through} at ${nowMs}`)
+    },
+    nack: async (_name, _lease, { event }) => void said.push(`release ${event}`),
+  } as unknown as ConsumersApi
+  const handle = (): void => {
+    nowMs += 1000
+    if (nowMs === 12_000) setImmediate(() => stop.abort())
+  }
+  await consumeEvents(consumers, 'mail', handle, { signal: stop.signal }, { clock, random: () => 0 })
+  t.strictSame(said, ['ack thing/a/5 at 5000', 'ack thing/a/10 at 10000', 'release thing/a/13'])
+})

@@ -188,8 +188,17 @@ export function createConsumerPartition(init: {
     const ended = leases.takeExpired()
     const first = ended?.rows[0]
     if (ended === undefined || first === undefined) return
+    if (ended.rows.length > 1) reportExpiry(ended)
     if (blame(ended.rows.length).next === 'singly') reader.suspect(ended)
     else await fail(first, ended, `it was not acknowledged within the lease of ${ended.leaseMs} ms`)
+  }
+
+  /** No event counts as failed, but the worker may have handled some of them, so the operator must learn of it. */
+  function reportExpiry(ended: Lease): void {
+    const message = `a lease of ${ended.leaseMs} ms expired with ${ended.rows.length} unacknowledged events, which are redelivered. If the worker is still running, it must acknowledge sooner, or extend the lease`
+    lastError.remember({ message, stack: null })
+    const fields = { consumer: consumer.name, partition }
+    throttledLog(log, clock, `${key}: lease expired`).warn(fields, `${key}: ${message}`)
   }
 
   /**
