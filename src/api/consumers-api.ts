@@ -118,8 +118,8 @@ export interface ConsumersApi extends ParkedEventsApi {
   /** Sorted by name. */
   list(options?: ReadOptions): Promise<readonly ConsumerStatus[]>
   /**
-   * Creates a consumer. An existing consumer is unchanged, and must have the same definition. Throws INVALID_ARGUMENT
-   * that names the differing or invalid setting.
+   * Creates a consumer. An existing consumer is unchanged, and must have the same definition. Its `from` may differ if
+   * it was reset, or if only it has a position token. Throws INVALID_ARGUMENT that names the differing or invalid setting.
    */
   create(name: string, consumer?: NewConsumer, options?: ReadOptions): Promise<ConsumerStatus>
   /**

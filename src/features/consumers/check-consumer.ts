@@ -5,7 +5,7 @@ import type { NewConsumer } from '../../api/consumers-api.ts'
 import { GlynError } from '../../core/errors.ts'
 import { checkEventFilter, type EventFilter } from '../../core/event-filter.ts'
 import { parseToken } from '../../core/token.ts'
-import { isTime, type StoredConsumer } from '../../readers/consumer/consumer.ts'
+import { filterBeforeReset, isTime, isToken, type StoredConsumer } from '../../readers/consumer/consumer.ts'
 import { checkMoment } from '../../time/moment.ts'
 
 export const defaults = { max: 100, leaseMs: 30_000, maxAttempts: 10 } as const
@@ -36,7 +36,7 @@ export function checkNew(
   if (isTime(from)) {
     if (checkMoment('consumer: from', from, allowedFrom) > nowMs)
       throw invalid('from', from, `${allowedFrom}, but not in the future`)
-  } else if (from !== 'start' && from !== 'now') checkToken(from, partitions)
+  } else if (isToken(from)) checkToken(from, partitions)
   const { aggregateTypes: _, eventTypes: __, ...more } = Object(filter) as EventFilter
   if (typeof filter !== 'object' || filter === null || Array.isArray(filter) || Object.keys(more).length > 0)
     throw invalid('filter', filter, '{ aggregateTypes?, eventTypes? }')
@@ -61,6 +61,9 @@ export function checkBound(field: keyof typeof bounds, value: number): number {
   throw invalid(field, value, `1 to ${bounds[field]}`)
 }
 
+const acceptsAll = ({ aggregateTypes, eventTypes }: EventFilter): boolean =>
+  aggregateTypes === undefined && eventTypes === undefined
+
 /** Throws INVALID_ARGUMENT for the consumer of a projection, whose position only the projection may change. */
 export function refuseProjection({ name, projection }: StoredConsumer): void {
   if (projection === undefined) return
@@ -70,7 +73,10 @@ export function refuseProjection({ name, projection }: StoredConsumer): void {
   )
 }
 
-/** Describes how the definitions differ. Returns null if they are equal. */
+/**
+ * Describes how the definitions differ. Returns null if they agree. A worker repeats its definition at every start, so
+ * what an operator has changed since is no difference, unless the worker would get other events than it asks for.
+ */
 export function differenceOf(known: StoredConsumer, wanted: WantedConsumer): string | null {
   const fields = ['from', 'filter', 'order', 'maxAttempts'] as const
   const sorted = (value: unknown): string =>
@@ -82,7 +88,17 @@ export function differenceOf(known: StoredConsumer, wanted: WantedConsumer): str
   const textOf = (one: WantedConsumer, field: (typeof fields)[number]): string =>
     sorted(field === 'filter' ? filterOf(one) : (one[field] ?? null))
   const asStored = known as WantedConsumer
-  const differing = fields.filter(field => textOf(asStored, field) !== textOf(wanted, field))
+  const firstFilter = filterBeforeReset(known)
+  const isChangedByOperator = {
+    // A renamed consumer starts at the token of its predecessor.
+    from: firstFilter !== undefined || (isToken(known.from) && !isToken(wanted.from)),
+    filter: firstFilter !== undefined && acceptsAll(firstFilter) && acceptsAll(wanted.filter),
+    order: false,
+    maxAttempts: false,
+  }
+  const differing = fields.filter(
+    field => !isChangedByOperator[field] && textOf(asStored, field) !== textOf(wanted, field),
+  )
   if (differing.length === 0) return null
   return differing
     .map(field => `${field} ${textOf(asStored, field)} and not ${textOf(wanted, field)}`)

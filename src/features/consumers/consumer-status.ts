@@ -70,10 +70,11 @@ const withOlderFaults = (reports: Answer<'report'>): Answer<'report'> =>
   )
 
 function toStatus(
-  { generation: _, start: __, readings: ___, backfill: ____, ...consumer }: StoredConsumer,
+  stored: StoredConsumer,
   reports: readonly ConsumerReport[],
   { partitions, order }: { readonly partitions: readonly number[]; readonly order: string },
 ): ConsumerStatus {
+  const { generation: _, start: __, readings: ___, backfill: ____, firstFilter: _____, ...consumer } = stored
   const known = new Set<number>()
   const sum = (count: (report: ConsumerReport) => number): number =>
     reports.reduce((total, report) => total + count(report), 0)

@@ -7,7 +7,12 @@ import type { Clock } from '../../core/clock.ts'
 import { GlynError } from '../../core/errors.ts'
 import { noOrder } from '../../core/event-order.ts'
 import { parseToken } from '../../core/token.ts'
-import { isTime, readingsThrough, type StoredConsumer } from '../../readers/consumer/consumer.ts'
+import {
+  filterBeforeReset,
+  isToken,
+  readingsThrough,
+  type StoredConsumer,
+} from '../../readers/consumer/consumer.ts'
 import { checkReactionName } from '../../readers/reactions/check-options.ts'
 import { canPark } from '../../readers/reactions/reaction.ts'
 import { checkTokenOrder } from '../ordering/index.ts'
@@ -24,8 +29,6 @@ import { type ConsumerStatusNeeds, listStatuses } from './consumer-status.ts'
 
 const callTimeoutMs = 10_000
 
-const isToken = (from: string): boolean => from !== 'start' && from !== 'now' && !isTime(from)
-
 export interface ManageConsumersNeeds extends ConsumerStatusNeeds, Pick<NodeApi, 'heads'> {
   readonly clock: Clock
   readonly partitions: number
@@ -33,7 +36,7 @@ export interface ManageConsumersNeeds extends ConsumerStatusNeeds, Pick<NodeApi,
 }
 
 /** What a consumer has read under its earlier filters. */
-type ReadHistory = Pick<StoredConsumer, 'readings' | 'backfill'>
+type ReadHistory = Pick<StoredConsumer, 'firstFilter' | 'readings' | 'backfill'>
 
 export function createManagementApi(
   needs: ManageConsumersNeeds,
@@ -128,7 +131,7 @@ export function createManagementApi(
       if (differing === null) return await statusOf(name)
       throw new GlynError(
         'INVALID_ARGUMENT',
-        `consumer ${name} already exists with ${differing}. Choose another name, or remove the consumer first`,
+        `consumer ${name} already exists with ${differing}. Pass its current settings, or change its filter or position with glyn-node consumers reset ${name}`,
       )
     },
     async reset(name, change, options = {}) {
@@ -158,6 +161,7 @@ export function createManagementApi(
       await checkOrder(checked)
       if (from !== undefined) await checkWithinLog(name, checked.from, options)
       const before: ReadHistory = {
+        firstFilter: filterBeforeReset(found) ?? known.filter,
         ...(from === undefined ? { readings: readingsThrough(known, position) } : {}),
         ...(backfill === undefined ? {} : { backfill }),
       }

@@ -49,6 +49,8 @@ export interface ConsumerReading {
 }
 
 export interface StoredConsumer extends ConsumerDefinition {
+  /** The filter before the first reset. Present only after a reset, and not after one by releases up to 0.10.0. */
+  readonly firstFilter?: EventFilter
   /** The ranges delivered under earlier filters, oldest first. */
   readonly readings?: readonly ConsumerReading[]
   /**
@@ -61,6 +63,10 @@ export interface StoredConsumer extends ConsumerDefinition {
   /** The position token of `from`. It is empty for the start of the history and for a time. */
   readonly start: string
 }
+
+/** Returns the filter with which the consumer was created, or undefined if it is not known to have been reset. */
+export const filterBeforeReset = ({ firstFilter, readings }: StoredConsumer): EventFilter | undefined =>
+  firstFilter ?? readings?.[0]?.filter
 
 /** Filters rarely change. Events of readings beyond this limit may be redelivered. */
 const readingsMax = 20
@@ -147,6 +153,8 @@ export function applyToConsumers({ generation, byName }: Consumers, { type, data
 
 /** Whether a starting point is a time, rather than `start`, `now` or a position token. */
 export const isTime = (from: string): boolean => /^\d{4}-\d\d-\d\d/.test(from)
+
+export const isToken = (from: string): boolean => from !== 'start' && from !== 'now' && !isTime(from)
 
 /** Returns the starting point in milliseconds since 1970, or null if it is not a time. */
 export const timeOf = (from: string): number | null => {

@@ -162,3 +162,43 @@ t.test('a consumer keeps its position when its filter or its name changes', t =>
     for (const name of ['growing', 'grown', 'parking']) await consumers.remove(name)
   }),
 )
+
+t.test('another from is refused until an operator has chosen the position', t =>
+  onVirtualTime(t, async world => {
+    const { node, consumers } = await start(world)
+    const refusal = { code: 'INVALID_ARGUMENT', message: /exists with from .* glyn-node consumers reset/ }
+    await consumers.create('mail')
+    await t.rejects(consumers.create('mail', { from: 'start' }), refusal)
+    await consumers.reset('mail', { from: 'now' })
+    const status = await consumers.create('mail', { from: 'start' })
+    t.match(status, { from: 'now', lag: 0 })
+    t.notOk('firstFilter' in status)
+    await t.rejects(consumers.create('mail', { maxAttempts: 3 }), { message: /exists with maxAttempts 10/ })
+
+    await consumers.create('copy', { from: await node.heads() })
+    await t.rejects(consumers.create('copy', { from: '1:1' }), refusal)
+  }),
+)
+
+t.test('a worker that drops its filter is refused, because it would miss events', t =>
+  onVirtualTime(t, async world => {
+    const { consumers } = await start(world)
+    await consumers.create('mail', { filter: { eventTypes: ['Added'] } })
+    await consumers.reset('mail', { from: 'start' })
+    await t.rejects(consumers.create('mail'), { code: 'INVALID_ARGUMENT', message: /exists with filter/ })
+  }),
+)
+
+t.test('the expiry of a lease with several events is logged, and shown as the last error', t =>
+  onVirtualTime(t, async world => {
+    const { node, consumers } = await start(world)
+    await consumers.create('mail')
+    for (const by of [1, 2]) await node.execute('counter', 'a', { type: 'Add', data: { by } })
+    await consumers.pull('mail', { leaseMs: 1000 })
+    await world.advance(1500)
+    await consumers.pull('mail')
+    const message = /a lease of 1000 ms expired with 2 unacknowledged events, which are redelivered/
+    t.match(await consumers.list(), [{ state: 'running', lastError: { message } }])
+    t.match(world.logs.join('\n'), message)
+  }),
+)
