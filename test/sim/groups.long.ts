@@ -4,7 +4,8 @@ import { type Command, defineAggregate, defineProcess, send } from '../../src/in
 import { simulate } from '../../src/testing/index.ts'
 import { hangDeadlineMs } from '../support/hang-deadline.ts'
 import { purses } from './purses.ts'
-import './port-rules.ts'
+import { seedCount } from './test-seeds.ts'
+import { optionsOf } from './worlds.ts'
 
 t.setTimeout(hangDeadlineMs)
 
@@ -15,6 +16,26 @@ for (const seed of [16, 4]) {
     t.ok(report.ok, [report.violation, ...report.story.slice(-30)].join('\n'))
     t.ok(report.accepted > 20, `${report.accepted} commands were accepted`)
   })
+}
+
+for (const engine of ['raft', 'database'] as const) {
+  t.test(
+    `unique names in named groups have one holder through crashes and restores, on ${engine}`,
+    async t => {
+      const seen = { accepted: 0, claimed: 0, restores: 0 }
+      const onLine = (line: string): void => {
+        if (/Rename of .* accepted as/.test(line)) seen.accepted += 1
+        if (/Rename of .* rejected: claimed/.test(line)) seen.claimed += 1
+      }
+      // Faults can spoil every backup of a seed.
+    for (let seed = 1; seed <= (seen.restores === 0 ? 20 : seedCount(2, 20)); seed += 1) {
+        const report = await simulate({ ...optionsOf('groups', seed, engine), restores: true, onLine })
+        t.equal(report.violation, null, `seed ${seed}`, { story: report.story })
+        if (report.restored > 0) seen.restores += 1
+      }
+      t.ok(seen.accepted > 10 && seen.claimed > 10 && seen.restores > 0, JSON.stringify(seen))
+    },
+  )
 }
 
 t.test('a process may send to a group, and a workload names aggregates by their definitions', async t => {

@@ -1,5 +1,6 @@
 // Planted bugs in encryption, named consumers, dead letters, read models and `status`.
 import type { PlantedBug } from './planted-bugs.ts'
+import { claimBugs } from './planted-claim-bugs.ts'
 import { copyBugs } from './planted-copy-bugs.ts'
 import { loadBugs } from './planted-load-bugs.ts'
 import { placingBugs } from './planted-placing-bugs.ts'
@@ -27,6 +28,7 @@ export const featureBugs: readonly PlantedBug[] = [
   ...placingBugs,
   ...copyBugs,
   ...loadBugs,
+  ...claimBugs,
   {
     name: 'projection-ignores-conflict',
     what: 'a projection handles events although another instance has moved the checkpoint',

@@ -8,6 +8,7 @@ import { hangDeadlineMs } from '../support/hang-deadline.ts'
 t.setTimeout(hangDeadlineMs)
 
 const names = [
+  'claim-in-the-name-of-the-addressed',
   'loads-twice',
   'load-outlasts-its-leader',
   'copies-before-the-write',

@@ -20,6 +20,7 @@ import { activityWorld } from './activity-world.ts'
 import { archiveWorld } from './archive-world.ts'
 import { bandwidthWorld } from './bandwidth-world.ts'
 import { copiesWorld } from './copies-world.ts'
+import { groupWorld } from './group-world.ts'
 import { migrationWorld } from './migration-world.ts'
 import { placingWorld } from './placing-world.ts'
 import { backlogWorld, reactionWorld } from './reaction-world.ts'
@@ -40,6 +41,7 @@ export const worlds = {
   archive: archiveWorld,
   routing: routingWorld,
   placing: placingWorld,
+  groups: groupWorld,
   copies: copiesWorld,
   bandwidth: bandwidthWorld,
   /** Most nodes are behind NAT. They form or join through the public one, which relays for them and fails like any other. */

@@ -47,10 +47,10 @@ export class ClaimWatch {
     return null
   }
 
-  /** Whether another aggregate has held the claim at any logical time after `since`. */
+  /** Whether any aggregate but `aggregate` has held the claim at any logical time after `since`. */
   wasTaken(
     claim: string,
-    { aggregate, since }: { readonly aggregate: string; readonly since: number },
+    { aggregate, since }: { readonly aggregate?: string; readonly since: number },
   ): boolean {
     return (this.#holdings.get(claim) ?? []).some(({ by, to }) => by !== aggregate && to > since)
   }

@@ -12,14 +12,15 @@ import { claimed, claimedTwice, newClaims } from '../../core/claims.ts'
 import type { AggregateKey, CommandContext, CommandEnvelope } from '../../core/command.ts'
 import { decide } from '../../core/decide.ts'
 import { noGroup } from '../../core/decide-in-group.ts'
+import { isGrouped } from '../../core/grouping.ts'
 import type { Accepted, Outcome, Rejected } from '../../core/outcome.ts'
-import { groupOf } from '../../core/partition-of.ts'
 import type { Position } from '../../core/position.ts'
 import type { StoredEvent } from '../../core/record.ts'
 import { forgottenEventType, removedEventType } from '../../core/system-types.ts'
 import { ClaimWatch } from './claim-watch.ts'
 import { type AggregateHistory, type CommitOracle, hasEnded } from './commit-oracle.ts'
 import type { EngineWatch } from './engine-watch.ts'
+import { groupKeyOf } from './group-key.ts'
 import type { TraceSubject } from './trace.ts'
 
 export interface CommandWatch {
@@ -96,7 +97,7 @@ export class Ledger {
   /** True if the command was sent to this aggregate, or to another one in its group, which may have forwarded it. */
   wasAsked = (aggregate: AggregateKey, commandId: string): boolean =>
     this.#sent.has(keyOf(aggregate, commandId)) ||
-    (this.#isGrouped(aggregate) && this.#groups.has(`${groupOf(aggregate.id)} ${commandId}`))
+    this.#groups.has(`${this.#groupOf(aggregate)} ${commandId}`)
 
   afterOf = (aggregate: AggregateKey, commandId: string): string | undefined =>
     this.#sent.get(keyOf(aggregate, commandId))?.after
@@ -106,7 +107,8 @@ export class Ledger {
     const key = keyOf(aggregate, commandId)
     const sent = this.#sent.get(key) ?? { attempts: 0, commands: new Set(), after: envelope.after }
     this.#sent.set(key, sent)
-    if (this.#isGrouped(aggregate)) this.#groups.add(`${groupOf(aggregate.id)} ${commandId}`)
+    const group = this.#groupOf(aggregate)
+    if (group !== undefined) this.#groups.add(`${group} ${commandId}`)
     sent.attempts += 1
     this.#init.stamps.sent(aggregate, commandId, of)
     sent.commands.add(JSON.stringify(toDecide(envelope)))
@@ -169,8 +171,9 @@ export class Ledger {
     const history = this.#historyOf(aggregate)
     if (code === 'SUBJECT_FORGOTTEN' && this.#init.oracle.mayBeForgotten(aggregate)) return
     const own = history?.events.find(event => event.commandId === commandId)
+    const group = this.#groupOf(aggregate)
     const isOfGroup = ({ key }: AggregateHistory): boolean =>
-      this.#isGrouped(aggregate) && this.#isGrouped(key) && groupOf(key.id) === groupOf(aggregate.id)
+      group !== undefined && this.#groupOf(key) === group
     const isRight =
       code === 'OUTCOME_REMOVED'
         ? own !== undefined && this.#init.oracle.mayBeGone(own)
@@ -291,6 +294,7 @@ export class Ledger {
       )
     }
     this.#makeFinal(envelope, `rejected (${outcome.message})`)
+    if (this.#groupOf(aggregate) !== undefined) this.#checkClaimed(envelope, asked, outcome)
     this.#checkDecision(
       envelope,
       asked,
@@ -300,6 +304,17 @@ export class Ledger {
         decided.rejection.code === outcome.code &&
         decided.rejection.message === outcome.message,
     )
+  }
+
+  /** The decision of a group cannot be repeated here, but a value that it reports as taken must have had a holder. */
+  #checkClaimed({ aggregate, commandId }: CommandEnvelope, asked: RequestSnapshot, outcome: Rejected): void {
+    const { claim } = (outcome.details ?? {}) as { readonly claim?: string }
+    if (claim === undefined || outcome.message !== claimed(claim).message) return
+    // A stored outcome may have been decided before this request.
+    if (this.#historyOf(retriesKey(aggregate))?.commands.has(commandId) === true) return
+    if (this.#claims.wasTaken(claim, { since: asked.moment })) return
+    const text = `command ${commandId} of ${aggregateName(aggregate)} was rejected because of ${claim}, which no aggregate held`
+    this.#violated(aggregate, text)
   }
 
   #makeFinal({ aggregate, commandId, retry }: CommandEnvelope, how: string): void {
@@ -373,7 +388,7 @@ export class Ledger {
   ): boolean {
     const { definition, key, state, sequence, isTaken } = at
     // The states that the command read from the rest of its group are unknown here.
-    if (definition.grouped === true) return true
+    if (isGrouped(definition)) return true
     const refused = refuseOtherSequence(sequence, sent)
     if (refused !== undefined) return fits(refused)
     const { aggregate, command } = sent
@@ -392,8 +407,8 @@ export class Ledger {
     return contexts.some(context => fitsIfFree(decide(definition, state, command, { ...context, sequence })))
   }
 
-  #isGrouped({ type }: AggregateKey): boolean {
-    return this.#init.aggregates.get(type)?.grouped === true
+  #groupOf(aggregate: AggregateKey): string | undefined {
+    return groupKeyOf(this.#init.aggregates, aggregate)
   }
 
   #historyOf(aggregate: AggregateKey): AggregateHistory | undefined {

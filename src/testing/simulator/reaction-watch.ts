@@ -6,7 +6,6 @@ import { aggregateName } from '../../core/aggregate-name.ts'
 import type { AggregateKey } from '../../core/command.ts'
 import type { EventEnvelope } from '../../core/event.ts'
 import { type EventFilter, passesSinceRenamed } from '../../core/event-filter.ts'
-import { groupOf } from '../../core/partition-of.ts'
 import { eventIdOf, type StoredEvent } from '../../core/record.ts'
 import { isSystemType, removedEventType } from '../../core/system-types.ts'
 import { type RefusedCommand, refusedType } from '../../readers/dead-letters/refused-commands.ts'
@@ -42,7 +41,7 @@ export interface ReactionWatchInit {
   readonly activities: Pick<ActivityWatch, 'commands' | 'committed' | 'missing' | 'findBlocker'>
   readonly processes: readonly AnyProcess[]
   readonly deadlines: DeadlineWatch
-  readonly isGrouped: (type: string) => boolean
+  readonly groupKeyOf: (aggregate: AggregateKey) => string | undefined
   readonly violated: (text: string, about: TraceSubject) => void
   /** Decides at random whether to inject an error into application code. */
   readonly mayThrow: () => boolean
@@ -154,11 +153,9 @@ export class ReactionWatch {
   wasDecided = (aggregate: AggregateKey, commandId: string): boolean => {
     const target = this.#commandOf(commandId)?.aggregate
     if (target === undefined) return false
-    const { isGrouped } = this.#init
-    const isOfGroup = isGrouped(target.type) && isGrouped(aggregate.type)
-    return isOfGroup
-      ? groupOf(target.id) === groupOf(aggregate.id)
-      : aggregateName(target) === aggregateName(aggregate)
+    const group = this.#init.groupKeyOf(target)
+    if (group === undefined) return aggregateName(target) === aggregateName(aggregate)
+    return group === this.#init.groupKeyOf(aggregate)
   }
 
   /** If this command reacts to a rejection, returns the event that caused the rejection. */

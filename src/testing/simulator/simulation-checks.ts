@@ -24,6 +24,7 @@ import { createDeadlineWatch } from './deadline-watch.ts'
 import type { EngineWatch } from './engine-watch.ts'
 import { createErasureWatch, type ErasureWatch } from './erasure-watch.ts'
 import type { Fleet } from './fleet.ts'
+import { groupKeyOf } from './group-key.ts'
 import { statesOf } from './invariant.ts'
 import { Ledger } from './ledger.ts'
 import type { Nemesis } from './nemesis.ts'
@@ -155,7 +156,7 @@ export function createChecks(run: SimulationRun, cluster: () => CheckedCluster):
       onFired: (instance, deadline) => pauses.fired(instance, deadline),
       clockDriftMax: plan.clockDriftMax,
     }),
-    isGrouped: type => aggregates.get(type)?.grouped === true,
+    groupKeyOf: aggregate => groupKeyOf(aggregates, aggregate),
     violated,
     mayThrow,
     latestDateMs: () => firstWallTimeMs + time.turnedMs() + time.now() + clocksApartMs,
