@@ -23,8 +23,14 @@ const emailsOf = async (node: GlynNode, id: string) => (await node.loadAggregate
 const reservations = ({ store }: Member): number =>
   store.aggregates({ type: 'glyn.claim', limit: 1000 }).reduce((sum, { sequence }) => sum + sequence, 0)
 
-for (const engine of ['raft', 'database'] as const) {
-  t.test(`a taken value rejects the whole command, on ${engine}`, t =>
+for (const [engine, grouped] of [
+  ['raft', true],
+  ['raft', 'clubs'],
+  ['database', 'clubs'],
+] as const) {
+  const where = `on ${engine}, with grouped: ${grouped}`
+  const options = { partitions: 4, aggregates: [{ ...club, grouped }, { ...member, grouped }, guest] }
+  t.test(`a taken value rejects the whole command, ${where}`, t =>
     onVirtualTime(
       t,
       async world => {
@@ -60,7 +66,7 @@ for (const engine of ['raft', 'database'] as const) {
     ),
   )
 
-  t.test(`commands that want the same values in opposite orders have one winner, on ${engine}`, t =>
+  t.test(`commands that want the same values in opposite orders have one winner, ${where}`, t =>
     onVirtualTime(
       t,
       async world => {
