@@ -77,7 +77,7 @@ export function createCommandAnswers({
     const { commandId } = envelope
     const sequence = actor.proposedSequence
     actor.lastDecided = commandId
-    const keeping = decided.type === 'failed' ? undefined : keep(leadership, actor, envelope, decided)
+    const keeping = decided.type === 'failed' ? undefined : keep(leadership, actor, envelope, decided, others)
     if (keeping !== undefined) {
       const kept = await answerOf(leadership, keeping, envelope, false)
       // The stored rejection of a retry may be truncated.
@@ -106,15 +106,18 @@ export function createCommandAnswers({
     actor: AggregateActor,
     { commandId, command, metadata, keepsOutcome = false, retry }: CommandEnvelope,
     decided: Decided,
+    others: GroupMembers,
   ): Proposal | undefined {
     if (!keepsOutcome && (retry !== true || !journal.keepsRetries || isSystemType(actor.key.type)))
       return undefined
     // An ended aggregate refuses every command permanently, so nothing needs storing.
     if (hasEnded(actor)) return undefined
     if (keepsOutcome && decided.type === 'rejected') checkDetails(actor.key, command, decided.rejection)
-    const details = { sequence: actor.proposedSequence, hasSubject: actor.definition.subject !== undefined }
+    // The rejection may come from any member that the command has used.
+    const personal = [actor, ...others.values()].filter(({ definition }) => definition.subject !== undefined)
+    const details = { sequence: actor.proposedSequence, hasSubject: personal.length > 0 }
     const { events } = keepsOutcome
-      ? toKeep(details.hasSubject ? sealed(decided, actor, commandId) : decided, details.sequence)
+      ? toKeep(details.hasSubject ? sealed(decided, actor, personal, commandId) : decided, details.sequence)
       : toKeepOfRetry(decided, details)
     return proposals.propose(leadership, actor, {
       commandId,
@@ -128,10 +131,19 @@ export function createCommandAnswers({
     })
   }
 
-  function sealed(decided: Decided, actor: AggregateActor, commandId: string): Decided {
+  function sealed(
+    decided: Decided,
+    { key }: AggregateActor,
+    personal: readonly AggregateActor[],
+    commandId: string,
+  ): Decided {
     if (decided.type === 'accepted' || !sealsRejections()) return decided
     const { rejection } = decided
-    return { type: 'rejected', rejection: sealRejection(journal.cipher, actor, { rejection, commandId }) }
+    const keys = new Set(personal.flatMap(one => [...one.keys]))
+    return {
+      type: 'rejected',
+      rejection: sealRejection(journal.cipher, { key, keys }, { rejection, commandId }),
+    }
   }
 
   function answerOf(

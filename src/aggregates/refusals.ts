@@ -8,6 +8,7 @@ import { type Outcome, reasonNotKept } from '../core/outcome.ts'
 import { isSystemType } from '../core/system-types.ts'
 import { actorName } from './aggregate-actor.ts'
 import type { AggregateBindings } from './aggregate-code.ts'
+import { createIsPersonal } from './personal-reasons.ts'
 
 /** A command that its aggregate or its schema refused. */
 export interface Refusal {
@@ -57,9 +58,10 @@ const writtenCharactersMax = 300
 
 export function createRefusals(init: {
   readonly clock: Pick<Clock, 'wallTime'>
-  readonly aggregates: Pick<AggregateBindings, 'get'>
+  readonly aggregates: Pick<AggregateBindings, 'get' | 'keys'>
 }): Refusals {
-  const { clock, aggregates } = init
+  const { clock } = init
+  const isPersonalType = createIsPersonal(init.aggregates)
   const known = new LRUCache<string, Remembered>({ max: aggregatesMax })
   let hasChanged = false
   return {
@@ -67,7 +69,7 @@ export function createRefusals(init: {
       const why = reasonOf(result)
       if (why === null || isSystemType(aggregate.type)) return
       const time = new Date(clock.wallTime()).toISOString()
-      const isPersonal = aggregates.get(aggregate.type)?.definition.subject !== undefined
+      const isPersonal = isPersonalType(aggregate.type, { withGroup: true })
       const message = isPersonal ? reasonNotKept : why.message.slice(0, messageCharactersMax)
       const name = actorName(aggregate)
       // A caller may send the same command several times.

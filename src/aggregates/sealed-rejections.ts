@@ -1,6 +1,7 @@
 // The rejection of a process manager's command is stored permanently, because the process decides on it and it may be
 // redelivered after a crash. If the aggregate has a `subject`, the rejection may contain personal data. It is then
-// encrypted with the keys of the aggregate's state, and erased with any of them.
+// encrypted with the keys of the aggregate's state, and erased with any of them. The same goes for the members of its
+// group that the command has used.
 import { type Rejection, reject } from '../core/aggregate.ts'
 import type { AggregateKey, CommandEnvelope } from '../core/command.ts'
 import { reasonNotKept } from '../core/outcome.ts'

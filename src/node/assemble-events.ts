@@ -2,6 +2,7 @@
 
 import type { AggregateHost } from '../aggregates/aggregate-host.ts'
 import { createGroupedTypes } from '../aggregates/grouped-types.ts'
+import { createIsPersonal } from '../aggregates/personal-reasons.ts'
 import { createQuarantine } from '../aggregates/quarantine.ts'
 import { activeVersionOf } from '../cluster/process-versions.ts'
 import { createClaimRegisters, createClaimReservations } from '../features/claims/index.ts'
@@ -39,7 +40,7 @@ export function assembleEvents(init: NodePartsInit, kernel: Kernel, later: () =>
   const upcaster = createEventUpcaster({ ...common, mayChange: init.codeMayChange })
   const erasure = assembleErasure(common)
   const { cipher, onForgotten } = erasure
-  const isPersonal = (type: string): boolean => init.aggregates.get(type)?.definition.subject !== undefined
+  const isPersonal = createIsPersonal(init.aggregates)
   const { engine } = kernel
   const { clock, log } = init
   const eventRouter = assembleEventRouter({ feed, sharedFeed, engine, erasure, upcaster, clock, log })

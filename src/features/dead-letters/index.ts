@@ -1,6 +1,7 @@
 // Dead letters: lists, retries and drops what readers have failed to handle.
 
 import type { AggregateBinding } from '../../aggregates/aggregate-code.ts'
+import { createIsPersonal } from '../../aggregates/personal-reasons.ts'
 import type { ParkedEventsApi } from '../../api/consumers-api.ts'
 import type { NodeApi } from '../../api/node-api.ts'
 import type { ParkedApi } from '../../api/queries-api.ts'
@@ -56,7 +57,8 @@ export function startDeadLetters(needs: DeadLettersNeeds): RunningDeadLetters {
   const mayPark = (): boolean => canPark({ level: () => needs.state().level })
   const parkedBy = (kind: 'handler' | 'process'): ParkedEventsApi =>
     createParkedEventsApi(leaders, { kind, canPark: mayPark })
-  const isPersonal = (type: string): boolean => needs.aggregates.get(type)?.definition.subject !== undefined
+  const isPersonalType = createIsPersonal(needs.aggregates)
+  const isPersonal = (type: string): boolean => isPersonalType(type, { withGroup: true })
   const ofProcesses = { ...needs, ...commands, isPersonal }
   const refusedCounts = createRefusedCounts(ofProcesses)
   const byKind = {

@@ -171,7 +171,8 @@ async function list(
   const { clock, log, reasons } = environment
   const instance = steps.instance.id
   const entry = outputEntry(instance, { sequence: step.sequence, ordinal })
-  const isSecret = step.isLate !== true && (isPersonal || reasons.isPersonal(aggregate.type))
+  const isSecret =
+    step.isLate !== true && (isPersonal || reasons.isPersonal(aggregate.type, { withGroup: true }))
   const data: RefusedCommand = {
     entry,
     instance,

@@ -1,6 +1,7 @@
 // Prepares failure reasons for permanent storage in the log. Error messages often contain personal data, so a reason is
 // encrypted with its event's key and erased with it. If there is no key and the type has a `subject`, the reason is not
 // stored.
+import type { IsPersonal } from '../../aggregates/personal-reasons.ts'
 import type { AggregateKey } from '../../core/command.ts'
 import { reasonNotKept } from '../../core/outcome.ts'
 import type { StoredEvent } from '../../core/record.ts'
@@ -14,8 +15,7 @@ export interface KeptReason {
 }
 
 export interface Reasons {
-  /** Whether aggregates of this type have a `subject`, so that reasons may contain personal data. */
-  isPersonal(type: string): boolean
+  readonly isPersonal: IsPersonal
   keep(message: string, row: StoredEvent): KeptReason
   /** `sequence` is that of the event that failed. */
   read(kept: KeptReason, about: { readonly aggregate: AggregateKey; readonly sequence: number }): string
@@ -39,7 +39,7 @@ const forgotten = 'the reason was erased with the data of the event, or its key 
 
 export function createReasons(
   cipher: Pick<SubjectCipher, 'sealState' | 'openState'>,
-  isPersonal: (type: string) => boolean,
+  isPersonal: IsPersonal,
 ): Reasons {
   return {
     isPersonal,

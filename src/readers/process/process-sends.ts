@@ -247,7 +247,9 @@ export async function list(
     code,
     time: new Date(clock.wallTime()).toISOString(),
     attempt,
-    message: reasons.isPersonal(aggregate.type) ? reasonNotKept : message.slice(0, messageCharactersMax),
+    message: reasons.isPersonal(aggregate.type, { withGroup: true })
+      ? reasonNotKept
+      : message.slice(0, messageCharactersMax),
   }
   const text = `process/${name}: ${what}: ${code}: ${message}`
   const fields = { process: name, instance, code }

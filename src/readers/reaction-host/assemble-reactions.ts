@@ -29,7 +29,7 @@ import type { LocalStore } from '../../store/store.ts'
 import type { SubjectCipher } from '../../store/subject-cipher.ts'
 import type { CodeGuard } from '../../time/code-guard.ts'
 import type { ReadBudget } from '../../time/read-budget.ts'
-import { createReasons } from '../dead-letters/reasons.ts'
+import { createReasons, type Reasons } from '../dead-letters/reasons.ts'
 import { decryptingFeed } from '../decrypt-events.ts'
 import { createLeadingNodes } from '../handler/leading-nodes.ts'
 import { processOf } from '../process/process-aggregate.ts'
@@ -70,8 +70,7 @@ export function assembleReactions(init: {
   readonly eventRouter: EventRouter
   /** Returns undefined on a shared store. */
   readonly order: () => GlobalOrder | undefined
-  /** Whether aggregates of this type have a `subject`. */
-  readonly isPersonal: (type: string) => boolean
+  readonly isPersonal: Reasons['isPersonal']
   readonly upcaster: EventUpcaster
   readonly aggregates: ReadonlyMap<string, Pick<AggregateBinding, 'definition'>>
   /** One line per aggregate file that failed to load. */
