@@ -28,7 +28,7 @@ for (const engine of ['raft', 'database'] as const) {
         if (/Rename of .* rejected: claimed/.test(line)) seen.claimed += 1
       }
       // Faults can spoil every backup of a seed.
-    for (let seed = 1; seed <= (seen.restores === 0 ? 20 : seedCount(2, 20)); seed += 1) {
+      for (let seed = 1; seed <= (seen.restores === 0 ? 20 : seedCount(2, 20)); seed += 1) {
         const report = await simulate({ ...optionsOf('groups', seed, engine), restores: true, onLine })
         t.equal(report.violation, null, `seed ${seed}`, { story: report.story })
         if (report.restored > 0) seen.restores += 1
