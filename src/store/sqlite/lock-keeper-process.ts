@@ -2,6 +2,7 @@
 // does.
 import Database from 'better-sqlite3'
 import { messageOf } from '../../core/errors.ts'
+import { watchDescriptorLocks } from './descriptor-locks.ts'
 import { processesThatLock } from './lock-holders.ts'
 import type { FromKeeper, ToKeeper } from './lock-keeper.ts'
 import { createLockWatch } from './lock-watch.ts'
@@ -29,10 +30,22 @@ function hold(path: string): void {
     createLockWatch({
       nodePid: process.ppid,
       keeperPid: process.pid,
-      readHolders: () => processesThatLock(path),
+      readHolders: createHolderReader(path),
       report: type => send({ type, path }),
     }),
   )
+}
+
+/** Reads the machine's list of locks only if the OS hides the descriptors of the node. */
+function createHolderReader(path: string): () => ReadonlySet<number> {
+  const nodeHasLock = watchDescriptorLocks(process.ppid, path)
+  const keeperHasLock = watchDescriptorLocks(process.pid, path)
+  return () => {
+    const hasLock = nodeHasLock()
+    if (hasLock === undefined) return processesThatLock(path)
+    if (hasLock) return new Set([process.ppid])
+    return new Set(keeperHasLock() === true ? [process.pid] : [])
+  }
 }
 
 function checkLocks(): void {
