@@ -5,9 +5,10 @@ import { isGlynError } from './errors.ts'
 export interface Watchdog {
   /**
    * Runs `work`, which must not throw. Returns false if a call in it was stopped. The work then ends at that point,
-   * without its `catch` and `finally` blocks. An entry takes about 10 µs, and a call almost nothing.
+   * without its `catch` and `finally` blocks, and `describe` names the call. An entry costs tens of microseconds, and a
+   * call almost nothing.
    */
-  enter(work: () => void): boolean
+  enter(work: () => void, describe: () => string): boolean
   /** Marks the start of a call. Nothing outside of a call is ever stopped. */
   begin(limitMs: number): void
   /** Marks its end, and returns how long it ran, to about 100 ms. Breakpoints and pauses of the process do not count. */

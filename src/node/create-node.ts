@@ -37,7 +37,7 @@ export async function createNodeForCli(options: StartOptions): Promise<GlynNode>
   assertNodeVersion()
   checkNodeOptions(options)
   // `start` has its own servers. The node still needs `web`, to load the routes.
-  return await startChecked(options, startAlone)
+  return await startChecked({ ...options, logsToStderr: true }, startAlone)
 }
 
 async function startChecked(options: StartOptions, start = startAndServe): Promise<GlynNode> {

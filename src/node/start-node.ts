@@ -273,8 +273,8 @@ async function openStorage(
 }
 
 function startCodeGuard({ options, ports, shutdown }: Start): CodeGuard {
-  const { codeTimeoutMs = codeTimeoutMsDefault, log } = options
-  const watchdog = codeTimeoutMs === 0 ? undefined : ports.startWatchdog?.(log)
+  const { codeTimeoutMs = codeTimeoutMsDefault, log, logsToStderr = false } = options
+  const watchdog = codeTimeoutMs === 0 ? undefined : ports.startWatchdog?.(log, { logsToStderr })
   if (watchdog === undefined) return unguarded
   shutdown.onClose(() => watchdog.close())
   return createCodeGuard({ watchdog, limitMs: codeTimeoutMs, clock: ports.clock, log })

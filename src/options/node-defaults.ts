@@ -15,6 +15,8 @@ export interface StartOptions extends NodeOptions {
   readonly proxyNote?: () => string | null
   /** Called when `stopDelayMs` has passed, so that the HTTP server refuses calls from then on. */
   readonly onStopping?: () => void
+  /** True if `log` writes to stderr synchronously, and application code cannot reach it. */
+  readonly logsToStderr?: boolean
 }
 
 /** The node options with defaults applied. */

@@ -59,23 +59,35 @@ async function ask(request: Request): Promise<string> {
   const session = new Session()
   session.connectToMainThread()
   try {
-    if (threadId !== 0) return await askWorker(session, request)
-    return await session.post(request.method, request.params).then(JSON.stringify, String)
+    const send = threadId === 0 ? sendToMainThread(session) : await attachToWorker(session)
+    const answer = await send(request)
+    // V8 has stored the arguments of `console` calls while this session was open. The disconnect cuts off the answer.
+    send({ method: 'Runtime.discardConsoleEntries' }).catch(() => {})
+    return answer
   } finally {
     session.disconnect()
   }
 }
 
+type Send = (request: Request) => Promise<string>
+
+function sendToMainThread(session: Session): Send {
+  return ({ method, params }) => session.post(method, params).then(JSON.stringify, String)
+}
+
 /** Only the main thread accepts sessions, and it forwards requests to workers. */
-async function askWorker(session: Session, request: Request): Promise<string> {
+async function attachToWorker(session: Session): Promise<Send> {
   const attached = Promise.withResolvers<string>()
-  const answer = Promise.withResolvers<string>()
   session.on('NodeWorker.attachedToWorker', ({ params: { sessionId, workerInfo } }) => {
     if (threadIdIn(workerInfo.title) === threadId) attached.resolve(sessionId)
   })
-  session.on('NodeWorker.receivedMessageFromWorker', ({ params }) => answer.resolve(params.message))
   await session.post('NodeWorker.enable', { waitForDebuggerOnStart: false })
-  const message = JSON.stringify({ id: 1, ...request })
-  await session.post('NodeWorker.sendMessageToWorker', { sessionId: await attached.promise, message })
-  return await answer.promise
+  const sessionId = await attached.promise
+  return async request => {
+    const answer = Promise.withResolvers<string>()
+    session.once('NodeWorker.receivedMessageFromWorker', ({ params }) => answer.resolve(params.message))
+    const message = JSON.stringify({ id: 1, ...request })
+    await session.post('NodeWorker.sendMessageToWorker', { sessionId, message })
+    return await answer.promise
+  }
 }

@@ -1,15 +1,16 @@
 // Stops synchronous calls on this thread. V8 can only terminate all running JavaScript, which would drop unrelated promise
 // callbacks. Within an evaluation of the inspector, however, termination ends with that evaluation. So the calls run inside
 // one, and a second thread terminates it. The inspector connections are in memory, and open no port.
-import { randomUUID } from 'node:crypto'
-import type { Session } from 'node:inspector'
-import { runInThisContext } from 'node:vm'
+import { AsyncResource, executionAsyncId } from 'node:async_hooks'
+import { writeSync } from 'node:fs'
 import { threadId } from 'node:worker_threads'
 import { invariant } from '../core/assert.ts'
 import { entryPointUrl } from '../core/entry-points.ts'
 import { messageOf } from '../core/errors.ts'
 import type { Log } from '../core/log.ts'
 import type { Watchdog } from '../core/watched-calls.ts'
+import { clearAsyncIds } from './clear-async-ids.ts'
+import { createEvaluator, type Evaluator } from './evaluator.ts'
 import { GuardedWorker } from './guarded-worker.ts'
 import { cell, claimed, noCall, type WatchdogData } from './watchdog-cells.ts'
 
@@ -19,15 +20,26 @@ export interface RunningWatchdog extends Watchdog {
   close(): Promise<void>
 }
 
-/** Returns undefined, with a warning, if this process may not use the inspector. Throws OVERLOADED without a free thread. */
-export function startWatchdog(log: Pick<Log, 'warn'>): RunningWatchdog | undefined {
+/**
+ * Returns undefined, with a warning, if this process may not use the inspector. Throws OVERLOADED without a free thread.
+ * A stop can leave the application's logger stuck in a write, so stderr names the call too, unless `logsToStderr` is set.
+ */
+export function startWatchdog(
+  log: Pick<Log, 'warn'>,
+  { logsToStderr = false } = {},
+): RunningWatchdog | undefined {
   const warn = (error: unknown): void =>
     log.warn(
       { error: messageOf(error) },
       'code: the watchdog failed, so an endless loop would freeze this node',
     )
-  const session = connect(warn)
-  if (session === undefined) return undefined
+  let evaluator: Evaluator
+  try {
+    evaluator = createEvaluator()
+  } catch (error) {
+    warn(error)
+    return undefined
+  }
   const cells = new Int32Array(new SharedArrayBuffer(Object.keys(cell).length * Int32Array.BYTES_PER_ELEMENT))
   const thread = new GuardedWorker(entryPointUrl('threads/watchdog-thread'), {
     workerData: { cells, threadId } satisfies WatchdogData,
@@ -35,31 +47,31 @@ export function startWatchdog(log: Pick<Log, 'warn'>): RunningWatchdog | undefin
   thread.on('error', warn)
   thread.unref()
 
-  // An evaluation sees only the globals of the thread's first context, and test runners load modules into others.
-  const globals = runInThisContext('globalThis') as object
-  const name = `glynWatched${randomUUID().replaceAll('-', '')}`
-  const request = { expression: `${name}()`, allowUnsafeEvalBlockedByCSP: false }
-  let next = (): void => {}
-  Object.defineProperty(globals, name, { value: () => next(), configurable: true })
   let number = noCall
   let isClosed = false
 
+  function watch(work: () => void, describe: () => string): boolean {
+    const asyncId = executionAsyncId()
+    let hasReturned = false
+    evaluator.evaluate(() => {
+      work()
+      hasReturned = true
+    })
+    if (hasReturned) return true
+    invariant(Atomics.exchange(cells, cell.call, noCall) === claimed, 'only the watchdog ends an evaluation')
+    const mayAbort = executionAsyncId() !== asyncId && !clearAsyncIds()
+    if (mayAbort || !logsToStderr)
+      printLine(`glyn-node: ${describe()} exceeded its time limit, and was stopped`)
+    for (const stream of [process.stdout, process.stderr]) finishWrite(stream)
+    return false
+  }
+
   return {
-    enter(work) {
-      let hasReturned = false
-      next = () => {
-        work()
-        hasReturned = true
-      }
-      if (isClosed) next()
-      else session.post('Runtime.evaluate', request)
-      if (hasReturned) return true
-      invariant(
-        Atomics.exchange(cells, cell.call, noCall) === claimed,
-        'only the watchdog ends an evaluation',
-      )
-      for (const stream of [process.stdout, process.stderr]) finishWrite(stream)
-      return false
+    enter(work, describe) {
+      // The scope restores the async context, which a stopped `AsyncLocalStorage.run` would leave to the next caller.
+      if (!isClosed) return new AsyncResource('GlynWatched').runInAsyncScope(watch, null, work, describe)
+      work()
+      return true
     },
     begin(limitMs) {
       number = (number % callNumberMax) + 1
@@ -75,8 +87,7 @@ export function startWatchdog(log: Pick<Log, 'warn'>): RunningWatchdog | undefin
     async close() {
       await thread.terminate()
       isClosed = true
-      session.disconnect()
-      Reflect.deleteProperty(globals, name)
+      evaluator.close()
     },
   }
 }
@@ -94,14 +105,11 @@ function finishWrite(stream: object): void {
   if (state?.writing === true && state.sync === true) state.onwrite()
 }
 
-/** Node.js can be built without the inspector, and its permission model refuses it. */
-function connect(onError: (error: unknown) => void): Session | undefined {
+/** Bypasses `process.stderr`, which may buffer the line, and ends the process if its reader has gone. */
+function printLine(text: string): void {
   try {
-    const session = new (process.getBuiltinModule('node:inspector').Session)()
-    session.connect()
-    return session
-  } catch (error) {
-    onError(error)
-    return undefined
+    writeSync(2, `${text}\n`)
+  } catch {
+    // A closed or full stderr leaves the log and `status` to name the call.
   }
 }

@@ -2,7 +2,7 @@
 import { invariant } from '../core/assert.ts'
 import type { Clock } from '../core/clock.ts'
 import type { Log } from '../core/log.ts'
-import type { CodeCall, Watchdog } from '../core/watched-calls.ts'
+import { type CodeCall, describeCall, type Watchdog } from '../core/watched-calls.ts'
 import { type AsyncContext, currentContext, isSameContext } from './async-context.ts'
 import { createLongCalls, type LongCalls } from './long-calls.ts'
 import { nativeMicrotask } from './native-timers.ts'
@@ -90,17 +90,23 @@ export function createCodeGuard(init: {
       } catch (error) {
         end = { error }
       }
-    })
+    }, describeRunning)
     isEntered = wasEntered
     if (!hasReturned || end === undefined) throw stopped()
     if ('error' in end) throw end.error
     return end.result
   }
 
+  function runningCall(): CodeCall {
+    invariant(running !== undefined, 'only a call is stopped')
+    return running()
+  }
+
+  const describeRunning = (): string => describeCall(runningCall())
+
   function stopped(): unknown {
-    const call = running?.()
+    const call = runningCall()
     running = undefined
-    invariant(call !== undefined, 'only a call is stopped')
     call.onStopped?.()
     return longCalls.stopped(call, limitMs)
   }

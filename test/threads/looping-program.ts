@@ -1,10 +1,13 @@
 // The program that `watchdog.system.ts` runs. Its argument names a scene, whose result it prints as JSON.
+import { AsyncLocalStorage, createHook } from 'node:async_hooks'
 import { execFileSync } from 'node:child_process'
 import { once } from 'node:events'
+import { setImmediate, setTimeout as sleep } from 'node:timers/promises'
 import { isMainThread, parentPort, Worker, workerData } from 'node:worker_threads'
 import { silentLog } from '../../src/core/log.ts'
 import { startWatchdog } from '../../src/threads/watchdog.ts'
 import { createCodeGuard } from '../../src/time/code-guard.ts'
+import { collectGarbage } from '../support/collect-garbage.ts'
 
 const limitMs = process.argv[2] === 'suspended' ? 1500 : 600
 const clock = { now: () => performance.now(), wallTime: Date.now }
@@ -21,6 +24,9 @@ function startGuard() {
   }
   return { run, guard, close: watchdog.close }
 }
+
+// biome-ignore lint/suspicious/noConsole: It is the subject of the test.
+const printToStderr = console.error
 
 function forever(): never {
   for (;;);
@@ -68,6 +74,64 @@ const scenes = {
     const result = startGuard().run('print', () => process.stdout.write('never'))
     process.stdout._write = _write
     return result
+  },
+  async formatting() {
+    const { run } = startGuard()
+    const print = () => printToStderr('%s', Object.create(null)) ?? 'printed'
+    return [print(), run('print', print), print()]
+  },
+  async retaining() {
+    const { run } = startGuard()
+    const logged: WeakRef<object>[] = []
+    function print(): void {
+      const upload = {}
+      logged.push(new WeakRef(upload))
+      printToStderr(upload)
+    }
+    print()
+    run('print', print)
+    // The watchdog itself connects while it times and stops this call.
+    run('loop', () => {
+      for (;;) if (work(0.2)) print()
+    })
+    const countRetained = () => logged.filter(one => one.deref() !== undefined).length
+    for (let attempt = 0; attempt < 100 && countRetained() > 0; attempt += 1) {
+      await sleep(50)
+      collectGarbage()
+    }
+    return countRetained()
+  },
+  async bound() {
+    // With a hook, Node.js checks its stack of async ids at every pop.
+    createHook({ after() {} }).enable()
+    const uncaught: unknown[] = []
+    process.on('uncaughtExceptionMonitor', error => uncaught.push(error))
+    const { run } = startGuard()
+    const bound = AsyncLocalStorage.snapshot()
+    const result = await new Promise(done => setTimeout(() => done(run('bound', () => bound(forever)))))
+    await setImmediate()
+    return [result, uncaught, Object.hasOwn(process, 'emit')]
+  },
+  async context() {
+    const { run } = startGuard()
+    const users = new AsyncLocalStorage<string>()
+    return users.run('caller', () => [run('loop', () => users.run('other', forever)), users.getStore()])
+  },
+  async captured() {
+    createHook({ after() {} }).enable()
+    process.setUncaughtExceptionCaptureCallback(() => {})
+    const { run } = startGuard()
+    const bound = AsyncLocalStorage.snapshot()
+    return await new Promise(done => setTimeout(() => done(run('bound', () => bound(forever)))))
+  },
+  async logger() {
+    const { createNode } = await import('../../src/index.ts')
+    const loan = { type: 'loan', emptyState: {}, handle: forever, apply: state => state }
+    const options = { topic: 'bank', dataDirectory: null, partitions: 1, codeTimeoutMs: limitMs }
+    const node = await createNode({ ...options, aggregates: [loan], log: silentLog })
+    const code = await node.execute('loan', 'l-1', { type: 'Pay', data: {} }).catch(error => error.code)
+    await node.close()
+    return code
   },
   async worker() {
     if (!isMainThread) return startGuard().run('loop', forever)

@@ -10,11 +10,12 @@ import { withoutTapHooks } from '../support/without-tap-hooks.ts'
 
 t.setTimeout(180_000)
 
-async function play(scene: string): Promise<unknown> {
+function start(scene: string): Promise<{ stdout: string; stderr: string }> {
   const program = withoutTapHooks(process.execPath, [join(import.meta.dirname, 'looping-program.ts'), scene])
-  const { stdout } = await promisify(execFile)(...program, { timeout: 60_000, killSignal: 'SIGKILL' })
-  return JSON.parse(stdout)
+  return promisify(execFile)(...program, { timeout: 60_000, killSignal: 'SIGKILL' })
 }
+
+const play = async (scene: string): Promise<unknown> => JSON.parse((await start(scene)).stdout)
 
 t.test('each of two watchdogs stops its loops, and waiting promise callbacks still run', async t => {
   t.strictSame(await play('loops'), ['stopped', 'stopped', 'stopped', 7, 'ran', 8])
@@ -22,6 +23,33 @@ t.test('each of two watchdogs stops its loops, and waiting promise callbacks sti
 
 t.test('a stream works again after a stop in the middle of a write', async t => {
   t.equal(await play('printing'), 'stopped')
+})
+
+t.test('console.log prints an object without a prototype, beside a call and inside one', async t => {
+  t.strictSame(await play('formatting'), ['printed', 'printed', 'printed'])
+})
+
+t.test('logged objects are freed, also those of a stopped call', async t => {
+  t.equal(await play('retaining'), 0)
+})
+
+t.test('the process survives a stop inside a bound function, and sees no uncaught exception', async t => {
+  t.strictSame(await play('bound'), ['stopped', [], false])
+})
+
+t.test('the async context of a stopped call does not leak to its caller', async t => {
+  t.strictSame(await play('context'), ['stopped', 'caller'])
+})
+
+t.test('stderr names the stopped call where Node.js aborts', async t => {
+  await t.rejects(start('captured'), { stderr: /bound "i": bound exceeded .*async hook stack/s })
+})
+
+t.test('stderr names the stopped call of an embedded node whose logger writes nothing', async t => {
+  t.match(await start('logger'), {
+    stdout: '"AGGREGATE_FAILED"',
+    stderr: /^glyn-node: aggregate loan "l-1": command Pay exceeded its time limit, and was stopped$/m,
+  })
 })
 
 t.test('a loop inside a worker is stopped', async t => {
