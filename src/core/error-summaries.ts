@@ -180,8 +180,8 @@ export const errorSummaries: Readonly<Record<ErrorCode, ErrorSummary>> = {
   },
   IDENTITY_MISMATCH: {
     meaning:
-      'The identity key and the database in the data directory do not belong together, or one is missing.',
-    action: 'Put back the matching files, or replace the node.',
+      'The identity key and the database in the data directory do not belong together, one is missing, or another process runs with the same identity.',
+    action: 'Put back the matching files, or replace the node. Of two processes, run only the original.',
     see: '[Replace a node](../runbooks/node-and-disk-faults.md#replace-a-node)',
   },
   TRANSACTION_FAILED: {

@@ -27,6 +27,7 @@ import type { NodeQueries } from '../features/queries/index.ts'
 import { findRetentionBlockingQueries } from '../features/retention/index.ts'
 import type { RunningRoutes } from '../features/routes/index.ts'
 import type { StoreGate } from '../features/shared-store/index.ts'
+import type { Mesh } from '../mesh/mesh.ts'
 import type { SlowLinks } from '../mesh/transfer-watch.ts'
 import type { DataDirectory } from '../platform/data-directory.ts'
 import type { ErrorText } from '../plugin/error-text.ts'
@@ -68,6 +69,7 @@ export interface SourceNeeds extends Pick<StatusSources, 'missingOf' | 'historyP
   readonly erasure: Pick<Erasure, 'problem' | 'exposure'>
   readonly contacts: Contacts
   readonly slowLinks: Pick<SlowLinks, 'of'>
+  readonly mesh: Pick<Mesh, 'duplicateAddress'>
   readonly memberContacts: Pick<MemberContacts, 'lostLinks' | 'relayedLinks'>
   readonly membership: Pick<
     Membership,
@@ -194,6 +196,7 @@ export function createSourceCollector(
     // This node and its storage.
     failure: needs.failure(),
     refusal: needs.membership.refusal(),
+    duplicateAddress: needs.mesh.duplicateAddress?.(),
     noContact: needs.isolationWarning(),
     hasNextSecret: needs.hasNextSecret,
     proxyNote: needs.proxyNote(),

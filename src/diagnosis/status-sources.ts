@@ -107,6 +107,8 @@ export interface StatusSources
   readonly failure: Error | undefined
   /** Set if the node refuses commands because its cluster was created by mistake. */
   readonly refusal: Error | null
+  /** Set while another process answers there with the identity of this node. */
+  readonly duplicateAddress: string | undefined
   readonly foreignNodes: readonly ForeignNode[]
   /** See {@link MemberStatus}. */
   readonly clockOffsetOf: (peerId: string) => number | null

@@ -96,6 +96,8 @@ export interface Mesh {
   unannouncedAddressOf(peerId: string): string | undefined
   /** The members that are running, but seem to accept none of this node's cluster secrets. */
   secretRefusedBy(): readonly string[]
+  /** A bootstrap address at which another process answers with this node's identity. A mesh with a new identity omits it. */
+  duplicateAddress?(): string | undefined
   /** The error of the last attempt to dial a member directly. Undefined once a dial has worked. */
   dialErrorOf(peerId: string): DialError | undefined
   /** Counts the inbound connections that have not completed their handshake. */

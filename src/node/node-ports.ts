@@ -61,6 +61,8 @@ export interface NodePorts {
   readonly claimSecret?: string
   /** Generates an encryption key. Nonces always come from `node:crypto`. */
   readonly createSubjectKey: CreateSubjectKey
+  /** Throws IDENTITY_MISMATCH if a copy of this node runs at a bootstrap address. It changes no file. */
+  refuseDuplicate?(options: CompleteNodeOptions, signal: AbortSignal): Promise<void>
   openDirectory(request: DirectoryRequest): Promise<DataDirectory>
   /** Returns the address in the form that the mesh dials. Throws INVALID_CONFIGURATION. */
   parseContactAddress(text: string): string
@@ -100,6 +102,10 @@ export const systemPorts: NodePorts = {
   createClusterId: () => uuidv7(),
   createCommandId,
   createSubjectKey,
+  async refuseDuplicate(options, signal) {
+    if (options.bootstrap.length === 0 || options.dataDirectory === null) return
+    await (await import('./duplicate-node.ts')).refuseDuplicate(options, { clock: systemClock, signal })
+  },
   async openDirectory({ path, log, signal, onProgress, onTaken, isCache, renewsIdentity, packing }) {
     await waitForDiskSpace(path, { clock: systemClock, log, signal, onProgress })
     const opening = openDataDirectory(path, log, {

@@ -15,6 +15,7 @@ import {
 import type { Mesh } from '../mesh/mesh.ts'
 import type { CompleteNodeOptions } from '../options/node-defaults.ts'
 import type { DataDirectory } from '../platform/data-directory.ts'
+import { watchForDuplicate } from './duplicate-node.ts'
 
 const createSecret =
   'Create a secret with "glyn-node keygen swarm.key", copy the file to every node and start each with --secret-file swarm.key'
@@ -66,7 +67,7 @@ async function listenOn(listen: readonly string[], init: Parameters<typeof start
     await mesh.stop()
     throw error
   }
-  return mesh
+  return directory.identity.created ? mesh : watchForDuplicate(mesh, options, clock)
 }
 
 /** Reads the certificate if a listen address needs one. Throws INVALID_CONFIGURATION if it is missing or invalid. */

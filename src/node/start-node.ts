@@ -196,6 +196,7 @@ async function openStorage(
   const { log, onProgress, compressAfter } = options
   const { clock } = ports
   const { signal } = shutdown
+  await ports.refuseDuplicate?.(options, signal)
   const archive = await openArchive(options.archive, shared, ports)
   const keysTo = await openKeyLocation(options.keysTo, archive, ports)
   const opening = ports.openDirectory({

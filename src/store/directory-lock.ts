@@ -2,6 +2,7 @@
 // exits, and is kept while the process is suspended (SIGSTOP).
 
 import { randomInt } from 'node:crypto'
+import { existsSync } from 'node:fs'
 import { join } from 'node:path'
 import { performance } from 'node:perf_hooks'
 import Database from 'better-sqlite3'
@@ -73,6 +74,21 @@ export function lockDirectory(directory: string): DirectoryLock {
       heldHere.delete(held)
       held.close()
     },
+  }
+}
+
+/** Throws ALREADY_RUNNING if a process holds the lock of the directory. Unlike `lockDirectory`, it changes no file. */
+export function refuseLockedDirectory(directory: string): void {
+  const path = join(directory, 'lock')
+  if (!existsSync(path)) return
+  const database = new Database(path, { timeout: 0 })
+  try {
+    database.exec('begin immediate; rollback')
+  } catch (error) {
+    const [holder, isThisProcess] = [readHolder(database), isHeldByThisProcess(database)]
+    throw explain(error, { directory, path, holder, isThisProcess })
+  } finally {
+    database.close()
   }
 }
 

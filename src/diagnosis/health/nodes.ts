@@ -2,6 +2,7 @@
 // write.
 import { type Finding, type HealthCheck, healthCheckIntervalMs } from '../../api/health-check.ts'
 import { describeSlowLink, slowLinkAdvice } from '../../api/reader-health.ts'
+import { duplicateAdvice } from '../../core/duplicate-advice.ts'
 import { hasCode } from '../../core/errors.ts'
 import { formatDuration } from '../../core/format.ts'
 import { machineFaults } from '../../machine/machine-faults.ts'
@@ -14,9 +15,13 @@ import { disconnectDetectionMs } from './partitions.ts'
 import { noteWebSocketsOfOlderReleases } from './websockets.ts'
 
 function checkThisNode(sources: StatusSources): Finding[] {
-  const { self, failure, refusal, noContact } = sources
+  const { self, failure, refusal, noContact, duplicateAddress } = sources
   const found: Finding[] = []
   if (refusal !== null) found.push({ id: `${self} refuses`, what: refusal.message, todo: null })
+  if (duplicateAddress !== undefined) {
+    const what = duplicateAdvice.what(duplicateAddress)
+    found.push({ id: `${self} is duplicated`, what, todo: duplicateAdvice.todo })
+  }
   if (failure !== undefined) {
     found.push(
       hasCode(failure, 'STORE_OUTDATED')

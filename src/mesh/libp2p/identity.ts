@@ -34,6 +34,12 @@ export async function loadOrCreateIdentity(path: string): Promise<Identity> {
   return identityOf(winner, false)
 }
 
+/** Returns undefined if the file does not exist. Throws INVALID_CONFIGURATION if it holds no valid key. */
+export async function readPeerId(path: string): Promise<string | undefined> {
+  const key = await readKey(path)
+  return key && identityOf(key, false).peerId
+}
+
 /** Creates an identity that is not stored, for a short-lived client. */
 export async function createEphemeralIdentity(): Promise<Identity> {
   return identityOf(await generateKeyPair('Ed25519'), true)

@@ -21,7 +21,7 @@ import { createGate } from './gate.ts'
 import { createGossip, createGossipWatchdog } from './gossip.ts'
 import { createHandshakes } from './handshakes.ts'
 import { createLibp2pNode, type Libp2pNode, reachableAddresses } from './libp2p-node.ts'
-import { createLibp2pWiring } from './libp2p-wiring.ts'
+import { createLibp2pWiring, type Libp2pWiring } from './libp2p-wiring.ts'
 import { createLinks } from './links.ts'
 import { putWithoutSearch } from './patches/dht.ts'
 import { preparePatches } from './patches/prepare-patches.ts'
@@ -57,10 +57,12 @@ export interface Libp2pMeshInit {
 /** A mesh with counters for metrics. */
 export interface Libp2pMesh extends Mesh {
   counters(): { readonly framesDropped: number; readonly hangUps: number }
-  /** Exposed for tests that inject faults below the mesh. */
+  /** Exposed for `duplicate-identity.ts`, and for tests that inject faults below the mesh. */
   readonly libp2p: Libp2pNode
   /** Whether the gossip streams to and from the peer are open. */
   isGossipHealthy(peerId: string): boolean
+  /** Opens a connection without waiting for a link, so only `libp2p` must have started. */
+  readonly open: Libp2pWiring['open']
 }
 
 /**
@@ -204,6 +206,7 @@ async function assembleMesh(init: Libp2pMeshInit): Promise<Libp2pMesh> {
     peerId,
     libp2p,
     isGossipHealthy: gossip.isHealthy,
+    open: wiring.open,
     counters: () => ({ framesDropped, hangUps }),
     addresses: () => (phase === 'running' ? reachableAddresses(libp2p) : []),
     start: async () => {
