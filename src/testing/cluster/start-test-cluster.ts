@@ -255,10 +255,10 @@ export async function startTestCluster(options: TestClusterOptions): Promise<Tes
   }
 
   /** Time is not skipped while such a call is pending, so that its timeout can expire. */
-  async function call<Result>(result: Promise<Result>): Promise<Result> {
+  async function call<Result>(result: Promise<Result>, wait = userCalls.request): Promise<Result> {
     pendingCalls += 1
     try {
-      return await userCalls.wait(result)
+      return await wait(result)
     } finally {
       pendingCalls -= 1
     }
@@ -400,6 +400,7 @@ export async function startTestCluster(options: TestClusterOptions): Promise<Tes
       const text = `waitFor: the promise is still pending after ${patienceMs / 1000} s of virtual time. To reach a later timer, use cluster.advance().`
       return await call(
         withHardDeadline(clock, patienceMs, () => result, { late: () => new GlynError('TIMEOUT', text) }),
+        userCalls.wait,
       )
     },
     async stop(name) {

@@ -17,6 +17,11 @@ export interface UserCalls {
   isInside(): boolean
   /** Waits for something that needs virtual time. In a test this runs the clock, and in application code it lets the clock run. */
   wait<Result>(promise: Promise<Result>): Promise<Result>
+  /**
+   * Like `wait`, for a request to a node. A mock behind a socket makes its requests outside the async context of the code that
+   * waits for it. They are recognised because they arrive while the test is already waiting, and run the clock despite that code.
+   */
+  request<Result>(promise: Promise<Result>): Promise<Result>
   /** Like `wait`, for something that the nodes do not work on, such as a sleep. Time may be skipped meanwhile. */
   block<Result>(promise: Promise<Result>): Promise<Result>
 }
@@ -34,6 +39,10 @@ interface Call {
   /** The number of pending calls of `wait` and `block`, and of `block` alone. */
   waits: number
   blocks: number
+  /** The number of pending requests of mocks that this call may be waiting for. */
+  mockRequests: number
+  /** The turn of the event loop in which the call began, or last returned from the cluster. */
+  resumedInTurn: number
   isBlocked: boolean
   readonly onBlocked: CallOptions['onBlocked']
   release: Cancel | undefined
@@ -43,12 +52,13 @@ const deadlines = codeDeadlines({ after: nativeTimeout, activeTime })
 
 export function createUserCalls(driver: TimeDriver, ioTimeoutMs: number): UserCalls {
   const current = new AsyncLocalStorage<Call>()
+  const unfinished = new Set<Call>()
 
   function update(call: Call): void {
     const isBlocked = !call.isFinished && call.blocks > 0 && call.blocks === call.waits
     if (isBlocked !== call.isBlocked) call.onBlocked?.(isBlocked)
     call.isBlocked = isBlocked
-    if (call.isFinished || call.waits > 0) {
+    if (call.isFinished || call.waits > 0 || call.mockRequests > 0) {
       call.release?.()
       call.release = undefined
       return
@@ -69,8 +79,24 @@ export function createUserCalls(driver: TimeDriver, ioTimeoutMs: number): UserCa
     } finally {
       call.waits -= 1
       call.blocks -= blocks
+      call.resumedInTurn = driver.turn()
       update(call)
     }
+  }
+
+  const isInside = (): boolean => current.getStore()?.isFinished === false
+
+  async function request<Result>(promise: Promise<Result>): Promise<Result> {
+    if (isInside() || !driver.hasEarlierCaller()) return await wait(promise, 0)
+    const inIo = [...unfinished].filter(call => call.waits === 0 && call.resumedInTurn < driver.turn())
+    const count = (change: 1 | -1): void => {
+      for (const call of inIo) {
+        call.mockRequests += change
+        update(call)
+      }
+    }
+    count(1)
+    return await driver.drive(promise).finally(() => count(-1))
   }
 
   return {
@@ -80,6 +106,8 @@ export function createUserCalls(driver: TimeDriver, ioTimeoutMs: number): UserCa
         isFinished: false,
         waits: 0,
         blocks: 0,
+        mockRequests: 0,
+        resumedInTurn: driver.turn(),
         isBlocked: false,
         onBlocked,
         release: undefined,
@@ -87,9 +115,11 @@ export function createUserCalls(driver: TimeDriver, ioTimeoutMs: number): UserCa
       const finish = (): void => {
         if (call.isFinished) return
         call.isFinished = true
+        unfinished.delete(call)
         update(call)
         onFinish?.()
       }
+      unfinished.add(call)
       signal?.addEventListener('abort', finish)
       update(call)
       try {
@@ -99,7 +129,8 @@ export function createUserCalls(driver: TimeDriver, ioTimeoutMs: number): UserCa
         finish()
       }
     },
-    isInside: () => current.getStore()?.isFinished === false,
+    isInside,
+    request,
     wait: promise => wait(promise, 0),
     block: promise => wait(promise, 1),
   }
