@@ -41,6 +41,18 @@ t.test('init --minimal creates at most 15 files, also together with --web', asyn
   }
 })
 
+t.test('the page of init --minimal may call the sign-in that its README recommends', async t => {
+  const cwd = await createFolder(t)
+  await runCli(cwd, ['init', '--minimal'])
+  const read = (...path: string[]) => readFileSync(join(...path), 'utf8')
+  const [signIn = ''] = /http:\S+\/v1\/dev\/sign-in/.exec(read(checkout, 'docs/start/tutorial-web.md')) ?? []
+  const { origin, host } = new URL(signIn)
+  const [, sources = ''] = /Policy: .*connect-src ([^;]*)/.exec(read(cwd, 'web/public/_headers')) ?? []
+  t.same(sources.split(' '), ["'self'", origin])
+  const [, section] = read(cwd, 'README.md').split('## Add sign-in')
+  t.match(section, `npm run dev -- --http ${host}`)
+})
+
 t.test('init --web writes nothing into an existing project', async t => {
   const cwd = await createFolder(t)
   writeFileSync(join(cwd, 'package.json'), '{}')
