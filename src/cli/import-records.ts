@@ -6,13 +6,14 @@ import { counted } from '../core/counted.ts'
 import { GlynError, messageOf } from '../core/errors.ts'
 import { levelOf } from '../core/level.ts'
 import { gatherAggregates, importCommands } from '../features/export/index.ts'
+import { checkEventTime } from '../time/moment.ts'
 import { parseDateOrder, parseDecimalSeparator } from './cell-formats.ts'
 import { createColumnFormats } from './column-formats.ts'
 import { confirm } from './confirm.ts'
 import type { StoreFlags } from './direct-store.ts'
 import { type Input, type OnProgress, resumeAdvice, withBar } from './import-input.ts'
 import { type Io, writeJson, writeLine } from './io.ts'
-import { type RecordCommand, type RecordOptions, readRecords } from './read-records.ts'
+import { allowedTime, type RecordCommand, type RecordOptions, readRecords } from './read-records.ts'
 import { parseColumnMappings } from './record-columns.ts'
 import { createRecordWarnings, type RecordWarning, type RecordWarnings } from './record-warnings.ts'
 import { showText } from './show-value.ts'
@@ -25,6 +26,7 @@ export interface ImportFlags extends StoreFlags {
   readonly records?: boolean
   readonly type?: string
   readonly event?: string
+  readonly time?: string
   readonly column?: readonly string[]
   readonly dateOrder?: string
   readonly decimal?: string
@@ -48,7 +50,10 @@ export async function importRecords(
 ): Promise<void> {
   const options = recordOptionsOf(flags)
   const { formats } = options
-  const found = createRecordWarnings(await definitionsIn(io, flags), { isCheck: flags.check === true })
+  const found = createRecordWarnings(await definitionsIn(io, flags), {
+    isCheck: flags.check === true,
+    dialect: options.dialect,
+  })
   const warnings = (): readonly RecordWarning[] => [
     ...formats
       .list()
@@ -142,7 +147,7 @@ export async function importRecords(
 }
 
 function recordOptionsOf(flags: ImportFlags): RecordOptions & Required<Pick<RecordOptions, 'formats'>> {
-  const { type, event, asListed = false, quoting = true } = flags
+  const { type, event, time, asListed = false, quoting = true } = flags
   if ((flags.store ?? flags.scope ?? flags.partitions) !== undefined)
     throw new GlynError(
       'INVALID_ARGUMENT',
@@ -157,6 +162,8 @@ function recordOptionsOf(flags: ImportFlags): RecordOptions & Required<Pick<Reco
   return {
     ...(type === undefined ? {} : { type }),
     ...(event === undefined ? {} : { event }),
+    // `now` is not allowed, because a resumed import must produce the same events.
+    defaultTimeMs: time === undefined ? undefined : checkEventTime('--time', time, allowedTime),
     formats: createColumnFormats({
       dateOrder: flags.dateOrder === undefined ? undefined : parseDateOrder(flags.dateOrder),
       decimal: decimal === undefined ? undefined : parseDecimalSeparator(decimal),

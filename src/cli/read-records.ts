@@ -14,7 +14,6 @@ import { type ColumnFormats, createColumnFormats } from './column-formats.ts'
 import { type JsonItem, openText, readJsonItems } from './read-json-items.ts'
 import { readTable, type TableOptions } from './read-table.ts'
 import {
-  type ColumnMapping,
   type Entry,
   type Field,
   fieldsOfColumns,
@@ -47,6 +46,7 @@ export type RecordCommand = ImportCommand & RawRow
 
 type Fields = Readonly<Record<string, unknown>>
 
+export const allowedTime = 'when it happened, as 2019-03-01 or 2019-03-01T12:00+01:00 (UTC without an offset)'
 /** Matches a spreadsheet's count of days. Its first day depends on the workbook, so it cannot be converted. */
 const serialDate = /^\d{5}(?:[.,]\d+)?$/
 const withSlashes = /^(\d{4})[/.](\d\d?)[/.](\d\d?)/
@@ -70,6 +70,7 @@ export async function* readRecords(
     columns = [],
     hasQuoting = true,
     dialect,
+    defaultTimeMs,
     onExportSign,
     onMergedRows,
     onShortRow,
@@ -91,6 +92,7 @@ export async function* readRecords(
     columns,
     hasQuoting,
     dialect,
+    defaultTimeMs,
     onExportSign,
     onMergedRows,
     onShortRow,
@@ -131,16 +133,20 @@ export async function* readRecords(
       if (String(name) !== String(name).trim()) refuse(field, name, 'a name without spaces around it')
     if (lostInSheet.test(String(id)))
       refuse('id', id, 'the id itself, so format its column as text in the spreadsheet, and save it again')
-    const allowedTime = 'when it happened, as 2019-03-01 or 2019-03-01T12:00+01:00 (UTC without an offset)'
-    const timeText = typeof time === 'string' ? formats.normalize(timeField, time) : ''
-    if (serialDate.test(timeText))
-      refuse(
-        'time',
-        time,
-        'a date instead of a day number, so format its column as a date in the spreadsheet, and save it again',
-      )
-    if (!wholeDate.test(timeText)) refuse('time', time, allowedTime)
-    const timeMs = checkEventTime(`${where}: time`, timeText.replace(withSlashes, '$1-$2-$3'), allowedTime)
+    const readTime = (): number => {
+      if (time === undefined || time === null || time === '')
+        return defaultTimeMs ?? refuse('time', time, `${allowedTime}, here or with --time`)
+      const timeText = typeof time === 'string' ? formats.normalize(timeField, time) : ''
+      if (serialDate.test(timeText))
+        refuse(
+          'time',
+          time,
+          'a date instead of a day number, so format its column as a date in the spreadsheet, and save it again',
+        )
+      if (!wholeDate.test(timeText)) refuse('time', time, allowedTime)
+      return checkEventTime(`${where}: time`, timeText.replace(withSlashes, '$1-$2-$3'), allowedTime)
+    }
+    const timeMs = readTime()
     if (!(Number.isSafeInteger(version) && Number(version) > 0))
       refuse('version', version, 'a whole number of at least 1')
     const aggregate = { type: String(type), id: String(id) }
@@ -167,7 +173,7 @@ export async function* readRecords(
     if (timeMs < before.timeMs && !isForward)
       throw new GlynError(
         'INVALID_ARGUMENT',
-        `${where}: time is ${JSON.stringify(time)}, and an earlier row of ${key} has a later time, so the file seems to be sorted newest first. Sort it oldest first, or add --as-listed if the events happened in this order`,
+        `${where}: time is ${time ? JSON.stringify(time) : 'that of --time'}, and an earlier row of ${key} has a later time, so the file seems to be sorted newest first. Sort it oldest first, or add --as-listed if the events happened in this order`,
       )
     if (timeMs < before.timeMs && !asListed) onOlder(line)
     isForward ||= timeMs > before.timeMs
@@ -209,7 +215,8 @@ async function* decidedRows(
     observe(row)
     waiting.push(row)
     if (waiting.length === heldMax) {
-      const silent = { columns: options.columns, hasQuoting: options.hasQuoting, dialect: options.dialect }
+      const { columns, hasQuoting, dialect, defaultTimeMs } = options
+      const silent = { columns, hasQuoting, dialect, defaultTimeMs }
       if (reopen !== undefined) for await (const other of readRows(reopen(), silent)) observe(other)
       formats.decide(reopen === undefined ? `the ${heldMax} records from there on` : 'the file')
     }
@@ -239,7 +246,7 @@ async function* readRows(
       'INVALID_ARGUMENT',
       '--dialect describes a table, but the file begins like JSON. Omit --dialect, or export a table with a header.',
     )
-  else if (options.columns.length > 0) yield* readFlatObjects(readJsonItems(parts), options.columns)
+  else if (options.columns.length > 0) yield* readFlatObjects(readJsonItems(parts), options)
   else for await (const item of readJsonItems(parts)) yield { ...item, entries: ownEntriesOf(item) }
 }
 
@@ -249,15 +256,16 @@ const ownEntriesOf = (item: JsonItem): readonly Entry[] =>
 /** With `--column`, the keys of a JSON object are read like the columns of a table. */
 async function* readFlatObjects(
   items: AsyncIterable<JsonItem>,
-  mappings: readonly ColumnMapping[],
+  { columns: mappings, defaultTimeMs }: TableOptions,
 ): AsyncGenerator<RawRow> {
+  const needed = ['type', 'id', 'event', ...(defaultTimeMs === undefined ? ['time'] : [])]
   let unseen = mappings
   let keys: readonly string[] | undefined
   for await (const item of items) {
     const object = fieldsOf(item)
     keys = Object.keys(object)
     unseen = missingMappings(keys, unseen)
-    const required = unseen.find(({ field }) => ['type', 'id', 'event', 'time'].includes(field.name))
+    const required = unseen.find(({ field }) => needed.includes(field.name))
     if (required !== undefined) throw missingColumnError(required, keys, item.where)
     const values = Object.values(object)
     const entries = fieldsOfColumns(keys, mappings).flatMap((fields, index) =>

@@ -29,6 +29,8 @@ export interface TableOptions {
   readonly hasQuoting: boolean
   /** The default is `plain`. */
   readonly dialect?: DialectName | undefined
+  /** The time of the records that have none. With it, a table needs no column of times. */
+  readonly defaultTimeMs?: number | undefined
   /** Unless the dialect is named, this is called for each cell that suggests the export of a database. */
   readonly onExportSign?: ((line: number, sign: ExportSign) => void) | undefined
   /** Called for a cell that holds lines which look like rows. `line` is where its quote opens. */
@@ -49,7 +51,7 @@ export async function* readTable(
   source: AsyncIterable<Buffer>,
   options: TableOptions,
 ): AsyncGenerator<RawRow> {
-  const { columns: mappings, dialect, onMergedRows, onShortRow, onExportSign } = options
+  const { dialect, defaultTimeMs, onMergedRows, onShortRow, onExportSign } = options
   const database = databaseOf(dialect)
   const hasQuoting = options.hasQuoting && database?.escapes === undefined
   const parts = wholeLines(source)
@@ -64,18 +66,19 @@ export async function* readTable(
     hasQuoting,
     database,
   }))
-  const syntax = syntaxes.find(one => hasHeader(text, one, mappings))
-  if (syntax === undefined) throw noHeaderError(text, syntaxes, mappings)
+  const syntax = syntaxes.find(one => hasHeader(text, one, options))
+  if (syntax === undefined) throw noHeaderError(text, syntaxes, options)
   let columns: readonly (readonly Field[])[] | undefined
   let mayBeExport = false
   for await (const row of parseTable(text, parts, syntax)) {
     const { line, cells } = row
     // A title may precede the header row.
     const isData = columns !== undefined
-    columns ??= isHeader(cells, mappings) ? fieldsOfColumns(cells, mappings) : undefined
+    columns ??= isHeader(cells, options) ? fieldsOfColumns(cells, options.columns) : undefined
     if (columns === undefined) continue
     if (row.isMultiline && database === undefined)
-      for (const found of findMergedRows(row, columns, syntax)) onMergedRows?.(...found)
+      for (const found of findMergedRows(row, columns, syntax, defaultTimeMs !== undefined))
+        onMergedRows?.(...found)
     if (columns.findLastIndex(([field]) => field?.name !== '') >= cells.length) onShortRow?.(line)
     if (mayBeExport && onExportSign !== undefined)
       for (const sign of findExportSigns(row, columns, syntax)) onExportSign(line, sign)
@@ -83,7 +86,7 @@ export async function* readTable(
     // Some programs quote every cell, but a database quotes a header only where it must.
     else mayBeExport = dialect === undefined && row.bare.some(cell => cell !== null)
   }
-  if (columns === undefined) throw noHeaderError(text, syntaxes, mappings)
+  if (columns === undefined) throw noHeaderError(text, syntaxes, options)
 }
 
 const timeIndexOf = (columns: readonly (readonly Field[])[]): number =>
@@ -109,12 +112,13 @@ const isDate = (text: string): boolean =>
 
 /**
  * A stray quote at the start of a cell makes one cell of everything up to the next quote, and that is valid CSV. A later
- * line of a cell counts as a row if it has a date in the column of the time.
+ * line of a cell counts as a row if it has a date in the column of the time, or needs none and has all columns.
  */
 function* findMergedRows(
   { line, cells }: Cells,
   columns: readonly (readonly Field[])[],
   { delimiter }: Syntax,
+  hasDefaultTime: boolean,
 ): Generator<[line: number, rows: number]> {
   const timeIndex = timeIndexOf(columns)
   let opensAt = line
@@ -123,7 +127,9 @@ function* findMergedRows(
     // The cells after the closing quote are the rest of the last line.
     const lines = [cell, ...cells.slice(index + 1).map(one => one.split('\n')[0])].join(delimiter).split('\n')
     const rows = lines.slice(1).filter(text => {
-      const time = text.split(delimiter)[timeIndex]?.trim() ?? ''
+      const found = text.split(delimiter)
+      const time = found[timeIndex]?.trim() ?? ''
+      if (hasDefaultTime && time === '') return found.length === columns.length
       return text.includes(delimiter) && isDate(time)
     })
     if (rows.length > 0) yield [opensAt, rows.length]
@@ -134,19 +140,16 @@ function* findMergedRows(
 const firstRows = (text: string, syntax: Syntax): readonly (readonly string[])[] =>
   possibleRows(text.split('\n', headerLineMax), syntax)
 
-const hasHeader = (text: string, syntax: Syntax, mappings: readonly ColumnMapping[]): boolean =>
-  firstRows(text, syntax).some(cells => isHeader(cells, mappings))
+const hasHeader = (text: string, syntax: Syntax, options: TableOptions): boolean =>
+  firstRows(text, syntax).some(cells => isHeader(cells, options))
 
-function isHeader(cells: readonly string[], mappings: readonly ColumnMapping[]): boolean {
+function isHeader(cells: readonly string[], { columns: mappings, defaultTimeMs }: TableOptions): boolean {
   const names = fieldsOfColumns(cells, mappings).flatMap(fields => fields.map(({ name }) => name))
-  return names.includes('id') && names.includes('time') && missingMappings(cells, mappings).length === 0
+  const hasTime = names.includes('time') || defaultTimeMs !== undefined
+  return names.includes('id') && hasTime && missingMappings(cells, mappings).length === 0
 }
 
-function noHeaderError(
-  text: string,
-  syntaxes: readonly Syntax[],
-  mappings: readonly ColumnMapping[],
-): GlynError {
+function noHeaderError(text: string, syntaxes: readonly Syntax[], options: TableOptions): GlynError {
   const jsonLine = text.split('\n', headerLineMax).findIndex(line => /^\s*\[?\s*\{\s*"/.test(line))
   if (jsonLine > 0)
     return new GlynError(
@@ -156,11 +159,11 @@ function noHeaderError(
   const command = syntaxes[0]?.database?.command
   const other = [...delimiters, '|']
     .filter(delimiter => !syntaxes.some(tried => tried.delimiter === delimiter))
-    .find(delimiter => hasHeader(text, { delimiter, hasQuoting: true, database: undefined }, mappings))
+    .find(delimiter => hasHeader(text, { delimiter, hasQuoting: true, database: undefined }, options))
   if (other !== undefined) {
     const advice =
       command === undefined
-        ? 'Export the table as CSV, for example with `sqlite3 -csv -header`, and name its --dialect'
+        ? 'Export the table as CSV, for example with `sqlite3 -csv -header -escape off`, and name its --dialect'
         : `Check --dialect, or export the table with \`${command}\``
     return new GlynError(
       'INVALID_ARGUMENT',
@@ -170,12 +173,13 @@ function noHeaderError(
   // The likeliest header has the most mapped columns, and then the most cells. Among equals, it is the first.
   const [likeliest] = syntaxes
     .flatMap(syntax => firstRows(text, syntax))
-    .map(cells => ({ cells, missing: missingMappings(cells, mappings) }))
+    .map(cells => ({ cells, missing: missingMappings(cells, options.columns) }))
     .sort((one, other) => one.missing.length - other.missing.length || other.cells.length - one.cells.length)
   if (likeliest?.missing[0] !== undefined) return missingColumnError(likeliest.missing[0], likeliest.cells)
   const found = JSON.stringify(text.trimStart().split('\n')[0]?.slice(0, 120))
   const allowed = 'a line with the columns id and time, and type and event unless you pass --type and --event'
-  const advice = 'If the columns have other names, map them with --column id=<header> --column time=<header>.'
+  const advice =
+    'If the columns have other names, map them with --column id=<header> --column time=<header>. If the records have no time, add --time.'
   const source = command === undefined ? '' : ` \`${command}\` writes a header.`
   return new GlynError(
     'INVALID_ARGUMENT',

@@ -5,13 +5,15 @@ import { hasCode } from '../core/errors.ts'
 import { findFault } from './check-records.ts'
 import { findMisspeltFields, type MisspeltField } from './misspelt-columns.ts'
 import type { RecordCommand, RecordOptions } from './read-records.ts'
-import type { ExportSign } from './table-dialects.ts'
+import { type ExportSign, findEscapedControl } from './table-dialects.ts'
 
 export interface RecordWarning {
   readonly kind:
     | 'database-export'
+    | 'escaped-controls'
     | 'merged-rows'
     | 'short-rows'
+    | 'total-row'
     | 'misspelt-fields'
     | 'invalid-records'
     | 'older-records'
@@ -30,6 +32,12 @@ export interface RecordWarnings {
 /** Keys of JSON objects are unbounded, so only this many are reported. */
 const misspeltMax = 100
 
+/** Without `--time`, a spreadsheet's row of totals is refused, because it has no time. */
+function isTotalRow({ events: [event], entries }: RecordCommand): boolean {
+  const hasTime = entries.some(([{ name, isOwn }, value]) => isOwn && name === 'time' && Boolean(value))
+  return !hasTime && /^((grand |sub-?)?totals?|sum|summe|gesamt):?$/i.test(event?.aggregate.id ?? '')
+}
+
 function note(tally: { line: number; count: number }, line: number): void {
   tally.line ||= line
   tally.count += 1
@@ -38,12 +46,14 @@ function note(tally: { line: number; count: number }, line: number): void {
 /** A schema that throws ends a check with AGGREGATE_FAILED. In an import, it is only a warning. */
 export function createRecordWarnings(
   definitions: ReadonlyMap<string, AnyAggregate>,
-  { isCheck }: { readonly isCheck: boolean },
+  { isCheck, dialect }: { readonly isCheck: boolean } & Pick<RecordOptions, 'dialect'>,
 ): RecordWarnings {
   /** The first of the signs that fit the fewest dialects. */
   let exported: (ExportSign & { readonly line: number }) | undefined
+  let escaped: { readonly line: number; readonly text: string } | undefined
   const merged = { line: 0, count: 0, rows: 0 }
   const short = { line: 0, count: 0 }
+  const totals = { line: 0, count: 0 }
   const older = { line: 0, count: 0 }
   const invalid = { line: 0, count: 0, text: '' }
   const misspelt = { line: 0, fields: new Map<string, MisspeltField>() }
@@ -69,6 +79,10 @@ export function createRecordWarnings(
       const message = `line ${line}: ${reading}, but the file looks like the export of a database. If it is one, add ${flags}. Otherwise add --dialect plain`
       yield { kind: 'database-export', line, message }
     }
+    if (escaped !== undefined) {
+      const message = `line ${escaped.line}: ${escaped.text} is read as two characters, but newer sqlite3 shells write a control character like that. Export the table with -escape off. If you did, or if your shell refuses that option, the text is right`
+      yield { kind: 'escaped-controls', line: escaped.line, message }
+    }
     if (merged.count > 0) {
       const more =
         merged.count === 1
@@ -82,6 +96,10 @@ export function createRecordWarnings(
     if (short.count > 0) {
       const message = `${counted(short.count, 'row has', 'rows have')} fewer cells than the header, first in line ${short.line}. The last columns count as empty, so check that no separator is missing and that the file is complete`
       yield { kind: 'short-rows', line: short.line, message }
+    }
+    if (totals.count > 0) {
+      const message = `line ${totals.line} looks like a row of totals, but becomes an event. Remove it unless it is a record`
+      yield { kind: 'total-row', line: totals.line, message }
     }
     if (misspelt.fields.size > 0)
       yield {
@@ -116,6 +134,11 @@ export function createRecordWarnings(
       onOlder: line => note(older, line),
     },
     check(record) {
+      for (const [, cell] of dialect === 'sqlite' ? record.entries : []) {
+        const text = typeof cell === 'string' ? findEscapedControl(cell) : undefined
+        if (text !== undefined) escaped ??= { line: record.line, text }
+      }
+      if (isTotalRow(record)) note(totals, record.line)
       const [fault] = faultsOf(record)
       if (fault === undefined) return
       invalid.text ||= `${record.where}: ${fault}`

@@ -41,7 +41,7 @@ const databaseDialects = {
     booleans: ['\0', '\x01'],
   },
   // The shell's modes `list` and `tabs` escape nothing, so their output cannot be read reliably.
-  sqlite: { command: 'sqlite3 -csv -header', delimiters: [',', ';'], nullText: '' },
+  sqlite: { command: 'sqlite3 -csv -header -escape off', delimiters: [',', ';'], nullText: '' },
 } as const satisfies Record<string, DatabaseDialect>
 
 type DatabaseName = keyof typeof databaseDialects
@@ -75,6 +75,9 @@ export function unescapeCell(cell: string, { escapes, command }: DatabaseDialect
     )
   })
 }
+
+/** Returns how a new `sqlite3` shell has probably spelt a control character, such as `^M` for a carriage return. */
+export const findEscapedControl = (cell: string): string | undefined => /\^[A-HK-Z[]/.exec(cell)?.[0]
 
 /** A cell that has another value if a database wrote the file. */
 export interface ExportSign {

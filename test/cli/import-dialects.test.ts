@@ -142,3 +142,18 @@ t.test('an unclosed quote names its own line, and no other', async t => {
       t.strictSame(await linesOf(start + rest, ...flags), ['line 6'])
   t.strictSame(await linesOf(start + `${'y'.repeat(999)}\n`.repeat(4300)), ['line 6'], 'in a large file')
 })
+
+t.test('the control characters of a new sqlite3 shell are kept, or their loss is reported', async t => {
+  // SQLite 3.53 wrote these for 'one' || char(13) || 'two' || char(27), with and without `-escape off`.
+  const exact = 'id,time,note\r\nx,2026-01-05,"one\rtwo\x1b"\r\n'
+  const escaped = 'id,time,note\r\nx,2026-01-05,"one^Mtwo^["\r\n'
+  t.strictSame(await readBytewise(exact, 'sqlite'), [{ note: 'one\rtwo\x1b' }])
+  t.strictSame(await warningsOf(exact, '--dialect', 'sqlite'), [])
+  t.match(await warningsOf(escaped, '--dialect', 'sqlite'), [
+    { kind: 'escaped-controls', line: 2, message: /\^M.*-escape off/ },
+  ])
+  t.strictSame(await warningsOf(escaped, '--dialect', 'postgres-csv'), [])
+  t.strictSame(await warningsOf(tableOf(',', 'x^2 ^_^'), '--dialect', 'sqlite'), [])
+  const manual = readFileSync(join(import.meta.dirname, '../../docs/connect/import-records.md'), 'utf8')
+  t.match(manual, '`sqlite3 -csv -header -escape off shop.db')
+})

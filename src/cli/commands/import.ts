@@ -62,6 +62,7 @@ export function createImportCommand({ io }: CommandContext): Command {
     .option('--records', 'read CSV or JSON records instead of an export; each row becomes one past event')
     .option('--type <type>', 'with --records: the aggregate type, if no column has it')
     .option('--event <event>', 'with --records: the event type, if no column has it')
+    .option('--time <time>', 'with --records: the time of the records that have none, such as 2026-01-01')
     .option(
       '--column <field=header>',
       'with --records: read this field from the column with this header; field:=header for JSON values; repeatable',
@@ -85,7 +86,7 @@ export function createImportCommand({ io }: CommandContext): Command {
       'with --records: read " as an ordinary character, for a table whose cells are not quoted',
     )
     .option('--yes', 'with --records: do not ask on a terminal before importing a file with warnings')
-    .option('--timeout <time>', 'how long to keep retrying while the node is unreachable (default: 60s)')
+    .option('--timeout <duration>', 'how long to keep retrying while the node is unreachable (default: 60s)')
     .option('--json', 'print the summary as JSON')
     .addHelpText('after', examples)
   return addStoreOptions(addTargetOptions(command)).action(async (file: string, flags: ImportFlags) => {
@@ -96,6 +97,11 @@ export function createImportCommand({ io }: CommandContext): Command {
       throw new GlynError(
         'INVALID_ARGUMENT',
         '--type and --event need --records, because an export already contains the types',
+      )
+    if (flags.records !== true && flags.time !== undefined)
+      throw new GlynError(
+        'INVALID_ARGUMENT',
+        '--time needs --records, because the events of an export keep their times.',
       )
     if (flags.records !== true && flags.column !== undefined)
       throw new GlynError('INVALID_ARGUMENT', '--column needs --records, because an export has no columns.')
