@@ -5,6 +5,7 @@ import { packageVersion } from '../platform/version.ts'
 import { acceptAggregateName } from './aggregate-arguments.ts'
 import { asCalled } from './as-called.ts'
 import { commandGroups, helpHeading } from './command-groups.ts'
+import { echoTimes } from './echo-times.ts'
 import { type CommandContext, type Io, write } from './io.ts'
 
 const examples = `
@@ -50,6 +51,7 @@ export async function createProgram(
   }
   program.commandsGroup(helpHeading).helpCommand('help [command]', 'show the help of a command')
   configureCommand(program, context.io)
+  program.hook('preAction', (_, running) => echoTimes(context.io, running))
   return program
 }
 

@@ -12,7 +12,7 @@ const barWidth = 20
 const errorLengthDefault = 160
 const errorLengthMin = 40
 /** The approximate total width of the other columns. */
-const otherColumns = 108
+const otherColumns = 109
 
 export function formatQueries(io: Io, queries: readonly QueryStatus[]): string {
   if (queries.length === 0) return 'no queries; add a file to the queries folder of the config directory\n'
@@ -122,7 +122,7 @@ function formatError(io: Io, { file }: QueryStatus, error: QueryStatus['lastErro
   const { columns } = io.stdout
   const lengthMax =
     columns === undefined ? errorLengthDefault : Math.max(errorLengthMin, columns - otherColumns)
-  return `${text.length > lengthMax ? `${text.slice(0, lengthMax)}…` : text} (${time.slice(11, 19)})`
+  return `${text.length > lengthMax ? `${text.slice(0, lengthMax)}…` : text} (${time.slice(11, 19)}Z)`
 }
 
 export const formatCount = (count: number): string => count.toLocaleString('en')

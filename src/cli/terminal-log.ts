@@ -2,6 +2,7 @@
 import type { LogFields } from '../core/log.ts'
 import { type HintFields, type TerminalHints, terminalHints } from '../core/terminal-hints.ts'
 import { stackOf } from '../core/thrown-value.ts'
+import { formatTimeOfDay } from '../time/local-time.ts'
 import { asCalled } from './as-called.ts'
 import { createPaint, type Io, onTerminal } from './io.ts'
 import { escapeControls, indentStack, showText } from './show-value.ts'
@@ -70,7 +71,7 @@ function formatRecord(
     .map(([name, value]) => `${name}=${showField(value)}`)
   const short = (line: string): string => showText(withRelativePaths(line, io.cwd))
   const [colour, label] = labels[level]
-  const time = paint('dim', new Date().toTimeString().slice(0, 8))
+  const time = paint('dim', formatTimeOfDay(Date.now()))
   const details = shownFields.length === 0 ? '' : ` ${paint('dim', short(shownFields.join(' ')))}`
   // The frames of glyn-node say nothing about a mistake in the application's file.
   const isOfApplication = positions.length > 0 || hints.stack !== undefined || 'file' in fields

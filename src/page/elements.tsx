@@ -3,7 +3,7 @@ import type { ComponentChildren, JSX, RefObject } from 'preact'
 import { useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks'
 import type { AggregateKey } from '../core/command.ts'
 import { CallError } from './calls.ts'
-import { formatTime } from './format.ts'
+import { formatFullTime, formatTime } from './format.ts'
 import { hrefOfAggregate } from './routes.ts'
 import type { Rectangle } from './story-layout.ts'
 
@@ -14,7 +14,9 @@ export const AggregateLink = ({ aggregate }: { readonly aggregate: AggregateKey 
 )
 
 export const Time = ({ time }: { readonly time: string }): JSX.Element => (
-  <time dateTime={time}>{formatTime(time)}</time>
+  <time dateTime={time} title={formatFullTime(time)}>
+    {formatTime(time)}
+  </time>
 )
 
 export function Failure({ error }: { readonly error: CallError }): JSX.Element {

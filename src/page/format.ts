@@ -1,5 +1,6 @@
 // Formats numbers and times for display.
 import { formatDuration } from '../core/format.ts'
+import { localTimeOf } from '../time/local-time.ts'
 
 export const formatNumber = new Intl.NumberFormat('en', { maximumFractionDigits: 0 }).format
 
@@ -15,15 +16,15 @@ export const formatRate = (rate: number): string =>
 export const formatMs = (ms: number): string =>
   ms < 1000 ? `${ms < 10 ? ms.toFixed(1) : Math.round(ms)} ms` : `${(ms / 1000).toFixed(1)} s`
 
-const clock = new Intl.DateTimeFormat('en', { timeStyle: 'medium', hourCycle: 'h23' })
-const day = new Intl.DateTimeFormat('en', { dateStyle: 'medium' })
-
-/** Formats the time of day, and adds the date unless it is today. */
-export function formatTime(time: number | string, now: number = Date.now()): string {
-  const date = new Date(time)
-  const today = date.toDateString() === new Date(now).toDateString()
-  return today ? clock.format(date) : `${day.format(date)}, ${clock.format(date)}`
+/** Formats a local time as `2026-03-01 13:00:00 +01:00`, which the options of the CLI accept. */
+export function formatFullTime(moment: number | string): string {
+  const { day, time, offset } = localTimeOf(new Date(moment).getTime())
+  return `${day} ${time} ${offset}`
 }
+
+/** Like `formatFullTime`, but omits the date if it is today. */
+export const formatTime = (moment: number | string, now: number = Date.now()): string =>
+  formatFullTime(moment).replace(`${localTimeOf(now).day} `, '')
 
 /** Formats the elapsed time, such as `35 s`. */
 export const formatSince = (time: string | null, now: number = Date.now()): string =>

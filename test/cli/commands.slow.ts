@@ -516,9 +516,9 @@ t.test('reading commands have a text for people and JSON for programs', async t 
     /^counter\/a\npartition +\d of 4, by its hash[\s\S]*leader +test 12D3KooWTest, term \d+, since 2\d{3}-/,
   )
   t.match(out, /test +leader, voter +1 +\d+ +0 +yes +12D3KooWTest\n/)
-  t.match(out, /[\d-]{10} [\d:.]{12} {2}term \d+ {2}test elected: \w/)
+  t.match(out, /[\d-]{10}T[\d:.]{12}Z {2}term \d+ {2}test elected: \w/)
   t.match(out, /sum +test +running +\d+ +0\n/)
-  t.match(out, /[\d-]{10} [\d:.]{12} +Add +too_much +at most 1000\n\nNo problems with this partition.\n$/)
+  t.match(out, /[\d-]{10}T[\d:.]{12}Z +Add +too_much +at most 1000\n\nNo problems with this partition.\n$/)
   const explained = await node.explain('counter', 'a')
   const { term, aggregate } = explained
   t.match(JSON.parse((await cli('explain counter a --json')).out), { leader: { name: 'test' }, term })
@@ -945,7 +945,7 @@ t.test('a log is a line for each record: short on a terminal, whole for programs
     createStderrLog(io, { level: 'info' }).info({ partitions, reason: 'asked to' }, 'this node leads')
     return io.err()
   }
-  t.match(say(true), /^[\d:]+ this node leads partitions=0,1,2,… \(33\) reason="asked to"\n$/)
+  t.match(say(true), /^[\d:]{8}[+-][\d:]{5} this node leads partitions=0,1,2,… \(33\) reason="asked to"\n$/)
   const [line = '', ...others] = say(false).split('\n')
   t.match(JSON.parse(line), { partitions, reason: 'asked to', msg: 'this node leads' })
   t.strictSame(others, [''])

@@ -52,7 +52,7 @@ t.test('a query that catches up, and a version that is built beside', async t =>
   t.match(lines[2], /^totals +2 +running +0 +0 +0 +3$/)
   t.match(
     lines[3],
-    /^ {2}next +3 +failed █{6}░{14} +33% +2 +0 +balance\.ts: syntax error at line 3 \(12:34:56\)$/,
+    /^ {2}next +3 +failed █{6}░{14} +33% +2 +0 +balance\.ts: syntax error at line 3 \(12:34:56Z\)$/,
   )
   t.notMatch(text, '\u001b', 'without colours where there is no terminal')
 })

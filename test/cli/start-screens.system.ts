@@ -35,7 +35,7 @@ async function start(cwd, args) {
       const lines = io.err().slice(seen)
       seen += lines.length
       return withoutStalls(lines)
-        .replaceAll(/^\d\d:\d\d:\d\d /gm, '')
+        .replaceAll(/^\d\d:\d\d:\d\d[+-]\d\d:\d\d /gm, '')
         .replaceAll(/^(forming cluster|waiting for a leader|query ids: ids\.ts has changed: the).*\n/gm, '')
         .replaceAll(/after [\d.]+ s/g, 'after 0.1 s')
     },

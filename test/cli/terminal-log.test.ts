@@ -13,7 +13,7 @@ function open({ cwd = '/app', level = 'info', isTTY = true, env = { NO_COLOR: '1
   return {
     io,
     log: createStderrLog(io, { level }),
-    screen: () => io.err().replaceAll(/^\d\d:\d\d:\d\d /gm, ''),
+    screen: () => io.err().replaceAll(/^\d\d:\d\d:\d\d[+-]\d\d:\d\d /gm, ''),
   }
 }
 
@@ -75,7 +75,11 @@ t.test('an error of the application shows its source', async t => {
   const coloured = open({ cwd, env: {} })
   coloured.log.error(fields, 'near "tabel"')
   t.match(coloured.io.err(), '\u001b[31merror: \u001b[39m')
-  t.equal(stripVTControlCharacters(coloured.io.err()).slice(9), expected, 'colour changes no text')
+  t.equal(
+    stripVTControlCharacters(coloured.io.err()).slice('00:00:00+00:00 '.length),
+    expected,
+    'colour changes no text',
+  )
 
   const json = open({ cwd, isTTY: false })
   json.log.error(fields, 'near "tabel"')

@@ -46,7 +46,7 @@ function formatExplanation(io: Io, explanation: Explanation): string {
   const elected = explanation.changes.find(
     change => change.type === 'elected' && change.peerId === leader?.peerId && change.term === term,
   )
-  const since = elected === undefined ? '' : `, since ${clockTime(elected.time)}`
+  const since = elected === undefined ? '' : `, since ${elected.time}`
   const lines = [
     paint('bold', aggregateName(aggregate)),
     `partition  ${partition} of ${partitions}, by its hash`,
@@ -84,7 +84,7 @@ function formatExplanation(io: Io, explanation: Explanation): string {
       formatTable(
         io,
         ['refused', 'command', 'code', 'reason'],
-        refusals.map(({ time, command, code, message }) => [clockTime(time), command, code, message]),
+        refusals.map(({ time, command, code, message }) => [time, command, code, message]),
       ),
     )
   if (explanation.quarantined !== null) parts.push(formatQuarantined(io, explanation.quarantined))
@@ -101,7 +101,7 @@ function formatQuarantined(
   { sequence, eventType, version, reason, since }: NonNullable<Explanation['quarantined']>,
 ): string {
   const paint = createPaint(io, io.stdout)
-  return `${paint('red', 'quarantined')} since ${clockTime(since)}: it accepts no commands. Event ${sequence}, ${eventType} v${version}: ${showText(reason)}\n`
+  return `${paint('red', 'quarantined')} since ${since}: it accepts no commands. Event ${sequence}, ${eventType} v${version}: ${showText(reason)}\n`
 }
 
 function formatPending({ commands, reads }: Explanation['pending']): string {
@@ -136,7 +136,7 @@ function formatSeat({ seat, isLeader, isWanted }: ReplicaExplanation): string {
 
 function formatContact(io: Io, { isReachable, unreachableSince, isActive }: ReplicaExplanation): string {
   const paint = createPaint(io, io.stdout)
-  if (!isReachable) return paint('red', `none since ${clockTime(unreachableSince ?? '')}`)
+  if (!isReachable) return paint('red', `none since ${unreachableSince ?? ''}`)
   return isActive ? 'yes' : paint('yellow', 'connected, but not in contact with a leader')
 }
 
@@ -146,13 +146,10 @@ function formatChanges(io: Io, changes: readonly LeadershipChange[]): string {
   const lines = shown.map(({ time, term, name, type, reason }) => {
     const what = { elected: 'elected', 'stepped-down': 'stepped down', stood: 'stood for election' }[type]
     const why = reason.replace(/^elected in term \d+: /, '')
-    return `${clockTime(time)}  term ${term}  ${name} ${what}: ${why}`
+    return `${time}  term ${term}  ${name} ${what}: ${why}`
   })
   const more = changes.length - shown.length
   const rest = more > 0 ? `and ${more} earlier; --json lists them\n` : ''
   const none = shown.length === 0 ? 'none since these nodes started\n' : ''
   return `${paint('bold', 'leadership changes')}\n${formatLines(lines)}${rest}${none}`
 }
-
-/** Formats a UTC time as `2026-01-31 08:31:04.120`. */
-const clockTime = (iso: string): string => iso.replace('T', ' ').replace('Z', '')

@@ -7,6 +7,7 @@ import type { ControlClient } from '../../client/control-client.ts'
 import { counted } from '../../core/counted.ts'
 import { GlynError, isGlynError } from '../../core/errors.ts'
 import { systemClock } from '../../platform/system-clock.ts'
+import { formatTimeOfDay } from '../../time/local-time.ts'
 import { pause } from '../../time/waiting.ts'
 import { asCalled } from '../as-called.ts'
 import { addDeadLetterCommands, type DeadLetterCommandSpec } from '../dead-letters.ts'
@@ -195,7 +196,7 @@ async function watchQueries(io: Io, client: ControlClient, isJson: boolean): Pro
     while (!stop.signal.aborted) {
       const text = await poll(io, client, isJson)
       if (inPlace) {
-        const now = new Date().toTimeString().slice(0, 8)
+        const now = formatTimeOfDay(Date.now())
         const note = createPaint(io, io.stdout)('dim', `${now}, refreshed every second; Ctrl-C stops it`)
         await write(
           io.stdout,

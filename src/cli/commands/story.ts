@@ -132,5 +132,5 @@ function sinceStart(ms: number): string {
   return hours < 48 ? `+${hours} h ${minutes % 60} min` : `+${Math.floor(hours / 24)} d ${hours % 24} h`
 }
 
-/** Formats a UTC time as `2026-01-31 08:31:04`. */
-const clockTime = (iso: string): string => iso.slice(0, 19).replace('T', ' ')
+/** Formats a UTC time as `2026-01-31T08:31:04Z`. */
+const clockTime = (iso: string): string => `${iso.slice(0, 19)}Z`
