@@ -183,7 +183,7 @@ const callFields: Table<Omit<NodeApi, 'executeNext'>> = {
     read: [
       'name',
       { filter: true, progress: true },
-      { max: true, waitMs: true, order: true, waitsForAll: true, ...read },
+      { max: true, waitMs: true, order: true, waitsForAll: true, wholeCommands: true, ...read },
     ],
     report: ['name', { filter: true, progress: true, error: true }, read],
   },

@@ -73,7 +73,8 @@ export const projectionOperations = {
     parameters: [
       {
         name: 'max',
-        description: 'The maximum number of events. The events of one command are never split.',
+        description:
+          'The maximum number of events. The events that one command gave one aggregate are never split.',
         schema: { type: 'integer', minimum: 1, default: 1000 },
       },
       {
@@ -96,6 +97,14 @@ export const projectionOperations = {
         sameAs: 'waitsForAll',
         description:
           'With `true`, the default order does not continue without a partition that is unavailable for two seconds.',
+        schema: { type: 'boolean', default: false },
+      },
+      {
+        name: 'Glyn-Whole-Commands',
+        in: 'header',
+        sameAs: 'wholeCommands',
+        description:
+          'With `true`, a command that has changed several aggregates is returned whole even if it exceeds `max`.',
         schema: { type: 'boolean', default: false },
       },
       timeoutMs,

@@ -176,6 +176,11 @@ export interface ProjectionsApi {
       readonly order?: 'partition'
       /** If true, the default order never leaves out an unavailable partition. */
       readonly waitsForAll?: boolean
+      /**
+       * If true, a command that has changed several aggregates is returned whole even if it exceeds `max`. By default, such
+       * a page has only the events of the first aggregate.
+       */
+      readonly wholeCommands?: boolean
     },
   ): Promise<ProjectionPage>
   /** Moves the consumer forward to `progress`. `error` says why the projection is failing. Throws like `read`. */

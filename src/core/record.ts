@@ -45,6 +45,8 @@ export interface StoredEvent {
   readonly timeMs: number
   /** The entry's place in the causal order. Absent in the history of earlier releases, and on a shared store. */
   readonly stamp?: number | undefined
+  /** Present if the command continues in the next entry, for another aggregate. Only reads of a partition report it. */
+  readonly isWithNext?: true
   /** For a decrypted event, the id of the key that encrypts the stored `data`. */
   readonly key?: string
   /**
@@ -102,6 +104,19 @@ export function withStamp<Target extends object>(
   if (stamp !== undefined) target.stamp = stamp
   return target
 }
+
+/** Marks events that the caller has just created as being followed by another entry of their command. */
+export function markWithNext(events: readonly StoredEvent[]): void {
+  for (const event of events as readonly { isWithNext?: true }[]) event.isWithNext = true
+}
+
+/** Whether two successive events of a partition belong to one command. A filter may hide the entries between them. */
+export const continuesCommand = (before: StoredEvent | undefined, event: StoredEvent): boolean =>
+  before?.index === event.index ||
+  (before?.isWithNext === true &&
+    before.commandId === event.commandId &&
+    before.timeMs === event.timeMs &&
+    before.stamp === event.stamp)
 
 /** The rows of a record that was committed at (partition, index). */
 export function toStoredEvents(

@@ -2,7 +2,7 @@
 // Nor must a node that formed a second cluster by mistake: it would report that existing data does not exist.
 // Requests enter a node through its API or as calls of members. Both refuse whatever this file does not exempt.
 import { type ClusterStanding, mistakenClusterError } from '../api/cluster-standing.ts'
-import type { NodeApi } from '../api/node-api.ts'
+import type { NodeApi, Subscription } from '../api/node-api.ts'
 import type { ProjectOptions } from '../api/projections-api.ts'
 import type { SubscriptionsApi } from '../features/subscriptions/index.ts'
 import type { LogEngine } from '../log-engine/log-engine.ts'
@@ -74,7 +74,9 @@ export function guardMistaken<Api extends object>(api: Api, isMistaken: () => bo
   return guardCalls(api, { isCurrent: () => !isMistaken(), checkCurrent }, openWhenMistaken)
 }
 
-type Streams = Pick<NodeApi, 'watch' | 'consume' | 'project'> & SubscriptionsApi
+type Streams = Pick<NodeApi, 'watch' | 'consume' | 'project'> & {
+  subscribe(...input: Parameters<SubscriptionsApi['subscribe']>): Subscription
+}
 
 /** Makes the streams and loops that are open fail when the node finds out. A reader in this process has no other address. */
 export function endWhenMistaken(

@@ -1,6 +1,7 @@
 // A view of the feed for readers that may be far behind, and that requests wait for.
 import { LRUCache } from 'lru-cache'
 import type { Clock } from '../core/clock.ts'
+import { trimToCommands } from '../store/whole-commands.ts'
 import { KeepPace } from '../time/keep-pace.ts'
 import { liveEntriesMax, type ReadBudget } from '../time/read-budget.ts'
 import type { Feed } from './feed.ts'
@@ -27,6 +28,9 @@ export function budgetedFeed(needs: {
     const page = await feed.read(partition, range, options)
     pace.didRead(isFree ? page.throughIndex - range.afterIndex : 0)
     paces.set(`${partition}:${page.throughIndex}`, pace)
+    // A query continues before a last command that may be incomplete.
+    const whole = trimToCommands(page, () => feed.readableThrough(partition))
+    if (whole !== undefined) paces.set(`${partition}:${whole.throughIndex}`, pace)
     return page
   }
 

@@ -9,6 +9,7 @@ import type { RenamedTypes } from '../core/event-filter.ts'
 import type { Log } from '../core/log.ts'
 import type { EntryRef, StoredEvent } from '../core/record.ts'
 import { forgottenEventType } from '../core/system-types.ts'
+import { trimToCommands } from '../store/whole-commands.ts'
 import { oncePerTurn, withHardDeadline } from '../time/waiting.ts'
 import { type EventKind, KindTable } from './kind-table.ts'
 
@@ -252,7 +253,7 @@ class Router implements EventRouter {
       return
     }
     if (page === undefined) void this.#fetch(state, head)
-    else this.#route(state, page)
+    else this.#routeCommands(state, page, head)
   }
 
   async #fetch(state: PartitionState, head: number): Promise<void> {
@@ -268,7 +269,8 @@ class Router implements EventRouter {
     if (state.fetching !== fetching) return
     state.fetching = undefined
     if (result.status === 'rejected') this.#readFailed(state, head, result.reason)
-    else if (result.value.throughIndex > state.end.throughIndex) this.#route(state, result.value)
+    else if (result.value.throughIndex > state.end.throughIndex)
+      this.#routeCommands(state, result.value, head)
     else this.#deliverGap(state, head)
     this.#notify()
     this.#flushSoon()
@@ -284,6 +286,13 @@ class Router implements EventRouter {
     const fields = { partition: state.partition, error: messageOf(error) }
     this.#init.log.debug(fields, 'feed: new entries could not be routed, so each reader reads them')
     this.#deliverGap(state, head)
+  }
+
+  /** Readers take the end of the routed range for a head. They read a command that exceeds a page from the log. */
+  #routeCommands(state: PartitionState, page: StoredPage, head: number): void {
+    const whole = trimToCommands(page, () => head)
+    if (whole === undefined) this.#deliverGap(state, head)
+    else this.#route(state, whole)
   }
 
   #route(state: PartitionState, { events, throughIndex, last }: StoredPage): void {

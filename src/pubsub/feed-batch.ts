@@ -21,6 +21,8 @@ const formsMax = 100
 export interface FeedBatch extends EventBatch {
   /** Whether other readers receive the same objects. */
   readonly isShared: boolean
+  /** The stored form of the events, including those that `select` has left out. */
+  readonly rows: readonly StoredEvent[]
   /** A reader's positions before and after this batch. */
   readonly before: Positions
   readonly after: Positions
@@ -72,6 +74,7 @@ export function createFeedBatch(init: FeedBatchInit): FeedBatch {
   const suffix = `${order}${init.open ?? ''}`
   const batch = withForms({
     isShared,
+    rows,
     before,
     after,
     order,
@@ -107,19 +110,20 @@ export function createFeedBatch(init: FeedBatchInit): FeedBatch {
 
 /** Computes the expensive representations lazily. */
 function withForms(
-  init: Pick<FeedBatch, 'isShared' | 'before' | 'after' | 'order' | 'ofAggregate'> & {
+  init: Pick<FeedBatch, 'isShared' | 'rows' | 'before' | 'after' | 'order' | 'ofAggregate'> & {
     events(): readonly EventEnvelope[]
     places(): readonly string[]
     end(): string
   },
 ): FeedBatch {
-  const { isShared, before, after, order, ofAggregate } = init
+  const { isShared, rows, before, after, order, ofAggregate } = init
   let events: readonly EventEnvelope[] | undefined
   let tokens: readonly string[] | undefined
   let end: string | undefined
   const forms = new Map<string, unknown>()
   const batch: FeedBatch = {
     isShared,
+    rows,
     before,
     after,
     order,
@@ -147,6 +151,7 @@ function withForms(
         const chosen = batch.events.flatMap((event, at) => (passesFilter(filter, event, renamed) ? [at] : []))
         return withForms({
           isShared,
+          rows,
           before,
           after,
           order,

@@ -7,16 +7,17 @@ import { GlynError, hasCode } from '../core/errors.ts'
 import type { SubscriptionFilter } from '../core/event-filter.ts'
 import { decodeJson, encodeJson } from '../core/json.ts'
 import type { Log } from '../core/log.ts'
-import { type EntryRef, type StoredEvent, toStoredEvents } from '../core/record.ts'
+import { type EntryRef, markWithNext, type StoredEvent, toStoredEvents } from '../core/record.ts'
 import { isForReaders } from '../core/system-types.ts'
 import type { Rpc } from '../mesh/rpc.ts'
 import type { Entry } from '../raft/entry.ts'
 import type { LogReader } from '../raft/raft.ts'
 import { requireProgress } from '../store/event-page.ts'
 import { readWithFetch } from '../store/read-with-fetch.ts'
-import { decodeRecord } from '../store/record-codec.ts'
+import { decodeRecord, isWithNext } from '../store/record-codec.ts'
 import type { Truncation } from '../store/shared-log.ts'
 import type { LocalStore } from '../store/store.ts'
+import { toWholeCommands } from '../store/whole-commands.ts'
 import type { ReadBudget } from '../time/read-budget.ts'
 import { oncePerTurn, sharingNext } from '../time/waiting.ts'
 import { createRemoteFetches, type FetchRequest, feedTransfer, fetchMethod } from './feed-fetches.ts'
@@ -156,9 +157,23 @@ export async function unlessTransient<Result>(
   }
 }
 
-/** Reads one page, or returns undefined on a transient failure. See {@link unlessTransient}. */
+/** Like `feed.read`, but the page never ends within a command that has changed several aggregates. */
+export async function readCommands(
+  feed: Pick<Feed, 'read' | 'heads'>,
+  ...[partition, range, options]: Parameters<Feed['read']>
+): ReturnType<Feed['read']> {
+  const page = await feed.read(partition, range, options)
+  // A command has only one entry for each aggregate.
+  if (range.filter?.aggregateId !== undefined) return page
+  return toWholeCommands(page, {
+    head: () => feed.heads().get(partition) ?? 0,
+    read: afterIndex => feed.read(partition, { ...range, afterIndex }, options),
+  })
+}
+
+/** Reads one page of whole commands, or returns undefined on a transient failure. See {@link unlessTransient}. */
 export async function readPage(
-  feed: Pick<Feed, 'read'>,
+  feed: Pick<Feed, 'read' | 'heads'>,
   request: {
     readonly partition: number
     readonly afterIndex: number
@@ -170,7 +185,7 @@ export async function readPage(
   onFailure?: (error: unknown) => void,
 ): Promise<Awaited<ReturnType<Feed['read']>> | undefined> {
   const { partition, signal, ...range } = request
-  return await unlessTransient(() => feed.read(partition, range, { signal }), { signal, onFailure })
+  return await unlessTransient(() => readCommands(feed, partition, range, { signal }), { signal, onFailure })
 }
 
 export function createFeed(init: FeedInit): Feed {
@@ -466,6 +481,7 @@ export function toPage(
     if (events.length >= limit) break
     if (kind === 'command') {
       const found = toStoredEvents(decodeRecord(payload), { partition, index })
+      if (isWithNext(payload)) markWithNext(found)
       events.push(...(withOwn ? found : found.filter(isForReaders)))
     }
     throughIndex = index

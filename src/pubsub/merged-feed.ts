@@ -42,7 +42,7 @@ export function positionsAfter(before: Positions, runs: Merged['runs']): Positio
 }
 
 export function createMergedFeed(needs: {
-  readonly feed: Pick<Feed, 'read' | 'onAdvance'>
+  readonly feed: Pick<Feed, 'read' | 'heads' | 'onAdvance'>
   readonly closedHeads: ClosedHeads
   readonly clock: Clock
   readonly turns: Turns

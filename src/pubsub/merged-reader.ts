@@ -39,7 +39,7 @@ export interface Merged {
 }
 
 export interface MergedReaderNeeds {
-  readonly feed: Pick<Feed, 'read'>
+  readonly feed: Pick<Feed, 'read' | 'heads'>
   readonly closedHeads: Pick<ClosedHeads, 'leftOut'>
   readonly clock: Clock
   readonly turns: Turns

@@ -8,7 +8,13 @@
 import { isAscii } from 'node:buffer'
 import { deflateSync, inflateSync } from 'node:zlib'
 import type { AggregateKey } from '../core/command.ts'
-import { type CommandRecord, type RecordedEvent, type StoredEvent, withStamp } from '../core/record.ts'
+import {
+  type CommandRecord,
+  markWithNext,
+  type RecordedEvent,
+  type StoredEvent,
+  withStamp,
+} from '../core/record.ts'
 import type { Entry, EntryKind, HashEntry } from '../raft/entry.ts'
 import { readStamps, type StampAt, stampsLines, type TimedStamp } from './block-stamps.ts'
 import { decodeRecord, encodeRecord, isWithNext } from './record-codec.ts'
@@ -195,13 +201,14 @@ export function openBlock(block: Block): OpenBlock {
       const views = viewsOfData()
       for (let position = from; position < end; position += 1) {
         const line = lines[position]
-        if (Array.isArray(line))
-          addEvents(events, line, {
-            partition,
-            index: firstIndex + position,
-            dataOf: views,
-            stamp: stampAt?.(position, line[4]),
-          })
+        if (!Array.isArray(line)) continue
+        addEvents(events, line, {
+          partition,
+          index: firstIndex + position,
+          dataOf: views,
+          stamp: stampAt?.(position, line[4]),
+        })
+        if (isLineWithNext(line)) markWithNext(events.slice(eventsAt - line.length))
       }
       return events
     },
@@ -271,6 +278,9 @@ function addEvents(
     events.push(withStamp(event, stamp))
   }
 }
+
+const isLineWithNext = (line: CommandLine): boolean =>
+  typeof line[6] === 'string' ? isWithNext(bytesOf(line[6])) : line[6] === 1
 
 const recordOf = (line: CommandLine, dataOf: DataOf): CommandRecord => ({
   aggregate: { type: line[0], id: line[1] },

@@ -3,7 +3,7 @@
 import { invariant } from '../core/assert.ts'
 import { mergeKeyOf } from '../core/causal-order.ts'
 import { createPriorityQueue } from '../core/priority-queue.ts'
-import type { StoredEvent } from '../core/record.ts'
+import { continuesCommand, type StoredEvent } from '../core/record.ts'
 import { charactersOf, type EventPage } from './event-page.ts'
 
 /** The entries of one partition with `afterIndex` < index <= `throughIndex`. */
@@ -13,7 +13,10 @@ export interface MergeRange {
   readonly throughIndex: number
 }
 
-/** Whole entries of one partition that are adjacent in the merged order. A run without events skips unwanted entries. */
+/**
+ * Whole entries of one partition that are adjacent in the merged order. A run without events skips unwanted entries. It
+ * ends within a command only where a page or a range does.
+ */
 export interface MergedRun<Page> extends MergeRange {
   readonly events: readonly StoredEvent[]
   /** The approximate size of the events in memory. */
@@ -23,7 +26,7 @@ export interface MergedRun<Page> extends MergeRange {
 }
 
 export interface MergeStep<Page> {
-  /** No further entry is taken once the runs have this many events, and no further run beyond `stepBytesMax`. */
+  /** No further command is taken once the runs have this many events, and no further run beyond `stepBytesMax`. */
   readonly eventsMax: number
   /** The number of partitions that are read at the same time. */
   readonly readsMax: number
@@ -40,7 +43,7 @@ interface KeptPage<Page> {
   readonly events: readonly StoredEvent[]
   readonly page: Omit<Page, 'events'>
   readonly bytes: number
-  /** Defined if the first entry was too large to keep. The page is then read again when that entry is next. */
+  /** Defined if the first command was too large to keep. The page is then read again when that command is next. */
   readonly droppedKey: number | undefined
 }
 
@@ -174,8 +177,7 @@ export class PartitionMerge<Page extends EventPage> {
     let bytes = 0
     let count = 0
     for (const event of all) {
-      const beginsEntry = count > 0 && event.index !== all[count - 1]?.index
-      if (beginsEntry && bytes + bytesOf(event) > bytesMax) break
+      if (count > 0 && bytes + bytesOf(event) > bytesMax && !continuesCommand(all[count - 1], event)) break
       bytes += bytesOf(event)
       count += 1
     }
@@ -222,7 +224,7 @@ function takeRun<Page>(
       cursor.afterIndex = Math.min(range.throughIndex, kept.throughIndex)
       break
     }
-    if (cursor.offset > start && event.index !== cursor.afterIndex) {
+    if (cursor.offset > start && !continuesCommand(kept.events[cursor.offset - 1], event)) {
       cursor.key = mergeKeyOf(event)
       if (cursor.offset - start >= eventsMax || (rival !== undefined && isBefore(rival, cursor))) break
     }

@@ -13,7 +13,6 @@ import { type AnyQuery, type NormalQuery, normalizeQuery } from '../readers/quer
 import type { AnswerOf, ParametersOf, QuestionOf } from '../readers/query/query-types.ts'
 import { answerQuestion } from '../readers/query/thread/answer-question.ts'
 import { applyBatch } from '../readers/query/thread/apply-batch.ts'
-import { entriesOf, groupByAggregate } from '../readers/query/thread/event-groups.ts'
 import { openReadModel, type ReadModel } from '../readers/query/thread/read-model.ts'
 import {
   describeWholeNumbers,
@@ -34,7 +33,7 @@ export interface QueryEvent {
   readonly metadata?: Metadata
   /** An ISO 8601 time. Defaults to the start of 2026, plus one second for each earlier event. */
   readonly time?: string
-  /** Adjacent events of one aggregate with the same command id form one log entry. Defaults to a unique id. */
+  /** Adjacent events with the same command id form one command, which is committed whole. Defaults to a unique id. */
   readonly commandId?: string
 }
 
@@ -145,14 +144,12 @@ export function givenEvents<Definition extends AnyQuery>(
       })
     },
     async thenRedeliveryChangesNothing() {
-      const entries = groupByAggregate(envelopes)
-        .flatMap(entriesOf)
-        .map(({ events: own }) => own)
+      const commands = commandsOf(envelopes)
       const first = await tablesAfter(normal, model => handleAll(normal, model, [envelopes]))
       const ways: Readonly<Record<string, (model: ReadModel) => Promise<void>>> = {
         'rebuilt from the first event': model => handleAll(normal, model, [envelopes]),
-        'with one command delivered at a time': model => handleAll(normal, model, entries),
-        'with each command redelivered after a crash': model => handleTwice(normal, model, entries),
+        'with one command delivered at a time': model => handleAll(normal, model, commands),
+        'with each command redelivered after a crash': model => handleTwice(normal, model, commands),
       }
       for (const [way, handle] of Object.entries(ways)) {
         compare(await tablesAfter(normal, handle), first, {
@@ -163,6 +160,16 @@ export function givenEvents<Definition extends AnyQuery>(
     },
   }
   return self
+}
+
+function commandsOf(events: readonly EventEnvelope[]): readonly (readonly EventEnvelope[])[] {
+  const commands: EventEnvelope[][] = []
+  for (const event of events) {
+    const last = commands.at(-1)
+    if (last?.[0]?.commandId === event.commandId) last.push(event)
+    else commands.push([event])
+  }
+  return commands
 }
 
 const partition = 1
@@ -214,9 +221,9 @@ async function handleAll(
 async function handleTwice(
   query: NormalQuery,
   model: ReadModel,
-  entries: readonly (readonly EventEnvelope[])[],
+  commands: readonly (readonly EventEnvelope[])[],
 ): Promise<void> {
-  for (const events of entries) {
+  for (const events of commands) {
     const positions = new Map(model.positions)
     // The query could observe a savepoint, whereas a failing commit looks like a crash from the inside.
     const dying: ReadModel = {

@@ -26,3 +26,19 @@ t.test('as many entries are free as were committed meanwhile, and only for the s
     t.equal(paid > before, isPaid, what)
   }
 })
+
+t.test('a reader is recognized if it continues before an incomplete command', async t => {
+  let [head, paid] = [5000, 0]
+  const feed = budgetedFeed({
+    clock: createManualClock(),
+    readBudget: { nextPage: async () => (paid += 1) },
+    feed: {
+      readableThrough: () => head,
+      read: async () => ({ events: [{ index: 199 }, { index: 200, isWithNext: true }], throughIndex: 200 }),
+    },
+  })
+  await feed.read(1, { afterIndex: 0 }, new AbortController())
+  head += 200
+  await feed.read(1, { afterIndex: 199 }, new AbortController())
+  t.equal(paid, 1)
+})

@@ -244,3 +244,19 @@ t.test('the table of kinds starts over after 10,000 kinds', async t => {
   for (let type = 1; type <= 10_000; type += 1) get(type)
   t.same([1, 10_001, 1, 10_001].flatMap(get), [1, 10_001, 10_002, 10_001])
 })
+
+t.test('a routed range ends between commands, and a command that exceeds a page is a gap', async t => {
+  const { commit, subscribe, source } = setUp()
+  const { readLocal } = source
+  // Pages have three entries. Entries 3 to 4 are one command, and so are 5 to 8.
+  source.readLocal = (partition, afterIndex) => {
+    const events = readLocal(partition, afterIndex).events.slice(0, 3)
+    const marked = events.map(event =>
+      [3, 5, 6, 7].includes(event.index) ? { ...event, isWithNext: true } : event,
+    )
+    return { events: marked, throughIndex: afterIndex + events.length }
+  }
+  const { seen } = subscribe('Paid')
+  await commit(...Array(8).fill('Paid'))
+  t.strictSame(seen, ['0-2:1,2', '2-4:3,4', '8-8:'])
+})

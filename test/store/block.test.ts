@@ -60,7 +60,7 @@ t.test('a block gives back each entry as it was, and events like the log', t => 
   for (const { aggregateId: id } of events) {
     t.strictSame(
       openBlock(block).eventsOf({ type: 'bank_account', id }, 7),
-      events.filter(event => event.aggregateId === id),
+      events.filter(event => event.aggregateId === id).map(({ isWithNext: _, ...event }) => event),
     )
   }
   t.strictSame(openBlock(block).eventsOf({ type: 'bank_account', id: 'nobody' }, 7), [])

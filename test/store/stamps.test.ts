@@ -41,6 +41,8 @@ for (const [at, record] of records.entries()) {
 chain.noop()
 const { entries } = chain
 const events = records.flatMap((record, at) => toStoredEvents(record, { partition: 1, index: at + 1 }))
+/** A read of the partition also says which entries continue their command. */
+const marked = events.map(one => (one.index % 6 === 3 ? { ...one, isWithNext: true } : one))
 const range = { partition: 1, afterIndex: 0, fromSequence: 1, throughIndex: entries.length, limit: 1000 }
 const batch = batchOf({
   partitions: [{ partition: 1, entries, hardState: { term: 1, vote: null, commit: entries.length } }],
@@ -85,7 +87,7 @@ for (const [form, create] of Object.entries({
     t.equal(store.highestStamp(), 0)
     await store.write(batch)
     t.strictSame(store.log(1).entries(1, entries.length, 1e6), entries)
-    t.strictSame(store.readPartition(1, range).events, events)
+    t.strictSame(store.readPartition(1, range).events, marked)
     t.strictSame(store.readAggregate(aggregate, range), events)
     await store.removeEvents(1, [{ aggregate, throughSequence: events.length }])
     t.equal(store.highestStamp(), highest)
@@ -104,7 +106,7 @@ t.test('bulk copies keep the stamps, and lock out earlier releases like any stam
   await source.write(batch)
   await ofBlocks.takeBlocks?.(1, source.readBlocks?.(1, { afterIndex: 0, bytesMax: 1e6 }).blocks ?? [])
   await ofEntries.takeEntries?.(1, encodeSentEntries({ term: 1, previousTerm: 0, entries }))
-  t.strictSame(ofEntries.readPartition(1, range).events, events)
+  t.strictSame(ofEntries.readPartition(1, range).events, marked)
   t.equal(select(source, 'select count(*) from events'), events.length, 'SQL still reads the blocks')
   for (const store of [source, ofBlocks, ofEntries]) {
     await store.write(batchOf({ settings: { level: '6' } }))

@@ -16,9 +16,11 @@ export const isOneCommand = (events: readonly EventEnvelope[]): boolean => start
 
 /** Returns the index of the last command's first event, or -1 if there are no events. */
 function startOfLastCommand(events: readonly EventEnvelope[]): number {
-  const last = events.at(-1)?.position
+  const last = events.at(-1)
+  // Imported events can agree in all three. A page with `max: 1` then still has only the first of their entries.
   return events.findIndex(
-    ({ position }) => position.partition === last?.partition && position.index === last.index,
+    ({ position, commandId, time }) =>
+      position.partition === last?.position.partition && commandId === last.commandId && time === last.time,
   )
 }
 

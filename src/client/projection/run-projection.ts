@@ -162,6 +162,7 @@ class ProjectionRun {
     const max = this.#failedBatch?.max ?? this.#projection.max
     const page = await this.#needs.projections.read(name, stored.state, {
       max,
+      wholeCommands: true,
       ...(order === undefined ? until && { waitsForAll: true } : { order }),
       signal: this.#signal,
     })

@@ -14,12 +14,13 @@ import { type AnswerCall, callAnswers, type Question } from './call-answers.ts'
 import { type CheckContext, deliveredBy, withProgress } from './context.ts'
 import type { Release } from './release.ts'
 import { openScratchDatabase } from './scratch-database.ts'
+import { isSameCommand } from './scratch-history.ts'
 import { CodeStalled } from './user-code.ts'
 
 /** A build ends early after this many failures. */
 export const failuresMax = 1000
 
-/** The events of one command. */
+/** The events that one command gave one aggregate. */
 type Entry = readonly [StoredEvent, ...StoredEvent[]]
 
 export type Build =
@@ -156,7 +157,7 @@ async function fill(
   return { events, failures }
 }
 
-/** Regroups pages so that the events of one command stay together, and calls `afterPage` between them. */
+/** Regroups pages into entries. Calls `afterPage` between pages, unless that would divide a command. */
 function* entriesIn(
   pages: Iterable<readonly StoredEvent[]>,
   afterPage: () => void,
@@ -173,7 +174,7 @@ function* entriesIn(
       }
     }
     yield entries
-    afterPage()
+    if (open !== undefined && !isSameCommand(entries.at(-1)?.[0] ?? open[0], open[0])) afterPage()
   }
   if (open !== undefined) yield [open]
 }

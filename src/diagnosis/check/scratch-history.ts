@@ -57,6 +57,10 @@ const toEvent = (row: Row): StoredEvent => ({
   timeMs: row[11],
 })
 
+/** Not every source says which entries form a command. A wrong match only lengthens a turn or a transaction. */
+export const isSameCommand = (one: StoredEvent, other: StoredEvent): boolean =>
+  one.partition === other.partition && one.commandId === other.commandId && one.timeMs === other.timeMs
+
 export class ScratchHistory {
   readonly checkpoints = new CheckpointFold()
   readonly #db = openScratchDatabase()
@@ -69,6 +73,8 @@ export class ScratchHistory {
   readonly #copied = new Map<string, number>()
   /** The merge key of the last event in each partition. */
   readonly #lastKeys = new Map<number, number>()
+  /** The first event of the last command in each partition. */
+  readonly #lastCommands = new Map<number, StoredEvent>()
   /** True if keys fall within a partition, as when a clock went back. */
   #hasFallingKeys = false
   readonly #encryptedTypes = new Set<string>()
@@ -83,12 +89,12 @@ export class ScratchHistory {
     this.#db.unsafeMode(true)
     this.#db.exec(`
       pragma journal_mode = off;
-      create table events (${columns}, merge_key);
+      create table events (${columns}, merge_key, command_entry);
       create table turns (list, partition, through, turn, primary key (list, partition, through)) without rowid;
       create table cutoffs (aggregate_type, aggregate_id, sequence, primary key (aggregate_type, aggregate_id)) without rowid;
       begin`)
     this.outcomes = new ScratchOutcomes(this.#db)
-    this.#insert = this.#db.prepare('insert into events values (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)')
+    this.#insert = this.#db.prepare('insert into events values (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)')
     this.#insertTurn = this.#db.prepare('insert or ignore into turns values (?, ?, ?, ?)')
   }
 
@@ -117,6 +123,9 @@ export class ScratchHistory {
     const { index, offset, sequence, type, version } = event
     // Steps can outnumber the events, and no check reads these fields of a step.
     const { metadata, commandId } = isSystemType(aggregateType) && !isEncrypted ? withoutOrigin : event
+    const before = this.#lastCommands.get(partition)
+    const first = before !== undefined && isSameCommand(before, event) ? before : event
+    this.#lastCommands.set(partition, first)
     this.#insert.run(
       partition,
       index,
@@ -131,6 +140,7 @@ export class ScratchHistory {
       commandId,
       timeMs,
       mergeKey,
+      first.index,
     )
   }
 
@@ -263,9 +273,10 @@ export class ScratchHistory {
     const where = '+aggregate_type in (select value from json_each(?))'
     const selected = JSON.stringify(this.#selected(types).filter(type => !isSystemType(type)))
     if (order === 'partition')
-      return this.#select(`${where} order by cast(entry / ${turnEntries} as integer), partition, rowid`, [
-        selected,
-      ])
+      return this.#select(
+        `${where} order by cast(command_entry / ${turnEntries} as integer), partition, rowid`,
+        [selected],
+      )
     const isCut = order === 'cluster' && this.#cuts !== null
     const turn = isCut
       ? `(select turn from turns where list = @cuts and partition = events.partition and through >= events.entry

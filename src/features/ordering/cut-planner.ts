@@ -7,7 +7,7 @@ import type { Stage } from '../../core/event-order.ts'
 import type { Log } from '../../core/log.ts'
 import type { Positions } from '../../core/position.ts'
 import { type ClosedHeads, reaches } from '../../pubsub/closed-heads.ts'
-import type { Feed } from '../../pubsub/feed.ts'
+import { type Feed, readCommands } from '../../pubsub/feed.ts'
 import { type EventPage, requireProgress } from '../../store/event-page.ts'
 import { type MergeRange, PartitionMerge } from '../../store/partition-merge.ts'
 import { throttledLog } from '../../time/throttled-log.ts'
@@ -170,7 +170,7 @@ export class CutPlanner {
     for (let attempt = 1; ; attempt += 1) {
       signal.throwIfAborted()
       try {
-        const page = await feed.read(partition, { afterIndex, limit }, { signal })
+        const page = await readCommands(feed, partition, { afterIndex, limit }, { signal })
         return requireProgress(page, { partition, afterIndex })
       } catch (error) {
         this.#lastFailure = messageOf(error)

@@ -83,11 +83,17 @@ export function createProjectionsApi(needs: ProjectionsApiNeeds): ProjectionsApi
       return isRebuild ? { heads, isRebuild } : { heads }
     },
 
-    async read(name, state, { max, waitMs = defaultWaitMs, order, waitsForAll = false, ...options } = {}) {
+    async read(
+      name,
+      state,
+      { max, waitMs = defaultWaitMs, order, waitsForAll = false, wholeCommands = false, ...options } = {},
+    ) {
       const call = checkCall(name, state, options)
       checkOrder(order)
       if (typeof waitsForAll !== 'boolean') throw invalid('waitsForAll', waitsForAll, 'true or false')
+      if (typeof wholeCommands !== 'boolean') throw invalid('wholeCommands', wholeCommands, 'true or false')
       const limits = {
+        wholeCommands,
         order,
         waitsForAll,
         max: checkPageEvents(max),

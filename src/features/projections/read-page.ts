@@ -1,11 +1,12 @@
 // Reads one page of whole commands from a subscription.
-import { InvariantError } from '../../core/assert.ts'
 import type { Clock } from '../../core/clock.ts'
-import type { EventBatch, EventEnvelope } from '../../core/event.ts'
+import type { EventEnvelope } from '../../core/event.ts'
 import type { EventFilter } from '../../core/event-filter.ts'
-import type { Positions } from '../../core/position.ts'
+import type { Position, Positions } from '../../core/position.ts'
+import { continuesCommand } from '../../core/record.ts'
 import { formatToken, parseToken } from '../../core/token.ts'
 import type { Feed } from '../../pubsub/feed.ts'
+import type { FeedBatch } from '../../pubsub/feed-batch.ts'
 import { copyEnvelope } from '../../store/event-envelope.ts'
 import { hasPassed } from '../../store/ordered-reader.ts'
 import type { SubscriptionsApi } from '../subscriptions/index.ts'
@@ -27,6 +28,8 @@ export interface PageRequest {
   readonly from: Positions
   readonly filter: EventFilter
   readonly max: number
+  /** If false, a first command that exceeds `max` is cut after its first entry. */
+  readonly wholeCommands: boolean
   readonly waitMs: number
   readonly order: 'partition' | undefined
   readonly waitsForAll: boolean
@@ -54,22 +57,27 @@ export async function readPage({ subscribe, clock, feed }: PageNeeds, request: P
   const batches = subscribe(
     { from: start, filter, upcast: true, ...(order && { order }), signal: leaving.signal },
     { rotation, waitsForAll, onStall },
-  ).batches?.()
-  if (batches === undefined) throw new InvariantError('the subscriptions of a node have batches')
+  ).batches()
   const events: EventEnvelope[] = []
   let positions = new Map(from)
   let bytes = 0
 
   /** Returns false if the page is full before the end of the batch. */
-  function add(batch: EventBatch): boolean {
-    for (const event of batch.events) {
-      const { partition, index } = event.position
-      const isNextCommand = positions.get(partition) !== index
-      if (isNextCommand && (events.length >= max || bytes >= pageBytesMax)) return false
-      // Other subscribers share the objects of a batch, and `handle` may run in this process.
-      events.push(copyEnvelope(event))
-      bytes += Buffer.byteLength(JSON.stringify(event))
-      positions.set(partition, index)
+  function add(batch: FeedBatch): boolean {
+    for (const command of commandsOf(batch)) {
+      const lastEntryAt = command.findIndex(
+        ({ position }) => position.index === command.at(-1)?.position.index,
+      )
+      const fits = events.length + lastEntryAt < max && bytes < pageBytesMax
+      if (!fits && events.length > 0) return false
+      for (const event of command) {
+        const { partition, index } = event.position
+        if (!fits && !request.wholeCommands && index !== command[0]?.position.index) return false
+        // Other subscribers share the objects of a batch, and `handle` may run in this process.
+        events.push(copyEnvelope(event))
+        bytes += Buffer.byteLength(JSON.stringify(event))
+        positions.set(partition, index)
+      }
     }
     positions = new Map(parseToken(batch.end))
     return true
@@ -95,4 +103,19 @@ export async function readPage({ subscribe, clock, feed }: PageNeeds, request: P
   signal?.throwIfAborted()
   if (stallError !== undefined && hasPassed(from, positions)) throw stallError
   return { events, positions }
+}
+
+/** Divides the events of a batch into commands. The batches of a subscription end between commands. */
+function* commandsOf({ rows, events }: FeedBatch): Generator<readonly EventEnvelope[]> {
+  let from = 0
+  let to = 0
+  for (const [at, row] of rows.entries()) {
+    const next = rows[at + 1]
+    if (next?.partition === row.partition && continuesCommand(row, next)) continue
+    const isInCommand = (position: Position | undefined): boolean =>
+      position?.partition === row.partition && position.index <= row.index
+    while (isInCommand(events[to]?.position)) to += 1
+    if (to > from) yield events.slice(from, to)
+    from = to
+  }
 }

@@ -2,7 +2,7 @@
 // feed, their live tails, and one time budget.
 
 import type { AggregateHost } from '../../aggregates/aggregate-host.ts'
-import type { NodeApi, SubscribeOptions, Subscription } from '../../api/node-api.ts'
+import type { NodeApi, SubscribeOptions } from '../../api/node-api.ts'
 import { checkStreamOrder } from '../../api/subscribe-options.ts'
 import type { ClusterState } from '../../cluster/cluster-state.ts'
 import type { Clock } from '../../core/clock.ts'
@@ -25,7 +25,7 @@ import type { OrderSource } from '../ordering/index.ts'
 import type { RemovalMarks } from '../retention/index.ts'
 import type { Paging } from './catch-up-reader.ts'
 import { type ExportGuardNeeds, guardExport } from './export-guard.ts'
-import { subscribeToFeed } from './subscription.ts'
+import { type FeedSubscription, subscribeToFeed } from './subscription.ts'
 
 export interface SubscriptionsNeeds extends ExportGuardNeeds {
   readonly clock: Clock
@@ -51,7 +51,11 @@ export interface SubscriptionsNeeds extends ExportGuardNeeds {
 
 export interface SubscriptionsApi {
   /** As in the node API. `paging` and `ended` are for other parts of the node. `ended` must include `closed`. */
-  subscribe(options: Parameters<NodeApi['subscribe']>[0], paging?: Paging, ended?: AbortSignal): Subscription
+  subscribe(
+    options: Parameters<NodeApi['subscribe']>[0],
+    paging?: Paging,
+    ended?: AbortSignal,
+  ): FeedSubscription
 }
 
 export function createSubscriptionsApi(needs: SubscriptionsNeeds): SubscriptionsApi {

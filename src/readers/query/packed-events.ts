@@ -6,7 +6,7 @@ import type { ToRunner } from './runner-messages.ts'
 /** A message of which `packed` has the routed events, as one list for each head. */
 export type PackedMessage = ToRunner & { readonly packed?: readonly (readonly unknown[])[] }
 
-const valuesPerEvent = 14
+const valuesPerEvent = 15
 
 export function packEvents(message: ToRunner): PackedMessage {
   if (message.type !== 'heads') return message
@@ -15,7 +15,7 @@ export function packEvents(message: ToRunner): PackedMessage {
     for (const event of routed?.events ?? []) {
       values.push(event.index, event.offset, event.aggregateType, event.aggregateId, event.sequence)
       values.push(event.type, event.version, event.data, event.metadata, event.commandId, event.timeMs)
-      values.push(event.key, event.part, event.stamp)
+      values.push(event.key, event.part, event.stamp, event.isWithNext)
     }
     return values
   })
@@ -57,6 +57,7 @@ function toEvents(partition: number, values: readonly unknown[]): StoredEvent[] 
     if (values[at + 13] !== undefined) Object.assign(event, { stamp: values[at + 13] })
     if (values[at + 11] !== undefined) Object.assign(event, { key: values[at + 11] })
     if (values[at + 12] !== undefined) Object.assign(event, { part: values[at + 12] })
+    if (values[at + 14] !== undefined) Object.assign(event, { isWithNext: values[at + 14] })
     events.push(event as StoredEvent)
   }
   return events

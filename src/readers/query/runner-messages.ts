@@ -127,12 +127,12 @@ export type ToRunner =
   | { readonly type: 'read-failed'; readonly id: number; readonly error: ErrorText }
   /** Retries a partition that was reported as failed. */
   | { readonly type: 'retry'; readonly partition: number }
-  /** Parks the entry after this index, on which the handler failed, as a dead letter. */
+  /** Parks the failed entry of the command after this index as a dead letter. */
   | {
       readonly type: 'park'
       readonly partition: number
       readonly afterIndex: number
-      readonly failure: ParkedFailure
+      readonly failure: Parking
     }
   | {
       readonly type: 'ask'
@@ -174,11 +174,18 @@ export interface BatchTraces {
   readonly traceparents: readonly string[]
 }
 
+/** Without `entryIndex`, all entries of the command are parked. */
+export interface Parking extends ParkedFailure {
+  readonly entryIndex?: number
+}
+
 export interface BatchInProgress {
   readonly partition: number
   readonly throughIndex: number
-  /** Whether the batch consists of exactly one entry. */
+  /** Whether the call handles exactly one entry. */
   readonly isAlone: boolean
+  /** That entry, if its command has several. */
+  readonly entryIndex?: number
 }
 
 export type FromRunner =
@@ -298,6 +305,8 @@ export type FromRunner =
       readonly partition: number
       /** `handler` means that one entry failed. `read-model` means a full disk or too many dead letters. */
       readonly by: 'handler' | 'source' | 'read-model'
+      /** The entry that failed, if its command has several and the entry is known. */
+      readonly entryIndex?: number
       /** Present if a query outside the global order has violated a constraint. */
       readonly violatesConstraint?: true
       readonly error: ErrorText

@@ -7,7 +7,7 @@ import { GlynError } from '../../core/errors.ts'
 import { isOfAggregate, passesStored } from '../../core/event-filter.ts'
 import { levelForStamps } from '../../core/level.ts'
 import { controllerPartition } from '../../core/partition-of.ts'
-import { type CommandRecord, type StoredEvent, toStoredEvents } from '../../core/record.ts'
+import { type CommandRecord, markWithNext, type StoredEvent, toStoredEvents } from '../../core/record.ts'
 import { removedEventType } from '../../core/system-types.ts'
 import { decodeConfiguration } from '../../raft/configuration.ts'
 import { type Entry, genesisHash, isKnownHash } from '../../raft/entry.ts'
@@ -25,7 +25,7 @@ import {
 import { closableStore } from '../closable-stores.ts'
 import { hashEntry } from '../hash-entry.ts'
 import { byBytes, byKey } from '../key-order.ts'
-import { decodeRecord } from '../record-codec.ts'
+import { decodeRecord, isWithNext } from '../record-codec.ts'
 import { removedEntry, shortDigestIn, shortDigestOf } from '../removed-entry.ts'
 import { beginnings, fromRemoval, isWhole } from '../removed-events.ts'
 import { writeInstead } from '../sent-blocks.ts'
@@ -410,6 +410,8 @@ export function createMemoryStore(options: MemoryStoreOptions = {}): LocalStore 
           scannedThrough = index - 1
           break
         }
+        const row = rowsOf(partition)[index - 1]
+        if (row !== undefined && isWithNext(row.entry.payload)) markWithNext(more)
         events.push(...more)
       }
       return { events, throughIndex: scannedThrough }

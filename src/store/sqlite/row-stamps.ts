@@ -43,6 +43,9 @@ export function stampInColumn(column: PayloadColumn, timeMs: number): number | u
 
 export const isPackedWithNext = (packed: string): boolean => hasFlag(packed, withNextFlag)
 
+export const isColumnWithNext = (column: PayloadColumn): boolean =>
+  typeof column === 'string' ? isPackedWithNext(column) : column !== null && isWithNext(column)
+
 const hasFlag = (packed: string, flag: number): boolean => (Number(packed[0]) & flag) !== 0
 
 /**

@@ -2,14 +2,14 @@
 import type { Database, Statement } from 'better-sqlite3'
 import { GlynError } from '../../core/errors.ts'
 import { type EventFilter, passesStored } from '../../core/event-filter.ts'
-import { type StoredEvent, withStamp } from '../../core/record.ts'
+import { markWithNext, type StoredEvent, withStamp } from '../../core/record.ts'
 import { staysLocal } from '../block-local-part.ts'
 import type { EventPage } from '../event-page.ts'
 import { type BlockReader, createBlockReader } from './block-reader.ts'
 import { uncountedKind } from './event-kinds.ts'
 import { type Removals, readRemovals } from './removals.ts'
 import { boundedIndex, rowIndexMax, rowOffsetMax, rowsBetween } from './row-id.ts'
-import { type PayloadColumn, payloadColumn, stampInColumn } from './row-stamps.ts'
+import { isColumnWithNext, type PayloadColumn, payloadColumn, stampInColumn } from './row-stamps.ts'
 import { openReadConnection, readTransaction } from './sqlite-connection.ts'
 import { toStoreError, unlessCorrupt } from './sqlite-errors.ts'
 import { applicationId, formatsOf, migrations, readLevel } from './sqlite-schema.ts'
@@ -196,20 +196,39 @@ export function preparePartitionReader(
     return rows
   }
 
+  /** Without a stamp, only the first row of an entry has `isWithNext`, and a filter may have hidden that row. */
+  function toMarkedEvents(partition: number, rows: readonly EventRow[]): StoredEvent[] {
+    const events = toEvents(partition, rows)
+    const firstRowOf = (index: number): EventRow | undefined =>
+      readRange(partition, { afterIndex: index - 1, throughIndex: index, limit: 1 })[0]
+    let isMarked = false
+    for (let at = 0; at < rows.length; at += 1) {
+      const row = rows[at] as EventRow
+      if (row[1] === 0 || row[11] !== null) isMarked = isColumnWithNext(row[11])
+      else if (rows[at - 1]?.[0] !== row[0]) {
+        // The mark does not matter if another command follows in the same page.
+        const mayContinue = (rows[at + 1] ?? row)[9] === row[9]
+        isMarked = mayContinue && isColumnWithNext(firstRowOf(row[0])?.[11] ?? null)
+      }
+      if (isMarked) markWithNext(events.slice(at, at + 1))
+    }
+    return events
+  }
+
   function readRows(partition: number, range: PartitionRange): EventPage {
     const wanted = Math.max(1, range.limit)
     const rows = readRange(partition, { ...range, limit: wanted + 1 })
     const last = rows[wanted]?.[0]
     if (last === undefined) {
-      const events = toEvents(partition, rows)
+      const events = toMarkedEvents(partition, rows)
       return { events, throughIndex: readLastIndex(partition, { ...range, read: rows.at(-1)?.[0] }) }
     }
     // The limit is exceeded. The last entry may be incomplete, so leave it for the next page unless it is the only one.
     const isWhole = (row: EventRow): boolean => row[0] !== last
     const whole = rows.findLastIndex(isWhole) + 1
-    if (whole > 0) return { events: toEvents(partition, rows.slice(0, whole)), throughIndex: last - 1 }
+    if (whole > 0) return { events: toMarkedEvents(partition, rows.slice(0, whole)), throughIndex: last - 1 }
     const only = { afterIndex: last - 1, throughIndex: last, limit: rowOffsetMax + 2, filter: range.filter }
-    return { events: toEvents(partition, readRange(partition, only)), throughIndex: last }
+    return { events: toMarkedEvents(partition, readRange(partition, only)), throughIndex: last }
   }
 
   function readRowsLeft(partition: number, range: PartitionRange): EventPage {

@@ -90,3 +90,11 @@ t.test('the global order takes the stages of a cut in turn, and merges within ea
   ]
   t.same(sorted(partitions, 'cluster'), ['a', 'b', 'c'])
 })
+
+t.test("with order: 'partition', a turn ends between commands", async t => {
+  const first = Array.from({ length: 201 }, (_, at) => ({
+    id: `a${at + 1}`,
+    ...(at >= 198 && { commandId: 'c' }),
+  }))
+  t.same(sorted([first, [{ id: 'b' }]], 'partition').slice(-4), ['a199', 'a200', 'a201', 'b'])
+})

@@ -67,7 +67,9 @@ t.test('a large last command is isolated too, and so is a failure at the commit'
 t.test('a description has the reason, and no values', async t => {
   const long = 'a long private note. '.repeat(100)
   const data = { email: 'ann@example.com', notes: [long], pin: 4711, table: 'people' }
-  const events = [1, 2].map(index => ({ position: { partition: 1, index }, data, metadata: {} }) as never)
+  const events = [1, 2].map(
+    index => ({ position: { partition: 1, index }, commandId: `c${index}`, data, metadata: {} }) as never,
+  )
   const drizzle = (cause?: Error): Error =>
     Object.assign(new Error('Failed query: insert\nparams: computed', { cause }), { query: '', params: [] })
   const violation = 'new row for relation "people" violates check constraint "adult"'

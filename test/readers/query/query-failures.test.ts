@@ -179,3 +179,15 @@ t.test('a closed version leaves no timer, whatever it was waiting for', async t 
   await runner.append()
   t.equal(runner.timers.size, 0)
 })
+
+t.test('of a command with several entries, the one that crashed the thread is parked', async t => {
+  const policy = { onError: 'park', attempts: 1 }
+  const runner = idleRunner(policy)
+  runner.begin({ batch: { ...batch, throughIndex: 4, entryIndex: 3 } })
+  runner.thread.terminate()
+  await runner.clock.advance(backoffMsMin)
+  runner.load(policy)
+  runner.open({ index: 1 })
+  await runner.clock.advance(0)
+  t.has(runner.take('park'), [{ afterIndex: 1, failure: { entryIndex: 3 } }])
+})

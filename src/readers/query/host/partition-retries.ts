@@ -18,8 +18,10 @@ export interface PartitionFailure {
   readonly stack: string | null
   /** ISO 8601. */
   readonly time: string
-  /** Whether the handler failed on a batch of exactly one entry. */
+  /** Whether the handler failed on exactly one command. */
   readonly isAlone: boolean
+  /** The entry that failed, if that command has several and the entry is known. */
+  readonly entryIndex?: number | undefined
   /**
    * The last index of the failed batch. Entries up to it are handled one at a time. Null if the runner already knows
    * it.
@@ -104,7 +106,8 @@ export function createPartitionRetries(init: PartitionRetriesInit): PartitionRet
     moved(partition) {
       const failed = failures.get(partition)
       if (failed === undefined) return
-      failures.set(partition, { ...failed, failure: { ...failed.failure, attempts: 0 } })
+      const { entryIndex: _, ...failure } = failed.failure
+      failures.set(partition, { ...failed, failure: { ...failure, attempts: 0 } })
     },
     pause() {
       for (const { cancel } of failures.values()) cancel()

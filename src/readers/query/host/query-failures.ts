@@ -116,12 +116,12 @@ class Failures implements QueryFailures {
       backoffMsMax,
       attemptsMax: () => (this.#policy.onError === 'park' ? this.#policy.attempts : Number.POSITIVE_INFINITY),
       retry: partition => thread.post({ type: 'retry', partition }),
-      park: (partition, { message, stack, time, attempts }) =>
+      park: (partition, { message, stack, time, attempts, entryIndex }) =>
         thread.post({
           type: 'park',
           partition,
           afterIndex: progress.checkpointOf(partition),
-          failure: { message, stack, time, attempts },
+          failure: { message, stack, time, attempts, ...(entryIndex !== undefined && { entryIndex }) },
         }),
     })
     this.#watchdog = createWatchdog({
@@ -186,7 +186,13 @@ class Failures implements QueryFailures {
     this.#busySinceMs = this.#init.clock.now()
   }
 
-  failed({ partition, by, error, violatesConstraint }: Extract<FromRunner, { type: 'failed' }>): void {
+  failed({
+    partition,
+    by,
+    error,
+    violatesConstraint,
+    entryIndex,
+  }: Extract<FromRunner, { type: 'failed' }>): void {
     const { identity, lastError, clock, log } = this.#init
     const { time } = lastError.remember(error)
     if (by === 'handler' && this.#policy.onError === 'stop') {
@@ -200,6 +206,7 @@ class Failures implements QueryFailures {
       time,
       isAlone: by === 'handler',
       throughIndex: null,
+      entryIndex,
     })
     this.#init.onChange()
     // A parked entry is logged when the runner reports it as parked.
@@ -227,8 +234,8 @@ class Failures implements QueryFailures {
       return
     }
     if (batch !== null) {
-      const { isAlone, throughIndex } = batch
-      this.#retries.add(batch.partition, { ...error, time, isAlone, throughIndex })
+      const { isAlone, throughIndex, entryIndex } = batch
+      this.#retries.add(batch.partition, { ...error, time, isAlone, throughIndex, entryIndex })
     }
     const partition = batch?.partition ?? null
     // If a partition is to blame, it backs off alone and the thread restarts quickly, so that the others continue.

@@ -171,7 +171,10 @@ export class QueryLifecycle implements QueryNames {
 
   failing(): readonly FailingPartition[] {
     const serving = this.#serving
-    return serving.failing().map(one => ({ ...one, afterIndex: serving.checkpointOf(one.partition) }))
+    return serving.failing().map(({ entryIndex, ...one }) => ({
+      ...one,
+      afterIndex: entryIndex === undefined ? serving.checkpointOf(one.partition) : entryIndex - 1,
+    }))
   }
 
   /** Retries or parks the failing entry now. Returns false if nothing is failing, or if the entry is not known yet. */

@@ -4,6 +4,7 @@ import { InvariantError } from '../../../core/assert.ts'
 import { passesFilter } from '../../../core/event-filter.ts'
 import { type Forgotten, forgottenEventType } from '../../../core/system-types.ts'
 import type { AnyQuery, NormalQuery } from '../define-query.ts'
+import type { Parking } from '../runner-messages.ts'
 import { applyCalls } from './apply-calls.ts'
 import {
   type Applied,
@@ -14,11 +15,11 @@ import {
   type Budget,
   entryOf,
   failureOf,
+  firstHalfOf,
   writeCheckpoints,
 } from './batch.ts'
 import { type EventGroup, entriesOf, groupByAggregate, positionOfEntry } from './event-groups.ts'
-import type { ParkedFailure } from './parked-entries.ts'
-import type { ReadModel } from './read-model.ts'
+import { isConstraintError, type ReadModel } from './read-model.ts'
 import { inOneContext } from './transaction-guard.ts'
 
 export interface Run {
@@ -29,14 +30,16 @@ export interface Run {
   readonly parkedMax: number
   /** ISO 8601. */
   time(): string
+  /** Called before each entry of a command that has several. */
+  onEntry?(index: number): void
 }
 
 /**
  * Applies a batch, and returns the plugin's errors instead of throwing them.
  *
  * For the full form, everything before the first failure or the end of the time budget commits in one transaction with
- * the checkpoint. A failed entry is rolled back. Entries behind a parked entry are held in the same transaction. For
- * the function form, see {@link applyCalls}.
+ * the checkpoint. That transaction ends between commands, so a failed entry is rolled back with the rest of its command.
+ * Entries behind a parked entry are held in the same transaction. For the function form, see {@link applyCalls}.
  */
 export async function applyBatch(run: Run, batch: Batch): Promise<Applied> {
   const { definition } = run.query
@@ -96,7 +99,7 @@ export function applyInTurn(run: FullRun, batches: readonly Batch[]): AppliedInT
 
 /**
  * The entries before the failed one were rolled back too, and the host would blame the first of them. So half as many are
- * applied instead, until the entry that fails is alone.
+ * applied instead, until the command that fails is alone.
  */
 function afterLostTransaction(
   run: FullRun,
@@ -107,10 +110,8 @@ function afterLostTransaction(
   if (first === undefined || lost.failure.by !== 'handler' || run.leavesOpen === true || !run.model.db.open)
     return failed
   if (others.length > 0) return applyInTurn(run, [first, ...others.slice(0, others.length / 2)])
-  const throughIndex = Math.floor((first.afterIndex + first.throughIndex) / 2)
-  if (throughIndex === first.afterIndex) return failed
-  const events = first.events.filter(({ position }) => position.index <= throughIndex)
-  return applyInTurn(run, [{ ...first, events, throughIndex }])
+  const half = firstHalfOf(first)
+  return half === undefined ? failed : applyInTurn(run, [half])
 }
 
 /** Runs in the caller's transaction. The caller must check afterwards that the transaction is still open. */
@@ -120,8 +121,14 @@ function applyGroups(run: FullRun, batch: Batch, untilMs: number): Applied & { r
   let index = batch.afterIndex
   let isTimeUp = false
   let failure: Applied['failure'] = null
-  for (const group of groups) {
-    const met = applyGroup(run, group)
+  for (let at = 0; at < groups.length; ) {
+    const group = groups[at] as EventGroup
+    const span = batch.commands?.get(group.lastIndex)
+    const from = at
+    at += 1
+    while (span !== undefined && (groups[at]?.lastIndex ?? Number.POSITIVE_INFINITY) <= span.lastIndex)
+      at += 1
+    const met = span === undefined ? applyGroup(run, group) : applyCommand(run, groups.slice(from, at))
     failure = met.failure
     if (!model.db.open || !model.db.inTransaction) return { index: batch.afterIndex, failure, isTimeUp }
     index = met.lastIndex
@@ -145,8 +152,8 @@ function forgetParked({ parked }: ReadModel, { events }: Batch): void {
 }
 
 /**
- * `lastIndex` is the index up to which the query is done. After a failure it is the index just before the failed entry,
- * even if the filter excludes the entry there. The next entry is then the failed one, so only that entry can be parked.
+ * `lastIndex` is the index up to which the query is done. After a failure it is the index just before the failed command,
+ * even if the filter excludes the entry there. The next command is then the failed one, so only its entries can be parked.
  */
 interface GroupResult {
   readonly lastIndex: number
@@ -160,8 +167,8 @@ const failedAt = ({ lastIndex }: EventGroup, failure: BatchFailure): GroupResult
 
 /** If a group fails, it is applied again entry by entry. This isolates the failing entry and keeps those before it. */
 function applyGroup(run: FullRun, group: EventGroup): GroupResult {
-  const { parked, db } = run.model
-  if (run.query.afterParked === 'hold' && parked.isHeld(group.aggregate)) return hold(run, group)
+  const { db } = run.model
+  if (isHeld(run, group)) return hold(run, group)
   const failure = handleInSavepoint(run, group)
   if (failure === null) return { lastIndex: group.lastIndex, failure: null }
   const entries = entriesOf(group)
@@ -169,20 +176,47 @@ function applyGroup(run: FullRun, group: EventGroup): GroupResult {
   return inOrder(entries, entry => handleInSavepoint(run, entry))
 }
 
+/** Applies the entries of one command in one savepoint, so that all of them take effect or none. */
+function applyCommand(run: Run, entries: readonly EventGroup[]): GroupResult {
+  const { transaction, parked, db } = run.model
+  transaction.beginGroup()
+  const met = inOrder(entries, entry => {
+    run.onEntry?.(entry.lastIndex)
+    return isHeld(run, entry) ? hold(run, entry).failure : tryHandle(run, entry)
+  })
+  if (met.failure === null) {
+    transaction.releaseGroup()
+    return met
+  }
+  if (db.open && db.inTransaction) {
+    transaction.rollbackGroup()
+    parked.refresh()
+  }
+  return failedAt(entries[0] as EventGroup, { ...met.failure, entryIndex: met.lastIndex + 1 })
+}
+
 function handleInSavepoint(run: FullRun, group: EventGroup): BatchFailure | null {
   const { transaction, db } = run.model
   transaction.beginGroup()
-  try {
-    callHandle(run, group)
-  } catch (error) {
-    if (db.open && db.inTransaction) transaction.rollbackGroup()
-    return failureOf(error)
-  }
-  transaction.releaseGroup()
-  return null
+  const failure = tryHandle(run, group)
+  if (failure === null) transaction.releaseGroup()
+  else if (db.open && db.inTransaction) transaction.rollbackGroup()
+  return failure
 }
 
-const hold = (run: FullRun, group: EventGroup): GroupResult =>
+function tryHandle(run: Run, group: EventGroup): BatchFailure | null {
+  try {
+    callHandle(run, group)
+    return null
+  } catch (error) {
+    return failureOf(error)
+  }
+}
+
+const isHeld = ({ query, model }: Run, { aggregate }: EventGroup): boolean =>
+  query.afterParked === 'hold' && model.parked.isHeld(aggregate)
+
+const hold = (run: Run, group: EventGroup): GroupResult =>
   inOrder(entriesOf(group), entry => {
     if (isFull(run)) return parkedLimitFailure(run)
     run.model.parked.add(positionOfEntry(entry), { events: entry.events, time: run.time() })
@@ -203,22 +237,28 @@ function inOrder(
 }
 
 /**
- * Parks a batch that consists of one failed entry, and advances the checkpoint past it in the same transaction. Returns
- * null on success. Must not be called for the function form.
+ * Parks the entries of a batch from `why.entryIndex` on, or else all of them. The same transaction handles the earlier
+ * entries, and advances the checkpoint. Returns null on success. Must not be called for the function form.
  */
-export function parkBatch(run: Run, batch: Batch, why: ParkedFailure): BatchFailure | null {
+export function parkBatch(run: Run, batch: Batch, why: Parking): BatchFailure | null {
   const { model, query } = run
   const { transaction, parked } = model
   const { definition } = query
   if (definition === null) throw new InvariantError('a function has no dead letters')
   assertExactlyOnce([batch], model.positions)
+  const entries = groupsFor(definition, batch).flatMap(entriesOf)
+  const earlier = entries.filter(({ lastIndex }) => lastIndex < (why.entryIndex ?? 0))
   try {
     transaction.begin()
-    for (const group of groupsFor(definition, batch)) {
-      for (const entry of entriesOf(group)) {
-        if (isFull(run)) throw parkedLimitFailure(run).error
-        parked.add(positionOfEntry(entry), { events: entry.events, time: why.time }, why)
-      }
+    const failure = earlier.length === 0 ? null : applyCommand(run, earlier).failure
+    if (failure !== null) {
+      transaction.rollback()
+      return failure
+    }
+    model.scrubber.noteEvents(earlier.flatMap(({ events }) => events))
+    for (const entry of entries.slice(earlier.length)) {
+      if (isFull(run)) throw parkedLimitFailure(run).error
+      parked.add(positionOfEntry(entry), { events: entry.events, time: why.time }, why)
     }
     model.writeCheckpoint(batch.partition, batch.throughIndex, entryOf(batch, batch.throughIndex))
     const after = new Map([[batch.partition, batch.throughIndex]])
@@ -226,7 +266,8 @@ export function parkBatch(run: Run, batch: Batch, why: ParkedFailure): BatchFail
     transaction.commit()
   } catch (error) {
     transaction.rollback()
-    return { error, by: 'read-model' }
+    // A deferred constraint may refuse the earlier entries without the parked one. They are then parked too.
+    return earlier.length > 0 && isConstraintError(error) ? failureOf(error) : { error, by: 'read-model' }
   }
   model.positions.set(batch.partition, batch.throughIndex)
   return null
@@ -275,7 +316,8 @@ export function callHandle(
 }
 
 /** Returns the events that pass the query's filter, grouped by aggregate. */
-const groupsFor = ({ filter }: AnyQuery, { events, renamed }: Batch): readonly EventGroup[] =>
+const groupsFor = ({ filter }: AnyQuery, { events, renamed, commands }: Batch): readonly EventGroup[] =>
   groupByAggregate(
     filter === undefined ? events : events.filter(event => passesFilter(filter, event, renamed)),
+    commands,
   )

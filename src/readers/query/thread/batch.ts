@@ -2,12 +2,19 @@
 import { InvariantError } from '../../../core/assert.ts'
 import type { EventEnvelope } from '../../../core/event.ts'
 import { type EventFilter, passesFilter, type RenamedTypes } from '../../../core/event-filter.ts'
-import { type EntryRef, entryRefOf, type StoredEvent } from '../../../core/record.ts'
+import { continuesCommand, type EntryRef, entryRefOf, type StoredEvent } from '../../../core/record.ts'
 import { isShortage } from '../../../machine/machine-faults.ts'
 import { toEventEnvelope } from '../../../store/event-envelope.ts'
 import type { EventPage } from '../../../store/event-page.ts'
 import { isReadModelFailure, type ReadModel } from './read-model.ts'
 
+/** The indexes of the first and the last entry that a batch has of one command. */
+export interface CommandSpan {
+  readonly firstIndex: number
+  readonly lastIndex: number
+}
+
+/** Invariant: a batch holds all the wanted entries of its commands that follow the checkpoint. */
 export interface Batch {
   readonly partition: number
   /** The checkpoint from which the batch continues. */
@@ -21,25 +28,65 @@ export interface Batch {
   readonly last?: EntryRef | undefined
   /** The stored form of `events`, with their stamps. Present only in the causal order. */
   readonly merged?: readonly StoredEvent[] | undefined
+  /** The commands that have several entries in the batch, by the index of each entry. */
+  readonly commands?: ReadonlyMap<number, CommandSpan> | undefined
 }
 
-/** With `isAlone`, the batch is cut to one entry even if the source returned more. */
+/** With `isAlone`, the batch is cut to one command even if the source returned more. */
 export function toBatch(
   { partition, afterIndex }: Pick<Batch, 'partition' | 'afterIndex'>,
-  { events, throughIndex, renamed, last }: EventPage & Pick<Batch, 'renamed' | 'last'>,
+  { events: stored, throughIndex, renamed, last }: EventPage & Pick<Batch, 'renamed' | 'last'>,
   { isAlone }: { readonly isAlone: boolean },
 ): Batch {
-  const batch = { partition, afterIndex, events: events.map(toEventEnvelope), throughIndex, renamed, last }
-  return isAlone ? firstEntryOf(batch) : batch
+  const events = stored.map(toEventEnvelope)
+  const batch = { partition, afterIndex, events, throughIndex, renamed, last, commands: spansOf(stored) }
+  return isAlone ? firstCommandOf(batch) : batch
 }
 
-export function firstEntryOf(batch: Batch): Batch {
-  const throughIndex = batch.events[0]?.position.index ?? batch.throughIndex
-  return {
-    ...batch,
-    throughIndex,
-    events: batch.events.filter(({ position }) => position.index === throughIndex),
+/** Returns undefined if each command has one entry, so that ungrouped types cost nothing. */
+export function spansOf(events: readonly StoredEvent[]): Batch['commands'] {
+  let spans: Map<number, { readonly firstIndex: number; lastIndex: number }> | undefined
+  for (let at = 1; at < events.length; at += 1) {
+    const before = events[at - 1] as StoredEvent
+    const event = events[at] as StoredEvent
+    if (before.index === event.index || !continuesCommand(before, event)) continue
+    spans ??= new Map()
+    const span = spans.get(before.index) ?? { firstIndex: before.index, lastIndex: event.index }
+    span.lastIndex = event.index
+    spans.set(before.index, span).set(event.index, span)
   }
+  return spans
+}
+
+/** Returns the index at which the batch's first command ends. */
+function endOfFirstCommand({ events, commands, throughIndex }: Batch): number {
+  const index = events[0]?.position.index ?? throughIndex
+  return commands?.get(index)?.lastIndex ?? index
+}
+
+export const firstCommandOf = (batch: Batch): Batch =>
+  partOf(batch, batch.afterIndex, endOfFirstCommand(batch))
+
+export const isOneCommand = (batch: Batch): boolean =>
+  (batch.events.at(-1)?.position.index ?? 0) <= endOfFirstCommand(batch)
+
+export function partOf(batch: Batch, afterIndex: number, throughIndex: number): Batch {
+  const isWithin = ({ index }: { readonly index: number }): boolean =>
+    index > afterIndex && index <= throughIndex
+  const events = batch.events.filter(({ position }) => isWithin(position))
+  return { ...batch, afterIndex, throughIndex, events, merged: batch.merged?.filter(isWithin) }
+}
+
+/** Returns about the first half of the batch, in whole commands. Returns undefined if it cannot be divided. */
+export function firstHalfOf(batch: Batch): Batch | undefined {
+  const { afterIndex, throughIndex } = batch
+  const middle = Math.floor((afterIndex + throughIndex) / 2)
+  const cut = batch.commands
+    ?.values()
+    .find(({ firstIndex, lastIndex }) => firstIndex <= middle && middle < lastIndex)
+  const end =
+    cut === undefined ? middle : cut.firstIndex > afterIndex + 1 ? cut.firstIndex - 1 : cut.lastIndex
+  return end > afterIndex && end < throughIndex ? partOf(batch, afterIndex, end) : undefined
 }
 
 const nameOf = ({ partition, afterIndex, throughIndex }: Batch): string =>
@@ -115,11 +162,13 @@ export interface BatchFailure {
   readonly error: unknown
   /** `read-model` means that the events are not the cause, so the batch is retried regardless of `onError`. */
   readonly by: 'handler' | 'read-model'
+  /** The entry that failed, if its command has several. A failure at the commit does not reveal it. */
+  readonly entryIndex?: number
 }
 
 export interface Budget {
   now(): number
-  /** No further aggregate is started after this many milliseconds. */
+  /** No further aggregate or command is started after this many milliseconds. */
   readonly batchMs: number
 }
 

@@ -10,8 +10,11 @@ export interface EventGroup {
   readonly lastIndex: number
 }
 
-/** Preserves the partition order. */
-export function groupByAggregate(events: readonly EventEnvelope[]): readonly EventGroup[] {
+/** Preserves the partition order. Each entry whose index is in `apart` gets a group of its own. */
+export function groupByAggregate(
+  events: readonly EventEnvelope[],
+  apart?: ReadonlyMap<number, unknown>,
+): readonly EventGroup[] {
   const [first] = events
   // Most runs of a merge have one event.
   if (first !== undefined && events.length === 1)
@@ -20,6 +23,8 @@ export function groupByAggregate(events: readonly EventEnvelope[]): readonly Eve
   let last: { aggregate: AggregateKey; events: EventEnvelope[]; lastIndex: number } | undefined
   for (const event of events) {
     const { aggregate, position } = event
+    if (apart !== undefined && last !== undefined && last.lastIndex !== position.index)
+      if (apart.has(last.lastIndex) || apart.has(position.index)) last = undefined
     if (last !== undefined && last.aggregate.id === aggregate.id && last.aggregate.type === aggregate.type) {
       last.events.push(event)
       last.lastIndex = position.index

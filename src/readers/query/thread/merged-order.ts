@@ -7,7 +7,7 @@ import { type EntryRef, entryRefOf } from '../../../core/record.ts'
 import { toEventEnvelope } from '../../../store/event-envelope.ts'
 import { OrderedMerge } from '../../../store/ordered-merge.ts'
 import { type MergedRun, type MergeRange, PartitionMerge } from '../../../store/partition-merge.ts'
-import { type Batch, firstEntryOf } from './batch.ts'
+import { type Batch, firstCommandOf, spansOf } from './batch.ts'
 import type { BatchOrder } from './batch-order.ts'
 import type { ReadModel } from './read-model.ts'
 import type { RunnerPartitions } from './runner-partitions.ts'
@@ -51,7 +51,7 @@ interface HostRead {
 }
 
 export class MergedOrder implements BatchOrder {
-  /** A step is one entry. */
+  /** A step is one command. */
   readonly stepsMax: number
   readonly #init: MergedOrderInit
   readonly #merge: PartitionMerge<Range> | OrderedMerge<Range>
@@ -150,10 +150,11 @@ export class MergedOrder implements BatchOrder {
         renamed,
         last,
         merged,
+        commands: spansOf(events),
       }
       // On a store that can lose entries, the checkpoint must end at a known entry, even if that lies beyond the head.
       if (last !== undefined && lastEntryOf(run) === undefined) partitions.raiseHead(partition, last.index)
-      batches.push(isAlone ? firstEntryOf(batch) : batch)
+      batches.push(isAlone ? firstCommandOf(batch) : batch)
       if (isAlone) break
     }
     return batches
@@ -227,6 +228,7 @@ export class MergedOrder implements BatchOrder {
           ...wanted,
           afterIndex,
           readable,
+          head: partitions.headOf(partition),
           localLimit: localEventsMax,
         })
         if (!(page instanceof Promise)) {

@@ -173,7 +173,13 @@ export class QueryRunner {
       model: () => this.#committedModel(),
       readAt: ({ partition, index }) => {
         const readable = Math.min(index, this.#partitions.readableOf(partition))
-        return this.#reads.read(partition, { afterIndex: index - 1, readable, limit: 1, last: undefined })
+        return this.#reads.read(partition, {
+          afterIndex: index - 1,
+          readable,
+          head: undefined,
+          limit: 1,
+          last: undefined,
+        })
       },
       begin: (ask, question) => this.#begin({ batch: null, ask, question }),
       soon: init.soon,
@@ -342,8 +348,9 @@ export class QueryRunner {
     const leavesOpen = !isAlone && definition !== null && this.#build.isWanted(model)
     if (!leavesOpen) this.#build.commit()
     if (!this.#isCurrent(model)) return true
-    if (parking !== undefined) this.#writes.park(model, first, parking)
-    else if (isAlone || (others.length === 0 && !leavesOpen)) await this.#writes.apply(model, first)
+    if (parking !== undefined) await this.#writes.park(model, first, parking)
+    else if (isAlone || (others.length === 0 && !leavesOpen))
+      await this.#writes.apply(model, first, { isSuspect: isAlone })
     else if (definition === null) await this.#writes.callTogether(model, first, others)
     else this.#writes.applyTogether({ ...this.#writes.runOn(model), definition, leavesOpen }, first, others)
     return true

@@ -2,8 +2,7 @@
 // batches after a failure.
 
 import type { MergeRange } from '../../../store/partition-merge.ts'
-import type { Head } from '../runner-messages.ts'
-import type { ParkedFailure } from './parked-entries.ts'
+import type { Head, Parking } from '../runner-messages.ts'
 
 export interface RunnerPartitionsInit {
   readonly batchEventsMax: number
@@ -19,6 +18,7 @@ export interface DeferredEntry {
   /** The wall time of its events. */
   readonly timeMs: number
   readonly error: unknown
+  readonly entryIndex?: number
 }
 
 export interface RunnerPartitions {
@@ -36,16 +36,18 @@ export interface RunnerPartitions {
   hasWork(): boolean
   /** Whether this partition, or any, is backing off. */
   isBackingOff(partition?: number): boolean
+  /** Infinite while the head is unknown. */
+  headOf(partition: number): number
   /** The index up to which the partition can be read from the log file. */
   readableOf(partition: number): number
-  /** The number of events for the next batch. A limit of 1 means one entry. */
+  /** The number of events for the next batch. A limit of 1 means one command. */
   limitOf(partition: number): number
   /** Doubles the batch size after a successful batch. */
   grow(partition: number): void
-  /** Suspends a failed partition until `wake`. It then starts with one entry. */
+  /** Suspends a failed partition until `wake`. It then starts with one command. */
   backOff(partition: number): void
   wake(partition: number): void
-  /** Makes the partition's next batch a single entry. */
+  /** Makes the partition's next batch a single command. */
   shrink(partition: number): void
   /** Suspends a partition whose next entry may depend on another partition. It is due again after the others have advanced. */
   defer(partition: number, entry: DeferredEntry): void
@@ -54,10 +56,10 @@ export interface RunnerPartitions {
    * depend on it. Returns undefined while a partition backs off, because they may depend on that one.
    */
   findStuck(): (DeferredEntry & { readonly partition: number }) | undefined
-  /** Wakes the partition. If the entry after this index is next, it will be parked instead of handled. */
-  park(partition: number, afterIndex: number, failure: ParkedFailure): void
+  /** Wakes the partition. If the command after this index is next, its failed entry will be parked instead of handled. */
+  park(partition: number, afterIndex: number, failure: Parking): void
   /** Returns the failure for which the partition's next entry is to be parked, if any. */
-  toPark(partition: number): ParkedFailure | undefined
+  toPark(partition: number): Parking | undefined
   /** Call this once parking has been attempted. */
   forgetToPark(partition: number): void
 }
@@ -74,9 +76,9 @@ export function createRunnerPartitions(init: RunnerPartitionsInit): RunnerPartit
   /** Events per batch: 1 after a failure, doubled by each success. A missing entry means the maximum. */
   const batchEvents = new Map<number, number>()
   const suspects = new Map(init.suspects)
-  const parking = new Map<number, { readonly afterIndex: number; readonly failure: ParkedFailure }>()
+  const parking = new Map<number, { readonly afterIndex: number; readonly failure: Parking }>()
   /** Only the entry that failed may be parked. An early retry can apply it after the host has decided to park it. */
-  const toPark = (partition: number): ParkedFailure | undefined => {
+  const toPark = (partition: number): Parking | undefined => {
     const wanted = parking.get(partition)
     return wanted?.afterIndex === positionOf(partition) ? wanted.failure : undefined
   }
@@ -168,6 +170,7 @@ export function createRunnerPartitions(init: RunnerPartitionsInit): RunnerPartit
     },
     hasWork: () => heads.values().some(isDue),
     isBackingOff: partition => (partition === undefined ? backingOff.size > 0 : backingOff.has(partition)),
+    headOf: partition => heads.get(partition)?.index ?? Number.POSITIVE_INFINITY,
     readableOf: partition => heads.get(partition)?.readable ?? 0,
     limitOf(partition) {
       if (toPark(partition) !== undefined || positionOf(partition) < (suspects.get(partition) ?? 0)) return 1

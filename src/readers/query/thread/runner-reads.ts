@@ -7,6 +7,7 @@ import { withFault } from '../../../core/faults.ts'
 import { HistoryOffloaded } from '../../../core/history-offloaded.ts'
 import type { Positions } from '../../../core/position.ts'
 import type { EntryRef, StoredEvent } from '../../../core/record.ts'
+import { toWholeCommands, trimToCommands } from '../../../store/whole-commands.ts'
 import type { EventUpcaster } from '../../upcast-events.ts'
 import type { LogFileReader } from '../query.ts'
 import type { FromRunner, ToRunner } from '../runner-messages.ts'
@@ -18,14 +19,16 @@ export interface RunnerReads {
   /** Uses this reader for everything that the log file holds. `close` also closes the reader. */
   use(reader: LogFileReader): void
   /**
-   * Reads the next entries of a partition: about `limit` events, or one entry if `limit` is 1. Entries up to `readable`
-   * are in the log file. Rejects if the source fails or the reads are cancelled.
+   * Reads the next commands of a partition: about `limit` events, or one command if `limit` is 1. Entries up to
+   * `readable` are in the log file. Rejects if the source fails or the reads are cancelled.
    */
   read(
     partition: number,
     range: {
       readonly afterIndex: number
       readonly readable: number
+      /** The partition's head. Without it, the batch may end within a command. */
+      readonly head: number | undefined
       readonly limit: number
       /** A lower limit for reads of the log file. */
       readonly localLimit?: number
@@ -33,12 +36,12 @@ export interface RunnerReads {
       readonly last: EntryRef | undefined
     },
   ): Promise<Batch>
-  /** Like `read`, but returns the stored form. The result is a promise only if the host must be asked. */
+  /** Like `read`, but returns the stored form. The result is a promise only if the host must be asked, or a command exceeds a page. */
   readPage(partition: number, range: Parameters<RunnerReads['read']>[1]): Range | Promise<Range>
-  /** Like `read`, but returns undefined unless the routed events continue at `afterIndex`. */
+  /** Like `read`, but returns undefined unless the routed events continue at `afterIndex` with a command that fits. */
   readRouted(
     partition: number,
-    range: { readonly afterIndex: number; readonly limit: number },
+    range: { readonly afterIndex: number; readonly head: number; readonly limit: number },
   ): Batch | undefined
   /** The number of events that fit in memory at once, based on their recent size. */
   eventsMax(): number
@@ -134,8 +137,16 @@ export function createRunnerReads(init: {
       if (found.throughIndex > range.afterIndex) return upcast(wanted)
       throw new Error(`nothing beyond ${range.afterIndex} can be read, though more is committed`)
     }
-    const found = readRange(partition, { ...range, limit: Math.min(range.limit, size.limit()) })
-    return found instanceof Promise ? found.then(finish) : finish(found)
+    const { head } = range
+    const limit = Math.min(range.limit, size.limit())
+    const read = (afterIndex: number): Range | Promise<Range> =>
+      readRange(partition, { ...range, afterIndex, limit })
+    const complete = (page: Range): Range | Promise<Range> => {
+      const whole = head === undefined ? page : toWholeCommands(page, { head: () => head, read })
+      return whole instanceof Promise ? whole.then(finish) : finish(whole)
+    }
+    const found = read(range.afterIndex)
+    return found instanceof Promise ? found.then(complete) : complete(found)
   }
 
   return {
@@ -149,8 +160,9 @@ export function createRunnerReads(init: {
       })
     },
     readPage,
-    readRouted(partition, { afterIndex, limit }) {
-      const page = init.routed.take(partition, afterIndex, limit)
+    readRouted(partition, { afterIndex, head, limit }) {
+      const taken = init.routed.take(partition, afterIndex, limit)
+      const page = taken && trimToCommands(taken, () => head)
       return page && toBatch({ partition, afterIndex }, upcast(page), { isAlone: limit === 1 })
     },
     eventsMax: size.limit,

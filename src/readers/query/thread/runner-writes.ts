@@ -4,7 +4,7 @@ import { locatedMessage } from '../../../core/located-message.ts'
 import type { QueryMessage } from '../../../core/query-message.ts'
 import { type ErrorText, toError, toErrorText } from '../../../plugin/error-text.ts'
 import { reportToPreload } from '../../../plugin/thread-preload.ts'
-import type { FromRunner, ToRunner } from '../runner-messages.ts'
+import type { FromRunner, Parking, ToRunner } from '../runner-messages.ts'
 import {
   applyBatch,
   applyInTurn,
@@ -15,9 +15,16 @@ import {
 } from './apply-batch.ts'
 import { applyCalls } from './apply-calls.ts'
 import { applyMessage } from './apply-message.ts'
-import { type AppliedInTurn, type Batch, type BatchFailure, handledOf, traceparentsOf } from './batch.ts'
+import {
+  type AppliedInTurn,
+  type Batch,
+  type BatchFailure,
+  handledOf,
+  isOneCommand,
+  partOf,
+  traceparentsOf,
+} from './batch.ts'
 import type { BuildTransaction } from './build-transaction.ts'
-import type { ParkedFailure } from './parked-entries.ts'
 import { nameOf } from './parked-operations.ts'
 import { isConstraintError, type ReadModel } from './read-model.ts'
 import type { RunnerModel } from './runner-model.ts'
@@ -37,6 +44,8 @@ export interface RunnerWritesInit extends Omit<Run, 'model'> {
   /** Called if a batch has failed for a reason that would fail any other. */
   onUnwritable(partition: number): void
 }
+
+const isOneEntry = ({ events }: Batch): boolean => events[0]?.position.index === events.at(-1)?.position.index
 
 export class RunnerWrites {
   readonly #init: RunnerWritesInit
@@ -101,15 +110,29 @@ export class RunnerWrites {
       this.failAt(lastPartition, failure)
   }
 
-  async apply(model: ReadModel, batch: Batch): Promise<void> {
+  /**
+   * Reports the start of a batch. If a suspect command has several entries, each is reported as a call of its own. It
+   * then has its own deadline, and a crash names it.
+   */
+  #begin(model: ReadModel, batch: Batch, isSuspect: boolean): { readonly run: Run; end(): void } {
+    const { partition, throughIndex } = batch
+    let end = this.#init.begin({ batch: { partition, throughIndex, isAlone: isOneEntry(batch) }, ask: null })
+    const onEntry = (entryIndex: number): void => {
+      end()
+      end = this.#init.begin({ batch: { partition, throughIndex, isAlone: true, entryIndex }, ask: null })
+    }
+    const run = this.runOn(model)
+    return { run: isSuspect && isOneCommand(batch) ? { ...run, onEntry } : run, end: () => end() }
+  }
+
+  async apply(model: ReadModel, batch: Batch, { isSuspect }: { readonly isSuspect: boolean }): Promise<void> {
     const { budget } = this.#init
-    const { partition, afterIndex, throughIndex, events } = batch
-    const isAlone = events.every(({ position }) => position.index === events[0]?.position.index)
+    const { partition, afterIndex } = batch
     const held = model.parked.counts().held
-    const end = this.#init.begin({ batch: { partition, throughIndex, isAlone }, ask: null })
+    const { run, end } = this.#begin(model, batch, isSuspect)
     this.#isApplying = true
     const begunAt = budget.now()
-    const { index, failure } = await applyBatch(this.runOn(model), batch)
+    const { index, failure } = await applyBatch(run, batch)
     this.#isApplying = false
     if (this.#release !== undefined) return this.#release()
     end()
@@ -117,26 +140,29 @@ export class RunnerWrites {
       this.#report([batch], partition, index, begunAt)
     if (model.db.open && model.parked.counts().held !== held) this.reportParked()
     if (failure === null) this.#init.partitions.grow(partition)
-    else if (!this.#waitsForOthers(model, partition, isAlone ? batch : undefined, failure))
+    else if (!this.#waitsForOthers(model, partition, isOneCommand(batch) ? batch : undefined, failure))
       this.failAt(partition, failure)
   }
 
   /**
    * A row may arrive before the row that it refers to: it was sent first, or old history has a tie, or the query reads its
-   * partitions in turn. In a build, that is no failure yet. `alone` is the batch if it has one entry. Returns false if the failure must be reported.
+   * partitions in turn. In a build, that is no failure yet. `alone` is the batch if it has one command. Returns false if the failure must be reported.
    */
   #waitsForOthers(
     model: ReadModel,
     partition: number,
     alone: Batch | undefined,
-    { error }: BatchFailure,
+    { by: _, ...failure }: BatchFailure,
   ): boolean {
     const { partitions } = this.#init
-    if (model.mark === null || !model.db.open || !this.#mayDependOnOrder(error)) return false
+    if (model.mark === null || !model.db.open || !this.#mayDependOnOrder(failure.error)) return false
     // A deferred constraint fails only at the commit, so the entry is not known until it fails alone.
     partitions.shrink(partition)
     if (alone !== undefined)
-      partitions.defer(partition, { timeMs: Date.parse(alone.events[0]?.time ?? this.#init.time()), error })
+      partitions.defer(partition, {
+        timeMs: Date.parse(alone.events[0]?.time ?? this.#init.time()),
+        ...failure,
+      })
     return true
   }
 
@@ -148,14 +174,20 @@ export class RunnerWrites {
   /** Call this when nothing is due. It reports an entry that no other partition has helped. */
   failStuck(): void {
     const stuck = this.#init.partitions.findStuck()
-    if (stuck !== undefined) this.fail(stuck.partition, { by: 'handler', error: stuck.error })
+    if (stuck !== undefined) this.fail(stuck.partition, { ...stuck, by: 'handler' })
   }
 
-  /** Parks the next entry, on which the handler keeps failing, as a dead letter. */
-  park(model: ReadModel, batch: Batch, why: ParkedFailure): void {
-    const { partition, throughIndex, events } = batch
+  /** Parks the entry on which the handler keeps failing as a dead letter, and handles the other entries of its command. */
+  async park(model: ReadModel, command: Batch, { entryIndex, ...why }: Parking): Promise<void> {
+    const { partition, afterIndex } = command
+    const isNamed = entryIndex !== undefined && command.commands?.has(entryIndex) === true
+    // The later entries get their own transaction, because their failure must not undo the parking.
+    const batch = isNamed ? partOf(command, afterIndex, entryIndex) : command
+    const { throughIndex, events } = batch
     this.#init.partitions.forgetToPark(partition)
-    const failure = parkBatch(this.runOn(model), batch, why)
+    const { run, end } = isNamed ? this.#begin(model, batch, true) : { run: this.runOn(model) }
+    const failure = parkBatch(run, batch, isNamed ? { ...why, entryIndex } : why)
+    end?.()
     if (failure !== null) {
       this.failAt(partition, failure)
       return
@@ -163,12 +195,15 @@ export class RunnerWrites {
     const parked = model.parked.counts()
     const handled = this.#handledOf([batch], throughIndex)
     this.#init.post({ type: 'progress', partition, index: throughIndex, ...handled, parked })
-    const first = events[0]
+    const last = events.at(-1)
     const name = nameOf({ partition, index: throughIndex })
-    const of = first === undefined ? '' : ` of ${first.aggregate.type} ${first.aggregate.id}`
+    const of = last === undefined ? '' : ` of ${last.aggregate.type} ${last.aggregate.id}`
+    const others = isNamed || isOneEntry(batch) ? '' : ', with the other entries of its command,'
     this.reportParked(
-      `${name}${of} is parked after ${counted(why.attempts, 'attempt')}: ${locatedMessage(toError(why))}`,
+      `${name}${of} is parked${others} after ${counted(why.attempts, 'attempt')}: ${locatedMessage(toError(why))}`,
     )
+    if (throughIndex < command.throughIndex)
+      await this.apply(model, partOf(command, throughIndex, command.throughIndex), { isSuspect: true })
   }
 
   #report(batches: readonly Batch[], partition: number, index: number, begunAt: number): void {
@@ -220,7 +255,10 @@ export class RunnerWrites {
     this.#init.model.repair(failure.error)
   }
 
-  fail(partition: number, { by, error }: { by: 'handler' | 'source' | 'read-model'; error: unknown }): void {
+  fail(
+    partition: number,
+    { by, error, entryIndex }: Omit<BatchFailure, 'by'> & { readonly by: BatchFailure['by'] | 'source' },
+  ): void {
     if (by === 'handler') reportToPreload(error)
     this.#init.partitions.backOff(partition)
     if (by === 'read-model' && !(error instanceof ParkedLimitError)) this.#init.onUnwritable(partition)
@@ -228,7 +266,14 @@ export class RunnerWrites {
     const found = by === 'handler' ? toErrorText(error) : this.#init.diagnose(error)
     const isUnread = by === 'source' && (found.fault === undefined || found.fault === 'timeout')
     const text = isUnread ? { ...found, fault: 'source' as const } : found
-    this.#init.post({ type: 'failed', partition, by, error: text, ...cause })
+    this.#init.post({
+      type: 'failed',
+      partition,
+      by,
+      error: text,
+      ...cause,
+      ...(entryIndex !== undefined && { entryIndex }),
+    })
   }
 
   reportParked(note: string | null = null): void {

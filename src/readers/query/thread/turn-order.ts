@@ -1,5 +1,5 @@
 // Decides what a query with `order: 'partition'` handles next. The partitions take turns, and none waits for another.
-import { type Batch, firstEntryOf } from './batch.ts'
+import { type Batch, firstCommandOf } from './batch.ts'
 import type { BatchOrder } from './batch-order.ts'
 import type { ReadModel } from './read-model.ts'
 import type { RoutedPages } from './routed-pages.ts'
@@ -28,6 +28,7 @@ export function createTurnOrder(init: TurnOrderInit): BatchOrder {
       return await reads.read(partition, {
         afterIndex: model.positions.get(partition) ?? 0,
         readable: partitions.readableOf(partition),
+        head: partitions.headOf(partition),
         limit: partitions.limitOf(partition),
         last: model.lastEntryOf(partition),
       })
@@ -46,7 +47,8 @@ export function createTurnOrder(init: TurnOrderInit): BatchOrder {
       if (partition === first.partition) continue
       const limit = Math.min(room, partitions.limitOf(partition))
       const afterIndex = model.positions.get(partition) ?? 0
-      const batch = limit > 1 ? reads.readRouted(partition, { afterIndex, limit }) : undefined
+      const head = partitions.headOf(partition)
+      const batch = limit > 1 ? reads.readRouted(partition, { afterIndex, head, limit }) : undefined
       if (batch === undefined) continue
       batches.push(batch)
       room -= batch.events.length
@@ -60,7 +62,7 @@ export function createTurnOrder(init: TurnOrderInit): BatchOrder {
       const first = partition === undefined ? undefined : await read(model, partition)
       if (first === undefined) return []
       // The host may have asked to park an entry during the read.
-      if (partitions.limitOf(first.partition) === 1) return [firstEntryOf(first)]
+      if (partitions.limitOf(first.partition) === 1) return [firstCommandOf(first)]
       return isStep ? [first] : withRouted(model, first)
     },
     stepsMax,

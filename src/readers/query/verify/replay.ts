@@ -164,7 +164,7 @@ export class Replay {
   }
 
   #retry(
-    { partition, by, error }: Report<'failed'>,
+    { partition, by, error, entryIndex }: Report<'failed'>,
     { counts, afterIndex }: { readonly counts: boolean; readonly afterIndex: number },
   ): void {
     const { clock, limits } = this.#init
@@ -177,7 +177,8 @@ export class Replay {
       this.#retries.set(partition, { attempt, cancel })
     } else if (by !== 'handler') this.#fail(error)
     else {
-      const text = `handle fails at the entry after ${partition}:${afterIndex}`
+      const before = entryIndex === undefined ? afterIndex : entryIndex - 1
+      const text = `handle fails at the entry after ${partition}:${before}`
       this.#ended.abort(Object.assign(new ReplayStopped('handler', text), { cause: toError(error) }))
     }
   }
