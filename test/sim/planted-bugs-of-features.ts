@@ -1,6 +1,7 @@
 // Planted bugs in encryption, named consumers, dead letters, read models and `status`.
 import type { PlantedBug } from './planted-bugs.ts'
 import { claimBugs } from './planted-claim-bugs.ts'
+import { commandBugs } from './planted-command-bugs.ts'
 import { copyBugs } from './planted-copy-bugs.ts'
 import { loadBugs } from './planted-load-bugs.ts'
 import { placingBugs } from './planted-placing-bugs.ts'
@@ -25,6 +26,7 @@ const failingWorld: PlantedBug['world'] = { ...smallWorld, reacts: true, faults:
 
 export const featureBugs: readonly PlantedBug[] = [
   ...routingBugs,
+  ...commandBugs,
   ...placingBugs,
   ...copyBugs,
   ...loadBugs,

@@ -19,6 +19,7 @@ function smallCluster(seed: number): SimulateOptions {
 import { activityWorld } from './activity-world.ts'
 import { archiveWorld } from './archive-world.ts'
 import { bandwidthWorld } from './bandwidth-world.ts'
+import { commandWorld } from './command-world.ts'
 import { copiesWorld } from './copies-world.ts'
 import { groupWorld } from './group-world.ts'
 import { migrationWorld } from './migration-world.ts'
@@ -40,6 +41,7 @@ export const worlds = {
   pauses: (seed: number): SimulateOptions => ({ ...timerWorld(seed), pauses: true }),
   archive: archiveWorld,
   routing: routingWorld,
+  commands: commandWorld,
   placing: placingWorld,
   groups: groupWorld,
   copies: copiesWorld,

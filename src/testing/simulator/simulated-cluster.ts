@@ -3,6 +3,7 @@ import type { AnyAggregate } from '../../core/aggregate.ts'
 import type { CommandContext } from '../../core/command.ts'
 import type { AnyQuery } from '../../readers/query/define-query.ts'
 import { withGapReport } from './answer-watch.ts'
+import { watchCommands } from './command-watch.ts'
 import { type ConvergenceInit, findPending } from './convergence.ts'
 import { findEarlyDrop, withCountReport } from './copy-watch.ts'
 import { refusedCommandsOf } from './dead-letters.ts'
@@ -158,6 +159,7 @@ function createWorld(
   }
 
   const ownQueries = ownQueriesOf(plan)
+  const hasGroups = init.aggregates.some(({ grouped }) => grouped)
   return {
     ...archive?.nodeSetup,
     time,
@@ -176,6 +178,7 @@ function createWorld(
       ...init.queries
         .map(query => withGapReport(query, oracle, plan.partitions))
         .map(withCountReport)
+        .map(query => (hasGroups ? watchCommands(query, { oracle, violated, on: peerId }) : query))
         .map(query => (plan.watches ? withCheckpointReport(query) : query))
         .map(query => ends.watch(watchQuery(query, { oracle, violated, mayThrow, on: peerId }), peerId))
         .map(query =>

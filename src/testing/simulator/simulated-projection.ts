@@ -49,6 +49,8 @@ export function createSimulatedProjection(
   const { plan, time, dice, violated } = init
   const operator = createOperator(init)
   const streams = new Map<string, StoredEvent[]>()
+  /** The command of each committed entry, by position. */
+  const commandIds = new Map<string, string>()
   let database: Database = { checkpoint: null, handled: new Map() }
   let copy = structuredClone(database)
   let lock: Promise<void> = Promise.resolve()
@@ -68,7 +70,10 @@ export function createSimulatedProjection(
       while (mayBeRemoved(rows[next]) && (rows[next]?.sequence ?? 0) < event.sequence) next += 1
       const difference = differenceOf(rows[next], event)
       if (difference !== null) violated(`projection ${name} ${difference}`)
-      if (rows[next + 1]?.index === event.position.index && events[at + 1]?.commandId !== event.commandId)
+      const { partition, index } = event.position
+      const isContinued =
+        rows[next + 1]?.index === index || commandIds.get(`${partition}:${index + 1}`) === event.commandId
+      if (isContinued && events[at + 1]?.commandId !== event.commandId)
         violated(`projection ${name} has committed a part of a command, up to ${event.id}`)
       database.handled.set(aggregate, next + 1)
     }
@@ -169,6 +174,7 @@ export function createSimulatedProjection(
         const stream = streams.get(aggregateNameOfRow(row)) ?? []
         streams.set(aggregateNameOfRow(row), stream)
         stream.push(row)
+        commandIds.set(`${row.partition}:${row.index}`, row.commandId)
       }
     },
     async start() {
