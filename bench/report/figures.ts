@@ -116,11 +116,12 @@ export const formatCount = (count: number): string => count.toLocaleString('en')
 
 export const inFlightColumn = (inFlight: number): string => `${inFlight} in flight`
 
-/** Returns the middle item, or the lower of the two middle ones. Throws for an empty list. */
+/** Returns the middle item. Of the two middle ones, it returns the lower, or their mean if they are numbers. Throws for an empty list. */
 export function median<Item>(items: readonly Item[], rankOf: (item: Item) => number): Item {
-  const middle = items.toSorted((a, b) => rankOf(a) - rankOf(b))[Math.floor((items.length - 1) / 2)]
-  if (middle === undefined) throw new Error('there are no samples to take a median of')
-  return middle
+  const sorted = items.toSorted((a, b) => rankOf(a) - rankOf(b))
+  const [lower, upper] = [Math.floor, Math.ceil].map(round => sorted[round((items.length - 1) / 2)])
+  if (lower === undefined) throw new Error('there are no samples to take a median of')
+  return typeof lower === 'number' && typeof upper === 'number' ? (((lower + upper) / 2) as Item) : lower
 }
 
 /** Merges rows with the same table and label. A figure that was measured several times becomes its median. */
@@ -131,7 +132,10 @@ export function mergeRows(rows: readonly Row[]): Row[] {
       group.flatMap(({ figures }) => Object.entries(figures)),
       ([column]) => column,
     )
-    const medians = [...columns.values()].map(entries => median(entries, ([, { value }]) => value))
+    const medians = [...columns].map(([column, entries]) => {
+      const values = entries.map(([, { value }]) => value)
+      return [column, { ...entries[0]?.[1], value: median(values, value => value) }]
+    })
     return group.slice(0, 1).map(first => ({ ...first, figures: Object.fromEntries(medians) }))
   })
 }

@@ -79,6 +79,13 @@ t.test('a figure is the median of the rounds, and a ratio is taken within each r
   t.match(blocks.get('ratios'), '| 0.6 (goal ≥ 0.7: missed) |')
 })
 
+t.test('the median of an even number of rounds lies between the middle ones', async t => {
+  const rounds = [10, 90, 20, 30].map(value => [
+    row('variants', labels.inProcess, { '256 in flight': plain(value) }),
+  ])
+  t.match(blocksOf(reportOf(...rounds), true).get('variants'), `| ${labels.inProcess} | 25 |`)
+})
+
 t.test('a figure is judged against its required value and its goal', async t => {
   const value = { ...inMs(2.5), required: { max: 2.8 }, goal: { max: 2 } }
   const report = reportOf([row('reader-ratios', 'memory', { value })])
