@@ -1,5 +1,7 @@
 // What `glyn-node/testing` exports: given/when/then, the test cluster and the simulator for applications, and the conformance
 // suite for shared stores.
+import type { SimulateOptions, SimulateReport } from './simulate.ts'
+
 export type { CopyLimits } from '../cluster/copying.ts'
 export type { AnyAggregate } from '../core/aggregate.ts'
 export type { AnyActivity } from '../readers/activity/define-activity.ts'
@@ -45,7 +47,7 @@ export {
   sharedStoreClaims,
 } from './shared-store/check-shared-store.ts'
 export type { SharedStoreClaim } from './shared-store/claim.ts'
-export { type SimulateOptions, type SimulateReport, simulate } from './simulate.ts'
+export type { SimulateOptions, SimulateReport } from './simulate.ts'
 export type { ActivityCounts } from './simulator/activities/activity-counts.ts'
 export type { ArchiveCounts } from './simulator/archive/archive-counts.ts'
 export type { ArchiveOptions, ArchivePlan, StorageFaultKind } from './simulator/archive/archive-plan.ts'
@@ -61,3 +63,13 @@ export { type FaultKind, faultKinds } from './simulator/nemesis.ts'
 export type { Dice } from './simulator/seeded-random.ts'
 export type { SimulatedOutside } from './simulator/simulated-outside.ts'
 export type { SimulationPlan, SimulationReport } from './simulator/simulation-plan.ts'
+
+/**
+ * Runs one seed: forms a cluster, injects faults under load, heals all faults, and checks that the cluster recovers. A
+ * failure of the code under test appears in the report and never rejects the promise. Throws INVALID_ARGUMENT for
+ * invalid options.
+ */
+export async function simulate(options: SimulateOptions): Promise<SimulateReport> {
+  // The simulator imports the whole node, which a unit test must not pay for.
+  return await (await import('./simulate.ts')).simulate(options)
+}

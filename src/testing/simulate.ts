@@ -233,11 +233,7 @@ export function planOf(options: SimulateOptions): SimulationPlan {
   }
 }
 
-/**
- * Runs one seed: forms a cluster, injects faults under load, heals all faults, and checks that the cluster recovers. A
- * failure of the code under test appears in the report and never rejects the promise. Throws INVALID_ARGUMENT for
- * invalid options.
- */
+/** Runs one seed. `index.ts` has the public form, which loads this file on demand. */
 export async function simulate(options: SimulateOptions): Promise<SimulateReport> {
   assertNodeVersion()
   const { seed } = options
