@@ -24,6 +24,8 @@ export interface StoryCommand {
   readonly state: 'done' | 'refused' | 'waits'
   /** Why it was refused. */
   readonly reason: string | null
+  /** Set if it was refused, and the instance has ended without receiving the rejection. */
+  readonly isUnreceived?: true
 }
 
 /** A timer that a step has set, with the commands that it sends. */
@@ -158,7 +160,7 @@ export function summarizeStory(story: Story, clock: (time: string) => string): r
     ...waiting.map(one => `${one.command} to ${aggregateName(one.aggregate)} has no outcome yet.`),
     ...refused.map(
       one =>
-        `${aggregateName(one.aggregate)} refused ${one.command}: ${one.reason ?? 'no reason was recorded'}.`,
+        `${aggregateName(one.aggregate)} refused ${one.command}: ${one.reason ?? 'no reason was recorded'}.${one.isUnreceived ? ' The instance ended without receiving the rejection.' : ''}`,
     ),
   ]
 }

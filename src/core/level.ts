@@ -54,6 +54,9 @@ export const levelForInstanceCalls = 10
 /** Earlier releases would look for the aggregates of a named group in other partitions. */
 export const levelForNamedGroups = 11
 
+/** Members that understand this level let a migration add a timer. The cluster's own level may be lower. */
+export const levelForAddedTimers = 11
+
 /** Returns the error for a member whose release is too old for the cluster's data. */
 export function releaseTooOld(
   who: string,

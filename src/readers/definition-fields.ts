@@ -103,6 +103,7 @@ const processManager: FieldNames<AnyProcess> = {
   restartOn: true,
   keepFor: true,
   rejected: true,
+  harmlessAfterEnd: true,
   onError: true,
   attempts: true,
   startFrom: true,

@@ -10,7 +10,8 @@ import { GlynError, hasCode } from '../../core/errors.ts'
 import type { EventEnvelope } from '../../core/event.ts'
 import { parseEventId } from '../../core/record.ts'
 import { causationName, ownIdPrefix } from '../../core/system-types.ts'
-import { outputId } from '../../readers/process/derived-id.ts'
+import { type RefusedCommand, refusedKey } from '../../readers/dead-letters/refused-commands.ts'
+import { outputEntry, outputId, refusedId } from '../../readers/process/derived-id.ts'
 import {
   instanceType,
   processOf,
@@ -261,6 +262,18 @@ export async function buildStory(
     if (step !== null) await visitStepAt(step)
   }
 
+  /** An aggregate that has ended stores no outcome. If the instance has ended too, only the list shows the rejection. */
+  async function listedResult(
+    { stored, id }: Instance,
+    sequence: number,
+    ordinal: number,
+  ): Promise<CommandResult> {
+    const listingId = refusedId(outputEntry(id, { sequence, ordinal }), stored, 2)
+    const listing = await sources.resultOf(refusedKey(stored), listingId)
+    const refused = listing.type === 'accepted' ? (listing.events[0]?.data as RefusedCommand) : undefined
+    return refused === undefined ? { type: 'unknown' } : { type: 'refused', reason: refused.message }
+  }
+
   async function visitStep(instance: Instance, step: EventEnvelope): Promise<void> {
     if (boxes.has(step.id) || isFull()) return
     const { sequence } = step
@@ -271,10 +284,21 @@ export async function buildStory(
     if (boxes.has(step.id)) return
     const box = stepBox(instance, step, reacted)
     boxes.set(step.id, box)
+    const hasEnded = box.isEnd || reacted.some(({ data }) => data.ended === true)
     const results = await Promise.all(
-      sends.map(({ aggregate }, ordinal) => sources.resultOf(aggregate, ids[ordinal] ?? '')),
+      sends.map(async ({ aggregate }, ordinal) => {
+        const result = await sources.resultOf(aggregate, ids[ordinal] ?? '')
+        return result.type === 'unknown' && hasEnded
+          ? await listedResult(instance, sequence, ordinal)
+          : result
+      }),
     )
-    const commands = box.commands.map((command, ordinal) => withResult(command, results[ordinal]))
+    const received = reacted.flatMap(({ data }) =>
+      data.input.type === 'rejection' && data.waits === undefined ? data.input.commandId : [],
+    )
+    const commands = box.commands.map((command, ordinal) =>
+      withResult(command, results[ordinal], hasEnded && !received.includes(ids[ordinal] ?? '')),
+    )
     boxes.set(step.id, { ...box, commands })
     // Fired timers and rejections are consequences of this step.
     const next = reacted.filter(

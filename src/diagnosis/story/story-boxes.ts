@@ -103,10 +103,14 @@ export function stepBox(
 }
 
 /** Records the outcome of a step's command. */
-export function withResult(command: StoryCommand, result: CommandResult = { type: 'unknown' }): StoryCommand {
+export function withResult(
+  command: StoryCommand,
+  result: CommandResult = { type: 'unknown' },
+  isUnreceived = false,
+): StoryCommand {
   if (result.type === 'unknown') return command
   if (result.type === 'accepted') return { ...command, state: 'done' }
-  return { ...command, state: 'refused', reason: result.reason }
+  return { ...command, state: 'refused', reason: result.reason, ...(isUnreceived && { isUnreceived }) }
 }
 
 const titleOf = ({ input, version, operator }: Reacted): string => {

@@ -111,10 +111,19 @@ export interface ProcessDefinition<State, Event extends DomainEvent = DomainEven
    */
   readonly keepFor?: string
   /**
-   * Reacts to the rejection of a command that this instance sent. It must be pure. If omitted, the command is listed by
-   * `glyn-node processes refused`. To type the commands and codes, declare the parameter as `RejectionOf<typeof stock>`.
+   * Reacts to the rejection of a command that this instance sent. It must be pure. If omitted, or if the instance has
+   * ended, the command is listed by `glyn-node processes refused`. To type the commands and codes, declare the parameter
+   * as `RejectionOf<typeof stock>`.
    */
   rejected?(state: State, rejection: ProcessRejection): ProcessReaction<State>
+  /**
+   * What an ended instance may ignore without a report. `rejections` are codes, which are then not listed as refused
+   * commands. `events` are types that start instances, and then raise no note in `status`.
+   */
+  readonly harmlessAfterEnd?: {
+    readonly rejections?: readonly string[]
+    readonly events?: readonly string[]
+  }
   /**
    * What happens when `react` or `correlate` throws. `park` (default) parks the event after some attempts, until an
    * operator retries it (`glyn-node processes`). Later inputs of its instance wait, or later events of its aggregate if
@@ -202,6 +211,7 @@ export function checkProcess(value: unknown): asserts value is AnyProcess {
     restartOn,
     keepFor,
     rejected,
+    harmlessAfterEnd,
     startFrom,
     backfill,
     onError,
@@ -239,4 +249,13 @@ export function checkProcess(value: unknown): asserts value is AnyProcess {
   }
   if (rejected !== undefined && typeof rejected !== 'function')
     complain('rejected', rejected, 'a function (state, rejection) => { state?, do? }')
+  if (harmlessAfterEnd !== undefined && !isHarmlessAfterEnd(harmlessAfterEnd))
+    complain('harmlessAfterEnd', harmlessAfterEnd, '{ rejections?: [codes], events?: [event types] }')
+}
+
+function isHarmlessAfterEnd(value: unknown): boolean {
+  if (typeof value !== 'object' || value === null || Array.isArray(value)) return false
+  const { rejections = [], events = [], ...unknown } = value as Record<string, unknown>
+  const isList = (list: unknown): boolean => Array.isArray(list) && list.every(one => typeof one === 'string')
+  return isList(rejections) && isList(events) && Object.keys(unknown).length === 0
 }

@@ -37,6 +37,8 @@ export interface Reacted {
   /** Omitted if the state is unchanged. */
   readonly state?: unknown
   readonly sends?: readonly Pick<Send, 'aggregate' | 'command'>[]
+  /** Set with `sends` since release 0.11.0: their rejections are listed if they arrive after the instance's end. */
+  readonly tracked?: true
   /** The timers set in this step. */
   readonly timers?: readonly StoredTimer[]
   /** Past dates for which no timer was set, in ISO 8601. A replaced schedule has only its first lost date here. */

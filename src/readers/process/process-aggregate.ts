@@ -283,7 +283,7 @@ export function processAggregate(
     const { name, timer, next, skipped } = fired
     const input = { type: 'timer', name, setBy: timer.setBy } as const
     if (skipped !== undefined) return withTimer({ type: reactedType, data: { input, skipped } }, next)
-    const sending: Step = { type: reactedType, data: { input, sends: timer.sends } }
+    const sending: Step = { type: reactedType, data: { input, sends: timer.sends, tracked: true } }
     if (timer.again === undefined) return withTimer(sending, next)
     if (event === undefined || event.type === forgottenEventType) return sending
     // If `react` sets the schedule again with `keep`, it continues with the occurrence after this one.
@@ -336,7 +336,7 @@ export function processAggregate(
     const data: Reacted = {
       input,
       ...(state === undefined ? {} : withVersion(process, state)),
-      ...(actions.sends.length === 0 ? {} : { sends: actions.sends.map(storedSend) }),
+      ...(actions.sends.length === 0 ? {} : { sends: actions.sends.map(storedSend), tracked: true }),
       ...setTimers(instance, actions, timeMs, event, firedMs),
       ...(actions.ends ? { ended: true as const } : {}),
     }

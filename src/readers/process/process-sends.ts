@@ -145,6 +145,12 @@ export async function sendOne(
     return null
   })
   if (steps?.some(({ waits }) => waits !== undefined) === true) return
+  // An instance that has ended or restarted since it decided the command does not receive the rejection.
+  if (steps?.every(({ input }) => input.type !== 'rejection') === true) {
+    if (process.harmlessAfterEnd?.rejections?.includes(code) === true) return
+    if (process.rejected !== undefined)
+      return await listAfterEnd(context, sending, rejection, { signal, restore })
+  }
   if (steps !== null && orphanedSchedule !== undefined) {
     const instance = row.aggregateId
     const text = `process/${process.name}: the schedule ${orphanedSchedule} of ${instance} sent ${command.type} to ${aggregateName(aggregate)}, which has ended or was deleted`
@@ -207,6 +213,26 @@ const listedCommand = ({ row, ordinal, one: { aggregate, command } }: Sending): 
   command: command.type,
   what: `${command.type} of ${row.aggregateId} to ${aggregateName(aggregate)} was refused`,
 })
+
+/** Lists a rejection that `rejected` would have received before the instance's end. */
+async function listAfterEnd(
+  context: ProcessContext,
+  sending: Sending,
+  { code, message }: ProcessRejection,
+  performing: Pick<PerformContext, 'signal' | 'restore'>,
+): Promise<void> {
+  const { row, ordinal } = sending
+  const command = listedCommand(sending)
+  const listed = { ...command, what: `${command.what} after the instance's end` }
+  if ((JSON.parse(row.data) as Reacted).tracked === true) {
+    const cause = { row, step: row.sequence, ordinal }
+    return await listOrRecord(context, listed, { code, message, attempt: 2 }, { ...performing, cause })
+  }
+  // A new leader repeats the latest steps, and the rejections from before an upgrade must raise no new problem.
+  const { name } = context.process
+  const text = `process/${name}: ${listed.what}: ${code}; it is not listed, because an earlier release decided it`
+  context.environment.log.info({ process: name, instance: row.aggregateId, code }, text)
+}
 
 /** Lists an item that must not be lost. If the list is full, the instance records it; see {@link Unlisted}. */
 export async function listOrRecord(

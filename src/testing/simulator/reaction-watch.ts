@@ -60,6 +60,8 @@ interface DecidedCommand {
   outcome: 'none' | 'executed' | 'rejected' | 'nothing'
   isRejectionDelivered: boolean
   isListed: boolean
+  /** The code of its rejection. */
+  code?: string | undefined
   /** For a rejected command, the last event of the target aggregate. */
   basis?: string | undefined
   /** If the command reacts to the rejection of another one, the `basis` of that command. */
@@ -251,7 +253,9 @@ export class ReactionWatch {
       if (!isRejectionDelivered && !this.#hasEnded(process, instance, sequence))
         return `process ${process} did not receive the rejection of command ${id}`
       const definition = this.#init.processes.find(({ name }) => name === process)
-      if (definition?.rejected === undefined && !isListed)
+      if (!isRejectionDelivered && definition?.harmlessAfterEnd?.rejections?.includes(command.code ?? ''))
+        continue
+      if ((definition?.rejected === undefined || !isRejectionDelivered) && !isListed)
         return `command ${id} of process ${process} is rejected, and not on its list`
     }
     for (const [key, { delayMs, dueMs, isRepeated }] of this.#timers) {
@@ -417,6 +421,7 @@ export class ReactionWatch {
     }
     const last = this.#init.oracle().aggregate(decided.aggregate)?.events.at(-1)
     decided.basis = last && eventIdOf(last)
+    decided.code = (JSON.parse(row.data) as { readonly code?: string } | null)?.code
     this.#ends(decided, row.type === 'Rejected' ? 'rejected' : 'nothing', row)
   }
 

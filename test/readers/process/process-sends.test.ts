@@ -11,7 +11,7 @@ const unavailable = new GlynError('UNAVAILABLE', 'no leader')
 const rejected = (code, more) => ({ type: 'rejected', code, message: 'no', ...more })
 const stepWith = data => ({ type: 'accepted', events: [{ data: { input: { type: 'rejection' }, ...data } }] })
 
-function setUp(outcomes = {}, { level = 7, ...more } = {}) {
+function setUp(outcomes = {}, { level = 7, step = {}, ...more } = {}) {
   const script = scriptedSteps()
   const leadership = new AbortController()
   const environment = {
@@ -24,7 +24,7 @@ function setUp(outcomes = {}, { level = 7, ...more } = {}) {
   }
   const process = { name: 'p', rejected() {} }
   const context = { process, environment, failures: new Map(), brokenSince: new Map(), ...more }
-  const row = { aggregateId: 'i', sequence: 1, metadata: '{}', data: '{}' }
+  const row = { aggregateId: 'i', sequence: 1, metadata: '{}', data: JSON.stringify(step) }
   const one = { aggregate: { type: 'parcel', id: 'x' }, command: { type: 'Ship' } }
   /** Returns the steps of this attempt, followed by `throws` if it must be retried. */
   async function send(attempt = 1) {
@@ -74,6 +74,20 @@ for (const [what, code, step, expected] of [
   t.test(`a rejection ${what}`, async t => {
     t.equal(await setUp({ Ship: rejected(code), Rejected: stepWith(step) }).send(), expected)
   })
+
+t.test(
+  'a rejection after the end is kept even if the list is full, unless 0.10.0 decided its command',
+  async t => {
+    const ignored = { Ship: rejected('SOLD_OUT'), Rejected: { type: 'accepted', events: [] } }
+    const step = { tracked: true }
+    t.equal(await setUp(ignored, { step }).send(), 'Ship Rejected Refuse')
+    t.equal(
+      await setUp({ ...ignored, Refuse: rejected('FULL') }, { step }).send(),
+      'Ship Rejected Refuse Unlisted',
+    )
+    t.equal(await setUp(ignored).send(), 'Ship Rejected')
+  },
+)
 
 t.test('a rejection is listed once its instance has used up its attempts', async t => {
   const { send, fail } = setUp({ Ship: rejected('SOLD_OUT') })
