@@ -24,7 +24,13 @@ export interface MissingPartitions {
 export interface ReactionTotal
   extends Omit<
     ReactionStatus,
-    'leftBehind' | 'droppedTimers' | 'ambiguousTimeZones' | 'unhandledRejections' | 'ownChain'
+    | 'leftBehind'
+    | 'droppedTimers'
+    | 'ambiguousTimeZones'
+    | 'unhandledRejections'
+    | 'ownChain'
+    | 'unreturnedState'
+    | 'ignoredStart'
   > {
   /** The name of the member that reported `lastError`. */
   readonly lastErrorNode: string | null

@@ -11,6 +11,7 @@ import { about, archiveWaitOf, describeReaderLag, secondsBehindMax } from '../..
 import { counted } from '../../core/counted.ts'
 import { formatIds } from '../../core/format.ts'
 import { remedyOr } from '../../machine/machine-faults.ts'
+import { describeLosses } from '../../readers/process/silent-losses.ts'
 import { abbreviationText } from '../../readers/process/time-zone.ts'
 import type { StatusSources } from '../status-sources.ts'
 import { findCallProblem, findUnhandledRejections } from './handler-calls.ts'
@@ -192,13 +193,29 @@ const checkOwnChains = ({ reactions }: StatusSources): Finding[] =>
     ]
   })
 
+const checkSilentLosses = ({ reactions }: StatusSources): Finding[] =>
+  reactions.flatMap(reaction =>
+    describeLosses(reaction.name, reaction).map(
+      ({ loss, what, todo }): Finding => ({
+        id: `process ${reaction.name} ${loss}`,
+        what,
+        todo,
+        tone: 'action-note',
+      }),
+    ),
+  )
+
 export const reactionsCheck: HealthCheck<StatusSources> = {
   name: 'reactions',
   holds: 'Each reaction keeps up with its events',
   kind: 'reaction',
   severity: 'warning',
   reportedWithinMs: healthCheckIntervalMs,
-  find: sources => [...checkReactionHealth(sources), ...checkOwnChains(sources)],
+  find: sources => [
+    ...checkReactionHealth(sources),
+    ...checkOwnChains(sources),
+    ...checkSilentLosses(sources),
+  ],
 }
 
 export const timersCheck: HealthCheck<StatusSources> = {

@@ -127,6 +127,27 @@ export const emptyInstance = ({ emptyState }: Pick<AnyProcess, 'emptyState'>): I
   ended: false,
 })
 
+/** Sees what the steps of an instance do not show. */
+export interface InstanceObserver {
+  /** Runs `react` or `rejected`, which receives `state`. */
+  run(
+    instance: string,
+    state: unknown,
+    call: string,
+    code: () => ProcessReaction<unknown>,
+  ): ProcessReaction<unknown>
+  /** Called if a new instance has acted on its first event. */
+  started(event: EventEnvelope): void
+  /** Called if an ended instance has ignored the event. */
+  ignored(instance: string, event: EventEnvelope): void
+}
+
+/** The id of the instance that decides, and the time of its step. */
+interface Turn {
+  readonly id: string
+  readonly timeMs: number
+}
+
 /** What an instance knows about its cluster. The defaults suit tools that run a process without one. */
 export interface InstanceCluster {
   /** Returns the cluster's level, for which newer kinds of timers wait. By default, all are allowed. */
@@ -139,6 +160,7 @@ export interface InstanceCluster {
   readonly onNewerInstance?: ((version: number) => void) | undefined
   /** Returns this node's definition of an aggregate, whose upcasters the process is written for. */
   readonly definitionOf?: (aggregateType: string) => AnyAggregate | undefined
+  readonly observer?: InstanceObserver
 }
 
 export function processAggregate(
@@ -149,6 +171,7 @@ export function processAggregate(
     activeVersion = () => versionOf(process),
     onNewerInstance,
     definitionOf,
+    observer,
   }: InstanceCluster = {},
 ): AnyAggregate {
   return {
@@ -173,20 +196,20 @@ export function processAggregate(
     if (command.type === 'End') return endRun(stored, command.data)
     requireActiveVersion(stored)
     if (command.type === 'TakeOver') return stored.sequence > 0 ? [] : takeOver(command.data)
-    const timeMs = context === undefined ? 0 : Date.parse(context.time)
+    const turn = { id: context?.id ?? '', timeMs: context === undefined ? 0 : Date.parse(context.time) }
     const instance = stored.hasEmptyState === true ? { ...stored, state: stateOf(process, stored) } : stored
     if (needsCurrentVersion(instance, command)) {
       if (isOutdated(process, instance)) {
         const migration = {
           type: reactedType,
-          data: migrationStep(process, instance, context?.id ?? '', timeMs),
+          data: migrationStep(process, instance, turn.id, turn.timeMs),
         }
         requireLevelToMove(migration.data, membersLevel())
-        return [migration, receive(applyStep(instance, migration), command, timeMs)].flat()
+        return [migration, receive(applyStep(instance, migration), command, turn)].flat()
       }
       checkStoredState(process, instance)
     }
-    const result = receive(instance, command, timeMs)
+    const result = receive(instance, command, turn)
     // A first step records the version, or the instance would count as version 1.
     if (instance.sequence > 0 || versionOf(process) === 1 || !('data' in result)) return result
     return { ...result, data: withState(process, result.data) }
@@ -214,55 +237,71 @@ export function processAggregate(
     }
   }
 
-  function receive(instance: InstanceState, command: InstanceCommand, timeMs: number): Step | readonly [] {
+  function receive(instance: InstanceState, command: InstanceCommand, turn: Turn): Step | readonly [] {
     if (command.type === 'Migrate') return []
     const { waiting: [first, second = null] = [] } = instance
     const { waited, hasMore } = command.data as Waited
     if (waited === undefined) {
-      if (first === undefined && command.type !== 'PutAside') return decide(instance, command, timeMs)
+      if (first === undefined && command.type !== 'PutAside') return decide(instance, command, turn)
       // A queued part is read again by its number, which must mean the same to this node.
       if (command.type === 'React') ownEvent(command.data)
       return wait(instance, command)
     }
     if (first?.step !== waited) return []
-    const result = decide(instance, command, timeMs)
+    const result = decide(instance, command, turn)
     if (hasMore === true) return result
     const nothing: Reacted = { input: { type: 'none' }, ...(instance.ended ? { ended: true } : {}) }
     const data = 'data' in result ? result.data : nothing
     return { type: reactedType, data: { ...data, next: second } }
   }
 
-  function decide(instance: InstanceState, command: InstanceCommand, timeMs: number): Step | readonly [] {
-    if (command.type === 'React') return reactOnce(instance, command.data, timeMs)
+  function decide(instance: InstanceState, command: InstanceCommand, turn: Turn): Step | readonly [] {
+    if (command.type === 'React') return reactOnce(instance, command.data, turn)
     if (instance.ended) return []
-    if (command.type === 'Rejected') return reactToRejection(instance, command.data, timeMs)
-    return command.type === 'Fire' ? fire(instance, command.data, timeMs) : []
+    if (command.type === 'Rejected') return reactToRejection(instance, command.data, turn)
+    return command.type === 'Fire' ? fire(instance, command.data, turn) : []
   }
 
-  function reactOnce(instance: InstanceState, sent: DataOf<'React'>, timeMs: number): Step | readonly [] {
+  function reactOnce(instance: InstanceState, sent: DataOf<'React'>, turn: Turn): Step | readonly [] {
     if (isCovered(instance, sent))
       return instance.ended ? [] : { type: reactedType, data: { input: { type: 'none' } } }
-    const result = instance.ended ? reactAfterEnd(instance, sent, timeMs) : react(instance, sent, timeMs)
+    const result = instance.ended ? reactAfterEnd(instance, sent, turn) : react(instance, sent, turn)
     const partOf = markOf(instance, sent)
     return partOf === undefined || !('data' in result)
       ? result
       : { ...result, data: { ...result.data, partOf } }
   }
 
-  function react(instance: InstanceState, sent: DataOf<'React'>, timeMs: number): Step {
+  function react(instance: InstanceState, sent: DataOf<'React'>, { id, timeMs }: Turn): Step {
     const event = ownEvent(sent)
-    return step(instance, inputOf(event), process.react(instance.state, event), timeMs, referenceTo(sent))
+    const reaction = callReact(id, instance.state, event)
+    const decided = step(instance, inputOf(event), reaction, timeMs, referenceTo(sent))
+    if (instance.sequence === 0 && Object.keys(decided.data).length > 1) observer?.started(event)
+    return decided
+  }
+
+  function callReact(id: string, ...input: Parameters<AnyProcess['react']>): ProcessReaction<unknown> {
+    const [state, { type }] = input
+    return observed(id, state, `react to ${type}`, () => process.react(...input))
+  }
+
+  function observed(...call: Parameters<InstanceObserver['run']>): ProcessReaction<unknown> {
+    const [, , , code] = call
+    return observer === undefined ? code() : observer.run(...call)
   }
 
   function reactToRejection(
     instance: InstanceState,
     { rejection, commandId, step: decidedBy, orphanedSchedule }: DataOf<'Rejected'>,
-    timeMs: number,
+    { id, timeMs }: Turn,
   ): Step | readonly [] {
     // The command predates the instance's restart.
     if (decidedBy !== undefined && decidedBy < (instance.restartedBy ?? 0)) return []
     const input = { type: 'rejection', commandId, code: rejection.code } as const
-    const decided = step(instance, input, process.rejected?.(instance.state, rejection), timeMs)
+    const reaction = observed(id, instance.state, 'rejected', () =>
+      process.rejected?.(instance.state, rejection),
+    )
+    const decided = step(instance, input, reaction, timeMs)
     if (orphanedSchedule === undefined) return decided
     // The step that sent the command also set the next occurrence, which a migration may have renamed since.
     const name =
@@ -275,7 +314,7 @@ export function processAggregate(
     return { ...decided, data: { ...decided.data, cancelled: [...cancelled, name] } }
   }
 
-  function fire(instance: InstanceState, due: DataOf<'Fire'>, timeMs: number): Step | readonly [] {
+  function fire(instance: InstanceState, due: DataOf<'Fire'>, { id, timeMs }: Turn): Step | readonly [] {
     const { event, scheduledFor = new Date(timeMs).toISOString() } = due
     const fired = fireTimer(instance.timers, due, timeMs)
     // The timer was cancelled or replaced, which is final.
@@ -288,7 +327,7 @@ export function processAggregate(
     if (event === undefined || event.type === forgottenEventType) return sending
     // If `react` sets the schedule again with `keep`, it continues with the occurrence after this one.
     const timers = applyTimers(instance.timers, withTimer(sending, next).data, instance.sequence + 1)
-    const reaction = process.react(instance.state, ownEvent({ ...due, event }), name, { scheduledFor })
+    const reaction = callReact(id, instance.state, ownEvent({ ...due, event }), name, { scheduledFor })
     const about = referenceTo({ ...due, event })
     const asked = step(
       { ...instance, timers: { ...instance.timers, ...timers } },
@@ -304,16 +343,18 @@ export function processAggregate(
   function reactAfterEnd(
     instance: InstanceState,
     result: DataOf<'React'>,
-    timeMs: number,
+    { id, timeMs }: Turn,
   ): Step | readonly [] {
     const { isLate } = result
     // The end is permanent, so a retry gets the same result without a record.
     if (process.restartOn === undefined) return []
     const event = isLate === true ? result.event : ownEvent(result)
     // The event is recorded, or a redelivery after a crash could reach the restarted instance.
-    if (isLate === true || !process.restartOn(event))
+    if (isLate === true || !process.restartOn(event)) {
+      if (isLate !== true) observer?.ignored(id, event)
       return { type: reactedType, data: { input: inputOf(event), ended: true } }
-    const reaction = process.react(stateOf(process, { ...instance, hasEmptyState: true }), event)
+    }
+    const reaction = callReact(id, stateOf(process, { ...instance, hasEmptyState: true }), event)
     const { type, data } = step(instance, inputOf(event), reaction, timeMs, referenceTo(result))
     // The state is always recorded, or the state from before the restart would survive.
     return { type, data: withState(process, data) }

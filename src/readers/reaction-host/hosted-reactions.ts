@@ -33,6 +33,7 @@ import { type AnyProcess, checkProcess } from '../process/define-process.ts'
 import { createOwnChains, type OwnChains } from '../process/own-chains.ts'
 import { processAggregate } from '../process/process-aggregate.ts'
 import { instanceOf, processReactions } from '../process/process-reactions.ts'
+import { createSilentLosses, type SilentLosses } from '../process/silent-losses.ts'
 import { createTimerNotices, type TimerNotices } from '../process/timer-notices.ts'
 import { checkpointAggregate, resumedAggregate } from '../reactions/checkpoint-aggregate.ts'
 import { Halted } from '../reactions/lane-turn.ts'
@@ -171,6 +172,7 @@ export function createHostedReactions(init: {
       readonly codeHash: string
       readonly notices: TimerNotices
       readonly chains: OwnChains
+      readonly losses: SilentLosses
     }
   >()
   /** Loaded instances still refer to these definitions, so a process whose file returns must reuse its own. */
@@ -187,6 +189,7 @@ export function createHostedReactions(init: {
   /** Keyed by kind and original name. */
   const meters = new Map<string, WorkMeter>()
   const passedOver = new Map<string, number>()
+  const closing = new AbortController()
   const actionFields = createSeenFields()
   const timings = createTimings()
   const runtime = createHandlerRuntime(environment)
@@ -297,6 +300,7 @@ export function createHostedReactions(init: {
       index('process', { name, formerly }, processKeys(formerly).in)
       actionFields.forget(formerly)
       known.notices.codeChanged()
+      known.losses.codeChanged()
       loadedVersions = { ...loadedVersions, [formerly]: versionOf(hosted.definition) }
       return 'known'
     }
@@ -307,7 +311,8 @@ export function createHostedReactions(init: {
     const definition = Object.create(hosted.definition, { name: { value: formerly } }) as AnyProcess
     const notices = createTimerNotices(formerly, environment)
     const chains = createOwnChains(formerly, environment)
-    processes.set(formerly, { ...hosted, definition, name, codeHash, notices, chains })
+    const losses = createSilentLosses(definition, environment, closing.signal)
+    processes.set(formerly, { ...hosted, definition, name, codeHash, notices, chains, losses })
     const watched = watchActionFields(
       definition,
       fields => actionFields.add(formerly, fields),
@@ -319,6 +324,7 @@ export function createHostedReactions(init: {
       definitionOf: environment.definitionOf,
       activeVersion: () => activeVersions.of(formerly),
       onNewerInstance: version => activeVersions.foundStored(formerly, version),
+      observer: losses,
     })
     aggregates.set(aggregate.type, aggregate)
     loadedVersions = { ...loadedVersions, [formerly]: versionOf(hosted.definition) }
@@ -390,7 +396,7 @@ export function createHostedReactions(init: {
     const count = (passedOver.get(process) ?? 0) + 1
     passedOver.set(process, count)
     if (count > 1) return
-    const text = `process/${process}: instance ${instance} has ended, so ${event.type} (${event.id}) is ignored. To restart the instance on such an event, set restartOn. Further ignored events are only counted, in status`
+    const text = `process/${process}: instance ${instance} has ended, so ${event.type} (${event.id}) is ignored. Further ignored events are only counted, in status`
     environment.log.info({ process, instance, event: event.id }, text)
   }
 
@@ -413,14 +419,17 @@ export function createHostedReactions(init: {
       if (threads.length > 0) await within(clock, startMsMax, loaded)
     },
     async close() {
+      closing.abort()
       runtime.close()
       await Promise.all(threads.map(thread => thread.close()))
     },
     reactionsOf(context) {
       const ofProcesses = [...processes.values()].flatMap(
-        ({ definition: process, name, notices, chains }) => {
-          const onPassedOver = (instance: string, event: EventEnvelope): void =>
+        ({ definition: process, name, notices, chains, losses }) => {
+          function onPassedOver(instance: string, event: EventEnvelope): void {
             countIgnored(name, instance, event)
+            losses.ignored(instance, event)
+          }
           const meter = meterOf('process', process.name)
           const all = processReactions(
             { name, process, environment, onPassedOver, notices, chains, meter },
@@ -484,21 +493,24 @@ export function createHostedReactions(init: {
         meter: meterOf('handler', formerly),
         own: running,
       }))
-      const ofProcesses = [...processes].map(([formerly, { name, file, notices, chains, definition }]) => ({
-        facts: {
-          name,
-          formerly,
-          kind: 'process',
-          file,
-          version: versionOf(definition),
-          activeVersion: activeVersions.of(formerly),
-          ...notices.warnings(),
-          ...chains.warnings(),
-        } as const,
-        keys: Object.values(processKeys(formerly)),
-        meter: meterOf('process', formerly),
-        own: running,
-      }))
+      const ofProcesses = [...processes].map(
+        ([formerly, { name, file, notices, chains, losses, definition }]) => ({
+          facts: {
+            name,
+            formerly,
+            kind: 'process',
+            file,
+            version: versionOf(definition),
+            activeVersion: activeVersions.of(formerly),
+            ...notices.warnings(),
+            ...chains.warnings(),
+            ...losses.warnings(),
+          } as const,
+          keys: Object.values(processKeys(formerly)),
+          meter: meterOf('process', formerly),
+          own: running,
+        }),
+      )
       return [...ofThreads, ...ofInline, ...ofProcesses]
     },
     code: () => [

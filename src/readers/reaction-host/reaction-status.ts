@@ -4,6 +4,7 @@ import { type LastError, newestError } from '../../plugin/error-text.ts'
 import type { HeadHistory } from '../../time/head-history.ts'
 import type { ReaderCost, WorkMeter } from '../../time/work-meter.ts'
 import type { OwnChain } from '../process/own-chains.ts'
+import type { LossWarnings } from '../process/silent-losses.ts'
 import type { TimerWarnings } from '../process/timer-notices.ts'
 import { type CallStatus, sumCallStatus, type UnhandledRejections } from '../reactions/call-status.ts'
 import type { CursorStatus } from '../reactions/cursor.ts'
@@ -14,7 +15,7 @@ import type { PartitionReactions } from './partition-reactions.ts'
  * its code runs, and a process manager while it delivers an event or a timer, or sends a command. Earlier releases omit
  * the cost.
  */
-export interface ReactionStatus extends TimerWarnings, CallStatus, Partial<ReaderCost> {
+export interface ReactionStatus extends TimerWarnings, LossWarnings, CallStatus, Partial<ReaderCost> {
   readonly name: string
   /** The original name, if it was renamed. Ids and stored data keep using this name. */
   readonly formerly?: string
@@ -80,6 +81,7 @@ export interface DescribedReaction {
     OwnReactionStatus,
     'name' | 'kind' | 'file' | 'isActivity' | 'version' | 'activeVersion' | 'ownChain'
   > &
+    LossWarnings &
     TimerWarnings & { readonly formerly: string }
   /** The checkpoint keys of its cursors. */
   readonly keys: readonly string[]

@@ -95,7 +95,7 @@ t.test('an event for an instance that has ended is skipped and logged', t =>
     await world.until(async () => (await reactionOf(node, 'packing'))?.passedOver === 1, 'it is counted')
     t.equal(await sequenceOf(node, 'o-1'), 0)
     t.match(
-      world.logs.filter(line => line.includes('restartOn')),
+      world.logs.filter(line => line.includes('has ended')),
       [/ info .*packing: instance o-1 has ended, so Put \(order\/o-1\/2\) is ignored/],
     )
   }),
