@@ -28,6 +28,7 @@ export interface ReactionTotal
     | 'droppedTimers'
     | 'ambiguousTimeZones'
     | 'unhandledRejections'
+    | 'addsTimersIn'
     | 'ownChain'
     | 'unreturnedState'
     | 'ignoredStart'

@@ -23,6 +23,7 @@ import { mutationBy } from '../core/state-access.ts'
 import { meanMsOf } from '../core/timings.ts'
 import type { OwnedFields } from '../core/unknown-fields.ts'
 import type { Erasure } from '../features/erasure/index.ts'
+import type { FindIdleInstances } from '../features/process-instances/index.ts'
 import type { NodeQueries } from '../features/queries/index.ts'
 import { findRetentionBlockingQueries } from '../features/retention/index.ts'
 import type { RunningRoutes } from '../features/routes/index.ts'
@@ -125,6 +126,7 @@ export interface SourceNeeds extends Pick<StatusSources, 'missingOf' | 'historyP
   /** Returns the expiry of the HTTP server's certificate, or null without TLS. */
   readonly certificateEnds: () => Date | null
   readonly proxyNote: () => string | null
+  readonly findIdleInstances: FindIdleInstances
 }
 
 /** The data that was requested from other members. Fields that were not requested are omitted. */
@@ -135,7 +137,7 @@ export interface RemoteData {
   readonly others?: MemberReports
 }
 
-/** Returns a function that reads the current sources. It never calls another member. */
+/** Returns a function that reads the current sources. It never waits for another member. */
 export function createSourceCollector(
   needs: SourceNeeds,
   lastReports: () => MemberReports,
@@ -227,6 +229,7 @@ export function createSourceCollector(
       const values = dominantCopiesOf(definition)
       return values === undefined ? [] : { type, values }
     }),
+    idleInstances: needs.findIdleInstances(ownReactions),
     reactions: ownReactions.map(reaction => ({
       ...reaction,
       refused: refusedOf(reaction, refused),

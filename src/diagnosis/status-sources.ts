@@ -147,6 +147,8 @@ export interface StatusSources
   readonly longCalls: readonly LongCall[]
   /** The aggregate types whose code has mutated a shared state, each with the command or event type. */
   readonly mutations: readonly { readonly type: string; readonly name: string }[]
+  /** By process manager, an instance that still lacks the timers of a migration. Only the controller's leader knows them. */
+  readonly idleInstances: ReadonlyMap<string, string>
   /** The aggregate types whose commands mostly copy their state, each with the values that a command copies. */
   readonly costlyCopies: readonly { readonly type: string; readonly values: number }[]
   readonly commands: NodeStatus['commands']

@@ -182,8 +182,10 @@ export function startFeatures(node: BaseContext, inputs: FeatureInputs): Running
       tenants: createTenantSource(node, node.aggregates, node.erasure.onForgotten),
       directory: options.users === true ? options.configDirectory : null,
     })
+  const instances = startProcessInstances(context)
   const diagnosis = startDiagnosis({
     ...context,
+    findIdleInstances: instances.findIdle,
     users: users?.health,
     routes: inputs.routes,
     counts,
@@ -222,7 +224,7 @@ export function startFeatures(node: BaseContext, inputs: FeatureInputs): Running
       handlers: { ...deadLetters.api.handlers, ...pauses.handlers, list: totals.listHandlers },
       processes: {
         ...deadLetters.api.processes,
-        ...startProcessInstances(context),
+        ...instances.api,
         ...pauses.processes,
         list: totals.listProcesses,
       },

@@ -163,6 +163,7 @@ export function sources(
     overload: null,
     longCalls: [],
     mutations: [],
+    idleInstances: new Map(),
     missedSnapshots: [],
     costlyCopies: [],
     commands: { ...createCallCounts().commands(), pending: 0 },

@@ -1,5 +1,5 @@
 // The world `migrations`: three releases of a billing process are deployed and rolled back during the faults. They reshape
-// its state, and rename, swap, change and cancel its timers. Each release throws if it sees what another one left.
+// its state, and rename, swap, change, cancel and add timers. Each release throws if it sees what another one left.
 import { z } from 'zod'
 import {
   after,
@@ -98,6 +98,8 @@ const third = billing({
         periods: billed.dates,
       }),
       timer: ({ name }) => (name === null ? 'cancel' : { name: swapped[name] ?? name }),
+      // The other instances keep the path of timers that are only renamed.
+      addTimers: ({ id }) => (id.includes('-') ? [] : after('1s', count('offers'), { name: 'offer' })),
     },
   ],
   stateSchema: z.strictObject({ periods: z.array(z.string()) }),

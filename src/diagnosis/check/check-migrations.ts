@@ -1,7 +1,7 @@
 // Migrates every stored instance of a process manager as a node would, and compares its version with the active one.
 import { levelForProcessVersions } from '../../cluster/cluster-state.ts'
 import { formatDuration } from '../../core/format.ts'
-import { levelForMovedTimers } from '../../core/level.ts'
+import { levelForAddedTimers, levelForMovedTimers } from '../../core/level.ts'
 import { schemaIssues, validateSync } from '../../core/schema-issues.ts'
 import { type ProcessMigration, versionOf } from '../../readers/process/define-migrations.ts'
 import type { AnyProcess } from '../../readers/process/define-process.ts'
@@ -52,6 +52,7 @@ export function createMigrationCheck(context: CheckContext, process: Definition<
   const misfits = new Map<string, Misfit & { readonly isOld: boolean; readonly tally: Tally }>()
   let newestStored = 1
   let migrated = 0
+  let added = 0
   let [moved, leastMs, mostMs] = [0, Infinity, -Infinity]
 
   /** The error of a node may quote the state, so the cause is determined again, in parts that can be redacted. */
@@ -86,11 +87,15 @@ export function createMigrationCheck(context: CheckContext, process: Definition<
   function describeMoves(): readonly ReleaseFinding[] {
     const far = [leastMs, mostMs].map(ms => `${formatDuration(Math.abs(ms))} ${ms < 0 ? 'earlier' : 'later'}`)
     const text = `the migration moves ${plural(moved, 'waiting timer')}: ${[...new Set(far)].join(' to ')}`
+    return describeTimers(text, 'moving', levelForMovedTimers)
+  }
+
+  function describeTimers(text: string, verb: string, level: number): readonly ReleaseFinding[] {
     const remedy = `After the rollout, run \`glyn-node processes migrate ${process.name}\` for the idle instances.`
-    const moves = finding('warning', 'timers', process, text, remedy)
-    if ((context.facts.membersLevel ?? Infinity) >= levelForMovedTimers) return [moves]
-    const tooOld = `moving a timer needs level ${levelForMovedTimers}, which a member does not understand`
-    return [moves, finding('failed', 'level', process, tooOld, 'Upgrade all members first.')]
+    const changes = finding('warning', 'timers', process, text, remedy)
+    if ((context.facts.membersLevel ?? Infinity) >= level) return [changes]
+    const tooOld = `${verb} a timer needs level ${level}, which a member does not understand`
+    return [changes, finding('failed', 'level', process, tooOld, 'Upgrade all members first.')]
   }
 
   return {
@@ -100,6 +105,7 @@ export function createMigrationCheck(context: CheckContext, process: Definition<
       const loaded = tryToLoad(definition, stored, id)
       if (loaded !== null && versionOf(stored) < version) migrated += 1
       for (const timer of Object.values(loaded?.timers ?? {})) {
+        if (timer.setBy > stored.sequence && timer.moved?.from === '') added += 1
         const old = timer.setBy > stored.sequence ? stored.timers[timer.moved?.from ?? ''] : undefined
         if (old === undefined || isSameTime(timeOf(old), timeOf(timer))) continue
         const byMs = timeOf(timer).dueMs - timeOf(old).dueMs
@@ -129,6 +135,9 @@ export function createMigrationCheck(context: CheckContext, process: Definition<
         ...faults,
         ...(faults.length > 0 || migrated === 0 ? [] : [finding('ok', 'migration', process, success)]),
         ...(moved === 0 ? [] : describeMoves()),
+        ...(added === 0
+          ? []
+          : describeTimers(`the migration adds ${plural(added, 'timer')}`, 'adding', levelForAddedTimers)),
         ...checkVersion(context, process, { newestStored, hasFaults: faults.length > 0 }),
       ]
     },

@@ -1,4 +1,6 @@
 // Decides whether the new code still cancels and recognises the timers that wait in an instance, or once did.
+import { versionAddingTimers, versionOf } from '../../readers/process/define-migrations.ts'
+import type { InstanceState } from '../../readers/process/instance-state.ts'
 import {
   type InstanceFault,
   type Outcome,
@@ -14,8 +16,30 @@ import { type Effect, isSameEffect } from './probes.ts'
 /** Returns the most certain fault of an instance, or null. */
 export function judgeTimers(setting: TrialSetting, trial: Trial): InstanceFault | null {
   const faults = trial.timers.flatMap(timer => judgeTimer(setting, trial, timer) ?? [])
-  return faults.find(({ isCertain }) => isCertain) ?? faults[0] ?? null
+  return faults.find(({ isCertain }) => isCertain) ?? faults[0] ?? judgeMissingTimer(setting, trial)
 }
+
+/** Finds a timer that the new code would have set for the events which the instance has already received. */
+function judgeMissingTimer({ context, sides }: TrialSetting, { views }: Trial): InstanceFault | null {
+  const { storedOld, storedNew, replayOld, replayNew, handedOver } = views
+  if (replayOld === null || replayNew === null) return null
+  // The author of `addTimers` has chosen the instances that get the timer.
+  if ((versionAddingTimers(sides.next.process.migrations) ?? 0) > versionOf(storedOld)) return null
+  const [before, now] = [timersOf(replayOld), timersOf(replayNew)]
+  // With as many timers as before, one was renamed. No timer fires in a replay, so the instance may be past all of them.
+  if (now.length <= before.length || (before.length > 0 && timersOf(storedOld).length === 0)) return null
+  const known = [...before, ...timersOf(handedOver), ...timersOf(storedNew)]
+  const missing = now.find(timer => !known.includes(timer))
+  if (missing === undefined) return null
+  const detail = (): string => ` without the timer ${context.redaction.name(missing)}`
+  return { check: 'timers', what: 'would lack a timer that new instances get', isCertain: false, detail }
+}
+
+/** Generated names depend on the order of the actions, so the first command stands for such a timer. */
+const timersOf = (instance: InstanceState | null): readonly string[] =>
+  Object.entries(instance?.timers ?? {}).map(([name, { sends }]) =>
+    name.startsWith('#') ? (sends[0]?.command.type ?? name) : name,
+  )
 
 /** Judges a timer as if it were still waiting. */
 export function judgePastTimer(

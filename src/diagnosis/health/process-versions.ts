@@ -68,6 +68,14 @@ function checkProcessVersions(sources: StatusSources): Finding[] {
   return [...held, ...notes]
 }
 
+const noteIdleInstances = ({ idleInstances }: StatusSources): Finding[] =>
+  [...idleInstances].map(([name, instance]) => ({
+    id: `${name} idle`,
+    what: `process ${name} has a migration that adds timers, but idle instances such as ${instance} are not migrated yet`,
+    todo: `glyn-node processes migrate ${name}`,
+    tone: 'action-note',
+  }))
+
 export const processVersionsCheck: HealthCheck<StatusSources> = {
   name: 'process-versions',
   holds: 'Each process manager runs at its active version, except briefly during a deployment',
@@ -76,5 +84,5 @@ export const processVersionsCheck: HealthCheck<StatusSources> = {
   gracePeriodMs: restartMsMax,
   gracePeriodAdvice: 'this is normal for a moment during a deployment',
   reportedWithinMs: restartMsMax + healthCheckIntervalMs,
-  find: checkProcessVersions,
+  find: sources => [...checkProcessVersions(sources), ...noteIdleInstances(sources)],
 }

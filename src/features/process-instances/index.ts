@@ -19,8 +19,11 @@ import { migrateCommand } from '../../readers/process/migrate-command.ts'
 import { instanceType } from '../../readers/process/process-aggregate.ts'
 import type { Reactions } from '../../readers/reaction-host/reactions.ts'
 import { byBytes } from '../../store/key-order.ts'
+import { createIdleInstances, type FindIdleInstances, type IdleInstancesNeeds } from './idle-instances.ts'
 import { createInstanceEnds, type InstanceEndsNeeds } from './instance-ends.ts'
 import { createInstancePages, type InstancePagesNeeds } from './instance-pages.ts'
+
+export type { FindIdleInstances } from './idle-instances.ts'
 
 const listLimit = { default: 100, max: 1000 }
 const countTimeoutMs = 10_000
@@ -28,14 +31,17 @@ const migrateTimeoutMs = 60_000
 /** The number of concurrent migrations. They share commits, and leave room for the application's commands. */
 const migrationsAtOnce = 32
 
-export interface ProcessInstancesNeeds extends InstancePagesNeeds, InstanceEndsNeeds {
+export interface ProcessInstancesNeeds extends InstancePagesNeeds, InstanceEndsNeeds, IdleInstancesNeeds {
   readonly host: CommandPath['host']
   readonly reactions: InstanceEndsNeeds['reactions'] & Pick<Reactions, 'originalName'>
 }
 
 type InstanceCall = `${'list' | 'count' | 'migrate'}Instances` | 'endInstance' | 'waitForEnd'
 
-export function startProcessInstances(needs: ProcessInstancesNeeds): Pick<ProcessesApi, InstanceCall> {
+export function startProcessInstances(needs: ProcessInstancesNeeds): {
+  readonly api: Pick<ProcessesApi, InstanceCall>
+  readonly findIdle: FindIdleInstances
+} {
   const { clock, reactions } = needs
   const readPage = createInstancePages(needs)
   const send = createCommandSender(needs)
@@ -115,7 +121,13 @@ export function startProcessInstances(needs: ProcessInstancesNeeds): Pick<Proces
     )
   }
 
-  return { listInstances, countInstances, migrateInstances, ...createInstanceEnds(needs, requireProcess) }
+  const api = {
+    listInstances,
+    countInstances,
+    migrateInstances,
+    ...createInstanceEnds(needs, requireProcess),
+  }
+  return { api, findIdle: createIdleInstances(needs, readPage) }
 }
 
 function checkOptions({ after, timeoutMs, signal }: InstancesOptions, timeoutMsDefault: number) {

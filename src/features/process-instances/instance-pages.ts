@@ -28,10 +28,10 @@ export interface InstancePagesNeeds extends LocalInstancesNeeds {
 
 type PageOptions = CallOptions & Pick<PageRequest, 'after' | 'filter'>
 
-/** The returned function takes the original name. It throws UNAVAILABLE unless every partition's leader answers in time. */
-export function createInstancePages(
-  needs: InstancePagesNeeds,
-): (process: string, options: PageOptions) => Promise<InstancePage> {
+/** Takes the original name. Throws UNAVAILABLE unless every partition's leader answers in time. */
+export type ReadPage = (process: string, options: PageOptions) => Promise<InstancePage>
+
+export function createInstancePages(needs: InstancePagesNeeds): ReadPage {
   const { clock, random, table } = needs
   const pageOfMember = needs.members.method(method, (request: PageRequest) => readLocalPage(needs, request))
 

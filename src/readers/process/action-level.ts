@@ -1,6 +1,6 @@
 // Some timers have a stored form that earlier releases would misread, so they wait for the cluster's level.
 import { faultOf, withFault } from '../../core/faults.ts'
-import { levelForMovedTimers } from '../../core/level.ts'
+import { levelForAddedTimers, levelForMovedTimers } from '../../core/level.ts'
 import type { ProcessAction } from './actions.ts'
 import type { Reacted } from './instance-state.ts'
 
@@ -47,12 +47,14 @@ export function requireLevel(action: ProcessAction, level: number): void {
   )
 }
 
-/** Throws if this migration moves a timer, and a member understands only `level`. It would migrate its instances otherwise. */
+/** Throws if this migration moves or adds a timer, and a member understands only `level`. It would migrate its instances otherwise. */
 export function requireLevelToMove({ timers, over }: Reacted, level: number): void {
-  if ((timers ?? over) === undefined || level >= levelForMovedTimers) return
+  const isAdding = timers?.some(({ moved }) => moved?.from === '') === true
+  const needed = isAdding ? levelForAddedTimers : levelForMovedTimers
+  if ((timers ?? over) === undefined || level >= needed) return
   throw waitingError(
-    'moving a timer',
-    `every member must understand level ${levelForMovedTimers}. Upgrade all members, and the process then continues automatically`,
+    isAdding ? 'addTimers' : 'moving a timer',
+    `every member must understand level ${needed}. Upgrade all members, and the process then continues automatically`,
   )
 }
 

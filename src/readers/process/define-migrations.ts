@@ -1,6 +1,6 @@
 // Defines and validates the version of a process manager, and the migrations that bring stored instances to it.
 import { checkSynchronous } from '../../core/check-definition.ts'
-import type { ScheduleOptions, Send } from './actions.ts'
+import type { After, ScheduleOptions, Send } from './actions.ts'
 
 /** A waiting timer, as a migration sees it. */
 export interface WaitingTimer {
@@ -42,6 +42,15 @@ export interface ProcessMigration<State = unknown> {
   /** Is called for each waiting timer, with the state that this migration has produced. */
   timer?(timer: WaitingTimer, instance: { readonly id: string; readonly state: State }): TimerMigration
   /**
+   * Returns the timers to add, each with a name. `timers` are the waiting ones, as `timer` has left them. A date in the
+   * past fires at once, unless the timer has `late`. A delay counts from the migration of the instance.
+   */
+  addTimers?(instance: {
+    readonly id: string
+    readonly state: State
+    readonly timers: readonly WaitingTimer[]
+  }): After | readonly After[] | undefined
+  /**
    * The `emptyState` of version 1, for the migration to version 2. An instance whose `react` never returned a state is
    * migrated from it. If omitted, such an instance gets the current `emptyState`.
    */
@@ -54,12 +63,17 @@ export type ProcessMigrations<State> = readonly [] | readonly [...ProcessMigrati
 /** Returns the version of a definition or of a stored instance. */
 export const versionOf = ({ version = 1 }: { readonly version?: number | undefined }): number => version
 
+/** Returns the newest version whose migration adds timers, if any. */
+export const versionAddingTimers = (migrations: readonly ProcessMigration[] = []): number | undefined =>
+  migrations.findLast(({ addTimers }) => addTimers !== undefined)?.to
+
 type Complain = (field: string, found: unknown, allowed: string) => never
 
 const migrationFields: readonly string[] = Object.keys({
   to: true,
   state: true,
   timer: true,
+  addTimers: true,
   oldEmptyState: true,
 } satisfies Record<keyof ProcessMigration, true>)
 
@@ -82,18 +96,18 @@ export function checkMigrations(
 
 function checkMigration(migration: unknown, expectedTo: number, complain: Complain): void {
   if (typeof migration !== 'object' || migration === null)
-    complain('', migration, 'an object { to, state?, timer? }')
+    complain('', migration, 'an object { to, state?, timer?, addTimers? }')
   // An ignored field would leave instances unmigrated for good, so it is an error and not a warning.
   for (const [field, value] of Object.entries(migration))
     if (!migrationFields.includes(field)) complain(`.${field}`, value, `only ${migrationFields.join(', ')}`)
-  const { to, state, timer, oldEmptyState } = migration as Record<string, unknown>
+  const { to, state, timer, addTimers, oldEmptyState } = migration as Record<string, unknown>
   if (to !== expectedTo)
     complain(
       '.to',
       to,
       `${expectedTo}, because migrations are consecutive and the last one reaches \`version\``,
     )
-  checkSynchronous({ '.state': state, '.timer': timer }, complain)
+  checkSynchronous({ '.state': state, '.timer': timer, '.addTimers': addTimers }, complain)
   if (state !== undefined && typeof state !== 'function')
     complain('.state', state, 'a function (old) => the new state')
   if (timer !== undefined && typeof timer !== 'function')
@@ -102,6 +116,8 @@ function checkMigration(migration: unknown, expectedTo: number, complain: Compla
       timer,
       "a function (timer) => { name?, sends?, dueAt?, schedule? }, 'cancel' or undefined",
     )
+  if (addTimers !== undefined && typeof addTimers !== 'function')
+    complain('.addTimers', addTimers, 'a function ({ id, state, timers }) => a list of timers')
   if (oldEmptyState !== undefined && to !== 2)
     complain('.oldEmptyState', oldEmptyState, 'none, because instances of later versions store their state')
 }

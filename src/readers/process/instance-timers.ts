@@ -37,7 +37,10 @@ export interface StoredTimer extends TimerBody {
   readonly pastMs?: number
   /** The time zone in which the date was read. It is stored only for warnings. */
   readonly timeZone?: string
-  /** Set by a migration that moves the timer: its name until then, and the step whose metadata its firing inherits. */
+  /**
+   * Set by a migration that moves or adds the timer: its name until then, which is empty for an added one, and the step
+   * whose metadata its firing inherits.
+   */
   readonly moved?: { readonly from: string; readonly origin: number } | undefined
 }
 

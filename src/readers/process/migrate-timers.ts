@@ -11,7 +11,7 @@ import { currentName, nameWhenSet } from './timer-names.ts'
 
 /** A timer on its way through the migrations. */
 export interface MigratingTimer {
-  /** Its name before the first migration. */
+  /** Its name before the first migration, or empty if a migration has added it. */
   readonly from: string
   readonly stored: InstanceTimer
   readonly name: string
@@ -23,16 +23,18 @@ export interface MigratingTimer {
 export const migratingTimers = ({ timers }: InstanceState): readonly MigratingTimer[] =>
   Object.entries(timers).map(([name, stored]) => ({ from: name, stored, name, time: timeOf(stored) }))
 
-/** Returns the timers that remain after one migration. Throws if `migrate` throws or returns something invalid. */
+/** Returns the timers after one migration. Throws if a function throws or returns something invalid. */
 export function migrateTimers(
   timers: readonly MigratingTimer[],
   migrate: (timer: WaitingTimer) => TimerMigration,
+  add: (waiting: () => readonly WaitingTimer[]) => readonly MigratingTimer[],
 ): readonly MigratingTimer[] {
-  const remaining = timers.flatMap(timer => withResult(timer, migrate(shown(timer))))
+  const kept = timers.flatMap(timer => withResult(timer, migrate(shown(timer))))
+  const remaining = [...kept, ...add(() => kept.map(shown))]
   for (const [name, same] of Map.groupBy(remaining, timer => timer.name))
     if (same.length > 1)
       throw new Error(
-        `the timers ${same.map(({ from }) => from).join(' and ')} would both be called ${name}; cancel one, or use another name`,
+        `the timers ${same.map(({ from }) => from || 'from addTimers').join(' and ')} would both be called ${name}; cancel one, or use another name`,
       )
   return remaining
 }
@@ -75,7 +77,8 @@ export function timerChanges(
 ): Pick<Reacted, 'cancelled' | 'changed' | 'timers' | 'over' | 'overLimit'> {
   // A moved timer is cancelled and set again, so a firing for its old time finds no timer. `trackTimers` of every
   // release handles either renamed or new timers in one step, so a renamed timer beside a moved one is set again too.
-  const isMoved = ({ stored, time }: MigratingTimer): boolean => !isSameTime(timeOf(stored), time)
+  const isMoved = ({ from, stored, time }: MigratingTimer): boolean =>
+    from === '' || !isSameTime(timeOf(stored), time)
   const moving = remaining.some(isMoved) ? remaining.filter(one => isMoved(one) || one.name !== one.from) : []
   const over: string[] = []
   const set = moving.flatMap(({ from, stored, name, time, sends }) => {

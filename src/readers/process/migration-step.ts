@@ -5,6 +5,7 @@ import { toJson } from '../../core/json.ts'
 import { limits } from '../../core/limits.ts'
 import { copyState } from '../../core/own-state.ts'
 import { errorLocationOf } from '../../core/upcast.ts'
+import { addedTimers } from './add-timers.ts'
 import { type ProcessMigration, versionOf } from './define-migrations.ts'
 import type { AnyProcess } from './define-process.ts'
 import type { InstanceState, Reacted } from './instance-state.ts'
@@ -56,7 +57,11 @@ export function migrationStep(process: AnyProcess, instance: InstanceState, id: 
     try {
       if (!isStateFinal) state = migrateState(migration, state, id)
       const migrated = { id, state: toJson(state, 'state') }
-      timers = migrateTimers(timers, timer => migration.timer?.(timer, migrated))
+      timers = migrateTimers(
+        timers,
+        timer => migration.timer?.(timer, migrated),
+        waiting => addedTimers(migration.addTimers?.({ ...migrated, timers: waiting() }), instance, timeMs),
+      )
     } catch (cause) {
       const why = `${fullMessage(cause)}${errorLocationOf(cause)}`
       throw instanceMisfit(`the migration to version ${migration.to} failed: ${why}`)

@@ -28,7 +28,7 @@ import { createHandlerThread, type HandlerThread } from '../handler/handler-thre
 import type { CallHandler } from '../handler/run-handler.ts'
 import { runHandler } from '../handler/run-handler.ts'
 import { watchActionFields } from '../process/action-fields.ts'
-import { versionOf } from '../process/define-migrations.ts'
+import { versionAddingTimers, versionOf } from '../process/define-migrations.ts'
 import { type AnyProcess, checkProcess } from '../process/define-process.ts'
 import { createOwnChains, type OwnChains } from '../process/own-chains.ts'
 import { processAggregate } from '../process/process-aggregate.ts'
@@ -141,6 +141,11 @@ export interface HostedReactions {
 const startMsMax = 3000
 const activityMark = (settings: HandlerSettings | undefined): Pick<ReactionStatus, 'isActivity'> =>
   settings?.activity === undefined ? {} : { isActivity: true }
+
+function timersMark({ migrations }: AnyProcess): Pick<ReactionStatus, 'addsTimersIn'> {
+  const addsTimersIn = versionAddingTimers(migrations)
+  return addsTimersIn === undefined ? {} : { addsTimersIn }
+}
 
 const inCode = 'a definition given in code'
 
@@ -502,6 +507,7 @@ export function createHostedReactions(init: {
             file,
             version: versionOf(definition),
             activeVersion: activeVersions.of(formerly),
+            ...timersMark(definition),
             ...notices.warnings(),
             ...chains.warnings(),
             ...losses.warnings(),

@@ -35,6 +35,8 @@ export interface ReactionStatus extends TimerWarnings, LossWarnings, CallStatus,
    * @count
    */
   readonly activeVersion?: number
+  /** The newest version of a process manager whose migration has `addTimers`. @count */
+  readonly addsTimersIn?: number
   /**
    * `loading` means that its file or a checkpoint is still loading. `retrying` means that something failed; see
    * `lastError`. `stopped` means that it stopped on some partition, because of `onError` or `lost`.
@@ -79,7 +81,7 @@ export type OwnReactionStatus = Omit<ReactionStatus, 'refused'>
 export interface DescribedReaction {
   readonly facts: Pick<
     OwnReactionStatus,
-    'name' | 'kind' | 'file' | 'isActivity' | 'version' | 'activeVersion' | 'ownChain'
+    'name' | 'kind' | 'file' | 'isActivity' | 'version' | 'activeVersion' | 'addsTimersIn' | 'ownChain'
   > &
     LossWarnings &
     TimerWarnings & { readonly formerly: string }

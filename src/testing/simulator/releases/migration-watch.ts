@@ -5,9 +5,13 @@ import { aggregateName } from '../../../core/aggregate-name.ts'
 import { toJson } from '../../../core/json.ts'
 import type { Position } from '../../../core/position.ts'
 import type { StoredEvent } from '../../../core/record.ts'
-import { type ProcessMigration, versionOf } from '../../../readers/process/define-migrations.ts'
+import {
+  type ProcessMigration,
+  versionOf,
+  type WaitingTimer,
+} from '../../../readers/process/define-migrations.ts'
 import type { InstanceState, Reacted } from '../../../readers/process/instance-state.ts'
-import type { InstanceTimer } from '../../../readers/process/instance-timers.ts'
+import { type InstanceTimer, storedSend } from '../../../readers/process/instance-timers.ts'
 import { showTime, timeOf } from '../../../readers/process/move-timer.ts'
 import { processOf, reactedType } from '../../../readers/process/process-aggregate.ts'
 import type { AggregateHistory, CommitOracle } from '../commit-oracle.ts'
@@ -53,7 +57,7 @@ export function createMigrationWatch(init: {
 
   function findWrongMigration(
     name: string,
-    id: string,
+    { aggregateId: id, timeMs }: StoredEvent,
     step: Reacted,
     before: InstanceState,
     after: InstanceState,
@@ -62,17 +66,19 @@ export function createMigrationWatch(init: {
     if (to <= from) return `it was migrated from version ${from} to ${to}`
     if (step.sends !== undefined || step.timers?.some(({ moved }) => moved === undefined))
       return 'its migration sends commands or sets timers'
-    // The model below has no times. `ReactionWatch` checks that a moved timer fires.
-    if ((step.timers ?? step.over) !== undefined) return null
+    // A timer that is dropped as too late depends on the time, which the model below does not have.
+    if (step.over !== undefined) return null
     const process = init.releases.flat().findLast(one => one.name === name && versionOf(one) === to)
     // The state of such an instance depends on the `emptyState` of the code, and so may its timers.
     if (process === undefined || before.hasEmptyState === true) return null
     const migrations: readonly ProcessMigration[] = process.migrations ?? []
     const expected = migrations
       .filter(migration => migration.to > from)
-      .reduce((content, migration) => migrated(content, migration, id), contentOf(before))
+      .reduce((content, migration) => migrated(content, migration, id, timeMs), contentOf(before))
     const found = contentOf(after)
-    if (isDeepStrictEqual(found, expected)) return null
+    // `ReactionWatch` checks that a moved or added timer fires.
+    const compared = step.timers === undefined ? (content: Content) => content : withoutTimes
+    if (isDeepStrictEqual(compared(found), compared(expected))) return null
     return `its migration to version ${to} left ${JSON.stringify(found)}, and not ${JSON.stringify(expected)}`
   }
 
@@ -92,7 +98,7 @@ export function createMigrationWatch(init: {
         if (isMigration) count += 1
         const wrong =
           findWrongVersion(process, row, versionOf(after)) ??
-          (isMigration ? findWrongMigration(process, key.id, step, before, after) : null)
+          (isMigration ? findWrongMigration(process, row, step, before, after) : null)
         const about = { partition: row.partition, aggregate: aggregateName(key) }
         if (wrong !== null) init.violated(`process ${process}, instance ${key.id}: ${wrong}`, about)
       }
@@ -122,22 +128,35 @@ const contentOf = ({ state, timers }: InstanceState): Content =>
     'the instance',
   ) as Content
 
-function migrated(old: Content, migration: ProcessMigration, id: string): Content {
+const withoutTimes = ({ state, timers }: Content): unknown => [
+  state,
+  Object.fromEntries(Object.entries(timers).map(([name, { sends }]) => [name, sends])),
+]
+
+const waitingTimer = (name: string, timer: InstanceTimer): WaitingTimer => ({
+  name: name.startsWith('#') ? null : name,
+  sends: timer.sends.map(one => ({ type: 'send', ...one })),
+  isRecurring: timer.every !== undefined,
+  ...showTime(timeOf(timer)),
+})
+
+function migrated(old: Content, migration: ProcessMigration, id: string, timeMs: number): Content {
   const state =
     migration.state === undefined ? old.state : toJson(migration.state(old.state as never, { id }), 'state')
-  const timers = Object.entries(old.timers).flatMap(([name, timer]) => {
-    const waiting = {
-      name: name.startsWith('#') ? null : name,
-      sends: timer.sends.map(one => ({ type: 'send' as const, ...one })),
-      isRecurring: timer.every !== undefined,
-      ...showTime(timeOf(timer)),
-    }
-    const change = migration.timer?.(waiting, { id, state })
+  const timers = Object.entries(old.timers).flatMap(([name, timer]): [string, InstanceTimer][] => {
+    const change = migration.timer?.(waitingTimer(name, timer), { id, state })
     if (change === 'cancel') return []
     const sends = [change?.sends ?? timer.sends]
       .flat()
       .map(({ aggregate, command }) => ({ aggregate, command }))
     return [[change?.name ?? name, { ...timer, sends }]]
   })
+  const waiting = timers.map(([name, timer]) => waitingTimer(name, timer))
+  for (const action of [migration.addTimers?.({ id, state, timers: waiting }) ?? []].flat()) {
+    const { name, sends, moment, every: schedule, delayMs } = action
+    const dueMs = moment?.atMs ?? timeMs + delayMs
+    const due = schedule === undefined ? { dueMs } : { every: { schedule, turnMs: dueMs } }
+    timers.push([name ?? '', { sends: sends.map(storedSend), setBy: 0, ...due }])
+  }
   return toJson({ state, timers: Object.fromEntries(timers) }, 'the instance') as Content
 }
