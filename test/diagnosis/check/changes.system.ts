@@ -107,3 +107,10 @@ t.test(
     t.notMatch(JSON.stringify(renamed), /moves|level 8/)
   },
 )
+
+t.test('the check counts added timers, and fails if a member is too old', { timeout: 120_000 }, async t => {
+  const { check } = await runRental(t, { release: { understood: 10, needed: 10, wayBackMs: 0 } })
+  const report = await check(variant('add a timer').right, taught)
+  t.match(textsOf(report, 'warning').join('\n'), 'the migration adds 2 timers')
+  t.match(textsOf(report, 'failed'), [/adding a timer needs level 11/])
+})

@@ -261,6 +261,15 @@ export const changes: Readonly<Record<string, Change>> = {
     wrong: [migration("timer: () => ({ timeZone: 'Europe/Berlin' })")],
     stop: /2 running instances cannot be migrated from version 1/,
   },
+  'add a timer': {
+    both: [process('do: [at(', "do: [at('2031-01-01', reminder, { name: 'survey' }), at(")],
+    right: [
+      migration(
+        "addTimers: ({ id, timers }) => timers.map(() => at('2031-01-01', send(booking, id, { type: 'Remind' }), { name: 'survey' }))",
+      ),
+    ],
+    stop: /2 running instances would lack a timer that new instances get, for example \w+ without the timer survey/,
+  },
   'move and rename a timer': {
     both: [process("'remind'", "'overdue'")],
     right: [migration("timer: () => ({ name: 'overdue', dueAt: '2031-01-01' })")],
