@@ -20,7 +20,10 @@ export function judgeTimers(setting: TrialSetting, trial: Trial): InstanceFault 
 }
 
 /** Finds a timer that the new code would have set for the events which the instance has already received. */
-function judgeMissingTimer({ context, sides }: TrialSetting, { views }: Trial): InstanceFault | null {
+function judgeMissingTimer(
+  { context, sides, running }: TrialSetting,
+  { views }: Trial,
+): InstanceFault | null {
   const { storedOld, storedNew, replayOld, replayNew, handedOver } = views
   if (replayOld === null || replayNew === null) return null
   // The author of `addTimers` has chosen the instances that get the timer.
@@ -29,7 +32,8 @@ function judgeMissingTimer({ context, sides }: TrialSetting, { views }: Trial): 
   // With as many timers as before, one was renamed. No timer fires in a replay, so the instance may be past all of them.
   if (now.length <= before.length || (before.length > 0 && timersOf(storedOld).length === 0)) return null
   const known = [...before, ...timersOf(handedOver), ...timersOf(storedNew)]
-  const missing = now.find(timer => !known.includes(timer))
+  // If the old code sets the timer too, the new code has only stopped cancelling it.
+  const missing = now.find(timer => !known.includes(timer) && !running.timerNames.old.has(timer))
   if (missing === undefined) return null
   const detail = (): string => ` without the timer ${context.redaction.name(missing)}`
   return { check: 'timers', what: 'would lack a timer that new instances get', isCertain: false, detail }
