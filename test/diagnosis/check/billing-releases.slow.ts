@@ -51,6 +51,10 @@ const broken: Record<string, readonly [Files, ...RegExp[]]> = {
     inProcess("[cancel('bill')]", '[]'),
     /^risk timers:billing: 3 running instances would keep a timer that the new code may no longer cancel/,
   ],
+  'a timer is added without a migration': [
+    inProcess('do: [every(', "do: [after('1d', note(id, 'hello'), { name: 'welcome' }), every("),
+    /^risk timers:billing: 3 running instances would lack a timer that new instances get, for example fresh without the timer welcome/,
+  ],
   'correlate changes': [
     inProcess('event => event.aggregate.id', "event => 'plan-' + event.aggregate.id"),
     /^evidence correlate:billing: 4 running instances would be orphaned.* now goes to the instance plan-done \|.*#replace-a-process-manager/,
@@ -93,11 +97,6 @@ const harmless: Record<string, Files> = {
   'a schedule gets another interval': inProcess('30d', '28d'),
   'a decision is reversed': inProcess('state.paid ?', '!state.paid ?'),
   'a command is no longer sent': inProcess("[note(id, 'receipt')]", '[]'),
-  'a timer is added': inProcess(
-    "[cancel('bill')]",
-    "[cancel('bill'), cancel('welcome')]",
-    inProcess('do: [every(', "do: [after('1d', note(id, 'hello'), { name: 'welcome' }), every("),
-  ),
   'a timer is no longer set, but still cancelled': inProcess(
     ", after('10s', again(), { name: 'remind' })",
     '',
