@@ -53,7 +53,7 @@ const broken: Record<string, readonly [Files, ...RegExp[]]> = {
   ],
   'a timer is added without a migration': [
     inProcess('do: [every(', "do: [after('1d', note(id, 'hello'), { name: 'welcome' }), every("),
-    /^risk timers:billing: 3 running instances would lack a timer that new instances get, for example fresh without the timer welcome/,
+    /^risk timers:billing: 4 running instances would lack a timer that new instances get, for example done without the timer welcome/,
   ],
   'correlate changes': [
     inProcess('event => event.aggregate.id', "event => 'plan-' + event.aggregate.id"),
