@@ -268,7 +268,7 @@ export const changes: Readonly<Record<string, Change>> = {
         "addTimers: ({ id, timers }) => timers.map(() => at('2031-01-01', send(booking, id, { type: 'Remind' }), { name: 'survey' }))",
       ),
     ],
-    stop: /2 running instances would lack a timer that new instances get, for example \w+ without the timer survey/,
+    stop: /3 running instances would lack a timer that new instances get, for example \w+ without the timer survey/,
   },
   'move and rename a timer': {
     both: [process("'remind'", "'overdue'")],
