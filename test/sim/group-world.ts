@@ -74,7 +74,7 @@ const commandsAreWhole: Invariant = {
   },
 }
 
-async function workload({ dice, execute, query }: SimulatedClient): Promise<void> {
+async function workload({ dice, execute, query, expect }: SimulatedClient): Promise<void> {
   const someNames = (): Names => names.filter(() => dice.chance(0.12))
   const school = dice.pick(schools)
   const options = { attempts: dice.pick([1, 2, 10]) }
@@ -82,7 +82,7 @@ async function workload({ dice, execute, query }: SimulatedClient): Promise<void
   const kind = dice.integer(1, 7)
   if (kind === 1) await execute(member.type, dice.pick(['a', 'b']), naming, options)
   else if (kind === 2) await execute(`${school}-pupil`, dice.pick(pupils), naming, options)
-  else if (kind === 3) await query(balance, 'total')
+  else if (kind === 3) expect((await query(balance, 'total')) === 0, 'an answer shows half of a command')
   else {
     const data = { names: Array.from({ length: dice.integer(1, pupils.length) }, someNames) }
     await execute(`${school}-office`, dice.pick(['day', 'night']), { type: 'Rename', data }, options)
