@@ -1,8 +1,10 @@
 // Edge cases of undeleting, of lost events and of temporary key files.
+
 import { mkdirSync, readdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import t from 'tap'
+import { thisRelease } from '../../../src/core/level.ts'
 import { openObjectStore } from '../../../src/features/archive/locations/open-object-store.ts'
 import { archiveAsBackup } from '../../../src/features/archive/restore/read-archive.ts'
 import { planLoss } from '../../../src/features/backup/plan-loss.ts'
@@ -83,6 +85,6 @@ t.test('a cluster that is restored with losses keeps out releases that ignore th
       planLoss: () => planLoss(read(), archive, { signal }),
     })
     const restored = await world.start('a', { aggregates })
-    t.equal((await restored.status()).cluster.level, 10)
+    t.equal((await restored.status()).cluster.level, thisRelease.needed)
   }),
 )
