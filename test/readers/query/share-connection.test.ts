@@ -4,7 +4,6 @@ import Sqlite from 'better-sqlite3'
 import t from 'tap'
 import { openReadModel } from '../../../src/readers/query/thread/read-model.ts'
 import { moveReadModel } from '../../../src/readers/query/thread/read-model-files.ts'
-import { statementsOf } from '../../../src/readers/query/thread/statement-effects.ts'
 import { counter } from '../../support/counter.ts'
 import { directoryOf } from '../../support/directory-of.ts'
 import { add } from '../../support/steering.ts'
@@ -77,35 +76,36 @@ for (const script of [
   `insert into a values (1); insert into missing values (';'); insert into a values (2)`,
   `insert into a values (1); insert into a values ('; insert into a values (2);`,
   `insert into a values (1); create trigger b after insert on a begin select 1;`,
+  `create /* a */ temp trigger "end" after insert on a begin delete from a where n = 0; /* ; */ end -- ; commit
+   ; pragma user_version = 1; insert into a values (0), ('; pragma x'); savepoint [;end]; rollback to [;end];; `,
+  `explain create trigger b after insert on a begin select 1; end; create table \`b;commit\` (n); -- commit`,
   '',
 ])
-  t.test(`a script has the same result as without the node: ${JSON.stringify(script)}`, async t => {
-    function resultOn(db) {
-      let failure: unknown
-      try {
-        db.exec('create table a (n)').exec(script)
-      } catch (error) {
-        failure = [error.code, error.message]
+  t.test(
+    `a script has the same result as without the node: ${JSON.stringify(script.slice(0, 90))}`,
+    async t => {
+      function resultOn(db, enter = call => call()) {
+        let failure: unknown
+        try {
+          enter(() => db.exec('create table a (n)').exec(script))
+        } catch (error) {
+          failure = [error.code, error.message]
+        }
+        const schema = db.prepare(`select sql from sqlite_master where tbl_name not glob 'glyn_*'`).all()
+        return { failure, schema, rows: db.prepare('select * from a').all() }
       }
-      const schema = db.prepare(`select sql from sqlite_master where tbl_name not glob 'glyn_*'`).all()
-      return { failure, schema, rows: db.prepare('select * from a').all() }
-    }
-    const plain = new Sqlite(':memory:')
-    t.teardown(() => void plain.close())
-    t.strictSame(resultOn(open(t).db), resultOn(plain))
-  })
-
-t.test('a semicolon in a string, a name or a comment costs no compilation', async t => {
-  const db = new Sqlite(':memory:')
-  t.teardown(() => void db.close())
-  const compiled: string[] = []
-  const statements = ["select 'a;''b' as [c;], 1 as `d;`, 2 as \"e;\" /* f; */ -- g;\n;", " select '--;'"]
-  const found = statementsOf(statements.join(''), source => {
-    compiled.push(source)
-    return db.prepare(source).source
-  })
-  t.strictSame([[...found], compiled], [statements, statements])
-})
+      const plain = new Sqlite(':memory:')
+      t.teardown(() => void plain.close())
+      const expected = resultOn(plain)
+      t.strictSame(resultOn(open(t).db), expected)
+      // With an attached file, the statements of `handle` run one by one.
+      const model = open(t)
+      model.db.prepare('attach ? as other').run(join(directoryOf(t), 'other.db'))
+      model.transaction.begin()
+      const found = resultOn(model.db, model.withinTransaction)
+      t.strictSame({ ...found, failure: found.failure?.[0] }, { ...expected, failure: expected.failure?.[0] })
+    },
+  )
 
 t.test('the columns of a statement follow a change of its table', async t => {
   const { db } = open(t)
@@ -168,6 +168,80 @@ t.test('refusesAttachedWrites allows what leaves the file unchanged, and does no
   model.withinTransaction(() => model.db.exec('insert into visits select n from totals'))
   model.transaction.commit()
   t.strictSame([reports, model.db.prepare('select n from visits').all()], [[], [{ n: 1 }]])
+})
+
+// The driver frees a compiled statement only in a garbage collection, so each one costs memory as well as time.
+for (const isAttached of [false, true])
+  for (const phase of ['init', 'handle'])
+    t.test(
+      `scripts and pragmas in ${phase} compile nothing for each statement${isAttached ? ', with an attached file' : ''}`,
+      async t => {
+        let compilations = 0
+        function connect() {
+          const db = new Sqlite(':memory:')
+          for (const method of ['prepare', 'explain'])
+            db[method] = source => {
+              compilations += 1
+              return Sqlite.prototype[method].call(db, source)
+            }
+          return db
+        }
+        const model = open(t, 'counted', { connect })
+        const { db } = model
+        if (isAttached) db.prepare('attach ? as other').run(join(directoryOf(t), 'other.db'))
+        db.exec('create table places (zip, town)')
+        const inserts = Array.from(
+          { length: 300 },
+          (_, zip) => `insert into places values (${zip}, 'It''s; ${zip}');\n`,
+        )
+        compilations = 0
+        phases[phase](model, () => {
+          db.exec(inserts.join(''))
+          for (const [index, insert] of inserts.entries())
+            db.exec(`savepoint s${index}; ${insert} release s${index}`).pragma('user_version')
+        })
+        t.equal(compilations, isAttached && phase === 'handle' ? 2 : 0)
+        t.equal(db.prepare('select count(*) from places').pluck().get(), 600)
+      },
+    )
+
+t.test('a statement that differs from a harmless one only in a quoted name is refused', async t => {
+  const { model, other } = withAttached(t)
+  other.exec('create table "2" (n)')
+  model.db.exec('create table "1" (n); select * from other."2"')
+  for (const [harmless, refused] of [
+    [`insert into 'visits' values (1)`, `insert into 'totals' values (1)`],
+    [`insert into "1" values (1)`, `insert into "2" values (1)`],
+  ])
+    t.throws(() => model.db.exec(`${harmless}; ${refused}`), /must not write to an attached database/)
+})
+
+t.test('a delete is refused once a pragma lets it cascade to an attached file', async t => {
+  const { db } = withAttached(t).model
+  db.exec(`pragma foreign_keys = off; create table parents (id primary key); create table children (id references parents on delete cascade);
+    create temp trigger copy after delete on children begin insert into totals values (1); end; delete from parents`)
+  db.pragma('foreign_keys = on')
+  t.throws(() => db.exec('delete from parents'), /must not write to an attached database/)
+})
+
+t.test('a script in handle runs up to a commit, wherever comments and quotes put that', async t => {
+  const model = open(t)
+  const { db } = model
+  db.exec('create table visits (n)')
+  model.transaction.begin()
+  const endings = [
+    'END',
+    '/* ; */ commit',
+    '-- a\n;; commit',
+    '\ufeffcommit',
+    'rollback /* to */ transaction "to"',
+  ]
+  for (const ending of endings)
+    t.throws(
+      () => model.withinTransaction(() => db.exec(`insert into visits values ('--');${ending}`)),
+      /must not commit/,
+    )
+  t.strictSame([db.inTransaction, db.prepare('select * from visits').all().length], [true, endings.length])
 })
 
 t.test("the stack of an SQL error begins in the query's code", async t => {

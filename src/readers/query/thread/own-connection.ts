@@ -7,10 +7,14 @@ const defaults = { query_only: 0, full_column_names: 0, short_column_names: 1, r
 /** What the query has changed. */
 export interface Settings {
   hasSafeIntegers: boolean
-  pragmas: readonly (readonly [name: string, byDefault: number])[]
+  /** Undefined if they must be read again. */
+  pragmas: readonly (readonly [name: string, byDefault: number])[] | undefined
 }
 
-export const changedPragmas = (db: Database): Settings['pragmas'] =>
+/** Matches each statement that could change one of them. */
+export const namesPragma = new RegExp(Object.keys(defaults).join('|'), 'i')
+
+const changedPragmas = (db: Database): NonNullable<Settings['pragmas']> =>
   Object.entries(defaults).filter(
     ([name, value]) => Number(db.prepare(`pragma ${name}`).pluck().get()) !== value,
   )
@@ -18,6 +22,7 @@ export const changedPragmas = (db: Database): Settings['pragmas'] =>
 export function ownConnection(plain: Database, settings: Settings): Database {
   function withDefaults<Values extends unknown[], Result>(method: (...values: Values) => Result) {
     return (...values: Values): Result => {
+      settings.pragmas ??= changedPragmas(plain)
       const { hasSafeIntegers, pragmas } = settings
       if (!hasSafeIntegers && pragmas.length === 0) return method(...values)
       plain.defaultSafeIntegers(false)

@@ -2,9 +2,10 @@
 // the query passes `guarded`, which applies the rules of the current phase.
 import type { Database, Statement } from 'better-sqlite3'
 import { LRUCache } from 'lru-cache'
-import { changedPragmas, ownConnection, type Settings } from './own-connection.ts'
+import { namesPragma, ownConnection, type Settings } from './own-connection.ts'
 import { guardAnswers } from './read-only.ts'
-import { type Effects, effectsOf, statementsOf } from './statement-effects.ts'
+import { type StatementKind, shapeOf, statementAt, wordAt } from './split-script.ts'
+import { type Effects, effectsOf } from './statement-effects.ts'
 import { guardTransaction, type TransactionGuard } from './transaction-guard.ts'
 import { UnsafeWrites } from './unsafe-writes.ts'
 import { atCaller, type Compiled, type Method, type StatementOwner, UserStatement } from './user-statement.ts'
@@ -25,6 +26,13 @@ export interface SharedConnection {
   drainIterators(): void
 }
 
+/** One statement, or several of a script that no rule needs to tell apart. */
+interface Sql extends Pick<Statement, 'source' | 'readonly'> {
+  readonly kind: StatementKind
+  /** Its values are part of its text, so the same text may never run again. */
+  readonly isScript?: boolean
+}
+
 /** Turns `db` into the query's handle. */
 export function shareConnection(db: Database, refusesAttachedWrites: boolean): SharedConnection {
   const plain: Database = Object.create(Object.getPrototypeOf(db), Object.getOwnPropertyDescriptors(db))
@@ -34,11 +42,14 @@ export function shareConnection(db: Database, refusesAttachedWrites: boolean): S
   const handling = guardTransaction(db, own, () => unsafeWrites.add('late'))
   const answers = guardAnswers(db)
   const cache = new LRUCache<string, Compiled>({ max: statementsMax, memoMethod: compile })
-  const effects = new LRUCache<string, Effects>({
+  const effects = new LRUCache<string, Effects>({ max: statementsMax })
+  const kinds = new LRUCache<string, StatementKind>({
     max: statementsMax,
-    memoMethod: sql => effectsOf(plain, sql),
+    memoMethod: sql => statementAt(sql, 0).kind,
   })
+  const kindOf = (source: string): StatementKind => kinds.get(source) ?? kinds.memo(source)
   const cached = (source: string): Compiled => cache.get(source) ?? cache.memo(source)
+  const isReadOnly = db.readonly
   let attachedFiles: readonly number[] = []
 
   function compile(source: string): Compiled {
@@ -46,39 +57,84 @@ export function shareConnection(db: Database, refusesAttachedWrites: boolean): S
     return { statement: plain.prepare(source), shape: null, hasSafeIntegers, wasIterated: false }
   }
 
-  function readSetup(): void {
+  function readSetup(source: string): void {
+    if (namesPragma.test(source)) settings.pragmas = undefined
+    if (!/(at|de)tach/i.test(source) || !db.open) return
     effects.clear()
-    settings.pragmas = changedPragmas(plain)
     const files = plain.prepare(`select seq from pragma_database_list where seq > 1 and file != ''`)
     attachedFiles = files.pluck().all().map(Number)
   }
 
-  function guarded(sql: Pick<Statement, 'source' | 'readonly'>, method: Method, run: () => unknown): unknown {
-    const isAnswer = !handling.isEntered() && answers.isAnswering()
-    // SQLite calls `commit`, `attach` and pragmas read-only. An ordinary write is not compiled a second time.
-    const known = sql.readonly || isAnswer || attachedFiles.length > 0 ? effects.memo(sql.source) : undefined
-    if (known?.written.some(seq => attachedFiles.includes(seq))) {
-      if (refusesAttachedWrites || handling.isEntered()) unsafeWrites.add('attached')
-      if (refusesAttachedWrites) throw new Error('a replay must not write to an attached database')
+  const isAnswering = (): boolean => !handling.isEntered() && answers.isAnswering()
+  /** Only then is a statement compiled a second time, to learn its effects. */
+  const watchesAttached = (): boolean =>
+    attachedFiles.length > 0 && (refusesAttachedWrites || handling.isEntered())
+
+  function checkAttached({ source, kind, isScript }: Sql): Effects | undefined {
+    // `begin immediate` only locks.
+    if (kind === 'control' || kind === 'ending') return { changesSetup: false, written: [] }
+    const key = isScript && kind === 'other' ? shapeOf(source) : source
+    let known = effects.get(key)
+    if (known === undefined) {
+      known = effectsOf(plain, source)
+      effects.set(key, known)
     }
+    if (!known?.written.some(seq => attachedFiles.includes(seq))) return known
+    unsafeWrites.add('attached')
+    if (refusesAttachedWrites) throw new Error('a replay must not write to an attached database')
+    return known
+  }
+
+  function guarded(sql: Sql, method: Method, run: () => unknown): unknown {
+    const { kind } = sql
+    const isAnswer = isAnswering()
+    const known = watchesAttached() ? checkAttached(sql) : undefined
     // Query builders wrap reads in transactions, so these statements are skipped rather than refused.
-    if (isAnswer && known?.isControl) return { changes: 0, lastInsertRowid: 0 }
+    if (isAnswer && (kind === 'control' || kind === 'ending')) return { changes: 0, lastInsertRowid: 0 }
     try {
       if (isAnswer) return sql.readonly ? run() : answers.undone(run)
-      return handling.isEntered()
-        ? handling.inside(known?.endsTransaction, run)
-        : handling.outside(method, run)
+      return handling.isEntered() ? handling.inside(kind === 'ending', run) : handling.outside(method, run)
     } finally {
-      if (known?.changesSetup && db.open) readSetup()
+      if (known?.changesSetup !== false && effects.size > 0) effects.clear()
+      if (kind === 'setup') readSetup(sql.source)
     }
+  }
+
+  /** Passes as many statements at once to SQLite as the rules allow. */
+  function runScript(script: string): void {
+    const isAnswer = isAnswering()
+    const isSingle = (kind: StatementKind): boolean =>
+      kind === 'setup' ||
+      watchesAttached() ||
+      isReadOnly ||
+      (isAnswer ? kind !== 'other' : kind === 'ending' && handling.isEntered())
+    let done = 0
+    function runUpTo(end: number, kind: StatementKind): void {
+      if (end === done) return
+      const text = script.slice(done, end)
+      done = end
+      // A read-only connection rewrites a `create` whose `drop` it has skipped.
+      const source = isReadOnly && wordAt(text, 0)[0] === 'create' ? cached(text).statement.source : text
+      guarded({ source, kind, readonly: false, isScript: true }, 'run', () => plain.exec(source))
+    }
+    for (let start = 0; start < script.length; ) {
+      const { kind, end } = statementAt(script, start)
+      if (isSingle(kind)) {
+        runUpTo(start, 'other')
+        runUpTo(end, kind)
+      }
+      start = end
+    }
+    runUpTo(script.length, 'other')
   }
 
   function execute(statement: Statement, method: Method, values: unknown[]): unknown {
     const isRead = statement.reader && statement.readonly
-    const isAnswerLoop = method === 'iterate' && !handling.isEntered() && answers.isAnswering()
+    const isAnswerLoop = method === 'iterate' && isAnswering()
     const run = (): unknown =>
       isAnswerLoop && !isRead ? statement.all(...values).values() : statement[method](...values)
-    const result = isRead ? run() : guarded(statement, method, run)
+    const { source, readonly } = statement
+    const result = isRead ? run() : guarded({ source, readonly, kind: kindOf(source) }, method, run)
     if (method !== 'iterate') return result
     return (isAnswerLoop ? answers : handling).track(result as IterableIterator<unknown>)
   }
@@ -95,20 +151,16 @@ export function shareConnection(db: Database, refusesAttachedWrites: boolean): S
   db.exec = script => {
     if (typeof script !== 'string') throw new TypeError('db.exec expects a string')
     try {
-      for (const { statement } of statementsOf(script, cached))
-        guarded(statement, 'run', () => plain.exec(statement.source))
+      runScript(script)
     } catch (error) {
       throw atCaller(error, db.exec)
     }
     return db
   }
-  db.pragma = (source, options) => {
-    const result = guarded({ source: `pragma ${source}`, readonly: false }, 'all', () =>
+  db.pragma = (source, options) =>
+    guarded({ source: `pragma ${source}`, readonly: false, kind: 'setup' }, 'all', () =>
       plain.pragma(source, options),
     )
-    readSetup()
-    return result
-  }
   db.defaultSafeIntegers = (toggle = true) => {
     plain.defaultSafeIntegers(toggle)
     settings.hasSafeIntegers = toggle
