@@ -34,6 +34,23 @@ for (const [head, message] of table) {
   })
 }
 
+t.test('the advice for an enum names a flag only if Node.js has that flag', async t => {
+  const allowed = process.allowedNodeEnvironmentFlags
+  t.teardown(() => Object.assign(process, { allowedNodeEnvironmentFlags: allowed }))
+  const folders = t.testdir({ 24: { 'shelf.ts': 'enum A {}' }, 26: { 'shelf.ts': 'enum A {}' } })
+  for (const [version, flags, message] of [
+    [
+      '24',
+      ['--experimental-transform-types'],
+      /or restart with NODE_OPTIONS=--experimental-transform-types$/,
+    ],
+    ['26', [], /or load it with tsx, as docs\/build\/existing-codebase\.md shows$/],
+  ]) {
+    process.allowedNodeEnvironmentFlags = new Set(flags)
+    t.match((await loadAggregates(join(folders, version))).failed, [{ message }])
+  }
+})
+
 t.test('a file as word processors, Windows and chats leave it says what to do', async t => {
   const good = aggregate('')
   const folder = t.testdir({
