@@ -1,23 +1,15 @@
-// Splits JavaScript or TypeScript into tokens, so that no caller mistakes a comment or the text of a string for code.
-import jsTokens from 'js-tokens'
+// Reads JavaScript or TypeScript as tokens, so that no caller mistakes a comment or the text of a string for code.
+import { forEachToken } from './lexer.ts'
 
 /** The tokens as they are written, without white space and comments. A string keeps its quotes, so it equals no name. */
 export type Tokens = readonly string[]
 
-const trivia = /^(WhiteSpace|LineTerminatorSequence)$|Comment$/
-
-/** Returns each token with its offset in the source. Code with syntax errors still has tokens. */
-export function locateTokens(source: string): readonly { readonly token: string; readonly start: number }[] {
-  const found = []
-  let start = 0
-  for (const { type, value } of jsTokens(source)) {
-    if (!trivia.test(type)) found.push({ token: value, start })
-    start += value.length
-  }
-  return found
+/** For a module that may be large, such as any import of a plugin, use `forEachToken` instead. */
+export function tokensOf(source: string, file?: string): Tokens {
+  const tokens: string[] = []
+  forEachToken(source, token => tokens.push(token), file)
+  return tokens
 }
-
-export const tokensOf = (source: string): Tokens => locateTokens(source).map(({ token }) => token)
 
 /** Returns the text of a string, or of a template without substitutions. Escapes stay as they are written. */
 export const literalOf = (token = ''): string | undefined =>

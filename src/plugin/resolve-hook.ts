@@ -14,7 +14,7 @@ import { inScope, noScope, type ScopeId, scopeIdOf, withoutScope } from './modul
 import { withNamedFiles } from './named-files.ts'
 import { type CodePart, copiedParts, hashBytes } from './plugin-parts.ts'
 import { resolveLinksAfresh } from './resolve-links.ts'
-import { isPath } from './scan-module.ts'
+import { isFindingByName, isPath } from './scan-module.ts'
 import { stripTypes, type TypeStripper } from './type-stripper.ts'
 
 /**
@@ -40,6 +40,7 @@ export function installResolveHook(): void {
   hasResolveHook = true
   nodeModule.registerHooks({
     resolve(specifier, context, nextResolve) {
+      if (isFindingByName()) return nextResolve(specifier, context)
       const parent = context.parentURL
       const chunk = resolveOwnChunk(specifier, parent)
       if (chunk !== undefined) return chunk

@@ -1,7 +1,8 @@
 // Reads from the tokens of a module which files it names. It runs no code, and so also sees what no loader has seen yet.
 import { createRequire } from 'node:module'
-import { dirname, isAbsolute, sep } from 'node:path'
-import { indexesAfter, literalOf, type Tokens, tokensOf, wholeLiteralAt } from '../core/source-tokens.ts'
+import { dirname, extname, isAbsolute, sep } from 'node:path'
+import { forEachToken } from '../core/lexer.ts'
+import { literalOf, type Tokens, wholeLiteralAt } from '../core/source-tokens.ts'
 import { mountedPath } from '../machine/volume-versions.ts'
 import type { CodePart } from './plugin-parts.ts'
 
@@ -27,23 +28,50 @@ export interface ModuleScan {
 const scans = new Map<string, ModuleScan>()
 const scansMax = 2000
 
-export function scanModule({ hash, source }: Pick<CodePart, 'hash' | 'source'>): ModuleScan {
-  const known = scans.get(hash)
+export function scanModule(part: Pick<CodePart, 'file' | 'hash' | 'source'>): ModuleScan {
+  const key = part.hash + extname(part.file)
+  const known = scans.get(key)
   if (known !== undefined) return known
-  const tokens = tokensOf(new TextDecoder().decode(source))
-  const imports = tokens.flatMap((_, index) => importAt(tokens, index) ?? [])
-  const sqlPaths = tokens.filter(token => /^['"`}].+\.sql['"`]$/.test(token)).map(token => token.slice(1, -1))
-  const scan = { imports, sqlPaths, canWrite: canWrite(tokens, imports) }
+  const imports: Import[] = []
+  const sqlPaths = new Set<string>()
+  const uses: WriterUse[] = []
+  inspectTokens(part, (tokens, index) => {
+    const token = tokens[index] ?? ''
+    const found = importAt(tokens, index)
+    if (found !== undefined) imports.push(found)
+    if (/^['"`}].+\.sql['"`]$/.test(token)) sqlPaths.add(token.slice(1, -1))
+    uses.push(...writerUsesAt(tokens, index))
+  })
+  // V8 keeps a whole string in memory for as long as a slice of it lives.
+  const scan = structuredClone({ imports, sqlPaths: [...sqlPaths], canWrite: canWrite(uses, imports) })
   if (scans.size >= scansMax) scans.clear()
-  scans.set(hash, scan)
+  scans.set(key, scan)
   return scan
+}
+
+/** How many tokens an inspection can see on each side. The longest look back is over the names of one import. */
+const reach = { before: 20_000, after: 3 }
+
+/** Calls `inspect` for each token, with a window around it. The memory does not grow with the module. */
+function inspectTokens(
+  { file, source }: Pick<CodePart, 'file' | 'source'>,
+  inspect: (tokens: Tokens, index: number) => void,
+): void {
+  const window: string[] = []
+  function add(token: string): void {
+    if (window.length === 2 * reach.before) window.splice(0, reach.before)
+    if (window.push(token) > reach.after) inspect(window, window.length - 1 - reach.after)
+  }
+  forEachToken(new TextDecoder().decode(source), add, file)
+  for (let index = Math.max(0, window.length - reach.after); index < window.length; index += 1)
+    inspect(window, index)
 }
 
 /** Returns the import whose specifier is at this index. */
 function importAt(tokens: Tokens, index: number): Import | undefined {
   const specifier = literalOf(tokens[index])
   if (specifier === undefined) return undefined
-  const [third, second, first] = [3, 2, 1].map(distance => tokens[index - distance])
+  const [third, second, first] = [tokens[index - 3], tokens[index - 2], tokens[index - 1]]
   if (first === 'import') return { specifier, isLazy: false, names: [] }
   if (first === 'from') {
     const names = tokensSince(tokens, index - 1, ['import', 'export'])
@@ -77,34 +105,52 @@ const writers = ['writeFile', 'appendFile', 'open']
   .concat('createWriteStream')
 const fileSystem = /^(node:)?fs(\/promises)?$|^(fs-extra|graceful-fs)$/
 
+/** A member with the name of a writer, and the token that names its object. */
+interface WriterUse {
+  readonly name: string
+  readonly object: string | undefined
+}
+
+/** Finds `object.name`, `require('object').name` and `{ name } = object`. */
+function writerUsesAt(tokens: Tokens, index: number): readonly WriterUse[] {
+  const [second, first, token = ''] = [tokens[index - 2], tokens[index - 1], tokens[index]]
+  if (first === '.' && writers.includes(token))
+    return [{ name: token, object: second === ')' ? tokens[index - 3] : second }]
+  if (second !== '}' || first !== '=') return []
+  return assignedFrom(tokens, index).flatMap(name => (writers.includes(name) ? { name, object: token } : []))
+}
+
 /** `open` is also an everyday word, so it counts only if it comes from the file system's module. */
-function canWrite(tokens: Tokens, imports: readonly Import[]): boolean {
+function canWrite(uses: readonly WriterUse[], imports: readonly Import[]): boolean {
   const imported = imports
     .flatMap(({ specifier, names }) => (fileSystem.test(specifier) ? names : []))
     .filter(token => token !== '{')
   const isFs = (token = ''): boolean =>
     token === 'promises' || imported.includes(token) || fileSystem.test(literalOf(token) ?? '')
-  const members = indexesAfter(tokens, '.')
-    .filter(index => tokens[index] !== 'open' || isFs(tokens[index - (tokens[index - 2] === ')' ? 3 : 2)]))
-    .map(index => tokens[index])
-  const destructured = indexesAfter(tokens, '}', '=').flatMap(index =>
-    assignedFrom(tokens, index).filter(name => name !== 'open' || isFs(tokens[index])),
+  return (
+    writers.some(name => imported.includes(name)) ||
+    uses.some(({ name, object }) => name !== 'open' || isFs(object))
   )
-  const taken = new Set([...imported, ...members, ...destructured])
-  return writers.some(name => taken.has(name))
 }
 
 export const isModule = (file: string): boolean => /\.[cm]?[jt]sx?$/.test(file)
 export const isPath = (specifier: string): boolean => /^\.{0,2}\//.test(specifier)
 
+let isFinding = false
+
+/** In Node.js 24 and 26, `require.resolve` passes through the module hooks. They must neither record nor redirect our look-ups. */
+export const isFindingByName = (): boolean => isFinding
+
 /** Finds a module as `require` does. That includes a package of the same repository, and an entry of `imports` in package.json. */
 export function findByName(specifier: string, importer: string): readonly string[] {
   if (/^glyn-node(\/|$)/.test(specifier)) return []
+  isFinding = true
   try {
-    // With the importer itself, the module hooks would record the result as its import.
     return [createRequire(dirname(importer) + sep).resolve(specifier)].filter(isAbsolute).map(mountedPath)
   } catch {
     // The loader reports a missing module when the code needs it.
     return []
+  } finally {
+    isFinding = false
   }
 }

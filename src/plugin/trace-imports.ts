@@ -52,7 +52,7 @@ async function readModule(path: string): Promise<Module> {
     const realPath = mountedPath(await realpath(path))
     const source = await readFile(realPath)
     const hash = hashBytes(source)
-    const named = isModule(realPath) ? scanModule({ hash, source }).imports : []
+    const named = isModule(realPath) ? scanModule({ file: realPath, hash, source }).imports : []
     const imports = named
       .flatMap(({ specifier }) => (isPath(specifier) ? specifier : findByName(specifier, realPath)))
       .filter(one => !/[\\/]node_modules[\\/]/.test(one))

@@ -50,6 +50,7 @@ const cases: readonly (readonly [code: string, parts: string])[] = [
   [`const later = () => [require('c'), require('./missing'), 'missing.sql', 'node_modules/c.sql']`, ''],
   [sql, 'a.sql'],
   [`const path = \`\${import.meta.dirname}/a.sql\``, 'a.sql'],
+  [`function euros(cents?: number) {\n return \`\${cents! / 100} EUR\`\n}\n${sql}`, 'a.sql'],
   // These words write no file.
   [
     `import fs from 'node:fs'\n${sql}\nconst answer = { open(db) {}, writeFile: () => answer.open() }`,
@@ -95,6 +96,27 @@ t.test('a helper counts although the application or another file has loaded it f
     ['_deep.cjs _plain.js', '_deep.cjs _plain.js'],
   )
 })
+
+t.test(
+  'the record of a file does not depend on whether another file has imported its package first',
+  async t => {
+    const folder = t.testdir({
+      'package.json': JSON.stringify({ type: 'module', imports: { '#lazy': './_lazy.js' } }),
+      '_lazy.js': project['_lazy.js'],
+      '_plain.js': '',
+      'a.ts': aggregate(`import '#lazy'`, 'a'),
+      'b.ts': aggregate(`import '#lazy'`, 'b'),
+    })
+    const { loaded } = await loadAggregates(folder)
+    t.strictSame(
+      loaded.map(({ parts }) => parts.filter(({ isLinked }) => isLinked).map(({ file }) => basename(file))),
+      [
+        ['_lazy.js', '_plain.js'],
+        ['_lazy.js', '_plain.js'],
+      ],
+    )
+  },
+)
 
 for (const code of [`import './_rules.cjs'`, `import '#rules'`, `require('./_rules.cjs')`])
   t.test(`the record has the CommonJS code that runs, which only a reload replaces: ${code}`, async t => {

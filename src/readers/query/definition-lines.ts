@@ -1,5 +1,6 @@
 // Removes the properties from a query's file that do not affect its rows, so that editing them keeps the hash of its code.
-import { isNamed, locateTokens } from '../../core/source-tokens.ts'
+import { forEachToken } from '../../core/lexer.ts'
+import { isNamed } from '../../core/source-tokens.ts'
 
 /** The values are those of the loaded definition. */
 export interface NeutralSettings {
@@ -25,27 +26,26 @@ export const withoutOrder = (text: string): string => edit(text, 'order', 'parti
  * not one of the definition. If none is found, the edit counts as changed code, which costs a rebuild at worst.
  */
 function edit(text: string, key: string, value: string, replacement?: string): string {
-  const located = locateTokens(text)
-  const tokenAt = (index: number): string => located[index]?.token ?? ''
-  const endOf = (index: number): number => (located[index]?.start ?? 0) + tokenAt(index).length
-  const found: { readonly index: number; readonly depth: number }[] = []
+  if (!text.includes(key)) return text
+  /** The last five tokens: what precedes a property, its key, the colon, its value, and what follows. */
+  const recent: { readonly token: string; readonly start: number }[] = []
+  const found: { readonly tokens: typeof recent; readonly depth: number }[] = []
   let [depth, handleDepth] = [0, Number.POSITIVE_INFINITY]
-  for (const [index, { token }] of located.entries()) {
+  const beginsProperty = (token = ''): boolean => token === '{' || token === ','
+  forEachToken(text, (token, start) => {
+    if (depth > 0 && isNamed(token, 'handle') && beginsProperty(recent.at(-1)?.token))
+      handleDepth = Math.min(handleDepth, depth)
+    if (recent.push({ token, start }) > 5) recent.shift()
+    const isWhole =
+      beginsProperty(recent[0]?.token) && recent[2]?.token === ':' && [',', '}', 'as'].includes(token)
+    if (isWhole && isNamed(recent[1]?.token, key) && isNamed(recent[3]?.token, value))
+      found.push({ tokens: [...recent], depth })
     depth += Number(token === '{') - Number(token === '}')
-    if (!['{', ','].includes(tokenAt(index - 1))) continue
-    if (isNamed(token, 'handle') && depth > 0) handleDepth = Math.min(handleDepth, depth)
-    const isWhole = tokenAt(index + 1) === ':' && [',', '}', 'as'].includes(tokenAt(index + 3))
-    if (isWhole && isNamed(token, key) && isNamed(tokenAt(index + 2), value)) found.push({ index, depth })
-  }
-  const { index } = found.findLast(one => one.depth <= handleDepth) ?? {}
-  if (index === undefined) return text
-  const valueEnd = endOf(index + 2)
+  })
+  const [, name, , literal, next] = found.findLast(one => one.depth <= handleDepth)?.tokens ?? []
+  if (name === undefined || literal === undefined || next === undefined) return text
+  const valueEnd = literal.start + literal.token.length
   if (replacement !== undefined)
-    return (
-      text.slice(0, located[index + 2]?.start) +
-      tokenAt(index + 2).replace(value, replacement) +
-      text.slice(valueEnd)
-    )
-  const end = tokenAt(index + 3) === ',' ? endOf(index + 3) : valueEnd
-  return text.slice(0, located[index]?.start).trimEnd() + text.slice(end)
+    return text.slice(0, literal.start) + literal.token.replace(value, replacement) + text.slice(valueEnd)
+  return text.slice(0, name.start).trimEnd() + text.slice(next.token === ',' ? next.start + 1 : valueEnd)
 }
