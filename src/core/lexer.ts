@@ -11,8 +11,13 @@ const number = /0[box]\w+|(?:\d[\d_]*\.?|\.\d)[\d_]*(?:e[+-]?[\d_]+)?n?/iy
 const word = /#?(?:[$\p{ID_Continue}]+|\u200c|\u200d|\\u(?:\{\w+\})?)+/uy
 const punctuator = /\.\.\.|=>|\+\+|--|\?\.(?!\d)|(?:[=!]=|\*\*|<<|>>>?|&&|\|\||\?\?|[-+*/%&|^<>=!])=?|./suy
 const regularExpression = /\/(?:\\.|\[(?:\\.|[^\]\\\n\r])*\]|[^/[\\\n\r])+\/[dgimsuvy]*(?![\w$])/y
-/** The next escape or end. One pattern for a whole string would overflow its stack on a few megabytes. */
-const textStops = { "'": /\\\r\n|\\.|'|(?=[\n\r])/gs, '"': /\\\r\n|\\.|"|(?=[\n\r])/gs, '`': /\\.|`|\$\{/gs }
+/** Without the bound, a string of many megabytes would overflow the pattern's stack. */
+const texts = {
+  "'": /(?:[^'\\\n\r]+|\\\r\n|\\.){1,1000}/sy,
+  '"': /(?:[^"\\\n\r]+|\\\r\n|\\.){1,1000}/sy,
+  '`': /(?:[^`\\$]+|\\.|\$(?!\{)){1,1000}/sy,
+}
+const textEnd = /['"`]|\$\{/y
 
 const tagName = /[$\p{ID_Continue}.:-]*/uy
 const typeArguments = /<(?:[^<>]|=>|<[^<>]*>)*>/y
@@ -65,7 +70,7 @@ class Lexer {
     let isAfterValue = false
     /** After `as` or `satisfies`, a `>` may end a value, as in `cents as Brand<'cents'> / 100`. */
     let isInAssertion = false
-    for (let start = this.#skipTrivia(at); start < source.length; start = this.#skipTrivia(at)) {
+    for (let start = this.#skip(trivia, at); start < source.length; start = this.#skip(trivia, at)) {
       const first = source.charAt(start)
       const closed = first === ')' || first === '}' ? open.pop() : undefined
       const elementEnd: number | undefined =
@@ -101,11 +106,8 @@ class Lexer {
     if (opener === '/') return this.#match(regularExpression, start)
     if (opener === '.' || (opener >= '0' && opener <= '9')) return this.#match(number, start)
     if (opener !== "'" && opener !== '"' && opener !== '`') return undefined
-    const stop = textStops[opener]
-    stop.lastIndex = start + 1
-    for (let found = stop.exec(this.#source); found !== null; found = stop.exec(this.#source))
-      if (!found[0].startsWith('\\')) return stop.lastIndex
-    return this.#source.length
+    const end = this.#skip(texts[opener], start + 1)
+    return this.#match(textEnd, end) ?? end
   }
 
   /** Visits nothing unless the element is complete. */
@@ -125,14 +127,14 @@ class Lexer {
       if (source[from] === '{') return this.readCode(from, visit, depth)
       return source[from] === '<' ? this.#tryElement(from, visit, depth) : undefined
     }
-    let at: number | undefined = this.#skipTrivia(this.#match(typeArguments, nameEnd) ?? nameEnd)
+    let at: number | undefined = this.#skip(trivia, this.#match(typeArguments, nameEnd) ?? nameEnd)
     while (source[at] !== '>') {
       if (source.startsWith('/>', at)) return at + 2
       const valueEnd = this.#match(attributeValue, at)
       if (valueEnd !== undefined) visit(source.slice(at, valueEnd), at)
       at = valueEnd ?? this.#match(attributeName, at) ?? readNested(at)
       if (at === undefined) return undefined
-      at = this.#skipTrivia(at)
+      at = this.#skip(trivia, at)
     }
     while (at !== undefined && !source.startsWith('</', at)) at = this.#match(childText, at) ?? readNested(at)
     if (at === undefined) return undefined
@@ -142,9 +144,9 @@ class Lexer {
       : undefined
   }
 
-  #skipTrivia(start: number): number {
+  #skip(pattern: RegExp, start: number): number {
     let at = start
-    while (this.#match(trivia, at) !== undefined) at = trivia.lastIndex
+    while (this.#match(pattern, at) !== undefined) at = pattern.lastIndex
     return at
   }
 

@@ -35,12 +35,15 @@ export function scanModule(part: Pick<CodePart, 'file' | 'hash' | 'source'>): Mo
   const imports: Import[] = []
   const sqlPaths = new Set<string>()
   const uses: WriterUse[] = []
-  inspectTokens(part, (tokens, index) => {
-    const token = tokens[index] ?? ''
-    const found = importAt(tokens, index)
+  inspectTokens(part, (token, near) => {
+    const found = /^['"`]/.test(token) ? importAt(near) : undefined
     if (found !== undefined) imports.push(found)
     if (/^['"`}].+\.sql['"`]$/.test(token)) sqlPaths.add(token.slice(1, -1))
-    uses.push(...writerUsesAt(tokens, index))
+    if (writers.includes(token) && near(-1) === '.')
+      uses.push({ name: token, object: near(near(-2) === ')' ? -3 : -2) })
+    if (token === '=' && near(-1) === '}')
+      for (const name of assignedFrom(near, 1))
+        if (writers.includes(name)) uses.push({ name, object: near(1) })
   })
   // V8 keeps a whole string in memory for as long as a slice of it lives.
   const scan = structuredClone({ imports, sqlPaths: [...sqlPaths], canWrite: canWrite(uses, imports) })
@@ -49,75 +52,82 @@ export function scanModule(part: Pick<CodePart, 'file' | 'hash' | 'source'>): Mo
   return scan
 }
 
-/** How many tokens an inspection can see on each side. The longest look back is over the names of one import. */
-const reach = { before: 20_000, after: 3 }
+/** Returns the token at this distance from the current one, or an empty string if there is none within reach. */
+type Near = (distance: number) => string
 
-/** Calls `inspect` for each token, with a window around it. The memory does not grow with the module. */
+/** The longest look back is over the names of one import. */
+const reach = { before: 20_000, after: 3 }
+const ringSize = reach.before + 1 + reach.after
+
+/** Keeps only the offsets of the recent tokens, so the memory does not grow with the module. */
 function inspectTokens(
   { file, source }: Pick<CodePart, 'file' | 'source'>,
-  inspect: (tokens: Tokens, index: number) => void,
+  inspect: (token: string, near: Near) => void,
 ): void {
-  const window: string[] = []
-  function add(token: string): void {
-    if (window.length === 2 * reach.before) window.splice(0, reach.before)
-    if (window.push(token) > reach.after) inspect(window, window.length - 1 - reach.after)
+  const text = new TextDecoder().decode(source)
+  // Generated data usually has none of these words.
+  if (!['import', 'require', 'from', '.sql', ...writers].some(word => text.includes(word))) return
+  const size = Math.min(ringSize, text.length)
+  const [starts, ends] = [new Uint32Array(size), new Uint32Array(size)]
+  let [count, current] = [0, 0]
+  const near: Near = distance => {
+    const index = current + distance
+    const isKept = index >= 0 && index >= count - size && index < count
+    return isKept ? text.slice(starts[index % size], ends[index % size]) : ''
   }
-  forEachToken(new TextDecoder().decode(source), add, file)
-  for (let index = Math.max(0, window.length - reach.after); index < window.length; index += 1)
-    inspect(window, index)
+  function add(token: string, start: number): void {
+    starts[count % size] = start
+    ends[count % size] = start + token.length
+    count += 1
+    for (; current < count - reach.after; current += 1) inspect(near(0), near)
+  }
+  forEachToken(text, add, file)
+  for (; current < count; current += 1) inspect(near(0), near)
 }
 
-/** Returns the import whose specifier is at this index. */
-function importAt(tokens: Tokens, index: number): Import | undefined {
-  const specifier = literalOf(tokens[index])
+/** Returns the import whose specifier is the current token. */
+function importAt(near: Near): Import | undefined {
+  const first = near(-1)
+  const specifier = first === 'import' || first === 'from' || first === '(' ? literalOf(near(0)) : undefined
   if (specifier === undefined) return undefined
-  const [third, second, first] = [tokens[index - 3], tokens[index - 2], tokens[index - 1]]
   if (first === 'import') return { specifier, isLazy: false, names: [] }
   if (first === 'from') {
-    const names = tokensSince(tokens, index - 1, ['import', 'export'])
+    const names = tokensSince(near, -1, ['import', 'export'])
     return names[0] === 'type' && names.length > 1 ? undefined : { specifier, isLazy: false, names }
   }
-  const isCall = first === '(' && (second === 'import' || second === 'require')
-  if (!isCall || wholeLiteralAt(tokens, index) === undefined) return undefined
+  const [third, second] = [near(-3), near(-2)]
+  const isCall = second === 'import' || second === 'require'
+  if (!isCall || wholeLiteralAt([near(0), near(1)], 0) === undefined) return undefined
   // TypeScript writes types as `typeof import('./a')` and `import('./a').Name`.
-  const member = tokens[index + 2] === '.' ? tokens[index + 3] : 'then'
-  if (second === 'import' && (third === 'typeof' || !((member ?? '') in Promise.prototype))) return undefined
+  const member = near(2) === '.' ? near(3) : 'then'
+  if (second === 'import' && (third === 'typeof' || !(member in Promise.prototype))) return undefined
   return {
     specifier,
     isLazy: true,
     isImportCall: second === 'import',
-    names: assignedFrom(tokens, index - (third === 'await' ? 3 : 2)),
+    names: assignedFrom(near, third === 'await' ? -3 : -2),
   }
 }
 
-/** Returns the tokens between the last of these keywords and the index. */
-function tokensSince(tokens: Tokens, index: number, keywords: Tokens): Tokens {
-  let start = index
-  while (start > 0 && !keywords.includes(tokens[start - 1] ?? '')) start -= 1
-  return tokens.slice(start, index)
+/** Returns the tokens between the last of these keywords and the distance. */
+function tokensSince(near: Near, distance: number, keywords: Tokens): Tokens {
+  const tokens: string[] = []
+  for (let at = distance - 1; near(at) !== '' && !keywords.includes(near(at)); at -= 1) tokens.push(near(at))
+  return tokens.reverse()
 }
 
-const assignedFrom = (tokens: Tokens, index: number): Tokens =>
-  tokens[index - 1] === '=' ? tokensSince(tokens, index - 1, ['const', 'let', 'var', ';', '=']) : []
+const assignedFrom = (near: Near, distance: number): Tokens =>
+  near(distance - 1) === '=' ? tokensSince(near, distance - 1, ['const', 'let', 'var', ';', '=']) : []
 
 const writers = ['writeFile', 'appendFile', 'open']
   .flatMap(name => [name, `${name}Sync`])
   .concat('createWriteStream')
 const fileSystem = /^(node:)?fs(\/promises)?$|^(fs-extra|graceful-fs)$/
 
-/** A member with the name of a writer, and the token that names its object. */
+/** A writer in `object.name`, `require('object').name` or `{ name } = object`. */
 interface WriterUse {
   readonly name: string
-  readonly object: string | undefined
-}
-
-/** Finds `object.name`, `require('object').name` and `{ name } = object`. */
-function writerUsesAt(tokens: Tokens, index: number): readonly WriterUse[] {
-  const [second, first, token = ''] = [tokens[index - 2], tokens[index - 1], tokens[index]]
-  if (first === '.' && writers.includes(token))
-    return [{ name: token, object: second === ')' ? tokens[index - 3] : second }]
-  if (second !== '}' || first !== '=') return []
-  return assignedFrom(tokens, index).flatMap(name => (writers.includes(name) ? { name, object: token } : []))
+  readonly object: string
 }
 
 /** `open` is also an everyday word, so it counts only if it comes from the file system's module. */
@@ -125,7 +135,7 @@ function canWrite(uses: readonly WriterUse[], imports: readonly Import[]): boole
   const imported = imports
     .flatMap(({ specifier, names }) => (fileSystem.test(specifier) ? names : []))
     .filter(token => token !== '{')
-  const isFs = (token = ''): boolean =>
+  const isFs = (token: string): boolean =>
     token === 'promises' || imported.includes(token) || fileSystem.test(literalOf(token) ?? '')
   return (
     writers.some(name => imported.includes(name)) ||
