@@ -146,8 +146,9 @@ t.test('status asks for the migration of idle instances, whose added timers surv
 t.test('adding a timer waits until all members understand level 11', t =>
   onVirtualTime(t, async world => {
     const [id] = ids
-    const first = await startMember(world, 'a', { partitions: 1, processes: [v1] })
-    await startMember(world, 'old', { role: 'query' }, { release: { ...thisRelease, understood: 10 } })
+    const previous = { release: { ...thisRelease, understood: 10, needed: 10 } }
+    const first = await startMember(world, 'a', { partitions: 1, processes: [v1] }, previous)
+    await startMember(world, 'old', { role: 'query' }, previous)
     await first.execute('counter', id, add(1))
     await world.advance(1000)
     const node = await restart(world, 'a', v2)
