@@ -34,6 +34,7 @@ import {
   refuseOtherSequence,
   retriesKey,
 } from './outcomes.ts'
+import { createPredecessors } from './predecessors.ts'
 import type { Refusals } from './refusals.ts'
 import {
   acceptLoss,
@@ -81,6 +82,7 @@ export function createCommandExecutor(init: CommandExecutorInit): CommandExecuto
   const { refuseTaken, claimHeld, answerHoldsRequest } = createClaimDecisions(init)
   const group = createOtherMembers(init)
   const refuseChangedGroup = createGroupCondition(init)
+  const predecessors = createPredecessors(init)
 
   async function execute(partition: number, envelope: CommandEnvelope, kind: CommandKind): Promise<Outcome> {
     const { aggregate, commandId } = envelope
@@ -159,6 +161,7 @@ export function createCommandExecutor(init: CommandExecutorInit): CommandExecuto
 
     // 3. Decide. Every wait ends here, because the decision and its proposal are synchronous.
     if (envelope.permittedUntilMs !== undefined && clock.now() > envelope.permittedUntilMs) throw handedBack()
+    predecessors.require(leadership, actor, envelope)
     const timeMs = clock.wallTime()
     const decided = decide(attempt, others, timeMs)
     if (decided.type === 'missing')
@@ -169,6 +172,8 @@ export function createCommandExecutor(init: CommandExecutorInit): CommandExecuto
     // 4. Propose the events.
     const hasEvents = decided.type === 'accepted' && decided.events.length > 0
     const proposal = hasEvents ? propose(attempt, others, timeMs, decided) : decided
+    if (!('type' in proposal) || proposal.type === 'accepted')
+      predecessors.decided(actor, commandId, hasEvents)
 
     // 5. Reply once everything that the outcome depends on is committed.
     if ('type' in proposal) return withoutEvents(leadership, actor, envelope, { decided: proposal, others })

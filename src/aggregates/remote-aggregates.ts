@@ -267,14 +267,16 @@ function serveStoreLookups(
 }
 
 /** Refuses the names and fields that are reserved for the reactions of nodes, and for users. */
-function refuseWhatNodesSend({ aggregate, commandId, keepsOutcome, user }: CommandEnvelope): void {
+function refuseWhatNodesSend({ aggregate, commandId, keepsOutcome, user, follows }: CommandEnvelope): void {
   checkAggregateKey(aggregate)
   checkName('command id', commandId)
   refuseOwnNames({ type: aggregate.type, commandId })
-  if (keepsOutcome === undefined && user === undefined) return
+  const [field] =
+    Object.entries({ user, keepsOutcome, follows }).find(([, value]) => value !== undefined) ?? []
+  if (field === undefined) return
   throw new GlynError(
     'INVALID_ARGUMENT',
-    `${user === undefined ? 'keepsOutcome' : 'user'} is set; allowed: only in requests from members of the cluster`,
+    `${field} is set; allowed: only in requests from members of the cluster`,
   )
 }
 

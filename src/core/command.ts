@@ -164,6 +164,8 @@ export interface CommandEnvelope extends CommandOptions {
   readonly leftMs?: number
   /** The id of the same caller's previous command, which may still be in flight. This field never leaves the node. */
   readonly behind?: string
+  /** The id of a command to the same process instance that must be decided first. Releases before 0.11.0 ignore it. */
+  readonly follows?: string
 }
 
 /**

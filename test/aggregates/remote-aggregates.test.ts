@@ -76,6 +76,7 @@ const ofNodes: Readonly<Record<string, Partial<CommandEnvelope>>> = {
   'aggregate type is "glyn.reactions"': { aggregate: { type: 'glyn.reactions', id: '1.1' } },
   'command id is "glyn:out/x/1.0/a"': { commandId: 'glyn:out/x/1.0/a' },
   'keepsOutcome is set': { keepsOutcome: true },
+  'follows is set': { follows: 'glyn:in/x/a' },
 }
 
 for (const [what, command] of Object.entries(ofNodes)) {

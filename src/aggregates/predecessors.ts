@@ -1,0 +1,57 @@
+// Lets a command wait on its leader until the command that it `follows` has been decided. Senders on different nodes can
+// then put a whole chain of commands to one aggregate into one commit.
+import type { Clock } from '../core/clock.ts'
+import type { CommandEnvelope } from '../core/command.ts'
+import { GlynError } from '../core/errors.ts'
+import { isSystemType } from '../core/system-types.ts'
+import { within } from '../time/waiting.ts'
+import type { AggregateActor } from './aggregate-actor.ts'
+import { TryAgain } from './journal.ts'
+import type { Leadership } from './leaderships.ts'
+import type { Proposals } from './proposals.ts'
+
+const waitMsMax = 800
+/** A command without events leaves no record, so each actor remembers this many of them. */
+const unstoredMax = 16
+
+export interface Predecessors {
+  /** Restarts the attempt when its predecessor is decided. After a short wait, it fails with SEQUENCE_CONFLICT. */
+  require(leadership: Leadership, actor: AggregateActor, envelope: CommandEnvelope): void
+  /** Must be called when a command was accepted, and its events are proposed. */
+  decided(actor: AggregateActor, commandId: string, hasEvents: boolean): void
+}
+
+export function createPredecessors({
+  clock,
+  proposals,
+}: {
+  readonly clock: Clock
+  readonly proposals: Pick<Proposals, 'find'>
+}): Predecessors {
+  const awaited = new Map<string, PromiseWithResolvers<true>>()
+  const unstored = new WeakMap<AggregateActor, readonly string[]>()
+
+  return {
+    require(leadership, actor, { follows: commandId }) {
+      if (commandId === undefined || unstored.get(actor)?.includes(commandId) === true) return
+      if (proposals.find(leadership, actor, { commandId }) !== undefined) return
+      const stored = leadership.journal.eventsOf(actor, commandId)
+      if (!(stored instanceof Promise) && stored.length > 0) return
+      // The wait is registered at once, because the predecessor may be next in this turn.
+      const decision = awaited.get(commandId) ?? Promise.withResolvers<true>()
+      awaited.set(commandId, decision)
+      const why = `it follows the command ${commandId}, which has not been decided`
+      throw new TryAgain(why, async () => {
+        const [isDecided] = await Promise.all([within(clock, waitMsMax, decision.promise), stored]).finally(
+          () => awaited.delete(commandId),
+        )
+        if (isDecided !== true) throw new GlynError('SEQUENCE_CONFLICT', why)
+      })
+    },
+    decided(actor, commandId, hasEvents) {
+      if (!isSystemType(actor.key.type)) return
+      if (!hasEvents) unstored.set(actor, [...(unstored.get(actor) ?? []), commandId].slice(-unstoredMax))
+      awaited.get(commandId)?.resolve(true)
+    },
+  }
+}
