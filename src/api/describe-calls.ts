@@ -75,6 +75,10 @@ export function describeWait(
       return { what: 'its checkpoint', todo: 'check that commands work, and that no disk is slow or full' }
     case 'global-order':
       return { what: 'the global order', todo: 'check that every partition has a leader' }
+    case 'other-partitions':
+      return { what: 'the other partitions', todo: 'glyn-node status names the partition after ten seconds' }
+    case 'earlier-event':
+      return { what: 'an earlier event of the instance', todo: 'glyn-node status names it after ten seconds' }
     case 'rate-limit':
       return { what: 'the rate limit', todo: 'raise its rateLimit if the service that it calls allows that' }
     case 'concurrency':

@@ -87,7 +87,7 @@ npx glyn-node status                  # says what is wrong, and what to do
 6. **Retry a command with the same \`commandId\` and \`retry: true\`.** After a timeout it may have taken effect, and a new id would repeat it.
 7. **Pass \`{ after: outcome.token }\` to a query** to read your own write. Do not sleep.
 8. **A query writes only to its \`db\`.** It is rebuilt from the first event when its file changes. Write \`create table if not exists\` in \`init\`.
-9. **Queries receive causes before their effects.** Handlers and process managers receive the events of two aggregates in either order.
+9. **Queries and process instances receive causes before their effects.** Concurrent events, and those of handlers, arrive in either order.
 10. **A handler can receive an event more than once.** Pass its \`idempotencyUuid\` to the service that it calls. For money, derive the key
     from business data with \`deriveUuid\`. If the service's answer must become a command, write an activity.
 11. **A process manager also receives the events that its own commands cause.** Make sure that it cannot loop. Use its timers, not \`setTimeout\`.

@@ -15,6 +15,9 @@ export const mergeKeyOf = ({ stamp, timeMs }: Pick<StoredEvent, 'stamp' | 'timeM
 /** How long a live reader waits for an unavailable partition before it continues without that partition. */
 export const unavailableWaitMs = 2000
 
+/** The same for a process manager, whose decisions cannot be rebuilt. It outlasts elections and restarts. */
+export const giveWayMs = 60_000
+
 /**
  * How long a reader waits again before the first event overtakes a partition that it has left out. A node that was cut off
  * receives the backlog of all partitions at once. An event that arrives just after the first wait was probably delayed by it.

@@ -57,6 +57,9 @@ export const levelForNamedGroups = 11
 /** Members that understand this level let a migration add a timer. The cluster's own level may be lower. */
 export const levelForAddedTimers = 11
 
+/** Members that understand this level order the inputs of process managers. Nothing is stored, so the cluster's own level may be lower. */
+export const levelForProcessOrder = 11
+
 /** Returns the error for a member whose release is too old for the cluster's data. */
 export function releaseTooOld(
   who: string,

@@ -48,6 +48,7 @@ export function assembleEvents(init: NodePartsInit, kernel: Kernel, later: () =>
   const reactions = assembleReactions({
     ...common,
     ...readerParts,
+    closedHeads: pubsub.closedHeads,
     activeVersions: {
       of: process => activeVersionOf(kernel.state(), process),
       foundStored: (process, version) => later().cluster.processActivator.foundStored(process, version),

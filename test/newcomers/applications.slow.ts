@@ -20,12 +20,17 @@ for (const [name, application] of Object.entries(applications))
       await using comparison = await startComparison(application, nodes, seed)
       t.strictSame(await comparison.live(), [], 'live')
       t.strictSame(await comparison.rebuilt(), [], 'rebuilt')
-      // A failover can give the gift card's saga a backlog, which leaves purchases unpaid, as `differences.slow.ts` shows.
-      const differences = await comparison.afterFailover()
-      for (const { key, node } of differences) t.comment(`${key} differs on node ${node}`)
-      const unknown = differences.filter(({ key }) => !key.startsWith('purchase/'))
-      t.strictSame(unknown, [], 'after a failover')
+      t.strictSame(await comparison.afterFailover(), [], 'after a failover')
     })
+
+t.test('a saga with a backlog receives each purchase before its redemptions', async t => {
+  await using comparison = await startComparison(giftCard, 1, seed)
+  const [{ processes }] = comparison.cluster.nodes
+  await processes.pause('settlement')
+  await comparison.runRound()
+  await processes.resume('settlement')
+  t.strictSame(await comparison.differences(), [])
+})
 
 // With the seeds 3 and 9, the node is cut off while it reads an entry.
 for (const seed of [1, 3, 9])

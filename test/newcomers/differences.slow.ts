@@ -17,15 +17,19 @@ t.test("the comparison finds a wrong order: `order: 'partition'` changes a rebui
   t.strictSame(partsOf(await comparison.rebuilt()), ['readModels'])
 })
 
-t.test('a saga with a backlog receives a redemption before its purchase, which stays unpaid', async t => {
-  await using comparison = await startComparison(giftCard, 1, seed)
-  const [{ processes }] = comparison.cluster.nodes
-  await processes.pause('settlement')
-  await comparison.runRound()
-  await processes.resume('settlement')
-  const states = (await comparison.differences()).filter(({ part }) => part === 'states')
-  t.match(states[0], { key: /^purchase\//, found: '{ isPaid: false }', wanted: '{ isPaid: true }' })
-})
+t.test(
+  "with `order: 'partition'`, a saga receives a redemption before its purchase, which stays unpaid",
+  async t => {
+    const sagas = giftCard.processes.map(process => ({ ...process, order: 'partition' as const }))
+    await using comparison = await startComparison({ ...giftCard, processes: sagas }, 1, seed)
+    const [{ processes }] = comparison.cluster.nodes
+    await processes.pause('settlement')
+    await comparison.runRound()
+    await processes.resume('settlement')
+    const states = (await comparison.differences()).filter(({ part }) => part === 'states')
+    t.match(states[0], { key: /^purchase\//, found: '{ isPaid: false }', wanted: '{ isPaid: true }' })
+  },
+)
 
 t.test('a saga that mutates its state without returning it forgets the renter', async t => {
   await using comparison = await startComparison({ ...bikeRental, processes: [sagaThatOnlyMutates] }, 1, seed)

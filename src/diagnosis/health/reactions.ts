@@ -15,6 +15,7 @@ import { describeLosses } from '../../readers/process/silent-losses.ts'
 import { abbreviationText } from '../../readers/process/time-zone.ts'
 import type { StatusSources } from '../status-sources.ts'
 import { findCallProblem, findUnhandledRejections } from './handler-calls.ts'
+import { findOrderExceptions, findOrderWait } from './process-order.ts'
 
 /** The lag includes the entry of the failing event. */
 function describeFailingHandler(lag: number): string {
@@ -32,7 +33,7 @@ function checkReactionHealth(sources: StatusSources): Finding[] {
     if (waiting !== null) return [{ id: `${kind} ${name}`, ...waiting }]
     // The check of the database reports this pause, which `resume` cannot end.
     if (reaction.waitsForServer && !['failed', 'stopped'].includes(state)) return []
-    const ofCalls = findCallProblem(reaction)
+    const ofCalls = findCallProblem(reaction) ?? findOrderWait(reaction)
     if (ofCalls !== undefined) return [ofCalls]
     if (state === 'running' && lost.length === 0 && lagSeconds > secondsBehindMax) {
       const [reason = 'call'] = waitsOf(reaction)
@@ -91,6 +92,7 @@ function checkReactionHealth(sources: StatusSources): Finding[] {
     })),
   )
   others.push(...parked, ...reactions.flatMap(findUnhandledRejections), ...renamed)
+  others.push(...reactions.flatMap(findOrderExceptions))
   if (lost.length === 0) return others
   const stopped = lost.map(reaction => `${describeKind(reaction)} ${reaction.name}`).join(', ')
   const partitions = formatIds([...new Set(lost.flatMap(reaction => reaction.lost))])

@@ -114,7 +114,7 @@ export const processOf = (aggregateType: string): string | undefined =>
 /** States are small, and most instances have few steps. */
 const snapshotEvery = 50
 /** Beyond this limit, further inputs fail and are retried at their source. */
-const waitingMax = 1000
+export const waitingMax = 1000
 /** A partition redelivers about this many events at most; see `checkpointer.ts`. */
 const splitEventsMax = 1000
 

@@ -19,7 +19,14 @@ export interface Obstacle {
   readonly text: string
   /** False if the wait is part of normal work, such as a backlog or a deployment. */
   readonly isFault: boolean
+  /** Set if a leader lacks the active version of the process. */
+  readonly isVersion?: true
 }
+
+export const catchingUp = (partition: number): Obstacle => ({
+  text: `the process is still catching up with partition ${partition}`,
+  isFault: false,
+})
 
 export interface ProcessProgress {
   /** The process has received all its events up to this index. */

@@ -6,9 +6,11 @@
 import { definitionName } from '../../aggregates/code-calls.ts'
 import { aggregateName } from '../../core/aggregate-name.ts'
 import { isPromise } from '../../core/check-definition.ts'
+import type { CommandEnvelope } from '../../core/command.ts'
 import type { EventEnvelope } from '../../core/event.ts'
 import { passesSinceRenamed } from '../../core/event-filter.ts'
 import { checkName } from '../../core/names.ts'
+import type { Outcome } from '../../core/outcome.ts'
 import { eventIdOf, partIn, type StoredEvent } from '../../core/record.ts'
 import { removedEventType } from '../../core/system-types.ts'
 import { wasStopped } from '../../core/watched-calls.ts'
@@ -24,6 +26,7 @@ import {
   mayWantKind,
   type PerformContext,
   type Reaction,
+  type ReactionOrder,
 } from '../reactions/reaction.ts'
 import { waitsForLevel } from './action-level.ts'
 import type { AnyProcess } from './define-process.ts'
@@ -103,10 +106,17 @@ export function processReactions(
     (events: number, perform: Reaction['perform']): Reaction['perform'] =>
     (row, context) =>
       meter.time(events, () => perform(row, context))
+  const sentAhead: SentAhead = new WeakMap()
+  const order: ReactionOrder = {
+    id: { process: process.name, aggregateTypes: process.filter?.aggregateTypes },
+    commandIdOf: (row, restore) => inputId(process.name, eventIdOf(row), restore),
+    sendAhead: (row, follows, context) => sendAhead(processContext, sentAhead, { row, follows }, context),
+  }
 
   return [
     {
       ...common,
+      ...(process.order !== 'partition' && { order }),
       key: keys.in,
       pausedWith: process.name,
       names: { kind: 'process', name: init.name ?? process.name, stored: process.name },
@@ -116,7 +126,7 @@ export function processReactions(
       filter: () => process.filter ?? {},
       wantsKind: kind => mayWantKind(process.filter ?? {}, kind, environment.renamed),
       laneOf: laneOfInput,
-      perform: timed(1, (row, context) => deliver(processContext, chains, row, context)),
+      perform: timed(1, (row, context) => deliver(processContext, { chains, sentAhead }, row, context)),
       parkedBy: keys.in,
       // If `correlate` throws, there is no instance that could wait, so the event's aggregate is parked.
       afterFailure: (attempts, row, isParkRequested) =>
@@ -198,23 +208,66 @@ export function instanceOf(
   return instance
 }
 
-async function deliver(
-  context: ProcessContext,
-  chains: OwnChains,
+/** Returns the command that delivers the row, or null if the row has no instance. Throws like {@link instanceOf}. */
+function deliveryOf(
+  { process, environment }: ProcessContext,
   row: StoredEvent,
-  { signal, restore, attempt, isParkRequested, isLate }: PerformContext,
-): Promise<void> {
-  const { process, environment, onPassedOver } = context
+  { restore, isLate }: Pick<PerformContext, 'restore' | 'isLate'>,
+) {
   const input = eventInputOf(row)
   const { event } = input
   const instance = instanceOf(process, event, environment.codeGuard)
-  if (instance === null) return
-  const envelope = {
+  if (instance === null) return null
+  const envelope: CommandEnvelope = {
     aggregate: { type: instanceType(process.name), id: instance },
     command: { type: 'React', data: { ...input, ...(isLate === true ? { isLate } : {}) } },
     commandId: inputId(process.name, event.id, restore),
     metadata: metadataOf(event),
   }
+  return { input, instance, envelope }
+}
+
+/** The rows that reached the process's code before their turn. The result counts as their first attempt. */
+type SentAhead = WeakMap<StoredEvent, Promise<Outcome>>
+
+async function sendAhead(
+  context: ProcessContext,
+  sentAhead: SentAhead,
+  { row, follows }: { readonly row: StoredEvent; readonly follows: string },
+  performing: Pick<PerformContext, 'signal' | 'restore' | 'isLate'>,
+): Promise<boolean> {
+  // Only `deliver` can tell whether a later part of a split event is still needed.
+  if ((row.part ?? 1) > 1 || sentAhead.has(row)) return false
+  const { environment } = context
+  const { signal } = performing
+  let sent: Promise<Outcome> | undefined
+  try {
+    await environment.whenReached(row, signal)
+    const delivery = deliveryOf(context, row, performing)
+    if (delivery === null) return false
+    sent = environment.send({ ...delivery.envelope, follows }, { timeoutMs: sendTimeoutMs, signal })
+    await sent
+    sentAhead.set(row, sent)
+    return true
+  } catch (error) {
+    // The row is delivered again in its turn, which reports any error that persists.
+    if (sent !== undefined && isFailure(error)) sentAhead.set(row, sent)
+    return false
+  }
+}
+
+async function deliver(
+  context: ProcessContext,
+  { chains, sentAhead }: { readonly chains: OwnChains; readonly sentAhead: SentAhead },
+  row: StoredEvent,
+  performing: PerformContext,
+): Promise<void> {
+  const { process, environment, onPassedOver } = context
+  const { signal, restore, attempt, isParkRequested } = performing
+  const delivery = deliveryOf(context, row, performing)
+  if (delivery === null) return
+  const { input, instance, envelope } = delivery
+  const { event } = input
   const options = { timeoutMs: sendTimeoutMs, signal }
   // Before the split was deployed, the instance may have received the whole event, under the id of its first part.
   if ((row.part ?? 1) > 1) {
@@ -223,7 +276,9 @@ async function deliver(
     const inputs = steps.map(({ data }) => (JSON.parse(data) as Partial<Reacted>).input)
     if (inputs.some(earlier => earlier?.type === 'event' && earlier.event === input.stored?.type)) return
   }
-  const outcome = await environment.send(envelope, options).catch((error: unknown) => {
+  const sent = sentAhead.get(row) ?? environment.send(envelope, options)
+  sentAhead.delete(row)
+  const outcome = await sent.catch((error: unknown) => {
     // Further attempts at an endless loop could reach other leaders, and stall those too.
     const attempts = wasStopped(error) ? Number.POSITIVE_INFINITY : attempt
     const isOver = isParkRequested === true || hasExhaustedAttempts(process, attempts)

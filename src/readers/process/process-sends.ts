@@ -17,6 +17,7 @@ import type { Send } from './actions.ts'
 import type { AnyProcess, ProcessRejection } from './define-process.ts'
 import { outputEntry, outputId, refusedId, rejectionId, unlistedId, waitedId } from './derived-id.ts'
 import { scheduleOf } from './instance-timers.ts'
+import { awaitEarlierEvents } from './order-rejection.ts'
 import type { Reacted, Unlisted } from './process-aggregate.ts'
 import { isInstanceMisfit, waitsForVersion } from './version-errors.ts'
 
@@ -85,9 +86,10 @@ export interface Listed
 export async function sendOne(
   context: ProcessContext,
   sending: Sending,
-  { signal, restore, attempt }: Omit<PerformContext, 'partition'>,
+  performing: Omit<PerformContext, 'partition'>,
   waited?: number,
 ): Promise<void> {
+  const { signal, restore, attempt } = performing
   const { process, environment, failures, brokenSince } = context
   const { clock } = environment
   const { row, ordinal, one } = sending
@@ -121,9 +123,12 @@ export async function sendOne(
   const { code, message, details, position } = outcome as Rejected & Partial<RejectedAt>
   // In the global order, the reaction to a rejection must follow the events that caused it.
   if (position !== undefined) await environment.whenReached(position, signal)
+  // If the real outcome is unknown, the instance is not notified. A queued rejection already has its turn.
+  const isDeliverable =
+    code !== answeredBeforeRestore &&
+    (waited !== undefined || (await awaitEarlierEvents(context, row, { aggregate, position }, performing)))
   signal.throwIfAborted()
-  if (code === answeredBeforeRestore) {
-    // The real outcome is unknown, so the instance is not notified.
+  if (!isDeliverable) {
     await list(context, listedCommand(sending), { code, message, attempt: 2 }, { signal, restore })
     return
   }

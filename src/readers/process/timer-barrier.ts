@@ -8,7 +8,7 @@ import { type Cancel, type Clock, runningTime } from '../../core/clock.ts'
 import type { Log } from '../../core/log.ts'
 import { Alarm } from '../../time/alarm.ts'
 import { throttledLog } from '../../time/throttled-log.ts'
-import type { Obstacle, ProgressReport, ReadProgress } from './process-progress.ts'
+import { catchingUp, type Obstacle, type ProgressReport, type ReadProgress } from './process-progress.ts'
 import type { Instant } from './timer-queue.ts'
 
 /** A poll costs each partition a round of heartbeats, so the interval grows with their number. */
@@ -148,9 +148,6 @@ function findObstacle({ targets }: Mark, reports: readonly ProgressReport[]): Ob
   const obstacles = reports
     .filter(({ partition }) => targets.has(partition))
     .sort((a, b) => a.partition - b.partition)
-    .map(
-      ({ partition, obstacle }) =>
-        obstacle ?? { text: `the process is still catching up with partition ${partition}`, isFault: false },
-    )
+    .map(({ partition, obstacle }) => obstacle ?? catchingUp(partition))
   return obstacles.find(({ isFault }) => isFault) ?? obstacles[0]
 }

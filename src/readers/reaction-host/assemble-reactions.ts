@@ -3,17 +3,19 @@
 import type { AggregateBinding, AggregateHost } from '../../aggregates/aggregate-host.ts'
 import { createLeaderReads } from '../../aggregates/leader-reads.ts'
 import { type RemoteAggregates, sendCommand } from '../../aggregates/remote-aggregates.ts'
-import { type ClusterState, membersLevel } from '../../cluster/cluster-state.ts'
+import { type ClusterState, membersLevel, namedGroupPartition } from '../../cluster/cluster-state.ts'
 import type { MemberCalls } from '../../cluster/member-calls.ts'
 import { invariant } from '../../core/assert.ts'
 import type { Clock } from '../../core/clock.ts'
 import type { AggregateKey } from '../../core/command.ts'
 import { toStoredFilter } from '../../core/event-filter.ts'
+import { levelForProcessOrder } from '../../core/level.ts'
 import type { Log } from '../../core/log.ts'
 import { traced } from '../../platform/tracing.ts'
 import type { AggregateFile } from '../../plugin/aggregate-files.ts'
 import type { StartThread } from '../../plugin/start-thread.ts'
 import { budgetedFeed } from '../../pubsub/budgeted-feed.ts'
+import type { ClosedHeads } from '../../pubsub/closed-heads.ts'
 import type { EventRouter } from '../../pubsub/event-router.ts'
 import type { Feed } from '../../pubsub/feed.ts'
 import { isEventOf } from '../../pubsub/feed-batch.ts'
@@ -29,14 +31,16 @@ import type { LocalStore } from '../../store/store.ts'
 import type { SubjectCipher } from '../../store/subject-cipher.ts'
 import type { CodeGuard } from '../../time/code-guard.ts'
 import type { ReadBudget } from '../../time/read-budget.ts'
+import type { StampClock } from '../../time/stamp-clock.ts'
 import { createReasons, type Reasons } from '../dead-letters/reasons.ts'
 import { decryptingFeed } from '../decrypt-events.ts'
 import { createLeadingNodes } from '../handler/leading-nodes.ts'
 import { processOf } from '../process/process-aggregate.ts'
-import { createProgressReader } from '../process/process-progress.ts'
+import { catchingUp, createProgressReader } from '../process/process-progress.ts'
 import type { AllEvents } from '../reactions/all-events.ts'
 import { createBacklogCommands } from '../reactions/backlog-commands.ts'
 import { type CheckpointNotes, createCheckpointNotes, storeInNotes } from '../reactions/checkpoint-notes.ts'
+import { createLaneOrder, type LaneOrder } from '../reactions/lane-order.ts'
 import type { ReactionEnvironment, ReactionLog } from '../reactions/reaction.ts'
 import { readEvent } from '../read-event.ts'
 import { type EventUpcaster, upcastPage } from '../upcast-events.ts'
@@ -66,6 +70,8 @@ export function assembleReactions(init: {
   /** Registers a listener that is called when a subject is forgotten. */
   readonly onForgotten: (listener: () => void) => void
   readonly feed: Feed
+  readonly closedHeads: ClosedHeads
+  readonly stamps: StampClock
   readonly readBudget: ReadBudget
   readonly eventRouter: EventRouter
   /** Returns undefined on a shared store. */
@@ -96,6 +102,26 @@ export function assembleReactions(init: {
   const { store, shared, sharedFeed, clock, log, cipher, upcaster, router, remote, host, logEngine } = init
   const reads = createLeaderReads(init)
   const notes = shared || logEngine ? undefined : createCheckpointNotes(init)
+  const leaderOf = (partition: number): string | null => init.table.leaderOf(partition).leader
+  const orderLanes = (): LaneOrder =>
+    createLaneOrder({
+      members: init.members,
+      clock,
+      log,
+      closedHeads: init.closedHeads,
+      feed: init.feed,
+      stamps: init.stamps,
+      dataPartitions: init.dataPartitions,
+      leaderOf,
+      isOn: () => init.stamps.reading() > 0 && membersLevel(init.state()) >= levelForProcessOrder,
+      onlyPartitionOf: types => namedGroupPartition(init.state().settings, types),
+      confirmedHead: partition => host().head(partition),
+      local: process => reactions.localRowsOf(process),
+      causeOf(process, partition) {
+        const { text, ...kind } = reactions.progress.obstacleOf(process, partition) ?? catchingUp(partition)
+        return { cause: text, ...kind }
+      },
+    })
   const reactions: Reactions = createReactions({
     startThread: init.startThread,
     activeVersions: init.activeVersions,
@@ -106,7 +132,7 @@ export function assembleReactions(init: {
       clock,
       level: init.level,
       dataPartitions: init.dataPartitions,
-      leaderOf: partition => init.table.leaderOf(partition).leader,
+      leaderOf,
       async confirmedHead(partition) {
         if (sharedFeed === undefined || init.engine.status(partition)?.role !== 'leader')
           return await host().head(partition)
@@ -125,7 +151,7 @@ export function assembleReactions(init: {
       backlogCommands: createBacklogCommands(clock, init.eventRouter),
       router: init.eventRouter,
       ...(shared === undefined
-        ? { all: readAll({ ...init, mayGainRestores: logEngine !== undefined }) }
+        ? { all: readAll({ ...init, mayGainRestores: logEngine !== undefined }), laneOrder: orderLanes() }
         : {}),
       renamed: upcaster.renamed,
       upcastRevisionOf: upcaster.revisionOf,

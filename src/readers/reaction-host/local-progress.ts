@@ -18,17 +18,22 @@ export const createLocalProgress = (
   obstacleOf(process, partition) {
     if (!hosted.hasProcess(process))
       return fault(`the leader of partition ${partition} has not loaded the process`)
-    const cursor = led.get(partition)?.cursor(processKeys(process).in)?.status()
+    const input = led.get(partition)?.cursor(processKeys(process).in)
+    const cursor = input?.status()
     if (hosted.holds.isHeld(process) || cursor?.waits?.version !== undefined) {
       const text = `the events of partition ${partition} wait for a leader with the active version of the process`
-      return { text, isFault: false }
+      return { text, isFault: false, isVersion: true }
     }
     if (cursor === undefined) return fault(`the process has not started on partition ${partition}`)
     if (cursor.pausedBy !== undefined) {
       const text = `the process is paused on partition ${partition}; repeat glyn-node processes resume`
       return { text, isFault: false }
     }
-    if (cursor.state === 'running') return undefined
-    return fault(`an event of partition ${partition} fails: ${cursor.lastError?.message}`)
+    if (cursor.state === 'running') {
+      const text = `an event of partition ${partition} waits for an earlier event of its instance`
+      return cursor.waits?.['earlier-event'] === undefined ? undefined : { text, isFault: false }
+    }
+    const [{ event = 'an event', message = cursor.lastError?.message } = {}] = input?.failing() ?? []
+    return fault(`${event} of partition ${partition} fails: ${message}`)
   },
 })

@@ -18,6 +18,7 @@ import type { Checkpoint, Loss } from '../reactions/checkpoint-aggregate.ts'
 import type { CheckpointPositions } from '../reactions/checkpoint-keys.ts'
 import { type Checkpointer, createCheckpointer } from '../reactions/checkpointer.ts'
 import type { Cursor } from '../reactions/cursor.ts'
+import type { LocalRows } from '../reactions/lane-order.ts'
 import { type LoadedCheckpoint, loadCheckpoint } from '../reactions/load-checkpoint.ts'
 import { ownersOf } from '../reactions/names.ts'
 import {
@@ -98,6 +99,7 @@ export interface PartitionReactions {
   cursor(reaction: string): Cursor | undefined
   /** Returns the index up to which all entries are done or unwanted, or undefined until that is known. */
   positionOf(reaction: string): number | undefined
+  localRowsOf(reaction: string): LocalRows | undefined
   lag(reaction: string): number
   /** Returns the shared store's unresolved loss of events. Nothing runs until an operator resumes the reactions. */
   loss(): Loss | undefined
@@ -253,6 +255,10 @@ class LedPartition implements PartitionReactions {
 
   positionOf(key: string): number | undefined {
     return this.#running?.cursors.positionOf(key)
+  }
+
+  localRowsOf(key: string): LocalRows | undefined {
+    return this.#running?.cursors.localRowsOf(key)
   }
 
   lastReader(): LastReader | undefined {

@@ -18,6 +18,7 @@ import { processOf } from '../process/process-aggregate.ts'
 import type { LocalProgress, ReadProgress } from '../process/process-progress.ts'
 import { createTimerBarrier, type TimerBarrier } from '../process/timer-barrier.ts'
 import type { StuckTimers } from '../process/timers.ts'
+import type { LocalRows } from '../reactions/lane-order.ts'
 import { processKeys, withLeftBehind } from '../reactions/names.ts'
 import type { PauseChange } from '../reactions/pauses.ts'
 import type { ReactionEnvironment } from '../reactions/reaction.ts'
@@ -89,6 +90,8 @@ export interface Reactions
   /** Resolves when all progress so far is in the log. */
   logPositions(partition: number): Promise<void>
   readonly progress: LocalProgress
+  /** Returns the unfinished events of a process, by its original name, in each partition that this node leads. */
+  localRowsOf(process: string): ReadonlyMap<number, LocalRows>
   /** Returns the slowest reader of a partition that this node leads, or undefined while that is unknown. */
   lastReader(partition: number): LastReader | undefined
   /** Sorted by kind and name. */
@@ -254,6 +257,19 @@ export function createReactions(init: ReactionsInit): Reactions {
   const isMissed = ({ process }: StuckTimers): boolean =>
     !hosted.isLaterName(process) && !hosted.holds.isHeld(process)
 
+  function withOrder(status: OwnReactionStatus): OwnReactionStatus {
+    if (status.kind !== 'process') return status
+    const { orderWait, ...order } = environment.laneOrder?.status(status.formerly ?? status.name) ?? {}
+    const isWaiting = (status.waits?.['other-partitions'] ?? status.waits?.['earlier-event']) !== undefined
+    if (!isWaiting || orderWait === undefined) return { ...status, ...order }
+    return {
+      ...status,
+      ...order,
+      orderWait,
+      waits: { ...(orderWait.isVersion && { version: 0 }), ...status.waits },
+    }
+  }
+
   function refresh(): void {
     for (const partition of led.values()) partition.refresh()
   }
@@ -322,6 +338,11 @@ export function createReactions(init: ReactionsInit): Reactions {
     hold: leaderships.hold,
     logPositions: async partition => await led.get(partition)?.logPositions(),
     progress: createLocalProgress(led, hosted),
+    localRowsOf(process) {
+      const key = processKeys(process).in
+      const unread = { readIndex: -1, rows: undefined }
+      return new Map([...heads().keys()].map(one => [one, led.get(one)?.localRowsOf(key) ?? unread]))
+    },
     lastReader(partition) {
       // An answer is needed even if no reactions exist.
       need()
@@ -354,6 +375,7 @@ export function createReactions(init: ReactionsInit): Reactions {
       const all = hosted
         .describe()
         .map(statusOf)
+        .map(withOrder)
         .sort((a, b) => a.kind.localeCompare(b.kind) || byName(a, b))
       // A file that has not loaded may own any of the orphaned state.
       if (all.some(({ state }) => state === 'loading' || state === 'failed')) return all
@@ -418,6 +440,7 @@ export function createReactions(init: ReactionsInit): Reactions {
     },
     async close() {
       leaderships.close()
+      environment.laneOrder?.stop()
       await hosted.close()
     },
   }

@@ -1,4 +1,5 @@
 // The part of a handler's status that describes its calls, its pause and its fan-outs.
+import { lateListedMax, type OrderStatus } from './order-notices.ts'
 import type { PausedBy } from './pauses.ts'
 import { sumWaits, type Waits } from './waits.ts'
 
@@ -27,7 +28,7 @@ export interface UnhandledRejections {
 }
 
 /** These fields cover the partitions that this node leads. Earlier releases omit them. */
-export interface CallStatus {
+export interface CallStatus extends OrderStatus {
   /** Set if it is paused. The activities of a restored cluster start paused. */
   readonly pausedBy?: PausedBy
   /** Set with `pausedBy` while the database's server is unconfirmed. Until then, `resume` is refused. */
@@ -79,6 +80,7 @@ export function sumCallStatus(all: readonly PartitionCallStatus[]): CallStatus {
     counts.reduce((total, one) => total + one[field], 0)
   const fanOuts = all.flatMap(one => one.fanOuts ?? []).sort((a, b) => a.startedAt.localeCompare(b.startedAt))
   return {
+    ...sumOrderStatus(all),
     ...(pausedBy === undefined ? {} : { pausedBy }),
     ...(pausedBy !== undefined && all.some(one => one.waitsForServer) && { waitsForServer: true }),
     ...(counts.length === 0
@@ -88,5 +90,20 @@ export function sumCallStatus(all: readonly PartitionCallStatus[]): CallStatus {
     ...(Object.keys(waits).length === 0 ? {} : { waits }),
     ...(failedAttempts === 0 ? {} : { failedAttempts }),
     ...(fanOuts.length === 0 ? {} : { fanOuts: fanOuts.slice(0, fanOutsMax) }),
+  }
+}
+
+function sumOrderStatus(all: readonly PartitionCallStatus[]): OrderStatus {
+  const waits = all.flatMap(one => one.orderWait ?? [])
+  const orderWait = waits.find(({ isFault }) => isFault) ?? waits[0]
+  const continuesWithout = [...new Set(all.flatMap(one => one.continuesWithout ?? []))].sort((a, b) => a - b)
+  const late = all.flatMap(one => one.lateInstances ?? [])
+  const instances = [...new Set(late.flatMap(one => one.instances))].slice(0, lateListedMax)
+  return {
+    ...(orderWait && { orderWait }),
+    ...(continuesWithout.length > 0 && { continuesWithout }),
+    ...(late.length > 0 && {
+      lateInstances: { count: late.reduce((sum, one) => sum + one.count, 0), instances },
+    }),
   }
 }

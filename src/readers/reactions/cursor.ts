@@ -16,14 +16,17 @@ import type { PartitionCallStatus } from './call-status.ts'
 import { CursorReader } from './cursor-reader.ts'
 import { createFailurePolicy } from './failure-policy.ts'
 import { countWaits, mostFailures } from './lane.ts'
+import type { LocalRows } from './lane-order.ts'
 import { Lanes, type OrderedLane } from './lanes.ts'
 import type { BackfillRange } from './missed-events.ts'
+import { OrderedRows } from './ordered-rows.ts'
 import type { RoutedRange } from './partition-routes.ts'
 import type { PausedBy } from './pauses.ts'
 import { mayReactTo, type Reaction, type ReactionEnvironment } from './reaction.ts'
 import { pageRows, ReadWindow, type RowCounts } from './read-window.ts'
 import type { Restores } from './restores.ts'
 import { createRowPerformer, type RowResult } from './row-performer.ts'
+import { sumWaits } from './waits.ts'
 
 /** The delay before a failed read is retried. */
 const readRetryMs = 1000
@@ -70,6 +73,8 @@ export interface Cursor extends ParkedOwner {
   receive(range: RoutedRange): void
   /** Like the position in `status`, but it inspects no lane. */
   position(): number
+  /** The concurrent cursor orders no lanes across partitions. */
+  localRows?(): LocalRows
   /** Lets the cursor go before other readers that catch up, until its position has reached the index. */
   awaitedThrough(index: number): void
   /** Called when `pausedBy`, or `isHeld` of the reaction, may have changed. Running calls finish. */
@@ -97,7 +102,21 @@ export function createCursor(init: CursorInit): Cursor {
   const window = new ReadWindow(init.position, reaction)
   const backoffClock = clock.skips?.hasExactRetries === true ? skippingClock(clock) : clock
   const lanes = new Lanes(reaction.lanesMax)
-  const close = (row: StoredEvent): void => window.close(row)
+  const [order, laneOrder] = [reaction.order, environment.laneOrder]
+  const ordered =
+    order &&
+    laneOrder &&
+    new OrderedRows({
+      order,
+      laneOrder,
+      restores: init.restores,
+      isLate: row => isLate(init, row),
+      halt: () => halt.signal,
+    })
+  const close = (row: StoredEvent): void => {
+    window.close(row)
+    ordered?.close(row)
+  }
   const policy = createFailurePolicy(init)
   const performer = createRowPerformer({
     ...init,
@@ -105,6 +124,11 @@ export function createCursor(init: CursorInit): Cursor {
     onHeldBack: close,
     policy,
     halt: () => halt.signal,
+    lendSlot(waiting) {
+      const lent = lanes.lendSlot(waiting)
+      startLanes()
+      return lent
+    },
   })
   const retry = new Alarm(clock, advance)
   /** Aborted while no call may start. A resume replaces it. */
@@ -122,6 +146,8 @@ export function createCursor(init: CursorInit): Cursor {
   const mayPerform = (): boolean => !isOver() && init.pausedBy?.() === undefined && !isHeld()
   const canRead = (): boolean => window.readIndex < init.commitIndex() && window.hasRoom && !isHeld()
   const canRelease = (): boolean => lanes.released === undefined && parked?.hasReleased === true && !isHeld()
+  // Rows that are read during a pause must not start to wait for their turns.
+  if (ordered !== undefined && !mayPerform()) halt.abort()
   const reader = new CursorReader(init, { window, canRead: () => !isOver() && canRead(), take: takeAll })
 
   function advance(): void {
@@ -173,9 +199,11 @@ export function createCursor(init: CursorInit): Cursor {
 
   function take(row: StoredEvent): void {
     const name = laneOf(init, row)
+    ordered?.rows.read(row)
     if (name === null || parked?.holds(row) === true) window.countPassed()
     else {
       window.open(row)
+      if (name !== undefined) ordered?.open(row, name)
       lanes.add(row, name)
     }
   }
@@ -193,10 +221,20 @@ export function createCursor(init: CursorInit): Cursor {
 
   function startLanes(): void {
     while (mayPerform()) {
-      const lane = lanes.start()
+      const lane = lanes.start(ordered && awaitTurn)
       if (lane === undefined) return
       void run(lane)
     }
+  }
+
+  /** Returns false if the lane need not wait for the causal order. */
+  function awaitTurn(lane: OrderedLane): boolean {
+    if (ordered === undefined || ordered.isDue(lane.rows)) return false
+    void ordered.whenDue(lane.rows[0] as StoredEvent).then(() => {
+      lanes.requeue(lane)
+      startLanes()
+    })
+    return true
   }
 
   async function run(lane: OrderedLane): Promise<void> {
@@ -226,7 +264,7 @@ export function createCursor(init: CursorInit): Cursor {
       reportProgress(init, window, lane.released !== undefined)
       const backpressure = init.whenRoom?.()
       if (backpressure !== undefined) await lane.waitFor('checkpoint', backpressure)
-      if (lanes.mustYield) break
+      if (lanes.mustYield || (mayPerform() && ordered?.isDue(lane.rows) === false)) break
     }
     lanes.end(lane)
     startLanes()
@@ -252,6 +290,7 @@ export function createCursor(init: CursorInit): Cursor {
     advance,
     receive,
     position: () => window.position,
+    localRows: () => ({ rows: ordered?.rows, readIndex: window.readIndex }),
     awaitedThrough: index => reader.awaitedThrough(index),
     pauseChanged() {
       if (!mayPerform()) halt.abort()
@@ -265,7 +304,10 @@ export function createCursor(init: CursorInit): Cursor {
       parked: parked?.count ?? 0,
       lastError: policy.lastError(),
       pausedBy: init.pausedBy?.(),
-      waits: countWaits(lanes.all, reaction, isHeld() ? 'version' : init.pausedBy?.() && 'paused'),
+      waits: sumWaits([
+        countWaits(lanes.all, reaction, isHeld() ? 'version' : init.pausedBy?.() && 'paused'),
+        mayPerform() ? ordered?.waits : undefined,
+      ]),
       failedAttempts: mostFailures(lanes.all),
     }),
     async parked() {

@@ -1,7 +1,7 @@
 // A lane with its rows and its backoff timer. All decisions about its state are in `lane-state.ts`.
 import { type Cancel, type Clock, runningTime } from '../../core/clock.ts'
 import { eventIdOf, type StoredEvent } from '../../core/record.ts'
-import { type LaneInput, type LaneState, newLane, nextLaneState, waitOf } from './lane-state.ts'
+import { type LaneInput, type LaneState, newLane, nextLaneState, type RunStep, waitOf } from './lane-state.ts'
 import type { WaitReason, Waits } from './waits.ts'
 
 export class Lane {
@@ -68,11 +68,7 @@ export class Lane {
   }
 
   /** Awaits something that precedes or follows a call, so that the status can name it meanwhile. */
-  async waitFor<Result>(
-    step: 'limit' | 'global-order' | 'checkpoint',
-    waiting: Promise<Result>,
-    onDrop?: () => void,
-  ): Promise<Result> {
+  async waitFor<Result>(step: RunStep, waiting: Promise<Result>, onDrop?: () => void): Promise<Result> {
     this.send({ type: 'wait', step })
     this.#onDrop = onDrop
     try {

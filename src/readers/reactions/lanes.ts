@@ -59,9 +59,13 @@ export class Lanes {
     this.#create(new OrderedLane(`!${released.event}`, rows, released))
   }
 
-  /** Takes a slot for the next ready lane. Returns undefined if there is no such lane or no free slot. */
-  start(): OrderedLane | undefined {
-    const lane = this.#running < this.#runningMax ? this.#takeReady() : undefined
+  /**
+   * Takes a slot for the next ready lane. Returns undefined if there is no such lane or no free slot. A lane that
+   * `takeOut` accepts stays out of the queue until it is passed to `requeue`.
+   */
+  start(takeOut?: (lane: OrderedLane) => boolean): OrderedLane | undefined {
+    let lane = this.#running < this.#runningMax ? this.#takeReady() : undefined
+    while (lane !== undefined && takeOut?.(lane) === true) lane = this.#takeReady()
     if (lane === undefined) return undefined
     this.#running += 1
     lane.send({ type: 'start' })
@@ -77,6 +81,14 @@ export class Lanes {
       this.#byName.delete(lane.name)
       if (lane.released !== undefined) this.#released = undefined
     } else this.requeue(lane)
+  }
+
+  /** Frees a slot during a wait. Afterwards its lane continues at once, so the limit can be exceeded for a moment. */
+  lendSlot<Result>(waiting: Promise<Result>): Promise<Result> {
+    this.#running -= 1
+    return waiting.finally(() => {
+      this.#running += 1
+    })
   }
 
   requeue(lane: OrderedLane): void {

@@ -8,6 +8,7 @@ import { type CheckpointPositions, readerOfKey, standInsOf } from './checkpoint-
 import type { Checkpointer } from './checkpointer.ts'
 import { createConcurrentCursor } from './concurrent-cursor.ts'
 import { type Cursor, type CursorInit, createCursor } from './cursor.ts'
+import type { LocalRows } from './lane-order.ts'
 import { findMissed, isStartUnrecorded, type Missed } from './missed-events.ts'
 import { firstNameOf, renamedMark } from './names.ts'
 import type { PartitionRoutes } from './partition-routes.ts'
@@ -61,6 +62,7 @@ export interface PartitionCursors {
   get(reaction: string): Cursor | undefined
   /** Returns the index up to which all entries are done or unwanted, or undefined until that is known. */
   positionOf(reaction: string): number | undefined
+  localRowsOf(reaction: string): LocalRows | undefined
   standIns(reaction: string): readonly Cursor[]
   /** Returns undefined until all positions are known. */
   lastReader(): LastReader | undefined
@@ -89,10 +91,10 @@ export function createPartitionCursors(init: PartitionCursorsInit): PartitionCur
   signal.addEventListener('abort', () => skippedAlarm.cancel())
 
   /** A cursor is valid while this stays the same. It holds rows that were selected and upcast when they were read. */
-  function wantsOf({ reads, insteadOf, isConcurrent, filter }: Reaction): string {
+  function wantsOf({ reads, insteadOf, isConcurrent, filter, order }: Reaction): string {
     const isForUserCode = reads !== undefined || insteadOf !== undefined
     const revision = isForUserCode ? environment.upcastRevisionOf(filter().aggregateTypes) : 0
-    return JSON.stringify([reads, isConcurrent, revision])
+    return JSON.stringify([reads, isConcurrent, revision, order?.id])
   }
 
   /** Each call adds a listener, in a time that grows with the number of listeners. Reactions therefore share no signal. */
@@ -250,6 +252,7 @@ export function createPartitionCursors(init: PartitionCursorsInit): PartitionCur
     },
     get: key => cursors.get(key)?.cursor,
     positionOf: key => cursors.get(key)?.position,
+    localRowsOf: key => cursors.get(key)?.localRows,
     standIns: reaction =>
       standInsOf(checkpointer.standIns(), reaction).flatMap(({ key }) => cursors.get(key)?.cursor ?? []),
     lastReader() {

@@ -23,7 +23,8 @@ import type { Reasons } from '../dead-letters/reasons.ts'
 import type { AllEvents } from './all-events.ts'
 import type { BacklogCommands } from './backlog-commands.ts'
 import type { CheckpointPositions, HandlerKey } from './checkpoint-keys.ts'
-import type { Blocker } from './lane-state.ts'
+import type { LaneOrder, OrderedLaneId } from './lane-order.ts'
+import type { Blocker, RunStep } from './lane-state.ts'
 import { type LaneTurn, Postponed } from './lane-turn.ts'
 import type { Reads } from './missed-events.ts'
 import type { ReactionNames } from './names.ts'
@@ -59,6 +60,8 @@ export interface Reaction {
   limitReached?(): 'rate-limit' | 'concurrency'
   /** Returns what blocks the row, if the error is no fault of the row or the code. */
   blockerOf?(error: unknown): Blocker | undefined
+  /** Set if its lanes of the same name run in the causal order across partitions. */
+  readonly order?: ReactionOrder
   /** The number of lanes that run concurrently in one partition. */
   readonly lanesMax: number
   /** Set if its rows become commands. The ordered cursor then limits how many rows of a backlog run at once. */
@@ -101,6 +104,21 @@ export interface Reaction {
   onReleased?(row: StoredEvent, attempts: number, context: Pick<PerformContext, 'signal'>): Promise<void>
 }
 
+export interface ReactionOrder {
+  readonly id: Omit<OrderedLaneId, 'lane'>
+  /** Returns the id of the command that delivers the row. */
+  commandIdOf(row: StoredEvent, restore: number | undefined): string
+  /**
+   * Delivers the row before its turn, provided that the command `follows` is decided first. Resolves with true if that has
+   * succeeded, so that `perform` only has to record it. Never rejects.
+   */
+  sendAhead(
+    row: StoredEvent,
+    follows: string,
+    context: Pick<PerformContext, 'signal' | 'restore' | 'isLate'>,
+  ): Promise<boolean>
+}
+
 export interface PerformContext {
   readonly partition: number
   /** Aborted when this node stops leading the partition. */
@@ -115,6 +133,8 @@ export interface PerformContext {
   readonly restore: number | undefined
   /** True for a backfilled event, which arrives after later ones. */
   readonly isLate?: boolean
+  /** Set by the ordered cursor. Another lane may use the slot during this wait. */
+  readonly withoutSlot?: <Result>(step: RunStep, waiting: Promise<Result>) => Promise<Result>
   /** Set by the concurrent cursor. */
   readonly turn?: LaneTurn
 }
@@ -171,6 +191,8 @@ export interface ReactionEnvironment {
   readonly router: Pick<EventRouter, 'subscribe' | 'endOf'>
   /** Omitted on a shared store, which has no global order. */
   readonly all?: AllEvents
+  /** Omitted on a shared store, which has no stamps. */
+  readonly laneOrder?: LaneOrder
   /** The event types that were renamed. */
   readonly renamed: RenamedTypes
   /** Grows when events of these aggregate types may be upcast differently. Rows that were read before are then outdated. */
@@ -288,8 +310,15 @@ export function waitingForFiles(
   }
   /** Once the file has loaded, these rows may turn out to be unwanted. */
   const unclearRows = new WeakSet<StoredEvent>()
+  const { order } = reaction
   return {
     ...reaction,
+    ...(order && {
+      order: {
+        ...order,
+        sendAhead: async (row, ...rest) => why(row) === undefined && (await order.sendAhead(row, ...rest)),
+      },
+    }),
     wantsKind: kind => reaction.wantsKind(kind) || mayBeUnclear(filter, kind, environment),
     laneOf(row) {
       const lane = reaction.laneOf(row)

@@ -2,6 +2,7 @@
 // count as done at once, and reach the cursor, and so the checkpoint, only with the next event or on `recordSkipped`.
 import { invariant } from '../../core/assert.ts'
 import type { Cursor } from './cursor.ts'
+import type { LocalRows } from './lane-order.ts'
 import type { PartitionRoute, PartitionRoutes } from './partition-routes.ts'
 import type { Reaction } from './reaction.ts'
 
@@ -31,6 +32,14 @@ export class RoutedCursor {
   /** Everything up to this index is done or unwanted. */
   get position(): number {
     return this.#skip(this.cursor.position())
+  }
+
+  get localRows(): LocalRows | undefined {
+    const local = this.cursor.localRows?.()
+    // A cursor that does not order its lanes keeps no other partition waiting.
+    return (
+      local && { ...local, readIndex: local.rows ? this.#skip(local.readIndex) : Number.MAX_SAFE_INTEGER }
+    )
   }
 
   /** Lets the cursor report the entries that it was not woken for as its progress. */

@@ -2,6 +2,7 @@
 import { eventIdOf, type StoredEvent } from '../../core/record.ts'
 import { type ParkedEvents, parkedMax } from '../dead-letters/parked-events.ts'
 import type { FailurePolicy } from './failure-policy.ts'
+import type { RunStep } from './lane-state.ts'
 import { Halted } from './lane-turn.ts'
 import type { OrderedLane } from './lanes.ts'
 import { canPark, type Reaction, type ReactionEnvironment } from './reaction.ts'
@@ -34,6 +35,7 @@ export interface RowPerformerInit {
   readonly policy: FailurePolicy
   /** Returns a signal that is aborted while no call may start. */
   readonly halt: () => AbortSignal
+  readonly lendSlot: <Result>(waiting: Promise<Result>) => Promise<Result>
 }
 
 export function createRowPerformer(init: RowPerformerInit): RowPerformer {
@@ -53,6 +55,8 @@ export function createRowPerformer(init: RowPerformerInit): RowPerformer {
       restore: restores.before(row.index),
       isParkRequested: lane.attempts.request === 'park',
       isLate: isLate(row),
+      withoutSlot: <Result>(step: RunStep, waiting: Promise<Result>) =>
+        lane.waitFor(step, init.lendSlot(waiting)),
     }
     try {
       const performing = reaction.perform(row, context)

@@ -189,6 +189,8 @@ const timedReasons: readonly string[] = [
   'paused',
   'giving-up',
   'retry-list',
+  // The earlier event reports a wait of its own.
+  'earlier-event',
 ] satisfies WaitReason[]
 
 /** The caller has checked that all calls in progress are blocked. */

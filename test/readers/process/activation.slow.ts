@@ -135,8 +135,10 @@ t.test('without a leader of the active version, events and timers wait, and a ro
 t.test('an input for an instance whose leader holds the process is retried, and not parked', t =>
   onVirtualTime(t, async world => {
     const single = { replicas: 1 }
-    const a = await start(world, 'a', billing(1), single)
-    await start(world, 'b', billing(2), single)
+    // In the causal order, the events would wait for the held partitions, and never be sent.
+    const unordered = { order: 'partition' } as const
+    const a = await start(world, 'a', billing(1, unordered), single)
+    await start(world, 'b', billing(2, unordered), single)
     await world.until(async () => (await leadersOf(a)).has('b'), 'b leads')
     await settle(world)
     for (let number = 1; number <= 20; number += 1) await a.execute('counter', `order-${number}`, add(1))

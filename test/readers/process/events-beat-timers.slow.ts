@@ -99,7 +99,9 @@ t.test('a failing event delays all timers of its process, and status names it af
     await world.advance(24_000)
     t.same(await waits(), [])
     await world.advance(3000)
-    t.match(await waits(), [/timers of process deadline .*an event of partition 1 fails: .*no such currency/])
+    t.match(await waits(), [
+      /timers of process deadline .*order\/\S+ of partition 1 fails: .*no such currency/,
+    ])
     t.same(await expiredOf(node), [])
     isBroken = false
     await world.advance(35_000)

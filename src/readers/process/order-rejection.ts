@@ -1,0 +1,41 @@
+// Holds a rejection back until its instance has received every event that was stored before it.
+import type { AggregateKey } from '../../core/command.ts'
+import type { Position } from '../../core/position.ts'
+import type { StoredEvent } from '../../core/record.ts'
+import { Halted } from '../reactions/lane-turn.ts'
+import type { PerformContext } from '../reactions/reaction.ts'
+import { type InstanceState, waitingMax } from './process-aggregate.ts'
+import type { ProcessContext } from './process-sends.ts'
+
+/**
+ * `step` decided the command. Returns false if the instance's queue is full: the earlier events then wait for the queue,
+ * which only the lane of this rejection can empty. Throws `Halted` after a pause.
+ */
+export async function awaitEarlierEvents(
+  { process, environment }: Pick<ProcessContext, 'process' | 'environment'>,
+  step: StoredEvent,
+  rejection: { readonly aggregate: AggregateKey; readonly position: Position | undefined },
+  { halt, withoutSlot }: Pick<PerformContext, 'halt' | 'withoutSlot'>,
+): Promise<boolean> {
+  const { laneOrder, all } = environment
+  if (
+    process.order === 'partition' ||
+    laneOrder === undefined ||
+    all === undefined ||
+    withoutSlot === undefined
+  )
+    return true
+  const { aggregateType: type, aggregateId: lane, partition } = step
+  const id = { process: process.name, aggregateTypes: process.filter?.aggregateTypes, lane }
+  const position = rejection.position ?? { partition: all.partitionOf(rejection.aggregate) }
+  const search = laneOrder.ofRejection(id, position, halt)
+  if (search === undefined) return true
+  let earlier = await withoutSlot('other-partitions', search.first)
+  while (earlier !== null && !halt.aborted) {
+    earlier = await withoutSlot('earlier-event', search.next(earlier))
+    const instance = earlier && (await environment.load(partition, { type, id: lane }))
+    if (((instance?.state as InstanceState | undefined)?.waiting?.length ?? 0) >= waitingMax) return false
+  }
+  if (halt.aborted) throw new Halted()
+  return true
+}

@@ -1,0 +1,118 @@
+// Decides when the rows of one cursor are due in the causal order (`lane-order.ts`). A lane that waits holds no slot, or it
+// could starve the row that it waits for.
+//
+// Waiting for the earlier row costs a commit for each event. The rows of a busy instance are therefore sent ahead, and each
+// waits on the instance's leader for its predecessor. If that fails, the row still takes the ordinary path.
+import type { StoredEvent } from '../../core/record.ts'
+import type { LaneOrder, Search } from './lane-order.ts'
+import { type Earlier, type OpenRow, OpenRows } from './open-rows.ts'
+import type { ReactionOrder } from './reaction.ts'
+import type { Restores } from './restores.ts'
+import { sumWaits, type Waits } from './waits.ts'
+
+/** An instance is busy if a row has this many unfinished rows before it. */
+const busyRows = 8
+/** The number of rows that are sent ahead at once. */
+const aheadMax = { lane: 8, cursor: 32 } as const
+
+interface Turn {
+  readonly open: OpenRow
+  isDue: boolean
+  /** It ends with its signal, and is then replaced. */
+  search?: Search & { readonly signal: AbortSignal }
+  /** Settles when the attempt to send the row ahead is over. */
+  ahead?: Promise<void> | undefined
+}
+
+export class OrderedRows {
+  readonly rows: OpenRows
+  readonly #init: OrderedRowsInit
+  readonly #turns = new Map<StoredEvent, Turn>()
+  readonly #waiting = new Map<Turn, 'other-partitions' | 'earlier-event'>()
+  #aheadCount = 0
+
+  constructor(init: OrderedRowsInit) {
+    this.#init = init
+    this.rows = new OpenRows(row => init.order.commandIdOf(row, init.restores.before(row.index)))
+  }
+
+  get waits(): Waits {
+    return sumWaits(this.#waiting.values().map(reason => ({ [reason]: 1 })))
+  }
+
+  open(row: StoredEvent, lane: string): void {
+    const turn = { open: this.rows.open(row, lane), isDue: false }
+    this.#turns.set(row, turn)
+    if (!this.#init.halt().aborted) this.#search(turn)
+  }
+
+  close(row: StoredEvent): void {
+    const turn = this.#turns.get(row)
+    if (turn !== undefined) this.rows.close(turn.open)
+    this.#turns.delete(row)
+  }
+
+  /** Whether the first of a lane's rows may run. It also sends the next rows of a busy instance ahead. */
+  isDue(rows: readonly StoredEvent[]): boolean {
+    const turns = rows.slice(0, aheadMax.lane).map(row => this.#turns.get(row))
+    for (const turn of turns) {
+      if (turn === undefined || turn.isDue) continue
+      const search = this.#search(turn)
+      // The order is off, but a search that began earlier still runs to its end.
+      if (search === undefined) return turn === turns[0] || turns[0]?.isDue !== false
+      turn.ahead ??= search.first.then(earlier => this.#sendAhead(turn, earlier, search.signal))
+    }
+    return turns[0]?.isDue !== false
+  }
+
+  /** Resolves when a row that was not due has become so, or after a halt. */
+  async whenDue(row: StoredEvent): Promise<void> {
+    const turn = this.#turns.get(row) as Turn
+    const search = turn.search as NonNullable<Turn['search']>
+    this.#waiting.set(turn, 'other-partitions')
+    let earlier = await search.first
+    if (earlier !== null) this.#waiting.set(turn, 'earlier-event')
+    await turn.ahead
+    while (earlier !== null && !turn.isDue && !search.signal.aborted) earlier = await search.next(earlier)
+    this.#waiting.delete(turn)
+    turn.isDue ||= !search.signal.aborted
+  }
+
+  #search(turn: Turn): Turn['search'] {
+    if (turn.search?.signal.aborted === false) return turn.search
+    const { laneOrder, order, halt } = this.#init
+    const { lane, place } = turn.open
+    const signal = halt()
+    const search = laneOrder.ofEvent({ ...order.id, lane }, place, signal)
+    if (search === undefined) return undefined
+    turn.search = { ...search, signal }
+    turn.ahead = undefined
+    void search.first.then(earlier => (turn.isDue ||= earlier === null && !signal.aborted))
+    return turn.search
+  }
+
+  async #sendAhead(turn: Turn, earlier: Earlier | null, signal: AbortSignal): Promise<void> {
+    if (earlier === null || earlier.count < busyRows) return
+    const { row } = turn.open
+    if (this.#aheadCount < aheadMax.cursor && !signal.aborted) {
+      const { order, restores, isLate } = this.#init
+      const context = { signal, restore: restores.before(row.index), isLate: isLate(row) }
+      this.#aheadCount += 1
+      const isDelivered = await order.sendAhead(row, earlier.commandId, context)
+      this.#aheadCount -= 1
+      turn.isDue ||= isDelivered
+    }
+    // The row gets another attempt when its lane has advanced.
+    turn.ahead = undefined
+  }
+}
+
+interface OrderedRowsInit {
+  readonly order: ReactionOrder
+  readonly laneOrder: LaneOrder
+  readonly restores: Restores
+  /** Whether the row is being backfilled. */
+  readonly isLate: (row: StoredEvent) => boolean
+  /** Returns a signal that is aborted while no row may be performed. */
+  readonly halt: () => AbortSignal
+}
