@@ -87,9 +87,8 @@ export const echo = defineProcess<{ readonly told: number }, Added>({
   name: 'echo',
   filter: { aggregateTypes: ['counter'] },
   startFrom: 'beginning',
-  // Each instance receives a few events.
-  correlate: ({ aggregate, sequence, data }) =>
-    data.by === 1 ? null : `${aggregate.id}-${Math.floor(sequence / 4)}`,
+  // Each instance receives a few events, from different partitions.
+  correlate: ({ sequence, data }) => (data.by === 1 ? null : `round-${Math.floor(sequence / 2)}`),
   emptyState: { told: 0 },
   react({ told }, { aggregate, data }) {
     const { by } = data

@@ -25,6 +25,7 @@ const usage = `  npm run sim -- --seed 123 [--quiet]                one seed, to
   npm run sim -- --seeds 200 --world copies           small clusters whose replicas fall behind and copy history in bulk
   npm run sim -- --seeds 200 --world bandwidth        small clusters with large events on slow links
   npm run sim -- --seeds 200 --world migrations       small clusters that deploy and roll back versions of a process manager
+  npm run sim -- --seeds 200 --world workflows        small clusters whose process instances receive events from all partitions
   npm run sim -- --seeds 200 --world placing          small clusters whose queries run on some nodes only
   npm run sim -- --seeds 200 --world erasure          small clusters that encrypt personal data and forget subjects
   npm run sim -- --seeds 200 --engine database        a database commits the log; it works with every world but forks`

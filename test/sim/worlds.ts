@@ -27,6 +27,7 @@ import { placingWorld } from './placing-world.ts'
 import { backlogWorld, reactionWorld } from './reaction-world.ts'
 import { routingWorld } from './routing-world.ts'
 import { timerWorld } from './timer-world.ts'
+import { workflowWorld } from './workflow-world.ts'
 import './port-rules.ts'
 
 export const worlds = {
@@ -37,6 +38,7 @@ export const worlds = {
   backlogs: backlogWorld,
   migrations: migrationWorld,
   timers: timerWorld,
+  workflows: workflowWorld,
   /** An operator pauses and resumes a process manager, while its events race against its timers and leaders change. */
   pauses: (seed: number): SimulateOptions => ({ ...timerWorld(seed), pauses: true }),
   archive: archiveWorld,

@@ -15,6 +15,8 @@ const waitMsMin = 0.75 * unavailableWaitMs
 export interface Outages {
   /** Whether a reader may have continued without the partition at some time in this range, because its wait had run out. */
   excuses(partition: number, earliestMs: number, latestMs?: number): boolean
+  /** Whether an outage of the partition has lasted about this long. */
+  hasLasted(partition: number, durationMs: number): boolean
   /** Whether the nodes have been able to compare their clocks from well before this time until now. */
   isInContactSince(atMs: number): boolean
 }
@@ -81,6 +83,8 @@ export function watchOutages(
           // Heads that leave the partition out may still wait for another partition.
           earliestMs <= untilMs + recoveryMs + unavailableWaitMs,
       ),
+    hasLasted: (partition, durationMs) =>
+      (outages.get(partition) ?? []).some(({ fromMs, untilMs }) => untilMs - fromMs >= 0.9 * durationMs),
     isInContactSince: atMs => lostContactMs + recoveryMs < atMs,
   }
 }

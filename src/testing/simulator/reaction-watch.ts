@@ -28,6 +28,7 @@ import { warningOfActions } from '../test-warnings.ts'
 import type { ActivityWatch } from './activities/activity-watch.ts'
 import { type CommitOracle, hasEnded } from './commit-oracle.ts'
 import type { Deadline, DeadlineWatch } from './deadline-watch.ts'
+import type { InputOrderWatch } from './input-order-watch.ts'
 import type { TakenBackup } from './taken-backup.ts'
 import type { TraceSubject } from './trace.ts'
 
@@ -42,6 +43,7 @@ export interface ReactionWatchInit {
   readonly processes: readonly AnyProcess[]
   readonly deadlines: DeadlineWatch
   readonly groupKeyOf: (aggregate: AggregateKey) => string | undefined
+  readonly order: InputOrderWatch
   readonly violated: (text: string, about: TraceSubject) => void
   /** Decides at random whether to inject an error into application code. */
   readonly mayThrow: () => boolean
@@ -279,6 +281,7 @@ export class ReactionWatch {
     const event = toEventEnvelope(row)
     this.#committed.add(event.id)
     this.#init.deadlines.stored(event.id)
+    this.#init.order.stored(event.id, row)
     for (const process of this.#init.processes) {
       if (!this.#wants(process, row) || process.startFrom !== 'beginning') continue
       const instance = process.correlate(event)
@@ -334,6 +337,15 @@ export class ReactionWatch {
     const report = (text: string): void => this.#init.violated(`process ${process}: ${text}`, about)
     const key = `${process}/${instance}`
     const first = this.#waiting.get(key)
+    const { deadlines, order } = this.#init
+    const checkInOrder = (eventId: string): void => {
+      const text = order.findOvertaking(process, instance, eventId)
+      if (text !== undefined) report(text)
+    }
+    if (input.type === 'event') {
+      checkInOrder(input.id)
+      order.arrived(row, process, input.id)
+    } else if (input.type === 'rejection') order.arrived(row, process, input.commandId)
     if (waits !== undefined) {
       if (first === undefined && waits.type === 'event')
         this.#waiting.set(key, { process, instance, step: sequence, event: waits })
@@ -351,10 +363,10 @@ export class ReactionWatch {
     else if (next.type === 'event')
       this.#waiting.set(key, { process, instance, step: next.step, event: next })
     if (input.type === 'none') return
-    const { deadlines } = this.#init
     const checkNotOvertaken = (eventId: string): void => {
       const text = deadlines.findOvertaking(key, eventId)
       if (text !== undefined) report(text)
+      checkInOrder(eventId)
     }
     if (input.type === 'event') {
       const deliveryKey = `${process} ${input.id}`
@@ -422,6 +434,7 @@ export class ReactionWatch {
     const last = this.#init.oracle().aggregate(decided.aggregate)?.events.at(-1)
     decided.basis = last && eventIdOf(last)
     decided.code = (JSON.parse(row.data) as { readonly code?: string } | null)?.code
+    this.#init.order.stored(row.commandId, row)
     this.#ends(decided, row.type === 'Rejected' ? 'rejected' : 'nothing', row)
   }
 

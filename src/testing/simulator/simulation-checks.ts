@@ -25,6 +25,7 @@ import type { EngineWatch } from './engine-watch.ts'
 import { createErasureWatch, type ErasureWatch } from './erasure-watch.ts'
 import type { Fleet } from './fleet.ts'
 import { groupKeyOf } from './group-key.ts'
+import { createInputOrderWatch } from './input-order-watch.ts'
 import { statesOf } from './invariant.ts'
 import { Ledger } from './ledger.ts'
 import type { Nemesis } from './nemesis.ts'
@@ -147,6 +148,7 @@ export function createChecks(run: SimulationRun, cluster: () => CheckedCluster):
   }
   const reactions = new ReactionWatch({
     activities,
+    order: createInputOrderWatch(run, { nodes: () => fleet().present(), outages }),
     oracle: () => oracle,
     handlers: init.handlers,
     processes: init.processes,
