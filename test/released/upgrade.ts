@@ -21,6 +21,7 @@ import { createSteadyClient } from '../e2e/steady-client.ts'
 import { parseFlags } from '../support/parse-flags.ts'
 import { checkOut, lastRelease } from './check-out.ts'
 import { addReactions } from './upgrade-reactions.ts'
+import { addWorkflows } from './upgrade-workflows.ts'
 
 const usage = `npm run upgrade -- [--from ${lastRelease}]
 
@@ -49,6 +50,7 @@ const print = (text: string): void => void process.stdout.write(`${text}\n`)
 const released = checkOut(from)
 const place = createWorkplace()
 const checkReactions = addReactions(released.folder, join(place.folder, 'calls.ndjson'))
+const workflows = addWorkflows(released.folder)
 
 /** A copy of this checkout that does not wait for an hour before it raises the level. */
 function makeLater(folder: string): string {
@@ -101,6 +103,7 @@ async function upgrade(): Promise<number> {
   }
   try {
     await client.afterMore(writesPerStep)
+    await workflows?.begin(a)
     tell(`three nodes of ${from}`)
     const hadStamps = highestStampOf(a) > 0
     for (const [name, release] of steps) {
@@ -118,6 +121,8 @@ async function upgrade(): Promise<number> {
         [...older].toSorted(),
       )
       await client.afterMore(writesPerStep)
+      // The order needs stamps, which a cluster of an earlier release gets only when its level rises.
+      await workflows?.step(node, { isOrdered: older.size === 0 && hadStamps })
       tell(`${name} runs the ${release} one`)
       if (release !== 'later' && !hadStamps && Object.values(nodes).some(one => highestStampOf(one) > 0))
         throw new Error('an entry has a stamp, although the members can still be rolled back')
@@ -140,10 +145,9 @@ async function upgrade(): Promise<number> {
   }
   tell('the end')
   for (const { dataDir } of Object.values(nodes)) await hasAll(dataDir, accepted)
-  if (checkReactions !== undefined) {
-    const { amount } = await ask(['query', 'balance', 'total', '--data-dir', a.dataDir])
-    print(await checkReactions(a.dataDir, amount))
-  }
+  const { amount } = await ask(['query', 'balance', 'total', '--data-dir', a.dataDir])
+  if (checkReactions !== undefined) print(await checkReactions(a.dataDir, amount))
+  if (workflows !== undefined) print(await workflows.end(a, amount))
   print(await askInWords(['status', '--data-dir', a.dataDir]))
   return failed
 }
