@@ -153,6 +153,11 @@ export const parts: readonly Part[] = [
     obstacle: postgresIsMissing,
     summary: 'command rates, and a command with its read, on both engines (--against)',
   },
+  {
+    name: 'workflows',
+    isOptIn: true,
+    summary: 'latency, CPU time and backlogs of process managers on three nodes (--against)',
+  },
   { name: 'code-guard', summary: 'the command rate with the time limit for application code, and without' },
   {
     name: 'scale-out',

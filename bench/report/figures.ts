@@ -51,6 +51,7 @@ export const tableHeadings = {
   followers: 'followers of the event stream',
   timers: 'waiting timers in a partition',
   'timer-firing': 'timers on three loaded nodes',
+  workflows: 'process managers on three nodes',
   joining: 'two nodes join a third',
   'restore-points': 'restore points',
   'cluster-size': 'CPU time per command and node',
