@@ -7,7 +7,8 @@ import { majorityOf } from '../raft/quorum.ts'
 import type { ConfigurationChange } from '../raft/raft.ts'
 
 export type NextChange =
-  | { readonly type: 'change'; readonly change: ConfigurationChange }
+  /** `successor` is set if a voter is demoted so that this learner can be promoted next. */
+  | { readonly type: 'change'; readonly change: ConfigurationChange; readonly successor?: ReplicaId }
   /** Leadership must first be transferred to a better replica. */
   | { readonly type: 'transfer'; readonly to: ReplicaId }
   | ({ readonly type: 'wait' } & Wait)
@@ -134,7 +135,7 @@ function promotion(id: ReplicaId, status: GroupStatus, wanted: Placement, nodes:
   // the present quorum, so nothing could be committed during this wait anyway.
   if (1 + responding.length < majorityOf(voters.length - 1))
     return { type: 'wait', step: 'demote', id: old, waitsFor: 'majority' }
-  return { type: 'change', change: { type: 'demote', id: old } }
+  return { type: 'change', change: { type: 'demote', id: old }, successor: id }
 }
 
 /**

@@ -244,7 +244,9 @@ export function createReconciler(init: ReconcilerInit): Reconciler {
       if (needsCapacity && !copying.hasCapacity(change.id, status)) return 'room'
       if (!isNew && init.mayChange?.(partition, votersAfter(status.configuration.voters, change)) === false)
         return 'keys'
-      if (change.type === 'promote' && init.mayPromote?.(partition, change.id) === false) return 'copy'
+      // Between a demotion and the promotion, the partition tolerates no failure, so that wait comes first.
+      const nextVoter = change.type === 'promote' ? change.id : next.successor
+      if (nextVoter !== undefined && init.mayPromote?.(partition, nextVoter) === false) return 'copy'
       if (init.raft?.group(partition)?.changeConfiguration(change).type !== 'appended') return 'commit'
       hasChanged = true
       if (isNew) copying.add(change.id, status)

@@ -52,6 +52,7 @@ function setting(init: {
   readonly leaderOf?: () => { readonly leader: string }
   /** Without it, something changes all the time. */
   readonly revision?: () => number
+  readonly mayPromote?: (partition: number, learner: string) => boolean
 }) {
   const clock = createManualClock()
   const transfers: number[] = []
@@ -96,6 +97,7 @@ function setting(init: {
     isThere: peerId => init.unreachable?.().includes(peerId) !== true,
     isDialable: peerId => init.undialable !== peerId,
     isFast: peerId => init.slow?.().includes(peerId) !== true,
+    mayPromote: init.mayPromote,
     settlingMs: 3000,
     isStopping: () => false,
     sayGoodbye: async () => {},
@@ -443,4 +445,26 @@ t.test('a node that has just started is given no leadership, unless there is nob
       `of ${others}, a hands over to ${transferee}, and b has just come back`,
     )
   }
+})
+
+t.test('a voter that is down keeps its vote until its successor can be promoted at once', async t => {
+  const status = statusOf(place('abc', 'd'))
+  const progress = status.progress.map(one => ({
+    ...one,
+    match: 10,
+    caughtUp: true,
+    active: one.id !== idOf('c'),
+  }))
+  let ready = ''
+  const { clock, changes } = setting({
+    groups: new Map([[1, { ...status, progress }]]),
+    wanted: new Map([[1, place('abd')]]),
+    unreachable: () => 'c',
+    mayPromote: (_partition, learner) => learner === ready,
+  })
+  await clock.advance(settledMs)
+  t.same(changes, [])
+  ready = idOf('d')
+  await clock.advance(1000)
+  t.same(changes[0].change, { type: 'demote', id: idOf('c') })
 })
