@@ -39,6 +39,8 @@ export async function refuseDuplicate(
   if (directory === null || peerId === undefined) return
   const search = searchOf(options, peerId)
   if (search.addresses.length === 0) return
+  // A node that is stopping on this very directory may answer the probe, and release the lock before the probe ends.
+  refuseLockedDirectory(directory)
   const { duplicates } = await findDuplicates({ ...search, ...context, own: undefined, limits: startLimits })
   const [address] = duplicates
   if (address === undefined) return

@@ -8,9 +8,10 @@ import t, { type Test } from 'tap'
 import { silentLog } from '../../src/core/log.ts'
 import { createNode, type NodeOptions } from '../../src/index.ts'
 import { findDuplicates } from '../../src/mesh/libp2p/duplicate-identity.ts'
-import { createEphemeralIdentity } from '../../src/mesh/libp2p/identity.ts'
+import { createEphemeralIdentity, loadOrCreateIdentity } from '../../src/mesh/libp2p/identity.ts'
 import { createLibp2pMesh } from '../../src/mesh/libp2p/libp2p-mesh.ts'
 import { systemClock } from '../../src/platform/system-clock.ts'
+import { lockDirectory } from '../../src/store/directory-lock.ts'
 import { closedPort } from '../support/closed-port.ts'
 import { directoryOf } from '../support/directory-of.ts'
 import { eventually } from '../support/eventually.ts'
@@ -94,6 +95,21 @@ t.test('a copy does not start beside its original, and changes no file', async t
     { problems: [] },
     'an address that never answers does not prevent a start',
   )
+})
+
+t.test('a node that is stopping on the same directory is not taken for a copy', async t => {
+  const { original, port, copyPort } = await copyNode(t)
+  const { privateKey } = await loadOrCreateIdentity(join(original, 'identity.key'))
+  const network = { scope: 'copies', secret: secretOf('a'), clock: systemClock }
+  const stopping = await createLibp2pMesh({ ...network, privateKey, listen: [at(port)] })
+  await stopping.start()
+  t.teardown(() => stopping.stop())
+  const lock = lockDirectory(original)
+  t.teardown(() => lock.release())
+  stopping.libp2p.addEventListener('connection:open', () => lock.release())
+  const mute = await serve(t, socket => socket.resume())
+  const bootstrap = [at(port), at(mute)]
+  await t.rejects(start(t, original, copyPort, { bootstrap }), { code: 'ALREADY_RUNNING' })
 })
 
 t.test('a running copy reports an original that starts later, until that stops', async t => {
