@@ -257,7 +257,7 @@ export const optionTable = {
     setting: {
       group: 'Cluster',
       flag: [
-        '--replace-after <time>',
+        '--replace-after <duration>',
         'how long a member may be down before its replicas move to other nodes; 0 means never (default: 10m)',
       ],
       value: ({ duration }) => ({
@@ -310,7 +310,7 @@ export const optionTable = {
     setting: {
       group: 'Archive and tiered storage',
       flag: [
-        '--keep-local <time>',
+        '--keep-local <duration>',
         'offload compressed events older than this to the archive, such as 30d (default: off)',
       ],
       value: ({ duration }) => ({
@@ -589,7 +589,7 @@ export const optionTable = {
     setting: {
       group: 'Node',
       flag: [
-        '--code-timeout <time>',
+        '--code-timeout <duration>',
         'how long one call of an aggregate, a process manager or a rule for users may run; 0 means no limit (default: 10s)',
       ],
       value: ({ duration }) => ({
@@ -609,7 +609,7 @@ export const optionTable = {
     setting: {
       group: 'Node',
       flag: [
-        '--stop-delay <time>',
+        '--stop-delay <duration>',
         'how long a stopping node fails /readyz but keeps serving, so that a load balancer can notice (default: 0)',
       ],
       value: ({ duration }) => ({

@@ -44,6 +44,7 @@ t.test('a time with an offset, a sequence and a duration are not echoed', async 
     'state counter a --at 2026',
     'token create ci --may status --expires 90d',
     'import missing.csv --timeout 5000',
+    'start --stop-delay 5000',
     'consumers create mails --from start',
   ])
     t.notMatch(await stderrOf(line), 'has no offset', line)
