@@ -128,9 +128,12 @@ function checkSameDefinitions({ running, state }: StatusSources): Finding[] {
 
 const checkStuckTimers = ({ stuckTimers }: StatusSources): Finding[] =>
   stuckTimers.map(({ process, timers, error, wait }): Finding => {
+    // A process without a definition is no reader, so its finding has no subject.
+    const subject = { kind: 'process', name: process, hasFailures: false }
     if (wait !== undefined)
       return {
         id: `${process} waits`,
+        subject,
         what: `timers of process ${process} have been due for more than 10 s, and wait for earlier events that may cancel them`,
         because: error ?? undefined,
         ...(wait.isFault
@@ -146,6 +149,7 @@ const checkStuckTimers = ({ stuckTimers }: StatusSources): Finding[] =>
         }
       : {
           id: `${process} fails`,
+          subject,
           what: `${waiting} of process ${process} ${timers === 1 ? 'is' : 'are'} due and cannot fire`,
           because: error,
           todo: 'fix the cause; timers are retried automatically',
