@@ -27,6 +27,7 @@ export interface ModuleScan {
 /** Plugins share their modules, and watchers read all of them after each change. */
 const scans = new Map<string, ModuleScan>()
 const scansMax = 2000
+const sqlPath = /^['"`}].+\.sql['"`]$/
 
 export function scanModule(part: Pick<CodePart, 'file' | 'hash' | 'source'>): ModuleScan {
   const key = part.hash + extname(part.file)
@@ -36,9 +37,9 @@ export function scanModule(part: Pick<CodePart, 'file' | 'hash' | 'source'>): Mo
   const sqlPaths = new Set<string>()
   const uses: WriterUse[] = []
   inspectTokens(part, (token, near) => {
-    const found = /^['"`]/.test(token) ? importAt(near) : undefined
+    const found = `'"\``.includes(token.charAt(0)) ? importAt(near) : undefined
     if (found !== undefined) imports.push(found)
-    if (/^['"`}].+\.sql['"`]$/.test(token)) sqlPaths.add(token.slice(1, -1))
+    if (sqlPath.test(token)) sqlPaths.add(token.slice(1, -1))
     if (writers.includes(token) && near(-1) === '.')
       uses.push({ name: token, object: near(near(-2) === ')' ? -3 : -2) })
     if (token === '=' && near(-1) === '}')
