@@ -242,7 +242,6 @@ function replay(
   work: {
     readonly key: AggregateKey
     readonly binding: AggregateBinding
-    /** The cluster's partition count. */
     readonly partition: number
     readonly ends: EndIndexes
     readonly code: CodeWatch
