@@ -44,6 +44,11 @@ export interface GroupedTypes {
    * INVALID_ARGUMENT if the type has events of another grouping, and the error of a level that is too low.
    */
   record(type: string): Promise<void> | undefined
+  /**
+   * Resolves once `partitionOf` finds the type's stored events, even if its code contradicts them. Returns undefined if it
+   * does already. Rejects like `record` while the type has no record.
+   */
+  whenLocated(type: string): Promise<void> | undefined
   /** Like `record`, but also rejects like `checkPartition` if the record was replaced after a request was routed. */
   admit(partition: number, aggregate: AggregateKey): Promise<void> | undefined
   /** Returns the types that are recorded in a named group, whether or not this node has their code. */
@@ -160,6 +165,10 @@ export function createGroupedTypes(init: {
   }
 
   async function regroup(type: string, to: Grouping): Promise<void> {
+    // Events outside the group's partition rule the name out, so waiting for the level would not help.
+    if (state().level < levelForNamedGroups && recordedOf(type) === undefined)
+      if ((await partitionsWith(type)).some(id => id !== locate({ type, id: '' })))
+        return await recordFirst(type, false)
     await init.controller().requireLevel(levelForNamedGroups, `${showGrouping(to)} of ${type}`, 'UNAVAILABLE')
     const from = recordedOf(type)
     const views = await viewsOf(type)
@@ -256,6 +265,12 @@ export function createGroupedTypes(init: {
   return {
     partitionOf: locate,
     record,
+    whenLocated(type) {
+      if (recordedOf(type) !== undefined) return undefined
+      return record(type)?.catch((error: unknown) => {
+        if (recordedOf(type) === undefined) throw error
+      })
+    },
     admit(partition, aggregate) {
       const check = (): void => checkPartition(partition, aggregate, locate(aggregate))
       const recorded = record(aggregate.type)

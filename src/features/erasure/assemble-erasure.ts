@@ -32,6 +32,8 @@ export interface ErasureNeeds {
   readonly state: () => ClusterState
   readonly dataPartitions: () => readonly number[]
   readonly partitionOf: (aggregate: AggregateKey) => number
+  /** Resolves once `partitionOf` is right for this type, or returns undefined if it is already. */
+  readonly whenLocated: (type: string) => Promise<void> | undefined
   readonly host: () => Pick<AggregateHost, 'execute' | 'forgetKeysOf'>
   readonly logCopy: () => Pick<LogCopy, 'head' | 'entries'>
 }
@@ -59,6 +61,7 @@ export function assembleErasure(init: ErasureNeeds): Erasure {
         return (isReplica ? here.configuration : state().wanted.get(partition))?.voters.map(peerIdOf) ?? []
       }),
     partitionOf: init.partitionOf,
+    whenLocated: init.whenLocated,
     partitions: init.dataPartitions,
     history: init.logCopy,
     pendingErasures: () => state().pendingErasures,

@@ -32,6 +32,8 @@ export interface ErasureInit extends MemberMethodNeeds {
   readonly votersOf: (partition: number) => readonly string[]
   readonly voterSets: GatherKeysInit['voterSets']
   readonly partitionOf: (aggregate: AggregateKey) => number
+  /** Resolves once `partitionOf` is right for this type, or returns undefined if it is already. */
+  readonly whenLocated: (type: string) => Promise<void> | undefined
   readonly leads: (partition: number) => boolean
   /** Executes a command on this node, which must lead the partition. */
   readonly execute: (partition: number, command: CommandEnvelope) => Promise<unknown>

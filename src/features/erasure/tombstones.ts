@@ -40,6 +40,8 @@ export function createTombstones(init: {
   readonly clock: Clock
   readonly log: Log
   readonly partitionOf: (aggregate: AggregateKey) => number
+  /** Resolves once `partitionOf` is right for this type, or returns undefined if it is already. */
+  readonly whenLocated: (type: string) => Promise<void> | undefined
   readonly leads: (partition: number) => boolean
   readonly execute: (partition: number, command: CommandEnvelope) => Promise<unknown>
 }): Tombstones {
@@ -78,8 +80,19 @@ export function createTombstones(init: {
   /** Returns false if work remains. */
   async function run(): Promise<boolean> {
     isWoken = false
-    const waiting = store.unrecorded().filter(isMine)
-    let isDone = true
+    const keys = store.unrecorded()
+    // A type may have gained `grouped` after its events. In the wrong partition, the command would succeed without an event.
+    const unlocated = new Set<string>()
+    const locating = [...new Set(keys.map(({ aggregate }) => aggregate.type))].flatMap(
+      type =>
+        init.whenLocated(type)?.catch((error: unknown) => {
+          log.debug({ type, error: String(error) }, 'forgetting: the partition is not known yet; retrying')
+          unlocated.add(type)
+        }) ?? [],
+    )
+    if (locating.length > 0) await Promise.all(locating)
+    const waiting = keys.filter(key => !unlocated.has(key.aggregate.type) && isMine(key))
+    let isDone = unlocated.size === 0
     const lane = async (): Promise<void> => {
       for (let key = waiting.pop(); key !== undefined && !isStopped; key = waiting.pop()) {
         const isWritten = await writeTombstone(key)

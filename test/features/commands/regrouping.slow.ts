@@ -55,6 +55,31 @@ for (const [before, after] of changes) {
   )
 }
 
+for (const [grouped, level] of [
+  [true, 11],
+  ['shop', 11],
+  ['shop', 10],
+])
+  t.test(`readers get the tombstone after a refused change to ${grouped} at level ${level}`, t =>
+    onVirtualTime(t, async world => {
+      const start = declared => {
+        const person = defineAggregate({ ...counter, grouped: declared, subject: (_event, id) => id })
+        return startMember(world, 'a', { partitions, aggregates: [person] }, atLevel(level))
+      }
+      const { position } = await (await start(false)).execute('counter', 'ann', add(1))
+      t.not(position.partition, partitionOf({ type: 'counter', id: 'ann' }, partitions, grouped))
+      await world.stop('a')
+      const node = await start(grouped)
+      t.match(await node.forget('ann'), { complete: true })
+      t.match((await Array.fromAsync(node.subscribe({ from: 'start', until: 'now' })))[1], {
+        type: 'glyn.Forgotten',
+        sequence: 2,
+        position: { partition: position.partition },
+      })
+      await t.rejects(node.execute('counter', 'bob', add(1)), /but already has ungrouped events/)
+    }),
+  )
+
 t.test('a type that loses grouped: true keeps its events', t =>
   onVirtualTime(t, async world => {
     await (await world.start('a', codeWith(true))).execute(counter, key.id, add(1))

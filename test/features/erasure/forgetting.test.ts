@@ -38,6 +38,7 @@ function startMember(others: readonly string[], answer: (peerId: string, method:
     hasSubjects: true,
     listMembers: () => ['self', ...others].map(peerId => ({ peerId, name: peerId })),
     partitionOf: () => 1,
+    whenLocated: () => undefined,
     leads: () => facts.leads,
     async execute() {
       facts.tombstones += 1
