@@ -15,14 +15,14 @@ import { GlynError, isGlynError, messageOf } from '../core/errors.ts'
 import { explainRegrouping, fitsRecord, type Grouping, groupingOf, showGrouping } from '../core/grouping.ts'
 import { levelForNamedGroups } from '../core/level.ts'
 import type { Log } from '../core/log.ts'
-import { partitionOf } from '../core/partition-of.ts'
+import { checkPartition, partitionOf } from '../core/partition-of.ts'
 import { firstEvent } from '../store/event-page.ts'
 import { readWithFetch } from '../store/read-with-fetch.ts'
 import type { LocalStore } from '../store/store.ts'
 import { Alarm } from '../time/alarm.ts'
 import { pause } from '../time/waiting.ts'
-import type { AggregateBinding, AggregateHost } from './aggregate-host.ts'
-import { checkPartition } from './remote-aggregates.ts'
+import type { AggregateBinding } from './aggregate-code.ts'
+import type { AggregateReads } from './aggregate-reads.ts'
 
 const timeoutMs = 5000
 const pollIntervalMs = 10
@@ -72,7 +72,7 @@ export function createGroupedTypes(init: {
   readonly members: MemberCalls
   readonly clock: Clock
   readonly log: Log
-  readonly host: () => Pick<AggregateHost, 'head'>
+  readonly host: () => Pick<AggregateReads, 'head'>
   readonly store: Pick<LocalStore, 'readPartition' | 'fetch'>
   readonly aggregates: ReadonlyMap<string, AggregateBinding>
   readonly state: () => ClusterState

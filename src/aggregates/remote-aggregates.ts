@@ -133,19 +133,6 @@ export function createRemoteAggregates(rpc: Rpc): RemoteAggregates {
   }
 }
 
-/**
- * Checks the partition that the caller computed. A caller that partitions differently would write where no reader
- * looks. Throws INVALID_ARGUMENT with the correct partition in its details.
- */
-export function checkPartition(partition: number, aggregate: AggregateKey, right: number): void {
-  if (partition === right) return
-  throw new GlynError(
-    'INVALID_ARGUMENT',
-    `partition is ${partition} for ${aggregate.type} ${aggregate.id}; allowed: ${right}, the partition that the aggregate hashes to`,
-    { details: { partition: right } },
-  )
-}
-
 /** Retries once in the partition that the error names. The responding node may know that a new type is grouped. */
 export function inPartition<Result>(
   partition: number,

@@ -1,4 +1,5 @@
 // Maps an aggregate to its partition. The mapping is part of the data format and must never change.
+import { GlynError } from './errors.ts'
 import type { AggregateKey } from './command.ts'
 import type { Grouping } from './grouping.ts'
 import { hash32 } from './hash.ts'
@@ -23,3 +24,16 @@ export function partitionOf(aggregate: AggregateKey, partitions: number, groupin
 /** `group` is the name of a named group, or the start that the ids of a group share. */
 export const partitionOfGroup = (group: string, partitions: number): number =>
   1 + (hash32(`\u0000${group}`) % partitions)
+
+/**
+ * Checks the partition that the caller computed. A caller that partitions differently would write where no reader
+ * looks. Throws INVALID_ARGUMENT with the correct partition in its details.
+ */
+export function checkPartition(partition: number, aggregate: AggregateKey, right: number): void {
+  if (partition === right) return
+  throw new GlynError(
+    'INVALID_ARGUMENT',
+    `partition is ${partition} for ${aggregate.type} ${aggregate.id}; allowed: ${right}, the partition that the aggregate hashes to`,
+    { details: { partition: right } },
+  )
+}

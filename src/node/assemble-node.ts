@@ -1,6 +1,7 @@
 // Connects the parts of a node to each other. Nothing starts here; `parts-lifecycle.ts` starts and stops the parts.
 
-import { checkPartition, serveAggregates } from '../aggregates/remote-aggregates.ts'
+import { checkPartition } from '../core/partition-of.ts'
+import { serveAggregates } from '../aggregates/remote-aggregates.ts'
 import { serveAppends } from '../aggregates/remote-appends.ts'
 import { checkAppend } from '../api/check-append.ts'
 import { assembleCluster } from '../cluster/assemble-cluster.ts'
