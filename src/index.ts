@@ -382,6 +382,7 @@ export type {
 export type { ReactionStatus } from './readers/reaction-host/reaction-status.ts'
 export { PermanentError, RetryAfterError } from './readers/reactions/call-errors.ts'
 export type { CallStatus, FanOutProgress, UnhandledRejections } from './readers/reactions/call-status.ts'
+export type { OrderWait } from './readers/reactions/order-notices.ts'
 export type { PausedBy } from './readers/reactions/pauses.ts'
 export type { TlsFiles } from './server/tls-files.ts'
 export { checkAppends } from './store/check-append.ts'

@@ -3,16 +3,16 @@ import type { AggregateKey } from '../../core/command.ts'
 import type { Position } from '../../core/position.ts'
 import type { StoredEvent } from '../../core/record.ts'
 import { Halted } from '../reactions/lane-turn.ts'
-import type { PerformContext } from '../reactions/reaction.ts'
+import type { PerformContext, ReactionEnvironment } from '../reactions/reaction.ts'
+import type { AnyProcess } from './define-process.ts'
 import { type InstanceState, waitingMax } from './process-aggregate.ts'
-import type { ProcessContext } from './process-sends.ts'
 
 /**
  * `step` decided the command. Returns false if the instance's queue is full: the earlier events then wait for the queue,
  * which only the lane of this rejection can empty. Throws `Halted` after a pause.
  */
 export async function awaitEarlierEvents(
-  { process, environment }: Pick<ProcessContext, 'process' | 'environment'>,
+  { process, environment }: { readonly process: AnyProcess; readonly environment: ReactionEnvironment },
   step: StoredEvent,
   rejection: { readonly aggregate: AggregateKey; readonly position: Position | undefined },
   { halt, withoutSlot }: Pick<PerformContext, 'halt' | 'withoutSlot'>,
