@@ -1,6 +1,7 @@
 // Maps an aggregate to its partition. The mapping is part of the data format and must never change.
-import { GlynError } from './errors.ts'
+
 import type { AggregateKey } from './command.ts'
+import { GlynError } from './errors.ts'
 import type { Grouping } from './grouping.ts'
 import { hash32 } from './hash.ts'
 

@@ -1,6 +1,5 @@
 // Connects the parts of a node to each other. Nothing starts here; `parts-lifecycle.ts` starts and stops the parts.
 
-import { checkPartition } from '../core/partition-of.ts'
 import { serveAggregates } from '../aggregates/remote-aggregates.ts'
 import { serveAppends } from '../aggregates/remote-appends.ts'
 import { checkAppend } from '../api/check-append.ts'
@@ -11,6 +10,7 @@ import { createIsolationWarning } from '../cluster/isolation-warning.ts'
 import { createPlacementRecords } from '../cluster/placement-records.ts'
 import type { AggregateKey } from '../core/command.ts'
 import { GlynError } from '../core/errors.ts'
+import { checkPartition } from '../core/partition-of.ts'
 import { createRestorePoints } from '../features/backup/index.ts'
 import { createEventOrder } from '../features/ordering/index.ts'
 import { createRemovalMarks } from '../features/retention/index.ts'
