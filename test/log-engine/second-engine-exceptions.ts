@@ -44,6 +44,9 @@ export const excludedTests: Readonly<Record<string, readonly (readonly [file: st
       ['pubsub/feed-on-cluster', 'with five nodes and three replicas'],
       ['readers/process/activation', 'an input for an instance whose leader holds'],
       ['readers/process/events-beat-timers', 'a partition without a leader'],
+      ['readers/process/order-waits', 'a wait for a leader with another version'],
+      ['readers/process/order-waits', 'after a minute without a partition'],
+      ['readers/process/order-waits', 'a process manager of one named group'],
     ],
   'They expect that nothing commits without a majority, or without the mesh. Here one node and the database suffice.':
     [

@@ -35,6 +35,16 @@ export const workflowBugs: readonly PlantedBug[] = [
     name: 'instances-give-way-early',
     what: 'instances continue without a partition as soon as queries do',
     ...search,
+    // A partition stalls while the others continue.
+    world: {
+      ordered: true,
+      standstill: true,
+      upgrades: false,
+      restores: false,
+      faults: [],
+      seconds: 0.5,
+      clients: 6,
+    },
     changes: [{ file: `${folder}/lane-order.ts`, find: '>= giveWayMs - unavailableWaitMs', replace: '> 0' }],
   },
   {

@@ -20,3 +20,9 @@ for (const engine of ['raft', 'database'] as const)
       t.ok(report.accepted > 0, `${report.accepted} commands were accepted`)
     }
   })
+
+t.test('while one partition stalls for some seconds', async t => {
+  const stall = { ordered: true, standstill: true, upgrades: false, restores: false, faults: [] }
+  const report = await simulate({ ...optionsOf('workflows', 2), ...stall, seconds: 0.5, clients: 6 })
+  t.equal(report.violation, null, 'seed 2', { story: report.story })
+})
