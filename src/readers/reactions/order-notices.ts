@@ -4,6 +4,7 @@ import type { Log } from '../../core/log.ts'
 import { throttledLog } from '../../time/throttled-log.ts'
 import { beyond, type Place } from './open-rows.ts'
 
+/** Why the inputs of a process manager wait for earlier events. */
 export interface OrderWait {
   readonly cause: string
   /** False if the wait is part of normal work, such as a backlog or a deployment. */
