@@ -49,6 +49,8 @@ export interface GroupedTypes {
    * does already. Rejects like `record` while the type has no record.
    */
   whenLocated(type: string): Promise<void> | undefined
+  /** Checks the partition that another node or a client has computed. Throws like `checkPartition`. */
+  checkRouted(partition: number, aggregate: AggregateKey): void
   /** Like `record`, but also rejects like `checkPartition` if the record was replaced after a request was routed. */
   admit(partition: number, aggregate: AggregateKey): Promise<void> | undefined
   /** Returns the types that are recorded in a named group, whether or not this node has their code. */
@@ -270,6 +272,12 @@ export function createGroupedTypes(init: {
       return record(type)?.catch((error: unknown) => {
         if (recordedOf(type) === undefined) throw error
       })
+    },
+    checkRouted(partition, aggregate) {
+      // A node without the code cannot know an unrecorded name, and would redirect back. `admit` records it, or says why not.
+      const isUnrecordedName = recordedOf(aggregate.type) === undefined && involvesName(aggregate.type)
+      if (isUnrecordedName && partition === partitionOf(aggregate, dataPartitions().length)) return
+      checkPartition(partition, aggregate, locate(aggregate))
     },
     admit(partition, aggregate) {
       const check = (): void => checkPartition(partition, aggregate, locate(aggregate))

@@ -125,7 +125,7 @@ function serveCommands(node: Kernel & EventParts & Pick<NodePartsInit, 'settings
       // Other members may know a joining node before it has received their answer.
       if (node.settings() === undefined)
         throw new GlynError('UNAVAILABLE', 'this node is still joining a cluster')
-      checkPartition(partition, aggregate, node.partitionOf(aggregate))
+      node.groupedTypes.checkRouted(partition, aggregate)
     },
   }
   serveAggregates(node.rpc, served)

@@ -5,7 +5,7 @@ import { partitionOf } from '../../../src/core/partition-of.ts'
 import { exportToStream, runImport, runningSource } from '../../../src/features/export/index.ts'
 import { defineAggregate } from '../../../src/index.ts'
 import { counter } from '../../support/counter.ts'
-import { add, atLevel, settle, startCluster, startMember } from '../../support/steering.ts'
+import { add, atLevel, leaderOf, settle, startCluster, startMember } from '../../support/steering.ts'
 import { onVirtualTime } from '../../support/virtual-cluster.ts'
 import { book, join, lend, library, member } from './library.ts'
 
@@ -165,5 +165,26 @@ t.test('a named group waits for level 11, and says so', t =>
     await world.advance(70_000)
     t.match(await join(node, 'ann'), { type: 'accepted' })
     t.notMatch((await node.status()).problems.join('\n'), /level 11/)
+  }),
+)
+
+t.test('the wait for level 11 is also reported if the leader of the group lacks the code', t =>
+  onVirtualTime(t, async world => {
+    const nodes = await startCluster(world, 3, { partitions }, atLevel(10))
+    const old = leaderOf(world, partitionOf(key, partitions, 'library'))
+    const upgraded = []
+    for (const { peerId } of nodes.filter(node => node.peerId !== old.peerId)) {
+      await world.stop(peerId)
+      upgraded.push(await startMember(world, peerId, library, atLevel(10)))
+      await settle(world)
+    }
+    const [asked, other] = upgraded
+    const id = Array.from({ length: 50 }, (_, at) => `m-${at}`).find(
+      id => leaderOf(world, partitionOf({ type: 'member', id }, partitions)).peerId === other.peerId,
+    )
+    await t.rejects(join(asked, id), {
+      code: 'UNAVAILABLE',
+      message: /`grouped: 'library'` of member is new/,
+    })
   }),
 )
