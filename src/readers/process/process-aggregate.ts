@@ -248,6 +248,9 @@ export function processAggregate(
       return wait(instance, command)
     }
     if (first?.step !== waited) return []
+    // The sender notices an ignored event by its missing step, but a queued one always has a step.
+    if (command.type === 'React' && instance.ended && process.restartOn === undefined)
+      observer?.ignored(turn.id, command.data.event)
     const result = decide(instance, command, turn)
     if (hasMore === true) return result
     const nothing: Reacted = { input: { type: 'none' }, ...(instance.ended ? { ended: true } : {}) }

@@ -105,6 +105,22 @@ t.test('a starting event that restartOn does not select is reported', async t =>
   t.match(await notesAfter('b-1', 'Rented'), [ignored])
 })
 
+t.test('a starting event that was queued behind a parked event is reported', async t => {
+  let isBroken = true
+  const { cluster, node, notesAfter } = await start(t, {
+    react(state, event) {
+      if (event.type === 'Returned' && isBroken) throw new Error('no tariff')
+      return billing.react(state, event)
+    },
+  })
+  for (const type of ['Rented', 'Returned', 'Rented']) await node.execute('bike', 'b-1', { type, data: {} })
+  await cluster.advance('1m')
+  isBroken = false
+  await node.processes.retryRefused('rentals', { all: true })
+  await cluster.advance('1m')
+  t.match(await notesAfter('b-1'), [ignored])
+})
+
 t.test('harmlessAfterEnd silences the note, and ended instances are still removed', async t => {
   const fields = { ...billing, harmlessAfterEnd: { events: ['Rented'] }, keepFor: '1h' }
   const { cluster, node, notesAfter, warnings } = await start(t, fields)
