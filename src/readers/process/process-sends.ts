@@ -128,10 +128,7 @@ export async function sendOne(
     code !== answeredBeforeRestore &&
     (waited !== undefined || (await awaitEarlierEvents(context, row, { aggregate, position }, performing)))
   signal.throwIfAborted()
-  if (!isDeliverable) {
-    await list(context, listedCommand(sending), { code, message, attempt: 2 }, { signal, restore })
-    return
-  }
+  if (!isDeliverable) return await listRejection()
   const rejection: ProcessRejection = {
     aggregate,
     command,
@@ -164,8 +161,15 @@ export async function sendOne(
   }
   const isDealtWith =
     steps !== null && process.rejected !== undefined && (!commandFaults.has(code) || steps.some(hasActed))
-  if (!isDealtWith)
-    await list(context, listedCommand(sending), { code, message, attempt: 2 }, { signal, restore })
+  if (!isDealtWith) await listRejection()
+
+  /** A rejection from before an upgrade raises no new problem, so it is only logged if the list is full. */
+  async function listRejection(): Promise<void> {
+    const [listed, reason] = [listedCommand(sending), { code, message, attempt: 2 }]
+    const cause = { row, step: row.sequence, ordinal }
+    if (isTracked(row)) await listOrRecord(context, listed, reason, { signal, restore, cause })
+    else await list(context, listed, reason, { signal, restore })
+  }
 
   async function deliverRejection(): Promise<readonly Reacted[]> {
     const instance = row.aggregateId
@@ -211,6 +215,8 @@ export const hasExhaustedAttempts = (
   attempt: number,
 ): boolean => blame(1, { onError, attemptsMax: attempts, attempts: attempt - 1 }).next === 'park'
 
+const isTracked = (row: StoredEvent): boolean => (JSON.parse(row.data) as Reacted).tracked === true
+
 const listedCommand = ({ row, ordinal, one: { aggregate, command } }: Sending): Listed => ({
   entry: outputEntry(row.aggregateId, { sequence: row.sequence, ordinal }),
   instance: row.aggregateId,
@@ -229,7 +235,7 @@ async function listAfterEnd(
   const { row, ordinal } = sending
   const command = listedCommand(sending)
   const listed = { ...command, what: `${command.what} after the instance's end` }
-  if ((JSON.parse(row.data) as Reacted).tracked === true) {
+  if (isTracked(row)) {
     const cause = { row, step: row.sequence, ordinal }
     return await listOrRecord(context, listed, { code, message, attempt: 2 }, { ...performing, cause })
   }

@@ -89,6 +89,19 @@ t.test(
   },
 )
 
+t.test(
+  'without rejected, a rejection is kept if the list is full, unless 0.10.0 decided its command',
+  async t => {
+    const outcomes = { Ship: rejected('SOLD_OUT'), Refuse: rejected('FULL') }
+    const process = { name: 'p' }
+    t.equal(
+      await setUp(outcomes, { process, step: { tracked: true } }).send(),
+      'Ship Rejected Refuse Unlisted',
+    )
+    t.equal(await setUp(outcomes, { process }).send(), 'Ship Rejected Refuse')
+  },
+)
+
 t.test('a rejection is listed once its instance has used up its attempts', async t => {
   const { send, fail } = setUp({ Ship: rejected('SOLD_OUT') })
   fail('Rejected', unavailable)
