@@ -2,10 +2,14 @@
 import type { AggregateKey } from '../../core/command.ts'
 import type { Position } from '../../core/position.ts'
 import type { StoredEvent } from '../../core/record.ts'
+import { within } from '../../time/waiting.ts'
 import { Halted } from '../reactions/lane-turn.ts'
+import type { Earlier } from '../reactions/open-rows.ts'
 import type { PerformContext, ReactionEnvironment } from '../reactions/reaction.ts'
 import type { AnyProcess } from './define-process.ts'
 import { type InstanceState, waitingMax } from './process-aggregate.ts'
+
+const pollIntervalMs = 1000
 
 /**
  * `step` decided the command. Returns false if the instance's queue is full: the earlier events then wait for the queue,
@@ -30,12 +34,20 @@ export async function awaitEarlierEvents(
   const position = rejection.position ?? { partition: all.partitionOf(rejection.aggregate) }
   const search = laneOrder.ofRejection(id, position, halt)
   if (search === undefined) return true
-  let earlier = await withoutSlot('other-partitions', search.first)
-  while (earlier !== null && !halt.aborted) {
-    earlier = await withoutSlot('earlier-event', search.next(earlier))
-    const instance = earlier && (await environment.load(partition, { type, id: lane }))
-    if (((instance?.state as InstanceState | undefined)?.waiting?.length ?? 0) >= waitingMax) return false
+  let earlier = await withoutSlot('other-partitions', unlessQueueIsFull(search.first))
+  while (earlier !== null && earlier !== 'full')
+    earlier = await withoutSlot('earlier-event', unlessQueueIsFull(search.next(earlier)))
+  return earlier === null
+
+  /** The events that wait for the queue can stop their partition's cursor, and `finding` then never settles. */
+  async function unlessQueueIsFull(finding: Promise<Earlier | null>): Promise<Earlier | null | 'full'> {
+    for (;;) {
+      const found = await within(environment.clock, pollIntervalMs, finding)
+      if (halt.aborted) throw new Halted()
+      if (found === null) return null
+      const instance = await environment.load(partition, { type, id: lane })
+      if (((instance?.state as InstanceState | undefined)?.waiting?.length ?? 0) >= waitingMax) return 'full'
+      if (found !== undefined) return found
+    }
   }
-  if (halt.aborted) throw new Halted()
-  return true
 }

@@ -107,6 +107,8 @@ export function processReactions(
     (row, context) =>
       meter.time(events, () => perform(row, context))
   const sentAhead: SentAhead = new WeakMap()
+  // In the causal order, a cursor that stops behind one failing event, or behind its rejection, stalls other instances.
+  const ifOrdered = process.order !== 'partition' && ({ readsPastWaits: true } as const)
   const order: ReactionOrder = {
     id: { process: process.name, aggregateTypes: process.filter?.aggregateTypes },
     commandIdOf: (row, restore) => inputId(process.name, eventIdOf(row), restore),
@@ -116,7 +118,7 @@ export function processReactions(
   return [
     {
       ...common,
-      ...(process.order !== 'partition' && { order }),
+      ...(ifOrdered && { ...ifOrdered, order }),
       key: keys.in,
       pausedWith: process.name,
       names: { kind: 'process', name: init.name ?? process.name, stored: process.name },
@@ -159,6 +161,7 @@ export function processReactions(
     },
     {
       ...common,
+      ...ifOrdered,
       key: keys.out,
       pausedWith: process.name,
       isAwaited: true,

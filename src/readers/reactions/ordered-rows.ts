@@ -56,7 +56,9 @@ export class OrderedRows {
   isDue(rows: readonly StoredEvent[]): boolean {
     const turns = rows.slice(0, aheadMax.lane).map(row => this.#turns.get(row))
     for (const turn of turns) {
-      if (turn === undefined || turn.isDue) continue
+      // A row without an instance may be parked, which holds back the rows after it.
+      if (turn === undefined) break
+      if (turn.isDue) continue
       const search = this.#search(turn)
       // The order is off, but a search that began earlier still runs to its end.
       if (search === undefined) return turn === turns[0] || turns[0]?.isDue !== false

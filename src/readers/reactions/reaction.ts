@@ -62,6 +62,8 @@ export interface Reaction {
   blockerOf?(error: unknown): Blocker | undefined
   /** Set if its lanes of the same name run in the causal order across partitions. */
   readonly order?: ReactionOrder
+  /** Set if an unfinished row must not stop the reading, however many later rows have finished. */
+  readonly readsPastWaits?: true
   /** The number of lanes that run concurrently in one partition. */
   readonly lanesMax: number
   /** Set if its rows become commands. The ordered cursor then limits how many rows of a backlog run at once. */

@@ -34,12 +34,14 @@ export class ReadWindow {
   /** The counts since the position last advanced. */
   #counts = { performed: 0, passed: 0 }
 
-  constructor(position: number, { isRepeatable, order }: Pick<Reaction, 'isRepeatable' | 'order'>) {
+  constructor(
+    position: number,
+    { isRepeatable, readsPastWaits }: Pick<Reaction, 'isRepeatable' | 'readsPastWaits'>,
+  ) {
     this.#position = position
     this.#readIndex = position
     this.#aheadMax = isRepeatable === true ? aheadMax.repeatable : aheadMax.handled
-    // All instances wait for a partition that stops reading, so a single failing row must not stop it.
-    if (order !== undefined) this.#aheadMax = Number.POSITIVE_INFINITY
+    if (readsPastWaits === true) this.#aheadMax = Number.POSITIVE_INFINITY
   }
 
   /** Everything up to this index is done. */

@@ -1,0 +1,71 @@
+// The causal order of a process manager when a queue or a read window is full, or an event has no instance.
+import t from 'tap'
+import { defineAggregate } from '../../../src/index.ts'
+import { startCluster } from '../../support/steering.ts'
+import { onVirtualTime } from '../../support/virtual-cluster.ts'
+import { createApp, emit, inputsOf, tripsOf } from './order-app.ts'
+
+t.setTimeout(180_000)
+
+/** Stores one event for each of the trips, with a single command. */
+const bulk = defineAggregate({
+  type: 'bulk',
+  emptyState: {},
+  apply: state => state,
+  handle: (_, { data }) => data.trips.map(trip => ({ type: 'Noted', data: { trip } })),
+})
+
+async function startPaused(world, fields, partitions = 1) {
+  const { options, code } = createApp({ filter: undefined, ...fields })
+  const aggregates = [...options.aggregates, bulk]
+  const [node] = await startCluster(world, 1, { ...options, aggregates, partitions })
+  await node.processes.pause('saga')
+  return { node, code }
+}
+
+async function emitMany(node, trips: readonly string[]): Promise<void> {
+  for (let from = 0; from < trips.length; from += 100)
+    await node.execute('bulk', 'b', { type: 'Note', data: { trips: trips.slice(from, from + 100) } })
+}
+
+/** The instance sends a command that is rejected, and then fails at its next event. */
+async function rejectAndFail(node, trip: string): Promise<void> {
+  await emit(node, 'parcel', 'Ship', trip)
+  for (const event of ['StopRequested', 'Poison']) await emit(node, 'trip', event, trip)
+}
+
+t.test('a parked event is listed although its instance has filled its queue and the read window', t =>
+  onVirtualTime(t, async world => {
+    const { node } = await startPaused(world, {})
+    await rejectAndFail(node, 'x')
+    await emitMany(node, Array(2400).fill('x'))
+    await node.processes.resume('saga')
+    await world.advance(20_000)
+    t.same((await node.processes.refused('saga')).map(({ command }) => command).sort(), ['Poison', 'Stop'])
+  }),
+)
+
+t.test('a rejection that waits does not stop the commands of other instances after 5,000 steps', t =>
+  onVirtualTime(t, async world => {
+    const { node } = await startPaused(world, { onError: 'retry' })
+    await rejectAndFail(node, 'x')
+    await emitMany(node, Array(15).fill(tripsOf('other', 400)).flat())
+    await node.processes.resume('saga')
+    await world.advance(10_000)
+    await emit(node, 'trip', 'StopRequested', 'free')
+    await world.advance(5000)
+    t.same(await inputsOf(node, 'free'), ['StopRequested', 'Packed', 'Shipped'])
+  }),
+)
+
+t.test('no event of a busy instance overtakes an event of its aggregate at which correlate throws', t =>
+  onVirtualTime(t, async world => {
+    const correlate = ({ type, data }) => (type === 'Garbled' ? data.missing.trip : data.trip)
+    const { node } = await startPaused(world, { correlate })
+    await emitMany(node, Array(10).fill('x'))
+    for (const event of ['Garbled', 'Redeemed']) await emit(node, 'voucher', event, 'x')
+    await node.processes.resume('saga')
+    await world.advance(10_000)
+    t.same(await inputsOf(node, 'x'), Array(10).fill('Noted'))
+  }),
+)
