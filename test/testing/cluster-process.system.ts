@@ -24,6 +24,8 @@ t.test('a cluster loads lazily, writes no file, opens no socket, and lets the pr
   const program = `
     import { createHook } from 'node:async_hooks'
     import { registerHooks } from 'node:module'
+    // The first import of this module opens the standard streams, which are pipes here.
+    import 'node:process'
     const loaded = []
     registerHooks({ resolve: (specifier, context, next) => (loaded.push(specifier), next(specifier, context)) })
     const hasNode = () => loaded.some(name => /start-(node|test-cluster)/.test(name))
