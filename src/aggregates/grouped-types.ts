@@ -2,9 +2,9 @@
 // controller's log records it before the first event. Nodes without the code can therefore find the aggregates, and
 // later code changes do not lose them.
 //
-// A record that involves a group name can be replaced while the type has no events. That is safe because only leaders
-// write, a leader writes only if its code fits the record, and the record is replaced only while every leader has the
-// new declaration.
+// A record that involves a group name can be replaced while the type has no events. Only leaders write, a leader writes
+// only if its code fits the record, and the record is replaced only after every leader has shown the new declaration.
+// That does not cover the type's very first command, if former code decides it while the record is being replaced.
 
 import { type ClusterState, recordedGrouping } from '../cluster/cluster-state.ts'
 import type { ControllerLog } from '../cluster/controller-log.ts'
