@@ -98,6 +98,8 @@ export const unlistedType = 'Unlisted'
 export interface Unlisted {
   readonly step: number
   readonly ordinal: number
+  /** The step that had queued the command's rejection, whose delivery has another command id. */
+  readonly waited?: number | undefined
 }
 
 interface Step {

@@ -151,7 +151,7 @@ export async function sendOne(
   if (steps?.every(({ input }) => input.type !== 'rejection') === true) {
     if (process.harmlessAfterEnd?.rejections?.includes(code) === true) return
     if (process.rejected !== undefined)
-      return await listAfterEnd(context, sending, rejection, { signal, restore })
+      return await listAfterEnd(context, sending, rejection, { signal, restore }, waited)
   }
   if (steps !== null && orphanedSchedule !== undefined) {
     const instance = row.aggregateId
@@ -166,7 +166,7 @@ export async function sendOne(
   /** A rejection from before an upgrade raises no new problem, so it is only logged if the list is full. */
   async function listRejection(): Promise<void> {
     const [listed, reason] = [listedCommand(sending), { code, message, attempt: 2 }]
-    const cause = { row, step: row.sequence, ordinal }
+    const cause = { row, step: row.sequence, ordinal, waited }
     if (isTracked(row)) await listOrRecord(context, listed, reason, { signal, restore, cause })
     else await list(context, listed, reason, { signal, restore })
   }
@@ -231,12 +231,13 @@ async function listAfterEnd(
   sending: Sending,
   { code, message }: ProcessRejection,
   performing: Pick<PerformContext, 'signal' | 'restore'>,
+  waited: number | undefined,
 ): Promise<void> {
   const { row, ordinal } = sending
   const command = listedCommand(sending)
   const listed = { ...command, what: `${command.what} after the instance's end` }
   if (isTracked(row)) {
-    const cause = { row, step: row.sequence, ordinal }
+    const cause = { row, step: row.sequence, ordinal, waited }
     return await listOrRecord(context, listed, { code, message, attempt: 2 }, { ...performing, cause })
   }
   // A new leader repeats the latest steps, and the rejections from before an upgrade must raise no new problem.

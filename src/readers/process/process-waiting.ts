@@ -118,12 +118,12 @@ export async function tryUnlisted(
   row: StoredEvent,
   performing: PerformContext,
 ): Promise<void> {
-  const { step: sequence, ordinal } = JSON.parse(row.data) as Unlisted
+  const { step: sequence, ordinal, waited } = JSON.parse(row.data) as Unlisted
   const [step] = await readStep(context, row, sequence)
   if (step === undefined) throw new Error(`instance ${row.aggregateId} has no step ${sequence}`)
   const { sends, waits } = JSON.parse(step.data) as Reacted
   const one = sends?.[ordinal]
-  if (one !== undefined) await sendAgain(context, { row: step, ordinal, one }, performing)
+  if (one !== undefined) await sendAgain(context, { row: step, ordinal, one }, performing, waited)
   else if (waits !== undefined) await deliverOrList(context, row, { ...waits, step: sequence }, performing)
 }
 

@@ -1,8 +1,10 @@
 // What follows when a process manager's command fails or is rejected. Each step is named after the command that it sends.
+
 import t from 'tap'
 import { GlynError } from '../../../src/core/errors.ts'
 import { answeredBeforeRestore } from '../../../src/core/system-types.ts'
 import { sendOne } from '../../../src/readers/process/process-sends.ts'
+import { tryUnlisted } from '../../../src/readers/process/process-waiting.ts'
 import { plainEnvironment } from '../reactions/plain-environment.ts'
 import { scriptedSteps } from '../reactions/scripted-steps.ts'
 
@@ -32,7 +34,7 @@ function setUp(outcomes = {}, { level = 7, step = {}, ...more } = {}) {
     await sending.catch(() => script.steps.push('throws'))
     return script.steps.splice(0).join(' ')
   }
-  return { ...script, leadership, send }
+  return { ...script, leadership, send, context, row, one }
 }
 
 t.test('a command is listed after ten faults of its target in a row, and never for an outage', async t => {
@@ -123,4 +125,28 @@ t.test('a rejection is not delivered if the leadership ends while it waits for t
   leadership.abort()
   await release('order')
   t.equal(await sending, 'Ship order throws')
+})
+
+t.test('a queued rejection that did not fit on the list is listed once there is space', async t => {
+  const { context, row, one, leadership } = setUp({}, { process: { name: 'p' } })
+  const step = { ...row, data: JSON.stringify({ tracked: true, sends: [one] }) }
+  const sent = []
+  let listing = rejected('FULL')
+  context.environment.store = {
+    readAggregate: () => [step],
+    readPartition: (_partition, { throughIndex }) => ({ events: [], throughIndex }),
+  }
+  context.environment.send = async ({ command }) => {
+    sent.push(command)
+    if (command.type === 'Ship') return rejected('SOLD_OUT')
+    if (command.type === 'Refuse') return listing
+    // The first delivery keeps its outcome, which has queued the rejection.
+    return stepWith(command.data.waited === undefined ? { waits: {} } : {})
+  }
+  const performing = { signal: leadership.signal, attempt: 1 }
+  await sendOne(context, { row: step, ordinal: 0, one }, performing, 7)
+  const unlisted = { ...row, index: 9, data: JSON.stringify(sent.at(-1).data) }
+  listing = stepWith()
+  await tryUnlisted({ ...context, isLast: true }, unlisted, performing)
+  t.equal(sent.map(({ type }) => type).join(' '), 'Ship Rejected Refuse Unlisted Ship Rejected Refuse')
 })
