@@ -256,3 +256,12 @@ t.test("the stack of an SQL error begins in the query's code", async t => {
     t.match(error.stack.split('\n')[1], /share-connection\.test\.ts/)
   }
 })
+
+t.test('a script may set a pragma in an answer that has awaited', async t => {
+  const model = open(t)
+  await model.readOnly(async () => {
+    await null
+    model.db.exec('pragma synchronous = off; pragma foreign_keys = off')
+  })
+  t.equal(model.db.pragma('foreign_keys', { simple: true }), 0)
+})

@@ -115,7 +115,9 @@ export function shareConnection(db: Database, refusesAttachedWrites: boolean): S
       done = end
       // A read-only connection rewrites a `create` whose `drop` it has skipped.
       const source = isReadOnly && wordAt(text, 0)[0] === 'create' ? cached(text).statement.source : text
-      guarded({ source, kind, readonly: false, isScript: true }, 'run', () => plain.exec(source))
+      // An answer's writes run in a savepoint, in which some pragmas fail or have no effect.
+      const readonly = isAnswer && kind === 'setup' && cached(text).statement.readonly
+      guarded({ source, kind, readonly, isScript: true }, 'run', () => plain.exec(source))
     }
     for (let start = 0; start < script.length; ) {
       const { kind, end } = statementAt(script, start)
