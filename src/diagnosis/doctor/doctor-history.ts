@@ -5,7 +5,7 @@ import { setImmediate as turn } from 'node:timers/promises'
 import { type MisfitDetails, misfitDetailsOf } from '../../aggregates/aggregate-code.ts'
 import type { AggregateBinding } from '../../aggregates/aggregate-host.ts'
 import type { SnapshotDifference } from '../../api/inspection.ts'
-import { recordedGrouping } from '../../cluster/cluster-state.ts'
+import { type ClusterSettings, recordedGrouping } from '../../cluster/cluster-state.ts'
 import { foldController } from '../../cluster/fold-controller.ts'
 import { readClusterSettings } from '../../cluster/node-settings.ts'
 import type { AnyAggregate } from '../../core/aggregate.ts'
@@ -13,6 +13,7 @@ import { aggregateName } from '../../core/aggregate-name.ts'
 import type { AggregateKey } from '../../core/command.ts'
 import { counted } from '../../core/counted.ts'
 import { hasDependencyText } from '../../core/foreign-texts/dependencies.ts'
+import { explainRegrouping, fitsRecord, groupingOf } from '../../core/grouping.ts'
 import { HistoryOffloaded } from '../../core/history-offloaded.ts'
 import { copyState } from '../../core/own-state.ts'
 import { controllerPartition, partitionOf } from '../../core/partition-of.ts'
@@ -77,6 +78,22 @@ export function checkCoverage(
     }),
   )
 }
+
+/** Finds the types whose `grouped` contradicts their stored events. */
+export function checkGrouping(store: StoreReader, bindings: Bindings): DoctorCheck[] {
+  const lastIndex = store.recover().find(({ partition }) => partition === controllerPartition)?.lastIndex ?? 0
+  const settings = settingsOf(store, lastIndex)
+  const stored = new Set(store.eventKinds().map(({ aggregateType }) => aggregateType))
+  return [...bindings].flatMap(([type, { definition }]) => {
+    const recorded = (settings && recordedGrouping(settings, type)) ?? false
+    if (!stored.has(type) || fitsRecord(groupingOf(definition), recorded)) return []
+    const { what, todo } = explainRegrouping(groupingOf(definition), recorded)
+    return [notOk('history', `${type} ${what}`, { remedy: todo })]
+  })
+}
+
+const settingsOf = (store: StoreReader, controllerIndex: number): ClusterSettings | undefined =>
+  foldController(store.log(controllerPartition), controllerIndex).state.settings ?? readClusterSettings(store)
 
 export function checkClock(store: StoreReader, nowMs: number): DoctorCheck {
   let newest = 0
@@ -191,8 +208,7 @@ export async function checkReplay(
   input: { readonly bindings: Bindings; readonly options: DoctorOptions; readonly ends: EndIndexes },
 ): Promise<DoctorCheck[]> {
   const { bindings, options, ends } = input
-  const { state } = foldController(store.log(controllerPartition), ends.get(controllerPartition) ?? 0)
-  const settings = state.settings ?? readClusterSettings(store)
+  const settings = settingsOf(store, ends.get(controllerPartition) ?? 0)
   const total = store
     .eventKinds()
     .filter(({ aggregateType }) => bindings.has(aggregateType))

@@ -31,7 +31,14 @@ import {
 } from './doctor-check.ts'
 import { checkConfiguredDatabase, checkReportedDatabase } from './doctor-database.ts'
 import { checkConfig, checkDisk, checkNodeVersion, checkPermissions } from './doctor-files.ts'
-import { checkChains, checkClock, checkCoverage, checkReplay, type EndIndexes } from './doctor-history.ts'
+import {
+  checkChains,
+  checkClock,
+  checkCoverage,
+  checkGrouping,
+  checkReplay,
+  type EndIndexes,
+} from './doctor-history.ts'
 import { checkRoutes } from './doctor-routes.ts'
 import { checkThreads } from './doctor-threads.ts'
 import { checkProvider } from './doctor-users.ts'
@@ -100,6 +107,7 @@ async function checkStore(
     const bindings = input.loaded.bindings
     const checks = [
       ...checkCoverage(store, { bindings, options }),
+      ...checkGrouping(store, bindings),
       checkClock(store, Date.now()),
       ...(await checkCluster(store, input.running)),
       ...checkEarlierClusters(store),

@@ -1,10 +1,12 @@
 // Named groups on a real node: reloading their code, and a client of the previous release.
+
 import { join } from 'node:path'
 import t from 'tap'
 import { partitionOfGroup } from '../../../src/core/partition-of.ts'
 import { createPlace } from '../../readers/reactions/on-a-node.ts'
 import { checkOut, hasRelease } from '../../released/check-out.ts'
 import { eventually } from '../../support/eventually.ts'
+import { runCli } from '../../support/memory-io.ts'
 
 t.setTimeout(180_000)
 
@@ -34,6 +36,22 @@ t.test(
     await t.rejects(node.execute('order', 'o-1', place), { code: 'INVALID_ARGUMENT', message })
   },
 )
+
+t.test('doctor replays a named group, and reports a changed name', async t => {
+  const project = createPlace(t)
+  project.write(fileWith('shop'))
+  const node = await project.start({ partitions: 8 })
+  await node.execute('order', 'o-1', place)
+  await node.close()
+  const doctor = (config: string) =>
+    runCli(project.folder, ['doctor', '--deep', '--data-dir', 'data', '--config', config])
+  t.match((await doctor('config')).out, /replay .*1 event/)
+  project.write({ '../next/aggregates/order.ts': fileWith('store')['aggregates/order.ts'] })
+  t.match(await doctor('next'), {
+    code: 1,
+    out: /order is declared with `grouped: 'store'`, but already has events/,
+  })
+})
 
 const skip = !hasRelease('0.10.0') && 'this clone lacks the release'
 
