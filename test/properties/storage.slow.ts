@@ -22,7 +22,7 @@ import { formatKnownKeys } from '../../src/features/erasure/known-keys-codec.ts'
 import { type Entry, genesisHash } from '../../src/raft/entry.ts'
 import { encodeBlock, openBlock } from '../../src/store/block.ts'
 import type { KnownKeys } from '../../src/store/key-store.ts'
-import { decodeRecord } from '../../src/store/record-codec.ts'
+import { decodeRecord, isWithNext } from '../../src/store/record-codec.ts'
 import { withinRun } from '../../src/store/removed-entry.ts'
 import { openSentBlock } from '../../src/store/sent-blocks.ts'
 import type { SentBlock } from '../../src/store/store.ts'
@@ -57,7 +57,11 @@ property(t, 'a block returns its entries, and their events by range and by aggre
     const throughIndex = afterIndex + 2
     assertSame(
       opened.events({ partition: 1, afterIndex, throughIndex }),
-      events.filter(({ index }) => index > afterIndex && index <= throughIndex),
+      events
+        .filter(({ index }) => index > afterIndex && index <= throughIndex)
+        .map(event =>
+          isWithNext(entries[event.index - 1].payload) ? { ...event, isWithNext: true } : event,
+        ),
     )
   }
   for (const { aggregateType: type, aggregateId: id } of events)

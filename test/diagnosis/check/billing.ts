@@ -68,7 +68,10 @@ export async function runBilling(
   const running = await runShop(t, files, { orders: 0 })
   const { node, world, write } = running
   for (const [id, commands] of Object.entries(history)) {
-    for (const type of commands) await node.execute('plan', id, { type, data: data[type] ?? {} })
+    for (const type of commands)
+      await (type === 'a pause'
+        ? world.advance(500)
+        : node.execute('plan', id, { type, data: data[type] ?? {} }))
     if (id === 'late') await world.advance(11_000)
   }
   await world.advance(2000)

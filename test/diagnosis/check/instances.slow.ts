@@ -111,8 +111,8 @@ t.test('a renamed timer is a risk while none is waiting', async t => {
       "rejected: () => [after('1d', note('x', 'again'), { name: 'retry' })], emptyState",
     ],
   )
-  // The rejection arrives while the plan is used.
-  const done = ['Start', 'Pay', 'Close', ...Array(20).fill('Use'), 'Cancel']
+  // The rejection arrives during the pause.
+  const done = ['Start', 'Pay', 'Close', 'a pause', 'Use', 'Cancel']
   const { checkBackup } = await runBilling(t, ending, { done })
   for (const name of ['remind', 'retry']) {
     const renamed = edited(ending, ['processes', `'${name}'`, "'nudge'"])
