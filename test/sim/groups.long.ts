@@ -27,13 +27,14 @@ for (const engine of ['raft', 'database'] as const) {
         if (/Rename of .* accepted as/.test(line)) seen.accepted += 1
         if (/Rename of .* rejected: claimed/.test(line)) seen.claimed += 1
       }
-      // Faults can spoil every backup of a seed.
-      for (let seed = 1; seed <= (seen.restores === 0 ? 20 : seedCount(2, 20)); seed += 1) {
+      // Faults can spoil every backup of a seed, and most of its commands.
+      const isEnough = (): boolean => seen.accepted > 10 && seen.claimed > 10 && seen.restores > 0
+      for (let seed = 1; seed <= (isEnough() ? seedCount(2, 20) : 20); seed += 1) {
         const report = await simulate({ ...optionsOf('groups', seed, engine), restores: true, onLine })
         t.equal(report.violation, null, `seed ${seed}`, { story: report.story })
         if (report.restored > 0) seen.restores += 1
       }
-      t.ok(seen.accepted > 10 && seen.claimed > 10 && seen.restores > 0, JSON.stringify(seen))
+      t.ok(isEnough(), JSON.stringify(seen))
     },
   )
 }

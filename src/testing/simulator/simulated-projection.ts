@@ -49,8 +49,8 @@ export function createSimulatedProjection(
   const { plan, time, dice, violated } = init
   const operator = createOperator(init)
   const streams = new Map<string, StoredEvent[]>()
-  /** The command of each committed entry, by position. */
-  const commandIds = new Map<string, string>()
+  /** The command of each committed entry, by position. Its id is not enough, because the removals of aggregates share ids. */
+  const commands = new Map<string, string>()
   let database: Database = { checkpoint: null, handled: new Map() }
   let copy = structuredClone(database)
   let lock: Promise<void> = Promise.resolve()
@@ -72,7 +72,8 @@ export function createSimulatedProjection(
       if (difference !== null) violated(`projection ${name} ${difference}`)
       const { partition, index } = event.position
       const isContinued =
-        rows[next + 1]?.index === index || commandIds.get(`${partition}:${index + 1}`) === event.commandId
+        rows[next + 1]?.index === index ||
+        commands.get(`${partition}:${index + 1}`) === commands.get(`${partition}:${index}`)
       if (isContinued && events[at + 1]?.commandId !== event.commandId)
         violated(`projection ${name} has committed a part of a command, up to ${event.id}`)
       database.handled.set(aggregate, next + 1)
@@ -174,7 +175,7 @@ export function createSimulatedProjection(
         const stream = streams.get(aggregateNameOfRow(row)) ?? []
         streams.set(aggregateNameOfRow(row), stream)
         stream.push(row)
-        commandIds.set(`${row.partition}:${row.index}`, row.commandId)
+        commands.set(`${row.partition}:${row.index}`, `${row.commandId} ${row.timeMs} ${row.stamp}`)
       }
     },
     async start() {
