@@ -1,7 +1,5 @@
 // What `glyn-node/testing` exports: given/when/then, the test cluster and the simulator for applications, and the conformance
 // suite for shared stores.
-import type { SimulateOptions, SimulateReport } from './simulate.ts'
-
 export type { CopyLimits } from '../cluster/copying.ts'
 export type { AnyAggregate } from '../core/aggregate.ts'
 export type { AnyActivity } from '../readers/activity/define-activity.ts'
@@ -40,6 +38,7 @@ export {
   type TestProvider,
   withTestProvider,
 } from './given-user.ts'
+export { simulate } from './load-simulator.ts'
 export {
   checkClaim,
   checkSharedStore,
@@ -63,13 +62,3 @@ export { type FaultKind, faultKinds } from './simulator/nemesis.ts'
 export type { Dice } from './simulator/seeded-random.ts'
 export type { SimulatedOutside } from './simulator/simulated-outside.ts'
 export type { SimulationPlan, SimulationReport } from './simulator/simulation-plan.ts'
-
-/**
- * Runs one seed: forms a cluster, injects faults under load, heals all faults, and checks that the cluster recovers. A
- * failure of the code under test appears in the report and never rejects the promise. Throws INVALID_ARGUMENT for
- * invalid options.
- */
-export async function simulate(options: SimulateOptions): Promise<SimulateReport> {
-  // The simulator imports the whole node, which a unit test must not pay for.
-  return await (await import('./simulate.ts')).simulate(options)
-}

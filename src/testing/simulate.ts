@@ -233,7 +233,7 @@ export function planOf(options: SimulateOptions): SimulationPlan {
   }
 }
 
-/** Runs one seed. `index.ts` has the public form, which loads this file on demand. */
+/** Runs one seed. `load-simulator.ts` has the public form, which loads this file on demand. */
 export async function simulate(options: SimulateOptions): Promise<SimulateReport> {
   assertNodeVersion()
   const { seed } = options
