@@ -363,13 +363,13 @@ export type {
 } from './readers/query/query.ts'
 export type { AnswerOf, JsonOf, ParametersOf, QuestionOf } from './readers/query/query-types.ts'
 export type { SqlAnswer, SqlValue } from './readers/query/sql/sql-limits.ts'
-export type { ParkedCounts } from './readers/query/thread/parked-entries.ts'
 export type {
   ParkedList,
   ParkedOutcome,
   ParkedSelection,
   ParkedSummary,
 } from './readers/query/thread/parked-operations.ts'
+export type { ParkedCounts } from './readers/query/thread/read-model/parked-entries.ts'
 export type {
   QueryVerification,
   RowDifference,

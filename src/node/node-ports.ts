@@ -16,7 +16,7 @@ import { type DataDirectory, openDataDirectory } from '../platform/data-director
 import { waitForDiskSpace } from '../platform/disk-reserve.ts'
 import { systemClock } from '../platform/system-clock.ts'
 import { type StartThread, startThread } from '../plugin/start-thread.ts'
-import type { ConnectReadModel } from '../readers/query/thread/read-model.ts'
+import type { ConnectReadModel } from '../readers/query/thread/read-model/read-model.ts'
 import { type CreateSubjectKey, createSubjectKey } from '../store/event-cipher.ts'
 import type { PackingOptions } from '../store/sqlite/packer.ts'
 import { startWatchdog } from '../threads/watchdog.ts'

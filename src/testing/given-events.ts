@@ -11,9 +11,9 @@ import type { FieldNames } from '../core/unknown-fields.ts'
 import { assertNodeVersion } from '../platform/version.ts'
 import { type AnyQuery, type NormalQuery, normalizeQuery } from '../readers/query/define-query.ts'
 import type { AnswerOf, ParametersOf, QuestionOf } from '../readers/query/query-types.ts'
-import { answerQuestion } from '../readers/query/thread/answer-question.ts'
+import { answerQuestion } from '../readers/query/thread/answers/answer-question.ts'
 import { applyBatch } from '../readers/query/thread/apply-batch.ts'
-import { openReadModel, type ReadModel } from '../readers/query/thread/read-model.ts'
+import { openReadModel, type ReadModel } from '../readers/query/thread/read-model/read-model.ts'
 import {
   describeWholeNumbers,
   watchWholeNumbers,

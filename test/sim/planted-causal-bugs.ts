@@ -56,7 +56,7 @@ export const causalBugs: readonly PlantedBug[] = [
     world: { ...world, faults: ['plugin'] },
     changes: [
       {
-        file: 'src/readers/query/thread/late-entries.ts',
+        file: 'src/readers/query/thread/read-model/late-entries.ts',
         find: 'late += 1',
         replace: '',
       },

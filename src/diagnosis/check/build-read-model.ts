@@ -5,8 +5,12 @@ import { aggregateNameOfRow } from '../../core/aggregate-name.ts'
 import { eventIdOf, type StoredEvent } from '../../core/record.ts'
 import type { NormalQuery } from '../../readers/query/define-query.ts'
 import { callHandle } from '../../readers/query/thread/apply-batch.ts'
-import { checkInit } from '../../readers/query/thread/check-init.ts'
-import { isReadModelFailure, openReadModel, type ReadModel } from '../../readers/query/thread/read-model.ts'
+import { checkInit } from '../../readers/query/thread/read-model/check-init.ts'
+import {
+  isReadModelFailure,
+  openReadModel,
+  type ReadModel,
+} from '../../readers/query/thread/read-model/read-model.ts'
 import { unknownTables } from '../../readers/query/thread/scrub/virtual-tables.ts'
 import { watchWholeNumbers } from '../../readers/query/whole-numbers.ts'
 import { toEventEnvelope } from '../../store/event-envelope.ts'

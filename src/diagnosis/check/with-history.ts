@@ -1,6 +1,6 @@
 // Copies a history into a scratch database, and prepares the context in which checks run against it.
 import { GlynError } from '../../core/errors.ts'
-import { isReadModelFailure } from '../../readers/query/thread/read-model.ts'
+import { isReadModelFailure } from '../../readers/query/thread/read-model/read-model.ts'
 import { type CheckContext, leftOut, type ReportProgress } from './context.ts'
 import { decryptHistory, type OpenKeys } from './decrypt-history.ts'
 import { finding, plural, type ReleaseFinding, wholeHistory } from './finding.ts'

@@ -1,5 +1,5 @@
 // The runs of a query that have a key. A change repeats those with its key at once, and the others later.
-import type { WatchSliceReply } from '../../readers/query/thread/answer-watches.ts'
+import type { WatchSliceReply } from '../../readers/query/thread/answers/answer-watches.ts'
 import { watchLimits } from './watch-limits.ts'
 
 export class KeyedRuns<Run> {

@@ -6,7 +6,11 @@ import { fromErrorBody, GlynError, hasCode, isGlynError } from '../../core/error
 import { decodeJson } from '../../core/json.ts'
 import type { Positions } from '../../core/position.ts'
 import type { QueryHost } from '../../readers/query/query-host.ts'
-import type { WatchResult, WatchSlice, WatchSliceReply } from '../../readers/query/thread/answer-watches.ts'
+import type {
+  WatchResult,
+  WatchSlice,
+  WatchSliceReply,
+} from '../../readers/query/thread/answers/answer-watches.ts'
 import type { Turns } from '../../time/turns.ts'
 import { pause } from '../../time/waiting.ts'
 import { createWaker, type Waker } from '../../time/waker.ts'

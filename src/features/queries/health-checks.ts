@@ -15,8 +15,8 @@ import { counted } from '../../core/counted.ts'
 import { remedyOr } from '../../machine/machine-faults.ts'
 import { describeQueryStall } from '../../readers/query/host/version-status.ts'
 import type { QueryStatus, ScrubState } from '../../readers/query/query.ts'
+import { unsafeWriteTexts } from '../../readers/query/thread/guards/unsafe-writes.ts'
 import { describeUnscrubbed, unscrubbedAdvice } from '../../readers/query/thread/scrub/virtual-tables.ts'
-import { unsafeWriteTexts } from '../../readers/query/thread/unsafe-writes.ts'
 
 /** A short history is built within this time, and the callers that wait for it notice no failure. */
 const incompleteMsMax = 5000

@@ -7,7 +7,7 @@ import type { Cancel, Clock } from '../../core/clock.ts'
 import { GlynError } from '../../core/errors.ts'
 import type { UnsentBytes } from '../../core/unsent-bytes.ts'
 import type { QueryHost } from '../../readers/query/query-host.ts'
-import { largeAnswerBytes, refusedBytesOf } from '../../readers/query/thread/size-guard.ts'
+import { largeAnswerBytes, refusedBytesOf } from '../../readers/query/thread/answers/size-guard.ts'
 
 /** docs/reference/limits.md states these for users. */
 const largeAnswerLimits = {

@@ -18,7 +18,7 @@ import type { AnyQuery, AnyQueryFunction } from '../../readers/query/define-quer
 import { loadQueries } from '../../readers/query/load-queries.ts'
 import type { QueryStatus } from '../../readers/query/query.ts'
 import { createQueryHost, type QueryHost } from '../../readers/query/query-host.ts'
-import type { ConnectReadModel } from '../../readers/query/thread/read-model.ts'
+import type { ConnectReadModel } from '../../readers/query/thread/read-model/read-model.ts'
 import { watchQueries } from '../../readers/query/watch-queries.ts'
 import {
   namesOf,

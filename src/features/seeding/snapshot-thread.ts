@@ -4,8 +4,12 @@ import { createReadStream, statfsSync, statSync } from 'node:fs'
 import { dirname } from 'node:path'
 import { workerData } from 'node:worker_threads'
 import Sqlite from 'better-sqlite3'
-import { readMark } from '../../readers/query/thread/building-mark.ts'
-import { differenceOf, type ReadModelIdentity, readIdentity } from '../../readers/query/thread/read-model.ts'
+import { readMark } from '../../readers/query/thread/read-model/building-mark.ts'
+import {
+  differenceOf,
+  type ReadModelIdentity,
+  readIdentity,
+} from '../../readers/query/thread/read-model/read-model.ts'
 import { readVerification } from '../../readers/query/verify/read-model-facts.ts'
 import { parentChannel } from '../../threads/own-messages.ts'
 

@@ -37,13 +37,13 @@ import { createQueryCopies, type QueryCopies } from './query-copies.ts'
 import { type QueryLimits, queryLimits } from './query-limits.ts'
 import { hashFunctions } from './rebuild-rule.ts'
 import { startInProcess } from './slow-answers/start-in-process.ts'
-import { type ConnectReadModel, removeFiles } from './thread/read-model.ts'
+import { type ConnectReadModel, removeFiles } from './thread/read-model/read-model.ts'
 import {
   inspectReadModel,
   listReadModels,
   readModelPaths,
   removeReadModels,
-} from './thread/read-model-files.ts'
+} from './thread/read-model/read-model-files.ts'
 import { nearestFirst } from './unknown-question.ts'
 import type { QueryVerification } from './verify/verification.ts'
 import { Verifier } from './verify/verifier.ts'

@@ -1,7 +1,7 @@
 // Finds the columns in which a whole number has become a text such as `666.0`. The driver binds every number as a real,
 // and SQLite keeps the fraction when it converts one to text. Tests and `check` look for that; a node does not.
 import type { Database, Statement } from 'better-sqlite3'
-import type { ReadModel } from './thread/read-model.ts'
+import type { ReadModel } from './thread/read-model/read-model.ts'
 
 /** How SQLite writes a whole real. Large ones get an exponent. */
 const wholeReal = /(?<![\d.])\d+\.(?:\d+e\+\d+|0(?!\d))/g

@@ -3,7 +3,7 @@
 import type { Database } from 'better-sqlite3'
 import { type StoredEvent, toStoredEvents } from '../../core/record.ts'
 import type { AnyQuery } from '../../readers/query/define-query.ts'
-import { hasTable } from '../../readers/query/thread/building-mark.ts'
+import { hasTable } from '../../readers/query/thread/read-model/building-mark.ts'
 import { isWithNext } from '../../store/record-codec.ts'
 import type { CommitOracle } from './commit-oracle.ts'
 import { dueTo, type EventWatchInit } from './event-watch.ts'

@@ -1,8 +1,8 @@
 // The query databases on one simulated disk, in real in-memory SQLite. A crash may roll a database back to an earlier
 // commit, because the newest transactions of a read model are not fsynced.
 import Sqlite, { type Database } from 'better-sqlite3'
-import { hasTable, readMark } from '../../readers/query/thread/building-mark.ts'
-import type { ConnectReadModel } from '../../readers/query/thread/read-model.ts'
+import { hasTable, readMark } from '../../readers/query/thread/read-model/building-mark.ts'
+import type { ConnectReadModel } from '../../readers/query/thread/read-model/read-model.ts'
 import type { Dice } from './seeded-random.ts'
 
 export interface SimulatedReadModels {

@@ -6,7 +6,7 @@ import { silentLog } from '../../../src/core/log.ts'
 import { createSeedFetcher } from '../../../src/features/seeding/fetch-seed.ts'
 import { type OfferNeeds, type SeedCalls, serveSeeds } from '../../../src/features/seeding/offer-seeds.ts'
 import { systemClock } from '../../../src/platform/system-clock.ts'
-import { openReadModel, type ReadModel } from '../../../src/readers/query/thread/read-model.ts'
+import { openReadModel, type ReadModel } from '../../../src/readers/query/thread/read-model/read-model.ts'
 import { createManualClock } from '../../mesh/manual-clock.ts'
 
 const identity = { name: 'q', version: 1, contentHash: 'code', linkedHash: '', selection: '[]', history: 'h' }

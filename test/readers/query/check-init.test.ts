@@ -1,8 +1,8 @@
 // An `init` that works on the first day only is found on that day, and costs no read model.
 import { join } from 'node:path'
 import t from 'tap'
-import { checkInit } from '../../../src/readers/query/thread/check-init.ts'
-import { openReadModel } from '../../../src/readers/query/thread/read-model.ts'
+import { checkInit } from '../../../src/readers/query/thread/read-model/check-init.ts'
+import { openReadModel } from '../../../src/readers/query/thread/read-model/read-model.ts'
 import { createFolder } from '../../support/memory-io.ts'
 
 t.test('an init that finds its own tables the next time passes', async t => {

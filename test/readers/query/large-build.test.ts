@@ -3,7 +3,7 @@ import Sqlite from 'better-sqlite3'
 import t from 'tap'
 import { returnFreedMemory } from '../../../src/machine/return-freed-memory.ts'
 import { spawnInThread } from '../../../src/readers/query/host/spawn-runner.ts'
-import { growPlan } from '../../../src/readers/query/thread/build-settings.ts'
+import { growPlan } from '../../../src/readers/query/thread/read-model/build-settings.ts'
 import { ask, close, heads, openRunner } from './open-runner.ts'
 
 const mib = 1024 ** 2

@@ -4,13 +4,16 @@ import { syncBuiltinESMExports } from 'node:module'
 import { join } from 'node:path'
 import Sqlite from 'better-sqlite3'
 import t, { type Test } from 'tap'
-import { openReadModel, type ReadModelIdentity } from '../../../src/readers/query/thread/read-model.ts'
+import {
+  openReadModel,
+  type ReadModelIdentity,
+} from '../../../src/readers/query/thread/read-model/read-model.ts'
 import {
   listReadModels,
   moveReadModel,
   readModelPaths,
   settleReadModels,
-} from '../../../src/readers/query/thread/read-model-files.ts'
+} from '../../../src/readers/query/thread/read-model/read-model-files.ts'
 
 const oldCode: ReadModelIdentity = { name: 'sum', version: 1, contentHash: 'old', history: 'h' }
 const newCode: ReadModelIdentity = { ...oldCode, contentHash: 'new' }

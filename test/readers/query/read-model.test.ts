@@ -3,9 +3,12 @@ import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import Sqlite from 'better-sqlite3'
 import t from 'tap'
-import { withoutForgotten } from '../../../src/readers/query/thread/parked-entries.ts'
-import { openReadModel, readIdentity } from '../../../src/readers/query/thread/read-model.ts'
-import { inspectReadModel, moveReadModel } from '../../../src/readers/query/thread/read-model-files.ts'
+import { withoutForgotten } from '../../../src/readers/query/thread/read-model/parked-entries.ts'
+import { openReadModel, readIdentity } from '../../../src/readers/query/thread/read-model/read-model.ts'
+import {
+  inspectReadModel,
+  moveReadModel,
+} from '../../../src/readers/query/thread/read-model/read-model-files.ts'
 import { directoryOf } from '../../support/directory-of.ts'
 import { park, raise } from './open-runner.ts'
 

@@ -4,7 +4,7 @@ import {
   createSizeGuard,
   largeAnswerBytes,
   refusedBytesOf,
-} from '../../../src/readers/query/thread/size-guard.ts'
+} from '../../../src/readers/query/thread/answers/size-guard.ts'
 
 t.test('the sizes of the last 32 large answers are remembered until they are answered', async t => {
   const large = 'x'.repeat(largeAnswerBytes + 1)

@@ -1,6 +1,6 @@
 import Sqlite from 'better-sqlite3'
 import t from 'tap'
-import { shareConnection } from '../../../src/readers/query/thread/share-connection.ts'
+import { shareConnection } from '../../../src/readers/query/thread/guards/share-connection.ts'
 
 t.test('the same text is compiled once, unless that could be seen', async t => {
   const db = new Sqlite(':memory:')

@@ -28,7 +28,7 @@ export interface AskOptions {
   readonly partial?: boolean | undefined
   /** The caller retries, possibly on another node, so the request waits only briefly for a read model to be built. */
   readonly failover?: boolean | undefined
-  /** Refuses a large answer, so that the caller can ask again when it has room. See `thread/size-guard.ts`. */
+  /** Refuses a large answer, so that the caller can ask again when it has room. See `thread/answers/size-guard.ts`. */
   readonly refusesLarge?: boolean
 }
 

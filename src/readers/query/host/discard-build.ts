@@ -2,7 +2,7 @@
 import type { Clock } from '../../../core/clock.ts'
 import { diskUnder } from '../../../platform/disk-space.ts'
 import { pause } from '../../../time/waiting.ts'
-import { removeFiles } from '../thread/read-model.ts'
+import { removeFiles } from '../thread/read-model/read-model.ts'
 
 const pollIntervalMs = 1000
 /** With the same space, the build would only fill the disk again. */

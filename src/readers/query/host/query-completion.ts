@@ -6,8 +6,8 @@ import { counted } from '../../../core/counted.ts'
 import { messageOf } from '../../../core/errors.ts'
 import { pause } from '../../../time/waiting.ts'
 import type { EventSource, IncompleteReadModel } from '../query.ts'
-import type { BuildingMark } from '../thread/building-mark.ts'
-import type { ParkedCounts } from '../thread/parked-entries.ts'
+import type { BuildingMark } from '../thread/read-model/building-mark.ts'
+import type { ParkedCounts } from '../thread/read-model/parked-entries.ts'
 import type { QueryProgress } from './query-progress.ts'
 
 /**

@@ -2,7 +2,7 @@
 import type { Cancel, Clock } from '../../../core/clock.ts'
 import { messageOf } from '../../../core/errors.ts'
 import type { Log } from '../../../core/log.ts'
-import { listReadModels, readModelPaths, removeReadModels } from '../thread/read-model-files.ts'
+import { listReadModels, readModelPaths, removeReadModels } from '../thread/read-model/read-model-files.ts'
 import type { QueryNotes } from './query-notes.ts'
 
 /** The interval between sweeps while a read model is overdue, for example because some file has not loaded. */

@@ -9,7 +9,7 @@ import { nativeImmediate, nativeMicrotask } from '../../../time/native-timers.ts
 import type { NormalQuery } from '../define-query.ts'
 import type { UpcasterRequest } from '../own-upcasters.ts'
 import type { FromRunner, ToRunner } from '../runner-messages.ts'
-import type { ConnectReadModel } from '../thread/read-model.ts'
+import type { ConnectReadModel } from '../thread/read-model/read-model.ts'
 import { startQueryRunner } from '../thread/start-query-runner.ts'
 import { groupAsks } from './group-asks.ts'
 

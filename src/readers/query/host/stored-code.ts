@@ -14,7 +14,7 @@ import { realCodePath } from '../../../plugin/resolve-links.ts'
 import type { QueryNames } from '../define-query.ts'
 import type { QueryPlugin } from '../load-queries.ts'
 import { type CodeHashes, type QueryFingerprint, whyRebuilt } from '../rebuild-rule.ts'
-import { inspectReadModel, readModelPaths } from '../thread/read-model-files.ts'
+import { inspectReadModel, readModelPaths } from '../thread/read-model/read-model-files.ts'
 
 /** The version that served before the restart. */
 export interface StoredVersion extends QueryNames {

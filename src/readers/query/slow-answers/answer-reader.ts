@@ -2,11 +2,11 @@
 import { toErrorBody } from '../../../core/errors.ts'
 import type { NormalQuery } from '../define-query.ts'
 import type { FromRunner, ToRunner } from '../runner-messages.ts'
-import { answerQuestion } from '../thread/answer-question.ts'
-import { readMark } from '../thread/building-mark.ts'
-import { isDamage } from '../thread/read-model.ts'
+import { answerQuestion } from '../thread/answers/answer-question.ts'
+import { createSizeGuard } from '../thread/answers/size-guard.ts'
+import { readMark } from '../thread/read-model/building-mark.ts'
+import { isDamage } from '../thread/read-model/read-model.ts'
 import { type AskMessage, explainFailure, failedCalls } from '../thread/runner-asks.ts'
-import { createSizeGuard } from '../thread/size-guard.ts'
 import { openForReading } from './open-for-reading.ts'
 
 /** The host sends one question at a time. Never rejects: a failure is returned as a reply. */

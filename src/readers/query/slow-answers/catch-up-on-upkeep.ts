@@ -2,7 +2,7 @@
 // answers without a gap would let the log grow, and block the scrubbing after an erasure, indefinitely.
 import { statSync } from 'node:fs'
 import type { Clock } from '../../../core/clock.ts'
-import type { ReadModel } from '../thread/read-model.ts'
+import type { ReadModel } from '../thread/read-model/read-model.ts'
 import type { ScrubSchedule } from '../thread/scrub/scrub-schedule.ts'
 
 /** SQLite's own checkpoints keep the log at 4 MB. */

@@ -1,7 +1,7 @@
 // Opens a read model read-only for the query's code. `init` runs on that connection too, because answers may need its
 // functions, settings, temporary tables and statements. Its writes are skipped: the query's thread has made them.
 import Sqlite, { type Database, type Statement } from 'better-sqlite3'
-import { type SharedConnection, shareConnection } from '../thread/share-connection.ts'
+import { type SharedConnection, shareConnection } from '../thread/guards/share-connection.ts'
 
 export interface ReadingConnection extends SharedConnection {
   readonly db: Database

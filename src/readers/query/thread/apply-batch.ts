@@ -19,8 +19,8 @@ import {
   writeCheckpoints,
 } from './batch.ts'
 import { type EventGroup, entriesOf, groupByAggregate, positionOfEntry } from './event-groups.ts'
-import { isConstraintError, type ReadModel } from './read-model.ts'
-import { inOneContext } from './transaction-guard.ts'
+import { inOneContext } from './guards/transaction-guard.ts'
+import { isConstraintError, type ReadModel } from './read-model/read-model.ts'
 
 export interface Run {
   readonly query: NormalQuery

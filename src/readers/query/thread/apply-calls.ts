@@ -11,7 +11,7 @@ import {
   writeCheckpoints,
 } from './batch.ts'
 import { groupByAggregate } from './event-groups.ts'
-import type { ReadModel } from './read-model.ts'
+import type { ReadModel } from './read-model/read-model.ts'
 
 /** The work since the last checkpoint is limited to this time, or to one call. */
 const checkpointMs = 10

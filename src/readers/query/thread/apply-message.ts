@@ -3,7 +3,7 @@
 import type { Database, Statement } from 'better-sqlite3'
 import type { QueryMessage } from '../../../core/query-message.ts'
 import type { AnyQuery } from '../define-query.ts'
-import type { ReadModel } from './read-model.ts'
+import type { ReadModel } from './read-model/read-model.ts'
 
 /** The number of message ids to keep. It is far more than arrive in the ten seconds for which gossip repeats them. */
 const rememberedMax = 10_000

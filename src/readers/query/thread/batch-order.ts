@@ -1,7 +1,7 @@
 // The strategy by which a runner chooses its next batches. `merged-order.ts` implements the causal and the global order,
 // and `turn-order.ts` implements `order: 'partition'`.
 import type { Batch } from './batch.ts'
-import type { ReadModel } from './read-model.ts'
+import type { ReadModel } from './read-model/read-model.ts'
 
 export interface BatchOrder {
   /**

@@ -6,7 +6,7 @@ import { continuesCommand, type EntryRef, entryRefOf, type StoredEvent } from '.
 import { isShortage } from '../../../machine/machine-faults.ts'
 import { toEventEnvelope } from '../../../store/event-envelope.ts'
 import type { EventPage } from '../../../store/event-page.ts'
-import { isReadModelFailure, type ReadModel } from './read-model.ts'
+import { isReadModelFailure, type ReadModel } from './read-model/read-model.ts'
 
 /** The indexes of the first and the last entry that a batch has of one command. */
 export interface CommandSpan {

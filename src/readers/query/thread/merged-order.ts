@@ -9,7 +9,7 @@ import { OrderedMerge } from '../../../store/ordered-merge.ts'
 import { type MergedRun, type MergeRange, PartitionMerge } from '../../../store/partition-merge.ts'
 import { type Batch, firstCommandOf, spansOf } from './batch.ts'
 import type { BatchOrder } from './batch-order.ts'
-import type { ReadModel } from './read-model.ts'
+import type { ReadModel } from './read-model/read-model.ts'
 import type { RunnerPartitions } from './runner-partitions.ts'
 import { type Range, type RunnerReads, unreadable } from './runner-reads.ts'
 

@@ -16,8 +16,8 @@ import {
   type ParkedEntry,
   type ParkedFailure,
   withoutForgotten,
-} from './parked-entries.ts'
-import type { ReadModel } from './read-model.ts'
+} from './read-model/parked-entries.ts'
+import type { ReadModel } from './read-model/read-model.ts'
 
 /**
  * Selects all dead letters, one entry (`3:17`), or one aggregate (`acc-1`, or `bank_account/acc-1` if several types

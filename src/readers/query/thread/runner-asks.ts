@@ -9,17 +9,17 @@ import { reportToPreload } from '../../../plugin/thread-preload.ts'
 import type { NormalQuery } from '../define-query.ts'
 import type { AnswerCall, FromRunner, ToRunner } from '../runner-messages.ts'
 import { unknownQuestion } from '../unknown-question.ts'
-import { answerQuestion } from './answer-question.ts'
-import { answerWatches, type WatchSlice } from './answer-watches.ts'
+import { answerQuestion } from './answers/answer-question.ts'
+import { answerWatches, type WatchSlice } from './answers/answer-watches.ts'
+import { createSizeGuard } from './answers/size-guard.ts'
 import {
   createParkedOperations,
   type ParkedOperations,
   type ParkedOperationsInit,
   type ParkedSelection,
 } from './parked-operations.ts'
-import type { ReadModel } from './read-model.ts'
+import type { ReadModel } from './read-model/read-model.ts'
 import type { RunnerModel, VerificationResult } from './runner-model.ts'
-import { createSizeGuard } from './size-guard.ts'
 
 export type AskMessage = Extract<ToRunner, { type: 'ask' }>
 type Reply = Extract<FromRunner, { type: 'answer' | 'answer-failed' }>

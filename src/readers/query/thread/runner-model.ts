@@ -5,7 +5,7 @@ import { selectionOf } from '../rebuild-rule.ts'
 import type { FromRunner, ToRunner } from '../runner-messages.ts'
 import { readVerification, writeVerification } from '../verify/read-model-facts.ts'
 import type { QueryVerification } from '../verify/verification.ts'
-import { checkInit } from './check-init.ts'
+import { checkInit } from './read-model/check-init.ts'
 import {
   type ConnectReadModel,
   isDamage,
@@ -13,9 +13,9 @@ import {
   openReadModel,
   type ReadModel,
   replaceDamaged,
-} from './read-model.ts'
-import { moveReadModel, settleReadModels } from './read-model-files.ts'
-import { forgetUpcasters, recordUpcasters } from './used-upcasters.ts'
+} from './read-model/read-model.ts'
+import { moveReadModel, settleReadModels } from './read-model/read-model-files.ts'
+import { forgetUpcasters, recordUpcasters } from './read-model/used-upcasters.ts'
 
 export interface RunnerModelInit {
   readonly query: NormalQuery

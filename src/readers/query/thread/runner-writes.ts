@@ -24,9 +24,9 @@ import {
   partOf,
   traceparentsOf,
 } from './batch.ts'
-import type { BuildTransaction } from './build-transaction.ts'
 import { nameOf } from './parked-operations.ts'
-import { isConstraintError, type ReadModel } from './read-model.ts'
+import type { BuildTransaction } from './read-model/build-transaction.ts'
+import { isConstraintError, type ReadModel } from './read-model/read-model.ts'
 import type { RunnerModel } from './runner-model.ts'
 import type { RunnerPartitions } from './runner-partitions.ts'
 

@@ -6,7 +6,7 @@ import type { NormalQuery } from '../define-query.ts'
 import { unpackEvents } from '../packed-events.ts'
 import { type AnswerReader, openAnswerReader } from '../slow-answers/answer-reader.ts'
 import { ReplayThread } from '../verify/replay-thread.ts'
-import { describeQuestions } from './answer-question.ts'
+import { describeQuestions } from './answers/answer-question.ts'
 import { describeUpcasters } from './load-upcasters.ts'
 import { QueryRunner, type RunnerInit } from './query-runner.ts'
 

@@ -1,7 +1,7 @@
 // Decides what a query with `order: 'partition'` handles next. The partitions take turns, and none waits for another.
 import { type Batch, firstCommandOf } from './batch.ts'
 import type { BatchOrder } from './batch-order.ts'
-import type { ReadModel } from './read-model.ts'
+import type { ReadModel } from './read-model/read-model.ts'
 import type { RoutedPages } from './routed-pages.ts'
 import type { RunnerPartitions } from './runner-partitions.ts'
 import { type RunnerReads, unreadable } from './runner-reads.ts'

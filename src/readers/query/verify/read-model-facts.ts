@@ -1,11 +1,11 @@
 // What a verification needs to know about a read model besides its rows, and the result that it stores there. Earlier
 // releases ignore the table `glyn_verified`, and a rebuild starts without it.
 import type { Database } from 'better-sqlite3'
-import { hasTable } from '../thread/building-mark.ts'
-import { type InputCounts, readInputs } from '../thread/handled-inputs.ts'
-import { LateEntries } from '../thread/late-entries.ts'
-import { createParkedEntries } from '../thread/parked-entries.ts'
-import { type UnsafeWrite, UnsafeWrites } from '../thread/unsafe-writes.ts'
+import { type UnsafeWrite, UnsafeWrites } from '../thread/guards/unsafe-writes.ts'
+import { hasTable } from '../thread/read-model/building-mark.ts'
+import { type InputCounts, readInputs } from '../thread/read-model/handled-inputs.ts'
+import { LateEntries } from '../thread/read-model/late-entries.ts'
+import { createParkedEntries } from '../thread/read-model/parked-entries.ts'
 import type { QueryVerification } from './verification.ts'
 
 export interface ReadModelFacts {

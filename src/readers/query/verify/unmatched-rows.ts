@@ -3,7 +3,7 @@
 import { hash } from 'node:crypto'
 import type { Database } from 'better-sqlite3'
 import { hash32 } from '../../../core/hash.ts'
-import { limitGrowth } from '../thread/limit-growth.ts'
+import { limitGrowth } from '../thread/read-model/limit-growth.ts'
 import type { RowDifference, SampleRow, TableDifference } from './verification.ts'
 
 /** The values of a row, with integers as bigints. */

@@ -1,7 +1,7 @@
 // Removes the words of deleted rows from FTS5 indexes, which keep them until all segments are merged. FTS5's own
 // `secure-delete` option covers neither earlier deletions nor the words that are keys of index pages.
 import type { Database } from 'better-sqlite3'
-import { hasTable } from '../building-mark.ts'
+import { hasTable } from '../read-model/building-mark.ts'
 import { quoted, type VirtualTable, virtualTables } from './virtual-tables.ts'
 
 /** The number of index pages that one step writes. */

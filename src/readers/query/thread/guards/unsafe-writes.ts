@@ -1,8 +1,8 @@
 // Records in a read model that its query has made writes that may not count exactly once. Earlier releases ignore the table.
 import { AsyncResource } from 'node:async_hooks'
 import type { Database } from 'better-sqlite3'
-import { nativeMicrotask } from '../../../time/native-timers.ts'
-import { hasTable } from './building-mark.ts'
+import { nativeMicrotask } from '../../../../time/native-timers.ts'
+import { hasTable } from '../read-model/building-mark.ts'
 
 export const unsafeWriteTexts = {
   late: {

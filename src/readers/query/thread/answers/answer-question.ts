@@ -1,12 +1,12 @@
 // Validates the parameters of a question and runs the plugin's answer function read-only.
-import { GlynError } from '../../../core/errors.ts'
-import { splitFixed } from '../../../core/fixed-parameters.ts'
-import { toJsonSchema } from '../../../core/json-schema.ts'
-import { stringify } from '../../../core/non-json-values.ts'
-import { schemaIssues } from '../../../core/schema-issues.ts'
-import type { NormalQuery, QueryQuestion } from '../define-query.ts'
-import { explainMismatch } from './full-text-mismatch.ts'
-import type { ReadModel } from './read-model.ts'
+import { GlynError } from '../../../../core/errors.ts'
+import { splitFixed } from '../../../../core/fixed-parameters.ts'
+import { toJsonSchema } from '../../../../core/json-schema.ts'
+import { stringify } from '../../../../core/non-json-values.ts'
+import { schemaIssues } from '../../../../core/schema-issues.ts'
+import type { NormalQuery, QueryQuestion } from '../../define-query.ts'
+import { explainMismatch } from '../guards/full-text-mismatch.ts'
+import type { ReadModel } from '../read-model/read-model.ts'
 
 /**
  * Returns the answer as JSON. Throws INVALID_ARGUMENT with `details.issues` if the parameters do not match the schema,

@@ -1,5 +1,5 @@
 // Checks the size of an answer before it is encoded and leaves the query's thread.
-import { GlynError, hasCode } from '../../../core/errors.ts'
+import { GlynError, hasCode } from '../../../../core/errors.ts'
 
 /** A larger answer needs a turn in the node's queue of large answers. docs/reference/limits.md states it for users. */
 export const largeAnswerBytes = 4 * 1024 ** 2

@@ -1,9 +1,9 @@
 // Records which of a query's `watchKeys` its changes have touched, so that live queries can skip the other watches.
 import { randomUUID } from 'node:crypto'
-import type { EventEnvelope } from '../../../core/event.ts'
-import { locatedMessage } from '../../../core/located-message.ts'
-import { systemPrefix } from '../../../core/system-types.ts'
-import type { QueryDatabase, WatchKeys } from '../query.ts'
+import type { EventEnvelope } from '../../../../core/event.ts'
+import { locatedMessage } from '../../../../core/located-message.ts'
+import { systemPrefix } from '../../../../core/system-types.ts'
+import type { QueryDatabase, WatchKeys } from '../../query.ts'
 
 type Model = { readonly db: QueryDatabase; readOnly(read: () => unknown): unknown }
 /** A position in one log of keys. It means nothing in another log, such as that of another version or node. */

@@ -4,7 +4,7 @@
 import { existsSync, readdirSync, renameSync, rmSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import Sqlite from 'better-sqlite3'
-import { syncDirectory } from '../../../store/sync-directory.ts'
+import { syncDirectory } from '../../../../store/sync-directory.ts'
 import { readMark } from './building-mark.ts'
 import {
   differenceOf,

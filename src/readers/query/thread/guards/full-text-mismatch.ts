@@ -1,6 +1,6 @@
 // SQLite reports corruption if a query lets a full-text index differ from its content. A rebuild would repeat that mistake.
 import Sqlite, { type Database } from 'better-sqlite3'
-import { virtualTables } from './scrub/virtual-tables.ts'
+import { virtualTables } from '../scrub/virtual-tables.ts'
 
 /** Turns such a report into an ordinary error of the query's code. Returns every other error as it is. */
 export function explainMismatch(db: Database, error: unknown): unknown {

@@ -1,7 +1,7 @@
 // Records in a read model which upcasters its events have passed through, so that `status` can note a change that has not
 // rebuilt it. Earlier releases ignore the table.
 import type { Database } from 'better-sqlite3'
-import { differingTypes, type UpcasterHashes } from '../own-upcasters.ts'
+import { differingTypes, type UpcasterHashes } from '../../own-upcasters.ts'
 import { hasTable } from './building-mark.ts'
 
 /** Replaces the hash once two versions of the upcasters were in use. A rollback does not undo the rows written meanwhile. */

@@ -3,8 +3,8 @@
 //
 // Invariant: the host learns of progress only after its commit. Memory stays bounded, because the batches keep their
 // size, and SQLite moves changed pages to the write-ahead log when its cache is full.
-import type { Cancel, Clock } from '../../../core/clock.ts'
-import type { FromRunner } from '../runner-messages.ts'
+import type { Cancel, Clock } from '../../../../core/clock.ts'
+import type { FromRunner } from '../../runner-messages.ts'
 import { type BuildPlan, growPlan } from './build-settings.ts'
 import type { ReadModel } from './read-model.ts'
 

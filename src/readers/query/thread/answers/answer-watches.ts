@@ -1,9 +1,9 @@
 // Runs watched questions one after the other, for a limited time. Only changed answers leave the query's thread.
 import { hash } from 'node:crypto'
-import { type ErrorBody, GlynError, toErrorBody } from '../../../core/errors.ts'
-import type { WatchKeys } from '../query.ts'
+import { type ErrorBody, GlynError, toErrorBody } from '../../../../core/errors.ts'
+import type { WatchKeys } from '../../query.ts'
+import type { ReadModel } from '../read-model/read-model.ts'
 import { type KeyCursor, toKey } from './changed-keys.ts'
-import type { ReadModel } from './read-model.ts'
 
 /** The parameters of a request of the kind `watch`. */
 export type WatchSlice = {

@@ -1,7 +1,7 @@
 // Keeps a read model that is being built from taking the last space of the disk, which would end the node.
 import { statSync } from 'node:fs'
 import type { Database } from 'better-sqlite3'
-import { diskOf, workingBytesOn } from '../../../platform/disk-space.ts'
+import { diskOf, workingBytesOn } from '../../../../platform/disk-space.ts'
 
 /** Call this before each transaction of a build. One that would grow too much then fails with SQLITE_FULL. */
 export function limitGrowth(db: Database, ownPagesMax: number): void {

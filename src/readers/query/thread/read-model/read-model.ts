@@ -3,11 +3,14 @@
 import { mkdirSync, renameSync, rmSync } from 'node:fs'
 import { dirname } from 'node:path'
 import Sqlite, { type Database } from 'better-sqlite3'
-import { messageOf } from '../../../core/errors.ts'
-import { withFault } from '../../../core/faults.ts'
-import type { EntryRef } from '../../../core/record.ts'
-import { describeForeignOwner } from '../../../machine/diagnose-file.ts'
-import { type QueryFingerprint, whyRebuilt } from '../rebuild-rule.ts'
+import { messageOf } from '../../../../core/errors.ts'
+import { withFault } from '../../../../core/faults.ts'
+import type { EntryRef } from '../../../../core/record.ts'
+import { describeForeignOwner } from '../../../../machine/diagnose-file.ts'
+import { type QueryFingerprint, whyRebuilt } from '../../rebuild-rule.ts'
+import { ChangedKeys } from '../answers/changed-keys.ts'
+import { type SharedConnection, shareConnection } from '../guards/share-connection.ts'
+import { Scrubber } from '../scrub/scrubber.ts'
 import { type BuildPlan, useBuildSettings } from './build-settings.ts'
 import {
   type BuildingMark,
@@ -17,13 +20,10 @@ import {
   removeMark,
   writeMark,
 } from './building-mark.ts'
-import { ChangedKeys } from './changed-keys.ts'
 import { HandledInputs, handledInputsTable } from './handled-inputs.ts'
 import { LateEntries, lateEntriesTable } from './late-entries.ts'
 import { limitGrowth } from './limit-growth.ts'
 import { createParkedEntries, type ParkedEntries, parkedTables } from './parked-entries.ts'
-import { Scrubber } from './scrub/scrubber.ts'
-import { type SharedConnection, shareConnection } from './share-connection.ts'
 
 export interface ReadModel extends SharedConnection {
   /** The handle for the query's code. */
