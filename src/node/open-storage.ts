@@ -1,0 +1,137 @@
+// The first step of a start, which needs no other node.
+import type { ClusterSettings } from '../cluster/cluster-state.ts'
+import { waitsForOthers } from '../cluster/enter-cluster.ts'
+import {
+  forgetRemoval,
+  logRecoveryAudit,
+  readClusterSettings,
+  readRemoval,
+} from '../cluster/node-settings.ts'
+import { removedError } from '../cluster/removed-peers.ts'
+import { GlynError } from '../core/errors.ts'
+import {
+  checkNothingOffloaded,
+  connectOffloadedHistory,
+  type ObjectStore,
+  type OffloadedHistory,
+  openArchive,
+  openKeyLocation,
+} from '../features/archive/index.ts'
+import { checkStoreMode, type SharedStart, startShared } from '../features/shared-store/index.ts'
+import type { CompleteNodeOptions } from '../options/node-defaults.ts'
+import type { DataDirectory } from '../platform/data-directory.ts'
+import { keepReserve } from '../platform/disk-reserve.ts'
+import { openPluginThreads, type PluginThreads } from '../plugin/sharing/plugin-threads.ts'
+import { refuseCache, type StartedLog, startLog } from './start-log.ts'
+import { abortOnClose, type Start } from './start-state.ts'
+import type { ChosenStore } from './store-choice.ts'
+
+export interface Storage {
+  readonly directory: DataDirectory
+  readonly archive: ObjectStore | undefined
+  readonly keysTo: ObjectStore | undefined
+  readonly offloadedHistory: OffloadedHistory | undefined
+  readonly sharing: SharedStart
+  /** Undefined if Raft commits the log. */
+  readonly startedLog: StartedLog | undefined
+  readonly threads: PluginThreads
+}
+
+/** Opens the archive, the data directory and the shared store, and checks that they fit the options and each other. */
+export async function openStorage(
+  start: Start,
+  { shared, logChoice }: Pick<ChosenStore, 'shared' | 'logChoice'>,
+): Promise<Storage> {
+  const { options, tuning, ports, shutdown } = start
+  const { log, onProgress, compressAfter } = options
+  const { clock } = ports
+  const { signal } = shutdown
+  await ports.refuseDuplicate?.(options, signal)
+  const archive = await openArchive(options.archive, shared, ports)
+  const keysTo = await openKeyLocation(options.keysTo, archive, ports)
+  const opening = ports.openDirectory({
+    path: options.dataDirectory,
+    log,
+    signal,
+    onProgress,
+    onTaken: shutdown.fail,
+    isCache: logChoice !== undefined,
+    renewsIdentity: start.renewsIdentity,
+    packing: compressAfter === undefined ? undefined : { ...tuning.blocks, newestEvents: compressAfter },
+  })
+  // The HTTP server loads while the writer thread starts. If loading fails, the error is thrown where the module is used.
+  const hasServer = options.certificateEnds !== undefined
+  await Promise.allSettled([opening, hasServer && import('../server/control-server.ts')])
+  const directory = await opening
+  shutdown.onClose(() => directory.close())
+  shutdown.onClose(keepReserve(directory.path, { clock, log }))
+  const { store } = directory
+  if (start.renewsIdentity) await forgetRemoval(store)
+  if (logChoice === undefined) refuseCache(directory, readClusterSettings(store))
+  const startedLog = logChoice && (await startLog(logChoice, directory, start))
+  shutdown.throwIfFailed()
+  if (startedLog !== undefined) start.isNewMember = startedLog.isNewMember
+  const settings = readClusterSettings(store)
+  start.settings = settings
+  if (archive === undefined) checkNothingOffloaded(store, settings)
+  await start.code.bindTo(store)
+  await logRecoveryAudit(store, log)
+  // Offloaded events stay readable until all parts have stopped.
+  const closed = abortOnClose(shutdown)
+  const cluster = (): string => start.settings?.clusterId ?? ''
+  const offloadedHistory = archive && connectOffloadedHistory({ archive, clock, log, store, closed, cluster })
+  checkSettings(options, settings)
+  checkStoreMode(options, settings, shared)
+  const removedFrom = readRemoval(store)
+  if (removedFrom !== undefined) throw removedError(directory.identity.peerId, removedFrom)
+  await offloadedHistory?.offloaded.checkAtStart()
+
+  const sharing = startShared({
+    shared,
+    store,
+    clock,
+    log,
+    onProgress,
+    signal,
+    createClusterId: ports.createClusterId,
+  })
+  if (shared !== undefined) shutdown.onClose(() => shared.close())
+  const connect: SharedStart['connect'] = async binding => {
+    await sharing.connect(binding)
+    if (shared?.file !== undefined) await directory.keep(shared.file)
+  }
+  // A node that joins must first learn the number of partitions.
+  if (settings !== undefined || !waitsForOthers(options)) await connect(settings ?? options)
+  const threads = openPluginThreads({
+    sharedThreads: options.sharedThreads,
+    threadPreload: options.threadPreload,
+    dataDirectory: directory.path,
+    startThread: ports.startThread,
+    limits: tuning.sharedThreads,
+    clock,
+    log,
+  })
+  shutdown.onClose(() => threads.close())
+  return {
+    directory: startedLog?.directory ?? directory,
+    archive,
+    keysTo,
+    offloadedHistory,
+    sharing: { ...sharing, connect },
+    startedLog,
+    threads,
+  }
+}
+
+/** Throws CLUSTER_MISMATCH if the data directory belongs to a cluster with another topic or scope. */
+function checkSettings(options: CompleteNodeOptions, settings: ClusterSettings | undefined): void {
+  if (settings === undefined) return
+  for (const field of ['topic', 'scope'] as const) {
+    if (settings[field] === options[field]) continue
+    throw new GlynError(
+      'CLUSTER_MISMATCH',
+      `${options.dataDirectory ?? 'this node'} belongs to cluster ${settings.clusterId} with the ${field} ${settings[field]}, ` +
+        `but ${field} is ${options[field]}; start it with --${field} ${settings[field]}, or use another data directory`,
+    )
+  }
+}
