@@ -4,7 +4,7 @@ import { join } from 'node:path'
 import { toFileKey } from '../src/cli/read-settings.ts'
 import { variableOf } from '../src/cli/variables.ts'
 import { type NodeFlag, nodeFlags } from '../src/options/node-settings.ts'
-import { settingGroups } from '../src/options/option-table.ts'
+import { settingGroups } from '../src/options/option-row.ts'
 import { commandsPage } from './commands-page.ts'
 
 const docs = join(import.meta.dirname, '..', 'docs', 'reference')

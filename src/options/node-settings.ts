@@ -1,14 +1,7 @@
 // The command-line view of the option table: the flags and settings of a node, and the options that they become.
 import type { NodeOptions } from './node-options.ts'
-import {
-  nameOf,
-  type OptionRow,
-  type OptionTable,
-  optionRows,
-  type Setting,
-  type SettingGroup,
-  settingNames,
-} from './option-table.ts'
+import type { OptionRow, Setting, SettingGroup } from './option-row.ts'
+import { nameOf, type OptionTable, optionRows, settingNames } from './option-table.ts'
 import { valueKinds } from './setting-values.ts'
 import type { SettingValue, ValueOf } from './text-values.ts'
 

@@ -18,7 +18,7 @@ import {
   nodeSettingNames,
   optionsFromSettings,
 } from '../../options/node-settings.ts'
-import { settingGroups } from '../../options/option-table.ts'
+import { settingGroups } from '../../options/option-row.ts'
 import { webListenerOf } from '../../options/web-listener-of.ts'
 import { installResolveHook } from '../../plugin/resolve-hook.ts'
 import { isLoopback } from '../../server/loopback.ts'

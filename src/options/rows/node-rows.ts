@@ -1,0 +1,153 @@
+// The options for the store, the threads, the time limits and the logging of one node.
+import { existsSync } from 'node:fs'
+import { GlynError } from '../../core/errors.ts'
+import { silentLog } from '../../core/log.ts'
+import type { OptionRows } from '../option-row.ts'
+
+const sharedThreadsMax = 64
+const stopDelayMsMax = 600_000
+const codeTimeoutMsMax = 3600_000
+
+export const nodeRows = {
+  store: {
+    inputs: [
+      {
+        group: 'Node',
+        flag: [
+          '--store <store>',
+          'where events are stored: sqlite, memory (lost when the node stops), or a postgres:// URL that all nodes share; with ?mode=log, the database holds everything and the data directory is only a cache; without it, you get the frozen shared store, which lacks erasure, unique values, groups, retention, the global order and backups; the URL also takes poolSize, connectTimeoutMs and statementTimeoutMs; set a URL with a password in GLYN_STORE (default: sqlite)',
+        ],
+        value: ({ z }) => ({
+          schema: z
+            .string()
+            .regex(/^(sqlite|memory|postgres(ql)?:\/\/.+)$/)
+            .default('sqlite'),
+          allowed: 'sqlite, memory, postgres://user:password@host:5432/database',
+          hasSecret: true,
+        }),
+      },
+    ],
+  },
+  keysStore: {
+    setting: {
+      group: 'Node',
+      flag: [
+        '--keys-store <url>',
+        'with --store …?mode=log: the PostgreSQL database for the encryption keys, which an aggregate with a subject requires; set a URL with a password in GLYN_KEYS_STORE',
+      ],
+      value: ({ z }) => ({
+        schema: z
+          .string()
+          .regex(/^postgres(ql)?:\/\/.+$/)
+          .optional(),
+        allowed: 'postgres://user:password@host:5432/database',
+        hasSecret: true,
+      }),
+    },
+  },
+  sharedThreads: {
+    check(count) {
+      if (Number.isInteger(count) && count >= 1 && count <= sharedThreadsMax) return
+      throw new GlynError(
+        'INVALID_ARGUMENT',
+        `sharedThreads is ${count}; allowed: a whole number from 1 to ${sharedThreadsMax}, or left out`,
+      )
+    },
+    setting: {
+      group: 'Node',
+      flag: [
+        '--shared-threads <count>',
+        'let queries share this many threads, such as 2, and handlers and activities as many others; this saves memory, but isolates them less (default: a thread per file)',
+      ],
+      value: ({ wholeNumber }) => ({
+        schema: wholeNumber(1, sharedThreadsMax).optional(),
+        allowed: `a whole number from 1 to ${sharedThreadsMax}`,
+      }),
+    },
+  },
+  threadPreload: {
+    check(path) {
+      if (typeof path === 'string' && existsSync(path)) return
+      throw new GlynError(
+        'INVALID_ARGUMENT',
+        `threadPreload is ${JSON.stringify(path)}; allowed: the path of a module that exists`,
+      )
+    },
+    setting: {
+      group: 'Node',
+      flag: [
+        '--thread-preload <file>',
+        'a module that the threads of queries, handlers, activities and routes load first, such as a telemetry SDK',
+      ],
+      value: ({ file }) => file('the path of a JavaScript or TypeScript module'),
+    },
+  },
+  role: {
+    default: 'full',
+    setting: {
+      group: 'Node',
+      flag: ['--role <role>', 'full, or query for a node that holds no replicas'],
+      value: ({ z }) => ({ schema: z.enum(['full', 'query']), allowed: 'full, query' }),
+    },
+  },
+  name: {
+    setting: {
+      group: 'Node',
+      flag: ['--name <name>', 'a human-readable name for this node (default: the end of the peer id)'],
+      value: ({ label }) => label,
+    },
+  },
+  codeTimeoutMs: {
+    check(limitMs) {
+      if (typeof limitMs === 'number' && limitMs >= 0 && limitMs <= codeTimeoutMsMax) return
+      throw new GlynError(
+        'INVALID_ARGUMENT',
+        `codeTimeoutMs is ${limitMs}; allowed: a number of milliseconds up to ${codeTimeoutMsMax}, or 0 for no limit`,
+      )
+    },
+    setting: {
+      group: 'Node',
+      flag: [
+        '--code-timeout <duration>',
+        'how long one call of an aggregate, a process manager or a rule for users may run; 0 means no limit (default: 10s)',
+      ],
+      value: ({ duration }) => ({
+        schema: duration.refine(ms => ms <= codeTimeoutMsMax).optional(),
+        allowed: '0 (no limit), or a time of at most 1h, such as 30s',
+      }),
+    },
+  },
+  stopDelayMs: {
+    check(delayMs) {
+      if (typeof delayMs === 'number' && delayMs >= 0 && delayMs <= stopDelayMsMax) return
+      throw new GlynError(
+        'INVALID_ARGUMENT',
+        `stopDelayMs is ${delayMs}; allowed: a number of milliseconds from 0 to ${stopDelayMsMax}, or left out`,
+      )
+    },
+    setting: {
+      group: 'Node',
+      flag: [
+        '--stop-delay <duration>',
+        'how long a stopping node fails /readyz but keeps serving, so that a load balancer can notice (default: 0)',
+      ],
+      value: ({ duration }) => ({
+        schema: duration.refine(ms => ms <= stopDelayMsMax).optional(),
+        allowed: '0, or a time of at most 10m, such as 5s',
+      }),
+    },
+  },
+  log: {
+    default: silentLog,
+    inputs: [
+      {
+        group: 'Logging',
+        flag: ['--log-level <level>', 'debug, info, warn, error or silent (default: info)'],
+        value: ({ z }) => ({
+          schema: z.enum(['debug', 'info', 'warn', 'error', 'silent']).default('info'),
+          allowed: 'debug, info, warn, error, silent',
+        }),
+      },
+    ],
+  },
+} as const satisfies OptionRows
