@@ -47,11 +47,10 @@ const repeatedParagraphs: Readonly<Record<string, string>> = {
 }
 /** The page shows these paragraphs even if a guide repeats them. */
 const essential = /^(WARNING|Exit code):/
-/** The anchors that released manuals have for renamed groups. */
-const formerAnchors: Readonly<Record<string, string>> = {
-  'Reactions and consumers':
-    '<a id="handlers-processes-and-consumers"></a>A reaction is a handler, an activity or a process manager.',
-}
+/** Keeps the anchors that released manuals have for renamed groups. */
+const movedSections = `## Moved sections
+
+- [Reactions and consumers](#reactions-and-consumers)<a id="handlers-processes-and-consumers"></a>`
 
 /** Returns the whole page. */
 export async function commandsPage(): Promise<string> {
@@ -77,11 +76,11 @@ export async function commandsPage(): Promise<string> {
     ].join('\n'),
     ...groups.flatMap(([heading, commands]) => [
       `## ${heading}`,
-      formerAnchors[heading] ?? [],
       ...commands.flatMap(command => sectionsOf(command, [command.name()], firstUses)),
     ]),
+    movedSections,
   ]
-  return `${blocks.flat().join('\n\n')}\n`
+  return `${blocks.join('\n\n')}\n`
 }
 
 const connectionOptionsOf = ({ options }: Command): readonly Option[] =>

@@ -1,8 +1,7 @@
 // The pages are written for GitHub's Markdown. These rules give them the same meaning in VitePress.
 import type { MarkdownRenderer } from 'vitepress'
 
-/** A paragraph may begin with the anchors of former headings. */
-const warning = /^(<a id="[^"]+"><\/a>\s*)*\*\*Warning/
+const warning = /^\*\*Warning/
 
 export function renderAsOnGitHub(markdown: MarkdownRenderer): void {
   const { rules } = markdown.renderer
