@@ -151,12 +151,13 @@ export function nonJsonSchemasOfAggregate(aggregate: AnyAggregate): readonly Non
 }
 
 /** Inspects the `parameters` of each question. The function form of a query has no definition. */
-export const nonJsonSchemasOfQuery = (
-  query: { readonly name: string; readonly answer?: Readonly<Record<string, object>> } | null,
-): readonly NonJsonSchema[] =>
+export const nonJsonSchemasOfQuery = (query: {
+  readonly name: string
+  readonly answer?: Readonly<Record<string, object>>
+}): readonly NonJsonSchema[] =>
   describe(
-    `query ${query?.name}`,
-    Object.entries(query?.answer ?? {}).flatMap(([question, answer]) =>
+    `query ${query.name}`,
+    Object.entries(query.answer ?? {}).flatMap(([question, answer]) =>
       'parameters' in answer ? [[`answer.${question}.parameters`, answer.parameters] as const] : [],
     ),
   )

@@ -5,9 +5,9 @@ import type { EventFilter } from '../core/event-filter.ts'
 import { parseToken } from '../core/token.ts'
 import type { ConsumerDefinition, Consumers, StoredConsumer } from './consumer/consumer.ts'
 import { isSameAggregateKey, type ParkedOwner } from './dead-letters/parked-events.ts'
-import type { QueryReads } from './query/define-query.ts'
 import type { FailingPartition } from './query/host/query-lifecycle.ts'
 import type { QueryStatus } from './query/query.ts'
+import type { QueryDeclaration } from './query/query-declaration.ts'
 import type { QueryHost } from './query/query-host.ts'
 import type { LastReader } from './reaction-host/partition-reactions.ts'
 import type { PendingWork } from './reaction-host/pending-readers.ts'
@@ -24,9 +24,9 @@ export interface QueryReader extends Reader {
   readonly filter: EventFilter
   readonly status: QueryStatus
   /** What the serving version reads. Undefined until the query has loaded. */
-  readonly serving: QueryReads | undefined
+  readonly serving: QueryDeclaration | undefined
   /** What the version that is being built reads. */
-  readonly next: QueryReads | undefined
+  readonly next: QueryDeclaration | undefined
   /** Returns the checkpoint of the serving version, which is 0 for a partition that it has not read. */
   checkpoint(partition: number): Promise<number>
   /**
@@ -73,7 +73,7 @@ export interface ReaderView {
   /** Returns the queries of this node, sorted by name, including those that have not loaded. */
   queries(): readonly QueryReader[]
   /** Returns what the queries read that are defined on this node, but placed on others. */
-  standbyQueries(): readonly (QueryReads & { readonly name: string })[]
+  standbyQueries(): readonly QueryDeclaration[]
   /** Returns the handlers and process managers that have loaded on this node. */
   reactions(): readonly ReactionReader[]
   /**
@@ -152,7 +152,7 @@ export function createReaderView(sources: ReaderSources): ReaderView {
 function queryReader(
   host: ReaderSources['queries'],
   status: QueryStatus,
-  serving: (QueryReads & { readonly next?: QueryReads }) | undefined,
+  serving: (QueryDeclaration & { readonly next?: QueryDeclaration }) | undefined,
 ): Omit<QueryReader, 'failing'> {
   const { name } = status
   const { filter = {}, next } = serving ?? {}

@@ -9,7 +9,8 @@ import type { EventEnvelope } from '../core/event.ts'
 import { type Forgotten, forgottenEventType } from '../core/system-types.ts'
 import type { FieldNames } from '../core/unknown-fields.ts'
 import { assertNodeVersion } from '../platform/version.ts'
-import { type AnyQuery, type NormalQuery, normalizeQuery } from '../readers/query/define-query.ts'
+import type { AnyQuery } from '../readers/query/define-query.ts'
+import { type NormalQuery, normalizeQuery, questionNamesOf } from '../readers/query/query-declaration.ts'
 import type { AnswerOf, ParametersOf, QuestionOf } from '../readers/query/query-types.ts'
 import { answerQuestion } from '../readers/query/thread/answers/answer-question.ts'
 import { applyBatch } from '../readers/query/thread/apply-batch.ts'
@@ -106,10 +107,10 @@ export function givenEvents<Definition extends AnyQuery>(
   warnOfDefinition('query', query)
   const envelopes = toEnvelopes(events)
   const ask = async (question: string, parameters: unknown): Promise<unknown> => {
-    if (!normal.questions.includes(question)) {
+    if (!questionNamesOf(normal).includes(question)) {
       throw new GlynError(
         'UNKNOWN_QUESTION',
-        `query ${normal.name} has no question ${JSON.stringify(question)}; allowed: ${normal.questions.join(', ')}`,
+        `query ${normal.name} has no question ${JSON.stringify(question)}; allowed: ${questionNamesOf(normal).join(', ')}`,
       )
     }
     return await withModel(normal, async model => {

@@ -1,7 +1,8 @@
 // The tools that build a read model outside a node also commit between commands.
 import t from 'tap'
 import { buildReadModel, closeReadModels } from '../../src/diagnosis/check/build-read-model.ts'
-import { defineQuery, normalizeQuery } from '../../src/readers/query/define-query.ts'
+import { defineQuery } from '../../src/readers/query/define-query.ts'
+import { normalizeQuery } from '../../src/readers/query/query-declaration.ts'
 import { toStoredEvent } from '../../src/store/event-envelope.ts'
 import { givenEvents } from '../../src/testing/index.ts'
 

@@ -3,7 +3,7 @@
 import type { Database } from 'better-sqlite3'
 import { aggregateNameOfRow } from '../../core/aggregate-name.ts'
 import { eventIdOf, type StoredEvent } from '../../core/record.ts'
-import type { NormalQuery } from '../../readers/query/define-query.ts'
+import type { NormalQuery } from '../../readers/query/query-declaration.ts'
 import { callHandle } from '../../readers/query/thread/apply-batch.ts'
 import { checkInit } from '../../readers/query/thread/read-model/check-init.ts'
 import {
@@ -106,7 +106,7 @@ async function fill(
 ): Promise<{ readonly events: number; readonly failures: ReadonlyMap<string, unknown> }> {
   const { history, code } = context
   const { db, transaction } = model
-  const { filter = {}, order } = query.definition ?? {}
+  const { filter, order } = query
   const failures = new Map<string, unknown>()
   /** The failed event of each aggregate whose later events wait behind it. */
   const blocked = new Map<string, StoredEvent>()

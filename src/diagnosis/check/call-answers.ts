@@ -1,8 +1,9 @@
 // Calls the answers of a query on its scratch read model, and records how each call ends.
 import { hasCode, messageOf } from '../../core/errors.ts'
 import { indexesAfter, tokensOf, wholeLiteralAt } from '../../core/source-tokens.ts'
-import type { NormalQuery } from '../../readers/query/define-query.ts'
+import type { AnyQuery } from '../../readers/query/define-query.ts'
 import type { QueryDatabase, QueryParameters } from '../../readers/query/query.ts'
+import { type NormalQuery, questionNamesOf } from '../../readers/query/query-declaration.ts'
 import { answerQuestion } from '../../readers/query/thread/answers/answer-question.ts'
 import { uncompiledSql } from '../../readers/query/thread/guards/share-connection.ts'
 import type { ReadModel } from '../../readers/query/thread/read-model/read-model.ts'
@@ -35,7 +36,7 @@ export const isExampleList = (value: unknown): value is readonly QueryParameters
 
 /** Returns one call for each example, and one without parameters for each question that has no examples. */
 export const questionsOf = ({ questions, definition }: NormalQuery): readonly Question[] =>
-  questions.flatMap((question): readonly Question[] => {
+  questions.flatMap(({ question }): readonly Question[] => {
     const examples = isRecord(definition?.examples) ? ownPart(definition.examples, question) : undefined
     return isExampleList(examples) && examples.length > 0
       ? examples.map((parameters, index) => ({ question, example: index + 1, parameters }))
@@ -54,7 +55,7 @@ export async function callAnswers(
   questions: readonly Question[],
 ): Promise<readonly AnswerCall[]> {
   const calls: AnswerCall[] = []
-  for (const one of questions.filter(({ question }) => built.query.questions.includes(question))) {
+  for (const one of questions.filter(({ question }) => questionNamesOf(built.query).includes(question))) {
     context.onProgress(`asking ${built.query.name}`, calls.length, questions.length)
     calls.push(await callAnswer(context, built, one))
   }
@@ -97,10 +98,10 @@ async function callAnswer(
   /** Asks as a node does. Without a schema, the answer receives the parameters as they are. */
   const ask = (schema: object | undefined) => {
     const answers = { [question]: schema === undefined ? answer : { parameters: schema, answer } }
-    const definition = { answer: answers } as NormalQuery['definition']
+    const definition = { answer: answers } as AnyQuery
     return code.attempt(() =>
       answerQuestion(
-        { query: { ...query, definition }, model: () => guarded },
+        { query: { name: query.name, definition }, model: () => guarded },
         { question, parameters: JSON.parse(JSON.stringify(asked.parameters)) },
       ),
     )

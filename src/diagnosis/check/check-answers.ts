@@ -2,7 +2,7 @@
 // neither a missing parameter nor the scratch read model can have caused it.
 import { hasDependencyText, readDependencyText } from '../../core/foreign-texts/dependencies.ts'
 import type { SchemaIssues } from '../../core/schema-issues.ts'
-import type { NormalQuery } from '../../readers/query/define-query.ts'
+import { type NormalQuery, questionNamesOf } from '../../readers/query/query-declaration.ts'
 import { type AnswerCall, isExampleList, type Question } from './call-answers.ts'
 import { acceptBothForms, breaks, takesParameters } from './check-clients.ts'
 import type { CheckContext } from './context.ts'
@@ -36,13 +36,12 @@ export async function checkAnswers(
 ): Promise<readonly ReleaseFinding[]> {
   const { answers: calls } = build
   // An answer may throw only because a row is missing here that the nodes have.
-  const lacksRows =
-    context.isPartial || build.failures.size > 0 || query.definition.definition?.onMessage !== undefined
+  const lacksRows = context.isPartial || build.failures.size > 0 || query.definition.takesMessages
   const faults = calls.flatMap(call => faultOf(context, query, call, lacksRows) ?? [])
   const before = context.old?.queries.get(query.storedName)
   const known = faults
     .map(({ call }) => call)
-    .filter(call => before?.definition.questions.includes(call.question))
+    .filter(call => before && questionNamesOf(before.definition).includes(call.question))
   const oldCalls = known.length === 0 ? [] : await callOld(known)
   const isOld = ({ call: { question, example }, text }: Fault): boolean =>
     oldCalls.some(
@@ -143,7 +142,7 @@ function checkExamples(
   const form = 'an object with a list of parameters for each question, such as { get: [{ id: 1 }] }'
   const malformed = isRecord(examples)
     ? Object.entries(examples).flatMap(([question, list]) => {
-        if (!query.definition.questions.includes(question))
+        if (!questionNamesOf(query.definition).includes(question))
           return [`\`examples\` names ${question}, which is not a question in \`answer\``]
         return isExampleList(list) ? [] : [`examples.${question} is not a list of objects`]
       })

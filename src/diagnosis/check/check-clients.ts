@@ -4,7 +4,7 @@
 import type { StandardSchemaV1 } from '@standard-schema/spec'
 import type { AnyAggregate } from '../../core/aggregate.ts'
 import { tokensOf } from '../../core/source-tokens.ts'
-import type { NormalQuery } from '../../readers/query/define-query.ts'
+import type { NormalQuery } from '../../readers/query/query-declaration.ts'
 import type { CheckContext } from './context.ts'
 import { type ReleaseFinding, risk, type Subject } from './finding.ts'
 import { clientRecipes } from './recipes.ts'

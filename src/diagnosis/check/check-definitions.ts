@@ -1,7 +1,7 @@
 // The checks that call no application code: files that do not load, unknown fields, filters, and removed readers.
 import { type UnknownFieldReport, unknownFieldsOf } from '../../api/unknown-fields.ts'
 import { capitalized } from '../../core/format.ts'
-import { nonJsonSchemasOfAggregate, nonJsonSchemasOfQuery } from '../../core/non-json-schemas.ts'
+import { nonJsonSchemasOfAggregate } from '../../core/non-json-schemas.ts'
 import { inEnglish } from '../../core/upcast-chains.ts'
 import { describeHiddenErasures, findFilterNameIssues } from '../filter-names.ts'
 import type { CheckContext } from './context.ts'
@@ -41,7 +41,7 @@ export function checkFiles(next: Release, old: Release | null): readonly Release
 const checkSchemas = ({ aggregates, queries }: Release): readonly ReleaseFinding[] =>
   [
     ...[...aggregates.values()].map(one => [one, nonJsonSchemasOfAggregate(one.definition)] as const),
-    ...[...queries.values()].map(one => [one, nonJsonSchemasOfQuery(one.definition.definition)] as const),
+    ...[...queries.values()].map(one => [one, one.definition.nonJsonSchemas] as const),
   ].flatMap(([subject, found]) =>
     found.map(({ what, todo, isUnchecked }) =>
       finding(

@@ -14,7 +14,7 @@ import { levelForActivities } from '../../readers/activity/activity-steps.ts'
 import type { NormalHandler } from '../../readers/handler/define-handler.ts'
 import { levelNeededBy } from '../../readers/process/action-level.ts'
 import type { ProcessAction } from '../../readers/process/actions.ts'
-import type { NormalQuery } from '../../readers/query/define-query.ts'
+import type { NormalQuery } from '../../readers/query/query-declaration.ts'
 import type { CheckContext } from './context.ts'
 import { finding, type ReleaseFinding, type Subject } from './finding.ts'
 import type { Definition } from './release.ts'
@@ -42,7 +42,7 @@ const ofQueries: Features<NormalQuery> = [
   {
     name: "`order: 'cluster'`",
     level: levelForCuts,
-    isUsed: ({ definition }) => definition?.order === 'cluster',
+    isUsed: ({ order }) => order === 'cluster',
   },
 ]
 
@@ -128,7 +128,7 @@ export function checkQueryFeatures(
   context: CheckContext,
   query: Definition<NormalQuery>,
 ): readonly ReleaseFinding[] {
-  if (context.facts.cluster.store === 'shared' && query.definition.definition?.order === 'cluster')
+  if (context.facts.cluster.store === 'shared' && query.definition.order === 'cluster')
     return [
       finding(
         'failed',

@@ -3,7 +3,7 @@
 import { messageOf } from '../../core/errors.ts'
 import { passesSinceRenamed } from '../../core/event-filter.ts'
 import { capitalized } from '../../core/format.ts'
-import type { NormalQuery } from '../../readers/query/define-query.ts'
+import type { NormalQuery } from '../../readers/query/query-declaration.ts'
 import { fingerprintOf, whyRebuilt } from '../../readers/query/rebuild-rule.ts'
 import type { ReadModel } from '../../readers/query/thread/read-model/read-model.ts'
 import { describeUnscrubbed, unscrubbedAdvice } from '../../readers/query/thread/scrub/virtual-tables.ts'
@@ -107,7 +107,7 @@ function findUnscrubbed(
   query: Query,
   { unscrubbed }: Built,
 ): readonly ReleaseFinding[] {
-  const types = query.definition.definition?.filter?.aggregateTypes ?? [...next.aggregates.keys()]
+  const types = query.definition.filter.aggregateTypes ?? [...next.aggregates.keys()]
   const readsSubjects = types.some(type => next.aggregates.get(type)?.definition.subject !== undefined)
   if (!readsSubjects || unscrubbed.length === 0) return []
   return [
@@ -120,7 +120,7 @@ function rebuildNotice(
   query: Query,
   why: string | null | undefined,
 ): ReleaseFinding {
-  const filter = query.definition.definition?.filter ?? {}
+  const filter = query.definition.filter
   const count = history
     .kinds()
     .filter(({ aggregateType, eventType: type }) =>

@@ -1,6 +1,6 @@
 // Finds the rows that a release changes in a read model, with the comparison of `queries verify`.
 import type { Database } from 'better-sqlite3'
-import type { NormalQuery } from '../../readers/query/define-query.ts'
+import type { NormalQuery } from '../../readers/query/query-declaration.ts'
 import { compareTables, exceedsNoise, listTables } from '../../readers/query/verify/compare-tables.ts'
 import type { TableDifference } from '../../readers/query/verify/verification.ts'
 import type { CheckContext } from './context.ts'

@@ -10,7 +10,7 @@ import { type CodePart, hashParts } from '../../plugin/plugin-parts.ts'
 import { findSkippedDefinitions, type SkippedDefinition } from '../../plugin/skipped-definitions.ts'
 import { type NormalHandler, normalizeHandler } from '../../readers/handler/define-handler.ts'
 import { type AnyProcess, checkProcess } from '../../readers/process/define-process.ts'
-import { type NormalQuery, normalizeQuery } from '../../readers/query/define-query.ts'
+import { type NormalQuery, normalizeQuery } from '../../readers/query/query-declaration.ts'
 import { asUserCode } from './user-code.ts'
 
 export type DefinitionKind = 'aggregate' | 'query' | 'handler' | 'process'
@@ -115,9 +115,7 @@ export type Reader = Definition<unknown> & {
 }
 
 export const readersOf = ({ queries, handlers, processes }: Release): readonly Reader[] => [
-  ...[...queries.values()].map(
-    (one): Reader => ({ ...one, kind: 'query', filter: one.definition.definition?.filter ?? {} }),
-  ),
+  ...[...queries.values()].map((one): Reader => ({ ...one, kind: 'query', filter: one.definition.filter })),
   ...[...handlers.values()].map(
     (one): Reader => ({ ...one, kind: 'handler', filter: one.definition.filter }),
   ),

@@ -7,13 +7,13 @@ import type { LoadedAggregates } from '../../aggregates/loaded-aggregates.ts'
 import { unknownFieldsOf } from '../../api/unknown-fields.ts'
 import { counted } from '../../core/counted.ts'
 import { labelled } from '../../core/format.ts'
-import { nonJsonSchemasOfAggregate, nonJsonSchemasOfQuery } from '../../core/non-json-schemas.ts'
+import { nonJsonSchemasOfAggregate } from '../../core/non-json-schemas.ts'
 import { diskOf } from '../../platform/disk-space.ts'
 import { allowedNodeVersions, isNodeNewEnough } from '../../platform/version.ts'
 import { loadPluginFolder } from '../../plugin/load-folder.ts'
 import { stemOf } from '../../plugin/plugin-files.ts'
 import { findSkippedDefinitions } from '../../plugin/skipped-definitions.ts'
-import { normalizeQuery } from '../../readers/query/define-query.ts'
+import { normalizeQuery } from '../../readers/query/query-declaration.ts'
 import { loadReactions } from '../../readers/reaction-host/load-reactions.ts'
 import { isNearlyFull } from '../disk.ts'
 import { type DoctorCheck, type DoctorOptions, notOk, ok, skipped, textOf } from './doctor-check.ts'
@@ -148,7 +148,7 @@ export async function checkConfig(
     checks.push(notOk('fields', what, { state: 'warning', remedy: todo }))
   const nonJsonSchemas = [
     ...[...loaded.bindings.values()].flatMap(({ definition }) => nonJsonSchemasOfAggregate(definition)),
-    ...queries.loaded.flatMap(({ definition: query }) => nonJsonSchemasOfQuery(query.definition)),
+    ...queries.loaded.flatMap(({ definition: query }) => query.nonJsonSchemas),
   ]
   for (const { what, todo } of nonJsonSchemas)
     checks.push(notOk('schemas', what, { state: 'warning', remedy: todo }))

@@ -14,8 +14,8 @@ import { isGlynError, messageOf } from '../../core/errors.ts'
 import type { EventFilter } from '../../core/event-filter.ts'
 import { forgottenEventType, removedEventType } from '../../core/system-types.ts'
 import { instanceType } from '../../readers/process/process-aggregate.ts'
-import type { QueryReads } from '../../readers/query/define-query.ts'
 import { isQueryStalled } from '../../readers/query/host/version-status.ts'
+import type { QueryDeclaration } from '../../readers/query/query-declaration.ts'
 import { readsType } from '../../readers/reader.ts'
 import type { QueryReader, ReaderView } from '../../readers/reader-view.ts'
 import type { PartitionEngine } from '../../replication/partition-engine.ts'
@@ -156,7 +156,7 @@ const receivesForgotten = ({ eventTypes }: EventFilter): boolean =>
 const versionsReading = (
   { serving, next }: QueryReader,
   aggregates: readonly AggregateKey[],
-): readonly QueryReads[] =>
+): readonly QueryDeclaration[] =>
   [serving, next].flatMap(version =>
     version !== undefined && aggregates.some(one => readsType(version.filter, one)) ? version : [],
   )

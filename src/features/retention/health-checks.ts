@@ -7,7 +7,7 @@ import {
 } from '../../api/health-check.ts'
 import type { AnyAggregate } from '../../core/aggregate.ts'
 import { removedEventType } from '../../core/system-types.ts'
-import type { QueryReads } from '../../readers/query/define-query.ts'
+import type { QueryDeclaration } from '../../readers/query/query-declaration.ts'
 import type { EventKind } from '../../store/store.ts'
 import type { BlockedRemoval } from './blocked-removals.ts'
 
@@ -15,7 +15,7 @@ import type { BlockedRemoval } from './blocked-removals.ts'
  * A query that reads aggregate types with `ends` or `carry`, and does not declare that it tolerates the removal of
  * their events.
  */
-export interface RetentionBlockingQuery extends Pick<QueryReads, 'form'> {
+export interface RetentionBlockingQuery extends Pick<QueryDeclaration, 'form'> {
   readonly name: string
   readonly types: readonly string[]
   /** Whether some of these events may have been removed before the query was added. */
@@ -30,7 +30,7 @@ export interface RetentionHealthSources extends Pick<ClusterSources, 'nowMs' | '
 }
 
 export function findRetentionBlockingQueries(
-  queries: readonly (QueryReads & { readonly name: string })[],
+  queries: readonly QueryDeclaration[],
   aggregates: ReadonlyMap<string, { readonly definition: AnyAggregate }>,
   kinds: () => readonly EventKind[],
 ): readonly RetentionBlockingQuery[] {

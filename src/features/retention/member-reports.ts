@@ -9,7 +9,7 @@ import { type EventFilter, type RenamedTypes, toStoredFilter } from '../../core/
 import { forgottenEventType, removedEventType } from '../../core/system-types.ts'
 import { parseToken } from '../../core/token.ts'
 import { processOf } from '../../readers/process/process-aggregate.ts'
-import type { QueryReads } from '../../readers/query/define-query.ts'
+import type { QueryDeclaration } from '../../readers/query/query-declaration.ts'
 import { readsType } from '../../readers/reader.ts'
 import type { QueryReader, ReaderView } from '../../readers/reader-view.ts'
 import type { EventUpcaster } from '../../readers/upcast-events.ts'
@@ -23,7 +23,7 @@ const olderLeaderTimeoutMs = 2000
 const queryTimeShare = 0.5
 
 /** The progress of one member's query in a partition. */
-export interface QueryRemovalProgress extends Pick<QueryReads, 'form' | 'filter'> {
+export interface QueryRemovalProgress extends Pick<QueryDeclaration, 'form' | 'filter'> {
   readonly name: string
   /** True if the query has loaded and does not declare that it can be rebuilt without ended aggregates. */
   readonly needsEnded: boolean
@@ -138,7 +138,7 @@ export async function progressOfQueries(
 }
 
 /** The query has nothing to handle here. Its needs still count, because its last copy may be lost and await a rebuild. */
-const progressOfStandby = (query: QueryReads & { readonly name: string }): QueryRemovalProgress => ({
+const progressOfStandby = (query: QueryDeclaration): QueryRemovalProgress => ({
   name: query.name,
   form: query.form,
   filter: query.filter,

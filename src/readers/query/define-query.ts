@@ -1,4 +1,4 @@
-// Validates what a query file exports, and normalizes both forms of a query (projection) to one shape.
+// Validates what a query file exports, and infers the types of a query (projection).
 
 import type { StandardSchemaV1 } from '@standard-schema/spec'
 import type { AnyAggregate } from '../../core/aggregate.ts'
@@ -14,8 +14,6 @@ import {
   type ReaderEvents,
   withNamedFilter,
 } from '../../core/event-filter.ts'
-import type { NonJsonSchema } from '../../core/non-json-schemas.ts'
-import type { UnknownField } from '../../core/unknown-fields.ts'
 import type { AnswerWithSchema, AnyAnswers, QueryAnswers, QueryDefinition, QueryFunction } from './query.ts'
 
 /** Any query of the full form. Every query definition is assignable to this type. */
@@ -167,24 +165,11 @@ export function checkQuery(value: unknown): asserts value is AnyQuery {
   checkErrorPolicy(value)
 }
 
-const attemptsDefault = 5
 /** With more attempts, a failure would go unreported for hours. */
 const attemptsMax = 100
 
-/** The form of a query, the events that it receives, and the questions that it answers. */
-export interface QueryReads {
-  readonly form: 'definition' | 'function'
-  readonly filter: EventFilter
-  /** See {@link QueryDefinition}. */
-  readonly order?: 'cluster' | 'partition' | undefined
-  readonly needsEnded?: boolean | undefined
-  readonly handlesRemoved?: boolean | undefined
-  readonly copies?: number | undefined
-  readonly questions: readonly QueryQuestion[]
-  /** Only the query's thread sees the definition, so it finds these for `status`. */
-  readonly unknownFields?: readonly UnknownField[]
-  readonly nonJsonSchemas?: readonly NonJsonSchema[]
-}
+/** The events that a query receives, and their order. */
+export type QueryReads = { readonly filter: EventFilter; readonly order?: AnyQuery['order'] }
 
 /** A question that a query answers. */
 export interface QueryQuestion {
@@ -195,67 +180,10 @@ export interface QueryQuestion {
   readonly names?: readonly string[]
 }
 
-/** The current and the original name of a query. The read model is always stored under the original name. */
-export interface QueryNames {
-  readonly name: string
-  /** The original name. It equals `name` if the query was never renamed. */
-  readonly formerly: string
-}
-
-/** A query of either form. The function form takes the name of its file, or the name of the function. */
-export interface NormalQuery extends QueryNames {
-  readonly version: number
-  readonly rebuildOn: 'code' | 'version'
-  readonly form: QueryReads['form']
-  readonly definition: AnyQuery | null
-  readonly call: AnyQueryFunction | null
-  readonly questions: readonly string[]
-  readonly onError: 'retry' | 'park' | 'stop'
-  /** The number of attempts before an entry is parked. */
-  readonly attempts: number
-  readonly afterParked: 'hold' | 'handle'
-}
-
-/** Throws INVALID_ARGUMENT if `value` is not a query. `name` applies only to the function form. */
-export function normalizeQuery(value: unknown, name?: string): NormalQuery {
-  if (typeof value === 'function') {
-    const own = name ?? value.name
-    checkQueryName(own)
-    const call = value as AnyQueryFunction
-    return {
-      name: own,
-      formerly: own,
-      version: 1,
-      rebuildOn: 'code',
-      form: 'function',
-      definition: null,
-      call,
-      questions: [],
-      onError: 'retry',
-      attempts: attemptsDefault,
-      afterParked: 'hold',
-    }
-  }
-  checkQuery(value)
-  return {
-    name: value.name,
-    formerly: value.formerly ?? value.name,
-    version: value.version ?? 1,
-    rebuildOn: value.rebuildOn ?? 'code',
-    form: 'definition',
-    definition: value,
-    call: null,
-    questions: Object.keys(value.answer ?? {}),
-    onError: value.onError ?? 'retry',
-    attempts: value.attempts ?? attemptsDefault,
-    afterParked: value.afterParked ?? 'hold',
-  }
-}
-
 /** Valid query names. The name is also used as a file name. */
 export const queryNamePattern = /^[a-z0-9][a-z0-9_-]{0,63}$/
 
-function checkQueryName(name: unknown): asserts name is string {
+export function checkQueryName(name: unknown): asserts name is string {
   if (typeof name === 'string' && queryNamePattern.test(name)) return
   const allowed = 'lower-case letters, digits, - and _, starting with a letter or digit, at most 64'
   throw invalid('name', name, allowed)

@@ -2,10 +2,10 @@
 // thread and no read model, but keeps its name and describes its definition.
 import { invariant } from '../../core/assert.ts'
 import type { CopyState } from './copy-state.ts'
-import type { QueryNames } from './define-query.ts'
 import { haveCommonName } from './host/name-claims.ts'
 import type { QueryLifecycle } from './host/query-lifecycle.ts'
 import type { QueryStatus } from './query.ts'
+import type { QueryNames } from './query-declaration.ts'
 
 /** A query that has loaded on this node. Members send it to each other. */
 export interface LocalCopy extends QueryNames {

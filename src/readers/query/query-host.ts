@@ -13,13 +13,7 @@ import { type StartThread, startThread } from '../../plugin/start-thread.ts'
 import { type StartTurns, startTurns } from '../../plugin/start-turns.ts'
 import { createHeadHistory } from '../../time/head-history.ts'
 import { within } from '../../time/waiting.ts'
-import {
-  type AnyQuery,
-  type AnyQueryFunction,
-  normalizeQuery,
-  type QueryNames,
-  type QueryReads,
-} from './define-query.ts'
+import type { AnyQuery, AnyQueryFunction } from './define-query.ts'
 import type { AskOptions } from './host/ask-queue.ts'
 import { haveCommonName, NameClaims } from './host/name-claims.ts'
 import { type FailingPartition, QueryLifecycle } from './host/query-lifecycle.ts'
@@ -34,6 +28,7 @@ import type { QueryPlugin } from './load-queries.ts'
 import type { AggregateFolder } from './own-upcasters.ts'
 import type { EventSource, QueryStatus, ScrubState } from './query.ts'
 import { createQueryCopies, type QueryCopies } from './query-copies.ts'
+import { normalizeQuery, type QueryDeclaration, type QueryNames } from './query-declaration.ts'
 import { type QueryLimits, queryLimits } from './query-limits.ts'
 import { hashFunctions } from './rebuild-rule.ts'
 import { startInProcess } from './slow-answers/start-in-process.ts'
@@ -125,7 +120,7 @@ export interface QueryHost {
   /** Sorted by name. */
   status(): readonly QueryStatus[]
   /** What each loaded query reads, sorted by name. `next` describes a version that is being built. */
-  reads(): readonly ({ readonly name: string; readonly next?: QueryReads } & QueryReads)[]
+  reads(): readonly (QueryDeclaration & { readonly next?: QueryDeclaration })[]
   /**
    * The names of the queries whose current code does not answer yet: they are loading, their read model or new version is
    * being built, or their file loaded in an earlier run and fails now. Paused queries are left out.
@@ -476,7 +471,7 @@ export function createQueryHost(init: QueryHostInit): QueryHost {
           const next = lifecycle.nextReads()
           return reads === null
             ? []
-            : [{ name: lifecycle.name, ...reads, ...(next === null ? {} : { next }) }]
+            : [{ ...reads, name: lifecycle.name, ...(next === null ? {} : { next }) }]
         })
         .sort((a, b) => (a.name < b.name ? -1 : 1)),
     scrubs: () =>

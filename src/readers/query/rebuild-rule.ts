@@ -8,8 +8,8 @@ import {
   type ReleasedHashes,
   releasedQueryHashes,
 } from '../../plugin/released-hashes.ts'
-import type { NormalQuery, QueryReads } from './define-query.ts'
 import { type NeutralSettings, withoutOrder, withoutSettings } from './definition-lines.ts'
+import type { NormalQuery, QueryDeclaration } from './query-declaration.ts'
 
 export interface CodeHashes extends ReleasedHashes {
   /** The hash of the record of a query file. Releases up to 0.9.0 have none, and their hashes decide instead. */
@@ -47,17 +47,15 @@ const inCausalOrder = (selection: string): string => selection.replace(/"partiti
 
 /** `parts` are the files that the query was loaded from, its own file first. */
 export function fingerprintOf(query: NormalQuery, parts: readonly CodePart[]): QueryFingerprint {
-  const { version, rebuildOn, definition } = query
-  const hashes = hashFiles(withNamedFiles(parts), {
-    ...query,
-    copies: definition?.copies,
-    order: definition?.order,
-  })
-  return { version, ...hashes, selection: selectionOf(definition ?? {}), rebuildOn }
+  const { version, rebuildOn } = query
+  return { version, ...hashFiles(withNamedFiles(parts), query), selection: selectionOf(query), rebuildOn }
 }
 
 /** Encodes which events a query receives, and in which order. The order of the names in a filter does not count. */
-export function selectionOf({ filter = {}, order }: Partial<Pick<QueryReads, 'filter' | 'order'>>): string {
+export function selectionOf({
+  filter = {},
+  order,
+}: Partial<Pick<QueryDeclaration, 'filter' | 'order'>>): string {
   const sorted = (names: readonly string[] | undefined) => names && [...new Set(names)].sort()
   return JSON.stringify([sorted(filter.aggregateTypes), sorted(filter.eventTypes), order])
 }

@@ -7,9 +7,9 @@ import type { Positions } from '../../core/position.ts'
 import type { EntryRef, StoredEvent } from '../../core/record.ts'
 import type { ErrorText } from '../../plugin/error-text.ts'
 import type { KeptCode } from '../../plugin/resolve-hook.ts'
-import type { QueryReads } from './define-query.ts'
 import type { OwnUpcasters, UpcasterHashes } from './own-upcasters.ts'
 import type { ScrubState } from './query.ts'
+import type { QueryDeclaration } from './query-declaration.ts'
 import type { CodeHashes } from './rebuild-rule.ts'
 import type { UnsafeWrite } from './thread/guards/unsafe-writes.ts'
 import type { BuildingMark } from './thread/read-model/building-mark.ts'
@@ -191,17 +191,7 @@ export interface BatchInProgress {
 export type FromRunner =
   | {
       readonly type: 'loaded'
-      readonly name: string
-      readonly formerly: string
-      readonly version: number
-      readonly rebuildOn: 'code' | 'version'
-      readonly questions: readonly string[]
-      readonly slowAnswers?: readonly string[]
-      readonly onError: 'retry' | 'park' | 'stop'
-      readonly takesMessages: boolean
-      readonly reads: QueryReads
-      /** The number of attempts before an entry is parked. */
-      readonly attempts: number
+      readonly declaration: QueryDeclaration
       /** Null for a definition passed in code. */
       readonly code: KeptCode | null
       /** Undefined for a definition passed in code. */

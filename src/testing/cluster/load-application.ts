@@ -12,12 +12,8 @@ import { loadPluginFolder } from '../../plugin/load-folder.ts'
 import { stemOf } from '../../plugin/plugin-files.ts'
 import { type AnyHandler, normalizeHandler } from '../../readers/handler/define-handler.ts'
 import { type AnyProcess, checkProcess } from '../../readers/process/define-process.ts'
-import {
-  type AnyQuery,
-  type AnyQueryFunction,
-  type NormalQuery,
-  normalizeQuery,
-} from '../../readers/query/define-query.ts'
+import type { AnyQuery, AnyQueryFunction } from '../../readers/query/define-query.ts'
+import { type NormalQuery, normalizeQuery } from '../../readers/query/query-declaration.ts'
 import { warningOfActions, warnOfDefinition } from '../test-warnings.ts'
 import type { TestRelease } from './test-cluster.ts'
 
@@ -88,11 +84,11 @@ async function gatherRoutes(
 
 /** Returns the query as `createNode` takes it. If it is a function, `run` makes each of its calls. */
 export function toHostedQuery(
-  { name, definition, call }: NormalQuery,
+  { name, form, definition, call }: NormalQuery,
   run: (work: () => unknown) => Promise<unknown>,
 ): AnyQuery | AnyQueryFunction {
-  if (definition !== null) return definition
-  const wrapped: AnyQueryFunction = async (...parameters) => void (await run(() => call?.(...parameters)))
+  if (form === 'definition') return definition
+  const wrapped: AnyQueryFunction = async (...parameters) => void (await run(() => call(...parameters)))
   return Object.defineProperty(wrapped, 'name', { value: name })
 }
 

@@ -1,6 +1,7 @@
 import t from 'tap'
 import { z } from 'zod'
-import { checkQuery, defineQuery, normalizeQuery } from '../../../src/readers/query/define-query.ts'
+import { checkQuery, defineQuery } from '../../../src/readers/query/define-query.ts'
+import { normalizeQuery } from '../../../src/readers/query/query-declaration.ts'
 
 const handle = (): void => {}
 
@@ -108,7 +109,7 @@ t.test('a definition is returned as it is', async t => {
   t.equal(defineQuery(definition), definition)
   t.match(normalizeQuery({ ...definition, answer: { get: () => 1 } }), {
     version: 1,
-    questions: ['get'],
+    questions: [{ question: 'get' }],
     onError: 'retry',
   })
 })

@@ -4,6 +4,7 @@ import type { ThreadEvents } from '../../../src/plugin/start-thread.ts'
 import { createStartTurns } from '../../../src/plugin/start-turns.ts'
 import { createQuerySupervisor } from '../../../src/readers/query/host/query-supervisor.ts'
 import type { QuerySupervisor } from '../../../src/readers/query/host/supervisor-types.ts'
+import { declarationOf, normalizeQuery } from '../../../src/readers/query/query-declaration.ts'
 import { queryLimits } from '../../../src/readers/query/query-limits.ts'
 import type { FromRunner, ToRunner } from '../../../src/readers/query/runner-messages.ts'
 import { createHeadHistory } from '../../../src/time/head-history.ts'
@@ -58,16 +59,8 @@ function createQueries(count: number) {
   const open = (name: string): void => {
     const thread = threads.get(name)
     if (thread === undefined) throw new Error(`${name} has no thread; there are ${[...threads.keys()]}`)
-    const reads = { form: 'definition', filter: {}, questions: [] } as const
-    const about = { name, version: 1, questions: ['get'], takesMessages: false, reads, code: null }
-    thread.onMessage({
-      type: 'loaded',
-      formerly: name,
-      ...about,
-      rebuildOn: 'code',
-      onError: 'retry',
-      attempts: 1,
-    })
+    const declaration = declarationOf(normalizeQuery({ name, handle() {}, answer: { get: () => 0 } }))
+    thread.onMessage({ type: 'loaded', declaration, code: null })
     thread.onMessage({
       type: 'opened',
       changedUpcasters: [],

@@ -1,7 +1,7 @@
 // A runner on a manual clock, whose host is the test.
 import Sqlite from 'better-sqlite3'
 import type { Test } from 'tap'
-import { normalizeQuery } from '../../../src/readers/query/define-query.ts'
+import { normalizeQuery } from '../../../src/readers/query/query-declaration.ts'
 import { queryLimits } from '../../../src/readers/query/query-limits.ts'
 import { startQueryRunner } from '../../../src/readers/query/thread/start-query-runner.ts'
 import { createManualClock } from '../../mesh/manual-clock.ts'

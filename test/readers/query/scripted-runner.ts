@@ -1,5 +1,6 @@
 // The supervisor of one query version on a manual clock. The test plays the runner: it reads its messages and sends its reports.
 import { createQuerySupervisor } from '../../../src/readers/query/host/query-supervisor.ts'
+import { declarationOf, normalizeQuery } from '../../../src/readers/query/query-declaration.ts'
 import { queryLimits } from '../../../src/readers/query/query-limits.ts'
 import { createHeadHistory } from '../../../src/time/head-history.ts'
 import { createManualClock } from '../../mesh/manual-clock.ts'
@@ -82,18 +83,10 @@ export class ScriptedRunner {
   ask = (options = {}, question = 'count') =>
     this.supervisor.ask(question, {}, { timeoutMs: 60_000, ...options }).catch(thrown => thrown)
 
-  load({ reads, ...fields } = {}): void {
-    this.report('loaded', {
-      name: 'paid',
-      formerly: 'paid',
-      version: 1,
-      questions: ['count'],
-      onError: 'retry',
-      takesMessages: false,
-      code: null,
-      reads: { form: 'definition', filter: { eventTypes: ['Paid'] }, ...reads },
-      ...fields,
-    })
+  load({ reads, code = null, upcasters, questions = ['count'], ...fields } = {}): void {
+    const answer = Object.fromEntries(questions.map(question => [question, () => 0]))
+    const query = normalizeQuery({ name: 'paid', filter: { eventTypes: ['Paid'] }, handle() {}, answer })
+    this.report('loaded', { declaration: { ...declarationOf(query), ...reads, ...fields }, code, upcasters })
   }
 
   open({ index = 1, ...fields } = {}): void {

@@ -4,6 +4,7 @@ import { join } from 'node:path'
 import t from 'tap'
 import type { ThreadEvents } from '../../../src/plugin/start-thread.ts'
 import { createQuerySupervisor } from '../../../src/readers/query/host/query-supervisor.ts'
+import { declarationOf, normalizeQuery } from '../../../src/readers/query/query-declaration.ts'
 import { queryLimits } from '../../../src/readers/query/query-limits.ts'
 import type { FromRunner, ToRunner } from '../../../src/readers/query/runner-messages.ts'
 import { createHeadHistory } from '../../../src/time/head-history.ts'
@@ -47,9 +48,11 @@ async function supervised() {
   })
   const say = (message: FromRunner): void => runners.at(-1)?.events.onMessage(message)
   const open = (): void => {
-    const reads = { form: 'definition', filter: {}, questions: [] } as const
-    const about = { name: 'sum', version: 1, questions: [], takesMessages: false, reads, code: null }
-    say({ type: 'loaded', formerly: 'sum', ...about, rebuildOn: 'code', onError: 'retry', attempts: 1 })
+    say({
+      type: 'loaded',
+      declaration: declarationOf(normalizeQuery({ name: 'sum', handle() {} })),
+      code: null,
+    })
     say({
       type: 'opened',
       positions: [],

@@ -1,5 +1,5 @@
 // Tracks which query has which name, and resolves conflicts. A query claims both its current and its original name.
-import type { QueryNames } from '../define-query.ts'
+import type { QueryNames } from '../query-declaration.ts'
 import type { QueryLifecycle } from './query-lifecycle.ts'
 
 export class NameClaims {

@@ -10,6 +10,7 @@ import type { PluginThread } from '../../../plugin/plugin-thread.ts'
 import { codeDeadlines } from '../../../time/code-deadlines.ts'
 import { throttledLog } from '../../../time/throttled-log.ts'
 import type { WorkMeter } from '../../../time/work-meter.ts'
+import type { QueryDeclaration } from '../query-declaration.ts'
 import type { QueryLimits } from '../query-limits.ts'
 import type { BatchInProgress, FromRunner, ToRunner } from '../runner-messages.ts'
 import type { AskQueue } from './ask-queue.ts'
@@ -36,7 +37,7 @@ export interface QueryFailuresInit {
   onAnswer(question: string, error: ErrorText): void
 }
 
-type Policy = Pick<Extract<FromRunner, { type: 'loaded' }>, 'onError' | 'attempts'>
+type Policy = Pick<QueryDeclaration, 'onError' | 'attempts'>
 type Partitions = ReturnType<PartitionRetries['partitions']>
 
 /** What a call into the query's code works on. */

@@ -3,8 +3,8 @@ import { hints } from '../../../core/terminal-hints.ts'
 import type { FileHash } from '../../../plugin/plugin-parts.ts'
 import { mixedHash } from '../../../plugin/released-hashes.ts'
 import type { KeptCode } from '../../../plugin/resolve-hook.ts'
-import type { QueryNames, QueryReads } from '../define-query.ts'
 import { noUpcasters, type OwnUpcasters, type UpcasterHashes } from '../own-upcasters.ts'
+import type { QueryDeclaration, QueryNames } from '../query-declaration.ts'
 import {
   type CodeHashes,
   hashFiles,
@@ -28,10 +28,8 @@ export interface QueryIdentityInit {
 
 type CodeParts = readonly FileHash[]
 
-export interface LoadedQuery extends QueryNames {
-  readonly version: number
-  readonly rebuildOn: QueryFingerprint['rebuildOn']
-  readonly reads: QueryReads
+export interface LoadedQuery {
+  readonly declaration: QueryDeclaration
   readonly code: KeptCode | null
   readonly upcasters: OwnUpcasters | undefined
 }
@@ -50,7 +48,7 @@ export interface QueryIdentity extends QueryNames {
   /** False while this version is being built alongside the serving version. */
   readonly isServing: boolean
   /** Null until the query is loaded. */
-  readonly reads: QueryReads | null
+  readonly declaration: QueryDeclaration | null
   /** Meaningful once the query is loaded. */
   fingerprint(): QueryFingerprint
   /** Records what a thread has loaded. `code` is null for a definition passed in code. */
@@ -58,7 +56,7 @@ export interface QueryIdentity extends QueryNames {
   /** Adopts the names, the files and the number of copies of another version that has the same code. */
   follow(
     other: Pick<QueryIdentity, 'name' | 'formerly' | 'kept' | 'parts' | 'hashes'> &
-      Partial<Pick<QueryIdentity, 'reads'>>,
+      Partial<Pick<QueryIdentity, 'declaration'>>,
   ): void
   learnParts(parts: CodeParts): void
   /** Records that the code has opened its read model, so that `forgetUntrusted` keeps it. */
@@ -79,13 +77,11 @@ export function createQueryIdentity(init: QueryIdentityInit): QueryIdentity {
   let { name, isServing } = init
   let hashes: CodeHashes = { contentHash: init.contentHash, linkedHash: '', includedHash: '' }
   let formerly = name
-  let version = 1
-  let rebuildOn: QueryFingerprint['rebuildOn']
   let parts: CodeParts = []
   let kept: KeptCode | null = null
   let isTrusted = false
   let upcasters = noUpcasters.hashes
-  let reads: QueryReads | null = null
+  let declaration: QueryDeclaration | null = null
 
   const learnParts = (learned: CodeParts): void => {
     parts = learned.map(part => ({ file: part.file, hash: part.hash }))
@@ -105,7 +101,7 @@ export function createQueryIdentity(init: QueryIdentityInit): QueryIdentity {
       return formerly
     },
     get version() {
-      return version
+      return declaration?.version ?? 1
     },
     get hashes() {
       return hashes
@@ -122,19 +118,22 @@ export function createQueryIdentity(init: QueryIdentityInit): QueryIdentity {
     get isServing() {
       return isServing
     },
-    get reads() {
-      return reads
+    get declaration() {
+      return declaration
     },
-    fingerprint: () => ({ version, rebuildOn, ...hashes, selection: selectionOf(reads ?? {}) }),
+    fingerprint: () => ({
+      version: declaration?.version ?? 1,
+      rebuildOn: declaration?.rebuildOn,
+      ...hashes,
+      selection: selectionOf(declaration ?? {}),
+    }),
     learn(loaded) {
-      name = loaded.name
-      formerly = loaded.formerly
-      version = loaded.version
-      rebuildOn = loaded.rebuildOn
-      reads = loaded.reads
+      declaration = loaded.declaration
+      name = declaration.name
+      formerly = declaration.formerly
       upcasters = (loaded.upcasters ?? noUpcasters).hashes
       if (loaded.code === null) return
-      const found = hashFiles(loaded.code.parts, { ...loaded, copies: reads.copies, order: reads.order })
+      const found = hashFiles(loaded.code.parts, declaration)
       // Kept code reads its included files from the disk, where they may have changed.
       const isMixed = kept !== null && !isSameCode(hashes, found)
       hashes = isMixed ? { ...hashes, codeHash: mixedHash, includedHash: mixedHash } : found
@@ -145,7 +144,7 @@ export function createQueryIdentity(init: QueryIdentityInit): QueryIdentity {
       name = other.name
       formerly = other.formerly
       if (other.kept !== null) [kept, hashes] = [other.kept, other.hashes]
-      if (reads !== null && other.reads) reads = { ...reads, copies: other.reads.copies }
+      declaration &&= { ...declaration, name, formerly, copies: (other.declaration ?? declaration).copies }
       learnParts(other.parts)
     },
     learnParts,

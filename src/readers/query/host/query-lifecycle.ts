@@ -5,9 +5,9 @@ import type { QueryMessage } from '../../../core/query-message.ts'
 import { within } from '../../../time/waiting.ts'
 import { WorkMeter } from '../../../time/work-meter.ts'
 import type { CopyState } from '../copy-state.ts'
-import type { QueryNames, QueryReads } from '../define-query.ts'
 import type { QueryPlugin } from '../load-queries.ts'
 import type { QueryStatus, ScrubState } from '../query.ts'
+import type { QueryDeclaration, QueryNames } from '../query-declaration.ts'
 import type { QueryVerification } from '../verify/verification.ts'
 import { withoutSamples } from '../verify/verification.ts'
 import type { VerifiedQuery } from '../verify/verifier.ts'
@@ -147,8 +147,8 @@ export class QueryLifecycle implements QueryNames {
   }
 
   /** What the serving version reads. Null until it is loaded. */
-  reads(): QueryReads | null {
-    return this.#serving.identity.reads
+  reads(): QueryDeclaration | null {
+    return this.#serving.identity.declaration
   }
 
   /** The scrubbing of the serving version. */
@@ -156,8 +156,8 @@ export class QueryLifecycle implements QueryNames {
     return this.#serving.scrub
   }
 
-  nextReads(): QueryReads | null {
-    return this.#next?.identity.reads ?? null
+  nextReads(): QueryDeclaration | null {
+    return this.#next?.identity.declaration ?? null
   }
 
   /** Identifies the newest code, even if it is still being built. Null while that code is loading. */

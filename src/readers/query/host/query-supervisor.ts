@@ -195,8 +195,8 @@ class Supervisor implements QuerySupervisor {
   }
 
   newerEvents(): readonly string[] {
-    const { reads } = this.identity
-    return reads === null ? [] : (this.#init.source.own?.findNewer(reads.filter) ?? [])
+    const { declaration } = this.identity
+    return declaration === null ? [] : (this.#init.source.own?.findNewer(declaration.filter) ?? [])
   }
 
   get scrub(): ScrubState | undefined {
@@ -209,11 +209,11 @@ class Supervisor implements QuerySupervisor {
 
   replaySource(): ReplaySource | undefined {
     const { source, spawn } = this.#init
-    const { reads, kept } = this.identity
+    const { declaration, kept } = this.identity
     const { opening } = this.#reports
-    if (!this.isOpen() || reads === null || opening === undefined) return undefined
+    if (!this.isOpen() || declaration === null || opening === undefined) return undefined
     const codeHash = kept === null ? null : hashParts(kept.parts)
-    return { ...opening, source, reads, codeHash, spawn: events => spawn(events, kept) }
+    return { ...opening, source, declaration, codeHash, spawn: events => spawn(events, kept) }
   }
 
   get name(): string {
@@ -354,7 +354,7 @@ class Supervisor implements QuerySupervisor {
    * global order, a position also stands for the events that precede it in other partitions.
    */
   #hasReached(partition: number, index: number, kind: AskKind): boolean {
-    const needsCheckpoint = kind === 'watch' || this.identity.reads?.order === 'cluster'
+    const needsCheckpoint = kind === 'watch' || this.identity.declaration?.order === 'cluster'
     return (
       (needsCheckpoint ? this.#progress.checkpointOf(partition) : this.#progress.indexOf(partition)) >= index
     )

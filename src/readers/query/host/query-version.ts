@@ -2,10 +2,10 @@
 
 import { isDeepStrictEqual } from 'node:util'
 import { mixedHash } from '../../../plugin/released-hashes.ts'
-import type { QueryNames } from '../define-query.ts'
 import type { QueryPlugin } from '../load-queries.ts'
 import { differingTypes, readsType } from '../own-upcasters.ts'
 import type { QueryBuild } from '../query.ts'
+import type { QueryNames } from '../query-declaration.ts'
 import { whyRebuilt } from '../rebuild-rule.ts'
 import type { QueryVerification } from '../verify/verification.ts'
 import type { CodeStore } from './stored-code.ts'
@@ -98,19 +98,19 @@ export function needsReloaded(
   { type, file, hasUpcasters }: ReloadedAggregate,
 ): boolean {
   if (identity.parts.some(part => part.file === file)) return false
-  return identity.upcasters.has(type) || (hasUpcasters && readsType(identity.reads?.filter ?? {}, type))
+  return identity.upcasters.has(type) || (hasUpcasters && readsType(identity.declaration?.filter ?? {}, type))
 }
 
 /** Whether `other` is loaded and has the same code and upcasters. */
 export const isSame = (one: QuerySupervisor, other: QuerySupervisor): boolean =>
   other.isLoaded() &&
   isDeepStrictEqual(one.identity.hashes, other.identity.hashes) &&
-  one.identity.reads?.order === other.identity.reads?.order &&
+  one.identity.declaration?.order === other.identity.declaration?.order &&
   differingTypes(one.identity.upcasters, other.identity.upcasters).length === 0
 
 /** Whether the code of `next` can continue with the read model of `old`. */
 export const canContinue = (next: QuerySupervisor, old: QuerySupervisor): boolean =>
-  old.identity.reads !== null &&
+  old.identity.declaration !== null &&
   next.formerly === old.formerly &&
   whyRebuilt(old.identity.fingerprint(), next.identity.fingerprint()) === null
 

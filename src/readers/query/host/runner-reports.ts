@@ -8,6 +8,7 @@ import { type ErrorMemory, type ErrorText, toErrorText } from '../../../plugin/e
 import type { PluginThread } from '../../../plugin/plugin-thread.ts'
 import { Alarm } from '../../../time/alarm.ts'
 import type { ScrubState, SeedReadModel } from '../query.ts'
+import { type QueryDeclaration, questionNamesOf } from '../query-declaration.ts'
 import type { FromRunner, ToRunner } from '../runner-messages.ts'
 import { type UnsafeWrite, unsafeWriteTexts } from '../thread/guards/unsafe-writes.ts'
 import type { ParkedCounts } from '../thread/read-model/parked-entries.ts'
@@ -199,7 +200,8 @@ export class RunnerReports {
   /** Only a version that does not serve yet can start over. A function query would repeat its side effects. */
   #discardIfFull(error: ErrorText): boolean {
     const { identity, thread } = this.#parts
-    if (identity.isServing || identity.reads?.form !== 'definition' || this.#path === ':memory:') return false
+    if (identity.isServing || identity.declaration?.form !== 'definition' || this.#path === ':memory:')
+      return false
     if (error.fault !== 'space') return false
     const message = `${machineFaults.space.cause}, so the half-built read model was deleted; the build starts over when there is more space`
     thread.failToLoad({ message, stack: null, fault: 'space' }, signal =>
@@ -211,25 +213,26 @@ export class RunnerReports {
   #onLoaded(message: Extract<FromRunner, { type: 'loaded' }>): void {
     const { identity, asks, messages, thread, failures } = this.#parts
     const { source } = this.#init
+    const { declaration } = message
     identity.learn(message)
-    if (message.upcasters !== undefined) source.own?.learn(message.upcasters, message.reads.filter)
-    if (message.reads.order === 'cluster' && source.readCuts === undefined) {
+    if (message.upcasters !== undefined) source.own?.learn(message.upcasters, declaration.filter)
+    if (declaration.order === 'cluster' && source.readCuts === undefined) {
       this.#parts.fail(noOrder)
       return
     }
     let paths: ReturnType<SupervisorInit['claim']>
     try {
-      paths = this.#init.claim(message)
+      paths = this.#init.claim(declaration)
     } catch (error) {
       this.#parts.fail(toErrorText(error).message)
       return
     }
-    failures.setPolicy(message)
-    asks.setQuestions(message.name, message.questions)
-    messages.setWanted(message.takesMessages)
-    const seed = this.#seed(message, paths)
+    failures.setPolicy(declaration)
+    asks.setQuestions(declaration.name, questionNamesOf(declaration))
+    messages.setWanted(declaration.takesMessages)
+    const seed = this.#seed(declaration, paths)
     if (seed === undefined) {
-      thread.post(this.#open(paths, message))
+      thread.post(this.#open(paths, declaration))
       return
     }
     const restartDeadline = (): void =>
@@ -241,7 +244,7 @@ export class RunnerReports {
     void thread.postResult(async ended => {
       await seed(ended, restartDeadline)
       completion.setSeeding(false)
-      return ended.aborted ? null : this.#open(paths, message)
+      return ended.aborted ? null : this.#open(paths, declaration)
     })
   }
 
@@ -250,34 +253,30 @@ export class RunnerReports {
    * excludes messages, the side effects of a function query, the variables that a query given in code captures, and upcasters.
    */
   #seed(
-    { reads, takesMessages, formerly }: Extract<FromRunner, { type: 'loaded' }>,
+    { form, copies, takesMessages, formerly }: QueryDeclaration,
     { path }: ReturnType<SupervisorInit['claim']>,
   ): ReturnType<SeedReadModel> {
     const { identity } = this.#parts
     const { source, history } = this.#init
-    if (!identity.isServing || identity.file === null || takesMessages || reads.form === 'function')
+    if (!identity.isServing || identity.file === null || takesMessages || form === 'function')
       return undefined
     if (identity.upcasters.size > 0) return undefined
     const wanted = { ...identity.fingerprint(), name: identity.name, history }
     return source.seed?.({
       path,
       storedName: formerly,
-      isPlaced: reads.copies !== undefined,
+      isPlaced: copies !== undefined,
       identity: wanted,
     })
   }
 
   /** Sets the deadline for opening the read model, and returns the message that starts it. */
-  #open(
-    paths: ReturnType<SupervisorInit['claim']>,
-    { onError }: Extract<FromRunner, { type: 'loaded' }>,
-  ): ToRunner {
+  #open(paths: ReturnType<SupervisorInit['claim']>, { onError, filter }: QueryDeclaration): ToRunner {
     const { identity, thread, failures } = this.#parts
     const { limits, source, history, mayReadLog } = this.#init
     thread.expectOpen(limits.openMsMax, 'did not open its read model')
     this.#path = paths.path
     const { localLog } = source
-    const filter = identity.reads?.filter ?? {}
     const unproven = failures
       .failing()
       .flatMap(({ partition, isAlone, throughIndex }) =>
@@ -335,8 +334,8 @@ export class RunnerReports {
       for (const [partition, head] of source.heads()) this.truncated(partition, head)
     failures.resume(before)
     if (holds.isHeld()) thread.post({ type: 'hold' })
-    invariant(identity.reads !== null, 'a query is loaded before it is opened')
-    feed.open(identity.name, identity.reads)
+    invariant(identity.declaration !== null, 'a query is loaded before it is opened')
+    feed.open(identity.name, identity.declaration)
     // A version that has just taken over was held for the swap. Release it after sending the heads, or it would report
     // that it has caught up.
     if (!holds.isHeld()) thread.post({ type: 'release' })

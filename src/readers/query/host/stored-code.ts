@@ -11,8 +11,8 @@ import { type CodePart, copiedParts, hashBytes } from '../../../plugin/plugin-pa
 import { hashIncluded, mixedHash } from '../../../plugin/released-hashes.ts'
 import type { KeptCode } from '../../../plugin/resolve-hook.ts'
 import { realCodePath } from '../../../plugin/resolve-links.ts'
-import type { QueryNames } from '../define-query.ts'
 import type { QueryPlugin } from '../load-queries.ts'
+import type { QueryNames } from '../query-declaration.ts'
 import { type CodeHashes, type QueryFingerprint, whyRebuilt } from '../rebuild-rule.ts'
 import { inspectReadModel, readModelPaths } from '../thread/read-model/read-model-files.ts'
 

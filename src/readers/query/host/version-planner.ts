@@ -2,8 +2,8 @@
 // catching up. A failure of the next version never affects the serving one.
 import { basename } from 'node:path'
 import { within } from '../../../time/waiting.ts'
-import type { QueryNames } from '../define-query.ts'
 import type { QueryPlugin } from '../load-queries.ts'
+import type { QueryNames } from '../query-declaration.ts'
 import { whyRebuilt } from '../rebuild-rule.ts'
 import type { FailedAnswers } from './failed-answers.ts'
 import {
@@ -197,11 +197,17 @@ export class VersionPlanner {
   #maybeSaveCode(): void {
     const { supervisor } = this.changes.state.serving
     const { file, codeStore } = this.#host
-    const { name, formerly, kept: code, reads } = supervisor.identity
+    const { name, formerly, kept: code, declaration } = supervisor.identity
     if (file === null || code === null || code === this.#savedCode || !supervisor.isOpen()) return
     this.#savedCode = code
     const fingerprint = supervisor.identity.fingerprint()
-    codeStore?.save(file, { name, formerly, canAnswer: reads?.form === 'definition', fingerprint, code })
+    codeStore?.save(file, {
+      name,
+      formerly,
+      canAnswer: declaration?.form === 'definition',
+      fingerprint,
+      code,
+    })
   }
 
   /** Rebuilds a version that has processed events which the store lost. The serving version keeps answering meanwhile. */

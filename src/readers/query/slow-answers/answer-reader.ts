@@ -1,6 +1,6 @@
 // Answers questions in the process for slow answers, from a read model that the query's thread writes.
 import { toErrorBody } from '../../../core/errors.ts'
-import type { NormalQuery } from '../define-query.ts'
+import type { NormalQuery } from '../query-declaration.ts'
 import type { FromRunner, ToRunner } from '../runner-messages.ts'
 import { answerQuestion } from '../thread/answers/answer-question.ts'
 import { createSizeGuard } from '../thread/answers/size-guard.ts'

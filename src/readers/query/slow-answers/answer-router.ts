@@ -73,7 +73,7 @@ export class AnswerRouter {
   /** Call it with each report of the thread, before anything else handles that. */
   observe(report: FromRunner): void {
     this.#blocking.observe(report)
-    if (report.type === 'loaded') this.#declared = report.slowAnswers ?? []
+    if (report.type === 'loaded') this.#declared = report.declaration.slowAnswers
     else if (report.type === 'opened') this.#slow?.follow(this.#source())
     else if (report.type === 'upkeep-done') {
       if (report.error !== null) this.#warn('its write-ahead log cannot be emptied', report.error)

@@ -3,7 +3,8 @@
 import { InvariantError } from '../../../core/assert.ts'
 import { passesFilter } from '../../../core/event-filter.ts'
 import { type Forgotten, forgottenEventType } from '../../../core/system-types.ts'
-import type { AnyQuery, NormalQuery } from '../define-query.ts'
+import type { AnyQuery } from '../define-query.ts'
+import type { FullQuery, NormalQuery } from '../query-declaration.ts'
 import type { Parking } from '../runner-messages.ts'
 import { applyCalls } from './apply-calls.ts'
 import {
@@ -42,14 +43,16 @@ export interface Run {
  * Entries behind a parked entry are held in the same transaction. For the function form, see {@link applyCalls}.
  */
 export async function applyBatch(run: Run, batch: Batch): Promise<Applied> {
-  const { definition } = run.query
+  const { query } = run
   const { reached, failure } =
-    definition === null ? await applyCalls(run, [batch]) : applyInTurn({ ...run, definition }, [batch])
+    query.form === 'function'
+      ? await applyCalls({ ...run, query }, [batch])
+      : applyInTurn({ ...run, query }, [batch])
   return { index: reached.get(batch.partition) ?? batch.afterIndex, failure }
 }
 
 export interface FullRun extends Run {
-  readonly definition: AnyQuery
+  readonly query: FullQuery
   /** If true, the caller has begun the transaction, and commits it. */
   readonly leavesOpen?: boolean
 }
@@ -86,7 +89,7 @@ export function applyInTurn(run: FullRun, batches: readonly Batch[]): AppliedInT
     }
     // Inside the context, the scrubber's timer would count as one of `handle`.
     for (const batch of attempted) model.scrubber.noteEvents(batch.events)
-    writeCheckpoints(model, attempted, reached, run.definition.filter)
+    writeCheckpoints(model, attempted, reached, run.query.definition.filter)
     if (run.leavesOpen !== true) transaction.commit()
   } catch (error) {
     transaction.rollback()
@@ -116,8 +119,8 @@ function afterLostTransaction(
 
 /** Runs in the caller's transaction. The caller must check afterwards that the transaction is still open. */
 function applyGroups(run: FullRun, batch: Batch, untilMs: number): Applied & { readonly isTimeUp: boolean } {
-  const { model, definition, budget } = run
-  const groups = groupsFor(definition, batch)
+  const { model, query, budget } = run
+  const groups = groupsFor(query.definition, batch)
   let index = batch.afterIndex
   let isTimeUp = false
   let failure: Applied['failure'] = null
@@ -243,8 +246,8 @@ function inOrder(
 export function parkBatch(run: Run, batch: Batch, why: Parking): BatchFailure | null {
   const { model, query } = run
   const { transaction, parked } = model
+  if (query.form === 'function') throw new InvariantError('a function has no dead letters')
   const { definition } = query
-  if (definition === null) throw new InvariantError('a function has no dead letters')
   assertExactlyOnce([batch], model.positions)
   const entries = groupsFor(definition, batch).flatMap(entriesOf)
   const earlier = entries.filter(({ lastIndex }) => lastIndex < (why.entryIndex ?? 0))

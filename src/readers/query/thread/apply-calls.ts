@@ -1,6 +1,5 @@
 // Applies batches to the function form of a query: sequential awaited calls, followed by checkpoints.
-import { invariant } from '../../../core/assert.ts'
-import type { NormalQuery } from '../define-query.ts'
+import type { FunctionQuery } from '../query-declaration.ts'
 import {
   type AppliedInTurn,
   assertExactlyOnce,
@@ -25,10 +24,9 @@ export async function applyCalls(
     query: { call },
     model,
     budget,
-  }: { readonly query: NormalQuery; readonly model: ReadModel; readonly budget: Budget },
+  }: { readonly query: FunctionQuery; readonly model: ReadModel; readonly budget: Budget },
   batches: readonly Batch[],
 ): Promise<AppliedInTurn> {
-  invariant(call !== null, 'a query is a definition or a function')
   assertExactlyOnce(batches, model.positions)
   const reached = new Map<number, number>()
   const unsaved = new Map<number, number>()

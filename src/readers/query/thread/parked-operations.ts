@@ -8,7 +8,7 @@ import { GlynError, messageOf } from '../../../core/errors.ts'
 import { passesFilter } from '../../../core/event-filter.ts'
 import type { Position } from '../../../core/position.ts'
 import { toErrorText } from '../../../plugin/error-text.ts'
-import type { NormalQuery } from '../define-query.ts'
+import type { NormalQuery } from '../query-declaration.ts'
 import { callHandle } from './apply-batch.ts'
 import { type Batch, failureOf } from './batch.ts'
 import {
@@ -116,7 +116,7 @@ export function createParkedOperations(init: ParkedOperationsInit): ParkedOperat
   const readEvents = async (
     position: Position,
   ): Promise<Pick<Batch, 'events'> | { readonly error: Error }> => {
-    const { filter = {} } = query.definition ?? {}
+    const { filter } = query
     try {
       const { events, renamed } = await init.readAt(position)
       const own = events.filter(event => event.position.index === position.index)
@@ -147,7 +147,7 @@ export function createParkedOperations(init: ParkedOperationsInit): ParkedOperat
       init.guard(() =>
         inTransaction(model, () => {
           if (events.length > 0) callHandle({ query, model }, { aggregate, events })
-          if (events.length > 0 && query.definition?.order === undefined) model.lateEntries.recordReleased()
+          if (events.length > 0 && query.order === undefined) model.lateEntries.recordReleased()
           model.scrubber.noteEvents(events)
           model.parked.remove(entry)
         }),

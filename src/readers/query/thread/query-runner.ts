@@ -6,8 +6,8 @@ import { withDiagnosis } from '../../../machine/diagnose-file.ts'
 import { type ErrorText, toErrorText } from '../../../plugin/error-text.ts'
 import type { KeptCode } from '../../../plugin/resolve-hook.ts'
 import { createEventUpcaster } from '../../upcast-events.ts'
-import type { NormalQuery } from '../define-query.ts'
 import type { LogFileReader } from '../query.ts'
+import type { NormalQuery } from '../query-declaration.ts'
 import type { FromRunner, RunnerPort, ToRunner } from '../runner-messages.ts'
 import { catchUpOnUpkeep } from '../slow-answers/catch-up-on-upkeep.ts'
 import type { BatchOrder } from './batch-order.ts'
@@ -134,7 +134,7 @@ export class QueryRunner {
           log: { warn: (fields, text) => post({ type: 'not-upcast', fields, text }) },
         }),
     })
-    const order = query.definition?.order
+    const { order } = query
     const { batchEventsMax, memoryMbMax } = settings
     const onUnreadable = (partition: number, cause: unknown): void => this.#failToRead(partition, cause)
     const onDue = (): void => void this.#pump()
@@ -303,7 +303,7 @@ export class QueryRunner {
     if (!this.#isHeld) this.#writes.failStuck()
     this.#noteForgotten()
     // What is left belongs to partitions that have failed or are done. Only the global order waits with routed events.
-    if (this.#query.definition?.order !== 'cluster') this.#routed.clear()
+    if (this.#query.order !== 'cluster') this.#routed.clear()
     const leftOut = this.#order.leftOut()
     this.#post(
       this.#isHeld
@@ -343,16 +343,17 @@ export class QueryRunner {
     if (isStep && !isLimited && first.events.length > 0) this.#steps -= 1
     const parking = this.#partitions.toPark(first.partition)
     while (this.#slices.size > 0) await Promise.all(this.#slices)
-    const { definition } = this.#query
+    const query = this.#query
     const isAlone = isStep || isLimited
-    const leavesOpen = !isAlone && definition !== null && this.#build.isWanted(model)
+    const leavesOpen = !isAlone && query.form === 'definition' && this.#build.isWanted(model)
     if (!leavesOpen) this.#build.commit()
     if (!this.#isCurrent(model)) return true
     if (parking !== undefined) await this.#writes.park(model, first, parking)
     else if (isAlone || (others.length === 0 && !leavesOpen))
       await this.#writes.apply(model, first, { isSuspect: isAlone })
-    else if (definition === null) await this.#writes.callTogether(model, first, others)
-    else this.#writes.applyTogether({ ...this.#writes.runOn(model), definition, leavesOpen }, first, others)
+    else if (query.form === 'function')
+      await this.#writes.callTogether({ ...this.#writes.runOn(model), query }, first, others)
+    else this.#writes.applyTogether({ ...this.#writes.runOn(model), query, leavesOpen }, first, others)
     return true
   }
 
@@ -364,7 +365,7 @@ export class QueryRunner {
 
   /** A query that is held or failing may not have deleted the data yet. A function query stores none here. */
   #noteForgotten(): void {
-    if (this.#forgottenSubjects === 0 || this.#query.definition === null) return
+    if (this.#forgottenSubjects === 0 || this.#query.form === 'function') return
     if (this.#isClosed || this.#isHeld || this.#partitions.isBackingOff()) return
     try {
       this.#model.current?.scrubber.noteForgottenSubjects(this.#forgottenSubjects)

@@ -6,9 +6,9 @@ import { returnFreedMemory } from '../../../machine/return-freed-memory.ts'
 import { diskOf } from '../../../platform/disk-space.ts'
 import { type InsideThread, runPlugins } from '../../../plugin/inside-thread.ts'
 import { releaseMemory } from '../../../plugin/release-memory.ts'
-import { normalizeQuery } from '../define-query.ts'
 import type { UpcasterRequest } from '../own-upcasters.ts'
 import type { LogFileReader } from '../query.ts'
+import { normalizeQuery } from '../query-declaration.ts'
 import type { FromRunner, ToRunner } from '../runner-messages.ts'
 import { deliverGroup } from './deliver-group.ts'
 import { filesToKeep, type Loaded, loadUpcasters } from './load-upcasters.ts'
@@ -48,9 +48,9 @@ function runQuery(thread: InsideThread<readonly ToRunner[], readonly FromRunner[
       },
     },
     load: () =>
-      thread.load('query', normalizeQuery, async ({ definition }, loader) => {
+      thread.load('query', normalizeQuery, async ({ filter }, loader) => {
         if (request === undefined) return []
-        upcasters = await loadUpcasters(request, definition?.filter ?? {}, loader)
+        upcasters = await loadUpcasters(request, filter, loader)
         return upcasters.isComplete ? filesToKeep(upcasters) : null
       }),
     code: thread.code,

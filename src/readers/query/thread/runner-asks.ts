@@ -6,7 +6,7 @@ import { encodeJson } from '../../../core/json.ts'
 import { locatedMessage } from '../../../core/located-message.ts'
 import { toErrorText } from '../../../plugin/error-text.ts'
 import { reportToPreload } from '../../../plugin/thread-preload.ts'
-import type { NormalQuery } from '../define-query.ts'
+import { type NormalQuery, questionNamesOf } from '../query-declaration.ts'
 import type { AnswerCall, FromRunner, ToRunner } from '../runner-messages.ts'
 import { unknownQuestion } from '../unknown-question.ts'
 import { answerQuestion } from './answers/answer-question.ts'
@@ -157,12 +157,13 @@ export function createRunnerAsks(init: RunnerAsksInit): RunnerAsks {
     }
   }
 
+  const declared = questionNamesOf(query)
   const answerSlice = async (id: number, slice: WatchSlice, calls: AnswerCall[]): Promise<Json> => {
     const questions = slice.questions.map(([question]) => question)
     // After a crash, the host repeats each question of the slice alone.
     const end = init.begin(
       id,
-      questions.length === 1 ? query.questions.find(known => known === questions[0]) : undefined,
+      questions.length === 1 ? declared.find(known => known === questions[0]) : undefined,
     )
     try {
       const reply = await answerWatches(
@@ -171,8 +172,7 @@ export function createRunnerAsks(init: RunnerAsksInit): RunnerAsks {
           name: query.name,
           watchKeys: query.definition?.watchKeys,
           answer(question, parameters, onChecked) {
-            if (!query.questions.includes(question))
-              throw unknownQuestion(query.name, question, query.questions)
+            if (!declared.includes(question)) throw unknownQuestion(query.name, question, declared)
             return answerQuestion({ query, model: init.model }, { question, parameters }, onChecked)
           },
           onError(question, error, parameters) {

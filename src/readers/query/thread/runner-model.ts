@@ -1,6 +1,6 @@
 // Manages the read model of a runner: opens it, moves it to another path, and reopens it if it is damaged or closed.
 import { type ErrorText, toErrorText } from '../../../plugin/error-text.ts'
-import type { NormalQuery } from '../define-query.ts'
+import type { NormalQuery } from '../query-declaration.ts'
 import { selectionOf } from '../rebuild-rule.ts'
 import type { FromRunner, ToRunner } from '../runner-messages.ts'
 import { readVerification, writeVerification } from '../verify/read-model-facts.ts'
@@ -72,7 +72,7 @@ export function createRunnerModel(init: RunnerModelInit): RunnerModel {
     name,
     version,
     rebuildOn,
-    selection: selectionOf(query.definition ?? {}),
+    selection: selectionOf(query),
     ...hashes,
     history,
   }
@@ -105,7 +105,7 @@ export function createRunnerModel(init: RunnerModelInit): RunnerModel {
   const reportNotes = ({ own, lateEntries }: ReadModel): void => {
     const verification = readVerification(own)
     if (verification !== undefined) post({ type: 'verified', verification, changedUpcasters })
-    const count = query.definition?.order === undefined ? lateEntries.count() : 0
+    const count = query.order === undefined ? lateEntries.count() : 0
     if (count > 0 || verification !== undefined) post({ type: 'late-entries', count })
   }
 
@@ -116,7 +116,7 @@ export function createRunnerModel(init: RunnerModelInit): RunnerModel {
       query.definition?.init?.(opened.model.db)
       opened.model.recordIdentity()
       // A function query has no rows that could be outdated.
-      if (query.definition !== null)
+      if (query.form === 'definition')
         changedUpcasters = recordUpcasters(opened.model.own, init.settings.upcasters)
     } catch (error) {
       if (refusesAttachedWrites && opened.model.unsafeWrites.has('attached'))

@@ -4,6 +4,7 @@ import { locatedMessage } from '../../../core/located-message.ts'
 import type { QueryMessage } from '../../../core/query-message.ts'
 import { type ErrorText, toError, toErrorText } from '../../../plugin/error-text.ts'
 import { reportToPreload } from '../../../plugin/thread-preload.ts'
+import type { FunctionQuery } from '../query-declaration.ts'
 import type { FromRunner, Parking, ToRunner } from '../runner-messages.ts'
 import {
   applyBatch,
@@ -80,13 +81,18 @@ export class RunnerWrites {
   }
 
   /** Like `applyTogether`, for the function form. */
-  async callTogether(model: ReadModel, first: Batch, others: readonly Batch[]): Promise<void> {
+  async callTogether(
+    run: Run & { readonly query: FunctionQuery },
+    first: Batch,
+    others: readonly Batch[],
+  ): Promise<void> {
+    const { model } = run
     const batches = [first, ...others]
     const { partition, throughIndex } = first
     const end = this.#init.begin({ batch: { partition, throughIndex, isAlone: false }, ask: null })
     this.#isApplying = true
     const begunAt = this.#init.budget.now()
-    const applied = await applyCalls(this.runOn(model), batches)
+    const applied = await applyCalls(run, batches)
     this.#isApplying = false
     if (this.#release !== undefined) return this.#release()
     end()
@@ -167,8 +173,8 @@ export class RunnerWrites {
   }
 
   #mayDependOnOrder(error: unknown): boolean {
-    const { definition } = this.#init.query
-    return definition !== null && definition.order !== 'cluster' && isConstraintError(error)
+    const { form, order } = this.#init.query
+    return form === 'definition' && order !== 'cluster' && isConstraintError(error)
   }
 
   /** Call this when nothing is due. It reports an entry that no other partition has helped. */
@@ -232,9 +238,9 @@ export class RunnerWrites {
 
   /** Always runs between batches, because a batch of the full form is synchronous. */
   handleMessage({ id, message }: Extract<ToRunner, { type: 'message' }>): void {
-    const { definition } = this.#init.query
+    const { form, definition } = this.#init.query
     const model = this.#init.model.current
-    if (definition === null || model === undefined) {
+    if (form === 'function' || model === undefined) {
       const error = toErrorText(new Error('its read model is not open'))
       this.#init.post({ type: 'message-done', id, isRepeated: false, error })
       return

@@ -1,12 +1,9 @@
 // Loads a query, describes it to the host, and starts its runner once the host has named the read model.
-import { nonJsonSchemasOfQuery } from '../../../core/non-json-schemas.ts'
 import { toErrorText } from '../../../plugin/error-text.ts'
-import { findDefinitionFields } from '../../definition-fields.ts'
-import type { NormalQuery } from '../define-query.ts'
 import { unpackEvents } from '../packed-events.ts'
+import { declarationOf, type NormalQuery } from '../query-declaration.ts'
 import { type AnswerReader, openAnswerReader } from '../slow-answers/answer-reader.ts'
 import { ReplayThread } from '../verify/replay-thread.ts'
-import { describeQuestions } from './answers/answer-question.ts'
 import { describeUpcasters } from './load-upcasters.ts'
 import { QueryRunner, type RunnerInit } from './query-runner.ts'
 
@@ -38,31 +35,9 @@ export function startQueryRunner(init: RunnerInit): void {
   init.load().then(
     loaded => {
       query = loaded
-      const { name, formerly, version, rebuildOn, questions, onError, attempts, definition } = loaded
-      const { filter = {}, order, needsEnded, copies, handlesRemoved, onMessage } = definition ?? {}
-      const reads = {
-        form: loaded.form,
-        filter,
-        order,
-        needsEnded,
-        copies,
-        handlesRemoved: handlesRemoved === true,
-        nonJsonSchemas: nonJsonSchemasOfQuery(definition),
-        questions: describeQuestions(loaded),
-        unknownFields: findDefinitionFields('query', definition),
-      }
-      const declared = { name, formerly, version, rebuildOn, questions, onError, attempts }
       const code = init.code?.() ?? null
       const upcasters = init.upcasters && describeUpcasters(init.upcasters())
-      port.post({
-        type: 'loaded',
-        ...declared,
-        takesMessages: onMessage !== undefined,
-        ...(definition?.slowAnswers && { slowAnswers: definition.slowAnswers }),
-        reads,
-        code,
-        upcasters,
-      })
+      port.post({ type: 'loaded', declaration: declarationOf(loaded), code, upcasters })
     },
     error => {
       const code = init.code?.()

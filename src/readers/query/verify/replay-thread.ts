@@ -4,7 +4,7 @@ import { closeSync, fdatasyncSync, openSync } from 'node:fs'
 import Sqlite, { type Database } from 'better-sqlite3'
 import { invariant } from '../../../core/assert.ts'
 import { toErrorText } from '../../../plugin/error-text.ts'
-import type { NormalQuery } from '../define-query.ts'
+import type { NormalQuery } from '../query-declaration.ts'
 import type { FromRunner, ReadModelImage, ReplayPlan, ToRunner } from '../runner-messages.ts'
 import type { RunnerInit } from '../thread/query-runner.ts'
 import { compareTables, listTables } from './compare-tables.ts'
@@ -30,9 +30,9 @@ export class ReplayThread {
 
   /** Returns the query as the replay runs it. */
   adapt(query: NormalQuery, { callsByEntry }: ReplayPlan): NormalQuery {
+    invariant(query.form === 'definition', 'a function query is never replayed')
     const { definition } = query
-    invariant(definition !== null, 'a function query is never replayed')
-    const { name, filter, order } = definition
+    const { name, filter } = definition
     const init = (db: Database): void => {
       this.#recordExtensions(db)
       definition.init?.(db)
@@ -44,7 +44,7 @@ export class ReplayThread {
     const handle = callsByEntry ? byEntry : definition.handle.bind(definition)
     return {
       ...query,
-      definition: { name, ...(filter && { filter }), ...(order && { order }), init, handle },
+      definition: { name, ...(filter && { filter }), init, handle },
     }
   }
 

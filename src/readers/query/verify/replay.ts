@@ -9,9 +9,9 @@ import { hashParts } from '../../../plugin/plugin-parts.ts'
 import type { ThreadEvents, ThreadHandle } from '../../../plugin/start-thread.ts'
 import { codeDeadlines } from '../../../time/code-deadlines.ts'
 import { backoffMs, withHardDeadline, within } from '../../../time/waiting.ts'
-import type { QueryReads } from '../define-query.ts'
 import { serveRead } from '../host/serve-read.ts'
 import type { EventSource } from '../query.ts'
+import type { QueryDeclaration } from '../query-declaration.ts'
 import type { QueryLimits } from '../query-limits.ts'
 import type { FromRunner, Head, ToRunner } from '../runner-messages.ts'
 
@@ -21,7 +21,7 @@ export interface ReplaySource {
   /** The message with which the serving version has opened its read model. */
   readonly open: Extract<ToRunner, { type: 'open' }>
   readonly source: EventSource
-  readonly reads: QueryReads
+  readonly declaration: QueryDeclaration
   /** The hash of its files, or null if its code is not kept. */
   readonly codeHash: string | null
   /** Whether the query parks the events on which it fails. */
@@ -119,13 +119,13 @@ export class Replay {
     }: { readonly path: string; readonly until: Positions; readonly isVaried: boolean },
     onProgress: OnProgress,
   ): Promise<void> {
-    const { open, reads } = this.#init
+    const { open, declaration } = this.#init
     const fresh = { path, nextPath: null, parkedAlongside: null, resting: [], unproven: [], suspects: [] }
     const replay = { until, callsByEntry: isVaried }
     await this.#request({ ...open, ...fresh, isTracing: false, replay }, 'opened', onProgress)
     const unsent = this.#heads(until)
     const sendHeads = (): void => {
-      const heads = unsent.splice(isVaried && reads.order === 'partition' ? -1 : 0)
+      const heads = unsent.splice(isVaried && declaration.order === 'partition' ? -1 : 0)
       this.#thread.post({ type: 'heads', heads })
     }
     let reached = new Map<number, number>()
@@ -152,8 +152,8 @@ export class Replay {
 
   /** The checkpoints of the global order may lie within a cut, which a runner begins only if the heads cover all of it. */
   #heads(until: Positions): Head[] {
-    const { source, reads, open } = this.#init
-    const known = reads.order === 'cluster' ? source.heads() : until
+    const { source, declaration, open } = this.#init
+    const known = declaration.order === 'cluster' ? source.heads() : until
     return [...new Set([...until.keys(), ...known.keys()])]
       .sort((one, other) => one - other)
       .map(partition => {

@@ -88,7 +88,7 @@ export class Verifier {
       startedAt: new Date(clock.wallTime()).toISOString(),
       tookMs: 0,
     }
-    if (version.identity.reads?.form === 'function') {
+    if (version.identity.declaration?.form === 'function') {
       const skipped = { ...verification, result: 'skipped', progress: null } as const
       return { now: skipped, ended: Promise.resolve(skipped) }
     }

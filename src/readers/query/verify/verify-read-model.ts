@@ -156,8 +156,8 @@ async function findObstacles(
 }
 
 /** Searches up to the current heads, because a removal after the checkpoint also takes earlier events away. */
-async function hasRemovals({ source, reads, clock, limits, signal }: VerifyInit): Promise<boolean> {
-  const filter = { ...reads.filter, eventTypes: [removedEventType] }
+async function hasRemovals({ source, declaration, clock, limits, signal }: VerifyInit): Promise<boolean> {
+  const filter = { ...declaration.filter, eventTypes: [removedEventType] }
   for (const [partition, head] of new Map(source.heads()))
     for (let afterIndex = 0; afterIndex < head; ) {
       const page = await serveRead(

@@ -1,10 +1,9 @@
 // Validates the parameters of a question and runs the plugin's answer function read-only.
 import { GlynError } from '../../../../core/errors.ts'
 import { splitFixed } from '../../../../core/fixed-parameters.ts'
-import { toJsonSchema } from '../../../../core/json-schema.ts'
 import { stringify } from '../../../../core/non-json-values.ts'
 import { schemaIssues } from '../../../../core/schema-issues.ts'
-import type { NormalQuery, QueryQuestion } from '../../define-query.ts'
+import type { NormalQuery } from '../../query-declaration.ts'
 import { explainMismatch } from '../guards/full-text-mismatch.ts'
 import type { ReadModel } from '../read-model/read-model.ts'
 
@@ -16,7 +15,10 @@ export async function answerQuestion(
   {
     query,
     model,
-  }: { readonly query: NormalQuery; model(): Pick<ReadModel, 'db' | 'own' | 'readOnly'> | undefined },
+  }: {
+    readonly query: Pick<NormalQuery, 'name' | 'definition'>
+    model(): Pick<ReadModel, 'db' | 'own' | 'readOnly'> | undefined
+  },
   { question, parameters }: { readonly question: string; readonly parameters: unknown },
   onChecked?: (checked: unknown) => void,
 ): Promise<string> {
@@ -48,17 +50,3 @@ export async function answerQuestion(
     throw explainMismatch(open.own, error)
   }
 }
-
-/** Understands `db =>`, `(db)` and `(db, { id, limit = 10 })`. Any other function may take any name. */
-function namesIn(source: string): Pick<QueryQuestion, 'names'> {
-  const head = /^[\w\s]*(?:=>|\([\w\s]*(?:\)(?! \{ \[native)|,\s*\{([\w\s,:=]*)\}))/.exec(source)
-  return head === null ? {} : { names: head[1]?.match(/(?<=(^|,)\s*)\w+/g) ?? [] }
-}
-
-/** Describes the questions of a query as plain data that can be sent to another thread. */
-export const describeQuestions = ({ definition }: NormalQuery): readonly QueryQuestion[] =>
-  Object.entries(definition?.answer ?? {}).map(([question, found]) => {
-    if (typeof found === 'function') return { question, parameters: null, ...namesIn(String(found)) }
-    const schema = toJsonSchema(found.parameters)
-    return { question, parameters: schema === undefined ? null : JSON.parse(JSON.stringify(schema)) }
-  })

@@ -1,0 +1,113 @@
+// Normalizes both forms of a query (projection) to one declaration, which the host and the runner share.
+import type { EventFilter } from '../../core/event-filter.ts'
+import { toJsonSchema } from '../../core/json-schema.ts'
+import { type NonJsonSchema, nonJsonSchemasOfQuery } from '../../core/non-json-schemas.ts'
+import type { UnknownField } from '../../core/unknown-fields.ts'
+import { findDefinitionFields } from '../definition-fields.ts'
+import {
+  type AnyQuery,
+  type AnyQueryFunction,
+  checkQuery,
+  checkQueryName,
+  type QueryQuestion,
+} from './define-query.ts'
+
+/** The current and the original name of a query. The read model is always stored under the original name. */
+export interface QueryNames {
+  readonly name: string
+  /** The original name. It equals `name` if the query was never renamed. */
+  readonly formerly: string
+}
+
+/** Everything that a query declares, with its defaults. It is plain data, so a thread sends it whole. */
+export interface QueryDeclaration extends QueryNames {
+  readonly form: 'definition' | 'function'
+  readonly version: number
+  readonly rebuildOn: 'code' | 'version'
+  readonly filter: EventFilter
+  /** Undefined for the causal order. */
+  readonly order: 'cluster' | 'partition' | undefined
+  readonly needsEnded: boolean | undefined
+  readonly handlesRemoved: boolean
+  readonly copies: number | undefined
+  readonly questions: readonly QueryQuestion[]
+  readonly slowAnswers: readonly string[]
+  readonly takesMessages: boolean
+  readonly onError: 'retry' | 'park' | 'stop'
+  /** The number of attempts before an entry is parked. */
+  readonly attempts: number
+  readonly afterParked: 'hold' | 'handle'
+  /** Only the query's thread sees the definition, so it finds these two for `status`. */
+  readonly unknownFields: readonly UnknownField[]
+  readonly nonJsonSchemas: readonly NonJsonSchema[]
+}
+
+export interface FullQuery extends QueryDeclaration {
+  readonly form: 'definition'
+  readonly definition: AnyQuery
+  readonly call?: never
+}
+
+/** It takes the name of its file, or the name of the function. */
+export interface FunctionQuery extends QueryDeclaration {
+  readonly form: 'function'
+  readonly call: AnyQueryFunction
+  readonly definition?: never
+}
+
+/** A declaration with its code. */
+export type NormalQuery = FullQuery | FunctionQuery
+
+type Settings = Omit<AnyQuery, 'handle'>
+
+const attemptsDefault = 5
+
+/** Throws INVALID_ARGUMENT if `value` is not a query. `name` applies only to the function form. */
+export function normalizeQuery(value: unknown, name?: string): NormalQuery {
+  if (typeof value === 'function') {
+    const own = name ?? value.name
+    checkQueryName(own)
+    return { ...withDefaults({ name: own }), form: 'function', call: value as AnyQueryFunction }
+  }
+  checkQuery(value)
+  return { ...withDefaults(value), form: 'definition', definition: value }
+}
+
+export const declarationOf = ({ definition: _, call: __, ...declaration }: NormalQuery): QueryDeclaration =>
+  declaration
+
+export const questionNamesOf = ({ questions }: QueryDeclaration): readonly string[] =>
+  questions.map(({ question }) => question)
+
+const withDefaults = (settings: Settings): Omit<QueryDeclaration, 'form'> => ({
+  name: settings.name,
+  formerly: settings.formerly ?? settings.name,
+  version: settings.version ?? 1,
+  rebuildOn: settings.rebuildOn ?? 'code',
+  filter: settings.filter ?? {},
+  order: settings.order,
+  needsEnded: settings.needsEnded,
+  handlesRemoved: settings.handlesRemoved === true,
+  copies: settings.copies,
+  questions: describeQuestions(settings),
+  slowAnswers: settings.slowAnswers ?? [],
+  takesMessages: settings.onMessage !== undefined,
+  onError: settings.onError ?? 'retry',
+  attempts: settings.attempts ?? attemptsDefault,
+  afterParked: settings.afterParked ?? 'hold',
+  unknownFields: findDefinitionFields('query', settings),
+  nonJsonSchemas: nonJsonSchemasOfQuery(settings),
+})
+
+/** Understands `db =>`, `(db)` and `(db, { id, limit = 10 })`. Any other function may take any name. */
+function namesIn(source: string): Pick<QueryQuestion, 'names'> {
+  const head = /^[\w\s]*(?:=>|\([\w\s]*(?:\)(?! \{ \[native)|,\s*\{([\w\s,:=]*)\}))/.exec(source)
+  return head === null ? {} : { names: head[1]?.match(/(?<=(^|,)\s*)\w+/g) ?? [] }
+}
+
+const describeQuestions = ({ answer = {} }: Settings): readonly QueryQuestion[] =>
+  Object.entries(answer).map(([question, found]) => {
+    if (typeof found === 'function') return { question, parameters: null, ...namesIn(String(found)) }
+    const schema = toJsonSchema(found.parameters)
+    return { question, parameters: schema === undefined ? null : JSON.parse(JSON.stringify(schema)) }
+  })
