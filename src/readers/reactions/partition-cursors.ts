@@ -1,4 +1,4 @@
-// Decides where each reaction of a partition starts, and keeps its cursor for the rest of the leadership.
+// Opens a cursor for each reaction of a partition, and keeps it for the rest of the leadership.
 import { Alarm } from '../../time/alarm.ts'
 import { linkSignal } from '../../time/linked-signal.ts'
 import { nextTurn } from '../../time/waiting.ts'
@@ -10,9 +10,9 @@ import { createConcurrentCursor } from './concurrent-cursor.ts'
 import { type Cursor, type CursorInit, createCursor } from './cursor.ts'
 import type { LocalRows } from './lane-order.ts'
 import { findMissed, isStartUnrecorded, type Missed } from './missed-events.ts'
-import { firstNameOf, renamedMark } from './names.ts'
 import type { PartitionRoutes } from './partition-routes.ts'
 import { createPauses, type PauseChange } from './pauses.ts'
+import { planStart } from './plan-start.ts'
 import { type Reaction, type ReactionEnvironment, waitingForFiles } from './reaction.ts'
 import type { Restores } from './restores.ts'
 import { RoutedCursor } from './routed-cursor.ts'
@@ -140,28 +140,16 @@ export function createPartitionCursors(init: PartitionCursorsInit): PartitionCur
       by: reaction,
     },
   ): Promise<void> {
-    const { key, names } = reaction
+    const { key } = reaction
     opened.set(key, wantsOf(reaction))
-    const first = names && firstNameOf(positions, names)
-    if (names !== undefined && first !== undefined) {
-      const what = `${names.kind} ${names.name}: its progress is stored under its original name, ${first}`
-      init.onMisnamed(
-        key,
-        `${what}. Add formerly: '${first}' to its definition, or choose a name that was never used`,
-      )
-      return
-    }
-    const mark = names === undefined || names.name === names.stored ? undefined : renamedMark(names)
-    const isRenamed = mark !== undefined && positions[mark] === undefined
-    if (isRenamed) checkpointer.note(mark, 1, { passed: 0 })
-    const { follows = key } = reaction
-    const known = positions[key] ?? positions[follows]
+    const plan = planStart(reaction, positions, Math.max(init.firstIndex, init.addedAt(key) ?? 0))
+    if (plan.type === 'misnamed') return init.onMisnamed(key, plan.message)
+    const { stored, checkpoint } = plan
+    if (plan.rename !== undefined) checkpointer.note(plan.rename, 1, { passed: 0 })
     // A stand-in is paused with the handler that runs it.
     const handler = by.names?.kind === 'handler' ? by.names.stored : undefined
     const isRestored =
-      reaction.isActivity === true && handler !== undefined && pauses.applyRestore(handler, known)
-    const now = Math.max(init.firstIndex, init.addedAt(key) ?? 0)
-    const checkpoint = known ?? (reaction.startFrom === 'now' ? now : 0)
+      reaction.isActivity === true && handler !== undefined && pauses.applyRestore(handler, stored)
     const missed = await missedBy(init, reaction, positions, checkpoint)
     if (isEnding()) return
     // These entries are persisted in the same way as the reaction's position.
@@ -180,7 +168,7 @@ export function createPartitionCursors(init: PartitionCursorsInit): PartitionCur
       ...(process === undefined
         ? {}
         : { pausedBy: () => (pauses.isProcessPaused(process) ? 'operator' : undefined) }),
-      isNew: known === undefined,
+      isNew: stored === undefined,
       reaction: waitingForFiles(reaction, environment),
       partition,
       restores,
@@ -206,12 +194,8 @@ export function createPartitionCursors(init: PartitionCursorsInit): PartitionCur
         ? createConcurrentCursor({ ...common, ...list })
         : createCursor({ ...common, ...(list && { parked: createParkedEvents(list) }) })
     }
-    // This is written before any event is handled, so the next leader takes neither a later moment for `now` nor a
-    // later name for the original.
-    const isNew = known === undefined && reaction.startFrom === 'now'
-    if (isNew || (follows !== key && positions[key] === undefined))
-      checkpointer.note(key, checkpoint, { passed: 0 })
-    if (isNew || isRenamed || isOtherFilter || isRestored) {
+    if (plan.mustRecordCheckpoint) checkpointer.note(key, checkpoint, { passed: 0 })
+    if (plan.mustFlush || isOtherFilter || isRestored) {
       await checkpointer.flush()
       if (isEnding()) return
     }
