@@ -1,18 +1,23 @@
 // The command line of the simulator. It runs one seed with a live trace, or many seeds in parallel.
+import { randomInt } from 'node:crypto'
 import { Worker } from 'node:worker_threads'
 import { planOf, simulate } from '../../src/testing/simulate.ts'
 import { hangDeadlineMs } from '../support/hang-deadline.ts'
 import { exitWithUsageError, parseFlags } from '../support/parse-flags.ts'
 import { rememberFailedSeed } from './failed-seeds.ts'
+import { replayCommand, type SeedRun, seedRuns, settingsOf } from './seed-runs.ts'
 import type { SeedDone } from './seed-worker.ts'
 import { isWorldName, optionsOf, raftWorlds, worlds } from './worlds.ts'
 
 const progressMs = 5000
 /** A thread retains a few megabytes per seed, so it is replaced after this many. */
 const seedsPerThread = 150
+/** Fresh seeds start far above those of the tests. */
+const freshSeeds = { min: 1_000_000, max: 2_000_000_000 }
 
 const usage = `  npm run sim -- --seed 123 [--quiet]                one seed, told as it happens
   npm run sim -- --seeds 1000 [--from 1] [--jobs 2]   many, so many at a time
+  npm run sim -- --minutes 30 [--seeds 2000]          fresh seeds of all worlds and both engines, until either limit is reached
   npm run sim -- --seeds 2000 --world order           small clusters with one order of all events, and all that could disturb it
   npm run sim -- --seeds 200 --world causal           small clusters whose faults are mostly too short to excuse a late entry
   npm run sim -- --seeds 2000 --world activities      small clusters whose activities call a fake payment provider
@@ -33,98 +38,103 @@ const usage = `  npm run sim -- --seed 123 [--quiet]                one seed, to
 const values = parseFlags(usage, {
   seed: { type: 'string' },
   seeds: { type: 'string' },
-  from: { type: 'string', default: '1' },
+  minutes: { type: 'string' },
+  from: { type: 'string' },
   jobs: { type: 'string', default: '2' },
-  world: { type: 'string', default: 'any' },
-  engine: { type: 'string', default: 'raft' },
+  world: { type: 'string' },
+  engine: { type: 'string' },
   quiet: { type: 'boolean', default: false },
 })
-const world = isWorldName(values.world)
-  ? values.world
-  : exitWithUsageError(`--world is ${values.world}; allowed: ${Object.keys(worlds).join(', ')}`)
+const world =
+  values.world === undefined || isWorldName(values.world)
+    ? values.world
+    : exitWithUsageError(`--world is ${values.world}; allowed: ${Object.keys(worlds).join(', ')}`)
 const engine =
-  values.engine === 'raft' || values.engine === 'database'
+  values.engine === undefined || values.engine === 'raft' || values.engine === 'database'
     ? values.engine
     : exitWithUsageError(`--engine is ${values.engine}; allowed: raft, database`)
-if (engine === 'database' && raftWorlds[world] !== undefined)
+if (engine === 'database' && world !== undefined && raftWorlds[world] !== undefined)
   exitWithUsageError(`--world ${world} needs --engine raft: ${raftWorlds[world]}`)
-/** What identifies a run, besides its seed. */
-const setting = { world, ...(engine === 'raft' ? {} : { engine }) }
+if (values.seed !== undefined && values.minutes !== undefined)
+  exitWithUsageError('--seed replays one seed, and --minutes draws many. Use one of them.')
+const setting = { world: world ?? 'any', engine: engine ?? 'raft' } as const
+const jobs = wholeNumber('jobs', values.jobs)
+const count = values.seeds === undefined ? Number.POSITIVE_INFINITY : wholeNumber('seeds', values.seeds)
+const firstSeed = values.from === undefined ? undefined : wholeNumber('from', values.from)
 
-if (values.seed !== undefined) await replay(wholeNumber('seed', values.seed))
-else if (values.seeds !== undefined) {
-  await runMany({
-    from: wholeNumber('from', values.from),
-    count: wholeNumber('seeds', values.seeds),
-    jobs: wholeNumber('jobs', values.jobs),
-  })
+if (values.seed !== undefined) await replay({ seed: wholeNumber('seed', values.seed), ...setting })
+else if (values.minutes !== undefined) {
+  const minutes = Number(values.minutes)
+  if (!Number.isFinite(minutes) || minutes <= 0)
+    exitWithUsageError(`--minutes is ${values.minutes}; allowed: a number above 0`)
+  const from = firstSeed ?? randomInt(freshSeeds.min, freshSeeds.max)
+  const settings = settingsOf({ world, engine })
+  const endMs = performance.now() + minutes * 60_000
+  print(
+    `seeds from ${from} for ${minutes} min, ${jobs} at a time; worlds: ${world ?? 'all'}; engines: ${engine ?? 'both'}`,
+  )
+  await runMany(seedRuns({ settings, from, count, isTimeUp: () => performance.now() >= endMs }))
+} else if (values.seeds !== undefined) {
+  const from = firstSeed ?? 1
+  print(`seeds ${from} to ${from + count - 1}, ${jobs} at a time`)
+  await runMany(seedRuns({ settings: [setting], from, count, isTimeUp: () => false }))
 } else {
   print(usage)
   process.exitCode = 2
 }
 
-async function replay(seed: number): Promise<void> {
+async function replay(run: SeedRun): Promise<void> {
+  const { seed, world, engine } = run
   print(`seed ${seed}: ${JSON.stringify(planOf(optionsOf(world, seed, engine)))}`)
   const report = await simulate({
     ...optionsOf(world, seed, engine),
     ...(values.quiet ? {} : { onLine: print }),
   })
   const { ok, traceHash, virtualMs, events, committed, accepted } = report
-  if (!ok) printFailure(report)
+  if (!ok) reportFailure(run, report)
   print(
     `${ok ? 'passed' : 'FAILED'}: trace ${traceHash}, ${virtualMs / 1000} s of virtual time, ${events} events, ${committed} entries, ${accepted} commands accepted`,
   )
-  if (ok) return
-  rememberFailedSeed({ seed, ...setting, violation: report.violation ?? '' })
-  process.exitCode = 1
 }
 
-async function runMany(init: {
-  readonly from: number
-  readonly count: number
-  readonly jobs: number
-}): Promise<void> {
-  const { from, count, jobs } = init
-  print(`seeds ${from} to ${from + count - 1}, ${jobs} at a time`)
+async function runMany(runs: Iterator<SeedRun, undefined>): Promise<void> {
   const startedMs = performance.now()
-  let next = from
+  const failed: SeedRun[] = []
   let done = 0
-  let failed = 0
   let accepted = 0
   const pace = (): string => `${Math.round(done / ((performance.now() - startedMs) / 60_000))} seeds a minute`
   const progress = setInterval(
-    () => print(`${done} of ${count} seeds, ${failed} failed, ${pace()}`),
+    () => print(`${done} seeds so far, ${failed.length} failed, ${pace()}`),
     progressMs,
   )
 
   /** Runs seeds on one worker thread until none is left. A thread that fails or is terminated is replaced. */
   const job = (): Promise<void> =>
     new Promise((resolve, reject) => {
-      const worker = new Worker(new URL('./seed-worker.ts', import.meta.url), { workerData: setting })
+      const worker = new Worker(new URL('./seed-worker.ts', import.meta.url))
       let watchdog: NodeJS.Timeout | undefined
-      let current = 0
+      let current: SeedRun
       let dispatched = 0
       const dispatchNext = (): void => {
-        if (next >= from + count) {
-          void worker.terminate().then(() => resolve())
-          return
-        }
         if (dispatched === seedsPerThread) {
           void worker.terminate().then(() => job().then(resolve, reject))
           return
         }
+        const run = runs.next().value
+        if (run === undefined) {
+          void worker.terminate().then(() => resolve())
+          return
+        }
         dispatched += 1
-        const seed = next
-        next += 1
-        current = seed
-        watchdog = watch(seed)
-        worker.postMessage(seed)
+        current = run
+        watchdog = watch()
+        worker.postMessage(run)
       }
       /** Terminates a seed that hangs. */
-      const watch = (seed: number): NodeJS.Timeout =>
+      const watch = (): NodeJS.Timeout =>
         setTimeout(() => {
           const violation = `it did not end within ${hangDeadlineMs / 1000} s`
-          recordResult({ seed, ok: false, violation, story: [], accepted: 0 })
+          recordResult({ ok: false, violation, story: [], accepted: 0 })
           void worker.terminate().then(() => job().then(resolve, reject))
         }, hangDeadlineMs)
       const recordResult = (result: SeedDone): void => {
@@ -132,9 +142,8 @@ async function runMany(init: {
         done += 1
         accepted += result.accepted
         if (result.ok) return
-        failed += 1
-        printFailure(result)
-        rememberFailedSeed({ seed: result.seed, ...setting, violation: result.violation ?? '' })
+        failed.push(current)
+        reportFailure(current, result)
       }
       worker.on('message', (result: SeedDone) => {
         recordResult(result)
@@ -143,7 +152,7 @@ async function runMany(init: {
       // An uncaught error would also terminate a real process.
       worker.on('error', error => {
         const violation = `an error that nobody caught: ${error instanceof Error ? error.stack : String(error)}`
-        recordResult({ seed: current, ok: false, violation, story: [], accepted: 0 })
+        recordResult({ ok: false, violation, story: [], accepted: 0 })
         job().then(resolve, reject)
       })
       dispatchNext()
@@ -151,15 +160,17 @@ async function runMany(init: {
 
   await Promise.all(Array.from({ length: jobs }, job))
   clearInterval(progress)
-  print(`${done} seeds, ${failed} failed, ${accepted} commands accepted, ${pace()}`)
-  if (failed > 0) process.exitCode = 1
+  print(`${done} seeds, ${failed.length} failed, ${accepted} commands accepted, ${pace()}`)
+  for (const run of failed) print(`  ${replayCommand(run)}`)
 }
 
-function printFailure({ seed, violation, story }: Pick<SeedDone, 'seed' | 'violation' | 'story'>): void {
+function reportFailure(run: SeedRun, { violation, story }: Pick<SeedDone, 'violation' | 'story'>): void {
+  const { seed, world, engine } = run
   print(`\nseed ${seed} failed: ${violation}`)
   for (const line of story) print(line)
-  const flags = `${world === 'any' ? '' : ` --world ${world}`}${engine === 'raft' ? '' : ` --engine ${engine}`}`
-  print(`replay it with: npm run sim -- --seed ${seed}${flags}\n`)
+  print(`replay it with: ${replayCommand(run)}\n`)
+  rememberFailedSeed({ seed, world, ...(engine === 'raft' ? {} : { engine }), violation: violation ?? '' })
+  process.exitCode = 1
 }
 
 function wholeNumber(name: string, text: string): number {

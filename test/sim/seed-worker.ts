@@ -1,10 +1,10 @@
 // A worker thread that runs the seeds that it receives, one at a time.
-import { parentPort, workerData } from 'node:worker_threads'
+import { parentPort } from 'node:worker_threads'
 import { simulate } from '../../src/testing/simulate.ts'
-import { type Engine, optionsOf, type WorldName } from './worlds.ts'
+import type { SeedRun } from './seed-runs.ts'
+import { optionsOf } from './worlds.ts'
 
 export interface SeedDone {
-  readonly seed: number
   readonly ok: boolean
   readonly violation: string | null
   readonly story: readonly string[]
@@ -14,14 +14,12 @@ export interface SeedDone {
 // A simulation creates hundreds of expected errors, whose stack traces are never read.
 Error.stackTraceLimit = 1
 
-const { world, engine } = workerData as { readonly world: WorldName; readonly engine?: Engine }
-
-parentPort?.on('message', (seed: number) => {
+parentPort?.on('message', ({ seed, world, engine }: SeedRun) => {
   simulate(optionsOf(world, seed, engine)).then(
-    ({ ok, violation, story, accepted }) => parentPort?.postMessage({ seed, ok, violation, story, accepted }),
+    ({ ok, violation, story, accepted }) => parentPort?.postMessage({ ok, violation, story, accepted }),
     (error: unknown) => {
       const violation = `the simulator itself failed: ${error instanceof Error ? error.stack : String(error)}`
-      parentPort?.postMessage({ seed, ok: false, violation, story: [], accepted: 0 })
+      parentPort?.postMessage({ ok: false, violation, story: [], accepted: 0 })
     },
   )
 })
