@@ -1,4 +1,5 @@
 // The nodes of a simulated cluster. A supervisor restarts nodes that have exited, and an operator removes lost ones.
+import { peerIdOf } from '../../core/replica-id.ts'
 import { isStaleDirectory } from '../../replication/stale-directory.ts'
 import type { LocalStore } from '../../store/store.ts'
 import type { NemesisInit } from './nemesis.ts'
@@ -80,6 +81,17 @@ export function createFleet(init: {
     )
   }
 
+  /** A move passes through two voters if the third is down. Losing either of them would then require `recover`. */
+  const isOneOfTwoVoters = ({ peerId }: SimulatedNode): boolean =>
+    present().some(({ disk, parts }) =>
+      disk.durable.recover().some(({ partition, configurations }) =>
+        // A configuration takes effect before it is durable, and a crash can undo it.
+        [configurations.at(-1), parts?.engine.status(partition)]
+          .map(latest => latest?.configuration.voters.map(peerIdOf))
+          .some(voters => voters?.length === 2 && voters.includes(peerId)),
+      ),
+    )
+
   /** A stale cache is as good as a fresh one, so the node must continue as a member. */
   function restartOnStaleCache(node: SimulatedNode, content: LocalStore): boolean {
     if (lost.has(node)) return false
@@ -115,12 +127,15 @@ export function createFleet(init: {
       for (const node of present()) if (node.state === 'down' || node.state === 'failed') start(node)
     },
     lose(node) {
+      if (world.database === undefined && isOneOfTwoVoters(node)) return false
+      trace.record(`${node.peerId} is lost, with its disk`)
       node.crash()
       lost.add(node)
       // The members remove a node whose heartbeats have stopped.
-      if (world.database !== undefined) return
+      if (world.database !== undefined) return true
       // With the delay, another node may replace the lost one before the operator notices.
       time.after(dice.apart('operator').pick([0, operatorDelayMs]), () => removeLost(node))
+      return true
     },
     /**
      * Restarts the node several times on a stale copy of its disk, as a supervisor would. The cluster must refuse it.
@@ -134,7 +149,7 @@ export function createFleet(init: {
       const isKnown = others.every(({ peerId: witness, disk }) =>
         isStaleDirectory({ peerId, store: copy }, { peerId: witness, store: disk.durable }),
       )
-      if (others.length < 2 || !isKnown) return false
+      if (others.length < 2 || !isKnown || isOneOfTwoVoters(node)) return false
       trace.record(`${peerId} restarts with a stale copy of its disk`)
       node.crash()
       lost.add(node)

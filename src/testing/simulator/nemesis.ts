@@ -54,9 +54,9 @@ export interface NemesisInit {
   /** Pass the `name` of another node to replace that node. If omitted, the node gets a new name. */
   readonly addNode: (role: 'full' | 'query', name?: string) => SimulatedNode
   readonly start: (node: SimulatedNode) => void
-  /** Destroys the machine permanently. The node is removed from the cluster as soon as possible. */
-  readonly lose: (node: SimulatedNode) => void
-  /** Restarts the node on a stale copy of its disk. Returns false if the other nodes could not detect that yet. */
+  /** Destroys the machine permanently, and has its node removed. Returns false instead if it is one of two voters. */
+  readonly lose: (node: SimulatedNode) => boolean
+  /** Restarts the node on a stale copy of its disk. Returns false if the other nodes could not detect that yet, or need its vote. */
   readonly restartOnStaleCopy: (node: SimulatedNode, copy: LocalStore) => boolean
   readonly nodesMax: number
   readonly setPluginsThrow: (chance: number) => void
@@ -286,10 +286,9 @@ export function createNemesis(init: NemesisInit): Nemesis {
     'lost-disk'() {
       // Data that only one disk holds is lost with that disk, so at most one machine departs per seed.
       if (hasDeparted) return
-      hasDeparted = true
       const node = victim()
-      trace.record(`${node.peerId} is lost, with its disk`)
-      init.lose(node)
+      hasDeparted = init.lose(node)
+      if (!hasDeparted) return
       const name = dice.apart('names').chance(0.5) ? [node.peerId] : []
       later(dice.between(100, 3000), () => init.start(init.addNode('full', ...name)))
     },
