@@ -12,7 +12,7 @@ import { openForReading } from './open-for-reading.ts'
 /** The host sends one question at a time. Never rejects: a failure is returned as a reply. */
 export type AnswerReader = (message: AskMessage) => Promise<FromRunner>
 
-/** Throws if the read model does not open, or the query's `init` throws. */
+/** Throws if the read model does not open, or the query's `init` throws or needs the result of a write. */
 export function openAnswerReader(
   query: NormalQuery,
   { path, cacheBytes, answerBytesMax }: Extract<ToRunner, { type: 'open-reader' }>,
@@ -21,6 +21,8 @@ export function openAnswerReader(
   const model = openForReading(path, () => isAnswering)
   model.own.pragma(`cache_size = -${Math.ceil(cacheBytes / 1024)}`)
   query.definition?.init?.(model.db)
+  const refusal = model.takeRefusal()
+  if (refusal !== undefined) throw refusal
   const withinSize = createSizeGuard(query.name, answerBytesMax)
 
   return async message => {
@@ -33,9 +35,10 @@ export function openAnswerReader(
       const json = await withinSize(message, () =>
         answerQuestion({ query, model: () => model }, { question, parameters }),
       )
+      if (model.takeRefusal()) return { type: 'answer-deferred', id }
       return { type: 'answer', id, json, calls: [[question, null]] }
     } catch (error) {
-      if (isDamage(error)) return { type: 'answer-deferred', id }
+      if (model.takeRefusal() || isDamage(error)) return { type: 'answer-deferred', id }
       const calls = failedCalls(query, message, error)
       const body = toErrorBody(explainFailure(query.name, message, error))
       return { type: 'answer-failed', id, error: body, calls }

@@ -1,13 +1,15 @@
 // Opens a read model read-only for the query's code. `init` runs on that connection too, because answers may need its
-// functions, settings, temporary tables and statements. Its writes are skipped: the query's thread has made them.
+// functions, settings, temporary tables and statements. Its writes are skipped: the query's thread has made them. Their
+// results are unknown here, so code that uses one fails, and the thread answers instead.
 import Sqlite, { type Database, type Statement } from 'better-sqlite3'
 import { type SharedConnection, shareConnection } from '../thread/guards/share-connection.ts'
 
 export interface ReadingConnection extends SharedConnection {
   readonly db: Database
+  /** Returns the error if code has asked for the result of a write since the last call. That code may have caught it. */
+  takeRefusal(): Error | undefined
 }
 
-const skipped = { run: { changes: 0, lastInsertRowid: 0 }, get: undefined, all: [] }
 const creation = /\bcreate\s+(?:unique\s+|virtual\s+)?(?:table|view|index|trigger)\b(?!\s+if\s+not\s)/gi
 
 const failedWith = (error: unknown, code: string): boolean =>
@@ -17,14 +19,40 @@ const failedWith = (error: unknown, code: string): boolean =>
 export function openForReading(path: string, isAnswering: () => boolean): ReadingConnection {
   const db = new Sqlite(path, { readonly: true, fileMustExist: true })
   const [prepare, exec, pragma] = [db.prepare.bind(db), db.exec.bind(db), db.pragma.bind(db)]
+  let refusal: Error | undefined
 
-  function skipping<Values extends unknown[], Result>(run: (...values: Values) => Result, instead: Result) {
+  const refusing = (what: string) => (): never => {
+    refusal = new Error(
+      `init uses ${what} of a write, which the process for slow answers skips. Read the value with a select instead`,
+    )
+    throw refusal
+  }
+  const unknownResult: unknown = Object.defineProperties(
+    {},
+    {
+      changes: { get: refusing('the changes'), enumerable: true },
+      lastInsertRowid: { get: refusing('the lastInsertRowid'), enumerable: true },
+    },
+  )
+  const skipped = { run: () => unknownResult, get: refusing('the row'), all: refusing('the rows') }
+  for (const name of ['changes', 'last_insert_rowid']) db.function(name, refusing(`the ${name}()`))
+
+  function takeRefusal(): Error | undefined {
+    const taken = refusal
+    refusal = undefined
+    return taken
+  }
+
+  function skipping<Values extends unknown[], Result>(
+    run: (...values: Values) => Result,
+    instead: () => Result,
+  ) {
     return (...values: Values): Result => {
       try {
         return run(...values)
       } catch (error) {
         if (isAnswering() || !failedWith(error, 'SQLITE_READONLY')) throw error
-        return instead
+        return instead()
       }
     }
   }
@@ -39,8 +67,8 @@ export function openForReading(path: string, isAnswering: () => boolean): Readin
     }
   }
 
-  db.exec = skipping(exec, db)
-  db.pragma = skipping(pragma, [])
+  db.exec = skipping(exec, () => db)
+  db.pragma = skipping(pragma, () => [])
   db.prepare = ((source: string) => {
     const statement = compile(source)
     if (statement.readonly) return statement
@@ -50,5 +78,5 @@ export function openForReading(path: string, isAnswering: () => boolean): Readin
     }
     return statement
   }) as Database['prepare']
-  return { ...shareConnection(db, false), db }
+  return { ...shareConnection(db, false), db, takeRefusal }
 }
