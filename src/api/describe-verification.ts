@@ -26,6 +26,7 @@ export function describeVerification({
       return `different from a replay: ${[
         ...list('stale rows in', ({ isStale }) => isStale === true),
         ...list('code that is not deterministic writes', ({ isDeterministic }) => isDeterministic === false),
+        ...obstacles.map(({ text }) => text),
       ].join('; ')}`
     case 'cannot-compare':
       return `cannot compare it with a replay: ${obstacles.map(({ text }) => text).join('; ')}`

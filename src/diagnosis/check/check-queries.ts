@@ -7,6 +7,7 @@ import type { NormalQuery } from '../../readers/query/query-declaration.ts'
 import { fingerprintOf, whyRebuilt } from '../../readers/query/rebuild-rule.ts'
 import type { ReadModel } from '../../readers/query/thread/read-model/read-model.ts'
 import { describeUnscrubbed, unscrubbedAdvice } from '../../readers/query/thread/scrub/virtual-tables.ts'
+import { describeUnreadable } from '../../readers/query/verify/compare-tables.ts'
 import { describeWholeNumbers, wholeNumbersRemedy } from '../../readers/query/whole-numbers.ts'
 import { type Build, buildReadModel, closeReadModels, failuresMax } from './build-read-model.ts'
 import { type AnswerCall, type Question, questionsOf } from './call-answers.ts'
@@ -93,6 +94,8 @@ async function checkBuilds(
       ...rebuild,
     ]
   const changes = isChanged ? await findChangedTables(context, { build, buildOld, isKept }) : undefined
+  for (const table of changes?.unreadable ?? [])
+    ofBuild.push(finding('skipped', 'tables', query, describeUnreadable(table)))
   const ofKept = isKept && changes !== undefined ? judgeKeptTables(query, changes) : []
   if (ofKept.length > 0) return [...ofKept, ...ofBuild]
   return [

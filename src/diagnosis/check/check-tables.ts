@@ -1,7 +1,12 @@
 // Finds the rows that a release changes in a read model, with the comparison of `queries verify`.
 import type { Database } from 'better-sqlite3'
 import type { NormalQuery } from '../../readers/query/query-declaration.ts'
-import { compareTables, exceedsNoise, listTables } from '../../readers/query/verify/compare-tables.ts'
+import {
+  type ComparedTables,
+  compareTables,
+  exceedsNoise,
+  listTables,
+} from '../../readers/query/verify/compare-tables.ts'
 import type { TableDifference } from '../../readers/query/verify/verification.ts'
 import type { CheckContext } from './context.ts'
 import { finding, type ReleaseFinding } from './finding.ts'
@@ -16,6 +21,7 @@ export interface TableChanges {
   readonly certain: readonly TableDifference[]
   /** The tables that also differ between two builds of the old code, as with the current time or random values. */
   readonly unstable: readonly string[]
+  readonly unreadable: readonly string[]
 }
 
 /** Returns null if the old code cannot build the tables. `isKept` means that the new code continues with the old tables. */
@@ -35,10 +41,13 @@ export async function findChangedTables(
   if (old === null) return null
   // A table that the new code no longer creates stays in a read model that is kept, and does no harm.
   const names = [...new Set([...listTables(build.db), ...(isKept ? [] : listTables(old.db))])]
-  const changed = await compare(context, [old, build], { names, comparesPositions: isKept })
+  const { tables: changed, unreadable } = await compare(context, [old, build], {
+    names,
+    comparesPositions: isKept,
+  })
   const again = changed.length === 0 ? null : await buildOld()
   const noise =
-    again === null ? [] : await compare(context, [old, again], { names, comparesPositions: false })
+    again === null ? [] : (await compare(context, [old, again], { names, comparesPositions: false })).tables
   const { redaction } = context
   const redact = ({ samples = [], ...one }: TableDifference): TableDifference => ({
     ...one,
@@ -49,6 +58,7 @@ export async function findChangedTables(
   return {
     certain: changed.filter(one => exceedsNoise(one, noise)).map(redact),
     unstable: changed.filter(one => !exceedsNoise(one, noise)).map(({ table }) => redaction.name(table)),
+    unreadable: unreadable.map(redaction.name),
   }
 }
 
@@ -57,9 +67,9 @@ async function compare(
   { code }: CheckContext,
   [{ db: live }, { db: replay }]: readonly [Built, Built],
   { names, comparesPositions }: { readonly names: readonly string[]; readonly comparesPositions: boolean },
-): Promise<readonly TableDifference[]> {
+): Promise<ComparedTables> {
   const scratch = openScratchDatabase()
-  let found: readonly TableDifference[] = []
+  let found: ComparedTables = { tables: [], unreadable: [] }
   function* steps(): Generator<readonly number[]> {
     const comparison = compareTables({ live, replay, scratch, comparesPositions }, names)
     let step = comparison.next()

@@ -227,6 +227,7 @@ export type FromRunner =
   | {
       readonly type: 'compared'
       readonly tables: readonly TableDifference[]
+      readonly unreadable: readonly string[]
       readonly facts: ReadModelFacts
       readonly image: ReadModelImage
     }

@@ -1,5 +1,6 @@
 // `queries.verify` on whole nodes: what it calls equal, stale, not deterministic, or impossible to compare.
 import t from 'tap'
+import { reportVerification } from '../../../src/api/describe-verification.ts'
 import { defineAggregate, defineQuery } from '../../../src/index.ts'
 import { sqliteError } from '../../readers/query/open-runner.ts'
 import { counter } from '../../support/counter.ts'
@@ -93,6 +94,38 @@ t.test('stale rows are a problem until the read model is rebuilt or verified as 
     t.same(await staleProblems(node), [])
     await t.rejects(node.queries.verification('list'), { code: 'ENTITY_NOT_FOUND' })
     t.match(await node.queries.verify('list'), { result: 'equal' })
+  }),
+)
+
+t.test('a stale search index is found although its content is equal', t =>
+  onVirtualTime(t, async world => {
+    let word = 'mueller'
+    const column = (_event, _events, db) =>
+      void db.exec(`create virtual table if not exists words using fts5(type, content=list);
+        insert into words (rowid, type) select count(*) + 1, '${word}' from list`)
+    const node = await start(world, listing({}, { column }).query)
+    t.match(await node.queries.verify('list'), { result: 'equal' })
+    word = 'muller'
+    t.match(await node.queries.verify('list'), {
+      result: 'different',
+      tables: [{ table: 'words', columns: ['term'], isStale: true }],
+    })
+  }),
+)
+
+t.test('a table that cannot be read is named, whether or not the others differ', t =>
+  onVirtualTime(t, async world => {
+    const { query, plant } = listing()
+    const node = await start(world, query)
+    plant('create virtual table words using fts5(type, content=absent)')
+    const alone = await node.queries.verify('list')
+    t.match(alone, { result: 'cannot-compare', tables: [], obstacles: [{ kind: 'unreadable' }] })
+    t.match(reportVerification(alone), [/the table words was not compared/])
+    plant(dropRow)
+    t.match(
+      reportVerification(await node.queries.verify('list'))[0],
+      /stale rows in list; the table words was not compared/,
+    )
   }),
 )
 

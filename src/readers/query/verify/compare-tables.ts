@@ -2,8 +2,9 @@
 //
 // Both tables are read side by side, and equal neighbours cancel out. Only the other rows are encoded and counted, so the
 // order of the rows changes the cost, but never the result.
-import type { Database } from 'better-sqlite3'
+import Sqlite, { type Database } from 'better-sqlite3'
 import { quoted, virtualTables } from '../thread/scrub/virtual-tables.ts'
+import { fullTextIndexes, hidesDocuments, readTerms, termColumns } from './full-text-index.ts'
 import { type Row, UnmatchedRows } from './unmatched-rows.ts'
 import type { TableDifference } from './verification.ts'
 
@@ -38,6 +39,13 @@ export interface Comparison {
   readonly comparesPositions?: boolean
 }
 
+export interface ComparedTables {
+  /** The tables that differ. */
+  readonly tables: readonly TableDifference[]
+  /** The tables that may differ unnoticed, because SQLite cannot read all of them. */
+  readonly unreadable: readonly string[]
+}
+
 interface Column {
   readonly name: string
   readonly type: string
@@ -47,31 +55,56 @@ interface Column {
 /** Lists the query's tables. The shadow tables of a virtual table and `dbstat` show how rows are stored, so they are left out. */
 export function listTables(db: Database): readonly string[] {
   const ofPages = virtualTables(db).flatMap(({ name, kind }) => (kind === 'dbstat' ? name : []))
+  // SQLite takes the external content of an index for a shadow table if it has the name of one.
+  const contents = fullTextIndexes(db).flatMap(({ content }) => content ?? [])
   return db
-    .prepare<[], string>(
-      `select name from pragma_table_list
-       where schema = 'main' and type in ('table', 'virtual') and name not glob 'sqlite_*' order by name`,
+    .prepare<[string], string>(
+      `select name from pragma_table_list where schema = 'main' and name not glob 'sqlite_*' and (type in ('table', 'virtual')
+         or type = 'shadow' and name collate nocase in (select value from json_each(?))) order by name`,
     )
     .pluck()
-    .all()
+    .all(JSON.stringify(contents))
     .filter(name => !ownTables.has(name) && !ofPages.includes(name))
 }
 
-/**
- * Returns the tables that differ. A table that is absent counts as empty. After each short step, it yields the number of
- * finished tables.
- */
+/** A table that is absent counts as empty. After each short step, it yields the number of finished tables. */
 export function* compareTables(
   comparison: Comparison,
-  tables: readonly string[],
-): Generator<number, readonly TableDifference[]> {
-  const found: TableDifference[] = []
-  for (const [done, table] of tables.entries()) {
-    const steps = compareTable(comparison, table, found)
-    for (const _ of steps) yield done
+  names: readonly string[],
+): Generator<number, ComparedTables> {
+  const tables: TableDifference[] = []
+  const unreadable: string[] = []
+  const sides = [comparison.live, comparison.replay].map(db => ({ db, indexes: fullTextIndexes(db) }))
+
+  function* compareTable(table: string): Generator<void> {
+    const indexes = sides.map(side => side.indexes.find(({ name }) => name === table))
+    const hasRows = indexes.map(index => index?.hasRows !== false)
+    let found = yield* compareContent(comparison, table, hasRows)
+    if (!isDifferent(found) && indexes.some(index => index !== undefined)) {
+      const terms = sides.map(({ db }, side) => indexes[side] && readTerms(db, indexes[side]))
+      const unmatched = new UnmatchedRows(comparison.scratch, { columns: termColumns, keys: [] })
+      found = { table, ...(yield* compareRows(terms, unmatched)) }
+    }
+    if (isDifferent(found)) tables.push(found)
+    else if (indexes.some(index => index && hidesDocuments(index))) unreadable.push(table)
   }
-  return found
+
+  for (const [done, table] of names.entries())
+    try {
+      for (const _ of compareTable(table)) yield done
+    } catch (error) {
+      // A missing module, function or content table has this code. Damage and a full disk have others.
+      if (!(error instanceof Sqlite.SqliteError && error.code === 'SQLITE_ERROR')) throw error
+      unreadable.push(table)
+    }
+  return { tables, unreadable }
 }
+
+export const describeUnreadable = (table: string): string =>
+  `the table ${table} was not compared, because SQLite cannot read all of it`
+
+const isDifferent = ({ missing, extra, changed, columns }: TableDifference): boolean =>
+  missing + extra + changed + columns.length > 0
 
 /**
  * Whether a difference goes beyond those between two builds with the same code. If one column holds the current time, a
@@ -85,8 +118,13 @@ export function exceedsNoise(difference: TableDifference, allNoise: readonly Tab
   return liveRows !== replayRows || columns.some(name => !noise.columns.includes(name))
 }
 
-function* compareTable(comparison: Comparison, table: string, found: TableDifference[]): Generator<void> {
-  const sides = [comparison.live, comparison.replay].map(db => columnsOf(db, table))
+function* compareContent(
+  comparison: Comparison,
+  table: string,
+  hasRows: readonly boolean[],
+): Generator<void, TableDifference> {
+  const databases = [comparison.live, comparison.replay]
+  const sides = databases.map(db => columnsOf(db, table))
   const [liveColumns = [], replayColumns = []] = sides
   const present = sides.filter(columns => columns.length > 0)
   const counterparts = (name: string): readonly (Column | undefined)[] =>
@@ -101,13 +139,20 @@ function* compareTable(comparison: Comparison, table: string, found: TableDiffer
   const unmatched = new UnmatchedRows(comparison.scratch, { columns: shared, keys })
 
   const select = `select ${shared.map(quoted).join(', ') || 'null'} from main.${quoted(table)}`
-  const rowsOf = (db: Database, columns: readonly Column[]): Iterator<Row, unknown> =>
-    columns.length === 0 ? [].values() : db.prepare<[], Row>(select).raw().safeIntegers().iterate()
-  const live = rowsOf(comparison.live, liveColumns)
-  let replay: Iterator<Row, unknown> | undefined
+  function* rowsOf(db: Database, side: number): Generator<Row> {
+    if (hasRows[side] && sides[side]?.length !== 0)
+      yield* db.prepare<[], Row>(select).raw().safeIntegers().iterate()
+  }
+  const rows = yield* compareRows(databases.map(rowsOf), unmatched)
+  return { table, ...rows, columns: names.filter(name => isReshaped(name) || rows.columns.includes(name)) }
+}
+
+function* compareRows(
+  [live = [].values(), replay = [].values()]: readonly (Iterator<Row, unknown> | undefined)[],
+  unmatched: UnmatchedRows,
+): Generator<void, Omit<TableDifference, 'table'>> {
   let [liveRows, replayRows] = [0, 0]
   try {
-    replay = rowsOf(comparison.replay, replayColumns)
     for (let step = 1; ; step += 1) {
       const [one, other] = [live.next(), replay.next()]
       if (one.done === true && other.done === true) break
@@ -122,12 +167,9 @@ function* compareTable(comparison: Comparison, table: string, found: TableDiffer
   } finally {
     // A connection cannot be closed while it has an open iterator.
     live.return?.()
-    replay?.return?.()
+    replay.return?.()
   }
-  const rows = yield* unmatched.summarize()
-  const columns = names.filter(name => isReshaped(name) || rows.columns.includes(name))
-  if (rows.missing + rows.extra + rows.changed + columns.length > 0)
-    found.push({ table, liveRows, replayRows, ...rows, columns })
+  return { liveRows, replayRows, ...(yield* unmatched.summarize()) }
 }
 
 /** Returns the columns of `select *`, or none if the table is absent. */

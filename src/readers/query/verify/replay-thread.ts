@@ -101,8 +101,8 @@ export class ReplayThread {
       scratch.exec('pragma journal_mode = memory; pragma synchronous = off')
       const names = [...new Set([live, replay].flatMap(listTables))].sort()
       const steps = compareTables({ live, replay, scratch }, names)
-      const tables = await this.#runSteps(steps, names.length)
-      this.#post({ type: 'compared', tables, facts: readFacts(replay), image })
+      const { tables, unreadable } = await this.#runSteps(steps, names.length)
+      this.#post({ type: 'compared', tables, unreadable, facts: readFacts(replay), image })
     } finally {
       for (const db of connections) db.close()
     }

@@ -128,7 +128,7 @@ export class UnmatchedRows {
 }
 
 /** Two values have the same literal only if they have the same type and content. */
-function toLiteral(value: Row[number]): string {
+export function toLiteral(value: Row[number]): string {
   if (value === null) return 'NULL'
   if (typeof value === 'bigint') return String(value)
   if (typeof value === 'number')

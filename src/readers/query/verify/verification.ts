@@ -39,9 +39,9 @@ export interface VerifiedTable extends TableDifference {
   readonly isDeterministic?: boolean
 }
 
-/** Something that has affected a read model, and that a replay cannot repeat. */
+/** Something that has affected a read model, and that a replay cannot repeat. With `unreadable`, a table that was not compared. */
 export interface VerificationObstacle {
-  readonly kind: 'messages' | 'removed' | 'erased' | 'parked' | 'attached'
+  readonly kind: 'messages' | 'removed' | 'erased' | 'parked' | 'attached' | 'unreadable'
   readonly text: string
 }
 

@@ -10,7 +10,7 @@ import { diskUnder, workingBytesOn } from '../../../platform/disk-space.ts'
 import { pause } from '../../../time/waiting.ts'
 import { serveRead } from '../host/serve-read.ts'
 import type { ReadModelImage } from '../runner-messages.ts'
-import { exceedsNoise } from './compare-tables.ts'
+import { describeUnreadable, exceedsNoise } from './compare-tables.ts'
 import type { ReadModelFacts } from './read-model-facts.ts'
 import { Replay, type ReplayInit, ReplayStopped } from './replay.ts'
 import type {
@@ -49,6 +49,11 @@ const writesAttached = cannotCompare(
   'attached',
   'it writes to an attached database, which a replay must not change; keep those tables in the read model instead',
 )
+
+const notCompared = (table: string): VerificationObstacle => ({
+  kind: 'unreadable',
+  text: describeUnreadable(table),
+})
 
 /** Throws if the verification cannot be finished. */
 export async function verifyReadModel(init: VerifyInit): Promise<Verdict> {
@@ -98,13 +103,14 @@ async function compareWithReplays(init: VerifyInit): Promise<Verdict> {
   })
   if ('result' in first) return first
   const { tables } = first
-  if (tables.length === 0)
+  if (tables.length + first.unreadable.length === 0)
     return { result: 'equal', tables, obstacles: [], lateEntries: first.live.lateEntries }
-  const obstacles = await findObstacles(init, first.live, first.facts)
+  const lostInputs = tables.length === 0 ? [] : await findObstacles(init, first.live, first.facts)
+  const obstacles = [...lostInputs, ...first.unreadable.map(notCompared)]
   // A query that lags may still have the rows of erased events, and the samples would outlive them.
   if (obstacles.some(({ kind }) => kind === 'erased' || kind === 'removed'))
     return { result: 'cannot-compare', tables: tables.map(({ samples: _, ...table }) => table), obstacles }
-  if (obstacles.length > 0) return { result: 'cannot-compare', tables, obstacles }
+  if (lostInputs.length > 0 || tables.length === 0) return { result: 'cannot-compare', tables, obstacles }
 
   const unstable = (table: TableDifference): VerifiedTable => ({
     ...table,

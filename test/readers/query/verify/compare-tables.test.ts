@@ -6,7 +6,7 @@ import t from 'tap'
 import { compareTables, listTables, ownTables } from '../../../../src/readers/query/verify/compare-tables.ts'
 import { seed } from '../../../support/seed.ts'
 
-function compare(liveSql: string, replaySql: string, options = {}) {
+function compareAll(liveSql: string, replaySql: string, options = {}) {
   const [live, replay, scratch] = [liveSql, replaySql, ''].map(sql => new Sqlite(':memory:').exec(sql))
   const names = [...new Set([live, replay].flatMap(listTables))]
   const steps = compareTables({ live, replay, scratch, ...options }, names)
@@ -15,6 +15,9 @@ function compare(liveSql: string, replaySql: string, options = {}) {
   for (const db of [live, replay, scratch]) db.close()
   return step.value
 }
+
+const compare = (...sides) => compareAll(...sides).tables
+const equal = { tables: [], unreadable: [] }
 
 const rows = (table: string, values: string): string =>
   `create table t (${table}); ${values === '' ? '' : `insert into t values ${values}`}`
@@ -88,6 +91,64 @@ t.test('a virtual table counts by its visible rows', async t => {
   t.same(compare(live, `${index} insert into t values ('a'), ('b')`), [])
   t.match(compare(live, `${index} insert into t values ('a')`), [{ table: 't', extra: 1 }])
 })
+
+/** Two people, and an index that has these words for them. */
+const indexed = (using: string, words: string, people = "('Ann'), ('Bob')"): string =>
+  `create table people (name); insert into people values ${people};
+   create view numbered as select rowid as id, name from people;
+   create virtual table "a ""t" using ${using}; insert into "a ""t" (rowid, name) values ${words};`
+
+for (const options of [
+  "content='people'",
+  'content = numbered, content_rowid = id',
+  "content=''",
+  '/* none */ content="", columnsize=0',
+  "content='', contentless_delete=1",
+  'content=people, detail=none',
+])
+  t.test(`an FTS5 index with ${options} counts by what a search finds`, async t => {
+    const index = (words: string): string => indexed(`fts5(name, ${options})`, words)
+    const replay = index("(1, 'ann'), (2, 'bob')")
+    t.same(compareAll(index("(2, 'BOB'), (1, 'ann')"), replay), equal)
+    t.match(compare(index("(1, 'anne'), (2, 'bob')"), replay), [{ table: 'a "t', columns: ['term'] }])
+    t.match(compare(index("(1, 'bob'), (2, 'ann')"), replay), [{ missing: 2, extra: 2 }], 'swapped documents')
+    t.match(compare(index("(1, 'ann')"), replay), [{ missing: 1, extra: 0 }], 'a document is not indexed')
+    t.match(
+      compare(index("(1, 'ann'), (2, 'bob'), (3, 'cy')"), replay),
+      [{ missing: 0, extra: 1 }],
+      'a deleted one is',
+    )
+  })
+
+t.test('the order of words counts, and the order of external content does not', async t => {
+  const index = (...values) => indexed('fts5(name, content=people)', ...values)
+  t.match(compare(index("(1, 'ann lee')"), index("(1, 'lee ann')")), [{ missing: 2, extra: 2 }])
+  t.same(compareAll(index("(1, 'ann')"), index("(2, 'ann')", "('Bob'), ('Ann')")), equal)
+})
+
+for (const kind of ['fts3', 'fts4', 'fts5'])
+  t.test(`an ${kind} table with the same text differs by its tokenizer`, async t => {
+    const index = (tokenizer: string): string =>
+      indexed(`${kind}(name, tokenize=${tokenizer})`, "(1, 'running')")
+    t.same(compareAll(index('porter'), index('porter')), equal)
+    t.match(compare(index('porter'), index('unicode61')), [{ columns: ['term'] }])
+  })
+
+t.test('external content is compared even if it has the name of a shadow table', async t => {
+  const posts = (
+    likes: number,
+  ): string => `create table t_content (body, likes); insert into t_content values ('a', ${likes});
+    create virtual table t using fts5(body, content=t_content)`
+  t.match(compare(posts(1), posts(2)), [{ table: 't_content', columns: ['likes'] }])
+})
+
+for (const using of ['fts5(name, content=absent)', 'fts4(name, content=people)', "fts4(name, content='')"])
+  t.test(`${using} is named as unreadable, and the other tables are compared`, async t => {
+    t.match(compareAll(indexed(using, "(1, 'ann')") + rows('a', '(1)'), indexed(using, "(2, 'ann')")), {
+      tables: [{ table: 't' }],
+      unreadable: ['a "t'],
+    })
+  })
 
 t.test('names are only names', async t => {
   const table = (value: number): string =>

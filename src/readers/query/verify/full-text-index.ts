@@ -1,0 +1,62 @@
+// Reads what a search in a full-text table would find. `select *` does not show that, because it reads only the content.
+import { hash } from 'node:crypto'
+import type { Database } from 'better-sqlite3'
+import { LRUCache } from 'lru-cache'
+import { quoted, virtualTables } from '../thread/scrub/virtual-tables.ts'
+import { type Row, toLiteral } from './unmatched-rows.ts'
+
+export interface FullTextIndex {
+  readonly name: string
+  readonly kind: string
+  /** The table that holds the text. It is empty if there is none, and undefined if the index has its own copy. */
+  readonly content: string | undefined
+  /** Whether the rowids are values of the query. Otherwise SQLite may have numbered the rows in their order. */
+  readonly hasOwnIds: boolean
+  /** Whether `select *` works. */
+  readonly hasRows: boolean
+}
+
+export const termColumns = ['term', 'document', 'column', 'offset']
+
+const documentsMax = 100_000
+
+function optionOf(sql: string, name: string): string | undefined {
+  const code = sql.replace(/--.*|\/\*[\s\S]*?\*\//g, ' ')
+  return new RegExp(`[(,]\\s*${name}\\s*=([^,)]*)`, 'i')
+    .exec(code)?.[1]
+    ?.trim()
+    .replace(/^['"`[](.*).$/, '$1')
+}
+
+export const fullTextIndexes = (db: Database): readonly FullTextIndex[] =>
+  virtualTables(db)
+    .filter(({ kind }) => /^fts[345]$/.test(kind))
+    .map(({ name, kind, sql }) => {
+      const content = optionOf(sql, 'content')
+      const hasOwnIds = content === '' || (optionOf(sql, 'content_rowid') ?? 'rowid') !== 'rowid'
+      const hasRows = content !== '' || (kind === 'fts5' && optionOf(sql, 'columnsize') !== '0')
+      return { name, kind, content, hasOwnIds, hasRows }
+    })
+
+/** FTS3 and FTS4 only count the documents of a term. That suffices only if SQLite keeps the index in step with the content. */
+export const hidesDocuments = ({ kind, content }: FullTextIndex): boolean =>
+  kind !== 'fts5' && content !== undefined
+
+/** Yields each occurrence of a term in {@link termColumns}, or for FTS3 and FTS4 the counts of each term. */
+export function* readTerms(db: Database, { name, kind, hasOwnIds }: FullTextIndex): Generator<Row> {
+  const prepare = (sql: string) => db.prepare<unknown[], Row>(sql).raw().safeIntegers()
+  const terms =
+    kind === 'fts5' ? `fts5vocab(main, ${quoted(name)}, instance)` : `fts4aux(main, ${quoted(name)})`
+  db.exec(`drop table if exists temp.glyn_terms; create virtual table temp.glyn_terms using ${terms}`)
+  const columns = kind === 'fts5' ? '*' : `term, occurrences || ' times in ' || documents, col, null`
+  const occurrences = prepare(`select ${columns} from temp.glyn_terms`)
+  if (kind !== 'fts5' || hasOwnIds) return yield* occurrences.iterate()
+  // The order of rows never counts, so a document is identified by its content.
+  const find = prepare(`select * from main.${quoted(name)} where rowid = ?`)
+  const documents = new LRUCache<bigint, string>({
+    max: documentsMax,
+    memoMethod: id => hash('sha256', find.get(id)?.map(toLiteral).join() ?? '').slice(0, 16),
+  })
+  for (const [term = null, id, ...where] of occurrences.iterate())
+    yield [term, documents.memo(id as bigint), ...where]
+}
