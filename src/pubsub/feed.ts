@@ -74,6 +74,7 @@ interface KnownLeader {
 }
 
 export interface Feed {
+  /** A returned map does not change. */
   heads(): ReadonlyMap<number, number>
   onAdvance(listener: () => void): () => void
   /** The commit index of the local replica, or 0 if there is none. */
@@ -196,6 +197,9 @@ export function createFeed(init: FeedInit): Feed {
   const remoteHeads = new Map<number, number>()
   /** The heads that were reported to readers. They never decrease, even while a new local replica is catching up. */
   const reportedHeads = new Map<number, number>()
+  /** The last result of `heads`. Invariant: it is current for every partition that is not in `moved`. */
+  let keptHeads: ReadonlyMap<number, number> = new Map()
+  const moved = new Set<number>()
   const recent = new RecentEntries()
   const fetches = createRemoteFetches({ rpc, clock })
   const listeners = new Set<() => void>()
@@ -213,6 +217,7 @@ export function createFeed(init: FeedInit): Feed {
   function updateRemoteHead(partition: number, index: number): void {
     if (index <= (remoteHeads.get(partition) ?? 0)) return
     remoteHeads.set(partition, index)
+    moved.add(partition)
     if (!init.isLocal(partition)) notifyAdvance()
   }
 
@@ -222,6 +227,23 @@ export function createFeed(init: FeedInit): Feed {
     const before = reportedHeads.get(partition) ?? 0
     if (head > before) reportedHeads.set(partition, head)
     return Math.max(head, before)
+  }
+
+  function heads(): ReadonlyMap<number, number> {
+    const partitions = init.partitions()
+    if (keptHeads.size !== partitions.length)
+      keptHeads = new Map(partitions.map(partition => [partition, headOf(partition)]))
+    let changed: Map<number, number> | undefined
+    for (const partition of moved) {
+      const head = headOf(partition)
+      // A higher remote head counts as soon as the local replica moves away, of which the feed is not notified.
+      if (head >= (remoteHeads.get(partition) ?? 0)) moved.delete(partition)
+      if (head === (keptHeads.get(partition) ?? head)) continue
+      changed ??= new Map(keptHeads)
+      changed.set(partition, head)
+    }
+    keptHeads = changed ?? keptHeads
+    return keptHeads
   }
 
   /**
@@ -353,14 +375,14 @@ export function createFeed(init: FeedInit): Feed {
 
   rpc.serve(headsMethod, from => {
     init.checkMember(from)
-    const heads = init
+    const rows = init
       .partitions()
       .filter(init.isLocal)
       .map((partition): HeadRow => {
         const { leader, term } = init.leaderOf(partition)
         return [partition, local.get(partition) ?? 0, leader, term]
       })
-    return encodeJson(heads)
+    return encodeJson(rows)
   })
 
   /**
@@ -407,7 +429,7 @@ export function createFeed(init: FeedInit): Feed {
   }
 
   return {
-    heads: () => new Map(init.partitions().map(partition => [partition, headOf(partition)])),
+    heads,
     onAdvance(listener) {
       listeners.add(listener)
       return () => listeners.delete(listener)
@@ -438,10 +460,12 @@ export function createFeed(init: FeedInit): Feed {
     },
     updateHead(partition, index) {
       reportedHeads.set(partition, Math.max(index, reportedHeads.get(partition) ?? 0))
+      moved.add(partition)
       notifyAdvance()
     },
     committed(partition, index) {
       local.set(partition, index)
+      moved.add(partition)
       if (!init.isLocal(partition)) copiedAt = clock.now()
       store.committed?.(partition, index)
       notifyAdvance()

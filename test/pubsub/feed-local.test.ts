@@ -77,3 +77,30 @@ t.test('events of commands that yield several are all read, whatever the limit o
     )
   }
 })
+
+t.test('the heads are computed only for partitions that have moved, and follow the placement', async t => {
+  let isLocal = true
+  const checked = new Set<number>()
+  const feed = createFeed({
+    store: {},
+    rpc: { serve() {} },
+    clock: realClock,
+    partitions: () => [1, 2],
+    isLocal(partition) {
+      checked.add(partition)
+      return isLocal
+    },
+  })
+  const first = feed.heads()
+  checked.clear()
+  t.equal(feed.heads(), first)
+  feed.committed(2, 5)
+  t.same(Object.fromEntries(feed.heads()), { 1: 0, 2: 5 })
+  t.same([...checked], [2])
+  t.equal(first.get(2), 0, 'a returned map does not change')
+
+  feed.receive({ heads: [{ partition: 1, index: 9 }], groups: [] })
+  t.equal(feed.heads().get(1), 0)
+  isLocal = false
+  t.equal(feed.heads().get(1), 9, 'the replica has moved away')
+})
