@@ -15,7 +15,10 @@ export interface ClosedHeads {
    * returns. It costs nothing if they have already, or if a round that will do so is under way.
    */
   request(): void
-  /** For this long, a round starts whenever an entry is appended, so that the round overlaps the commit. */
+  /**
+   * For this long, but for a few rounds at most, a round starts whenever an entry is appended, so that the round overlaps
+   * the commit.
+   */
   anticipate(forMs: number): void
   /** Calls the listener after `heads` or `leftOut` has changed, and never inside a caller's call. */
   onAdvance(listener: () => void): Cancel

@@ -21,6 +21,7 @@ import type {
   RaftInit,
   RaftStatus,
   Ready,
+  ReportedCommit,
   RoleChange,
 } from './raft.ts'
 import { RaftLog } from './raft-log.ts'
@@ -38,7 +39,7 @@ import {
   sendCopy,
 } from './replication.ts'
 import { type RaftRules, raftRules } from './rules.ts'
-import { stepMessage } from './step-message.ts'
+import { learnCommit, stepMessage } from './step-message.ts'
 import { leaderDisconnected, stalled, tick } from './ticks.ts'
 
 export { bootstrapEntry } from './bootstrap-entry.ts'
@@ -194,6 +195,10 @@ class Replica implements Raft {
 
   commitUpdateFor(to: ReplicaId): RaftMessage | null {
     return this.#state.leadership === null ? null : commitUpdateFor(this.#state, to)
+  }
+
+  learnCommit(commit: ReportedCommit): boolean {
+    return learnCommit(this.#state, commit)
   }
 
   get isCopying(): boolean {

@@ -235,6 +235,8 @@ export interface Raft {
    * date.
    */
   commitUpdateFor(to: ReplicaId): RaftMessage | null
+  /** Takes a commit index that did not come in a Raft message. Returns whether it has advanced this replica's. */
+  learnCommit(commit: ReportedCommit): boolean
   /** True on a leader that had {@link copies} at the last `ready()`. */
   readonly isCopying: boolean
   /** On the leader, returns the followers that wait for {@link sendCopy}. */
@@ -266,4 +268,11 @@ export interface Raft {
   /** The current configuration. It is cheaper than `status()`. */
   readonly configuration: Configuration
   status(): RaftStatus
+}
+
+/** A leader's statement that its log is committed up to `index`. The leader does not know whether the receiver has that entry. */
+export interface ReportedCommit {
+  readonly leader: ReplicaId
+  readonly term: number
+  readonly index: number
 }

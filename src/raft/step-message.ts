@@ -27,6 +27,7 @@ import {
 } from './election.ts'
 import type { Append, CommitNotification, Heartbeat, RaftMessage } from './message.ts'
 import { quiesceAt, wakeFor } from './quiescence.ts'
+import type { ReportedCommit } from './raft.ts'
 import { becomeFollower, type ReplicaState } from './replica-state.ts'
 import { handleAppendResponse, handleHeartbeatResponse } from './replication.ts'
 
@@ -210,6 +211,14 @@ function handleHeartbeat(state: ReplicaState, message: Heartbeat): void {
 function handleCommitUpdate(state: ReplicaState, message: CommitNotification): void {
   follow(state, message)
   commitTo(state, message.commit)
+}
+
+/** Only the leader creates entries of its term, so a log with such an entry matches the leader's up to that entry. */
+export function learnCommit(state: ReplicaState, { leader, term, index }: ReportedCommit): boolean {
+  if (state.leadership !== null || state.leader !== leader || state.term !== term) return false
+  if (index <= state.log.commitIndex || state.log.term(index) !== term) return false
+  commitTo(state, index)
+  return true
 }
 
 /**

@@ -12,7 +12,7 @@ import type { Mesh } from '../mesh/mesh.ts'
 import type { RaftGroup } from './raft-groups.ts'
 
 /** The interval between frames to a watcher. Four intervals fit into the shortest election timeout. */
-const watcherTicks = 2
+export const watcherTicks = 2
 /** The interval for all other nodes. With 100 ms ticks, no connection appears idle. */
 const otherTicks = 16
 /** Without a watcher's report, a node counts as silent after this many missed frames. */

@@ -2,7 +2,7 @@
 // (`raft-engine.ts`), or a database (`src/log-engine`). It has only what both provide.
 import type { GroupStatus } from '../core/group-status.ts'
 import type { ReplicaId } from '../core/replica-id.ts'
-import type { Raft } from '../raft/raft.ts'
+import type { Raft, ReportedCommit } from '../raft/raft.ts'
 import type { Snapshot } from '../store/store.ts'
 import type { RoleRecord } from './role-history.ts'
 
@@ -82,6 +82,8 @@ export interface PartitionEngine {
   readonly stampBound: StampBound
   /** Schedules a group that has received external work: a proposal, a read or a change. */
   touch(partition: number, options?: { readonly inFlight: number }): void
+  /** Lets a replica commit entries that it has already. Absent if replicas receive only committed entries. */
+  learnCommit?(partition: number, commit: ReportedCommit): void
   writeSnapshot(snapshot: Snapshot): void
   stop(): Promise<void>
 }

@@ -254,6 +254,7 @@ export function createRaftEngine(init: RaftEngineInit): RaftEngine {
     writeMsAt: disk.waitedMs,
     heartbeats: {
       tick(ticksLost) {
+        if (outbox.tick(ticksLost)) turns.schedule()
         lateHeartbeats.tick()
         heartbeats.tick(ticksLost)
       },
@@ -481,6 +482,12 @@ export function createRaftEngine(init: RaftEngineInit): RaftEngine {
       turns.proposed(inFlight)
       schedule(group)
       if (inFlight > 0) maybeGatherEarly(inFlight)
+    },
+    learnCommit(partition, commit) {
+      const group = awake.get(partition)
+      guard(() => {
+        if (group?.raft.learnCommit(commit) === true) schedule(group)
+      })
     },
     deactivate(partition) {
       const group = groups.deactivate(partition)

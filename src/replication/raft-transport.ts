@@ -9,7 +9,8 @@ import type { Channel, Mesh } from '../mesh/mesh.ts'
 import type { Append, RaftMessage } from '../raft/message.ts'
 import type { StampClock } from '../time/stamp-clock.ts'
 import { throttledLog } from '../time/throttled-log.ts'
-import type { Greeting } from './node-heartbeats.ts'
+import { type Greeting, watcherTicks } from './node-heartbeats.ts'
+import { QuiescenceDelay } from './quiescence-delay.ts'
 import { decodeRaftFrame, encodeRaftFrame, type PartitionMessage, type RaftFrame } from './raft-frame.ts'
 
 /** The maximum number of unknown peers to log. Each is logged once. */
@@ -81,16 +82,31 @@ export function createRaftInbox(init: {
   }
 }
 
+/**
+ * Any frame is a sign of life. Routine greetings and the heartbeats that end a write therefore wait for the next frame,
+ * until the receiver has had none for `watcherTicks`.
+ */
 export interface RaftOutbox {
   post(partition: number, messages: readonly RaftMessage[]): void
-  /** Queues a greeting for the next {@link flush}. */
   greet(to: ReplicaId, greeting: Greeting): void
-  /** Returns the replicas that have queued messages. */
+  /** Must be called once per tick, before the groups tick. Returns whether a flush is needed. */
+  tick(ticksLost?: number): boolean
+  /** Returns the replicas that get a frame with the next flush. */
   receivers(): readonly ReplicaId[]
-  /** Sends the queued messages to the connected peers. */
+  /** Sends the frames that are due to the connected peers. */
   flush(): void
   /** Must be called for each incoming message. */
   received(message: PartitionMessage): void
+}
+
+interface Receiver {
+  readonly id: ReplicaId
+  /** In the order in which they were posted, including those that wait. */
+  messages: PartitionMessage[]
+  greeting: Greeting | undefined
+  /** The tick of the last frame on the `raft` channel. */
+  sentTick: number
+  readonly delay: QuiescenceDelay
 }
 
 /** The last large append of a group to one receiver. */
@@ -109,27 +125,57 @@ export function createRaftOutbox(init: {
   readonly stamps: Pick<StampClock, 'reading'>
 }): RaftOutbox {
   const { mesh, clock, clusterId, storageId } = init
-  /** This turn's messages by receiver. */
-  let queues = new Map<ReplicaId, PartitionMessage[]>()
-  let greetings: { readonly to: ReplicaId; readonly greeting: Greeting }[] = []
+  const receivers = new Map<ReplicaId, Receiver>()
+  /** The receivers that get a frame in this turn. */
+  const due = new Set<Receiver>()
   /** By group and receiver. An entry keeps the group's appends on the bulk channel. */
   const largeAppends = new Map<string, LargeAppend>()
+  let ticks = 0
+
+  function receiverOf(id: ReplicaId): Receiver {
+    const known = receivers.get(id)
+    if (known !== undefined) return known
+    const sentTick = Number.NEGATIVE_INFINITY
+    const receiver = { id, messages: [], greeting: undefined, sentTick, delay: new QuiescenceDelay() }
+    receivers.set(id, receiver)
+    return receiver
+  }
+
+  const needsFrame = ({ sentTick }: Receiver): boolean => ticks - sentTick >= watcherTicks
 
   function post(partition: number, messages: readonly RaftMessage[]): void {
     for (const message of messages) {
-      const queue = queues.get(message.to)
-      if (queue === undefined) queues.set(message.to, [{ partition, message }])
-      else queue.push({ partition, message })
+      const receiver = receiverOf(message.to)
+      const posted = { partition, message }
+      receiver.messages.push(posted)
+      if (!receiver.delay.mayWait(posted, ticks) || needsFrame(receiver)) due.add(receiver)
     }
   }
 
+  function greet(to: ReplicaId, { nextTicks, silent }: Greeting): void {
+    const receiver = receiverOf(to)
+    const queued = receiver.greeting ?? { nextTicks: 0, silent: [] }
+    receiver.greeting = { nextTicks: nextTicks || queued.nextTicks, silent: [...queued.silent, ...silent] }
+    if (silent.length > 0 || needsFrame(receiver)) due.add(receiver)
+  }
+
+  function tick(ticksLost = 0): boolean {
+    ticks += 1 + ticksLost
+    for (const receiver of receivers.values()) {
+      if (!needsFrame(receiver)) continue
+      if (receiver.messages.length > 0 || receiver.greeting !== undefined) due.add(receiver)
+      else if (ticks - receiver.sentTick > watcherTicks) receivers.delete(receiver.id)
+    }
+    return due.size > 0
+  }
+
   function flush(): void {
-    if (greetings.length > 0) flushGreetings()
-    if (queues.size === 0) return
-    const full = queues
-    queues = new Map()
-    for (const [to, messages] of full) {
-      if (!mesh.isConnected(peerIdOf(to))) continue
+    for (const receiver of due) {
+      const { id, messages, greeting } = receiver
+      due.delete(receiver)
+      receiver.messages = []
+      receiver.greeting = undefined
+      if (!mesh.isConnected(peerIdOf(id))) continue
       const light: PartitionMessage[] = []
       const heavy: PartitionMessage[] = []
       for (const message of messages) {
@@ -137,15 +183,14 @@ export function createRaftOutbox(init: {
         if (forBulk === undefined) light.push(message)
         else heavy.push(forBulk)
       }
-      for (const piece of inPieces(light)) send(to, 'raft', piece)
-      for (const piece of inPieces(heavy)) send(to, 'bulk', piece)
+      const [first = [], ...others] = inPieces(light)
+      if (first.length > 0 || greeting !== undefined) {
+        receiver.sentTick = ticks
+        send(id, 'raft', first, greeting)
+      }
+      for (const piece of others) send(id, 'raft', piece)
+      for (const piece of inPieces(heavy)) send(id, 'bulk', piece)
     }
-  }
-
-  function flushGreetings(): void {
-    const full = greetings
-    greetings = []
-    for (const { to, greeting } of full) if (mesh.isConnected(peerIdOf(to))) send(to, 'raft', [], greeting)
   }
 
   /**
@@ -201,8 +246,9 @@ export function createRaftOutbox(init: {
 
   return {
     post,
-    greet: (to, greeting) => void greetings.push({ to, greeting }),
-    receivers: () => [...queues.keys()],
+    greet,
+    tick,
+    receivers: () => [...due].map(({ id }) => id),
     flush,
     received,
   }

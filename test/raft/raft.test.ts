@@ -465,3 +465,22 @@ t.test('the same inputs give the same outputs', t => {
   t.ok(run().length > 5)
   t.end()
 })
+
+t.test(
+  "a follower takes a reported commit only from its leader, and for an entry of that leader's term",
+  async t => {
+    const single = follower()
+    t.notOk(single.raft.learnCommit({ leader: 'b', term: 2, index: 4 }), 'the entry has not arrived')
+    t.notOk(single.raft.learnCommit({ leader: 'c', term: 2, index: 3 }), 'another node')
+    t.ok(single.raft.learnCommit({ leader: 'b', term: 2, index: 3 }))
+    t.match(settle(single).readies, [{ committed: { from: 3, to: 3 } }])
+
+    const { raft } = follower()
+    raft.step({ type: 'heartbeat', from: 'c', to: 'a', term: 3, commit: 0, readRound: 0 })
+    t.notOk(
+      raft.learnCommit({ leader: 'c', term: 3, index: 3 }),
+      'the new leader may have another entry there',
+    )
+    t.equal(raft.status().commitIndex, 2)
+  },
+)

@@ -60,6 +60,8 @@ export function assembleClosing(init: {
     quorumOf: engine.quorumOf,
     stamps,
     clock,
+    // Raft's own notification may be waiting for a frame, and a reader needs the commits of all partitions.
+    onCommitted: (partition, commit) => engine.learnCommit?.(partition, commit),
     onAnswer: () => rounds.review(),
   })
   const rounds: ClosingRounds = createClosingRounds({

@@ -12,6 +12,8 @@ import { type MemberReports, retryMs } from './member-reports.ts'
 const probeMs = 500
 /** A longer gap between two retries means that this node was paused, which does not count against the partitions. */
 const gapMsMax = 5 * retryMs
+/** A write and its read need up to three rounds. Under load, one question would otherwise cause hundreds. */
+const anticipatedRoundsMax = 8
 
 type Heads = ReadonlyMap<number, number>
 
@@ -68,6 +70,7 @@ export function createClosingRounds(init: {
   let overdue: Heads = closed
   let round: Round | undefined
   let anticipatesUntilMs = Number.NEGATIVE_INFINITY
+  let roundsSinceAnticipation = 0
   /** The anticipated entries since the last attempt began. A round in flight may still turn out to include them. */
   const appended = new Map<number, number>()
   let proposedStamp = 0
@@ -80,7 +83,8 @@ export function createClosingRounds(init: {
   let isStopped = false
 
   const isOpen = (): boolean => stamps.reading() === 0
-  const isAnticipating = (): boolean => clock.now() < anticipatesUntilMs
+  const isAnticipating = (): boolean =>
+    roundsSinceAnticipation < anticipatedRoundsMax && clock.now() < anticipatesUntilMs
   const notifySoon = oncePerTurn(clock, notify)
   const advanceSoon = oncePerTurn(clock, advance)
 
@@ -123,6 +127,7 @@ export function createClosingRounds(init: {
   }
 
   function begin(): void {
+    roundsSinceAnticipation += 1
     round = { attempt: newAttempt(), responsive: new Set(), waitedMs: 0, retriedAtMs: clock.now() }
     alarm.within(retryMs)
     review()
@@ -198,6 +203,7 @@ export function createClosingRounds(init: {
     },
     request,
     anticipate(forMs) {
+      roundsSinceAnticipation = 0
       anticipatesUntilMs = Math.max(anticipatesUntilMs, clock.now() + forMs)
     },
     onAdvance(listener) {

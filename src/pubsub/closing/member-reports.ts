@@ -3,6 +3,7 @@ import type { MemberMethod } from '../../cluster/member-calls.ts'
 import { unavailableWaitMs } from '../../core/causal-order.ts'
 import type { Clock } from '../../core/clock.ts'
 import type { ReplicaId } from '../../core/replica-id.ts'
+import type { ReportedCommit } from '../../raft/raft.ts'
 import type { StampClock } from '../../time/stamp-clock.ts'
 import { holdMsMax } from './close-answers.ts'
 import { applyChanges, type CloseAnswer, type CloseRequest } from './close-protocol.ts'
@@ -46,6 +47,8 @@ export function createMemberReports(init: {
   readonly quorumOf: (voters: number) => number
   readonly stamps: StampClock
   readonly clock: Clock
+  /** Called for each new end, which its leader has committed. */
+  readonly onCommitted: (partition: number, commit: ReportedCommit) => void
   readonly onAnswer: () => void
 }): MemberReports {
   const { clock } = init
@@ -77,6 +80,10 @@ export function createMemberReports(init: {
     const terms = applyChanges(answer.terms, before?.terms)
     const voters = applyChanges(answer.voters, before?.voters)
     member.report = { id, reading, stamp, isOutdated, slow, ends, terms, voters }
+    for (const [partition, index] of answer.ends) {
+      const term = terms.get(partition)
+      if (index !== null && term !== undefined) init.onCommitted(partition, { leader: id, term, index })
+    }
     init.onAnswer()
   }
 

@@ -37,6 +37,7 @@ t.test('a leader closes a partition only with a majority of voters that know no 
       quorumOf: majorityOf,
       stamps: createStampClock(clock),
       clock,
+      onCommitted() {},
       onAnswer() {},
     })
     reports.ask(100, { isRetry: false })
@@ -77,6 +78,33 @@ t.test('an appended entry that never commits causes only one round', async t => 
   rounds.appended(1, 5)
   await clock.advance(2000)
   t.same([asked.size, rounds.heads().get(1)], [1, 4])
+})
+
+t.test('under load, one anticipation causes only a few rounds', async t => {
+  const clock = createManualClock()
+  const stamps = createStampClock(clock)
+  stamps.observe(1000)
+  let head = 0
+  const rounds = createClosingRounds({
+    feed: { heads: () => new Map([[1, head]]) },
+    reports: { ask() {}, endOf: () => head },
+    stamps,
+    clock,
+    isAlone: () => false,
+  })
+  async function closedAfterTwentyCommits() {
+    rounds.anticipate(1000)
+    for (let count = 0; count < 20; count += 1) {
+      head += 1
+      rounds.feedAdvanced()
+      await clock.advance(1)
+    }
+    return rounds.heads().get(1)
+  }
+  t.equal(await closedAfterTwentyCommits(), 8)
+  t.equal(await closedAfterTwentyCommits(), 28)
+  rounds.request()
+  t.equal(rounds.heads().get(1), 40, 'a request always gets its round')
 })
 
 t.test('the ledger ends a partition before higher stamps, and only at committed entries', async t => {

@@ -56,7 +56,9 @@ export function createScene(world: World, common = {}) {
       tuning,
       ports,
     )
-    closedOf(node).anticipate(Number.POSITIVE_INFINITY)
+    const anticipate = () => closedOf(node).anticipate(Number.POSITIVE_INFINITY)
+    anticipate()
+    node.parts.feed.onAdvance(anticipate)
     closedOf(node).onAdvance(() => {
       published.push(closedOf(node).heads())
       for (const partition of closedOf(node).leftOut()) leftOut.add(partition)
