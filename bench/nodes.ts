@@ -43,8 +43,9 @@ export async function startLibraryNode(
   folder: string,
   cleanUp: CleanUp,
   options: Partial<Pick<NodeOptions, 'bootstrap' | 'role' | 'store' | 'control' | 'codeTimeoutMs'>> = {},
+  create = createNode,
 ): Promise<NodeApi> {
-  const node = await createNode({
+  const node = await create({
     ...names,
     dataDirectory: join(folder, 'library-node'),
     configDirectory: createConfig(folder),

@@ -89,7 +89,7 @@ export const parts: readonly Part[] = [
     summary: 'from the start to the first answer, beside its limit (takes --against)',
   },
   { name: 'crowd', summary: 'the latency of commands beside 8,000 streams of each kind (Linux)' },
-  { name: 'visibility', page: 'manual', summary: 'the lag of a query on another node' },
+  { name: 'visibility', page: 'manual', summary: 'the lag of a query on another node (takes --against)' },
   { name: 'projection', page: 'manual', obstacle: postgresIsMissing, summary: 'a read model in PostgreSQL' },
   { name: 'orders', page: 'manual', summary: 'the cost of an order of examples/orders' },
   { name: 'activities', page: 'manual', summary: 'calls of an outside service, and a rate limit' },
@@ -146,6 +146,11 @@ export const parts: readonly Part[] = [
     name: 'paired',
     isOptIn: true,
     summary: 'the rates of three nodes, against another checkout (--against)',
+  },
+  {
+    name: 'partition-costs',
+    obstacle: linuxIsMissing,
+    summary: 'requests, frames and fsyncs per command, by partitions and leaders (takes --against)',
   },
   {
     name: 'causal-order',

@@ -6,6 +6,7 @@ export const tableHeadings = {
   latency: 'latency of a command',
   'slow-syncs': 'commands per second with slow syncs',
   'cpu-time': 'CPU time per command and node',
+  'partition-costs': 'per command, on three nodes together',
   paired: 'three nodes',
   groups: 'three nodes, 32 in flight',
   variants: 'commands per second',
