@@ -4,6 +4,7 @@ import { z } from 'glyn-node/zod'
 export default defineAggregate({
   type: 'reader',
   emptyState: { email: '' },
+  frozenState: true,
   commands: { SetEmail: z.object({ email: z.email().toLowerCase() }), Leave: z.object({}) },
   events: ['EmailSet', 'Left'],
   eventSchemas: { EmailSet: z.object({ email: z.string() }), Left: z.object({}) },

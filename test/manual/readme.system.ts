@@ -20,7 +20,7 @@ t.test('README.md', async t => {
   project.copy('config')
   await followReadmeExample(t, project)
 
-  project.replace('/ip4/127.0.0.1/tcp/…/p2p/12D3Koo…', await project.node().ready())
+  project.replace('127.0.0.1:…', await project.node().ready())
   await follow(t, project, stepsOf('README.md', 'Start a cluster'), {
     // On a busy machine, a command could time out while its partition moves to the second node.
     DepositMoney: {
