@@ -1,9 +1,10 @@
 // Puts aside what its table refuses.
 import { defineQuery } from 'glyn-node'
-import type { BankEvent } from '../../config/aggregates/bank-account.ts'
+import bankAccount from '../../config/aggregates/bank-account.ts'
 
-export default defineQuery<BankEvent>({
+export default defineQuery({
   name: 'rates',
+  filter: { aggregates: [bankAccount] },
   onError: 'park',
   attempts: 3,
   init(db) {

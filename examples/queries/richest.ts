@@ -1,10 +1,11 @@
 // A question whose parameters have a schema.
 import { defineAnswer, defineQuery } from 'glyn-node'
 import { z } from 'glyn-node/zod'
-import type { BankEvent } from '../../config/aggregates/bank-account.ts'
+import bankAccount from '../../config/aggregates/bank-account.ts'
 
-export default defineQuery<BankEvent>({
+export default defineQuery({
   name: 'richest',
+  filter: { aggregates: [bankAccount] },
   init(db) {
     db.exec('create table if not exists richest (id text primary key, balance real) strict')
   },

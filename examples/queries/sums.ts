@@ -1,10 +1,11 @@
 // Was called `amounts` before, and keeps its read model.
 import { defineQuery } from 'glyn-node'
-import type { BankEvent } from '../../config/aggregates/bank-account.ts'
+import bankAccount from '../../config/aggregates/bank-account.ts'
 
-export default defineQuery<BankEvent>({
+export default defineQuery({
   name: 'sums',
   formerly: 'amounts',
+  filter: { aggregates: [bankAccount] },
   init: db => void db.exec('create table if not exists sums (id text primary key, amount real) strict'),
   handle(id, events, { db }) {
     const set = db.prepare('insert or replace into sums values (?, ?)')

@@ -1,11 +1,7 @@
 import { defineAggregate } from 'glyn-node'
 import { z } from 'glyn-node/zod'
 
-export type CustomerEvent =
-  | { type: 'Registered'; data: { name: string; email: string } }
-  | { type: 'Ordered'; data: { article: string } }
-
-interface Customer {
+export interface Customer {
   readonly name: string | null
   readonly orders: number
 }
@@ -13,11 +9,18 @@ interface Customer {
 export default defineAggregate({
   type: 'customer',
   emptyState: { name: null, orders: 0 } as Customer,
+  frozenState: true,
   commands: {
     Register: z.object({ name: z.string(), email: z.string().default('') }),
     Order: z.object({ article: z.string() }),
   },
-  handle: (_state, { type, data }): CustomerEvent =>
+  events: ['Registered', 'Ordered'],
+  eventSchemas: {
+    Registered: z.object({ name: z.string(), email: z.string() }),
+    Ordered: z.object({ article: z.string() }),
+  },
+  typesFromSchemas: true,
+  handle: (_state, { type, data }) =>
     type === 'Register' ? { type: 'Registered', data } : { type: 'Ordered', data },
   apply(state, event) {
     if (event.type === 'Registered') return { ...state, name: event.data.name }

@@ -1,8 +1,10 @@
-import { defineQuery, type Forgotten, type RemovedEvent } from 'glyn-node'
-import type { CustomerEvent } from '../aggregates/customer.ts'
+import { defineQuery } from 'glyn-node'
+import customer from '../aggregates/customer.ts'
 
-export default defineQuery<CustomerEvent | { type: 'glyn.Forgotten'; data: Forgotten } | RemovedEvent>({
+export default defineQuery({
   name: 'names',
+  filter: { aggregates: [customer] },
+  handlesRemoved: true,
   init(db) {
     db.exec('create table if not exists names (id text primary key, name text, email text) strict')
   },

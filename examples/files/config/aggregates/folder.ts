@@ -15,6 +15,7 @@ const nothing = z.strictObject({})
 export default defineAggregate({
   type: 'folder',
   emptyState: { files: [] as readonly z.infer<typeof file>[] },
+  frozenState: true,
   commands: { GrantUpload: file, Sweep: nothing },
   events: ['UploadGranted', 'SweepRequested'],
   eventSchemas: { UploadGranted: file, SweepRequested: nothing },

@@ -3,11 +3,15 @@ import { defineAggregate, reject } from 'glyn-node'
 import { z } from 'glyn-node/zod'
 
 const money = z.object({ cents: z.int().positive() })
+const correction = z.object({ cents: z.int(), reason: z.string().min(1) })
 
 export default defineAggregate({
   type: 'account',
   emptyState: { owes: 0 },
+  frozenState: true,
   events: ['Charged', 'Paid', 'Corrected', 'Reminded'],
+  eventSchemas: { Charged: money, Paid: money, Corrected: correction, Reminded: z.object({ owes: z.int() }) },
+  typesFromSchemas: true,
   upcast: {
     // Its name in the first year.
     Fined: { to: 'Charged' },
@@ -23,7 +27,7 @@ export default defineAggregate({
   commands: {
     Charge: money,
     Pay: money,
-    Correct: z.object({ cents: z.int(), reason: z.string().min(1) }),
+    Correct: correction,
     Remind: z.object({}),
   },
   handle({ owes }, command) {

@@ -5,8 +5,11 @@ import { z } from 'glyn-node/zod'
 export default defineAggregate({
   type: 'customer',
   emptyState: {},
+  frozenState: true,
   commands: { Buy: z.object({ prices: z.array(z.int().positive()).min(1) }) },
-  handle: (_state, command) =>
-    command.data.prices.map(cents => ({ type: 'Charged' as const, data: { cents } })),
+  events: ['Charged'],
+  eventSchemas: { Charged: z.object({ cents: z.int() }) },
+  typesFromSchemas: true,
+  handle: (_state, command) => command.data.prices.map(cents => ({ type: 'Charged', data: { cents } })),
   apply: state => state,
 })

@@ -15,6 +15,7 @@ type Items = Readonly<Record<string, { readonly name: string; readonly rentedTo:
 export default defineAggregate({
   type: 'depot',
   emptyState: { items: {} as Items, isClosed: false },
+  frozenState: true,
   commands: { Add: named, Rent: rented, Return: item, Split: nothing },
   events: ['Added', 'Rented', 'Returned', 'Closed', 'HandedOver'],
   eventSchemas: {

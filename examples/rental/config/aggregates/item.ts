@@ -10,6 +10,7 @@ const nothing = z.strictObject({})
 export default defineAggregate({
   type: 'item',
   emptyState: { name: '', rentedTo: null as string | null },
+  frozenState: true,
   commands: { Add: named, Adopt: wholeState, Rename: named, Rent: customer, Return: nothing },
   // `Adopted` differs from `Added`, so that a reader does not take a moved item for a new one.
   events: ['Added', 'Adopted', 'Renamed', 'Rented', 'Returned'],

@@ -1,10 +1,16 @@
 import { defineAggregate, reject } from 'glyn-node'
 import { z } from 'glyn-node/zod'
 
+const money = z.object({ amount: z.int() })
+
 export default defineAggregate({
   type: 'account',
   emptyState: { balance: 0, isClosed: false },
-  commands: { Book: z.object({ amount: z.int() }), CloseYear: z.object({}), Close: z.object({}) },
+  frozenState: true,
+  commands: { Book: money, CloseYear: z.object({}), Close: z.object({}) },
+  events: ['Booked', 'BalanceCarried', 'Closed'],
+  eventSchemas: { Booked: money, BalanceCarried: money, Closed: money },
+  typesFromSchemas: true,
   // Each year begins with what the one before has left. Its bookings are kept for two more.
   carry: { events: ['BalanceCarried'], keepFor: '730d' },
   // Nothing is left of an account 90 days after it was closed.

@@ -64,6 +64,7 @@ export default defineAggregate({
     payment: 0,
     chargeId: '',
   },
+  frozenState: true,
   events: [
     'SeatsHeld',
     'HoldExpired',

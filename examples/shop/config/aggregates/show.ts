@@ -21,6 +21,7 @@ export type ShowEvent =
 export default defineAggregate({
   type: 'show',
   emptyState: { status: 'none', title: '', seats: [], cents: 0 },
+  frozenState: true,
   events: ['ShowScheduled', 'ShowCancelled'],
   commands: { ScheduleShow: details, CancelShow: z.strictObject({}) },
   handle({ status }: Show, command) {
