@@ -15,10 +15,10 @@ This page describes every command, and links to its guide. \`glyn-node <command>
 \`--json\` prints the result as JSON, and \`--yes\` skips a confirmation prompt. Subcommands also take the options of their command.`
 
 /** The introduction explains these options, so only the usage line names them. */
-const commonOption = /^(print the result as JSON|skip the confirmation prompt)$/
+const commonOption = /^(print the result as JSON|skip the confirmation prompt|do not ask for confirmation)$/
 /** The usage line already says this about an argument. */
 const obviousArgument =
-  /\n {2}\w+ +the (name of the (query|consumer|process manager|access token|handler or (the )?activity)|aggregate (id|type(, such as \w+)?))$/gm
+  /\n {2}\w+ +the (name of the (query|question|consumer|process manager|access token|handler or (the )?activity)|id of the instance|aggregate (id|type(, such as \w+)?))$/gm
 /** A paragraph of the help that ends like this summarises a guide, so the page links to the guide instead. */
 const guideReference = /(?:See|Follow the steps in)\s+docs\/([\w/-]+\.md)(#[\w-]+)?\.$/
 /** The guides of these commands also have what the other paragraphs of their help say. */
@@ -32,6 +32,7 @@ const repeatedParagraphs: Readonly<Record<string, string>> = {
   'The events of one aggregate are printed': 'build/global-order.md',
   'The aggregate accepts no more commands': 'build/retention.md#delete-an-aggregate',
   'Queries, reactions and consumers that read': 'build/retention.md#delete-an-aggregate',
+  'The current state includes every': 'build/commands.md#read-your-own-writes',
   'An entry holds the events of one command': 'runbooks/failed-events.md#queries',
   'The table covers all members': 'operate/monitoring.md#busy-time',
   'The columns "events/s" and "busy"': 'operate/monitoring.md#busy-time',
@@ -123,11 +124,18 @@ function withGuide(paragraph: string): string {
 function guideOf(paragraph: string): string[] {
   const [, page, anchor = ''] = guideReference.exec(paragraph) ?? []
   if (page === undefined) return []
-  const [, title] = /^# (.+)/.exec(readFileSync(new URL(`../docs/${page}`, import.meta.url), 'utf8')) ?? []
+  const [, title] =
+    /^# ([^:\n]+)/.exec(readFileSync(new URL(`../docs/${page}`, import.meta.url), 'utf8')) ?? []
   return [`[${title}](../${page}${anchor})`]
 }
 
-/** The output of `--help`, with one example, and without what the manual says elsewhere. */
+/** Returns the first example with arguments, unless it only fills in the usage line. */
+function exampleOf(section: string): string[] {
+  const [example = ''] = /\$ .*glyn-node \S+ .*/.exec(section) ?? []
+  return / --|[='"]/.test(example) ? [example] : []
+}
+
+/** The output of `--help`, with at most one example, and without what the manual says elsewhere. */
 function helpOf(command: Command, isFullyExplained: boolean): { help: string; guides: string[] } {
   let text = ''
   command.configureOutput({
@@ -156,7 +164,7 @@ function helpOf(command: Command, isFullyExplained: boolean): { help: string; gu
     if (/^(Global Options:|Commands:| {2}[#$] )/.test(section) || section.startsWith(connectionHeading))
       return []
     if (takesSettings(command) && /^[\w ]+ options:\n|docs\/reference\/settings\.md/.test(section)) return []
-    if (section.startsWith('Examples:')) return /\$ .*glyn-node \S+ .*/.exec(section)?.[0] ?? []
+    if (section.startsWith('Examples:')) return exampleOf(section)
     if (essential.test(section)) return section.replace(guideReference, '').trimEnd()
     if (!/^(Arguments|Options):\n/.test(section))
       return isFullyExplained || summaries.includes(section) ? [] : section
