@@ -6,10 +6,11 @@ import { type BuildOptions, build } from 'esbuild'
 import { clientEntryPoint, entryPoints, reactEntryPoint } from '../src/core/entry-points.ts'
 import { buildClient, buildReact } from './build-client.ts'
 import { buildEveryday } from './build-everyday.ts'
+import { mergeChunks } from './merge-chunks.ts'
 
 const root = join(import.meta.dirname, '..')
 
-const common: BuildOptions = {
+const common = {
   absWorkingDir: root,
   bundle: true,
   packages: 'external',
@@ -18,13 +19,13 @@ const common: BuildOptions = {
   sourcemap: true,
   sourcesContent: false,
   logLevel: 'warning',
-}
+} satisfies BuildOptions
 
 /** Writes `<folder>/dist`. The test runner passes `changes` to build a variant that starts faster. */
 export async function buildDist(folder: string, changes: BuildOptions = {}): Promise<void> {
   const outdir = resolve(folder, 'dist')
   rmSync(outdir, { recursive: true, force: true })
-  await build({
+  const options = {
     ...common,
     entryPoints: entryPoints.map(name => `src/${name}.ts`),
     outbase: 'src',
@@ -34,8 +35,8 @@ export async function buildDist(folder: string, changes: BuildOptions = {}): Pro
     splitting: true,
     chunkNames: 'chunks/[name]-[hash]',
     format: 'esm',
-    ...changes,
-  })
+  } satisfies BuildOptions
+  await build({ ...options, plugins: [await mergeChunks(options)], ...changes })
   await buildEveryday(outdir, common)
   const forPages = { [clientEntryPoint]: await buildClient(), [reactEntryPoint]: await buildReact() }
   for (const [name, { code }] of Object.entries(forPages)) {

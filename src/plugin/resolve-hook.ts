@@ -14,6 +14,7 @@ import { inScope, noScope, type ScopeId, scopeIdOf, withoutScope } from './modul
 import { withNamedFiles } from './named-files.ts'
 import { type CodePart, copiedParts, hashBytes } from './plugin-parts.ts'
 import { resolveLinksAfresh } from './resolve-links.ts'
+import { noteZod, resolveInsideZod } from './resolve-zod.ts'
 import { isFindingByName, isPath } from './scan-module.ts'
 import { stripTypes, type TypeStripper } from './type-stripper.ts'
 
@@ -42,13 +43,14 @@ export function installResolveHook(): void {
     resolve(specifier, context, nextResolve) {
       if (isFindingByName()) return nextResolve(specifier, context)
       const parent = context.parentURL
-      const chunk = resolveOwnChunk(specifier, parent)
-      if (chunk !== undefined) return chunk
+      const known = resolveOwnChunk(specifier, parent) ?? resolveInsideZod(specifier, parent)
+      if (known !== undefined) return known
       const installed = installation.get(specifier)
       if (installed !== undefined && !isInPackage(parent)) return nextResolve(installed, context)
       // `require` knows its caller only by the path.
       const importer = latestUrls.get(parent ?? '') ?? parent ?? ''
       const resolved = resolvePart(specifier, context, nextResolve)
+      if (specifier === 'zod') noteZod(resolved)
       if (!loadedParts.has(importer) || !isProjectFile(resolved.url)) return resolved
       addTo(usedBy, importer, resolved.url)
       usedUrls.add(resolved.url)
