@@ -24,7 +24,7 @@ const attemptMsMax = 3000
 const backoff = { backoffMsMin: 50, backoffMsMax: 2000 }
 const realClock: WatchClock = { now: () => performance.now(), after: startTimer }
 
-type WatchClock = Pick<Clock, 'now' | 'after'>
+type WatchClock = Pick<Clock, 'now'> & { after(delayMs: number, action: () => void): () => void }
 
 /** The first message of a connection also reports its history. */
 export interface WatchMessage extends WatchHistory {

@@ -269,7 +269,7 @@ export function createReconciler(init: ReconcilerInit): Reconciler {
   }
 
   function scheduleRound(delayMs: number): void {
-    cancel = clock.after(delayMs, () => scheduleRound(round() ? nextStepMs : roundMs))
+    cancel = clock.after(delayMs, () => scheduleRound(round() ? nextStepMs : roundMs), 'poll')
   }
 
   function mayOffer(partition: number, to: ReplicaId): boolean {

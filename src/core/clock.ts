@@ -3,13 +3,20 @@
 /** Cancels a scheduled action. It does nothing if the action has already run or was cancelled. */
 export type Cancel = () => void
 
+/**
+ * Marks a timer as periodic, so that the system clock may move it to the nearest shared beat (`time/beats.ts`). Never mark a deadline.
+ * - `poll`: any number of them run together.
+ * - `tick`: no two run together, because nodes in one process would then split their votes more often.
+ */
+export type Cadence = 'poll' | 'tick'
+
 export interface Clock {
   /** Returns monotonic milliseconds. All timers and deadlines use this time. */
   now(): number
   /** Returns milliseconds since 1970 UTC. Use it only as data, never for ordering or timers. */
   wallTime(): number
   /** Runs `action` once after `delayMs`. The delay has no upper limit. */
-  after(delayMs: number, action: () => void): Cancel
+  after(delayMs: number, action: () => void, cadence?: Cadence): Cancel
   /** Runs `action` once, after pending I/O has been processed (`setImmediate`). */
   soon(action: () => void): Cancel
   /** Like `now`, but it stops while the process is paused. Only a real clock has it, for `codeDeadlines`. */

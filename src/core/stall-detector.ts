@@ -37,13 +37,14 @@ export function startStallDetector(clock: Clock, onBeat?: (lateMs: number) => vo
 
   function beat(): void {
     const dueMs = clock.now() + beatMs
-    cancel = clock.after(beatMs, () => {
+    const check = (): void => {
       const now = clock.now()
       onBeat?.(Math.max(0, now - dueMs))
       detectStall(now)
       runningAtMs = now
       beat()
-    })
+    }
+    cancel = clock.after(beatMs, check, 'poll')
   }
   beat()
 

@@ -5,7 +5,8 @@ import timersModule from 'node:timers'
 import type { Clock } from '../core/clock.ts'
 import { GlynError } from '../core/errors.ts'
 import { readThreadTimes } from '../machine/thread-times.ts'
-import { activeTime } from '../time/active-time.ts'
+import { activeTime, noteActive } from '../time/active-time.ts'
+import { shareBeats } from '../time/beats.ts'
 import { nativeTimeout } from '../time/native-timers.ts'
 import { startTimer } from '../time/waiting.ts'
 
@@ -32,14 +33,18 @@ function utilization(): number {
   return sample.share
 }
 
+const now = (): number => performance.now()
+const after = shareBeats({ now, after: (delayMs, action) => startTimer(delayMs, action, timers) }, noteActive)
+
 /** A timer keeps the process alive until it has fired or is cancelled. */
 export const systemClock: Clock = {
-  now: () => performance.now(),
+  now,
   wallTime: () => Date.now(),
   activeTime,
   utilization,
   threadTimes: readThreadTimes,
-  after: (delayMs, action) => startTimer(delayMs, action, timers),
+  // A beat on a fake timer would stop the polls of the whole process.
+  after: (delayMs, action, cadence) => after(delayMs, action, timers === globalThis ? undefined : cadence),
   soon(action) {
     const { setImmediate, clearImmediate } = timers
     const immediate = setImmediate(action)

@@ -35,11 +35,13 @@ export function createRaftTicker(init: {
   let isDiskStalled = false
 
   function scheduleTick(): void {
-    cancelTick = clock.after(timing.tickMs, () => {
-      // Queued inbound messages are processed before time advances (rule R14).
-      clock.soon(() => guard(tick))
-      if (!isStopped) scheduleTick()
-    })
+    cancelTick = clock.after(timing.tickMs, onTickDue, 'tick')
+  }
+
+  function onTickDue(): void {
+    // Queued inbound messages are processed before time advances (rule R14).
+    clock.soon(() => guard(tick))
+    if (!isStopped) scheduleTick()
   }
 
   function tick(): void {

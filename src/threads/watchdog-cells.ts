@@ -8,6 +8,8 @@ export const cell = {
   /** The last call that the watchdog has timed, and how long that has run. */
   timedCall: 2,
   timedMs: 3,
+  /** 1 while the watchdog has no timer. The next call resets it, and wakes the watchdog with a message. */
+  asleep: 4,
 } as const
 
 export const noCall = 0

@@ -2,22 +2,41 @@
 import { Session } from 'node:inspector/promises'
 import { workerData } from 'node:worker_threads'
 import { pausedAnswer, pauseProbe, threadIdIn } from '../core/foreign-texts/inspector.ts'
+import { parentChannel } from './own-messages.ts'
 import { cell, claimed, noCall, type WatchdogData } from './watchdog-cells.ts'
 
 const tickMs = 100
 /** A longer gap between two ticks means that the whole process was paused. */
 const gapMsMax = 300
+/** The thread sleeps after this many ticks without a running call, so a busy parent seldom has to wake it. */
+const idleTicksMax = 10
 
 const { cells, threadId } = workerData as WatchdogData
 
 let watched = { call: noCall, ranMs: 0, isAtBreakpoint: false, isProbing: false }
 let tickedAtMs = performance.now()
+let idleTicks = 0
+let timer = setInterval(tick, tickMs)
 
-setInterval(() => {
+parentChannel<null, never>().onMessage(() => {
+  clearInterval(timer)
+  idleTicks = 0
+  timer = setInterval(tick, tickMs)
+})
+
+function sleep(): void {
+  // The parent writes and reads these two cells in the opposite order, so one side always notices the other.
+  Atomics.store(cells, cell.asleep, 1)
+  if (Atomics.load(cells, cell.call) === noCall) clearInterval(timer)
+}
+
+function tick(): void {
   const nowMs = performance.now()
   const gapMs = Math.min(nowMs - tickedAtMs, gapMsMax)
   tickedAtMs = nowMs
   const call = Atomics.load(cells, cell.call)
+  idleTicks = call === noCall ? idleTicks + 1 : 0
+  if (idleTicks >= idleTicksMax) sleep()
   if (call === noCall || call === claimed) return
   if (call !== watched.call) {
     watched = { call, ranMs: 0, isAtBreakpoint: false, isProbing: false }
@@ -28,7 +47,7 @@ setInterval(() => {
   Atomics.store(cells, cell.timedCall, call)
   const isOver = !watched.isAtBreakpoint && watched.ranMs >= Atomics.load(cells, cell.limitMs)
   void (isOver ? stop(call) : probe(watched))
-}, tickMs)
+}
 
 /** A thread inside native code answers only when that returns, and its time counts meanwhile. */
 async function probe(call: typeof watched): Promise<void> {

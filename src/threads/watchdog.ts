@@ -77,6 +77,9 @@ export function startWatchdog(
       number = (number % callNumberMax) + 1
       cells[cell.limitMs] = limitMs
       Atomics.store(cells, cell.call, number)
+      if (Atomics.load(cells, cell.asleep) === 0) return
+      Atomics.store(cells, cell.asleep, 0)
+      thread.postMessage(null)
     },
     end() {
       while (Atomics.compareExchange(cells, cell.call, number, noCall) !== number) {

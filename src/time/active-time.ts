@@ -7,6 +7,8 @@ import { watchBreakpoints } from './breakpoints.ts'
 const beatMs = 100
 /** A longer gap between two beats is a pause. */
 const gapMsMax = 300
+/** While `noteActive` supplies the beats, this module only checks at this interval that they continue. */
+const standbyMs = 1000
 
 /** The main thread writes two numbers, and each thread that it starts can read them. */
 const sharedKey = 'glyn-node/active-time'
@@ -15,6 +17,10 @@ const pausedAt = 0
 const ceilingAt = 1
 
 let shared = getEnvironmentData(sharedKey) as BigInt64Array | undefined
+let onActive: (() => void) | undefined
+
+/** Lets a timer that fires ten times a second anyway supply the beats, which saves waking two threads for each. */
+export const noteActive = (): void => onActive?.()
 
 /** Returns monotonic milliseconds. Call it once before starting a thread, so that the thread shares this time. */
 export function activeTime(): number {
@@ -31,11 +37,21 @@ function startBeats(): BigInt64Array {
   const beat = (activeMs: number): void => {
     Atomics.store(cells, pausedAt, BigInt(Math.floor(performance.now()) - activeMs))
     Atomics.store(cells, ceilingAt, BigInt(activeMs + (isAtBreakpoint() ? 0 : gapMsMax)))
-    // Fake timers cannot stop this wait, and it does not keep the process alive.
-    const { value } = Atomics.waitAsync(cells, pausedAt, Atomics.load(cells, pausedAt), beatMs)
-    void Promise.resolve(value).then(() => beat(activeTime()))
   }
-  beat(0)
+  let isSupplied = false
+  onActive = () => {
+    isSupplied = true
+    beat(activeTime())
+  }
+  const beatAndWait = (activeMs: number): void => {
+    beat(activeMs)
+    const waitMs = isSupplied ? standbyMs : beatMs
+    isSupplied = false
+    // Fake timers cannot stop this wait, and it does not keep the process alive.
+    const { value } = Atomics.waitAsync(cells, pausedAt, Atomics.load(cells, pausedAt), waitMs)
+    void Promise.resolve(value).then(() => beatAndWait(activeTime()))
+  }
+  beatAndWait(0)
   setEnvironmentData(sharedKey, cells)
   return cells
 }

@@ -2,7 +2,7 @@
 // breakpoint is blamed on the code. The deadlines of callers, leases and the application's timers use the clock itself.
 import type { Cancel, Clock } from '../core/clock.ts'
 import { activeTime } from './active-time.ts'
-import { startTimer, type Timers } from './waiting.ts'
+import { realTimers, type Timers } from './waiting.ts'
 
 /** A timer and the active time round differently. */
 const toleranceMs = 5
@@ -27,4 +27,4 @@ export function codeDeadlines(clock: Pick<Clock, 'after' | 'activeTime'>): Timer
 }
 
 /** For threads and tools that never run in the simulator. */
-export const realCodeDeadlines = codeDeadlines({ after: startTimer, activeTime })
+export const realCodeDeadlines = codeDeadlines({ after: realTimers.after, activeTime })

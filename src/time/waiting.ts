@@ -27,7 +27,7 @@ export function startTimer(
 }
 
 /** Real timers, for threads and tools that never run in the simulator. */
-export const realTimers: Timers = { after: startTimer }
+export const realTimers: Timers = { after: (delayMs, action) => startTimer(delayMs, action) }
 
 /** Resolves after pending messages and their continuations have run. */
 export const nextTurn = (clock: Pick<Clock, 'soon'>): Promise<void> =>
@@ -123,19 +123,19 @@ export function pause(timers: Timers, delayMs: number, signal?: AbortSignal): Pr
 }
 
 /**
- * Runs the action repeatedly, waiting `everyMs` before each run. The action must handle its own errors. Returns a
+ * Runs the action repeatedly, waiting about `everyMs` before each run. The action must handle its own errors. Returns a
  * function that stops it.
  */
 export function repeat(timers: Timers, everyMs: number, action: () => Promise<void> | void): Cancel {
   let isStopped = false
   let cancel: Cancel = () => {}
+  const run = (): void => {
+    const running = action()
+    if (running instanceof Promise) void running.finally(next)
+    else next()
+  }
   const next = (): void => {
-    if (isStopped) return
-    cancel = timers.after(everyMs, () => {
-      const running = action()
-      if (running instanceof Promise) void running.finally(next)
-      else next()
-    })
+    if (!isStopped) cancel = timers.after(everyMs, run, 'poll')
   }
   next()
   return () => {

@@ -1,5 +1,5 @@
 // Importing this file checks two rules for every node that this process starts on virtual time. README.md explains them.
-import type { Clock } from '../../src/core/clock.ts'
+import type { Cadence, Clock } from '../../src/core/clock.ts'
 import { hasCode } from '../../src/core/errors.ts'
 import { HistoryOffloaded } from '../../src/core/history-offloaded.ts'
 import { startNode } from '../../src/node/start-node.ts'
@@ -90,17 +90,18 @@ export function createRules(time: VirtualTime, clock: Clock, violated: (text: st
   return {
     clock: {
       ...clock,
-      after(delayMs: number, action: () => void) {
+      after(delayMs: number, action: () => void, cadence?: Cadence) {
         const isStopped = stoppedAtMs !== undefined
         const origin = isStopped || isThorough ? callers() : undefined
         const timer = { dueMs: clock.now() + delayMs, delayMs, origin }
         timers.add(timer)
         if (isStopped) time.after(0, checkTimers)
-        const cancel = clock.after(delayMs, () => {
+        const fire = () => {
           timers.delete(timer)
           if (stoppedAtMs !== undefined) time.after(0, checkTimers)
           action()
-        })
+        }
+        const cancel = clock.after(delayMs, fire, cadence)
         return () => {
           timers.delete(timer)
           cancel()

@@ -68,6 +68,13 @@ const scenes = {
     await one.close()
     return [...results, await waiting, one.run('closed', () => 8)]
   },
+  async sleeping() {
+    const { run } = startGuard()
+    // The first stop shows that the watchdog has started. It sleeps after a second without calls.
+    const first = run('before', forever)
+    await sleep(1500)
+    return [first, run('after', forever)]
+  },
   async printing() {
     const { _write } = process.stdout
     process.stdout._write = forever

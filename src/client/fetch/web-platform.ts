@@ -1,8 +1,8 @@
 // The clock, the console and the command ids of `glyn-node/client`, from web standards alone.
-import { startTimer } from '../../time/waiting.ts'
+import { realTimers } from '../../time/waiting.ts'
 import type { ClientPlatform } from '../retry-policy.ts'
 
-export const clock: ClientPlatform['clock'] = { now: () => performance.now(), after: startTimer }
+export const clock: ClientPlatform['clock'] = { now: () => performance.now(), after: realTimers.after }
 
 // biome-ignore lint/suspicious/noConsole: A page has no other log.
 export const warn = (text: string): void => console.warn(`glyn-node: ${text}`)

@@ -122,7 +122,7 @@ export function createKeyComparer(init: KeyComparerInit): KeyComparer {
   function round(): void {
     if (init.isUsed() || isAsked) startDueComparisons()
     init.onRound()
-    cancel = clock.after(roundMs, round)
+    cancel = clock.after(roundMs, round, 'poll')
   }
 
   function startDueComparisons(): void {

@@ -227,7 +227,7 @@ export function createGossipWatchdog(init: GossipWatchdogInit): GossipWatchdog {
 
   const schedule = (): void => {
     dueMs = clock.now() + checkIntervalMs
-    timer = clock.after(checkIntervalMs, check)
+    timer = clock.after(checkIntervalMs, check, 'poll')
   }
   const check = (): void => {
     // A check that runs late does not count, or an overloaded process would disconnect all its peers at the worst
