@@ -41,6 +41,9 @@ type Workload = typeof slow | typeof bank
 /** Resolves with the number of commands that succeeded, and of those without an answer. */
 type Send = (line?: object) => Promise<{ readonly accepted: number; readonly unanswered: number }>
 
+/** Counts the commands of a workload. The outcome of those that were neither accepted nor refused is unknown. */
+type Totals = Record<'sent' | 'accepted' | 'refused', number>
+
 async function startCluster(folder: string, cleanUp: CleanUp, size: number) {
   const config = createConfig(folder)
   writeFileSync(join(config, 'aggregates/slow.mjs'), slowAggregate)
@@ -68,7 +71,7 @@ function createSender(
   { nodes, token }: { readonly nodes: readonly ChildNode[]; readonly token: string },
   workload: Workload,
   accounts: number,
-  onAccepted: () => void,
+  totals: Totals,
 ): Send {
   const agent = new Agent({ keepAlive: true, timeout: 4000 })
   const headers = { 'content-type': 'application/json', authorization: `Bearer ${token}` }
@@ -85,15 +88,17 @@ function createSender(
         rest = lines.pop() ?? ''
         for (const answer of lines.filter(one => one !== '')) {
           counts.unanswered -= 1
+          if (answer.includes('"code":"OVERLOADED"')) totals.refused += 1
           if (!answer.includes('"type":"accepted"')) continue
           counts.accepted += 1
-          onAccepted()
+          totals.accepted += 1
         }
       }
       const all = Array.from({ length: workload.perRequest }, () => ({
         ...line,
         id: accountId(commands++ % accounts),
       }))
+      totals.sent += all.length
       // A failed request leaves its commands unanswered, which is reported.
       const end = (): void => resolve(counts)
       request(url, { method: 'POST', agent, headers, signal }, response => {
@@ -115,15 +120,16 @@ async function measure(
   mkdirSync(folder)
   const cluster = await startCluster(folder, cleanUp, size)
   const { nodes, control } = cluster
-  let accepted = 0
-  const send = createSender(cluster, workload, settings.accounts, () => (accepted += 1))
+  const totals: Totals = { sent: 0, accepted: 0, refused: 0 }
+  const send = createSender(cluster, workload, settings.accounts, totals)
   for (let opened = 0; workload === bank && opened < settings.accounts; opened += bank.perRequest)
     await send({ type: 'bank_account', command: 'OpenAccount' })
+  Object.assign(totals, { sent: 0, accepted: 0, refused: 0 })
 
   async function rateDuring(work: Promise<unknown>): Promise<number> {
-    const [before, beganMs] = [accepted, performance.now()]
+    const [before, beganMs] = [totals.accepted, performance.now()]
     await work
-    return (1000 * (accepted - before)) / (performance.now() - beganMs)
+    return (1000 * (totals.accepted - before)) / (performance.now() - beganMs)
   }
   async function closedLoop(ms: number): Promise<void> {
     const untilMs = performance.now() + ms
@@ -134,6 +140,21 @@ async function measure(
   }
   await closedLoop(settings.compileMs)
   const capacity = await rateDuring(closedLoop(settings.compileMs))
+  if (totals.refused > 0) throw new Error(`${totals.refused} commands of a closed loop were refused`)
+
+  /** Checks that every accepted command took effect, and that no refused one did. */
+  async function verify(): Promise<void> {
+    const { sent, accepted, refused } = totals
+    let stored = 0
+    for (let number = 0; number < settings.accounts; number += 1) {
+      const { state } = await control.loadAggregate(workload.line.type, accountId(number))
+      stored += workload === bank ? (state as { readonly balance: number }).balance : (state as number)
+    }
+    if (!(stored >= accepted && stored <= sent - refused))
+      throw new Error(
+        `${stored} of ${sent} commands took effect, but ${accepted} were accepted and ${refused} refused`,
+      )
+  }
 
   async function offer(factor: number, count: number) {
     const answers: ReturnType<Send>[] = []
@@ -167,12 +188,12 @@ async function measure(
     (await control.status()).partitions.reduce((sum, { term }) => sum + term, 0)
   const termsBefore = await terms()
   const { shares, bytes, recoveryMs, unanswered } = await offer(2, windows)
+  await verify()
   const worst = plain(Math.min(...shares))
   const rows = [
     row('overload', `${workload.label}, ${size === 1 ? 'one node' : 'three nodes'}`, {
       'capacity per second': plain(capacity),
-      'worst ten seconds ÷ capacity':
-        workload === slow ? { ...worst, required: { min: 0.7 }, goal: { min: 0.9 } } : worst,
+      'worst ten seconds ÷ capacity': { ...worst, required: { min: 0.7 }, goal: { min: 0.9 } },
       'without an answer': atMost(0, inPercent(unanswered)),
       'new terms': atMost(0, plain((await terms()) - termsBefore)),
       'memory per node, halfway': inMegabytes(bytes[Math.floor((bytes.length - 1) / 2)] ?? 0),

@@ -3,7 +3,7 @@
 
 import type { Clock } from '../core/clock.ts'
 import type { AggregateKey, CommandEnvelope } from '../core/command.ts'
-import { GlynError } from '../core/errors.ts'
+import { countRefusals, earlyRefusal, type Overload, overloadedShare, waitingMax } from '../core/overload.ts'
 import { nativeMicrotask } from '../time/native-timers.ts'
 import { actorName } from './aggregate-actor.ts'
 
@@ -22,8 +22,6 @@ const idleTurnMs = 0.05
 const sampleMsMax = 250
 /** The pace is estimated from at least this much time, and from at most ten times as much. */
 const measuredMsMin = 300
-/** An overloaded node keeps the wait below this share of a command's timeout. */
-const overloadedShare = 0.1
 /**
  * For `shedMs` after it has turned a command away, the node also drops those that have waited for this share. A queue that
  * stays near the deadline would be repeated by the routers, and answered too late.
@@ -32,19 +30,8 @@ const shedShare = 0.25
 const shedMs = 1000
 /** Releases before 0.10.0 do not send their deadline, so the default timeout is assumed. */
 const defaultLeftMs = 10_000
-/** The same limit as that of the router. */
-const waitingMax = 200_000
 /** Without schemas, callers can invent command types. With more than this many, all count as equally slow. */
 const kindsMax = 100
-/** How long a refusal is reported. */
-const reportedForMs = 10_000
-
-export interface Overload {
-  /** The number of commands refused since the overload began. */
-  readonly refused: number
-  /** The rate at which waiting commands were last decided, or null if it is not known. */
-  readonly commandsPerSecond: number | null
-}
 
 export interface CommandQueue {
   /**
@@ -108,7 +95,7 @@ export function createCommandQueue(clock: Clock): CommandQueue {
   let usedMs = 0
   let endedMs = 0
   let pace = noPace()
-  let refusals = { count: 0, lastMs: Number.NEGATIVE_INFINITY, commandsPerSecond: null as number | null }
+  const refusals = countRefusals(clock)
 
   function enter(command: CommandEnvelope): Promise<void> | undefined {
     if (state === 'idle') beginGroup(false)
@@ -133,7 +120,7 @@ export function createCommandQueue(clock: Clock): CommandQueue {
       : waitMs > usableMs && (kinds.size > kindsMax || waitByKindMs() > usableMs)
     if (isTooLong || waiting.size >= waitingMax) {
       shedUntilMs = arrivedMs + shedMs
-      return Promise.reject(refuse(leftMs, waitMs, arrivedMs))
+      return Promise.reject(refuse(leftMs, waitMs))
     }
     const name = `${aggregate.type}\0${command.command.type}`
     const kind = kinds.get(name) ?? { name, count: 0, ...noPace() }
@@ -157,20 +144,11 @@ export function createCommandQueue(clock: Clock): CommandQueue {
     nowMs > latestMs ||
     (nowMs < shedUntilMs && isOverloadedFor(leftMs) && nowMs - arrivedMs > leftMs * shedShare)
 
-  function refuse(leftMs: number, waitMs: number, nowMs: number): GlynError {
+  function refuse(leftMs: number, waitMs: number): Error {
     missedMs = Math.max(missedMs, leftMs)
     const commandMs = msPerCommand(pace)
-    refusals = {
-      count: nowMs - refusals.lastMs > reportedForMs ? 1 : refusals.count + 1,
-      lastMs: nowMs,
-      commandsPerSecond: commandMs === 0 ? null : 1000 / commandMs,
-    }
-    const queueWaitMs = Math.ceil(waitMs)
-    return new GlynError(
-      'OVERLOADED',
-      `the leader is overloaded and refused this attempt: ${waiting.size} commands are waiting, for about ${queueWaitMs} ms`,
-      { details: { queueWaitMs } },
-    )
+    refusals.add(commandMs === 0 ? null : 1000 / commandMs)
+    return earlyRefusal('leader', waiting.size, waitMs)
   }
 
   function beginGroup(hasWaited: boolean): void {
@@ -229,7 +207,7 @@ export function createCommandQueue(clock: Clock): CommandQueue {
       if (--entry.kind.count === 0) kinds.delete(entry.kind.name)
       if (isLate(entry, group.beganMs)) {
         dropped += 1
-        entry.reject(refuse(entry.leftMs, group.beganMs - entry.arrivedMs, group.beganMs))
+        entry.reject(refuse(entry.leftMs, group.beganMs - entry.arrivedMs))
       } else {
         group.size += 1
         group.kinds.push(entry.kind)
@@ -243,10 +221,7 @@ export function createCommandQueue(clock: Clock): CommandQueue {
     enter,
     lastTurnOf: aggregate => lastByActor.get(actorName(aggregate))?.promise,
     length: () => waiting.size,
-    overload() {
-      const { count, lastMs, commandsPerSecond } = refusals
-      return clock.now() - lastMs > reportedForMs ? null : { refused: count, commandsPerSecond }
-    },
+    overload: refusals.recent,
     flush() {
       for (const entry of waiting.values()) entry.resolve()
       waiting.clear()

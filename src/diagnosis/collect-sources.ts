@@ -125,6 +125,7 @@ export interface SourceNeeds extends Pick<StatusSources, 'missingOf' | 'historyP
   readonly routes: Pick<RunningRoutes, 'health' | 'code'> | undefined
   /** Returns the expiry of the HTTP server's certificate, or null without TLS. */
   readonly certificateEnds: () => Date | null
+  readonly serverOverload: () => StatusSources['overload']
   readonly proxyNote: () => string | null
   readonly findIdleInstances: FindIdleInstances
 }
@@ -215,7 +216,7 @@ export function createSourceCollector(
 
     // Application code.
     commands: { ...needs.counts.commands(), pending: needs.host.pendingCount() },
-    overload: needs.host.queue.overload(),
+    overload: needs.serverOverload() ?? needs.host.queue.overload(),
     quarantined: needs.quarantine.status(),
     groupingProblems: needs.groupedTypes.problems(),
     slowLoads: needs.host.slowLoads(),

@@ -1,7 +1,6 @@
 // The inputs of `status` and of the health checks: everything that a node knows about itself and its cluster.
 
 import type { MissedSnapshot } from '../aggregates/aggregate-snapshot.ts'
-import type { Overload } from '../aggregates/command-queue.ts'
 import type { GroupingProblem } from '../aggregates/grouped-types.ts'
 import type { QuarantineStatus } from '../aggregates/quarantine.ts'
 import type { SlowLoad } from '../aggregates/slow-loads.ts'
@@ -15,6 +14,7 @@ import type { MissingReplicas } from '../cluster/missing-replicas.ts'
 import type { StalledMove } from '../cluster/move-watch.ts'
 import type { ForeignNode } from '../cluster/other-clusters.ts'
 import type { NonJsonSchema } from '../core/non-json-schemas.ts'
+import type { Overload } from '../core/overload.ts'
 import type { OwnedFields } from '../core/unknown-fields.ts'
 import type { ArchiveHealthSources } from '../features/archive/index.ts'
 import type { BackupHealthSources } from '../features/backup/index.ts'

@@ -196,6 +196,7 @@ export function startFeatures(node: BaseContext, inputs: FeatureInputs): Running
     unknownOptions: options.unknownOptions ?? (() => []),
     certificateEnds: options.certificateEnds ?? (() => null),
     hasNextSecret: options.nextSecret !== undefined,
+    serverOverload: options.serverOverload ?? (() => null),
     proxyNote: options.proxyNote ?? (() => null),
     archive: archive.state,
     archiveHealth: archive.health,

@@ -1,4 +1,5 @@
 // The defaults of `createNode`, collected from the option table.
+import type { Overload } from '../core/overload.ts'
 import type { OwnedFields } from '../core/unknown-fields.ts'
 import type { NodeOptions } from './node-options.ts'
 import { type OptionTable, optionRows } from './option-table.ts'
@@ -13,6 +14,7 @@ export interface StartOptions extends NodeOptions {
   readonly unknownOptions?: () => readonly OwnedFields[]
   /** Describes a proxied request that the HTTP server has accepted without an access token, for `status`. */
   readonly proxyNote?: () => string | null
+  readonly serverOverload?: () => Overload | null
   /** Called when `stopDelayMs` has passed, so that the HTTP server refuses calls from then on. */
   readonly onStopping?: () => void
   /** True if `log` writes to stderr synchronously, and application code cannot reach it. */

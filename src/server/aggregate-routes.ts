@@ -91,6 +91,8 @@ export interface CommandOrigin {
   readonly signal: AbortSignal
   /** The preceding command of the same aggregate, which may be in flight. */
   readonly before?: CommandUnderWay | undefined
+  /** The part of its timeout that the command has spent in the intake. */
+  readonly waitedMs?: number
 }
 
 /** Returns the header if it is valid, and otherwise undefined. */
@@ -102,11 +104,14 @@ export function traceparentOf({ headers: { traceparent } }: FastifyRequest): str
 export async function executeCommand(
   { stallWatch, node, metrics }: Pick<ServerContext, 'stallWatch' | 'node' | 'metrics'>,
   { type, id, command, data, metadata, ...options }: ReturnType<typeof parseBatchRequest>,
-  { caller, traceparent, signal, before }: CommandOrigin,
+  { caller, traceparent, signal, before, waitedMs = 0 }: CommandOrigin,
 ): Promise<Outcome> {
   let asked: NodeApi | undefined
   try {
-    stallWatch.refuseLate(options.timeoutMs ?? callTimeoutMs)
+    const { timeoutMs = callTimeoutMs } = options
+    stallWatch.refuseLate(timeoutMs)
+    if (waitedMs >= timeoutMs) throw new GlynError('TIMEOUT', 'this attempt timed out before it could start')
+    if (waitedMs > 0) options.timeoutMs = Math.ceil(timeoutMs - waitedMs)
     asked = node()
     if (command === acceptLossCommand) caller.check('operate', { about: {} })
     const target = asked
@@ -132,8 +137,7 @@ export async function executeCommand(
     metrics.countCommand(outcome.type)
     return outcome
   } catch (error) {
-    metrics.countCommand('failed')
-    if (asked === undefined) metrics.countRefused(error)
+    metrics.countCommand('failed', asked === undefined ? error : undefined)
     throw error
   }
 }

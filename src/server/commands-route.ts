@@ -3,6 +3,7 @@ import type { FastifyInstance, FastifyReply } from 'fastify'
 import { parseCommandList, parseCommandRequest } from '../api/command-request.ts'
 import { ndjson, streamHeaders, streamHeartbeatMs } from '../api/media-types.ts'
 import type { NodeApi } from '../api/node-api.ts'
+import { callTimeoutMs, timeoutMsMax } from '../api/timeouts.ts'
 import { nativeImmediate } from '../time/native-timers.ts'
 import { createItemCheck } from './access.ts'
 import { executeCommand } from './aggregate-routes.ts'
@@ -22,28 +23,53 @@ const { connection: _, ...headers } = streamHeaders(ndjson)
  * executed.
  */
 export function addCommandsRoute(app: FastifyInstance, context: ServerContext): void {
+  app.server.on('connection', context.intake.noteConnection)
   app.post('/v1/commands', (request, reply) => {
     const commands = parseCommandList(request.body)
     const answer = createAnswerWriter(reply, { count: commands.length, node: context.node() })
     const checkItem = createItemCheck(request, context.callers)
     // The header `traceparent` is ignored, because the commands belong to different traces.
     const origin = { caller: callerOf(request), traceparent: undefined, signal: createCallSignal(reply) }
-    commands.forEach(async ({ type, id, ...fields }, index) => {
-      try {
-        const name = fields['command']
-        await checkItem(typeof name === 'string' ? { type, id, command: name } : { type, id })
-        const command = { type, id, ...parseCommandRequest(fields, 'the body') }
-        answer({ index, outcome: await executeCommand(context, command, origin) })
-      } catch (cause) {
-        const error = context.errorBodyFor(request, cause)
-        context.audit.refused(request, cause)
-        if (error.code === 'INTERNAL')
-          context.log.error({ ...fieldsOf(request), err: cause }, 'an HTTP call failed')
-        answer({ index, error })
-      }
-    })
+    const timeoutMs = Math.min(...commands.map(timeoutOf))
+    const start = (waitedMs: number, refusal?: Error, onAnswer?: () => void): void => {
+      const refusalBody = refusal && context.errorBodyFor(request, refusal)
+      commands.forEach(async ({ type, id, ...fields }, index) => {
+        try {
+          // Only the leader knows whether an earlier attempt took effect, so a retry is never refused here.
+          if (refusal !== undefined && fields['retry'] !== true && timeoutOf(fields) <= 2 * timeoutMs) {
+            context.metrics.countCommand('failed', refusal)
+            if (!origin.signal.aborted) context.intake.refusals.add()
+            return answer({ index, error: refusalBody })
+          }
+          const name = fields['command']
+          await checkItem(typeof name === 'string' ? { type, id, command: name } : { type, id })
+          const command = { type, id, ...parseCommandRequest(fields, 'the body') }
+          answer({ index, outcome: await executeCommand(context, command, { waitedMs, ...origin }) })
+        } catch (cause) {
+          const error = context.errorBodyFor(request, cause)
+          context.audit.refused(request, cause)
+          if (error.code === 'INTERNAL')
+            context.log.error({ ...fieldsOf(request), err: cause }, 'an HTTP call failed')
+          answer({ index, error })
+        } finally {
+          onAnswer?.()
+        }
+      })
+    }
+    try {
+      context.stallWatch.refuseLate(timeoutMs)
+    } catch {
+      // Each late command reports this error itself. After a wait, the stall would be forgotten.
+      return start(0)
+    }
+    // Users have limits of their own, and commands that wait for those must not block other callers.
+    if (origin.caller.session !== undefined) start(0)
+    else context.intake.enter({ count: commands.length, timeoutMs, signal: origin.signal, start })
   })
 }
+
+const timeoutOf = ({ timeoutMs }: Readonly<Record<string, unknown>>): number =>
+  typeof timeoutMs === 'number' && timeoutMs >= 1 ? Math.min(timeoutMs, timeoutMsMax) : callTimeoutMs
 
 /**
  * Returns a function that sends one of `count` answers. The answers of one turn of the event loop share a write. If

@@ -27,6 +27,7 @@ import { createListenerShare, type ListenerShare } from './budget/listener-share
 import { createCallers } from './callers.ts'
 import { trustProxies } from './client-address.ts'
 import { addClusterRoutes } from './cluster-routes.ts'
+import { createCommandIntake } from './command-intake.ts'
 import { addRoutesForUsers, createApp } from './create-app.ts'
 import { addDashboardRoute } from './dashboard/dashboard-route.ts'
 import { headerBytesMax, headersMsMax, idleMsMax, keepAliveMsDefault } from './http-limits.ts'
@@ -88,6 +89,7 @@ export interface ControlServer {
   certificateEnds(): Date | null
   /** Describes the first proxied request if the server has no access token. Otherwise returns null. */
   proxyNote(): string | null
+  readonly overload: ServerContext['intake']['refusals']['recent']
   /** Sets the startup progress that callers see until a node is attached. */
   progress(text: string): void
   /** Keeps serving, but makes TCP clients reconnect, because a load balancer may move only new connections. */
@@ -145,6 +147,7 @@ export async function createControlServer(options: ControlServerOptions): Promis
     isDraining: () => isDraining,
     metrics,
     stallWatch,
+    intake: createCommandIntake(systemClock),
     tickets,
     audit,
     errorBodyFor: createErrorBodyFor(log, systemClock, options.users === 'development'),
@@ -263,6 +266,7 @@ export async function createControlServer(options: ControlServerOptions): Promis
     certificateEnds: () =>
       certificates.map(({ ends }) => ends()).sort((a, b) => a.getTime() - b.getTime())[0] ?? null,
     proxyNote,
+    overload: context.intake.refusals.recent,
     drain() {
       isDraining = true
       for (const { sockets } of listeners) sockets.drain()

@@ -17,9 +17,8 @@ import { labelOf, routeOf } from './request-route.ts'
 export interface Metrics {
   /** Counts and times the calls of a server. */
   observe(app: FastifyInstance): void
-  countCommand(result: Outcome['type'] | 'failed'): void
-  /** Counts a command that failed before it reached the node. The node counts all others. */
-  countRefused(error: unknown): void
+  /** `refusal` is the error of a command that failed before it reached the node. The node counts all other errors. */
+  countCommand(result: Outcome['type'] | 'failed', refusal?: unknown): void
   /** Records a sample of event loop delay. */
   noteLoopDelay(delayMs: number): void
   /** The exposition format of Prometheus. */
@@ -67,11 +66,10 @@ export function createMetrics(
         done()
       })
     },
-    countCommand(result) {
+    countCommand(result, refusal) {
       commands.inc({ result })
-    },
-    countRefused(error) {
-      const code = isGlynError(error) ? error.code : 'INTERNAL'
+      if (refusal === undefined) return
+      const code = isGlynError(refusal) ? refusal.code : 'INTERNAL'
       refused.set(code, (refused.get(code) ?? 0) + 1)
     },
     noteLoopDelay: loopDelays.note,

@@ -35,6 +35,7 @@ export async function serveNode<Node extends NodeApi>(init: {
     /** Returns the expiry of the server's certificate, for the node's status. */
     readonly certificateEnds: () => Date | null
     readonly proxyNote: ControlServer['proxyNote']
+    readonly serverOverload: ControlServer['overload']
     readonly onStopping: () => void
   }) => Promise<Node>
 }): Promise<ServedNode<Node>> {
@@ -67,6 +68,7 @@ export async function serveNode<Node extends NodeApi>(init: {
         ),
       certificateEnds: () => opened?.certificateEnds() ?? null,
       proxyNote: () => opened?.proxyNote() ?? null,
+      serverOverload: () => opened?.overload() ?? null,
       onStopping: () => opened?.refuseCalls(),
     })
     const server = await open()

@@ -54,7 +54,7 @@ async function scrape(t: Test): Promise<string> {
   metrics.observe(app)
   await app.inject('/')
   metrics.countCommand('failed')
-  metrics.countRefused(new Error('the body is not JSON'))
+  metrics.countCommand('failed', new Error('the body is not JSON'))
   return (await metrics.expose()).text
 }
 
