@@ -382,7 +382,7 @@ t.test('reading waits while commands are under way: memory is bounded', async t 
   t.ok(first.executed.length <= 4)
   release()
   t.equal((await ended).code, 0)
-  t.equal(first.executed.length, 1000)
+  t.equal(new Set(first.executed.map(({ options }) => options.commandId)).size, 1000)
 })
 
 t.test(

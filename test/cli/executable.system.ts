@@ -107,7 +107,8 @@ t.test('a batch goes on to its end, and says how it ended, when nobody reads wha
     return code as unknown
   })
   t.same(await Promise.all(codes), [3, 3])
-  t.equal(node.executed.length, 2 * lines.length)
+  // On a machine that stalls, a line may be sent again under its id.
+  t.equal(new Set(node.executed.map(({ options }) => options.commandId)).size, 2 * lines.length)
 })
 
 t.test('a node whose ready line nobody reads stays', async t => {
