@@ -149,7 +149,7 @@ export interface SubscribeOptions {
    */
   readonly until?: 'now' | (string & {})
   /**
-   * By default, causes arrive before their effects. Without `until`, a partition that is unavailable for two seconds is
+   * By default, causes arrive before their effects. Without `until`, a partition that is unavailable for four seconds is
    * left out until it returns. `partition` orders only each partition, and waits for none.
    *
    * `cluster` delivers events in the global order that all readers and ordered queries share. With `until`, it ends

@@ -96,7 +96,7 @@ export const projectionOperations = {
         in: 'header',
         sameAs: 'waitsForAll',
         description:
-          'With `true`, the default order does not continue without a partition that is unavailable for two seconds.',
+          'With `true`, the default order does not continue without a partition that is unavailable for four seconds.',
         schema: { type: 'boolean', default: false },
       },
       {

@@ -59,7 +59,7 @@ export interface ProjectOptions<Transaction, Envelope = EventEnvelope> {
    */
   readonly needsEnded?: boolean
   /**
-   * By default, causes arrive before their effects. Without `until`, a partition that is unavailable for two seconds is
+   * By default, causes arrive before their effects. Without `until`, a partition that is unavailable for four seconds is
    * left out until it returns. `partition` orders only each partition, and waits for none. Both use the same checkpoint.
    */
   readonly order?: 'partition'

@@ -12,8 +12,8 @@ const unstampedShift = 8_640_000_000_000_001
 export const mergeKeyOf = ({ stamp, timeMs }: Pick<StoredEvent, 'stamp' | 'timeMs'>): number =>
   stamp ?? timeMs - unstampedShift
 
-/** How long a live reader waits for an unavailable partition before it continues without that partition. */
-export const unavailableWaitMs = 2000
+/** How long a live reader waits for an unavailable partition before it continues without it. It outlasts a failover of three seconds. */
+export const unavailableWaitMs = 4000
 
 /** The same for a process manager, whose decisions cannot be rebuilt. It outlasts elections and restarts. */
 export const giveWayMs = 60_000

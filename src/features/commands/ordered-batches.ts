@@ -18,7 +18,7 @@ import type { Append } from '../../store/shared-store.ts'
 
 /** A leader drops a batch whose sender has not continued for this long. */
 const preparedMsMax = 30_000
-/** Ends a hold before readers continue without the partition, after two seconds. Appends that come later are retried. */
+/** Ends a hold before readers continue without the partition, after four seconds. Appends that come later are retried. */
 const heldMsMax = 1700
 /** Leaves the third step enough time to arrive before a hold expires. */
 const holdCallMsMax = 1000

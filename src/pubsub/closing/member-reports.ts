@@ -1,6 +1,5 @@
 // Asks the full members to close a stamp, keeps the last answer of each, and judges from them where a partition is closed.
 import type { MemberMethod } from '../../cluster/member-calls.ts'
-import { unavailableWaitMs } from '../../core/causal-order.ts'
 import type { Clock } from '../../core/clock.ts'
 import type { ReplicaId } from '../../core/replica-id.ts'
 import type { ReportedCommit } from '../../raft/raft.ts'
@@ -10,8 +9,8 @@ import { applyChanges, type CloseAnswer, type CloseRequest } from './close-proto
 
 /** A call that has taken this long may be lost, so another one may overlap it. */
 const resendMs = 2 * holdMsMax
-/** After a timeout, calls take a detour. The last resend of a round can then reach a leader behind a broken link. */
-const timeoutMs = unavailableWaitMs - 1.5 * resendMs
+/** After a timeout, calls take a detour. A later resend of the round can then reach a leader behind a broken link. */
+const timeoutMs = 2000 - 1.5 * resendMs
 /** The pause after a failed call, and between the attempts of a round. */
 export const retryMs = 50
 

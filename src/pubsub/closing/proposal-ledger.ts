@@ -8,9 +8,9 @@ import type { Cancel, Clock } from '../../core/clock.ts'
 const keptUs = 2 * unavailableWaitMs * 1000
 const proposalsMax = 65_536
 /** Nobody waits for a partition that has not committed an entry for this long, so that it delays no other. */
-const stuckMs = unavailableWaitMs / 2
+const stuckMs = 1000
 /** A round can wait for a commit that takes this long. */
-const timelyMs = 0.75 * unavailableWaitMs
+const timelyMs = 1500
 
 interface Leadership {
   /** No entry of an earlier leader has a higher stamp. */

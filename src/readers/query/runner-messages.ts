@@ -79,7 +79,7 @@ export type ToRunner =
       readonly isTracing: boolean
       /** Partitions that failed earlier. They wait for `retry`, and then start with batches of one entry. */
       readonly resting: readonly number[]
-      /** Those of them that only came first in a batch that crashed the thread. Omitted if there are none. */
+      /** Those of them that nothing may overtake before their retry. Omitted if there are none. */
       readonly unproven?: readonly number[]
       /** Entries up to these indexes are handled one at a time, because one of them crashed the thread. */
       readonly suspects: readonly (readonly [partition: number, throughIndex: number])[]

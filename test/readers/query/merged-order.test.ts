@@ -1,14 +1,16 @@
 // How long a query in the causal order waits for a partition, and what it counts as late.
+
 import t from 'tap'
+import { createPartitionRetries } from '../../../src/readers/query/host/partition-retries.ts'
 import { queryLimits } from '../../../src/readers/query/query-limits.ts'
 import { heads, openRunner, raise, sqliteError } from './open-runner.ts'
 import { idleRunner, ScriptedRunner } from './scripted-runner.ts'
 
 /** `commit` appends an entry whose aggregate has this name, with the next stamp. It returns the head, with its event. */
-async function open(t, { isLive = true, fails = () => false, isFunction = false, settings } = {}) {
+async function open(t, { isLive = true, fails = () => false, isFunction = false, settings, fields } = {}) {
   const names = []
   const handle = id => void (fails(id) ? raise(new Error('broken')) : names.push(id))
-  const runner = await openRunner(t, { query: isFunction ? handle : { handle }, settings })
+  const runner = await openRunner(t, { query: isFunction ? handle : { handle, ...fields }, settings })
   const { send, source, reports } = runner
   if (isLive) await send({ type: 'complete', positions: [] })
   const commit = (partition: number, id: string) => {
@@ -27,14 +29,14 @@ const unrouted = head => ({ ...head, routed: undefined })
 for (const isFunction of [false, true])
   for (const read of ['hangs', 'fails'])
     t.test(
-      `a live ${isFunction ? 'function' : 'query'} waits two seconds for a read that ${read}, once`,
+      `a live ${isFunction ? 'function' : 'query'} waits four seconds for a read that ${read}, once`,
       async t => {
         const { clock, send, commit, names, failRead, serveRead, late, reports } = await open(t, {
           isFunction,
         })
         await send(heads(unrouted(commit(2, 'customer')), commit(1, 'order')))
         if (read === 'fails') await failRead()
-        await clock.advance(1999)
+        await clock.advance(3999)
         t.same(names, [])
         await clock.advance(1)
         await send({ type: 'retry', partition: 2 }, heads(commit(1, 'payment')))
@@ -52,7 +54,7 @@ for (const read of ['hangs', 'fails'])
       if (read === 'fails') await failRead()
       await clock.advance(10_000)
       await send(heads(commit(1, 'order')))
-      await clock.advance(1999)
+      await clock.advance(3999)
       t.same(names, [])
       const second = reports('read')[1]
       if (isBack) await send({ type: 'events', id: second.id, ...(await source.read(2, second)) })
@@ -61,15 +63,15 @@ for (const read of ['hangs', 'fails'])
       t.same([names, late()], [[...(isBack ? ['customer'] : []), 'order', 'payment'], 0])
     })
 
-t.test('the wait of the host counts against the two seconds', async t => {
+t.test('the wait of the host counts against the four seconds', async t => {
   const { clock, send, commit, names } = await open(t)
-  await send({ ...heads(unrouted(commit(2, 'customer')), commit(1, 'order')), waitedMs: 1000 })
+  await send({ ...heads(unrouted(commit(2, 'customer')), commit(1, 'order')), waitedMs: 3000 })
   await clock.advance(1000)
   t.same(names, ['order'])
 })
 
 for (const [isLive, outageMs] of [
-  [true, 1900],
+  [true, 3900],
   [false, 600_000],
 ])
   t.test(
@@ -85,18 +87,78 @@ for (const [isLive, outageMs] of [
     },
   )
 
-t.test('a failing event holds up only its partition, and is late once', async t => {
-  let failures = 2
-  const { send, commit, names, serveRead, late } = await open(t, {
-    fails: id => id === 'customer' && failures-- > 0,
-  })
-  await send(heads(commit(2, 'customer'), commit(1, 'order')))
-  t.same(names, ['order'])
-  for (const count of [0, 1]) {
+/** The customer fails until `fault.error` is null. `after` lets time pass, retries the customer, and serves the reads. */
+async function openFailing(t, { error = new Error('broken'), fields = {} } = {}) {
+  const fault = { error }
+  const fails = id => id.startsWith('customer') && fault.error !== null && raise(fault.error)
+  const runner = await open(t, { fails, fields })
+  const { clock, send, commit, reports, source } = runner
+  let served = 0
+  const after = async (ms: number) => {
+    await clock.advance(ms)
     await send({ type: 'retry', partition: 2 })
-    await serveRead()
-    t.equal(late(), count)
+    for (; served < reports('read').length; served += 1) {
+      const read = reports('read')[served]
+      await send({ type: 'events', id: read.id, ...(await source.read(read.partition, read)) })
+    }
   }
+  await send(heads(commit(2, 'customer'), commit(1, 'order')))
+  return { ...runner, fault, after }
+}
+
+t.test(
+  'an event that fails for less than four seconds is not overtaken, and neither is the next',
+  async t => {
+    const { send, commit, names, late, fault, after } = await openFailing(t)
+    await after(2000)
+    fault.error = null
+    await after(1999)
+    await after(1000)
+    fault.error = new Error('broken again')
+    await send(heads(commit(2, 'customer 2'), commit(1, 'order 2')))
+    await after(3999)
+    t.same([names, late()], [['customer', 'order'], 0])
+  },
+)
+
+t.test('an event that keeps failing holds up the others once, and is late once', async t => {
+  const { send, commit, names, late, fault, after } = await openFailing(t)
+  await after(3999)
+  t.same(names, [])
+  await after(1)
+  t.same(names, ['order'])
+  for (let retry = 0; retry < 4; retry += 1) await after(10_000)
+  await send(heads(commit(3, 'customer 2'), commit(1, 'payment')))
+  t.same(names, ['order', 'payment'], 'neither a retry nor a second failing event starts another wait')
+  fault.error = null
+  await after(0)
+  t.equal(late(), 1)
+  await after(30_000)
+  fault.error = new Error('broken again')
+  await send(heads(commit(2, 'customer 3'), commit(1, 'refund')))
+  t.notOk(names.includes('refund'), 'a later fault gets its wait')
+})
+
+t.test('the others pass before the last attempt, so that the wait parks no event', async t => {
+  const { names, after } = await openFailing(t, { fields: { onError: 'park', attempts: 3 } })
+  t.same(names, [])
+  await after(100)
+  t.same(names, ['order'])
+})
+
+t.test('nothing waits for a violated constraint, which only another event can repair', async t => {
+  t.same((await openFailing(t, { error: sqliteError('CONSTRAINT_FOREIGNKEY') })).names, ['order'])
+})
+
+t.test('an event that crashes the thread is awaited for four seconds too', async t => {
+  const { clock } = idleRunner()
+  const retries = createPartitionRetries({ ...queryLimits, clock, attemptsMax: () => 100, retry() {} })
+  const crash = () => retries.add(2, { message: 'exit', isAlone: true, throughIndex: 7 })
+  crash()
+  t.same(retries.unproven(), [2])
+  await clock.advance(4000)
+  crash()
+  t.same(retries.unproven(), [])
 })
 
 t.test('nothing overtakes an entry that a full disk has refused', async t => {

@@ -1,5 +1,7 @@
 // Tracks the partitions in which a query fails: consecutive failures, the backoff, and when to park an entry.
+
 import { blame } from '../../../core/blame.ts'
+import { unavailableWaitMs } from '../../../core/causal-order.ts'
 import type { Cancel, Clock } from '../../../core/clock.ts'
 import { type LastError, newestError } from '../../../plugin/error-text.ts'
 import { type Backoff, backoffMs } from '../../../time/waiting.ts'
@@ -36,6 +38,7 @@ export interface PartitionRetries {
   add(
     partition: number,
     failure: Omit<PartitionFailure, 'attempts'>,
+    beganMs?: number,
   ): { readonly attempt: number; readonly delayMs: number; readonly isGivenUp: boolean }
   /** Resets the failure count, because the partition has advanced to `index`. */
   forget(partition: number, index: number): void
@@ -49,6 +52,11 @@ export interface PartitionRetries {
   /** Restarts every backoff timer. */
   resume(): void
   partitions(): readonly number[]
+  /**
+   * The partitions whose retry the next thread awaits after a crash: the entry to blame is not known yet, or the others
+   * have not waited their time for it.
+   */
+  unproven(): readonly number[]
   failing(): readonly (PartitionFailure & { readonly partition: number })[]
   /** Retries or parks now, without waiting for the backoff. Returns false if the failing entry is not known yet. */
   skipBackoff(partition: number, action: 'retry' | 'park'): boolean
@@ -58,6 +66,8 @@ export interface PartitionRetries {
 }
 
 interface Failed {
+  /** When the first of the failed calls began. */
+  readonly sinceMs: number
   readonly attempt: number
   readonly delayMs: number
   readonly failure: PartitionFailure
@@ -80,7 +90,7 @@ export function createPartitionRetries(init: PartitionRetriesInit): PartitionRet
   }
 
   return {
-    add(partition, latest) {
+    add(partition, latest, beganMs = init.clock.now()) {
       const before = failures.get(partition)
       const attempt = (before?.attempt ?? 0) + 1
       const known = before?.failure
@@ -95,7 +105,7 @@ export function createPartitionRetries(init: PartitionRetriesInit): PartitionRet
       const shouldPark = next === 'park'
       const delayMs = shouldPark ? 0 : backoffMs(attempt, init)
       if (latest.throughIndex !== null) suspects.set(partition, latest.throughIndex)
-      schedule(partition, { attempt, delayMs, failure })
+      schedule(partition, { sinceMs: before?.sinceMs ?? beganMs, attempt, delayMs, failure })
       return { attempt, delayMs, isGivenUp: shouldPark }
     },
     forget(partition, index) {
@@ -116,6 +126,11 @@ export function createPartitionRetries(init: PartitionRetriesInit): PartitionRet
       for (const [partition, failed] of failures) schedule(partition, failed)
     },
     partitions: () => [...failures.keys()],
+    unproven: () =>
+      [...failures].flatMap(([partition, { failure, sinceMs, delayMs }]) => {
+        const isInTime = init.clock.now() + delayMs - sinceMs < unavailableWaitMs
+        return failure.throughIndex !== null && (!failure.isAlone || isInTime) ? [partition] : []
+      }),
     failing: () => [...failures].map(([partition, { failure }]) => ({ ...failure, partition })),
     skipBackoff(partition, action) {
       const failed = failures.get(partition)

@@ -70,6 +70,8 @@ export interface QueryFailures {
   watch(): void
   /** The partitions that failed and are waiting for a retry. */
   backingOff(): Partitions
+  /** See {@link PartitionRetries.unproven}. */
+  unproven(): Partitions
   failing(): ReturnType<PartitionRetries['failing']>
   /** See {@link PartitionRetries.skipBackoff}. */
   skipBackoff(partition: number, action: 'retry' | 'park'): boolean
@@ -236,7 +238,11 @@ class Failures implements QueryFailures {
     }
     if (batch !== null) {
       const { isAlone, throughIndex, entryIndex } = batch
-      this.#retries.add(batch.partition, { ...error, time, isAlone, throughIndex, entryIndex })
+      this.#retries.add(
+        batch.partition,
+        { ...error, time, isAlone, throughIndex, entryIndex },
+        this.#busySinceMs,
+      )
     }
     const partition = batch?.partition ?? null
     // If a partition is to blame, it backs off alone and the thread restarts quickly, so that the others continue.
@@ -264,6 +270,10 @@ class Failures implements QueryFailures {
 
   watch(): void {
     this.#watchdog.watch()
+  }
+
+  unproven(): Partitions {
+    return this.#retries.unproven()
   }
 
   backingOff(): Partitions {

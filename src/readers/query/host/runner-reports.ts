@@ -277,11 +277,7 @@ export class RunnerReports {
     thread.expectOpen(limits.openMsMax, 'did not open its read model')
     this.#path = paths.path
     const { localLog } = source
-    const unproven = failures
-      .failing()
-      .flatMap(({ partition, isAlone, throughIndex }) =>
-        isAlone || throughIndex === null ? [] : [partition],
-      )
+    const unproven = failures.unproven()
     const open: ReplaySource['open'] = {
       type: 'open',
       ...paths,

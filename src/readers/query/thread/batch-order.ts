@@ -19,6 +19,8 @@ export interface BatchOrder {
   hasWaited(ms: number): void
   /** Lets nothing overtake this partition until it is retried. */
   waitForRetry(partition: number): void
+  /** Lets nothing overtake the failing event of this partition for a while. */
+  waitForEvent(partition: number): void
   /** Drops all that was read ahead. A call of `gather` in progress may return nothing, and must be repeated. */
   forget(): void
   close(): void

@@ -1,7 +1,8 @@
 // Decides what a query in the causal or the global order handles next, and how long it waits for a partition that it
 // cannot read. A live query in the causal order waits once, and then leaves that partition out. All others keep waiting.
+
 import { renewedWaitMs, unavailableWaitMs } from '../../../core/causal-order.ts'
-import type { Cancel, Clock } from '../../../core/clock.ts'
+import type { Cancel } from '../../../core/clock.ts'
 import { cutsPartition } from '../../../core/event-order.ts'
 import { type EntryRef, entryRefOf } from '../../../core/record.ts'
 import { toEventEnvelope } from '../../../store/event-envelope.ts'
@@ -9,6 +10,7 @@ import { OrderedMerge } from '../../../store/ordered-merge.ts'
 import { type MergedRun, type MergeRange, PartitionMerge } from '../../../store/partition-merge.ts'
 import { type Batch, firstCommandOf, spansOf } from './batch.ts'
 import type { BatchOrder } from './batch-order.ts'
+import { FailureWait, type FailureWaitInit } from './failure-wait.ts'
 import type { ReadModel } from './read-model/read-model.ts'
 import type { RunnerPartitions } from './runner-partitions.ts'
 import { type Range, type RunnerReads, unreadable } from './runner-reads.ts'
@@ -24,7 +26,7 @@ const readsMax = 16
 /** Once the wait of a step is used up, each further read gets only this long. */
 const graceMs = 100
 
-export interface MergedOrderInit extends Pick<Clock, 'after' | 'now'> {
+export interface MergedOrderInit extends FailureWaitInit {
   /** True with `order: 'cluster'`. */
   readonly isGlobal: boolean
   /** The memory limit of the query's thread. */
@@ -62,6 +64,7 @@ export class MergedOrder implements BatchOrder {
   readonly #leftOut = new Set<number>()
   /** The partitions that back off through no known fault of their events, as on a full disk. Nothing may overtake them. */
   readonly #blameless = new Set<number>()
+  readonly #failureWait: FailureWait
   /** Defined while a live query waits for reads or retries. */
   #cancelDeadline: Cancel | undefined
   #waitMs = unavailableWaitMs
@@ -71,6 +74,7 @@ export class MergedOrder implements BatchOrder {
 
   constructor(init: MergedOrderInit) {
     this.#init = init
+    this.#failureWait = new FailureWait(init)
     this.stepsMax = init.batchEventsMax
     const bytesMax = 1024 * 1024 * Math.min(readAheadMbMax, memoryShare * init.memoryMbMax)
     const readAhead = { bytesMax, pageEventsMax }
@@ -104,6 +108,10 @@ export class MergedOrder implements BatchOrder {
     this.#blameless.add(partition)
   }
 
+  waitForEvent(partition: number): void {
+    if (!this.#init.isGlobal) this.#failureWait.failed(partition)
+  }
+
   forget(): void {
     this.#merge.forget()
     for (const read of this.#hostReads.values()) read.endWait?.()
@@ -112,6 +120,7 @@ export class MergedOrder implements BatchOrder {
 
   close(): void {
     this.#isClosed = true
+    this.#failureWait.cancel()
     this.#clearDeadline()
     this.forget()
   }
@@ -173,7 +182,9 @@ export class MergedOrder implements BatchOrder {
 
   #isBlocked(): boolean {
     if (this.#init.isGlobal) return this.#init.partitions.isBackingOff()
-    return [...this.#awaited, ...this.#blameless].some(one => this.#init.partitions.isBackingOff(one))
+    return [...this.#awaited, ...this.#blameless, this.#failureWait.partition].some(
+      one => one !== undefined && this.#init.partitions.isBackingOff(one),
+    )
   }
 
   async #step(

@@ -146,6 +146,8 @@ export class QueryRunner {
             ...common,
             memoryMbMax,
             isGlobal: order === 'cluster',
+            attemptsMax: query.onError === 'park' ? query.attempts : Number.POSITIVE_INFINITY,
+            positionOf: this.#model.positionOf,
             after: init.after,
             now: init.now,
             endTurn: () => (settings.localLog !== null && this.#isTurnOver() ? this.#endTurn() : undefined),
@@ -166,6 +168,8 @@ export class QueryRunner {
       post,
       begin: what => this.#begin(what),
       onUnwritable: partition => this.#order.waitForRetry(partition),
+      // A replay gives up long before the wait would end.
+      onEventFailed: partition => settings.replay === undefined && this.#order.waitForEvent(partition),
     })
     this.#asks = createRunnerAsks({
       query,

@@ -44,6 +44,8 @@ export interface RunnerWritesInit extends Omit<Run, 'model'> {
   begin(what: Work): () => void
   /** Called if a batch has failed for a reason that would fail any other. */
   onUnwritable(partition: number): void
+  /** Called if the query's code has failed, and a retry alone may help. A violated constraint needs other events instead. */
+  onEventFailed(partition: number): void
 }
 
 const isOneEntry = ({ events }: Batch): boolean => events[0]?.position.index === events.at(-1)?.position.index
@@ -269,6 +271,7 @@ export class RunnerWrites {
     this.#init.partitions.backOff(partition)
     if (by === 'read-model' && !(error instanceof ParkedLimitError)) this.#init.onUnwritable(partition)
     const cause = this.#mayDependOnOrder(error) ? { violatesConstraint: true as const } : {}
+    if (by === 'handler' && !this.#mayDependOnOrder(error)) this.#init.onEventFailed(partition)
     const found = by === 'handler' ? toErrorText(error) : this.#init.diagnose(error)
     const isUnread = by === 'source' && (found.fault === undefined || found.fault === 'timeout')
     const text = isUnread ? { ...found, fault: 'source' as const } : found

@@ -70,6 +70,7 @@ export function createTurnOrder(init: TurnOrderInit): BatchOrder {
     leftOut: () => [],
     hasWaited() {},
     waitForRetry() {},
+    waitForEvent() {},
     forget() {},
     close() {},
   }
