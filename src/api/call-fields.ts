@@ -149,7 +149,7 @@ const callFields: Table<Omit<NodeApi, 'executeNext'>> = {
   queries: {
     ...parkedEvents,
     parked: ['name', { limit: true, ...read }],
-    verify: ['name', { wait: true, ...read }],
+    verify: ['name', { wait: true, accept: true, ...read }],
     sql: ['query', 'text', null, { limit: true, ...readModel }],
   },
   handlers: { ...parkedEvents, list: [read], pause: ['name', read], resume: ['name', read] },

@@ -1,20 +1,17 @@
 // The words for the result of a verification, shared by the CLI, the dashboard, the test cluster and `check`.
 import { counted } from '../core/counted.ts'
-import type {
-  QueryVerification,
-  SampleRow,
-  TableDifference,
-  VerifiedTable,
+import {
+  isAcceptance,
+  type QueryVerification,
+  type SampleRow,
+  type TableDifference,
+  type VerifiedTable,
 } from '../readers/query/verify/verification.ts'
 
 /** Returns one line without row values, such as `different: stale rows in balance`. */
-export function describeVerification({
-  result,
-  tables,
-  obstacles,
-  error,
-  progress,
-}: QueryVerification): string {
+export function describeVerification(verification: QueryVerification): string {
+  if (isAcceptance(verification)) return 'accepted as it is, without a replay'
+  const { result, tables, obstacles, error, progress } = verification
   const list = (text: string, isListed: (table: VerifiedTable) => boolean): readonly string[] => {
     const names = tables.filter(isListed).map(({ table }) => table)
     return names.length === 0 ? [] : [`${text} ${names.join(', ')}`]

@@ -35,8 +35,8 @@ export interface QueriesApi extends ParkedApi, SqlApi {
   /** Resumes a paused query. It is idempotent. Throws UNKNOWN_QUERY. */
   resume(name: string): Promise<QueryStatus>
   /**
-   * Compares this node's read model with a replay of the history, while the query keeps serving. It joins a verification
-   * of the same query that is running. Throws UNKNOWN_QUERY, OVERLOADED while another query is verified, QUERY_LAGGING
+   * Compares this node's read model with a replay of the history, while the query keeps serving. It joins a caller's running
+   * verification of the same query, and ends an automatic one. Throws UNKNOWN_QUERY, OVERLOADED while another query is verified, QUERY_LAGGING
    * while the read model is being built, and QUERY_FAILED if the query does not run. The verification continues after a TIMEOUT.
    */
   verify(name: string, options?: VerifyOptions): Promise<QueryVerification>
@@ -48,6 +48,11 @@ export interface QueriesApi extends ParkedApi, SqlApi {
 export interface VerifyOptions {
   /** With false, the call returns as soon as the verification has started. `verification` then has its progress and result. */
   readonly wait?: boolean
+  /**
+   * Keeps the rows as they are, without a replay. That ends the reports of late entries, changed upcasters, stale rows and
+   * unsafe writes. The result is `skipped`, with `acceptedAt`.
+   */
+  readonly accept?: boolean
   /** Defaults to 600,000. */
   readonly timeoutMs?: number
   /** Ends the wait, but not the verification. */

@@ -110,6 +110,12 @@ export const queryOperations = {
         description: 'With false, the call returns as soon as the verification has started.',
         schema: { type: 'boolean' },
       },
+      {
+        name: 'accept',
+        description:
+          'With true, the node keeps the rows without a replay, and ends the reports that doubt them.',
+        schema: { type: 'boolean' },
+      },
       timeoutMs,
     ],
     answers: { 200: { json: 'QueryVerification' } },

@@ -1,7 +1,9 @@
 // Internal limits and intervals that tests and the simulator reduce, so that a short run reaches what takes months in production.
+
 import type { ReleaseLevels } from '../core/level.ts'
 import type { UnsentLimits } from '../core/unsent-bytes.ts'
 import type { PoolLimits } from '../plugin/sharing/pool-limits.ts'
+import type { LateCheckLimits } from '../readers/query/verify/late-checks.ts'
 import type { NodePartsInit } from './node-parts.ts'
 
 export interface NodeTuning {
@@ -16,6 +18,7 @@ export interface NodeTuning {
   /** False makes a node accept expired requests after a pause. Refusing them is best effort, so the simulator runs without it. */
   readonly refusesLateRequests?: boolean
   readonly unsentLimits?: Partial<UnsentLimits>
+  readonly lateChecks?: Partial<LateCheckLimits>
   readonly sharedThreads?: Partial<PoolLimits>
   readonly limits?: Pick<
     NodePartsInit,

@@ -161,7 +161,7 @@ async function enterCluster(
 
 /** Starts the queries, which most features read, and gathers what features can ask for. */
 async function createContext(
-  { options, ports, shutdown, code, unsent, shortages, isNewMember = false }: Start,
+  { options, ports, tuning, shutdown, code, unsent, shortages, isNewMember = false }: Start,
   { directory, threads, sharing: { gate } }: Storage,
   { mesh, parts, settings }: Pick<BaseContext, 'mesh' | 'parts' | 'settings'>,
 ): Promise<BaseContext> {
@@ -178,6 +178,8 @@ async function createContext(
     clock: ports.clock,
     startThread: threads.start,
     readModels: ports.readModels,
+    random: ports.random,
+    lateCheckLimits: tuning.lateChecks,
     aggregates: code.aggregates,
     aggregateProblems: code.aggregateProblems,
     aggregateFiles: code.aggregateFiles,

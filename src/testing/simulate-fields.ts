@@ -49,6 +49,7 @@ export const simulateFields = {
   forgets: true,
   reloads: true,
   switchesPlacement: true,
+  heals: true,
   nat: true,
   clockJumps: true,
   upgrades: true,

@@ -172,6 +172,11 @@ export interface SimulateOptions {
   /** Switches the setting `placement` every few seconds during the faults. It excludes `upgrades`. Defaults to false. */
   readonly switchesPlacement?: boolean
   /**
+   * Adds two faults of 15 s, which cause late entries, and runs the nodes with `onLateEntries: 'rebuild'`. On each node
+   * that stores the whole history, every read model in the causal order must then come to equal a replay. Defaults to false.
+   */
+  readonly heals?: boolean
+  /**
    * Puts most nodes behind NAT routers, so that members relay their connections. The first node stays reachable. Defaults
    * to false.
    */
@@ -476,6 +481,7 @@ function drawPlan(options: SimulateOptions, dice: Dice): SimulationPlan {
     stamps: options.stamps ?? true,
     replacement: options.replacement ?? false,
     reloads: options.reloads ?? false,
+    heals: options.heals ?? false,
     switchesPlacement: options.switchesPlacement ?? false,
     slowReads: options.slowReads ?? false,
     pauses: options.pauses ?? false,

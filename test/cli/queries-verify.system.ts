@@ -187,3 +187,24 @@ t.test('it does not begin without the disk space', { skip: whyNoMount() }, async
   })
   t.ok(statfsSync(directory).bavail > before - 100, 'it has copied nothing')
 })
+
+t.test('--accept ends the reports of stale rows and of a late write', async t => {
+  const lateWrite = `setImmediate(() => db.exec("replace into payments values ('late', null)"))`
+  const { node, folder, cli } = await startQueryNode(t, {
+    'payments.ts': payments('payments'),
+    'timers.ts': payments('timers', '', `if (id === 't-2') ${lateWrite}`),
+  })
+  await pay(node, ['payments', 'timers'])
+  plant(join(folder, 'data'), 'payments', `delete from payments where id = 't-2'`)
+  await node.queries.verify('payments')
+  await eventually(async () => /verify timers --accept/.test((await cli(['status'])).out), 'the note')
+  t.match((await cli(['status'])).out, /stale rows/)
+  t.match(await cli(['queries', 'verify', '--accept']), { code: 2, err: /needs the name of a query/ })
+  for (const name of ['payments', 'timers'])
+    t.match(await cli(['queries', 'verify', name, '--accept']), {
+      code: 0,
+      out: `${name}: accepted as it is`,
+    })
+  t.notMatch((await cli(['status'])).out, /stale rows|--accept/)
+  t.equal(await node.query('payments', 'count'), 1)
+})

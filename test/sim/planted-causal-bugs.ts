@@ -63,6 +63,21 @@ export const causalBugs: readonly PlantedBug[] = [
     ],
   },
   {
+    name: 'stale-rows-pass-as-healed',
+    what: 'every verification ends the note about late entries, and nothing is rebuilt',
+    inWorld: 'healing',
+    world: {},
+    seedsMax: 3,
+    changes: [
+      {
+        file: 'src/readers/query/verify/verifier.ts',
+        find: 'return verdict\n',
+        replace:
+          "return running.verification.isAutomatic ? { ...verdict, result: 'equal', tables: [] } : verdict\n",
+      },
+    ],
+  },
+  {
     name: 'cut-of-open-heads',
     what: 'a merged cut ends at the heads that its writer happens to know',
     ...search,

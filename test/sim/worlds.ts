@@ -1,6 +1,8 @@
 // The worlds of `npm run sim -- --world <name>`. Each fixes some options that the seed would otherwise choose.
+
 import type { SimulateOptions } from '../../src/testing/simulate.ts'
 import { createDice } from '../../src/testing/simulator/seeded-random.ts'
+import { healingWorld } from './healing-world.ts'
 
 function smallCluster(seed: number): SimulateOptions {
   const dice = createDice(seed).apart('cluster')
@@ -104,6 +106,7 @@ export const worlds = {
       stamps: dice.chance(0.75),
     }
   },
+  healing: healingWorld,
   /** The default order of queries. Most seeds have only faults that are too short to excuse a late entry. */
   causal(seed: number): SimulateOptions {
     const dice = createDice(seed).apart('world')

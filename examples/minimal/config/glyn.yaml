@@ -7,3 +7,6 @@ webStatic: web/public
 
 # Callers may do only what config/users.ts grants.
 users: true
+
+# If a fault has made a query handle events out of order, verify its rows, and rebuild them if they are stale.
+onLateEntries: rebuild

@@ -18,6 +18,7 @@ const examples = `
 Examples:
   $ glyn-node queries verify
   $ glyn-node queries verify balance --json
+  $ glyn-node queries verify balance --accept
 
 The node copies the read model, replays the history up to the same checkpoint,
 and compares all rows. The query keeps serving. Ctrl-C stops only this command.
@@ -42,14 +43,22 @@ export function createQueriesVerifyCommand(
   return new Command('verify')
     .description("Compares one node's read models with a replay of the history, while they keep answering.")
     .argument('[query]', 'the name of the query; by default, all that the node runs')
+    .option('--accept', 'keep the rows without a replay, and end the notes that doubt them')
     .addHelpText('after', examples)
     .action(async (name: string | undefined, _: object, command: Command) => {
-      const flags = command.optsWithGlobals<TargetFlags & { readonly json?: boolean }>()
+      const flags = command.optsWithGlobals<
+        TargetFlags & { readonly json?: boolean; readonly accept?: boolean }
+      >()
+      if (flags.accept === true && name === undefined)
+        throw new GlynError(
+          'INVALID_ARGUMENT',
+          '--accept needs the name of a query; `glyn-node queries` lists them',
+        )
       await withControlClient(io, flags, async client => {
         const names = name === undefined ? await listOwn(client) : [name]
         const results: QueryVerification['result'][] = []
         for (const one of names) {
-          const verification = await verify(io, client, one)
+          const verification = await verify(io, client, one, flags.accept === true)
           results.push(verification.result)
           if (flags.json === true) await writeJson(io.stdout, verification)
           else await write(io.stdout, formatVerification(io, verification))
@@ -70,7 +79,12 @@ async function listOwn(client: ControlClient): Promise<readonly string[]> {
   return queries.flatMap(({ name, copies }) => (copies?.answeredBy === undefined ? name : []))
 }
 
-async function verify(io: Io, client: ControlClient, name: string): Promise<QueryVerification> {
+async function verify(
+  io: Io,
+  client: ControlClient,
+  name: string,
+  accept: boolean,
+): Promise<QueryVerification> {
   const startedAt = new Date().toISOString()
   const bar = createProgressBar(io, name)
   try {
@@ -78,7 +92,10 @@ async function verify(io: Io, client: ControlClient, name: string): Promise<Quer
       io,
       'the verification continues, and `glyn-node queries` shows it',
       async signal => {
-        const begun = await suggesting({ UNKNOWN_QUERY: name }, client.queries.verify(name, { wait: false }))
+        const begun = await suggesting(
+          { UNKNOWN_QUERY: name },
+          client.queries.verify(name, { wait: false, ...(accept && { accept }) }),
+        )
         let latest = begun
         while (latest.progress !== null) {
           bar.update(latest.progress.done, latest.progress.total, latest.progress.phase.replace('-', ' '))

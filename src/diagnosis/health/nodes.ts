@@ -1,10 +1,12 @@
 // Health checks for nodes: each is reachable, has a correct clock, and runs a release that can read what the others
 // write.
+
 import { type Finding, type HealthCheck, healthCheckIntervalMs } from '../../api/health-check.ts'
 import { describeSlowLink, slowLinkAdvice } from '../../api/reader-health.ts'
 import { duplicateAdvice } from '../../core/duplicate-advice.ts'
 import { hasCode } from '../../core/errors.ts'
 import { formatDuration } from '../../core/format.ts'
+import { levelForStamps, levelOf } from '../../core/level.ts'
 import { machineFaults } from '../../machine/machine-faults.ts'
 import { majorityOf } from '../../raft/quorum.ts'
 import { memberStatuses, partitionConditions } from '../node-status.ts'
@@ -194,6 +196,21 @@ const checkMemberReleases = (sources: StatusSources): Finding[] =>
         ],
   )
 
+/** Entries without stamps are never counted as late, so nothing else reports the rows that they leave wrong. */
+function noteMissingStamps({ self, state, store, queries }: StatusSources): Finding[] {
+  const own = state.nodes.get(self)
+  const isUpgrading = own !== undefined && levelOf(own) >= levelForStamps && state.level < levelForStamps
+  if (!isUpgrading || store.type === 'shared' || queries.length === 0) return []
+  return [
+    {
+      id: 'causal order',
+      what: `the order is not yet causal: until the cluster has level ${levelForStamps}, a query can receive an effect before its cause, and keep wrong rows`,
+      todo: 'finish the upgrade, and wait until this note has ended. Only then run `glyn-node queries verify` on each node, and rebuild the queries that differ',
+      tone: 'action-note',
+    },
+  ]
+}
+
 const noteProxy = ({ self, proxyNote }: StatusSources): Finding[] =>
   proxyNote === null ? [] : [{ id: `${self} proxy`, what: proxyNote, todo: null, tone: 'action-note' }]
 
@@ -253,5 +270,9 @@ export const releasesCheck: HealthCheck<StatusSources> = {
   kind: 'upgrade',
   severity: 'critical',
   reportedWithinMs: healthCheckIntervalMs,
-  find: sources => [...checkMemberReleases(sources), ...noteWebSocketsOfOlderReleases(sources)],
+  find: sources => [
+    ...checkMemberReleases(sources),
+    ...noteWebSocketsOfOlderReleases(sources),
+    ...noteMissingStamps(sources),
+  ],
 }

@@ -11,12 +11,12 @@ import {
   secondsBehindMax,
   slowLinkAdvice,
 } from '../../api/reader-health.ts'
-import { counted } from '../../core/counted.ts'
 import { remedyOr } from '../../machine/machine-faults.ts'
 import { describeQueryStall } from '../../readers/query/host/version-status.ts'
 import type { QueryStatus, ScrubState } from '../../readers/query/query.ts'
 import { unsafeWriteTexts } from '../../readers/query/thread/guards/unsafe-writes.ts'
 import { describeUnscrubbed, unscrubbedAdvice } from '../../readers/query/thread/scrub/virtual-tables.ts'
+import { acceptAdvice, findLateEntries, findStaleRows } from './row-findings.ts'
 
 /** A short history is built within this time, and the callers that wait for it notice no failure. */
 const incompleteMsMax = 5000
@@ -58,29 +58,6 @@ const checkQueryHealth = ({ queries, slowLinks, scrubs }: QueryHealthSources): F
   }),
 ]
 
-/** A later verification may have met an obstacle, and a rebuild would then lose rows. */
-function findStaleRows({ name, verification }: QueryStatus): Finding[] {
-  if (verification?.isStale !== true) return []
-  const what = `query ${name} has stale rows on this node: its read model has differed from a replay of its history`
-  const todo = verification.tables.some(({ isStale }) => isStale)
-    ? `run \`glyn-node queries rebuild ${name}\` on this node`
-    : `run \`glyn-node queries verify ${name}\` on this node, which shows whether a rebuild is safe`
-  return [about('query', name, false)({ id: `${name} stale`, what, todo })]
-}
-
-/** This is a note, because the rows of most queries do not depend on the order. */
-function findLateEntries({ name, building, lateEntries }: QueryStatus): Finding[] {
-  if (lateEntries === undefined || building !== null) return []
-  return [
-    {
-      id: `${name} late entries`,
-      what: `query ${name} has handled ${counted(lateEntries, 'entry', 'entries')} out of order, after a partition was unavailable or an event had failed`,
-      todo: `run \`glyn-node queries verify ${name}\` on this node, which shows whether its rows depend on that order`,
-      tone: 'action-note',
-    },
-  ]
-}
-
 /** These are notes, because every question is still answered. */
 function findBlockingAnswers({ name, blockingAnswers = [], slowAnswersError }: QueryStatus): Finding[] {
   const found = blockingAnswers.map(
@@ -106,7 +83,12 @@ function findBlockingAnswers({ name, blockingAnswers = [], slowAnswersError }: Q
 const findUnsafeWrites = ({ name, unsafeWrites = [] }: QueryStatus): Finding[] =>
   unsafeWrites.map(kind => {
     const { what, todo } = unsafeWriteTexts[kind]
-    return { id: `${name} ${kind} writes`, what: `query ${name} ${what}`, todo, tone: 'action-note' }
+    return {
+      id: `${name} ${kind} writes`,
+      what: `query ${name} ${what}`,
+      todo: `${todo}. Once such writes have stopped, ${acceptAdvice(name)}`,
+      tone: 'action-note',
+    }
   })
 
 /** Both are notes: the user has chosen when the query is rebuilt, and its new version ends the second one. */
@@ -116,7 +98,7 @@ function findOtherUpcasters({ name, building, changedUpcasters, newerEvents }: Q
     found.push({
       id: `${name} upcasters`,
       what: `query ${name} was not rebuilt after a change in the upcasters of ${changedUpcasters.join(', ')}, or in code that they can use`,
-      todo: `its earlier rows stay as they are; on each node, \`glyn-node queries verify ${name}\` shows whether they differ, and \`glyn-node queries rebuild ${name}\` updates them`,
+      todo: `its earlier rows stay as they are; on each node, \`glyn-node queries verify ${name}\` shows whether they differ, and \`glyn-node queries rebuild ${name}\` updates them. Otherwise ${acceptAdvice(name)}`,
       tone: 'action-note',
     })
   if (newerEvents !== undefined)

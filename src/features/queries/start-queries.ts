@@ -31,6 +31,7 @@ import { type CurrentHeadsNeeds, createCurrentHeads } from './current-heads.ts'
 import { eventSource } from './event-source.ts'
 import { type FileSourceNeeds, fileSources } from './file-source.ts'
 import { createLargeAnswers } from './large-answers.ts'
+import { type LateCheckNeeds, lateCheckSettings } from './late-check-settings.ts'
 import { createVerifyApi } from './verify-api.ts'
 
 const askTimeoutMs = 10_000
@@ -91,7 +92,9 @@ export interface QueriesNeeds extends FileSourceNeeds, PlacedQueriesNeeds, Omit<
     | undefined
 }
 
-export async function startQueries(needs: QueriesNeeds & SeedingNeeds): Promise<NodeQueries> {
+export async function startQueries(
+  needs: QueriesNeeds & SeedingNeeds & LateCheckNeeds,
+): Promise<NodeQueries> {
   const { options, directory, clock, log, startThread, readModels } = needs
   const { configDirectory, answerMbMax } = options
   const queryDirectory = configDirectory === null ? null : join(configDirectory, 'queries')
@@ -104,12 +107,14 @@ export async function startQueries(needs: QueriesNeeds & SeedingNeeds): Promise<
   const ofNode = { currentHeads: createCurrentHeads(needs, closing.signal), seed }
   const createFileSource = fileSources(needs, directory.databasePath)
   const typesInCode = (options.aggregates ?? []).map(({ type }) => type)
+  const source = { ...eventSource(needs, directory.databasePath), ...ofNode }
   const local = createQueryHost({
     queries: [...(folder?.queries ?? []), ...(options.queries ?? [])],
     dataDirectory: readModels?.directory ?? directory.path,
     ...(readModels === undefined ? {} : { connect: readModels.connect, remove: readModels.remove }),
     holdersOf: name => namesOf(needs.state(), needs.state().queryPlacements.get(name)?.holders ?? []),
-    source: { ...eventSource(needs, directory.databasePath), ...ofNode },
+    source,
+    lateChecks: lateCheckSettings(needs, source),
     aggregates:
       configDirectory === null
         ? undefined

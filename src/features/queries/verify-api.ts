@@ -9,15 +9,16 @@ import type { QueryHost } from '../../readers/query/query-host.ts'
 import { withHardDeadline } from '../../time/waiting.ts'
 
 export const createVerifyApi = (
-  host: Pick<QueryHost, 'verify' | 'verification'>,
+  host: Pick<QueryHost, 'verify' | 'accept' | 'verification'>,
   clock: Clock,
 ): Pick<QueriesApi, 'verify' | 'verification'> => ({
-  async verify(name, { wait = true, timeoutMs = timeoutMsMax, signal } = {}) {
+  async verify(name, { wait = true, accept = false, timeoutMs = timeoutMsMax, signal } = {}) {
     checkPositive('timeoutMs', timeoutMs)
-    if (typeof wait !== 'boolean')
-      throw new GlynError('INVALID_ARGUMENT', `wait is ${showValue(wait)}; allowed: true, false`)
-    const { now, ended } = host.verify(name)
-    if (!wait) return now
+    for (const [option, value] of Object.entries({ wait, accept }))
+      if (typeof value !== 'boolean')
+        throw new GlynError('INVALID_ARGUMENT', `${option} is ${showValue(value)}; allowed: true, false`)
+    const { now, ended } = accept ? { now: undefined, ended: host.accept(name) } : host.verify(name)
+    if (!wait && now !== undefined) return now
     const text = `query ${name} was not verified within ${timeoutMs} ms. The verification continues, and \`glyn-node queries\` shows it`
     const late = (): Error => new GlynError('TIMEOUT', text)
     return await withHardDeadline(clock, timeoutMs, () => ended, { late, outer: signal })

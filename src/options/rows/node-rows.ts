@@ -1,12 +1,16 @@
 // The options for the store, the threads, the time limits and the logging of one node.
+
 import { existsSync } from 'node:fs'
 import { GlynError } from '../../core/errors.ts'
+import { showValue } from '../../core/format.ts'
 import { silentLog } from '../../core/log.ts'
 import type { OptionRows } from '../option-row.ts'
 
 const sharedThreadsMax = 64
 const stopDelayMsMax = 600_000
 const codeTimeoutMsMax = 3600_000
+
+const lateEntryModes = ['report', 'verify', 'rebuild'] as const
 
 export const nodeRows = {
   store: {
@@ -43,6 +47,24 @@ export const nodeRows = {
         allowed: 'postgres://user:password@host:5432/database',
         hasSecret: true,
       }),
+    },
+  },
+  onLateEntries: {
+    default: 'verify',
+    check(mode) {
+      if (lateEntryModes.includes(mode)) return
+      throw new GlynError(
+        'INVALID_ARGUMENT',
+        `onLateEntries is ${showValue(mode)}; allowed: ${lateEntryModes.join(', ')}`,
+      )
+    },
+    setting: {
+      group: 'Node',
+      flag: [
+        '--on-late-entries <action>',
+        'after a query has handled entries out of order: report, verify its rows, or also rebuild stale ones',
+      ],
+      value: ({ z }) => ({ schema: z.enum(lateEntryModes), allowed: lateEntryModes.join(', ') }),
     },
   },
   sharedThreads: {

@@ -40,6 +40,7 @@ import {
   removeReadModels,
 } from './thread/read-model/read-model-files.ts'
 import { nearestFirst } from './unknown-question.ts'
+import type { LateCheckSettings } from './verify/late-checks.ts'
 import type { QueryVerification } from './verify/verification.ts'
 import { Verifier } from './verify/verifier.ts'
 
@@ -79,6 +80,7 @@ export interface QueryHostInit {
   /** Names the nodes that run a query, by its original name, for errors. */
   readonly holdersOf?: (name: string) => readonly string[]
   readonly tracing?: BatchTracing
+  readonly lateChecks?: LateCheckSettings
 }
 
 /** A query on standby counts only for `names`, `code`, `reads` and `parts`. Calls that name it throw INVALID_ARGUMENT. */
@@ -142,6 +144,8 @@ export interface QueryHost {
   resume(name: string): QueryStatus
   /** See {@link Verifier.start}. Throws UNKNOWN_QUERY and the errors that {@link QueriesApi} documents. */
   verify(name: string): ReturnType<Verifier['start']>
+  /** See {@link Verifier.accept}. Throws like `verify`. */
+  accept(name: string): Promise<QueryVerification>
   /** Returns the running or the last verification, with its sample rows. Throws UNKNOWN_QUERY. */
   verification(name: string): QueryVerification | undefined
   /** Call this after an erasure. See {@link Verifier.forget}. */
@@ -231,8 +235,7 @@ export function createQueryHost(init: QueryHostInit): QueryHost {
   /** Files always keep the original name of the query. */
   const pathsOf = ({ formerly }: QueryNames): ClaimedPaths => {
     if (folder === null) return { path: ':memory:', nextPath: null }
-    const { path, nextPath } = readModelPaths(folder, formerly)
-    return { path, nextPath: realFolder === null ? null : nextPath }
+    return readModelPaths(folder, formerly)
   }
 
   const claim = (lifecycle: QueryLifecycle, { name, formerly }: QueryNames): ClaimedPaths => {
@@ -267,6 +270,7 @@ export function createQueryHost(init: QueryHostInit): QueryHost {
             options.onChange()
             if (lifecycles.has(lifecycle)) copies.changed(lifecycle)
             verifier.recheck()
+            lifecycle.changed()
             notifyChanged()
           },
           history,
@@ -287,10 +291,12 @@ export function createQueryHost(init: QueryHostInit): QueryHost {
         retire(old)
       },
       isPaused: ({ formerly }) => notes.isPaused(formerly),
-      findVerification: version => verifier.find(version),
+      verifier,
+      lateChecks: init.lateChecks,
+      pathOf: own => pathsOf(own).path,
       removeNext(old) {
         const { nextPath } = pathsOf(old)
-        if (nextPath !== null) removeFiles(nextPath)
+        if (nextPath !== null) (init.remove ?? removeFiles)(nextPath)
       },
       clock,
       log,
@@ -502,12 +508,6 @@ export function createQueryHost(init: QueryHostInit): QueryHost {
     readModelOf: name => (folder === null ? null : pathsOf(find(name)).path),
     rebuild(name) {
       const lifecycle = find(name)
-      if (init.connect !== undefined) {
-        throw new GlynError(
-          'INVALID_ARGUMENT',
-          `query ${name} has a simulated read model, which cannot be rebuilt`,
-        )
-      }
       lifecycle.rebuild()
       return lifecycle.status()
     },
@@ -525,9 +525,9 @@ export function createQueryHost(init: QueryHostInit): QueryHost {
     },
     verify(name) {
       if (closing !== undefined) throw new GlynError('SHUTTING_DOWN', 'the node is stopping')
-      const lifecycle = find(name)
-      return verifier.start(lifecycle.toVerify(pathsOf(lifecycle).path))
+      return verifier.start(find(name).toVerify())
     },
+    accept: name => verifier.accept(find(name).toVerify()),
     verification: name => find(name).verification(),
     erased: () => verifier.forget(),
     setFiles: (files, disk) => serialize(() => applyFiles(files, disk)),

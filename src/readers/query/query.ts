@@ -360,9 +360,17 @@ export interface QueryStatus extends Partial<ReaderCost> {
   readonly changedUpcasters?: readonly string[]
   /**
    * The number of entries that the query has handled out of their causal order, because a partition was unavailable or an
-   * event had failed. A rebuild resets it, and so does a verification as equal. Omitted if there are none, and for a query with an `order`. @count
+   * event had failed. A rebuild resets it, and so does a verification that is equal or accepts the rows. Omitted if there are none, and for a query with an `order`. @count
    */
   readonly lateEntries?: number
+  /**
+   * Whether a verification has examined the `lateEntries`. Omitted if there are none.
+   * - `pending`: the node will verify the query automatically, or is doing so.
+   * - `manual`: only an operator starts a verification.
+   * - `done`: `verification` has the result, which is not `equal`.
+   * - `impossible`: it is a function query, or writes to an attached database.
+   */
+  readonly lateEntriesCheck?: 'pending' | 'manual' | 'done' | 'impossible'
   /**
    * The writes of `handle` or `onMessage` that may not count exactly once: `late` ones after the call has returned, and those
    * to an `attached` database. Omitted if the read model has had none.

@@ -30,6 +30,8 @@ export interface ConvergenceInit {
   readonly queries: readonly AnyQuery[]
   readonly aggregates: ReadonlyMap<string, AnyAggregate>
   readonly reactions: ReactionWatch
+  /** Whether the nodes stop counting the late entries that they have verified. */
+  readonly heals: boolean
 }
 
 type Nodes = Pick<ConvergenceInit, 'nodes' | 'gone' | 'partitions'>
@@ -207,7 +209,9 @@ export function findDifference(
       }
     }
   }
-  const [text] = queries.filter(hasCausalOrder).flatMap(query => findSequenceDifference(nodes, query) ?? [])
+  const [text] = queries
+    .filter(hasCausalOrder)
+    .flatMap(query => findSequenceDifference(nodes, query, init.heals) ?? [])
   return text === undefined ? null : { text, about: {} }
 }
 

@@ -112,7 +112,11 @@ export function watchSequence(
 }
 
 /** Describes the first copy in a converged cluster that has another sequence, or a wrong count of late entries. */
-export function findSequenceDifference(nodes: readonly SimulatedNode[], { name }: AnyQuery): string | null {
+export function findSequenceDifference(
+  nodes: readonly SimulatedNode[],
+  { name }: AnyQuery,
+  heals: boolean,
+): string | null {
   const peerIdsByDigest = new Map<string, string>()
   for (const node of nodes) {
     const database = node.database(name)
@@ -120,7 +124,7 @@ export function findSequenceDifference(nodes: readonly SimulatedNode[], { name }
     if (database === undefined || status === undefined) continue
     const { late } = sequenceOf(database)
     const { lateEntries = 0 } = status
-    if (lateEntries !== late)
+    if (heals ? lateEntries > late : lateEntries !== late)
       return `query ${name} on ${node.peerId} reports ${lateEntries} of its ${late} late entries`
     const digest = sequenceDigestOf(database)
     if (digest !== null) peerIdsByDigest.set(digest, node.peerId)

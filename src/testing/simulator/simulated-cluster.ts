@@ -10,6 +10,7 @@ import { refusedCommandsOf } from './dead-letters.ts'
 import { FeedReader, watchQuery } from './event-watch.ts'
 import { createFleet, type Fleet } from './fleet.ts'
 import { hasForkedReaders, markers } from './forked-readers.ts'
+import { withFailingPartition } from './healing.ts'
 import { createHealthWatch } from './health-watch.ts'
 import { createNatLayout, type NatLayout } from './nat-layout.ts'
 import { createNemesis, type NemesisInit } from './nemesis.ts'
@@ -66,6 +67,7 @@ export function assembleCluster(run: SimulationRun, checks: Checks): SimulatedCl
     readers,
     queries: init.queries,
     aggregates,
+    heals: plan.heals === true,
     reactions,
   })
 
@@ -178,6 +180,7 @@ function createWorld(
       ...init.queries
         .map(query => withGapReport(query, oracle, plan.partitions))
         .map(withCountReport)
+        .map(query => withFailingPartition(query, stage))
         .map(query => (hasGroups ? watchCommands(query, { oracle, violated, on: peerId }) : query))
         .map(query => (plan.watches ? withCheckpointReport(query) : query))
         .map(query => ends.watch(watchQuery(query, { oracle, violated, mayThrow, on: peerId }), peerId))
@@ -186,6 +189,7 @@ function createWorld(
         ),
       ...ownQueries.map(query => withGapReport(query, oracle, plan.partitions)),
     ],
+    replayed: plan.heals === true ? init.queries : undefined,
     handlersOf: peerId => reactions.handlers(peerId),
     activitiesOf: (peerId, process) => activities.activities(peerId, process),
     processesOf: rollouts.load,

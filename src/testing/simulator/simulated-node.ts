@@ -73,6 +73,8 @@ export interface SimulatedWorld {
   readonly violated: (text: string) => void
   readonly aggregates: readonly AnyAggregate[]
   readonly queriesOf: (peerId: string) => readonly AnyQuery[]
+  /** The queries without the checks, as replays run them. Present if the nodes verify and rebuild after late entries. */
+  readonly replayed?: readonly AnyQuery[] | undefined
   readonly handlersOf: (peerId: string) => readonly AnyHandler[]
   readonly activitiesOf?: (peerId: string, process: SimulatedProcess) => readonly AnyActivity[]
   /** Called at each start of a node. */
@@ -256,14 +258,21 @@ export function createSimulatedNode(
     state = next
   }
 
-  /** Wraps a query to record its database for the checks. */
-  const withRecordedDatabase = (query: AnyQuery): AnyQuery => ({
-    ...query,
-    init(database: Database) {
-      databases.set(query.name, database)
-      query.init?.(database)
-    },
-  })
+  /** Wraps a query to record its serving database for the checks, and to keep replays away from them. */
+  function withRecordedDatabase(query: AnyQuery): AnyQuery {
+    const replayed = world.replayed?.find(({ name }) => name === query.name) ?? query
+    const codeFor = (database: Database): AnyQuery =>
+      readModels.pathOf(database) === undefined ? replayed : query
+    return {
+      ...query,
+      init(database: Database) {
+        if (readModels.pathOf(database) === pathOf(query.formerly ?? query.name))
+          databases.set(query.name, database)
+        codeFor(database).init?.(database)
+      },
+      handle: (id, events, context) => codeFor(context.db).handle(id, events, context),
+    }
+  }
 
   const pathOf = (query: string): string =>
     readModelPaths(resolvePath(`/${storageId}`, 'queries'), query).path
@@ -271,7 +280,7 @@ export function createSimulatedNode(
   function removeReadModel(path: string): void {
     for (const [name, database] of databases) if (!database.open) databases.delete(name)
     const wasComplete = readModels.remove(path)
-    world.dropped?.(peerId, basename(path, '.db'), wasComplete)
+    if (!path.endsWith('.next.db')) world.dropped?.(peerId, basename(path, '.db'), wasComplete)
   }
 
   function renewIdentity(): void {
@@ -386,6 +395,7 @@ export function createSimulatedNode(
       queries: world.queriesOf(peerId).filter(isSupported).map(withRecordedDatabase),
       handlers: [...world.handlersOf(peerId), ...activities],
       processes: world.processesOf(peerId),
+      onLateEntries: world.replayed === undefined ? 'report' : 'rebuild',
       onFatal: () => end(own, 'failed'),
       onLeft() {
         if (process === own) isGone = true
@@ -397,6 +407,7 @@ export function createSimulatedNode(
     const tuning: NodeTuning = {
       release,
       refusesLateRequests: false,
+      lateChecks: { includesInline: true, intervalMs: 20_000 },
       limits: {
         replacing,
         ...(world.database && { logTiming: world.database.timing }),

@@ -7,6 +7,8 @@ import type { Dice } from './seeded-random.ts'
 
 export interface SimulatedReadModels {
   readonly connect: ConnectReadModel
+  /** Returns undefined for the database of a replay, which is not on the disk. */
+  pathOf(database: Database): string | undefined
   /** Deletes a closed read model. Returns whether it was complete when it was closed. */
   remove(path: string): boolean
   /** Whether the read model has been complete, even if a crash has rolled that back. */
@@ -17,6 +19,16 @@ export interface SimulatedReadModels {
 
 /** The probability that a commit is saved as the state to which a crash may roll back. */
 const saveProbability = 0.15
+
+/** A verification must not see the tables of the simulator's checks, which record how the events have arrived. */
+function withoutChecks(content: Buffer): Buffer {
+  const copy = new Sqlite(content)
+  const list = copy.prepare(`select name from sqlite_master where type = 'table' and name like 'simulated%'`)
+  for (const name of list.pluck().all()) copy.exec(`drop table ${name}`)
+  const rest = copy.serialize()
+  copy.close()
+  return rest
+}
 
 export function createSimulatedReadModels(dice: Dice): SimulatedReadModels {
   /** The content of each closed database, by path. */
@@ -45,26 +57,38 @@ export function createSimulatedReadModels(dice: Dice): SimulatedReadModels {
     database.prepare = watched as Database['prepare']
   }
 
-  return {
-    connect(path) {
-      const database = new Sqlite(saved.get(path) ?? ':memory:')
-      const close = database.close.bind(database)
-      watchStatements(database, () => {
-        if (dice.chance(saveProbability)) earlier.set(database, database.serialize())
-      })
-      database.close = () => {
-        if (database.open) {
-          if (database.inTransaction) database.exec('rollback')
-          saved.set(path, database.serialize())
-          if (completed.has(path) || isComplete(database)) completed.set(path, isComplete(database))
-        }
-        paths.delete(database)
-        earlier.delete(database)
-        return close()
+  const move: NonNullable<ConnectReadModel['move']> = (model, { from, to }) => {
+    model.close()
+    saved.set(to, saved.get(from) as Buffer)
+    saved.delete(from)
+    if (completed.delete(from)) completed.set(to, true)
+  }
+
+  function connect(path: string): Database {
+    const database = new Sqlite(saved.get(path) ?? ':memory:')
+    const serialize = database.serialize.bind(database)
+    database.serialize = () => withoutChecks(serialize())
+    const close = database.close.bind(database)
+    watchStatements(database, () => {
+      if (dice.chance(saveProbability)) earlier.set(database, serialize())
+    })
+    database.close = () => {
+      if (database.open) {
+        if (database.inTransaction) database.exec('rollback')
+        saved.set(path, serialize())
+        if (completed.has(path) || isComplete(database)) completed.set(path, isComplete(database))
       }
-      paths.set(database, path)
-      return database
-    },
+      paths.delete(database)
+      earlier.delete(database)
+      return close()
+    }
+    paths.set(database, path)
+    return database
+  }
+
+  return {
+    connect: Object.assign(connect, { move }),
+    pathOf: database => paths.get(database),
     remove(path) {
       const wasComplete = completed.get(path) === true
       saved.delete(path)

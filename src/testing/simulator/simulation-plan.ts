@@ -78,6 +78,8 @@ export interface SimulationPlan {
   /** Whether code is reloaded during the faults. */
   readonly reloads?: boolean
   readonly switchesPlacement?: boolean
+  /** Whether long faults cause late entries, and the nodes verify and rebuild their read models. */
+  readonly heals?: boolean
   /** Whether wall clocks jump by seconds, hours and years under load. */
   readonly clockJumps: boolean
   /** False if the cluster stays at the level before stamps. */

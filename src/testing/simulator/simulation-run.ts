@@ -16,6 +16,8 @@ export interface Violation {
 export interface Stage {
   /** The probability that a call of application code throws. */
   pluginsThrow: number
+  /** The partition on whose events all queries throw. */
+  failingPartition?: number | undefined
   /** The faults have ended, and the clients finish their work. */
   isEnding: boolean
   /** The cluster has converged, so the invariants that describe the end of a run apply. */

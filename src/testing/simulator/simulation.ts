@@ -7,6 +7,7 @@ import { findDifference } from './convergence.ts'
 import { startCopyWatch } from './copy-watch.ts'
 import { startFeedReader } from './feed-reader.ts'
 import { forkedReaders, hasForkedReaders } from './forked-readers.ts'
+import { causeLateEntries, checkHealed } from './healing.ts'
 import { limitBandwidth } from './limit-bandwidth.ts'
 import { hashOrder } from './order-watch.ts'
 import { convergenceMsMax } from './phases.ts'
@@ -170,6 +171,7 @@ async function changeCluster({ run, checks, cluster, workload }: Simulation): Pr
   await phases.changeSize()
   if (plan.slowDisk && !isViolated()) await phases.slowDown()
   if (plan.replacement === true && !isViolated()) await phases.replaceNode()
+  if (plan.heals === true && !isViolated()) await causeLateEntries(run, cluster, workload)
   await archive?.start()
 }
 
@@ -265,6 +267,7 @@ async function checkHealedCluster(
   await idleMigrations.finish()
   await phases.fireLateTimers()
   if (!isViolated()) await phases.handleParked()
+  if (plan.heals === true && !isViolated()) await checkHealed(run, cluster)
   if (plan.watches && !isViolated())
     await converge(lastAnswerMsMax, 'the last answer reaches every watch', watches.expectCommitted())
   watches.stop()

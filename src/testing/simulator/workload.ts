@@ -43,6 +43,7 @@ export function createWorkload(
     })
   const clients = Array.from({ length: plan.clients }, (_, index) => clientOf(firstClient + index))
   let working = clients.length
+  let visits = 0
 
   async function work(client: ClientHandle, roundsMax = Number.POSITIVE_INFINITY): Promise<void> {
     const reportingErrors = async (action: () => Promise<void>): Promise<void> => {
@@ -66,7 +67,9 @@ export function createWorkload(
     },
     visit() {
       working += visitors
-      for (let index = 0; index < visitors; index += 1) void work(clientOf(2 * plan.clients + index), 1)
+      // The gap leaves space for the late clients.
+      const first = 2 * plan.clients + 100 * visits++
+      for (let index = 0; index < visitors; index += 1) void work(clientOf(first + index), 1)
     },
     working: () => working,
     lateClient: number => clientOf(2 * plan.clients + visitors + number),

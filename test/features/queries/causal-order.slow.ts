@@ -1,9 +1,11 @@
 // Ordinary queries, whose rows depend on the order across aggregates, agree with a plain array of the events as they were sent.
+
 import Sqlite from 'better-sqlite3'
 import t from 'tap'
 import { defineAggregate } from '../../../src/core/aggregate.ts'
+import { thisRelease } from '../../../src/core/level.ts'
 import { defineQuery } from '../../../src/readers/query/define-query.ts'
-import { startCluster, startMember } from '../../support/steering.ts'
+import { add, atLevel, idIn, isolate, leaderOf, startCluster, startMember } from '../../support/steering.ts'
 import { onVirtualTime } from '../../support/virtual-cluster.ts'
 
 const aggregates = ['customer', 'order'].map(type =>
@@ -136,4 +138,46 @@ t.test('a parked event that is retried is late, and status says so until a rebui
     await rebuild(world, node)
     t.match([await notes(), (await rowsOn(node))[0]], [[], [{ name: 'Ada' }]])
   }),
+)
+
+for (const engine of ['raft', 'database']) {
+  t.test(`status says that the order is not causal until the level has risen (${engine})`, t =>
+    onVirtualTime(
+      t,
+      async world => {
+        await world.start('a', options, atLevel(9))
+        await world.stop('a')
+        const node = await world.start('a', options, { release: { ...thisRelease, wayBackMs: 20_000 } })
+        const notes = async () => (await node.status()).notes.filter(note => note.includes('not yet causal'))
+        await world.advance(2000)
+        t.match(await notes(), [/Only then run `glyn-node queries verify`/])
+        await world.until(() => world.partsOf('a').state().level >= 10, 'the level has risen')
+        t.same(await notes(), [])
+      },
+      { engine },
+    ),
+  )
+}
+
+t.test('a query waits for a partition that has no leader for three seconds, but not for five', t =>
+  onVirtualTime(
+    t,
+    async world => {
+      await startCluster(world, 3, {
+        queries: [{ name: 'all', handle() {} }],
+        partitions: 6,
+        replicas: 1,
+      })
+      const [reader, other] = new Set([1, 2, 3, 4, 5, 6].map(partition => leaderOf(world, partition)))
+      const lag = async () => (await statusOn(reader, 'all')).lag
+      await world.advance(2000)
+      isolate(world, other)
+      await reader.execute('counter', idIn(1, 6), add(1))
+      await world.advance(3500)
+      t.equal(await lag(), 1)
+      await world.advance(1500)
+      t.equal(await lag(), 0)
+    },
+    { engine: 'raft' },
+  ),
 )

@@ -357,6 +357,7 @@ t.test('equal clears the note about late entries', t =>
       if (isBroken && data.by === 3) throw new Error('not yet')
     }
     const node = await start(world, listing({}, { skips }).query)
+    await world.advance(2000)
     isBroken = false
     await world.advance(20_000)
     const notes = async () => (await node.status()).notes.filter(text => text.includes('out of order'))

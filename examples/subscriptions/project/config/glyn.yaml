@@ -6,3 +6,6 @@ http: 127.0.0.1:8080
 
 # Callers need an access token, or a JWT that config/users.ts accepts.
 users: true
+
+# If a fault has made a query handle events out of order, verify its rows, and rebuild them if they are stale.
+onLateEntries: rebuild

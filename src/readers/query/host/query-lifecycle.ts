@@ -8,6 +8,7 @@ import type { CopyState } from '../copy-state.ts'
 import type { QueryPlugin } from '../load-queries.ts'
 import type { QueryStatus, ScrubState } from '../query.ts'
 import type { QueryDeclaration, QueryNames } from '../query-declaration.ts'
+import { LateChecks } from '../verify/late-checks.ts'
 import type { QueryVerification } from '../verify/verification.ts'
 import { withoutSamples } from '../verify/verification.ts'
 import type { VerifiedQuery } from '../verify/verifier.ts'
@@ -39,6 +40,7 @@ export class QueryLifecycle implements QueryNames {
   readonly #changes: VersionChanges
   readonly #meter: WorkMeter
   readonly #failedAnswers: FailedAnswers
+  readonly #lateChecks: LateChecks | undefined
   /** Whether the query has loaded in an earlier run of the node. A query that is passed in code always loads. */
   readonly #hasLoadedBefore: boolean
   /** It never becomes false again, so that a burst of events does not take a copy out of service. */
@@ -52,6 +54,20 @@ export class QueryLifecycle implements QueryNames {
     this.#hasLoadedBefore = host.plugin === null || host.codeStore?.hasLoaded(host.plugin) === true
     this.#planner = new VersionPlanner(host, { meter: this.#meter, failedAnswers: this.#failedAnswers })
     this.#changes = this.#planner.changes
+    this.#lateChecks =
+      host.lateChecks &&
+      new LateChecks({
+        settings: host.lateChecks,
+        verifier: host.verifier,
+        clock: host.clock,
+        serving: () => this.toVerify(),
+        rebuild: isWanted => this.#rebuild(isWanted),
+      })
+  }
+
+  /** Call this when a version has changed its state. */
+  changed(): void {
+    this.#lateChecks?.notice(this.#serving)
   }
 
   get #serving(): QuerySupervisor {
@@ -101,20 +117,30 @@ export class QueryLifecycle implements QueryNames {
     const newer = newerEvents.length === 0 ? {} : { newerEvents }
     const verification = this.verification()
     const verified = verification === undefined ? {} : { verification: withoutSamples(verification) }
-    const status = { ...serving, ...this.#meter.read(), parked, held, building, ...newer, ...verified }
+    const lateEntriesCheck = serving.lateEntries === undefined ? undefined : this.#lateChecks?.state()
+    const status = {
+      ...serving,
+      ...this.#meter.read(),
+      parked,
+      held,
+      building,
+      ...newer,
+      ...verified,
+      ...(lateEntriesCheck && { lateEntriesCheck }),
+    }
     return failedAnswers.length === 0 ? status : { ...status, failedAnswers }
   }
 
   /** The running or the last verification of the serving version. */
   verification(): QueryVerification | undefined {
-    return this.#host.findVerification(this.#serving)
+    return this.#host.verifier.find(this.#serving)
   }
 
-  toVerify(path: string): VerifiedQuery {
+  toVerify(): VerifiedQuery {
     const version = this.#serving
     const isSettled = (): boolean =>
       this.#changes.state.type === 'single' && this.#serving === version && !version.completion.isBuilding
-    return { version, path, isSettled }
+    return { version, path: this.#host.pathOf(this), isSettled }
   }
 
   /** Classifies the serving version. It is much cheaper than `status`. */
@@ -221,8 +247,13 @@ export class QueryLifecycle implements QueryNames {
   }
 
   rebuild(): void {
-    this.#next?.retryNow()
-    if (this.#next !== undefined) return
+    const { next } = this.#changes.state
+    if (next !== null) {
+      // An operator's rebuild has no condition.
+      next.isWanted = undefined
+      next.supervisor.retryNow()
+      return
+    }
     const { name, state, reason } = this.#serving.status()
     if (state === 'failed') {
       const why = reason === undefined ? '' : `: ${reason}`
@@ -232,8 +263,12 @@ export class QueryLifecycle implements QueryNames {
       throw new GlynError('UNAVAILABLE', `query ${name} is loading; try again when it has loaded`)
     if (this.#host.isPaused(this))
       throw new GlynError('INVALID_ARGUMENT', `query ${name} is paused; resume it, then rebuild it`)
+    this.#rebuild()
+  }
+
+  #rebuild(isWanted?: () => boolean): void {
     this.#changes.log('info', 'rebuilding; the current read model answers until the new one is ready')
-    this.#planner.rebuild(this.#changes.state.serving)
+    this.#planner.rebuild(this.#changes.state.serving, isWanted)
   }
 
   /** Resolves when the query has stopped processing events. */
@@ -247,6 +282,7 @@ export class QueryLifecycle implements QueryNames {
   }
 
   close(why?: string): Promise<void> {
+    this.#lateChecks?.close()
     return this.#changes.close(why)
   }
 }

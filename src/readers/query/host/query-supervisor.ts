@@ -203,6 +203,14 @@ class Supervisor implements QuerySupervisor {
     return this.#reports.scrub
   }
 
+  get lateEntries(): number {
+    return this.#reports.lateEntries
+  }
+
+  get eventMs(): number | undefined {
+    return this.#reports.eventMs
+  }
+
   get verification(): QueryVerification | undefined {
     return this.#reports.verification
   }

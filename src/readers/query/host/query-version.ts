@@ -7,7 +7,8 @@ import { differingTypes, readsType } from '../own-upcasters.ts'
 import type { QueryBuild } from '../query.ts'
 import type { QueryNames } from '../query-declaration.ts'
 import { whyRebuilt } from '../rebuild-rule.ts'
-import type { QueryVerification } from '../verify/verification.ts'
+import type { LateCheckSettings } from '../verify/late-checks.ts'
+import type { Verifier } from '../verify/verifier.ts'
 import type { CodeStore } from './stored-code.ts'
 import type { QuerySupervisor, SupervisorInit } from './supervisor-types.ts'
 
@@ -29,7 +30,10 @@ export interface VersionHost extends Pick<SupervisorInit, 'file' | 'claim' | 'cl
   /** Releases names that the query no longer has. */
   retire(names: QueryNames): void
   isPaused(names: QueryNames): boolean
-  findVerification(version: QuerySupervisor): QueryVerification | undefined
+  readonly verifier: Pick<Verifier, 'find' | 'startAutomatic'>
+  /** Undefined if the host belongs to no node. */
+  readonly lateChecks: LateCheckSettings | undefined
+  pathOf(names: QueryNames): string
   /** Deletes the read model that was being built for these names. */
   removeNext(names: QueryNames): void
 }
@@ -45,6 +49,8 @@ export interface QueryVersion {
   hasNextPath: boolean
   /** Whether this version is a rebuild from the same code. */
   readonly isRebuild: boolean
+  /** For a rebuild that the node has started: whether its rows may still replace the serving ones. */
+  isWanted?: (() => boolean) | undefined
   readonly startedAtMs: number
   /** Whether this version runs the code that was stored before the restart, because the files have changed. */
   isStored: boolean

@@ -13,7 +13,7 @@ import type { FromRunner, ToRunner } from '../runner-messages.ts'
 import { type UnsafeWrite, unsafeWriteTexts } from '../thread/guards/unsafe-writes.ts'
 import type { ParkedCounts } from '../thread/read-model/parked-entries.ts'
 import type { ReplaySource } from '../verify/replay.ts'
-import type { QueryVerification } from '../verify/verification.ts'
+import { isAcceptance, type QueryVerification } from '../verify/verification.ts'
 import type { AskQueue } from './ask-queue.ts'
 import { discardBuild } from './discard-build.ts'
 import type { MessageQueue } from './message-queue.ts'
@@ -65,6 +65,9 @@ export class RunnerReports {
   parked: ParkedCounts = { failed: 0, held: 0 }
   changedUpcasters: readonly string[] = []
   lateEntries = 0
+  eventMs: number | undefined
+  /** The runner reports the time of a call first, and then its events by partition. */
+  #lastCall = { busyMs: 0, events: 0 }
   verification: QueryVerification | undefined
   /** How the current runner was told to open its read model. Undefined before that. */
   opening: Pick<ReplaySource, 'open' | 'parks'> | undefined
@@ -89,6 +92,7 @@ export class RunnerReports {
     if (message.type === 'progress' || message.type === 'handled') {
       const { partition, events, traces } = message
       progress.count(events)
+      this.#measure(events)
       this.#init.meter.add({ busyMs: 0, events })
       if (traces) this.#init.tracing?.batch({ ...traces, query: identity.name, partition, events })
     }
@@ -110,6 +114,7 @@ export class RunnerReports {
         return
       case 'end':
         failures.end(message.work)
+        this.#lastCall = { busyMs: message.busyMs, events: 0 }
         this.#init.meter.add({ busyMs: message.busyMs, events: 0 })
         return
       case 'read':
@@ -141,9 +146,11 @@ export class RunnerReports {
         return
       case 'late-entries':
         this.lateEntries = message.count
+        this.#init.onChange()
         return
       case 'verified':
         this.verification = message.verification
+        if (isAcceptance(message.verification)) this.unsafeWrites = []
         this.changedUpcasters = message.changedUpcasters
         return
       case 'unsafe-write':
@@ -305,6 +312,13 @@ export class RunnerReports {
     }
     this.opening = { open, parks: onError === 'park' }
     return open
+  }
+
+  #measure(events: number): void {
+    if (events === 0) return
+    this.#lastCall.events += events
+    const eventMs = this.#lastCall.busyMs / this.#lastCall.events
+    this.eventMs = Math.min(eventMs, this.eventMs ?? eventMs)
   }
 
   #onOpened(opened: Extract<FromRunner, { type: 'opened' }>): void {

@@ -110,6 +110,9 @@ export interface QuerySupervisor extends QueryNames {
   readonly isTruncated: boolean
   /** Undefined until the runner has reported on the scrubbing of its files. */
   readonly scrub: ScrubState | undefined
+  readonly lateEntries: number
+  /** The lowest time per event that a batch has taken. The mean would mostly show the commits of small batches. */
+  readonly eventMs: number | undefined
   /** The last verification that its read model has stored. */
   readonly verification: QueryVerification | undefined
   /** Returns what another runner needs to replay this version. Undefined unless the read model is open. */

@@ -78,8 +78,10 @@ export class VersionPlanner {
     this.#reconcile()
   }
 
-  rebuild({ plugin }: QueryVersion): void {
-    this.changes.build(this.#create(plugin, 'rebuild'))
+  rebuild({ plugin }: QueryVersion, isWanted?: () => boolean): void {
+    const version = this.#create(plugin, 'rebuild')
+    version.isWanted = isWanted
+    this.changes.build(version)
   }
 
   /** Ensures that the code on disk is either running or being built. */
@@ -232,7 +234,7 @@ export class VersionPlanner {
     if (type !== 'building' || !next.supervisor.isOpen()) return
     if (next.isRebuild || !canContinue(next.supervisor, serving.supervisor)) {
       this.#explainBuild(serving, next)
-      if (next.supervisor.isCaughtUp()) this.changes.swap(next)
+      if (next.supervisor.isCaughtUp()) this.#swapIfWanted(next)
       return
     }
     this.changes.cancelBuild()
@@ -253,6 +255,13 @@ export class VersionPlanner {
       version.supervisor.identity.follow(next.supervisor.identity)
       return version
     })
+  }
+
+  #swapIfWanted(next: QueryVersion): void {
+    if (next.isWanted?.() === false) {
+      this.changes.log('warn', 'the rebuild is discarded, because events were erased or removed meanwhile')
+      this.changes.cancelBuild()
+    } else this.changes.swap(next)
   }
 
   /** Logs why a restart rebuilds the read model, because that delays the deployment. */

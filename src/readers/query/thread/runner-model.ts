@@ -4,7 +4,7 @@ import type { NormalQuery } from '../query-declaration.ts'
 import { selectionOf } from '../rebuild-rule.ts'
 import type { FromRunner, ToRunner } from '../runner-messages.ts'
 import { readVerification, writeVerification } from '../verify/read-model-facts.ts'
-import type { QueryVerification } from '../verify/verification.ts'
+import { isAcceptance, type QueryVerification } from '../verify/verification.ts'
 import { checkInit } from './read-model/check-init.ts'
 import {
   type ConnectReadModel,
@@ -42,8 +42,6 @@ export interface RunnerModelInit {
 
 export interface VerificationResult {
   readonly verification: QueryVerification
-  /** The late entries that the verification has proved harmless. */
-  readonly lateEntries: number
 }
 
 export interface RunnerModel {
@@ -57,7 +55,7 @@ export interface RunnerModel {
   adopt(path: string): void
   /** Removes the building mark, if the read model has reached these positions. */
   complete(positions: Extract<ToRunner, { type: 'complete' }>['positions']): void
-  /** Stores the result. `equal` also clears the notes that doubt the rows. */
+  /** Stores the result. `equal` and an acceptance also clear the notes that doubt the rows. */
   recordVerification(model: ReadModel, result: VerificationResult): void
   /** Reopens the database if it is closed or this error shows damage, because a retry cannot fix either. */
   repair(error: unknown): void
@@ -154,9 +152,10 @@ export function createRunnerModel(init: RunnerModelInit): RunnerModel {
       }
       model = undefined
       try {
-        moveReadModel(moving, { from: currentPath, to: path })
+        const move = connect?.move ?? moveReadModel
+        move(moving, { from: currentPath, to: path })
         currentPath = path
-        activate(openReadModel(path, identity))
+        activate(openReadModel(path, identity, { connect }))
       } catch (error) {
         moving.close()
         post({ type: 'load-failed', error: init.diagnose(error) })
@@ -170,12 +169,13 @@ export function createRunnerModel(init: RunnerModelInit): RunnerModel {
         post({ type: 'mark-failed', error: toErrorText(error) })
       }
     },
-    recordVerification(verified, { verification, lateEntries }) {
+    recordVerification(verified, { verification }) {
       const db = verified.own
       const record = db.transaction(() => {
         writeVerification(db, verification)
-        if (verification.result !== 'equal') return changedUpcasters
-        verified.lateEntries.subtract(lateEntries)
+        if (isAcceptance(verification)) verified.unsafeWrites.forget()
+        else if (verification.result !== 'equal') return changedUpcasters
+        verified.lateEntries.subtract(verification.lateEntries ?? 0)
         forgetUpcasters(db)
         return recordUpcasters(db, init.settings.upcasters)
       })

@@ -61,12 +61,12 @@ export interface QueryVerification {
    * - `equal`: all tables have the same rows.
    * - `different`: see `tables` and `repair`.
    * - `cannot-compare`: see `obstacles`.
-   * - `skipped`: a function query has no tables, and a replay would repeat its side effects.
+   * - `skipped`: a function query has no tables, and a replay would repeat its side effects. It is also the result of `accept`.
    * - `failed`: the verification did not finish. See `error`.
    * - `running`: see `progress`.
    */
   readonly result: 'equal' | 'different' | 'cannot-compare' | 'skipped' | 'failed' | 'running'
-  /** True from a verification that finds stale rows until the read model is rebuilt or verified as equal. */
+  /** True from a verification that finds stale rows until the read model is rebuilt, accepted or verified as equal. */
   readonly isStale: boolean
   /** The tables that differ. */
   readonly tables: readonly VerifiedTable[]
@@ -81,7 +81,17 @@ export interface QueryVerification {
   readonly startedAt: string
   /** The time that it has taken so far. @count */
   readonly tookMs: number
+  /** Present if the node has started it, because of late entries. */
+  readonly isAutomatic?: true
+  /** The number of late entries that the result covers. Omitted if there are none, or if it says nothing about them. @count */
+  readonly lateEntries?: number
+  /** When an operator accepted the rows. Until they are verified as equal, the node does not rebuild them for late entries. @format date-time */
+  readonly acceptedAt?: string
 }
+
+/** Whether it records that an operator has accepted the rows. */
+export const isAcceptance = ({ acceptedAt, startedAt, result }: QueryVerification): boolean =>
+  result === 'skipped' && acceptedAt === startedAt
 
 export const withoutSamples = (verification: QueryVerification): QueryVerification => ({
   ...verification,

@@ -68,15 +68,8 @@ export class Verifier {
     return recent !== undefined && isCurrent ? { ...recent, isStale } : stored
   }
 
-  /** Starts a verification, or joins the one that is running for this query. The promise never rejects. */
-  start(query: VerifiedQuery): {
-    readonly now: QueryVerification
-    readonly ended: Promise<QueryVerification>
-  } {
-    const { clock } = this.#init
-    const { version } = query
-    const { name } = version
-    const verification: QueryVerification = {
+  #blank({ name }: QuerySupervisor): QueryVerification {
+    return {
       query: name,
       result: 'running',
       isStale: false,
@@ -85,24 +78,81 @@ export class Verifier {
       repair: null,
       error: null,
       progress: { phase: 'copying', done: 0, total: 0 },
-      startedAt: new Date(clock.wallTime()).toISOString(),
+      startedAt: new Date(this.#init.clock.wallTime()).toISOString(),
       tookMs: 0,
     }
+  }
+
+  /** Starts a verification, or joins an operator's running one of this query. An automatic one gives way. The promise never rejects. */
+  start(query: VerifiedQuery): {
+    readonly now: QueryVerification
+    readonly ended: Promise<QueryVerification>
+  } {
+    const { version } = query
+    const verification = this.#blank(version)
     if (version.identity.declaration?.form === 'function') {
       const skipped = { ...verification, result: 'skipped', progress: null } as const
       return { now: skipped, ended: Promise.resolve(skipped) }
     }
-    if (this.#running !== undefined && this.#running.version !== version) {
-      const text = `this node is verifying query ${this.#running.version.name}, and runs one verification at a time. Try again when it has finished`
+    const manual = this.#running?.verification.isAutomatic === true ? undefined : this.#running
+    if (manual !== undefined && manual.version !== version) {
+      const text = `this node is verifying query ${manual.version.name}, and runs one verification at a time. Try again when it has finished`
       throw new GlynError('OVERLOADED', text)
     }
-    if (this.#running === undefined) {
-      const source = checkReady(query)
-      const ended = Promise.withResolvers<QueryVerification>()
-      this.#running = { ...query, verification, ended, beganMs: clock.now(), aborter: new AbortController() }
-      void this.#run(this.#running, source)
+    const { ended } = manual ?? this.#begin(query, verification)
+    return { now: this.find(version) ?? verification, ended: ended.promise }
+  }
+
+  /** Returns undefined while another verification runs. The query must be running and settled. */
+  startAutomatic(query: VerifiedQuery, timeoutMs: number): Promise<QueryVerification> | undefined {
+    if (this.#running !== undefined) return undefined
+    const { name } = query.version
+    this.#init.log.info({ query: name }, `query ${name}: its late entries are verified with a replay`)
+    const { ended, aborter } = this.#begin(query, { ...this.#blank(query.version), isAutomatic: true })
+    const text = `an automatic verification may take only ${timeoutMs / 1000} s`
+    const cancel = this.#init.clock.after(timeoutMs, () => aborter.abort(new GlynError('TIMEOUT', text)))
+    return ended.promise.finally(cancel)
+  }
+
+  /** Ends the reports that doubt the rows, without a replay. */
+  async accept(query: VerifiedQuery): Promise<QueryVerification> {
+    const { version } = query
+    checkReady(query)
+    // Its result would bring the reports back.
+    while (this.#running?.version === version) {
+      this.#running.aborter.abort(new GlynError('UNAVAILABLE', 'an operator has accepted the rows'))
+      await this.#running.ended.promise
     }
-    return { now: this.find(version) ?? verification, ended: this.#running.ended.promise }
+    const blank = this.#blank(version)
+    const accepted = { ...blank, result: 'skipped', progress: null, acceptedAt: blank.startedAt } as const
+    await this.#store(version, { ...accepted, ...covering(version.lateEntries) })
+    this.#recent.delete(version)
+    this.#init.log.info({ query: version.name }, `query ${version.name}: an operator has accepted its rows`)
+    return version.verification ?? accepted
+  }
+
+  #begin(query: VerifiedQuery, verification: QueryVerification): Running {
+    const source = checkReady(query)
+    const previous = this.#running
+    previous?.aborter.abort(new GlynError('UNAVAILABLE', "it gave way to an operator's verification"))
+    const ended = Promise.withResolvers<QueryVerification>()
+    const running = {
+      ...query,
+      verification,
+      ended,
+      beganMs: this.#init.clock.now(),
+      aborter: new AbortController(),
+    }
+    this.#running = running
+    // Both use the same folder.
+    if (previous === undefined) void this.#run(running, source)
+    else void previous.ended.promise.then(() => this.#run(running, source))
+    return running
+  }
+
+  async #store(version: QuerySupervisor, verification: QueryVerification): Promise<void> {
+    const options = { kind: 'verified', timeoutMs: this.#init.limits.stallMsMax } as const
+    await version.ask('the result of a verification', { verification: withoutSamples(verification) }, options)
   }
 
   /** Call this when a query has changed its state. */
@@ -127,7 +177,7 @@ export class Verifier {
   }
 
   async #run(running: Running, source: ReplaySource): Promise<void> {
-    const { log, limits } = this.#init
+    const { log } = this.#init
     const { version } = running
     const ended = (): QueryVerification => ({
       ...running.verification,
@@ -140,19 +190,24 @@ export class Verifier {
       // Only `equal` shows that rows which were found stale are right again.
       const wasStale = version.verification?.isStale === true && verdict.result !== 'equal'
       const isStale = wasStale || verdict.tables.some(table => table.isStale === true)
-      verification = { ...ended(), ...verdict, isStale, repair: repairOf(version.name, verdict) }
-      const parameters = { verification: withoutSamples(verification), lateEntries }
-      await version.ask('the result of a verification', parameters, {
-        kind: 'verified',
-        timeoutMs: limits.stallMsMax,
-      })
-      if (running.aborter.signal.aborted) verification = parameters.verification
+      const acceptedAt = verdict.result === 'equal' ? undefined : version.verification?.acceptedAt
+      const repair = repairOf(version.name, verdict)
+      verification = {
+        ...ended(),
+        ...verdict,
+        isStale,
+        repair,
+        ...covering(lateEntries),
+        ...(acceptedAt && { acceptedAt }),
+      }
+      await this.#store(version, verification)
+      if (running.aborter.signal.aborted) verification = withoutSamples(verification)
     } catch (error) {
       const isStale = version.verification?.isStale === true
       verification = { ...ended(), result: 'failed', isStale, error: messageOf(error) }
     }
     this.#recent.set(version, verification)
-    this.#running = undefined
+    if (this.#running === running) this.#running = undefined
     const { result, isStale, error } = verification
     const text = `query ${version.name}: the result of its verification is ${result}${error === null ? '' : `: ${error}`}`
     log[result === 'equal' ? 'info' : 'warn']({ query: version.name, result, isStale }, text)
@@ -169,7 +224,16 @@ export class Verifier {
     const onProgress = (progress: QueryVerification['progress']): void => {
       running.verification = { ...running.verification, progress }
     }
-    const init = { ...source, live, folder: this.#scratch, clock, limits, signal, onProgress }
+    const init = {
+      ...source,
+      live,
+      lateEntries: version.lateEntries,
+      folder: this.#scratch,
+      clock,
+      limits,
+      signal,
+      onProgress,
+    }
     const verdict = await verifyReadModel(init).finally(() => this.removeFiles())
     signal.throwIfAborted()
     return verdict
@@ -179,6 +243,9 @@ export class Verifier {
     return Math.round(this.#init.clock.now() - beganMs)
   }
 }
+
+const covering = (lateEntries: number): Pick<QueryVerification, 'lateEntries'> =>
+  lateEntries === 0 ? {} : { lateEntries }
 
 function checkReady({ version, isSettled }: VerifiedQuery): ReplaySource {
   const { name, state, reason } = version.status()

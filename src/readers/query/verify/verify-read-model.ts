@@ -23,6 +23,8 @@ import type {
 
 export interface VerifyInit extends ReplayInit {
   readonly live: ReadModelImage
+  /** Their number before the copy is taken. */
+  readonly lateEntries: number
   /** The folder for the copy and the replays, which the caller deletes. Null if they are in memory, like the read model. */
   readonly folder: string | null
   onProgress(progress: VerificationProgress): void
@@ -30,7 +32,7 @@ export interface VerifyInit extends ReplayInit {
 
 export interface Verdict extends Pick<QueryVerification, 'tables' | 'obstacles'> {
   readonly result: 'equal' | 'different' | 'cannot-compare'
-  /** With `equal`: the late entries that have proved harmless. */
+  /** The late entries of the copy. Omitted if another verification could judge them differently. */
   readonly lateEntries?: number
 }
 
@@ -68,7 +70,11 @@ export async function verifyReadModel(init: VerifyInit): Promise<Verdict> {
     if (!(error instanceof ReplayStopped)) throw error
     if (error.by === 'attached') return writesAttached
     // The result is stored, so it must not quote the error, which may contain personal data.
-    if (init.parks) return cannotCompare('parked', `a rebuild would park an event, because ${error.message}`)
+    if (init.parks)
+      return {
+        ...cannotCompare('parked', `a rebuild would park an event, because ${error.message}`),
+        lateEntries: init.lateEntries,
+      }
     const text = `a rebuild would stall, because ${error.message}: ${locatedMessage(error.cause)}. Correct the query`
     throw new GlynError('QUERY_FAILED', text)
   }
@@ -105,12 +111,20 @@ async function compareWithReplays(init: VerifyInit): Promise<Verdict> {
   const { tables } = first
   if (tables.length + first.unreadable.length === 0)
     return { result: 'equal', tables, obstacles: [], lateEntries: first.live.lateEntries }
+  // If an event has failed in the replay, that replay may be the one with the wrong order.
+  const covered = first.facts.lateEntries > 0 ? {} : { lateEntries: first.live.lateEntries }
   const lostInputs = tables.length === 0 ? [] : await findObstacles(init, first.live, first.facts)
   const obstacles = [...lostInputs, ...first.unreadable.map(notCompared)]
   // A query that lags may still have the rows of erased events, and the samples would outlive them.
   if (obstacles.some(({ kind }) => kind === 'erased' || kind === 'removed'))
-    return { result: 'cannot-compare', tables: tables.map(({ samples: _, ...table }) => table), obstacles }
-  if (lostInputs.length > 0 || tables.length === 0) return { result: 'cannot-compare', tables, obstacles }
+    return {
+      result: 'cannot-compare',
+      tables: tables.map(({ samples: _, ...table }) => table),
+      obstacles,
+      ...covered,
+    }
+  if (lostInputs.length > 0 || tables.length === 0)
+    return { result: 'cannot-compare', tables, obstacles, ...covered }
 
   const unstable = (table: TableDifference): VerifiedTable => ({
     ...table,
@@ -119,7 +133,7 @@ async function compareWithReplays(init: VerifyInit): Promise<Verdict> {
   })
   // The rows of a write from a timer depend on the moment of the comparison.
   if ([first.live, first.facts].some(({ unsafeWrites }) => unsafeWrites.includes('late')))
-    return { result: 'different', tables: tables.map(unstable), obstacles }
+    return { result: 'different', tables: tables.map(unstable), obstacles, ...covered }
   if (copyPath !== null) await rm(copyPath)
   await pause(clock, betweenReplaysMs, signal)
   try {
@@ -136,10 +150,10 @@ async function compareWithReplays(init: VerifyInit): Promise<Verdict> {
       isStale: exceedsNoise(one, second.tables),
       isDeterministic: second.tables.every(({ table }) => table !== one.table),
     })
-    return { result: 'different', tables: tables.map(causeOf), obstacles }
+    return { result: 'different', tables: tables.map(causeOf), obstacles, ...covered }
   } catch (error) {
     if (!(error instanceof ReplayStopped && error.by === 'handler')) throw error
-    return { result: 'different', tables: tables.map(unstable), obstacles }
+    return { result: 'different', tables: tables.map(unstable), obstacles, ...covered }
   }
 }
 

@@ -34,6 +34,12 @@ export class UnsafeWrites {
     for (const kind of this.#kinds) listener(kind)
   }
 
+  /** The next such write is recorded and reported again. */
+  forget(): void {
+    this.#db.exec('drop table if exists glyn_unsafe')
+    this.#kinds.clear()
+  }
+
   has(kind: UnsafeWrite): boolean {
     return this.#kinds.has(kind)
   }

@@ -166,7 +166,11 @@ export const isConstraintError = (error: unknown): boolean =>
   )
 
 /** Opens a database. The default opens a file, and the simulator substitutes its own. */
-export type ConnectReadModel = (path: string) => Database
+export interface ConnectReadModel {
+  (path: string): Database
+  /** Replaces `moveReadModel` for databases that have no files. */
+  readonly move?: (model: ReadModel, paths: { readonly from: string; readonly to: string }) => void
+}
 
 function connectFile(path: string): Database {
   // SQLite would open such a file read-only, and stay so after a chown.

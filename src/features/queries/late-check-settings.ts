@@ -1,0 +1,44 @@
+// Tells the automatic checks of late entries how long this node's history is, and whether it has lost events.
+import type { ClusterState } from '../../cluster/cluster-state.ts'
+import { passesSinceRenamed } from '../../core/event-filter.ts'
+import { removedEventType } from '../../core/system-types.ts'
+import { readsType } from '../../readers/query/own-upcasters.ts'
+import type { EventSource } from '../../readers/query/query.ts'
+import {
+  type LateCheckLimits,
+  type LateCheckSettings,
+  lateCheckLimits,
+} from '../../readers/query/verify/late-checks.ts'
+import type { EventKind, LocalStore } from '../../store/store.ts'
+
+export interface LateCheckNeeds {
+  readonly options: { readonly onLateEntries: LateCheckSettings['mode'] }
+  readonly lateCheckLimits: Partial<LateCheckLimits> | undefined
+  readonly store: Pick<LocalStore, 'eventKinds'>
+  readonly self: string
+  state(): ClusterState
+  isLocal(partition: number): boolean
+  random(): number
+}
+
+export function lateCheckSettings(needs: LateCheckNeeds, source: EventSource): LateCheckSettings {
+  const count = (isCounted: (kind: EventKind) => boolean): number =>
+    needs.store.eventKinds().reduce((sum, kind) => sum + (isCounted(kind) ? kind.events : 0), 0)
+  return {
+    ...lateCheckLimits,
+    ...needs.lateCheckLimits,
+    mode: needs.options.onLateEntries,
+    random: needs.random,
+    countLocalEvents(filter) {
+      const offloads = needs.state().nodes.get(needs.self)?.oldEvents !== undefined
+      if (offloads || !source.heads().keys().every(needs.isLocal)) return null
+      return count(kind => passesSinceRenamed(filter, { ...kind, type: kind.eventType }, source.renamed))
+    },
+    lossesOf(filter) {
+      const removals = count(
+        kind => kind.eventType === removedEventType && readsType(filter, kind.aggregateType),
+      )
+      return `${source.forgottenSubjects(filter)} ${removals}`
+    },
+  }
+}

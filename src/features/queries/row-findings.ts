@@ -1,0 +1,47 @@
+// Finds the read models whose rows are stale or in doubt. Each finding advises only commands that can end it.
+import { describeVerification } from '../../api/describe-verification.ts'
+import type { Finding } from '../../api/health-check.ts'
+import { about } from '../../api/reader-health.ts'
+import { counted } from '../../core/counted.ts'
+import type { QueryStatus } from '../../readers/query/query.ts'
+
+export const acceptAdvice = (name: string): string =>
+  `\`glyn-node queries verify ${name} --accept\` keeps the read model as it is, and ends this report`
+
+/** A later verification may have met an obstacle, and a rebuild would then lose rows. */
+export function findStaleRows({ name, verification, building, lateEntriesCheck }: QueryStatus): Finding[] {
+  if (verification?.isStale !== true) return []
+  const id = `${name} stale`
+  const what = `query ${name} has stale rows on this node: its read model has differed from a replay of its history`
+  if (lateEntriesCheck === 'pending' && building !== null)
+    return [{ id, what, todo: 'it is being rebuilt', tone: 'passing' }]
+  const todo = verification.tables.some(({ isStale }) => isStale)
+    ? `run \`glyn-node queries rebuild ${name}\` on this node`
+    : `run \`glyn-node queries verify ${name}\` on this node, which shows whether a rebuild is safe. If it is not, ${acceptAdvice(name)}`
+  return [about('query', name, false)({ id, what, todo })]
+}
+
+/** This is a note, because the rows of most queries do not depend on the order. */
+export function findLateEntries(query: QueryStatus): Finding[] {
+  const { name, building, lateEntries, lateEntriesCheck, verification } = query
+  if (lateEntries === undefined || building !== null) return []
+  const hasResult = lateEntriesCheck === 'done' || verification?.result === 'failed'
+  return [
+    {
+      id: `${name} late entries`,
+      what: `query ${name} has handled ${counted(lateEntries, 'entry', 'entries')} out of order, after a partition was unavailable or an event had failed`,
+      ...(hasResult && verification !== undefined && { because: describeVerification(verification) }),
+      todo: adviseOnLateEntries(query),
+      tone: lateEntriesCheck === 'pending' ? 'harmless-note' : 'action-note',
+    },
+  ]
+}
+
+function adviseOnLateEntries({ name, lateEntriesCheck, verification }: QueryStatus): string {
+  if (lateEntriesCheck === 'pending') return 'this node will verify its rows automatically'
+  const accept = `the order does no harm, ${acceptAdvice(name)}`
+  if (lateEntriesCheck === 'impossible') return `no replay can check it. If ${accept}`
+  if (lateEntriesCheck === 'done')
+    return `${verification?.repair ?? 'a rebuild could lose rows.'} If ${accept}`
+  return `run \`glyn-node queries verify ${name}\` on this node, which shows whether its rows depend on that order. If you know that ${accept}`
+}
