@@ -87,8 +87,10 @@ export interface Aggregate<
    * Lets `handle` read and change several aggregates atomically, through `group` in its context. All types with the same
    * name, such as `'library'`, form one group. With `true`, the part of an id before its first slash names the group, so
    * each tenant can have one (`acme/invoice-7`). The setting cannot change once the type has events.
+   *
+   * `defineAggregate` accepts a name, and leaves it in this field. The field keeps its released type, so test it only for truth.
    */
-  readonly grouped?: boolean | string
+  readonly grouped?: boolean
   /** Schemas by command type. If set, other command types are refused before they reach `handle`. */
   readonly commands?: { readonly [Type in Cmd['type']]?: StandardSchemaV1 }
   /**
@@ -309,7 +311,9 @@ type Declared<
   Event extends DomainEvent,
   Code extends string,
   Upcasters extends Upcasts,
-> = Omit<Aggregate<State, Cmd, Event, Code>, 'handle'> & {
+> = Omit<Aggregate<State, Cmd, Event, Code>, 'handle' | 'grouped'> & {
+  /** See {@link Aggregate.grouped}. */
+  readonly grouped?: boolean | string
   handle(state: State, command: Cmd, context: CommandContext): Decision<Event, Code>
 } & { readonly upcast?: Upcasters } & Upcasting<Event, Upcasters> &
   InfersFromApply<State, Event, Upcasters> &
@@ -527,7 +531,7 @@ export function defineAggregate<
   definition: Declared<State, Cmd, Event, Code, Upcasters> & { readonly typesFromSchemas?: FromSchemas },
   ...skip: false extends FromSchemas ? [] : [never]
 ): Aggregate<State, Cmd, Event, Code>
-export function defineAggregate(definition: AnyAggregate): AnyAggregate {
+export function defineAggregate(definition: Omit<AnyAggregate, 'grouped'>): AnyAggregate {
   checkAggregate(definition)
   return definition
 }

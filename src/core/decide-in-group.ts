@@ -65,7 +65,7 @@ export function decideInGroup(
     const aggregate = { type: typeof target === 'string' ? target : target.type, id: otherId }
     checkAggregateKey(aggregate)
     const name = `${aggregate.type}/${otherId}`
-    if (definition.grouped === true && groupOf(otherId) !== groupOf(id))
+    if (groupingOf(definition) === true && groupOf(otherId) !== groupOf(id))
       refuse(
         `${name} is not in the group of ${definition.type}/${id}; allowed: the id ${groupOf(id)}, and those that begin with ${groupOf(id)}/`,
       )

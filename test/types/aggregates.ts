@@ -309,6 +309,15 @@ const desk = defineAggregate({
   apply: state => state,
 })
 same<CodeOf<typeof desk>, 'closed' | (string & {})>()
+// Code for 0.10.0 may read the field into a boolean.
+same<typeof chair.grouped, boolean | undefined>()
+defineAggregate<object>({
+  type: 'lamp',
+  grouped: 'office',
+  emptyState: {},
+  handle: () => [],
+  apply: state => state,
+})
 // @ts-expect-error a list is asked for
 defineAggregate({ ...account, claims: () => 'email' })
 defineAggregate({

@@ -28,11 +28,11 @@ type Features<Value> = readonly (Feature & { readonly isUsed: (value: Value) => 
 
 const ofAggregates: Features<AnyAggregate> = [
   { name: '`claims`', level: levelForClaims, isUsed: ({ claims }) => claims !== undefined },
-  { name: '`grouped`', level: commandLevels['group-type'], isUsed: ({ grouped }) => grouped === true },
+  { name: '`grouped`', level: commandLevels['group-type'], isUsed: one => groupingOf(one) === true },
   {
     name: 'a name in `grouped`',
     level: levelForNamedGroups,
-    isUsed: ({ grouped }) => typeof grouped === 'string',
+    isUsed: one => typeof groupingOf(one) === 'string',
   },
   { name: '`ends`', level: levelForRemovals, isUsed: ({ ends }) => ends !== undefined },
   { name: '`carry`', level: levelForRemovals, isUsed: ({ carry }) => carry !== undefined },
