@@ -1,10 +1,12 @@
 // Checks that effects follow their causes in the global order.
+
 import {
   type ClusterSources,
   type Finding,
   type HealthCheck,
   healthCheckIntervalMs,
 } from '../../api/health-check.ts'
+import { unavailableWaitMs } from '../../core/causal-order.ts'
 import { cutsPartition } from '../../core/event-order.ts'
 import { formatIds } from '../../core/format.ts'
 
@@ -44,6 +46,6 @@ export const causesCheck: HealthCheck<OrderingHealthSources> = {
   holds: "With `order: 'cluster'`, an effect is ordered after its cause",
   kind: 'reaction',
   severity: 'warning',
-  reportedWithinMs: 2000 + healthCheckIntervalMs,
+  reportedWithinMs: unavailableWaitMs + healthCheckIntervalMs,
   find: checkCausalOrder,
 }

@@ -167,7 +167,7 @@ t.test('every cut of a long history waits for a slow read, also under a new lead
   t.ok(due.length > 1)
   t.notOk(due.at(-1).data.hasMoreHistory, 'later cuts may leave a partition out')
   for (const isDeposed of [false, true])
-    t.ok(JSON.stringify(await cutsWith(3000, isDeposed)) === JSON.stringify(due), `new leader: ${isDeposed}`)
+    t.ok(JSON.stringify(await cutsWith(5000, isDeposed)) === JSON.stringify(due), `new leader: ${isDeposed}`)
 })
 
 t.test('the first cut waits for a head that is unknown', async t => {
@@ -196,7 +196,7 @@ t.test('the waits for many partitions add neither to each other nor to that of c
     onAdvance: () => () => {},
   }
   for (const [leftOut, waitMs] of [
-    [[], 2200],
+    [[], 4200],
     [partitions.slice(0, -1), 450],
   ]) {
     const clock = createManualClock()

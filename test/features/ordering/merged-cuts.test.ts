@@ -113,7 +113,7 @@ t.test('a partition that the writer cannot read delays the order once, and statu
       (await node.status()).problemDetails.filter(({ promise }) => promise === 'causes')
 
     const [unreadable, first] = await send(node, [3, 2])
-    t.same(await handledAfter(1900), [])
+    t.same(await handledAfter(3900), [])
     t.same(await handledAfter(400), [first])
     const [second] = await send(node, [4])
     t.same(await handledAfter(200), [first, second])

@@ -240,7 +240,7 @@ for (const fault of ['fails', 'hangs']) {
           const { seen } = start()
           await clock.advance(10)
           if (isLive) write(1, 2)
-          await clock.advance(1900)
+          await clock.advance(3900)
           t.same(seen, [])
           await clock.advance(300)
           t.same(seen, [2])
@@ -266,7 +266,7 @@ for (const fault of ['fails', 'hangs']) {
       await clock.advance(10_000)
       if (isBack) state.faults = { 1: () => pause(clock, 500) }
       write(2)
-      await clock.advance(1900)
+      await clock.advance(3900)
       t.same(seen, isBack ? [1, 2] : [])
       await clock.advance(5000)
       write(2)
@@ -312,7 +312,7 @@ for (const fault of ['fails', 'hangs']) {
     block(state, upTo(99))
     write(...upTo(100))
     const { seen } = follow()
-    await clock.advance(3000)
+    await clock.advance(5000)
     t.same(seen, [100])
   })
 }

@@ -173,7 +173,7 @@ onRaft('a crash, a quick return and a failover keep the order', async (t, world)
 })
 
 onRaft(
-  'an unavailable partition is awaited for two seconds, once, and returns without a request',
+  'an unavailable partition is awaited for four seconds, once, and returns without a request',
   async (t, world) => {
     await createScene(world, { replicas: 1 }).startAll('a', 'b', 'c')
     const [a, c] = leadersIn(world)
@@ -181,7 +181,7 @@ onRaft(
     isolate(world, c)
     await write(a, own)
     const waitedMs = await timeToClose(world, a)
-    t.ok(waitedMs > 1900 && waitedMs <= 2000, `${waitedMs} ms`)
+    t.ok(waitedMs > 3900 && waitedMs <= 4000, `${waitedMs} ms`)
     t.same(closedOf(a).leftOut(), ledBy(world, c))
     for (let count = 0; count < 5; count += 1) {
       await write(a, own)

@@ -4,7 +4,7 @@ import { assembleClosing } from '../../../src/pubsub/closing/assemble-closing.ts
 import { createStampClock } from '../../../src/time/stamp-clock.ts'
 import { createManualClock } from '../../mesh/manual-clock.ts'
 
-/** Partition 2 commits nothing for three seconds, and then takes `commitMs`. Returns the changes of `leftOut`. */
+/** Partition 2 commits nothing for five seconds, and then takes `commitMs`. Returns the changes of `leftOut`. */
 async function leftOutWith(commitMs) {
   const clock = createManualClock()
   const heads = new Map([1, 2].map(partition => [partition, 0]))
@@ -43,7 +43,7 @@ async function leftOutWith(commitMs) {
   for (let index = 1; index <= 300; index += 1) {
     for (const partition of heads.keys()) stamper.proposed(partition, index, index, stamper.next())
     heads.set(1, index)
-    if (index > 60) heads.set(2, index - commitMs / 50)
+    if (index > 100) heads.set(2, index - commitMs / 50)
     onAdvance()
     closedHeads.request()
     await clock.advance(50)

@@ -156,8 +156,8 @@ t.test(
 
       await world.advance(20_000)
       await emit(node, 'voucher', 'Redeemed', next)
-      // A node that has had no event so far needs two seconds to notice the outage.
-      await world.advance(3000)
+      // A node that has had no event so far needs four seconds to notice the outage.
+      await world.advance(5000)
       for (const trip of [late, unharmed, next]) t.same(await inputsOf(node, trip), ['Redeemed'])
       t.match(
         (await findingsOf(world, /continues without/))[0],

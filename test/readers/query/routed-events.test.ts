@@ -129,11 +129,11 @@ t.test('a failure in one partition neither loses nor repeats the events of the o
     },
   })
   for (const partition of [1, 2, 3]) append(partition, 'Paid')
-  await clock.advance(10)
+  await clock.advance(4010)
   t.same(handled, ['o-1', 'o-3'])
   t.match(status(), { state: 'retrying', lag: 1 })
   isBroken = false
-  await clock.advance(1000)
+  await clock.advance(3000)
   t.same(handled, ['o-1', 'o-3', 'o-2'])
 })
 

@@ -42,8 +42,11 @@ for (const how of ['abort', 'rollback'])
   })
 
 t.test('a handler that rolls back also undoes the entries that its batch has held', async t => {
-  const { send, route, list } = await withParked(t, { handle: (_id, _events, { db }) => db.exec('rollback') })
+  const { clock, send, route, list } = await withParked(t, {
+    handle: (_id, _events, { db }) => db.exec('rollback'),
+  })
   await send(heads(route(1), route(1, 2)))
+  await clock.advance(4000)
   // The entry is held again by the next batch, and must count once.
   t.match(await list(), { counts: { failed: 1, held: 1 }, entries: { length: 2 } })
 })
@@ -95,11 +98,13 @@ t.test(
   async t => {
     const handle = id => id === 'b' && raise(new Error('broken'))
     for (const hasGap of [false, true]) {
-      const { send, source, reports } = await openRunner(t, { query: { handle } })
+      const { clock, send, source, reports } = await openRunner(t, { query: { handle } })
       const head = routeEach(source, [...'aab'])
       const [, second, third] = source.all().map(entryRefOf)
       if (hasGap) head.routed.events.splice(1, 1)
       await send(heads({ ...head, routed: { ...head.routed, last: third } }))
+      // The page stays in memory while the other partitions wait.
+      await clock.advance(4000)
       await send({ type: 'retry', partition: 1 })
       t.same(
         reports('read').map(({ afterIndex, last }) => [afterIndex, last]),

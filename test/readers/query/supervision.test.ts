@@ -277,7 +277,8 @@ t.test('a read model is scrubbed only after the query has had the chance to dele
   await world.advance()
   world.throwing.add(1)
   world.append()
-  await world.advance(200)
+  // While the others wait for the failing event, its page stays in memory.
+  await world.advance(4500)
   t.equal(await forget(3), 2, 'not while it is failing')
   world.throwing.clear()
   const read = world.source.read.bind(world.source)
