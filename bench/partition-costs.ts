@@ -7,7 +7,7 @@ import { pathToFileURL } from 'node:url'
 import type { connect } from '../src/client/connect.ts'
 import { partitionOf } from '../src/core/partition-of.ts'
 import { executable } from '../test/support/executable.ts'
-import { createDriver } from './load/driver.ts'
+import { createDriver, warmUpTogether } from './load/driver.ts'
 import { startHttpCluster } from './load/glyn-bank.ts'
 import { type ChildNode, usageOf } from './nodes.ts'
 import { median, mergeRows, plain, type Row, row } from './report/figures.ts'
@@ -57,13 +57,12 @@ async function startSide(built: string, partitions: number, settings: BenchSetti
     '32 partitions, one leader': ids.filter(id => leaders.get(partitionOfId(id)) === leaders.get(1)),
     '32 partitions, three leaders': ids.slice(0, settings.accounts),
   }
-  await driver.sample(ids, inFlight, 2 * settings.compileMs)
   const rows: Row[] = []
 
   /** Returns the commands per second. */
   async function takeTurn(spread: Spread): Promise<number> {
     const before = await countsOf(cluster.nodes)
-    const { perSecond, count } = await driver.sample(accounts[spread], inFlight, 1.5 * settings.durationMs)
+    const { perSecond, count } = await driver.sample(accounts[spread], inFlight, settings.durationMs)
     const costs = Object.entries(await countsOf(cluster.nodes)).map(([name, total]) => [
       name,
       plain((total - (before[name] ?? 0)) / count),
@@ -77,7 +76,7 @@ async function startSide(built: string, partitions: number, settings: BenchSetti
     await driver.verify()
     return mergeRows(rows)
   }
-  return { takeTurn, finish }
+  return { driver, takeTurn, finish }
 }
 
 await runPart(async (settings, cleanUp) => {
@@ -87,9 +86,10 @@ await runPart(async (settings, cleanUp) => {
     startSide(ownPackage, 32, settings, scope.cleanUp),
     otherPackage === null ? undefined : startSide(otherPackage, 32, settings, scope.cleanUp),
   ])
+  await warmUpTogether(other ? [own.driver, other.driver] : [own.driver], 2 * settings.compileMs)
   const rows: Row[] = []
   const turns = [
-    ['32 partitions, three leaders', 2 * samples],
+    ['32 partitions, three leaders', 3 * samples],
     ['one partition', samples],
   ] as const
   for (const [spread, pairs] of turns) {
@@ -108,6 +108,7 @@ await runPart(async (settings, cleanUp) => {
 
   // Leaderships are always balanced, so one node leads 32 partitions only in a larger cluster.
   const wide = await startSide(ownPackage, 32 * nodeCount, settings, cleanUp)
+  await wide.driver.warmUp(2 * settings.compileMs)
   for (let turn = 0; turn < samples; turn += 1) await wide.takeTurn('32 partitions, one leader')
   return [...rows, ...(await wide.finish())]
 })

@@ -1,5 +1,5 @@
-// Combines the commands that a program issues in one turn of its event loop into one `POST /v1/commands`. No command
-// waits for a timer or for another command, and one without company is sent as an ordinary request. Each request is
+// Combines the commands that a program issues in one turn of its event loop into one `POST /v1/commands`. Commands wait
+// longer only for a busy node (`batch-pace.ts`), and one without company is sent as an ordinary request. Each request is
 // complete before its answers are read, because a proxy may buffer it.
 import type { BatchRequest } from '../api/command-request.ts'
 import type { ExecuteOptions } from '../api/node-api.ts'
@@ -11,8 +11,10 @@ import { type ErrorBody, fromErrorBody, GlynError, hasCode, isGlynError } from '
 import { toText } from '../core/names.ts'
 import type { Outcome } from '../core/outcome.ts'
 import { withActiveTrace } from '../platform/tracing.ts'
+import { Alarm } from '../time/alarm.ts'
 import { nativeImmediate } from '../time/native-timers.ts'
 import { aggregatePath, sendCommand } from './aggregate-calls.ts'
+import { BatchPace } from './batch-pace.ts'
 import { type HttpCalls, inBodies } from './http-calls.ts'
 
 /**
@@ -53,7 +55,10 @@ interface Answer {
 }
 
 export function combineCommands(calls: HttpCalls, clock: Pick<Clock, 'now' | 'after'>): SendCommand {
+  const pace = new BatchPace(clock)
+  const alarm = new Alarm(clock, flush)
   let gathered: Pending[] = []
+  let isScheduled = false
   let pausedUntilMs = Number.NEGATIVE_INFINITY
 
   function gather(line: string, timeoutMs: number, signal: AbortSignal | undefined): Promise<Result> {
@@ -79,11 +84,24 @@ export function combineCommands(calls: HttpCalls, clock: Pick<Clock, 'now' | 'af
       const onAbort = (): void => pending.reject(signal?.reason)
       const cancel = clock.after(timeoutMs + graceMs, () => pending.reject(attempt.late(timeoutMs + graceMs)))
       signal?.addEventListener('abort', onAbort)
-      if (gathered.push(pending) === 1) nativeImmediate(flush)
+      gathered.push(pending)
+      flushSoon()
+    })
+  }
+
+  function flushSoon(): void {
+    if (isScheduled || gathered.length === 0) return
+    isScheduled = true
+    nativeImmediate(() => {
+      isScheduled = false
+      const waitMs = pace.waitMs(gathered.length)
+      if (waitMs > 0) alarm.within(waitMs)
+      else flush()
     })
   }
 
   function flush(): void {
+    alarm.cancel()
     const commands = gathered.filter(({ isSettled }) => !isSettled)
     gathered = []
     for (const batch of inBodies(commands, batchCommandsMax)) {
@@ -94,12 +112,16 @@ export function combineCommands(calls: HttpCalls, clock: Pick<Clock, 'now' | 'af
 
   async function post(batch: readonly Pending[]): Promise<void> {
     const abandoned = new AbortController()
+    const ended = pace.sent()
     let unsettled = batch.length
     let answered = 0
     // Closing the connection tells the node to stop trying, as it does for a single command.
     const onSettled = (): void => {
       unsettled -= 1
-      if (unsettled === 0 && answered < batch.length) abandoned.abort()
+      if (unsettled > 0) return
+      if (answered < batch.length) abandoned.abort()
+      ended({ isAnswered: answered === batch.length })
+      flushSoon()
     }
     for (const pending of batch) pending.onSettled = onSettled
     let hasBegun = false
