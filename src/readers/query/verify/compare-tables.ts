@@ -4,7 +4,13 @@
 // order of the rows changes the cost, but never the result.
 import Sqlite, { type Database } from 'better-sqlite3'
 import { quoted, virtualTables } from '../thread/scrub/virtual-tables.ts'
-import { fullTextIndexes, hidesDocuments, readTerms, termColumns } from './full-text-index.ts'
+import {
+  fullTextIndexes,
+  hidesDocuments,
+  mayDifferInTerms,
+  readTerms,
+  termColumns,
+} from './full-text-index.ts'
 import { type Row, UnmatchedRows } from './unmatched-rows.ts'
 import type { TableDifference } from './verification.ts'
 
@@ -80,7 +86,7 @@ export function* compareTables(
     const indexes = sides.map(side => side.indexes.find(({ name }) => name === table))
     const hasRows = indexes.map(index => index?.hasRows !== false)
     let found = yield* compareContent(comparison, table, hasRows)
-    if (!isDifferent(found) && indexes.some(index => index !== undefined)) {
+    if (!isDifferent(found) && mayDifferInTerms(indexes)) {
       const terms = sides.map(({ db }, side) => indexes[side] && readTerms(db, indexes[side]))
       const unmatched = new UnmatchedRows(comparison.scratch, { columns: termColumns, keys: [] })
       found = { table, ...(yield* compareRows(terms, unmatched)) }

@@ -8,6 +8,7 @@ import { type Row, toLiteral } from './unmatched-rows.ts'
 export interface FullTextIndex {
   readonly name: string
   readonly kind: string
+  readonly sql: string
   /** The table that holds the text. It is empty if there is none, and undefined if the index has its own copy. */
   readonly content: string | undefined
   /** Whether the rowids are values of the query. Otherwise SQLite may have numbered the rows in their order. */
@@ -28,14 +29,30 @@ function optionOf(sql: string, name: string): string | undefined {
     .replace(/^['"`[](.*).$/, '$1')
 }
 
+function hasRowidAlias(db: Database, table = ''): boolean {
+  // A view has no key, and may be unreadable.
+  const keys = db.prepare(
+    `select lower(info.type) from pragma_table_list(?) as list, pragma_table_info(list.name, 'main') as info
+     where list.type in ('table', 'shadow') and pk > 0`,
+  )
+  return table !== '' && keys.pluck().all(table).join() === 'integer'
+}
+
+/** SQLite derives an index from its own copy of the text, so the same rows and the same declaration give the same terms. */
+export const mayDifferInTerms = ([one, other]: readonly (FullTextIndex | undefined)[]): boolean =>
+  one?.sql !== other?.sql || one?.content !== undefined
+
 export const fullTextIndexes = (db: Database): readonly FullTextIndex[] =>
   virtualTables(db)
     .filter(({ kind }) => /^fts[345]$/.test(kind))
     .map(({ name, kind, sql }) => {
       const content = optionOf(sql, 'content')
-      const hasOwnIds = content === '' || (optionOf(sql, 'content_rowid') ?? 'rowid') !== 'rowid'
+      const hasOwnIds =
+        content === '' ||
+        (optionOf(sql, 'content_rowid') ?? 'rowid') !== 'rowid' ||
+        hasRowidAlias(db, content)
       const hasRows = content !== '' || (kind === 'fts5' && optionOf(sql, 'columnsize') !== '0')
-      return { name, kind, content, hasOwnIds, hasRows }
+      return { name, kind, sql, content, hasOwnIds, hasRows }
     })
 
 /** FTS3 and FTS4 only count the documents of a term. That suffices only if SQLite keeps the index in step with the content. */

@@ -120,6 +120,12 @@ for (const options of [
     )
   })
 
+t.test('an index that finds another row with the same text differs', async t => {
+  const index = (id: number): string => `${rows('id integer primary key, a', "(1, 'x'), (2, 'x')")};
+    create virtual table f using fts5(a, content=t); insert into f (rowid, a) values (${id}, 'x')`
+  t.match(compare(index(1), index(2)), [{ table: 'f' }])
+})
+
 t.test('the order of words counts, and the order of external content does not', async t => {
   const index = (...values) => indexed('fts5(name, content=people)', ...values)
   t.match(compare(index("(1, 'ann lee')"), index("(1, 'lee ann')")), [{ missing: 2, extra: 2 }])
