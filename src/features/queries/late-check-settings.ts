@@ -1,5 +1,7 @@
 // Tells the automatic checks of late entries how long this node's history is, and whether it has lost events.
+
 import type { ClusterState } from '../../cluster/cluster-state.ts'
+import type { Clock } from '../../core/clock.ts'
 import { passesSinceRenamed } from '../../core/event-filter.ts'
 import { removedEventType } from '../../core/system-types.ts'
 import { readsType } from '../../readers/query/own-upcasters.ts'
@@ -11,10 +13,14 @@ import {
 } from '../../readers/query/verify/late-checks.ts'
 import type { EventKind, LocalStore } from '../../store/store.ts'
 
+/** Each query with late entries asks for the counts every second. */
+const countsKeptMs = 5000
+
 export interface LateCheckNeeds {
   readonly options: { readonly onLateEntries: LateCheckSettings['mode'] }
   readonly lateCheckLimits: Partial<LateCheckLimits> | undefined
   readonly store: Pick<LocalStore, 'eventKinds'>
+  readonly clock: Clock
   readonly self: string
   state(): ClusterState
   isLocal(partition: number): boolean
@@ -22,8 +28,9 @@ export interface LateCheckNeeds {
 }
 
 export function lateCheckSettings(needs: LateCheckNeeds, source: EventSource): LateCheckSettings {
-  const count = (isCounted: (kind: EventKind) => boolean): number =>
-    needs.store.eventKinds().reduce((sum, kind) => sum + (isCounted(kind) ? kind.events : 0), 0)
+  let recent = { kinds: [] as readonly EventKind[], untilMs: Number.NEGATIVE_INFINITY }
+  const count = (kinds: readonly EventKind[], isCounted: (kind: EventKind) => boolean): number =>
+    kinds.reduce((sum, kind) => sum + (isCounted(kind) ? kind.events : 0), 0)
   return {
     ...lateCheckLimits,
     ...needs.lateCheckLimits,
@@ -32,10 +39,15 @@ export function lateCheckSettings(needs: LateCheckNeeds, source: EventSource): L
     countLocalEvents(filter) {
       const offloads = needs.state().nodes.get(needs.self)?.oldEvents !== undefined
       if (offloads || !source.heads().keys().every(needs.isLocal)) return null
-      return count(kind => passesSinceRenamed(filter, { ...kind, type: kind.eventType }, source.renamed))
+      const nowMs = needs.clock.now()
+      if (nowMs >= recent.untilMs) recent = { kinds: needs.store.eventKinds(), untilMs: nowMs + countsKeptMs }
+      return count(recent.kinds, kind =>
+        passesSinceRenamed(filter, { ...kind, type: kind.eventType }, source.renamed),
+      )
     },
     lossesOf(filter) {
       const removals = count(
+        needs.store.eventKinds(),
         kind => kind.eventType === removedEventType && readsType(filter, kind.aggregateType),
       )
       return `${source.forgottenSubjects(filter)} ${removals}`

@@ -15,16 +15,17 @@ export function findStaleRows({ name, verification, building, lateEntriesCheck }
   const what = `query ${name} has stale rows on this node: its read model has differed from a replay of its history`
   if (lateEntriesCheck === 'pending' && building !== null)
     return [{ id, what, todo: 'it is being rebuilt', tone: 'passing' }]
-  const todo = verification.tables.some(({ isStale }) => isStale)
-    ? `run \`glyn-node queries rebuild ${name}\` on this node`
-    : `run \`glyn-node queries verify ${name}\` on this node, which shows whether a rebuild is safe. If it is not, ${acceptAdvice(name)}`
+  const todo =
+    lateEntriesCheck !== 'pending' && verification.tables.some(({ isStale }) => isStale)
+      ? `run \`glyn-node queries rebuild ${name}\` on this node`
+      : `run \`glyn-node queries verify ${name}\` on this node, which shows whether a rebuild is safe. If it is not, ${acceptAdvice(name)}`
   return [about('query', name, false)({ id, what, todo })]
 }
 
 /** This is a note, because the rows of most queries do not depend on the order. */
 export function findLateEntries(query: QueryStatus): Finding[] {
   const { name, building, lateEntries, lateEntriesCheck, verification } = query
-  if (lateEntries === undefined || building !== null) return []
+  if (lateEntries === undefined || building !== null || verification?.isStale === true) return []
   const hasResult = lateEntriesCheck === 'done' || verification?.result === 'failed'
   return [
     {
@@ -42,6 +43,6 @@ function adviseOnLateEntries({ name, lateEntriesCheck, verification }: QueryStat
   const accept = `the order does no harm, ${acceptAdvice(name)}`
   if (lateEntriesCheck === 'impossible') return `no replay can check it. If ${accept}`
   if (lateEntriesCheck === 'done')
-    return `${verification?.repair ?? 'a rebuild could lose rows.'} If ${accept}`
+    return `${verification?.repair ?? 'no replay can confirm its rows.'} If ${accept}`
   return `run \`glyn-node queries verify ${name}\` on this node, which shows whether its rows depend on that order. If you know that ${accept}`
 }

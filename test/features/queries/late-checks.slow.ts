@@ -107,10 +107,7 @@ test(
   async (t, world, scene) => {
     await scene.makeLate()
     await world.advance(minute)
-    t.match(await scene.reports(), [
-      /has stale rows.*queries rebuild lines/,
-      /^action: .*different from a replay/,
-    ])
+    t.match(await scene.reports(), [/has stale rows.*queries rebuild lines/])
     t.same([await scene.ids(), scene.opened], [[second, first], 3])
   },
 )
@@ -120,6 +117,13 @@ test('with rebuild, stale rows are corrected', {}, async (t, world, scene) => {
   t.same(await scene.ids(), [second, first])
   await world.advance(20_000)
   t.same([await scene.ids(), await scene.reports()], [[first, second], []])
+})
+
+test("an operator's verification does not keep the node from rebuilding", {}, async (t, world, scene) => {
+  await scene.makeLate()
+  await scene.node.queries.verify('lines')
+  await world.advance(20_000)
+  t.same(await scene.ids(), [first, second])
 })
 
 test('no replay starts while the cause lasts', {}, async (t, world, scene) => {
@@ -188,21 +192,23 @@ for (const [kind, lose] of Object.entries({
     })
     t.same([await scene.reports(), await scene.ids(), scene.opened], [[], ['ann', second, first], opened])
   })
-
-  test(`a rebuild is discarded if events are ${kind} meanwhile`, {}, async (t, world, scene) => {
-    await scene.addAnn()
-    await scene.makeLate()
-    // After the live read model and two replays, the fourth is the rebuild.
-    scene.onOpen = count => {
-      scene.isBroken = count === 4
-    }
-    await world.until(() => scene.isBroken, 'the rebuild has begun')
-    await lose(scene.node)
-    scene.isBroken = false
-    await world.advance(30_000)
-    t.same([await scene.ids(), (await scene.status()).building], [['ann', second, first], null])
-  })
 }
+
+// A deletion, in contrast, waits for the rebuild.
+test('a rebuild is discarded if events are erased meanwhile', {}, async (t, world, scene) => {
+  await scene.addAnn()
+  await scene.makeLate()
+  // After the live read model and two replays, the fourth is the rebuild.
+  scene.onOpen = count => {
+    scene.isBroken = count === 4
+  }
+  await world.until(() => scene.isBroken, 'the rebuild has begun')
+  await scene.node.forget('ann')
+  scene.isBroken = false
+  await world.advance(30_000)
+  t.same([await scene.ids(), (await scene.status()).building], [['ann', second, first], null])
+  t.match(await scene.reports(), [/whether a rebuild is safe/])
+})
 
 test('accepted rows are not rebuilt after further late entries', {}, async (t, world, scene) => {
   await scene.makeLate()

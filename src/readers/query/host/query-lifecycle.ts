@@ -52,7 +52,11 @@ export class QueryLifecycle implements QueryNames {
     this.#meter = new WorkMeter(host.clock)
     this.#failedAnswers = new FailedAnswers(host)
     this.#hasLoadedBefore = host.plugin === null || host.codeStore?.hasLoaded(host.plugin) === true
-    this.#planner = new VersionPlanner(host, { meter: this.#meter, failedAnswers: this.#failedAnswers })
+    this.#planner = new VersionPlanner(
+      host,
+      { meter: this.#meter, failedAnswers: this.#failedAnswers },
+      () => this.#lateChecks?.mayHaveRebuilt() !== true,
+    )
     this.#changes = this.#planner.changes
     this.#lateChecks =
       host.lateChecks &&
@@ -61,6 +65,7 @@ export class QueryLifecycle implements QueryNames {
         verifier: host.verifier,
         clock: host.clock,
         serving: () => this.toVerify(),
+        warn: text => this.#changes.log('warn', text),
         rebuild: isWanted => this.#rebuild(isWanted),
       })
   }

@@ -28,6 +28,8 @@ export class VersionPlanner {
   readonly changes: VersionChanges
   readonly #host: VersionHost
   readonly #meters: Meters
+  /** Whether a rebuild that a restart has interrupted may take over. */
+  readonly #isResumable: () => boolean
   #latest: { readonly plugin: QueryPlugin; readonly disk: Disk } | undefined
   /** The code that was stored last. */
   #savedCode: object | null = null
@@ -35,7 +37,8 @@ export class VersionPlanner {
   readonly #afterRestart = new Set(['resume-rebuild', 'explain-build'] as const)
   readonly #buildEnded = Promise.withResolvers<void>()
 
-  constructor(host: VersionHost, meters: Meters) {
+  constructor(host: VersionHost, meters: Meters, isResumable: () => boolean) {
+    this.#isResumable = isResumable
     this.#host = host
     this.#meters = meters
     const stored = host.plugin === null ? null : (host.codeStore?.findOutdated(host.plugin) ?? null)
@@ -226,7 +229,7 @@ export class VersionPlanner {
     if (version !== serving || !version.supervisor.hasNext || next !== null) return
     if (!this.#afterRestart.delete('resume-rebuild')) return
     this.changes.log('info', 'resuming the interrupted rebuild')
-    this.rebuild(version)
+    this.rebuild(version, this.#isResumable)
   }
 
   #maybeFinishBuild(): void {
@@ -259,7 +262,10 @@ export class VersionPlanner {
 
   #swapIfWanted(next: QueryVersion): void {
     if (next.isWanted?.() === false) {
-      this.changes.log('warn', 'the rebuild is discarded, because events were erased or removed meanwhile')
+      this.changes.log(
+        'warn',
+        'the rebuild is discarded, because events may have been erased or removed meanwhile',
+      )
       this.changes.cancelBuild()
     } else this.changes.swap(next)
   }

@@ -1,6 +1,8 @@
 // Verifies a query after it has handled late entries, and can rebuild its stale rows, so that no operator has to.
 // Whether a check is due follows from what the read model stores, so a restart loses none.
+
 import type { Clock } from '../../../core/clock.ts'
+import { messageOf } from '../../../core/errors.ts'
 import type { EventFilter } from '../../../core/event-filter.ts'
 import { Alarm } from '../../../time/alarm.ts'
 import type { QuerySupervisor } from '../host/supervisor-types.ts'
@@ -37,6 +39,7 @@ export interface LateCheckInit {
   readonly settings: LateCheckSettings
   readonly verifier: Pick<Verifier, 'find' | 'startAutomatic'>
   readonly clock: Clock
+  warn(text: string): void
   serving(): VerifiedQuery
   /** The new read model is discarded unless `isWanted` still holds when it is ready. */
   rebuild(isWanted: () => boolean): void
@@ -65,7 +68,12 @@ export class LateChecks {
 
   constructor(init: LateCheckInit) {
     this.#init = init
-    this.#alarm = new Alarm(init.clock, () => this.#poll())
+    this.#alarm = new Alarm(init.clock, () => {
+      this.#poll().catch((error: unknown) => {
+        this.#attempts = attemptsMax
+        init.warn(`its late entries cannot be checked: ${messageOf(error)}`)
+      })
+    })
   }
 
   /** Call this when the serving version has changed in any way. */
@@ -86,8 +94,14 @@ export class LateChecks {
     const hasVerdict = !hasCleared && (last?.lateEntries ?? 0) >= version.lateEntries
     // A rebuild that did not happen needs a new verdict, because an obstacle may have arisen since.
     if (hasVerdict && !this.#mayRebuild(version, last)) return 'done'
-    const isAffordable = this.#estimateMs(version) < this.#init.settings.replayMsMax
-    return isAffordable && unsafeWrites.length === 0 && this.#attempts < attemptsMax ? 'pending' : 'manual'
+    if (unsafeWrites.length > 0 || this.#attempts >= attemptsMax) return 'manual'
+    return this.#estimateMs(version) < this.#init.settings.replayMsMax ? 'pending' : 'manual'
+  }
+
+  /** Whether a rebuild from before a restart may be the node's own. Events may have been erased since its verdict. */
+  mayHaveRebuilt(): boolean {
+    const { version } = this.#init.serving()
+    return version.verification?.isAutomatic === true && this.#mayRebuild(version, version.verification)
   }
 
   close(): void {
@@ -106,7 +120,7 @@ export class LateChecks {
     return Math.max(events * Math.max(eventMsMin, eventMs), (verification?.tookMs ?? 0) / 2)
   }
 
-  #poll(): void {
+  async #poll(): Promise<void> {
     const { clock, settings } = this.#init
     const query = this.#init.serving()
     const isPending = !this.#isVerifying && this.state() === 'pending'
@@ -118,7 +132,7 @@ export class LateChecks {
     // One incident reaches all nodes, which should not replay at the same time.
     const spreadMs = delaySpreadMs + 2 * this.#estimateMs(query.version)
     this.#dueMs ??= clock.now() + delayMsMin + settings.random() * spreadMs
-    if (clock.now() >= this.#dueMs) void this.#check(query)
+    if (clock.now() >= this.#dueMs) await this.#check(query)
   }
 
   /** After a restart, only the stored time is known, and the wall clock may have been set back. */
@@ -145,14 +159,19 @@ export class LateChecks {
     if (verification.tookMs >= timeoutMs) this.#attempts = attemptsMax
     else this.#attempts = verification.lateEntries === undefined ? this.#attempts + 1 : 0
     const isWanted = (): boolean => settings.lossesOf(filter) === losses
-    if (query.isSettled() && this.#mayRebuild(version, verifier.find(version)) && isWanted())
+    if (query.isSettled() && this.#mayRebuild(version, verifier.find(version)) && isWanted()) {
+      const tables = verification.tables.map(
+        ({ table, changed, missing, extra }) => `${changed + missing + extra} in ${table}`,
+      )
+      this.#init.warn(`a rebuild replaces its stale rows: ${tables.join(', ')}`)
       this.#init.rebuild(isWanted)
+    }
     this.notice(version)
   }
 
   /** A message could arrive before the rebuild begins, and the user decides when changed upcasters apply to old rows. */
   #mayRebuild(version: QuerySupervisor, verification: QueryVerification | undefined): boolean {
-    if (this.#init.settings.mode !== 'rebuild' || verification?.isAutomatic !== true) return false
+    if (this.#init.settings.mode !== 'rebuild' || verification === undefined) return false
     const { result, tables, obstacles, lateEntries, acceptedAt } = verification
     return (
       result === 'different' &&
