@@ -18,6 +18,7 @@ export interface Tls {
 
 export interface Running {
   readonly api: HttpClient
+  readonly pid: number | undefined
   /** The URL for visitors. */
   readonly web: string
   /** Adds a note to an order. */
@@ -66,6 +67,7 @@ function toRunning(
   cleanUp(() => api.close())
   return {
     api,
+    pid,
     web,
     async note(id) {
       const outcome = await api.call(`/v1/aggregates/order/${id}/commands`, {
