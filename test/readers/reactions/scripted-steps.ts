@@ -12,7 +12,7 @@ export function scriptedSteps() {
   const write = (_fields, message) => void logged.push(message)
   const after = (ms = 0) => manual.advance(ms)
 
-  function realTimers(delayMs, action) {
+  function startTimer(delayMs, action) {
     const cancel = manual.after(delayMs, () => {
       timers.delete(cancel)
       action()
@@ -25,7 +25,7 @@ export function scriptedSteps() {
   }
 
   return {
-    clock: { ...manual, after: realTimers.after },
+    clock: { ...manual, after: startTimer },
     log: { ...silentLog, warn: write, error: write },
     logged,
     steps,
