@@ -127,7 +127,7 @@ export const passesStored = (
 export function passesSinceRenamed(
   filter: EventFilter,
   row: { readonly aggregateType: string; readonly type: string },
-  renamed: RenamedTypes,
+  renamed: RenamedTypes = noNames,
 ): boolean {
   if (passesStored(filter, row)) return true
   const { aggregateTypes, eventTypes } = filter

@@ -44,21 +44,27 @@ export function createPriorityQueue<Item>(
     heap[index] = item
   }
 
-  return {
+  // `size` is no getter. V8 allocates an accessor in its old generation, from where it would keep the items of a
+  // short-lived queue alive until a major collection.
+  const queue = {
+    size: 0,
     peek: () => heap[0],
-    push: item => siftUp(item, heap.push(item) - 1),
-    pop() {
+    push(item: Item): void {
+      queue.size = heap.push(item)
+      siftUp(item, heap.length - 1)
+    },
+    pop(): Item | undefined {
       const [first] = heap
       const last = heap.pop()
+      queue.size = heap.length
       if (heap.length > 0) siftDown(last as Item, 0)
       return first
     },
-    get size() {
-      return heap.length
-    },
-    keep(isWanted) {
+    keep(isWanted: (item: Item) => boolean): void {
       heap = heap.filter(isWanted)
+      queue.size = heap.length
       for (let index = (heap.length >> 1) - 1; index >= 0; index -= 1) siftDown(heap[index] as Item, index)
     },
   }
+  return queue
 }

@@ -4,7 +4,7 @@ import { existsSync, readFileSync } from 'node:fs'
 import { createRequire } from 'node:module'
 import { dirname, join } from 'node:path'
 import { messageOf } from '../core/errors.ts'
-import { interruptible, uninterrupted } from '../threads/guarded-worker.ts'
+import { interruptible, isUninterrupted, uninterrupted } from '../threads/guarded-worker.ts'
 import { testGuard } from './guard-self-test.ts'
 import { testedSqlite, testedSqliteAdvice } from './tested-sqlite.ts'
 import { warnOperator } from './thread-output.ts'
@@ -108,9 +108,10 @@ function guardClasses(addon: SqliteAddon): void {
   keepCallbacksInterruptible(Database.prototype)
 
   // The native `all` keeps allocating rows in a terminated thread, until V8 aborts the process. This one can be
-  // terminated between any two rows.
-  const { iterate } = Statement.prototype
+  // terminated between any two rows. A caller that defers termination anyway gets the native one, which is faster.
+  const { iterate, all: nativeAll } = Statement.prototype
   Statement.prototype.all = function all(...values) {
+    if (isUninterrupted()) return nativeAll.apply(this, values)
     const rows: unknown[] = []
     for (const row of iterate.apply(this, values) as Iterable<unknown>) rows.push(row)
     return rows

@@ -232,14 +232,28 @@ function takeRun<Page>(
     cursor.offset += 1
     bytes += bytesOf(event)
   }
-  const events = kept.events.slice(start, cursor.offset)
-  return {
-    partition: range.partition,
-    afterIndex,
-    throughIndex: cursor.afterIndex,
-    events,
-    bytes,
-    page: kept.page,
+  return new Run(cursor, afterIndex, kept.events.slice(start, cursor.offset), bytes)
+}
+
+/**
+ * All runs of a step live at once. If they came from an object literal, V8 would conclude that they are long-lived, and
+ * allocate them in its old generation (pretenuring). There they would keep their events until a major collection.
+ */
+class Run<Page> implements MergedRun<Page> {
+  readonly partition: number
+  readonly afterIndex: number
+  readonly throughIndex: number
+  readonly events: readonly StoredEvent[]
+  readonly bytes: number
+  readonly page: Omit<Page, 'events'>
+
+  constructor(end: Cursor<Page>, afterIndex: number, events: readonly StoredEvent[], bytes: number) {
+    this.partition = end.range.partition
+    this.afterIndex = afterIndex
+    this.throughIndex = end.afterIndex
+    this.events = events
+    this.bytes = bytes
+    this.page = end.kept.page
   }
 }
 

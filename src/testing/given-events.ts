@@ -14,12 +14,14 @@ import { type NormalQuery, normalizeQuery, questionNamesOf } from '../readers/qu
 import type { AnswerOf, ParametersOf, QuestionOf } from '../readers/query/query-types.ts'
 import { answerQuestion } from '../readers/query/thread/answers/answer-question.ts'
 import { applyBatch } from '../readers/query/thread/apply-batch.ts'
+import type { Batch } from '../readers/query/thread/batch.ts'
 import { openReadModel, type ReadModel } from '../readers/query/thread/read-model/read-model.ts'
 import {
   describeWholeNumbers,
   watchWholeNumbers,
   wholeNumbersRemedy,
 } from '../readers/query/whole-numbers.ts'
+import { toStoredEvent } from '../store/event-envelope.ts'
 import { compare, throughJson } from './compare.ts'
 import { warnOfNonJson } from './non-json-warnings.ts'
 import { aggregateKeyFields, warnOfArgument, warnOfDefinition, warnOnce } from './test-warnings.ts'
@@ -198,6 +200,11 @@ async function withModel<Result>(
   }
 }
 
+function asStored(envelopes: readonly EventEnvelope[]): Pick<Batch, 'events' | 'toEnvelope'> {
+  const originals = new Map(envelopes.map(envelope => [toStoredEvent(envelope, 0), envelope]))
+  return { events: [...originals.keys()], toEnvelope: event => originals.get(event) as EventEnvelope }
+}
+
 async function handleAll(
   query: NormalQuery,
   model: ReadModel,
@@ -208,7 +215,12 @@ async function handleAll(
     if (throughIndex === undefined) continue
     const run = { query, model, budget, parkedMax, time: () => new Date(0).toISOString() }
     const afterIndex = model.positions.get(partition) ?? 0
-    const { index, failure } = await applyBatch(run, { partition, afterIndex, events, throughIndex })
+    const { index, failure } = await applyBatch(run, {
+      partition,
+      afterIndex,
+      throughIndex,
+      ...asStored(events),
+    })
     if (failure === null) continue
     const event = events.find(({ position }) => position.index > index)
     const why = fullMessage(failure.error)
@@ -239,7 +251,12 @@ async function handleTwice(
     const throughIndex = events.at(-1)?.position.index
     if (throughIndex === undefined) continue
     const run = { query, model: dying, budget, parkedMax, time: () => new Date(0).toISOString() }
-    await applyBatch(run, { partition, afterIndex: positions.get(partition) ?? 0, events, throughIndex })
+    await applyBatch(run, {
+      partition,
+      afterIndex: positions.get(partition) ?? 0,
+      throughIndex,
+      ...asStored(events),
+    })
     model.positions.clear()
     for (const [id, index] of positions) model.positions.set(id, index)
     await handleAll(query, model, [events])

@@ -6,6 +6,13 @@ import { openRow } from '../../store/event-cipher.ts'
 import { hasKeyFiles } from '../../store/sqlite/key-files.ts'
 import { openSqliteKeyReader, type SqliteKeyReader } from '../../store/sqlite/sqlite-key-reader.ts'
 import { openSqliteLogReader } from '../../store/sqlite/sqlite-log-reader.ts'
+import { uninterrupted } from '../../threads/guarded-worker.ts'
+
+/**
+ * One guard for a page is faster than one for each row. Even this many of the largest events fit in the headroom of a
+ * thread's heap (`memory-limit.ts`), so its termination can wait for them.
+ */
+const uninterruptedEventsMax = 200
 
 export function openLogReader(path: string): LogFileReader {
   const reader = openSqliteLogReader(path)
@@ -22,7 +29,8 @@ export function openLogReader(path: string): LogFileReader {
     readPartition(partition, range) {
       let { afterIndex } = range
       for (;;) {
-        const page = reader.readPartition(partition, { ...range, afterIndex })
+        const read = () => reader.readPartition(partition, { ...range, afterIndex })
+        const page = range.limit <= uninterruptedEventsMax ? uninterrupted(read) : read()
         const { throughIndex } = page
         const events = page.events.filter(isForReaders).map(row => openRow(lookUp, row))
         // Skip pages that contain only internal events.

@@ -323,10 +323,30 @@ export const eventColumns =
 /** The index of the sequence in an {@link EventRow}. */
 export const sequenceColumn = 4
 
+/**
+ * Events are copies of this one, because V8 pretenures the objects of a plain literal once a merge has read ahead in all
+ * partitions. A rebuild would then spend a fifth of its CPU time on major collections.
+ */
+const blankEvent: StoredEvent = {
+  partition: 0,
+  index: 0,
+  offset: 0,
+  aggregateType: '',
+  aggregateId: '',
+  sequence: 0,
+  type: '',
+  version: 0,
+  data: '',
+  metadata: '',
+  commandId: '',
+  timeMs: 0,
+}
+
 export function toEvents(partition: number, rows: readonly EventRow[]): StoredEvent[] {
   return rows.map(row =>
     withStamp(
       {
+        ...blankEvent,
         partition,
         index: row[0],
         offset: row[1],

@@ -191,7 +191,7 @@ t.test('G4 is asserted for every batch', async t => {
     partition: 1,
     afterIndex,
     throughIndex,
-    events: indexes.map(index => ({ position: { partition: 1, index } })) as never,
+    events: indexes.map(index => ({ partition: 1, index })) as never,
   })
   const check = (...batches: Batch[]) => assertExactlyOnce(batches, new Map([[1, 5]]))
   t.doesNotThrow(() => check(batch(5, 7, [6, 6, 7]), batch(7, 9)))

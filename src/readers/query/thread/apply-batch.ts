@@ -1,7 +1,7 @@
 // Applies a batch from one partition to a query: groups the events by aggregate, handles them in order, and writes the
 // checkpoint.
 import { InvariantError } from '../../../core/assert.ts'
-import { passesFilter } from '../../../core/event-filter.ts'
+import { passesSinceRenamed } from '../../../core/event-filter.ts'
 import { type Forgotten, forgottenEventType } from '../../../core/system-types.ts'
 import type { AnyQuery } from '../define-query.ts'
 import type { FullQuery, NormalQuery } from '../query-declaration.ts'
@@ -133,7 +133,7 @@ function applyGroups(run: FullRun, batch: Batch, untilMs: number): Applied & { r
       at += 1
     const met = span === undefined ? applyGroup(run, group) : applyCommand(run, groups.slice(from, at))
     failure = met.failure
-    if (!model.db.open || !model.db.inTransaction) return { index: batch.afterIndex, failure, isTimeUp }
+    if (failure !== null && !model.db.inTransaction) return { index: batch.afterIndex, failure, isTimeUp }
     index = met.lastIndex
     isTimeUp = budget.now() > untilMs
     if (failure !== null || isTimeUp) break
@@ -149,8 +149,9 @@ function applyGroups(run: FullRun, batch: Batch, untilMs: number): Applied & { r
 function forgetParked({ parked }: ReadModel, { events }: Batch): void {
   const { failed, held } = parked.counts()
   if (failed + held === 0) return
-  for (const { type, aggregate, data } of events) {
-    if (type === forgottenEventType) parked.forget(aggregate, (data as Forgotten).key)
+  for (const { type, aggregateType, aggregateId, data } of events) {
+    if (type === forgottenEventType)
+      parked.forget({ type: aggregateType, id: aggregateId }, (JSON.parse(data) as Forgotten).key)
   }
 }
 
@@ -319,8 +320,12 @@ export function callHandle(
 }
 
 /** Returns the events that pass the query's filter, grouped by aggregate. */
-const groupsFor = ({ filter }: AnyQuery, { events, renamed, commands }: Batch): readonly EventGroup[] =>
+const groupsFor = (
+  { filter }: AnyQuery,
+  { events, renamed, commands, toEnvelope }: Batch,
+): readonly EventGroup[] =>
   groupByAggregate(
-    filter === undefined ? events : events.filter(event => passesFilter(filter, event, renamed)),
+    filter === undefined ? events : events.filter(event => passesSinceRenamed(filter, event, renamed)),
+    toEnvelope,
     commands,
   )

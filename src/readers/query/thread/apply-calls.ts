@@ -45,10 +45,10 @@ export async function applyCalls(
     let nowMs = budget.now()
     let savedAtMs = nowMs
     const untilMs = nowMs + budget.batchMs
-    for (const { partition, events, throughIndex } of batches) {
+    for (const { partition, events, throughIndex, toEnvelope } of batches) {
       if (nowMs > untilMs) break
       lastPartition = partition
-      const groups = groupByAggregate(events)
+      const groups = groupByAggregate(events, toEnvelope)
       if (groups.length === 0) unsaved.set(partition, throughIndex)
       for (const group of groups) {
         const result = call(group.aggregate.id, group.events)

@@ -1,11 +1,12 @@
 // A batch of events from one partition, and the result of applying it.
 import { InvariantError } from '../../../core/assert.ts'
+import type { Metadata } from '../../../core/command.ts'
 import type { EventEnvelope } from '../../../core/event.ts'
-import { type EventFilter, passesFilter, type RenamedTypes } from '../../../core/event-filter.ts'
+import { type EventFilter, passesSinceRenamed, type RenamedTypes } from '../../../core/event-filter.ts'
 import { continuesCommand, type EntryRef, entryRefOf, type StoredEvent } from '../../../core/record.ts'
 import { isShortage } from '../../../machine/machine-faults.ts'
-import { toEventEnvelope } from '../../../store/event-envelope.ts'
 import type { EventPage } from '../../../store/event-page.ts'
+import type { MergedRun } from '../../../store/partition-merge.ts'
 import { isReadModelFailure, type ReadModel } from './read-model/read-model.ts'
 
 /** The indexes of the first and the last entry that a batch has of one command. */
@@ -19,32 +20,57 @@ export interface Batch {
   readonly partition: number
   /** The checkpoint from which the batch continues. */
   readonly afterIndex: number
-  readonly events: readonly EventEnvelope[]
+  /** An envelope is made only for its call. If all envelopes of a step lived at once, V8 would move them to its old generation. */
+  readonly events: readonly StoredEvent[]
   /** The checkpoint after the whole batch is handled. */
   readonly throughIndex: number
   /** Renamed event types, which the query's filter may list under a former name. */
   readonly renamed?: RenamedTypes | undefined
   /** The last entry that was read. Present only if the source can lose entries. */
   readonly last?: EntryRef | undefined
-  /** The stored form of `events`, with their stamps. Present only in the causal order. */
-  readonly merged?: readonly StoredEvent[] | undefined
+  /** Whether the batch is part of the causal order. */
+  readonly isCausal?: boolean
+  /** Replaces the usual conversion, so that `givenEvents` delivers its events exactly as a test wrote them. */
+  readonly toEnvelope?: (event: StoredEvent) => EventEnvelope
   /** The commands that have several entries in the batch, by the index of each entry. */
   readonly commands?: ReadonlyMap<number, CommandSpan> | undefined
+}
+
+/** One run of a merge. It is a class for the same reason as `Run` in `partition-merge.ts`. */
+export class MergedBatch implements Batch {
+  readonly partition: number
+  readonly afterIndex: number
+  readonly throughIndex: number
+  readonly events: readonly StoredEvent[]
+  readonly renamed: Batch['renamed']
+  readonly last: Batch['last']
+  readonly commands: Batch['commands']
+  readonly isCausal: boolean
+
+  constructor(run: MergedRun<Pick<Batch, 'renamed' | 'last'>>, isCausal: boolean) {
+    this.partition = run.partition
+    this.afterIndex = run.afterIndex
+    this.throughIndex = run.throughIndex
+    this.events = run.events
+    this.renamed = run.page.renamed
+    this.last = run.page.last
+    this.commands = spansOf(run.events)
+    this.isCausal = isCausal
+  }
 }
 
 /** With `isAlone`, the batch is cut to one command even if the source returned more. */
 export function toBatch(
   { partition, afterIndex }: Pick<Batch, 'partition' | 'afterIndex'>,
-  { events: stored, throughIndex, renamed, last }: EventPage & Pick<Batch, 'renamed' | 'last'>,
+  { events, throughIndex, renamed, last }: EventPage & Pick<Batch, 'renamed' | 'last'>,
   { isAlone }: { readonly isAlone: boolean },
 ): Batch {
-  const events = stored.map(toEventEnvelope)
-  const batch = { partition, afterIndex, events, throughIndex, renamed, last, commands: spansOf(stored) }
+  const batch = { partition, afterIndex, events, throughIndex, renamed, last, commands: spansOf(events) }
   return isAlone ? firstCommandOf(batch) : batch
 }
 
 /** Returns undefined if each command has one entry, so that ungrouped types cost nothing. */
-export function spansOf(events: readonly StoredEvent[]): Batch['commands'] {
+function spansOf(events: readonly StoredEvent[]): Batch['commands'] {
   let spans: Map<number, { readonly firstIndex: number; lastIndex: number }> | undefined
   for (let at = 1; at < events.length; at += 1) {
     const before = events[at - 1] as StoredEvent
@@ -60,7 +86,7 @@ export function spansOf(events: readonly StoredEvent[]): Batch['commands'] {
 
 /** Returns the index at which the batch's first command ends. */
 function endOfFirstCommand({ events, commands, throughIndex }: Batch): number {
-  const index = events[0]?.position.index ?? throughIndex
+  const index = events[0]?.index ?? throughIndex
   return commands?.get(index)?.lastIndex ?? index
 }
 
@@ -68,13 +94,11 @@ export const firstCommandOf = (batch: Batch): Batch =>
   partOf(batch, batch.afterIndex, endOfFirstCommand(batch))
 
 export const isOneCommand = (batch: Batch): boolean =>
-  (batch.events.at(-1)?.position.index ?? 0) <= endOfFirstCommand(batch)
+  (batch.events.at(-1)?.index ?? 0) <= endOfFirstCommand(batch)
 
 export function partOf(batch: Batch, afterIndex: number, throughIndex: number): Batch {
-  const isWithin = ({ index }: { readonly index: number }): boolean =>
-    index > afterIndex && index <= throughIndex
-  const events = batch.events.filter(({ position }) => isWithin(position))
-  return { ...batch, afterIndex, throughIndex, events, merged: batch.merged?.filter(isWithin) }
+  const events = batch.events.filter(({ index }) => index > afterIndex && index <= throughIndex)
+  return { ...batch, afterIndex, throughIndex, events }
 }
 
 /** Returns about the first half of the batch, in whole commands. Returns undefined if it cannot be divided. */
@@ -106,12 +130,10 @@ export function assertExactlyOnce(batches: readonly Batch[], checkpoints: Readon
       throw new InvariantError(`${nameOf(batch)} does not continue at the checkpoint ${checkpoint}`)
     if (throughIndex <= afterIndex) throw new InvariantError(`${nameOf(batch)} is empty`)
     let lowest = afterIndex + 1
-    for (const { position } of events) {
-      if (position.partition !== partition || position.index < lowest || position.index > throughIndex)
-        throw new InvariantError(
-          `${nameOf(batch)} has entry ${position.partition}:${position.index} out of order`,
-        )
-      lowest = position.index
+    for (const event of events) {
+      if (event.partition !== partition || event.index < lowest || event.index > throughIndex)
+        throw new InvariantError(`${nameOf(batch)} has entry ${event.partition}:${event.index} out of order`)
+      lowest = event.index
     }
     reached[partition] = throughIndex
   }
@@ -120,11 +142,8 @@ export function assertExactlyOnce(batches: readonly Batch[], checkpoints: Readon
 /** Returns a reference to the entry at this index, if the source can lose entries and the entry is known. */
 export function entryOf({ events, last }: Batch, index: number): EntryRef | undefined {
   if (last === undefined || last.index === index) return last
-  const event = events.findLast(({ position }) => position.index === index)
-  if (event === undefined) return undefined
-  const { aggregate, commandId, time } = event
-  const { type: aggregateType, id: aggregateId } = aggregate
-  return entryRefOf({ index, aggregateType, aggregateId, commandId, timeMs: Date.parse(time) })
+  const event = events.findLast(one => one.index === index)
+  return event && entryRefOf(event)
 }
 
 export interface Applied {
@@ -183,9 +202,10 @@ const traceparentsMax = 32
 /** Returns the distinct trace parents in these batches of one partition, up to this index. */
 export function traceparentsOf(batches: readonly Batch[], index: number): readonly string[] {
   const found = new Set<string>()
-  for (const { position, metadata } of batches.flatMap(({ events }) => events)) {
-    if (position.index > index || found.size >= traceparentsMax) break
-    if (metadata['traceparent'] !== undefined) found.add(metadata['traceparent'])
+  for (const event of batches.flatMap(({ events }) => events)) {
+    if (event.index > index || found.size >= traceparentsMax) break
+    const { traceparent } = JSON.parse(event.metadata) as Metadata
+    if (traceparent !== undefined) found.add(traceparent)
   }
   return [...found]
 }
@@ -197,13 +217,13 @@ export function handledOf(
   filter: EventFilter | undefined,
 ): { events: number; timeMs: number | null } {
   let count = 0
-  let last: EventEnvelope | undefined
+  let last: StoredEvent | undefined
   for (const { events, renamed } of batches) {
     for (const event of events) {
-      if (event.position.index > index) break
-      if (filter === undefined || passesFilter(filter, event, renamed)) count += 1
+      if (event.index > index) break
+      if (filter === undefined || passesSinceRenamed(filter, event, renamed)) count += 1
       last = event
     }
   }
-  return { events: count, timeMs: last === undefined ? null : Date.parse(last.time) }
+  return { events: count, timeMs: last?.timeMs ?? null }
 }

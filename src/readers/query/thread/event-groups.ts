@@ -2,6 +2,8 @@
 import type { AggregateKey } from '../../../core/command.ts'
 import type { EventEnvelope } from '../../../core/event.ts'
 import type { Position } from '../../../core/position.ts'
+import type { StoredEvent } from '../../../core/record.ts'
+import { toEventEnvelope } from '../../../store/event-envelope.ts'
 
 export interface EventGroup {
   readonly aggregate: AggregateKey
@@ -12,16 +14,19 @@ export interface EventGroup {
 
 /** Preserves the partition order. Each entry whose index is in `apart` gets a group of its own. */
 export function groupByAggregate(
-  events: readonly EventEnvelope[],
+  events: readonly StoredEvent[],
+  toEnvelope = toEventEnvelope,
   apart?: ReadonlyMap<number, unknown>,
 ): readonly EventGroup[] {
-  const [first] = events
   // Most runs of a merge have one event.
-  if (first !== undefined && events.length === 1)
-    return [{ aggregate: first.aggregate, events: [first], lastIndex: first.position.index }]
+  if (events.length === 1) {
+    const only = toEnvelope(events[0] as StoredEvent)
+    return [{ aggregate: only.aggregate, events: [only], lastIndex: only.position.index }]
+  }
   const groups: EventGroup[] = []
   let last: { aggregate: AggregateKey; events: EventEnvelope[]; lastIndex: number } | undefined
-  for (const event of events) {
+  for (const stored of events) {
+    const event = toEnvelope(stored)
     const { aggregate, position } = event
     if (apart !== undefined && last !== undefined && last.lastIndex !== position.index)
       if (apart.has(last.lastIndex) || apart.has(position.index)) last = undefined

@@ -5,10 +5,9 @@ import { renewedWaitMs, unavailableWaitMs } from '../../../core/causal-order.ts'
 import type { Cancel } from '../../../core/clock.ts'
 import { cutsPartition } from '../../../core/event-order.ts'
 import { type EntryRef, entryRefOf } from '../../../core/record.ts'
-import { toEventEnvelope } from '../../../store/event-envelope.ts'
 import { OrderedMerge } from '../../../store/ordered-merge.ts'
 import { type MergedRun, type MergeRange, PartitionMerge } from '../../../store/partition-merge.ts'
-import { type Batch, firstCommandOf, spansOf } from './batch.ts'
+import { type Batch, firstCommandOf, MergedBatch } from './batch.ts'
 import type { BatchOrder } from './batch-order.ts'
 import { FailureWait, type FailureWaitInit } from './failure-wait.ts'
 import type { ReadModel } from './read-model/read-model.ts'
@@ -145,22 +144,12 @@ export class MergedOrder implements BatchOrder {
     const batches: Batch[] = []
     const limits: number[] = []
     for (const run of runs) {
-      const { partition, afterIndex, throughIndex, events, page } = run
+      const { partition } = run
       limits[partition] ??= partitions.limitOf(partition)
       const isAlone = limits[partition] === 1
       if (isAlone && batches.length > 0) break
-      const merged = isGlobal ? undefined : events
-      const { renamed, last } = page
-      const batch = {
-        partition,
-        afterIndex,
-        events: events.map(toEventEnvelope),
-        throughIndex,
-        renamed,
-        last,
-        merged,
-        commands: spansOf(events),
-      }
+      const batch = new MergedBatch(run, !isGlobal)
+      const { last } = batch
       // On a store that can lose entries, the checkpoint must end at a known entry, even if that lies beyond the head.
       if (last !== undefined && lastEntryOf(run) === undefined) partitions.raiseHead(partition, last.index)
       batches.push(isAlone ? firstCommandOf(batch) : batch)

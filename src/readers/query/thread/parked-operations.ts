@@ -5,9 +5,11 @@
 import { aggregateName } from '../../../core/aggregate-name.ts'
 import type { AggregateKey } from '../../../core/command.ts'
 import { GlynError, messageOf } from '../../../core/errors.ts'
+import type { EventEnvelope } from '../../../core/event.ts'
 import { passesFilter } from '../../../core/event-filter.ts'
 import type { Position } from '../../../core/position.ts'
 import { toErrorText } from '../../../plugin/error-text.ts'
+import { toEventEnvelope } from '../../../store/event-envelope.ts'
 import type { NormalQuery } from '../query-declaration.ts'
 import { callHandle } from './apply-batch.ts'
 import { type Batch, failureOf } from './batch.ts'
@@ -115,11 +117,11 @@ export function createParkedOperations(init: ParkedOperationsInit): ParkedOperat
   /** The result is empty if the current upcasts drop the entry's events, or if the filter now excludes them. */
   const readEvents = async (
     position: Position,
-  ): Promise<Pick<Batch, 'events'> | { readonly error: Error }> => {
+  ): Promise<{ readonly events: readonly EventEnvelope[] } | { readonly error: Error }> => {
     const { filter } = query
     try {
       const { events, renamed } = await init.readAt(position)
-      const own = events.filter(event => event.position.index === position.index)
+      const own = events.filter(event => event.index === position.index).map(toEventEnvelope)
       return { events: own.filter(event => passesFilter(filter, event, renamed)) }
     } catch (cause) {
       return { error: new Error(`its events cannot be read from the history: ${messageOf(cause)}`) }

@@ -341,7 +341,8 @@ export class QueryRunner {
     const model = this.#model.current
     if (this.#isHeld || model === undefined) return false
     const isStep = this.#steps > 0
-    const [first, ...others] = await this.#order.gather(model, { isStep })
+    const batches = await this.#order.gather(model, { isStep })
+    const [first] = batches
     if (first === undefined || this.#isHeld) return false
     const isLimited = this.#partitions.limitOf(first.partition) === 1
     if (isStep && !isLimited && first.events.length > 0) this.#steps -= 1
@@ -353,11 +354,11 @@ export class QueryRunner {
     if (!leavesOpen) this.#build.commit()
     if (!this.#isCurrent(model)) return true
     if (parking !== undefined) await this.#writes.park(model, first, parking)
-    else if (isAlone || (others.length === 0 && !leavesOpen))
+    else if (isAlone || (batches.length === 1 && !leavesOpen))
       await this.#writes.apply(model, first, { isSuspect: isAlone })
     else if (query.form === 'function')
-      await this.#writes.callTogether({ ...this.#writes.runOn(model), query }, first, others)
-    else this.#writes.applyTogether({ ...this.#writes.runOn(model), query, leavesOpen }, first, others)
+      await this.#writes.callTogether({ ...this.#writes.runOn(model), query }, batches)
+    else this.#writes.applyTogether({ ...this.#writes.runOn(model), query, leavesOpen }, batches)
     return true
   }
 

@@ -48,7 +48,7 @@ export interface RunnerWritesInit extends Omit<Run, 'model'> {
   onEventFailed(partition: number): void
 }
 
-const isOneEntry = ({ events }: Batch): boolean => events[0]?.position.index === events.at(-1)?.position.index
+const isOneEntry = ({ events }: Batch): boolean => events[0]?.index === events.at(-1)?.index
 
 export class RunnerWrites {
   readonly #init: RunnerWritesInit
@@ -70,9 +70,8 @@ export class RunnerWrites {
    * Applies the batches in one transaction. If the thread crashes, the host suspects the first of them. The next runner
    * then takes steps, which finds the entry that is really to blame.
    */
-  applyTogether(run: FullRun, first: Batch, others: readonly Batch[]): void {
-    const batches = [first, ...others]
-    const { partition, throughIndex } = first
+  applyTogether(run: FullRun, batches: readonly Batch[]): void {
+    const { partition, throughIndex } = batches[0] as Batch
     if (run.leavesOpen === true && !this.#init.build.begin(run.model, partition)) return
     const end = this.#init.begin({ batch: { partition, throughIndex, isAlone: false }, ask: null })
     const { held } = run.model.parked.counts()
@@ -83,14 +82,9 @@ export class RunnerWrites {
   }
 
   /** Like `applyTogether`, for the function form. */
-  async callTogether(
-    run: Run & { readonly query: FunctionQuery },
-    first: Batch,
-    others: readonly Batch[],
-  ): Promise<void> {
+  async callTogether(run: Run & { readonly query: FunctionQuery }, batches: readonly Batch[]): Promise<void> {
     const { model } = run
-    const batches = [first, ...others]
-    const { partition, throughIndex } = first
+    const { partition, throughIndex } = batches[0] as Batch
     const end = this.#init.begin({ batch: { partition, throughIndex, isAlone: false }, ask: null })
     this.#isApplying = true
     const begunAt = this.#init.budget.now()
@@ -168,7 +162,7 @@ export class RunnerWrites {
     partitions.shrink(partition)
     if (alone !== undefined)
       partitions.defer(partition, {
-        timeMs: Date.parse(alone.events[0]?.time ?? this.#init.time()),
+        timeMs: alone.events[0]?.timeMs ?? Date.parse(this.#init.time()),
         ...failure,
       })
     return true
@@ -205,7 +199,7 @@ export class RunnerWrites {
     this.#init.post({ type: 'progress', partition, index: throughIndex, ...handled, parked })
     const last = events.at(-1)
     const name = nameOf({ partition, index: throughIndex })
-    const of = last === undefined ? '' : ` of ${last.aggregate.type} ${last.aggregate.id}`
+    const of = last === undefined ? '' : ` of ${last.aggregateType} ${last.aggregateId}`
     const others = isNamed || isOneEntry(batch) ? '' : ', with the other entries of its command,'
     this.reportParked(
       `${name}${of} is parked${others} after ${counted(why.attempts, 'attempt')}: ${locatedMessage(toError(why))}`,

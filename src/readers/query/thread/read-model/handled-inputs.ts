@@ -1,7 +1,7 @@
 // Counts what a read model was made from, so that a verification knows whether the history has lost any of it. The counts
 // are written in the transaction of the checkpoints. Earlier releases ignore the table.
 import type { Database, Statement } from 'better-sqlite3'
-import { type EventFilter, passesFilter } from '../../../../core/event-filter.ts'
+import { type EventFilter, passesSinceRenamed } from '../../../../core/event-filter.ts'
 import { type Forgotten, forgottenEventType, isOwnEvent } from '../../../../core/system-types.ts'
 import { hasTable } from './building-mark.ts'
 import type { HandledBatch } from './late-entries.ts'
@@ -45,12 +45,17 @@ export class HandledInputs {
     let [positions, wanted, erased] = [0, 0, 0]
     for (const [partition, index] of after) positions += index - (before.get(partition) ?? 0)
     for (const { partition, events, renamed } of batches) {
-      const [afterIndex, throughIndex] = [before.get(partition) ?? 0, after.get(partition) ?? 0]
+      const afterIndex = before.get(partition) ?? 0
+      const throughIndex = after.get(partition) ?? 0
       for (const event of events) {
-        if (event.position.index <= afterIndex || event.position.index > throughIndex) continue
-        const erasedType = event.type === forgottenEventType ? (event.data as Forgotten).type : null
+        if (event.index <= afterIndex || event.index > throughIndex) continue
+        const erasedType =
+          event.type === forgottenEventType ? (JSON.parse(event.data) as Forgotten).type : null
         const original = erasedType === null ? event : { ...event, type: erasedType }
-        if (isOwnEvent(original.type) || (filter !== undefined && !passesFilter(filter, original, renamed)))
+        if (
+          isOwnEvent(original.type) ||
+          (filter !== undefined && !passesSinceRenamed(filter, original, renamed))
+        )
           continue
         wanted += 1
         if (erasedType !== null) erased += 1

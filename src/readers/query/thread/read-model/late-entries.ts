@@ -1,15 +1,14 @@
 // Counts the entries that a query has handled after one with a higher stamp. The count is written in the transaction of
 // the checkpoints, and is kept nowhere else, so a rollback cannot falsify it. Earlier releases ignore the table.
 import type { Database, Statement } from 'better-sqlite3'
-import type { EventEnvelope } from '../../../../core/event.ts'
-import { type EventFilter, passesFilter, type RenamedTypes } from '../../../../core/event-filter.ts'
+import { type EventFilter, passesSinceRenamed, type RenamedTypes } from '../../../../core/event-filter.ts'
 import type { StoredEvent } from '../../../../core/record.ts'
 
 /** The fields of a batch that a count needs. */
 export interface HandledBatch {
   readonly partition: number
-  readonly events: readonly EventEnvelope[]
-  readonly merged?: readonly StoredEvent[] | undefined
+  readonly events: readonly StoredEvent[]
+  readonly isCausal?: boolean
   readonly renamed?: RenamedTypes | undefined
 }
 
@@ -38,16 +37,16 @@ export class LateEntries {
     },
     filter: EventFilter | undefined,
   ): void {
-    if (batches[0]?.merged === undefined) return
+    if (batches[0]?.isCausal !== true) return
     let [highest, itsPartition, late] = this.#read.get() ?? [0, 0, 0]
     let hasStamps = false
-    for (const { partition, events, merged = [], renamed } of batches) {
+    for (const { partition, events, renamed } of batches) {
       let lastIndex = checkpoints.before.get(partition) ?? 0
       const throughIndex = checkpoints.after.get(partition) ?? 0
-      for (let offset = 0; offset < events.length; offset += 1) {
-        const { index, stamp } = merged[offset] as StoredEvent
+      for (const event of events) {
+        const { index, stamp } = event
         if (stamp === undefined || index <= lastIndex || index > throughIndex) continue
-        if (filter !== undefined && !passesFilter(filter, events[offset] as EventEnvelope, renamed)) continue
+        if (filter !== undefined && !passesSinceRenamed(filter, event, renamed)) continue
         lastIndex = index
         hasStamps = true
         const isLate = stamp < highest || (stamp === highest && partition < itsPartition)

@@ -57,7 +57,7 @@ export class Scrubber {
   }
 
   /** Call this in the transaction that handles the events. */
-  noteEvents(events: readonly EventEnvelope[]): void {
+  noteEvents(events: readonly Pick<EventEnvelope, 'type'>[]): void {
     if (events.some(({ type }) => type === forgottenEventType)) this.#request(this.#forgottenSubjects)
   }
 
