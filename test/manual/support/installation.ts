@@ -44,6 +44,7 @@ const sources = [
   'tools/build.ts',
   'tools/build-client.ts',
   'tools/build-everyday.ts',
+  'tools/merge-chunks.ts',
   'tools/doc-pointers.ts',
   'tools/hide-prepare.ts',
   'tools/api-docs/package.json',
