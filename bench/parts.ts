@@ -64,7 +64,7 @@ export const parts: readonly Part[] = [
   { name: 'http', page: 'manual', summary: 'commands and query reads against a bare HTTP server' },
   { name: 'partitions', page: 'manual', summary: 'throughput and idle cost by number of partitions' },
   { name: 'restore', page: 'manual', summary: 'from a backup file to three nodes' },
-  { name: 'rebuild', page: 'manual', summary: 'rebuilding a read model' },
+  { name: 'rebuild', page: 'manual', summary: 'rebuilding a read model (takes --against)' },
   { name: 'queries', page: 'manual', summary: 'the cost of many queries' },
   {
     name: 'readers',
@@ -86,7 +86,7 @@ export const parts: readonly Part[] = [
   {
     name: 'start',
     obstacle: linuxIsMissing,
-    summary: 'from the start to the first answer, beside its limit (takes --against)',
+    summary: 'restarts beside their limit, and the CPU time of idle nodes (takes --against)',
   },
   { name: 'crowd', summary: 'the latency of commands beside 8,000 streams of each kind (Linux)' },
   { name: 'visibility', page: 'manual', summary: 'the lag of a query on another node (takes --against)' },

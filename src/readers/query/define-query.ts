@@ -168,9 +168,6 @@ export function checkQuery(value: unknown): asserts value is AnyQuery {
 /** With more attempts, a failure would go unreported for hours. */
 const attemptsMax = 100
 
-/** The events that a query receives, and their order. */
-export type QueryReads = { readonly filter: EventFilter; readonly order?: AnyQuery['order'] }
-
 /** A question that a query answers. */
 export interface QueryQuestion {
   readonly question: string

@@ -7,8 +7,8 @@ import { invariant } from '../../../core/assert.ts'
 import type { Cancel, Clock } from '../../../core/clock.ts'
 import { hash32 } from '../../../core/hash.ts'
 import { Alarm } from '../../../time/alarm.ts'
-import type { QueryReads } from '../define-query.ts'
 import type { EventSource } from '../query.ts'
+import type { QueryDeclaration } from '../query-declaration.ts'
 import type { QueryLimits } from '../query-limits.ts'
 import type { Head, ToRunner } from '../runner-messages.ts'
 import type { AskQueue } from './ask-queue.ts'
@@ -93,7 +93,7 @@ export class QueryFeed {
   }
 
   /** Subscribes, and sends all heads, even an empty list. The runner reads the log up to them. */
-  open(name: string, { filter, order }: Pick<QueryReads, 'filter' | 'order'>): void {
+  open(name: string, { filter, order }: Pick<QueryDeclaration, 'filter' | 'order'>): void {
     invariant(this.#state === 'closed', 'a feed is closed before it opens again')
     const { source, mayReadLog, progress, clock, limits, post, onWork } = this.#init
     const localLog = mayReadLog ? source.localLog : null
