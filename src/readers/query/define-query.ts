@@ -9,7 +9,6 @@ import {
   type AggregatesFilter,
   type DeliveredType,
   type EitherFilter,
-  type EventFilter,
   type FilteredType,
   type ReaderEvents,
   withNamedFilter,
