@@ -7,8 +7,8 @@ import { watchBreakpoints } from './breakpoints.ts'
 const beatMs = 100
 /** A longer gap between two beats is a pause. */
 const gapMsMax = 300
-/** While `noteActive` supplies the beats, this module only checks at this interval that they continue. */
-const standbyMs = 1000
+/** While `noteActive` supplies the beats, this module only checks at this interval that they continue. It must be below `gapMsMax`. */
+const standbyMs = 250
 
 /** The main thread writes two numbers, and each thread that it starts can read them. */
 const sharedKey = 'glyn-node/active-time'
