@@ -193,7 +193,7 @@ export function createRaftEngine(init: RaftEngineInit): RaftEngine {
     notifyMs: witnessTicks * timing.tickMs,
     onFailed: failStore,
   })
-  const outbox = createRaftOutbox({ mesh, clock, clusterId, storageId, stamps })
+  const outbox = createRaftOutbox({ mesh, clock, clusterId, storageId, stamps, timing })
   const heartbeats = createNodeHeartbeats({
     self: id,
     mesh,

@@ -123,6 +123,7 @@ export function createRaftOutbox(init: {
   readonly clusterId: () => string
   readonly storageId: string
   readonly stamps: Pick<StampClock, 'reading'>
+  readonly timing: { readonly electionTicks: number; readonly heartbeatTicks: number }
 }): RaftOutbox {
   const { mesh, clock, clusterId, storageId } = init
   const receivers = new Map<ReplicaId, Receiver>()
@@ -141,7 +142,9 @@ export function createRaftOutbox(init: {
     return receiver
   }
 
-  const needsFrame = ({ sentTick }: Receiver): boolean => ticks - sentTick >= watcherTicks
+  // A heartbeat and its response may both wait, which a short election timeout does not allow.
+  const mayWait = init.timing.electionTicks >= init.timing.heartbeatTicks + 2 * watcherTicks
+  const needsFrame = ({ sentTick }: Receiver): boolean => !mayWait || ticks - sentTick >= watcherTicks
 
   function post(partition: number, messages: readonly RaftMessage[]): void {
     for (const message of messages) {

@@ -9,7 +9,7 @@ const commit = { ...ends, type: 'commit-news', commit: 7 }
 const heartbeat = { ...ends, type: 'heartbeat', commit: 7, readRound: 0, quiescentAt: 7 }
 
 /** An outbox that has just announced commit 7 of partition 1. Each call returns the contents of the frames that it causes. */
-function afterCommit() {
+function afterCommit(electionTicks = 8) {
   const frames: string[][] = []
   function send(_to, _channel, bytes) {
     const { messages, greeting } = decodeRaftFrame(bytes, { fromPeer: 'a', toPeer: 'b' })
@@ -20,6 +20,7 @@ function afterCommit() {
     clock: createManualClock(),
     clusterId: () => 'ours',
     storageId: '1',
+    timing: { electionTicks, heartbeatTicks: 1 },
     stamps: { reading: () => 0 },
   })
   const flushing =
@@ -47,6 +48,10 @@ t.test('without another frame, they leave two ticks after the last one', async t
   t.same([tick(), tick()], [[], [['heartbeat']]])
   post(1, heartbeat)
   t.same(tick(1), [['heartbeat']], 'a lost tick counts')
+})
+
+t.test('with a short election timeout, nothing waits', async t => {
+  t.same(afterCommit(4).post(1, heartbeat), [['heartbeat']])
 })
 
 t.test('nothing waits that the receiver needs', async t => {
