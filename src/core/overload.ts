@@ -21,7 +21,12 @@ export function earlyRefusal(by: 'leader' | 'node', waiting: number, waitMs: num
   return new GlynError('OVERLOADED', text, { details: { queueWaitMs: Math.ceil(waitMs) } })
 }
 
-export function countRefusals(clock: Clock) {
+export interface Refusals {
+  add(commandsPerSecond?: number | null): void
+  recent(): Overload | null
+}
+
+export function countRefusals(clock: Clock): Refusals {
   let last: Overload | null = null
   let lastMs = 0
   const recent = (): Overload | null => (clock.now() - lastMs > reportedForMs ? null : last)

@@ -2,13 +2,15 @@
 // leader, refusing a fast one costs as much as deciding it. Here, both waiting and refusing cost almost nothing.
 
 import type { Clock } from '../core/clock.ts'
-import { countRefusals, earlyRefusal, overloadedShare, waitingMax } from '../core/overload.ts'
+import { countRefusals, earlyRefusal, overloadedShare, type Refusals, waitingMax } from '../core/overload.ts'
 
 /** Lists wait while this many commands are running. With more, turns and garbage collections grow long. */
 const runningMax = 1024
 /** Older commands no longer count. They may be waiting for a disk or a lost partition, and must not block others. */
 const countedMsMax = { busy: 2000, idle: 50 }
 const busyMin = 0.8
+/** If no command is answered during this many polls, something other than the commands keeps the node busy. */
+const silentPollsMax = 8
 /** A turn of the event loop accepts only one connection, so lists wait for a turn without one, or for this long. */
 const acceptingMsMax = 500
 const pollIntervalMs = 25
@@ -25,7 +27,15 @@ interface CommandList {
   start(waitedMs: number, refusal?: Error, onAnswer?: () => void): void
 }
 
-export function createCommandIntake(clock: Clock) {
+export interface CommandIntake {
+  enter(list: CommandList): void
+  noteConnection(): void
+  /** Starts all waiting lists, so that a graceful stop finishes them. */
+  flush(): void
+  readonly refusals: Refusals
+}
+
+export function createCommandIntake(clock: Clock): CommandIntake {
   /** In order of arrival. `activeMs` is the wait without stalls. */
   const waiting = new Map<CommandList, { arrivedMs: number; latestMs: number; activeMs: number }>()
   const running = new Set<{ readonly startedMs: number; count: number }>()
@@ -33,6 +43,7 @@ export function createCommandIntake(clock: Clock) {
   /** The longest timeout that was missed since the queue was last empty. Until then, a burst may use most of its time. */
   let missedMs = 0
   let busyShare = 1
+  let silentPolls = 0
   const lastMs = { poll: 0, release: 0, turn: 0, connection: 0 }
   /** Null while a turn is scheduled. */
   let cancelPoll: (() => void) | null = () => {}
@@ -48,7 +59,7 @@ export function createCommandIntake(clock: Clock) {
   }
 
   function hasRoomFor({ timeoutMs }: CommandList): boolean {
-    const isIdle = waiting.size > 0 && busyShare < busyMin
+    const isIdle = waiting.size > 0 && (busyShare < busyMin || silentPolls >= silentPollsMax)
     const sinceMs = clock.now() - Math.min(countedMsMax[isIdle ? 'idle' : 'busy'], timeoutMs / 2)
     for (const run of running) if (run.startedMs < sinceMs) running.delete(run)
     return running.values().reduce((sum, { count }) => sum + count, 0) < runningMax
@@ -59,13 +70,18 @@ export function createCommandIntake(clock: Clock) {
     if (waiting.delete(list)) waitingCount -= list.count
     running.add(run)
     const refusal = isRefused ? earlyRefusal('node', waitingCount, waitedMs) : undefined
-    list.start(waitedMs, refusal, () => --run.count === 0 && running.delete(run) && schedule())
+    list.start(waitedMs, refusal, () => {
+      if (!isRefused) silentPolls = 0
+      run.count -= 1
+      if (run.count === 0 && running.delete(run)) schedule()
+    })
   }
 
   function poll(nowMs: number): void {
     const gapMs = Math.min(nowMs - lastMs.poll, gapMsMax)
     const keptMin = waitingCount - refusedPerPollMax
     lastMs.poll = nowMs
+    silentPolls += 1
     busyShare += (((clock.utilization?.() ?? 1) - busyShare) * gapMs) / gapMsMax
     for (const [list, wait] of waiting) {
       wait.activeMs += Math.min(gapMs, nowMs - wait.arrivedMs)
@@ -97,5 +113,14 @@ export function createCommandIntake(clock: Clock) {
     })
   }
 
-  return { enter, noteConnection: () => (lastMs.connection = clock.now()), refusals: countRefusals(clock) }
+  function flush(): void {
+    for (const [list, { arrivedMs }] of waiting) start(list, clock.now() - arrivedMs, false)
+  }
+
+  return {
+    enter,
+    flush,
+    noteConnection: () => (lastMs.connection = clock.now()),
+    refusals: countRefusals(clock),
+  }
 }

@@ -194,6 +194,7 @@ export async function createControlServer(options: ControlServerOptions): Promis
   let releaseSocket: (() => Promise<void>) | undefined
   const refuseCalls = (): void => {
     if (stop.signal.aborted) return
+    context.intake.flush()
     stop.abort(new GlynError('SHUTTING_DOWN', 'this node is stopping. Send the call to another node'))
     // These clients have sent nothing during the delay, so no response could send them away.
     if (isDraining) for (const { isTcp, sockets } of listeners) if (isTcp) sockets.closeIdle()

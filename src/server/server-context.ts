@@ -5,7 +5,7 @@ import type { StallDetector } from '../core/stall-detector.ts'
 import type { Audit } from './audit.ts'
 import type { ErrorBodyFor } from './browsers/hidden-errors.ts'
 import type { Callers } from './callers.ts'
-import type { createCommandIntake } from './command-intake.ts'
+import type { CommandIntake } from './command-intake.ts'
 import type { Metrics } from './metrics.ts'
 import type { Tickets } from './tickets.ts'
 
@@ -21,7 +21,7 @@ export interface ServerContext {
   readonly metrics: Metrics
   /** Refuses commands that waited too long because this process was stalled. */
   readonly stallWatch: Pick<StallDetector, 'refuseLate'>
-  readonly intake: ReturnType<typeof createCommandIntake>
+  readonly intake: CommandIntake
   readonly callers: Pick<Callers, 'learn'>
   readonly tickets: Pick<Tickets, 'create'>
   readonly audit: Audit

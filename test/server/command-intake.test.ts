@@ -111,8 +111,8 @@ t.test('a long stall fails only the lists whose time it has used up', async t =>
 
 t.test('commands that hang do not block others, least of all on an idle node', async t => {
   for (const [utilization, timeoutMs, waitMsMax] of [
-    [1, 10_000, 2100],
-    [1, 1000, 600],
+    [1, 10_000, 300],
+    [1, 200, 150],
     [0.1, 10_000, 200],
   ]) {
     const node = createNode({ utilization })
@@ -144,6 +144,13 @@ t.test('new connections go first, but cannot starve the lists', async t => {
     await node.run()
     t.ok(Math.abs(node.turns[11].atMs - startMs) <= 2, `it started at ${node.turns[11].atMs} ms`)
   }
+})
+
+t.test('a stop starts the waiting lists', async t => {
+  const node = createNode()
+  node.burst(30)
+  node.intake.flush()
+  t.same([node.turns.length, node.refused()], [30, []])
 })
 
 t.test('at most 200,000 commands wait', async t => {
