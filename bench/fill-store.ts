@@ -2,9 +2,9 @@
 
 import { join } from 'node:path'
 import { createCommandId } from '../src/api/command-id.ts'
-import type { AggregateKey } from '../src/core/command.ts'
-import { partitionOf } from '../src/core/partition-of.ts'
-import type { RecordedEvent } from '../src/core/record.ts'
+import type { AggregateKey } from '../src/core/aggregate/command.ts'
+import type { RecordedEvent } from '../src/core/events/record.ts'
+import { partitionOf } from '../src/core/partitions/partition-of.ts'
 import type { Entry } from '../src/raft/entry.ts'
 import { hashEntry } from '../src/store/hash-entry.ts'
 import { encodeRecord } from '../src/store/record-codec.ts'

@@ -2,7 +2,7 @@
 // this part writes the shop's orders directly into the store, and the node runs no reader but the new query.
 import { existsSync, mkdirSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { partitionOf } from '../src/core/partition-of.ts'
+import { partitionOf } from '../src/core/partitions/partition-of.ts'
 import type { Entry } from '../src/raft/entry.ts'
 import { hashEntry } from '../src/store/hash-entry.ts'
 import { encodeRecord } from '../src/store/record-codec.ts'

@@ -1,7 +1,7 @@
 // Measures one node whose log is in PostgreSQL while another session keeps a snapshot open, as `pg_dump` does. PostgreSQL
 // then keeps every version of each row that is updated. The load never pauses.
 import { Client } from 'pg'
-import { formatDuration } from '../src/core/format.ts'
+import { formatDuration } from '../src/core/text/format.ts'
 import { createDriver } from './load/driver.ts'
 import { startHttpCluster } from './load/glyn-bank.ts'
 import { startPostgres } from './postgres.ts'

@@ -3,7 +3,7 @@
 
 import { bytesOf, createSharedAppends, type UnitAnswer } from '../src/aggregates/shared-appends.ts'
 import { createCommandId } from '../src/api/command-id.ts'
-import { partitionOf } from '../src/core/partition-of.ts'
+import { partitionOf } from '../src/core/partitions/partition-of.ts'
 import { systemClock } from '../src/platform/system-clock.ts'
 import { postgresStore } from '../src/store/postgres/postgres-store.ts'
 import { rateRow } from './load/driver.ts'

@@ -3,7 +3,7 @@
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { createControlClient } from '../src/client/control-client.ts'
-import { partitionOf } from '../src/core/partition-of.ts'
+import { partitionOf } from '../src/core/partitions/partition-of.ts'
 import { instanceType } from '../src/readers/process/process-aggregate.ts'
 import {
   type CheckpointChange,

@@ -177,6 +177,8 @@ export {
 } from './client/projection/postgres-checkpoints.ts'
 export { waitForProjection } from './client/projection/wait-for-projection.ts'
 export type { TicketCalls, TicketOptions } from './client/ticket-calls.ts'
+export type { AccessToken } from './core/access/rights.ts'
+export type { User } from './core/access/user.ts'
 export {
   type Aggregate,
   type AnyAggregate,
@@ -192,7 +194,7 @@ export {
   type Upcast,
   type UpcastChain,
   type Upcasts,
-} from './core/aggregate.ts'
+} from './core/aggregate/aggregate.ts'
 export type {
   CodeOf,
   CommandNamed,
@@ -204,7 +206,7 @@ export type {
   OutcomeOf,
   StateOf,
   SystemTypeOf,
-} from './core/aggregate-types.ts'
+} from './core/aggregate/aggregate-types.ts'
 export type {
   AggregateGroup,
   AggregateKey,
@@ -213,9 +215,22 @@ export type {
   CommandOptions,
   Metadata,
   Unless,
-} from './core/command.ts'
+} from './core/aggregate/command.ts'
+export type { Accepted, Outcome, Rejected } from './core/aggregate/outcome.ts'
+export {
+  type Forgotten,
+  forgottenEventType,
+  type Removed,
+  removedEventType,
+} from './core/aggregate/system-types.ts'
 export { type ErrorBody, type ErrorCode, GlynError, isGlynError } from './core/errors.ts'
-export type { DomainEvent, EnvelopeOf, EventBatch, EventEnvelope, ReceivedEvent } from './core/event.ts'
+export type {
+  DomainEvent,
+  EnvelopeOf,
+  EventBatch,
+  EventEnvelope,
+  ReceivedEvent,
+} from './core/events/event.ts'
 export type {
   AggregatesFilter,
   DeliveredType,
@@ -226,25 +241,16 @@ export type {
   ReaderEvents,
   RemovedEvent,
   SubscriptionFilter,
-} from './core/event-filter.ts'
-export type { Fault, MachineFaultName } from './core/faults.ts'
-export type { JsonForm } from './core/json-form.ts'
+} from './core/events/event-filter.ts'
+export type { NewQueryMessage, QueryMessage } from './core/events/query-message.ts'
+export type { RecordedEvent, StoredEvent } from './core/events/record.ts'
+export type { Fault, MachineFaultName } from './core/failures/faults.ts'
+export type { Position } from './core/history/position.ts'
+export type { Retention } from './core/history/retention.ts'
+export { coversToken, tokenOf } from './core/history/token.ts'
+export type { JsonForm } from './core/json/json-form.ts'
 export type { Log, LogFields } from './core/log.ts'
-export type { Accepted, Outcome, Rejected } from './core/outcome.ts'
-export type { Position } from './core/position.ts'
-export type { NewQueryMessage, QueryMessage } from './core/query-message.ts'
-export type { RecordedEvent, StoredEvent } from './core/record.ts'
-export type { Retention } from './core/retention.ts'
-export type { AccessToken } from './core/rights.ts'
-export {
-  type Forgotten,
-  forgottenEventType,
-  type Removed,
-  removedEventType,
-} from './core/system-types.ts'
-export type { Timing } from './core/timings.ts'
-export { coversToken, tokenOf } from './core/token.ts'
-export type { User } from './core/user.ts'
+export type { Timing } from './core/meters/timings.ts'
 export { type GlynConfig, type GlynStore, glynStore } from './features/glyn-store/glyn-store.ts'
 export {
   type InnerStore,

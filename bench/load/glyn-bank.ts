@@ -4,7 +4,7 @@ import { join } from 'node:path'
 import type { NodeApi } from '../../src/api/node-api.ts'
 import { connect } from '../../src/client/connect.ts'
 import type { ControlClient } from '../../src/client/control-client.ts'
-import { partitionOf } from '../../src/core/partition-of.ts'
+import { partitionOf } from '../../src/core/partitions/partition-of.ts'
 import {
   accepted,
   type ChildNode,

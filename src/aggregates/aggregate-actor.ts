@@ -1,13 +1,13 @@
 // The in-memory actor of one aggregate on its partition's leader. It holds the committed state, and the state with all
 // proposals applied.
 
-import type { AnyAggregate } from '../core/aggregate.ts'
-import type { AggregateKey } from '../core/command.ts'
+import type { AnyAggregate } from '../core/aggregate/aggregate.ts'
+import type { AggregateKey } from '../core/aggregate/command.ts'
+import { forgottenEventType, isSystemType, removedEventType } from '../core/aggregate/system-types.ts'
 import type { GlynError } from '../core/errors.ts'
-import { lossAfter, type OpenLoss } from '../core/lost-events.ts'
-import { copyState } from '../core/own-state.ts'
-import type { CommandRecord, StoredEvent } from '../core/record.ts'
-import { forgottenEventType, isSystemType, removedEventType } from '../core/system-types.ts'
+import type { CommandRecord, StoredEvent } from '../core/events/record.ts'
+import { lossAfter, type OpenLoss } from '../core/history/lost-events.ts'
+import { copyState } from '../core/state/own-state.ts'
 import { type AggregateBinding, applyStored } from './aggregate-code.ts'
 import { CommandIds, IdFilter } from './command-ids.ts'
 

@@ -1,8 +1,8 @@
 // Manages the actors of the partitions that this node leads: active, loading and cached ones. An aggregate has only one
 // actor at a time, so each decision builds on all earlier ones.
 import { LRUCache } from 'lru-cache'
+import type { AggregateKey } from '../core/aggregate/command.ts'
 import type { Clock } from '../core/clock.ts'
-import type { AggregateKey } from '../core/command.ts'
 import { type AggregateActor, actorBytes, actorName } from './aggregate-actor.ts'
 import type { AggregateBinding } from './aggregate-code.ts'
 import type { TakeSnapshot } from './aggregate-snapshot.ts'

@@ -1,18 +1,28 @@
 // Finds and calls an aggregate's code, to decide commands and apply events. If the code cannot read an event, the error
 // identifies that event.
 
-import type { AnyAggregate } from '../core/aggregate.ts'
-import type { AggregateGroup, AggregateKey, CommandContext, CommandEnvelope } from '../core/command.ts'
-import { applyEvent, applyNew, decide, timed } from '../core/decide.ts'
-import { type DecidedInGroup, decideInGroup, type Member, noGroup } from '../core/decide-in-group.ts'
-import { deepFreeze } from '../core/deep-freeze.ts'
+import type { AnyAggregate } from '../core/aggregate/aggregate.ts'
+import type {
+  AggregateGroup,
+  AggregateKey,
+  CommandContext,
+  CommandEnvelope,
+} from '../core/aggregate/command.ts'
+import { applyEvent, applyNew, decide, timed } from '../core/aggregate/decide.ts'
+import {
+  type DecidedInGroup,
+  decideInGroup,
+  type Member,
+  noGroup,
+} from '../core/aggregate/decide-in-group.ts'
+import { isSystemType } from '../core/aggregate/system-types.ts'
+import { wasStopped } from '../core/code/watched-calls.ts'
 import { GlynError, hasCode } from '../core/errors.ts'
-import { copyState } from '../core/own-state.ts'
-import type { RecordedEvent, StoredEvent } from '../core/record.ts'
-import { accessFor, onLoan } from '../core/state-access.ts'
-import { isSystemType } from '../core/system-types.ts'
-import { isCurrent, type Misfit } from '../core/upcast.ts'
-import { wasStopped } from '../core/watched-calls.ts'
+import type { RecordedEvent, StoredEvent } from '../core/events/record.ts'
+import { isCurrent, type Misfit } from '../core/events/upcast.ts'
+import { deepFreeze } from '../core/state/deep-freeze.ts'
+import { copyState } from '../core/state/own-state.ts'
+import { accessFor, onLoan } from '../core/state/state-access.ts'
 import { toIsoTime } from '../store/event-envelope.ts'
 import type { CodeGuard } from '../time/code-guard.ts'
 import { eventCall } from './code-calls.ts'

@@ -1,10 +1,10 @@
 // Linearizable reads on a partition's leader. Each read includes everything acknowledged before it began.
 
-import type { AggregateKey } from '../core/command.ts'
+import type { AggregateKey } from '../core/aggregate/command.ts'
+import { checkAggregateKey } from '../core/aggregate/names.ts'
 import { GlynError, messageOf } from '../core/errors.ts'
-import { checkAggregateKey } from '../core/names.ts'
-import { stringify } from '../core/non-json-values.ts'
-import type { StoredEvent } from '../core/record.ts'
+import type { StoredEvent } from '../core/events/record.ts'
+import { stringify } from '../core/json/non-json-values.ts'
 import type { AggregateActors } from './aggregate-actors.ts'
 import { type AggregateBindings, findBinding, findBindingOrOpaque } from './aggregate-code.ts'
 import type { Calls } from './calls.ts'

@@ -1,12 +1,12 @@
 // Takes snapshots of aggregates. A snapshot is only a cache; the events are the source of truth.
 
 import { isDeepStrictEqual } from 'node:util'
-import { aggregateName } from '../core/aggregate-name.ts'
+import { aggregateName } from '../core/aggregate/aggregate-name.ts'
+import type { AggregateKey } from '../core/aggregate/command.ts'
 import type { Clock } from '../core/clock.ts'
-import type { AggregateKey } from '../core/command.ts'
+import { explainState } from '../core/json/non-json-values.ts'
 import type { Log } from '../core/log.ts'
-import { explainState } from '../core/non-json-values.ts'
-import { copyState } from '../core/own-state.ts'
+import { copyState } from '../core/state/own-state.ts'
 import type { Snapshot } from '../store/store.ts'
 import type { SubjectCipher } from '../store/subject-cipher.ts'
 import type { AggregateActor } from './aggregate-actor.ts'

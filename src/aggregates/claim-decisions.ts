@@ -1,10 +1,10 @@
 // The decisions about claims on the path of a command. `claims.ts` has the protocol and its proof.
 
-import { claimed, heldBy, wantedBy } from '../core/claims.ts'
-import type { CommandEnvelope } from '../core/command.ts'
-import type { Decided } from '../core/decide.ts'
+import { claimed, heldBy, wantedBy } from '../core/aggregate/claims.ts'
+import type { CommandEnvelope } from '../core/aggregate/command.ts'
+import type { Decided } from '../core/aggregate/decide.ts'
+import type { Outcome } from '../core/aggregate/outcome.ts'
 import { GlynError, hasCode } from '../core/errors.ts'
-import type { Outcome } from '../core/outcome.ts'
 import type { CodeGuard } from '../time/code-guard.ts'
 import type { AggregateActor } from './aggregate-actor.ts'
 import type { AggregateActors } from './aggregate-actors.ts'

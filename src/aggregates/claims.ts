@@ -24,14 +24,21 @@
 // 2. It wants each claim for one member only (`wantedBy`), so it never waits for its own mark.
 // 3. It waits for the reservation passes of all its types before it sets a mark, because a pass waits at marks too.
 // 4. It pins no actor while it waits, and a question bypasses the command queue, so its own members can be asked.
-import { type AnyAggregate, type Rejection, reject } from '../core/aggregate.ts'
+import { type AnyAggregate, type Rejection, reject } from '../core/aggregate/aggregate.ts'
+import {
+  claimed,
+  type Holder,
+  heldBy,
+  isAmong,
+  spellingsOf,
+  type WantedClaim,
+} from '../core/aggregate/claims.ts'
+import type { AggregateKey, Command, CommandEnvelope } from '../core/aggregate/command.ts'
+import type { Outcome } from '../core/aggregate/outcome.ts'
+import { ownIdPrefix, systemPrefix } from '../core/aggregate/system-types.ts'
 import { invariant } from '../core/assert.ts'
-import { claimed, type Holder, heldBy, isAmong, spellingsOf, type WantedClaim } from '../core/claims.ts'
-import type { AggregateKey, Command, CommandEnvelope } from '../core/command.ts'
 import { hasCode } from '../core/errors.ts'
-import type { DomainEvent } from '../core/event.ts'
-import type { Outcome } from '../core/outcome.ts'
-import { ownIdPrefix, systemPrefix } from '../core/system-types.ts'
+import type { DomainEvent } from '../core/events/event.ts'
 import { type AggregateActor, actorName, hasEnded } from './aggregate-actor.ts'
 import { TryAgain } from './journal.ts'
 import type { Leadership } from './leaderships.ts'

@@ -1,11 +1,11 @@
 // Names the calls of aggregates and process managers for the guard that stops endless loops.
-import type { AnyAggregate } from '../core/aggregate.ts'
-import type { AggregateKey, Command, CommandEnvelope } from '../core/command.ts'
-import { guardEmptyState } from '../core/empty-state-guard.ts'
-import type { EventEnvelope } from '../core/event.ts'
-import type { StoredEvent } from '../core/record.ts'
-import { processPrefix } from '../core/system-types.ts'
-import type { CodeCall } from '../core/watched-calls.ts'
+import type { AnyAggregate } from '../core/aggregate/aggregate.ts'
+import type { AggregateKey, Command, CommandEnvelope } from '../core/aggregate/command.ts'
+import { processPrefix } from '../core/aggregate/system-types.ts'
+import type { CodeCall } from '../core/code/watched-calls.ts'
+import type { EventEnvelope } from '../core/events/event.ts'
+import type { StoredEvent } from '../core/events/record.ts'
+import { guardEmptyState } from '../core/state/empty-state-guard.ts'
 
 /** The part of an actor that is needed here. */
 interface Actor {

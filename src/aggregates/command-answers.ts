@@ -1,13 +1,13 @@
 // Builds the reply to a decided command. A reply waits until the state it depends on is committed. If a command
 // produced no events and its outcome must be durable, the outcome is proposed first.
 
+import type { CommandEnvelope } from '../core/aggregate/command.ts'
+import type { Decided } from '../core/aggregate/decide.ts'
+import type { Outcome } from '../core/aggregate/outcome.ts'
+import { isSystemType } from '../core/aggregate/system-types.ts'
 import type { Clock } from '../core/clock.ts'
-import type { CommandEnvelope } from '../core/command.ts'
-import type { Decided } from '../core/decide.ts'
-import { checkDetails } from '../core/non-json-values.ts'
-import type { Outcome } from '../core/outcome.ts'
-import { type StoredEvent, toStoredEvents } from '../core/record.ts'
-import { isSystemType } from '../core/system-types.ts'
+import { type StoredEvent, toStoredEvents } from '../core/events/record.ts'
+import { checkDetails } from '../core/json/non-json-values.ts'
 import { type AggregateActor, hasEnded, type Proposal, type ProposalAnswer } from './aggregate-actor.ts'
 import type { DecidedOrFailed } from './aggregate-code.ts'
 import { Conflict, type Journal } from './journal.ts'

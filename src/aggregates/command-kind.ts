@@ -1,8 +1,8 @@
 // Tells the commands that glyn-node sends itself from those of the application. Their ids and types are stored and sent.
-import { claimCommand } from '../core/claims.ts'
-import type { CommandEnvelope } from '../core/command.ts'
-import { acceptLossCommand } from '../core/lost-events.ts'
-import { forgetIdPrefix, removeIdPrefix } from '../core/system-types.ts'
+import { claimCommand } from '../core/aggregate/claims.ts'
+import type { CommandEnvelope } from '../core/aggregate/command.ts'
+import { forgetIdPrefix, removeIdPrefix } from '../core/aggregate/system-types.ts'
+import { acceptLossCommand } from '../core/history/lost-events.ts'
 import { holdsId } from './claims.ts'
 
 export interface CommandKind {

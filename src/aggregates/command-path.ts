@@ -1,7 +1,7 @@
 // What a feature needs to send a command to the leader of an aggregate.
 
-import type { AggregateKey, CommandEnvelope } from '../core/command.ts'
-import type { Outcome } from '../core/outcome.ts'
+import type { AggregateKey, CommandEnvelope } from '../core/aggregate/command.ts'
+import type { Outcome } from '../core/aggregate/outcome.ts'
 import type { Router } from '../registry/router.ts'
 import type { AggregateHost } from './aggregate-host.ts'
 import { type RemoteAggregates, sendCommand } from './remote-aggregates.ts'

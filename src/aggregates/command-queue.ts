@@ -1,9 +1,15 @@
 // Paces the commands that a leader decides, so that heartbeats and responses get their turn, and refuses those that
 // would wait too long. A command is refused only here, before it is decided, so a refusal means that nothing was stored.
 
+import type { AggregateKey, CommandEnvelope } from '../core/aggregate/command.ts'
 import type { Clock } from '../core/clock.ts'
-import type { AggregateKey, CommandEnvelope } from '../core/command.ts'
-import { countRefusals, earlyRefusal, type Overload, overloadedShare, waitingMax } from '../core/overload.ts'
+import {
+  countRefusals,
+  earlyRefusal,
+  type Overload,
+  overloadedShare,
+  waitingMax,
+} from '../core/failures/overload.ts'
 import { nativeMicrotask } from '../time/native-timers.ts'
 import { actorName } from './aggregate-actor.ts'
 

@@ -1,13 +1,13 @@
 // Appends externally decided events on their partition's leader, if the expected sequence matches. They come from an
 // import, or from a client that uses the node as an event store.
 
-import { aggregateName } from '../core/aggregate-name.ts'
+import { aggregateName } from '../core/aggregate/aggregate-name.ts'
+import { subjectsOf } from '../core/aggregate/subjects-of.ts'
+import { pastIdPrefix, type Removed, removedEventType } from '../core/aggregate/system-types.ts'
 import { invariant } from '../core/assert.ts'
 import type { Clock } from '../core/clock.ts'
 import { GlynError, isGlynError } from '../core/errors.ts'
-import { type StoredEvent, toStoredEvents } from '../core/record.ts'
-import { subjectsOf } from '../core/subjects-of.ts'
-import { pastIdPrefix, type Removed, removedEventType } from '../core/system-types.ts'
+import { type StoredEvent, toStoredEvents } from '../core/events/record.ts'
 import type { Append, AppendResult } from '../store/shared-store.ts'
 import type { SubjectCipher } from '../store/subject-cipher.ts'
 import type { CodeGuard } from '../time/code-guard.ts'

@@ -9,13 +9,19 @@
 import { type ClusterState, recordedGrouping } from '../cluster/cluster-state.ts'
 import type { ControllerLog } from '../cluster/controller-log.ts'
 import type { MemberCalls } from '../cluster/member-calls.ts'
+import type { AggregateKey } from '../core/aggregate/command.ts'
+import {
+  explainRegrouping,
+  fitsRecord,
+  type Grouping,
+  groupingOf,
+  showGrouping,
+} from '../core/aggregate/grouping.ts'
 import type { Clock } from '../core/clock.ts'
-import type { AggregateKey } from '../core/command.ts'
 import { GlynError, isGlynError, messageOf } from '../core/errors.ts'
-import { explainRegrouping, fitsRecord, type Grouping, groupingOf, showGrouping } from '../core/grouping.ts'
 import { levelForNamedGroups } from '../core/level.ts'
 import type { Log } from '../core/log.ts'
-import { checkPartition, partitionOf } from '../core/partition-of.ts'
+import { checkPartition, partitionOf } from '../core/partitions/partition-of.ts'
 import { firstEvent } from '../store/event-page.ts'
 import { readWithFetch } from '../store/read-with-fetch.ts'
 import type { LocalStore } from '../store/store.ts'

@@ -5,11 +5,11 @@
 // The main difference is that a shared store may have other writers. It then reports `conflict`, and the command is
 // decided again.
 
-import { aggregateName } from '../core/aggregate-name.ts'
-import type { AggregateKey } from '../core/command.ts'
+import { aggregateName } from '../core/aggregate/aggregate-name.ts'
+import type { AggregateKey } from '../core/aggregate/command.ts'
 import { GlynError } from '../core/errors.ts'
+import type { StoredEvent } from '../core/events/record.ts'
 import { limits } from '../core/limits.ts'
-import type { StoredEvent } from '../core/record.ts'
 import type { ConfirmedRead } from '../raft/raft.ts'
 import type { Append, AppendResult } from '../store/shared-store.ts'
 import type { Snapshot } from '../store/store.ts'

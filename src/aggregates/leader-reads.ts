@@ -1,6 +1,6 @@
 // Reads an aggregate on the leader of its partition, local or remote.
-import type { AggregateKey } from '../core/command.ts'
-import type { StoredEvent } from '../core/record.ts'
+import type { AggregateKey } from '../core/aggregate/command.ts'
+import type { StoredEvent } from '../core/events/record.ts'
 import type { Route } from '../registry/router.ts'
 import type { AggregateHost } from './aggregate-host.ts'
 import type { CommandPath } from './command-path.ts'

@@ -1,8 +1,8 @@
 // Tracks the partitions that a host leads and the state of each leadership. Raft reports when a leadership begins and
 // ends. The state of an ended leadership is never reused, even if this node leads the partition again.
 import { GlynError } from '../core/errors.ts'
-import type { GroupStatus } from '../core/group-status.ts'
-import { peerIdOf } from '../core/replica-id.ts'
+import type { GroupStatus } from '../core/partitions/group-status.ts'
+import { peerIdOf } from '../core/partitions/replica-id.ts'
 import type { RoleChange } from '../raft/raft.ts'
 import type { AggregateActor, Proposal } from './aggregate-actor.ts'
 import type { Journal, PartitionJournal } from './journal.ts'

@@ -2,10 +2,10 @@
 
 import { createHash } from 'node:crypto'
 import { join } from 'node:path'
-import { type AnyAggregate, checkAggregate } from '../core/aggregate.ts'
+import { type AnyAggregate, checkAggregate } from '../core/aggregate/aggregate.ts'
 import { GlynError } from '../core/errors.ts'
-import { labelled } from '../core/format.ts'
-import { hasUpcasters } from '../core/upcast.ts'
+import { hasUpcasters } from '../core/events/upcast.ts'
+import { labelled } from '../core/text/format.ts'
 import type { AggregateFile } from '../plugin/aggregate-files.ts'
 import { hashOfDefinition } from '../plugin/code-hash.ts'
 import type { ErrorText } from '../plugin/error-text.ts'

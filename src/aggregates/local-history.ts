@@ -1,11 +1,11 @@
 // Reads aggregate histories from the local store. Long histories are read page by page, interleaved with other work,
 // because blocking the thread for an election timeout would cost this node all its leaderships.
 
+import type { AggregateKey } from '../core/aggregate/command.ts'
+import { isSystemType, removedEventType } from '../core/aggregate/system-types.ts'
 import type { Clock } from '../core/clock.ts'
-import type { AggregateKey } from '../core/command.ts'
-import { HistoryOffloaded } from '../core/history-offloaded.ts'
-import type { StoredEvent } from '../core/record.ts'
-import { isSystemType, removedEventType } from '../core/system-types.ts'
+import type { StoredEvent } from '../core/events/record.ts'
+import { HistoryOffloaded } from '../core/history/history-offloaded.ts'
 import type { LocalStore } from '../store/store.ts'
 import type { SubjectCipher } from '../store/subject-cipher.ts'
 import { type CodeGuard, unguarded } from '../time/code-guard.ts'

@@ -3,22 +3,17 @@
 // The outcome of a command without events can be stored too, in its own entry beside the aggregate. It is proposed
 // after everything that the decision was based on, so it commits only if all of that does.
 import { createHash } from 'node:crypto'
-import { type AnyAggregate, type Rejection, reject } from '../core/aggregate.ts'
-import { aggregateName } from '../core/aggregate-name.ts'
-import { invariant } from '../core/assert.ts'
-import type { AggregateKey, CommandEnvelope, Metadata } from '../core/command.ts'
-import type { Decided } from '../core/decide.ts'
-import { GlynError, hasCode } from '../core/errors.ts'
-import { limits } from '../core/limits.ts'
+import { type AnyAggregate, type Rejection, reject } from '../core/aggregate/aggregate.ts'
+import { aggregateName } from '../core/aggregate/aggregate-name.ts'
+import type { AggregateKey, CommandEnvelope, Metadata } from '../core/aggregate/command.ts'
+import type { Decided } from '../core/aggregate/decide.ts'
 import {
   type Accepted,
   type Outcome,
   type Rejected,
   type RejectedAt,
   reasonNotKept,
-} from '../core/outcome.ts'
-import type { Position } from '../core/position.ts'
-import type { StoredEvent } from '../core/record.ts'
+} from '../core/aggregate/outcome.ts'
 import {
   answeredBeforeRestore,
   ownIdPrefix,
@@ -27,8 +22,13 @@ import {
   restoreName,
   systemPrefix,
   userIdPrefix,
-} from '../core/system-types.ts'
-import { tokenOf } from '../core/token.ts'
+} from '../core/aggregate/system-types.ts'
+import { invariant } from '../core/assert.ts'
+import { GlynError, hasCode } from '../core/errors.ts'
+import type { StoredEvent } from '../core/events/record.ts'
+import type { Position } from '../core/history/position.ts'
+import { tokenOf } from '../core/history/token.ts'
+import { limits } from '../core/limits.ts'
 import { toEventEnvelope } from '../store/event-envelope.ts'
 import type { Append } from '../store/shared-store.ts'
 import type { KeptRejection } from './sealed-rejections.ts'

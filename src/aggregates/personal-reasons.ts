@@ -1,5 +1,5 @@
 // Decides whether the reason for a failure or a rejection may contain personal data, and so must not be stored unencrypted.
-import { groupingOf } from '../core/grouping.ts'
+import { groupingOf } from '../core/aggregate/grouping.ts'
 import type { AggregateBindings } from './aggregate-code.ts'
 
 /**

@@ -1,9 +1,10 @@
 // Lets a command wait on its leader until the command that it `follows` has been decided. Senders on different nodes can
 // then put a whole chain of commands to one aggregate into one commit.
+
+import type { CommandEnvelope } from '../core/aggregate/command.ts'
+import { isSystemType } from '../core/aggregate/system-types.ts'
 import type { Clock } from '../core/clock.ts'
-import type { CommandEnvelope } from '../core/command.ts'
 import { GlynError } from '../core/errors.ts'
-import { isSystemType } from '../core/system-types.ts'
 import { within } from '../time/waiting.ts'
 import type { AggregateActor } from './aggregate-actor.ts'
 import { TryAgain } from './journal.ts'

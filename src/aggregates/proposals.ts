@@ -1,9 +1,10 @@
 // Tracks decisions that wait for their commit. A proposal builds on all earlier ones of its aggregate. If it commits,
 // the actor's committed state advances. Otherwise the actor is stale, and so is everything decided on it.
+
+import type { CommandEnvelope } from '../core/aggregate/command.ts'
+import { isSentByNodes, removedEventType } from '../core/aggregate/system-types.ts'
 import { invariant } from '../core/assert.ts'
-import type { CommandEnvelope } from '../core/command.ts'
-import { type CommandRecord, withStamp } from '../core/record.ts'
-import { isSentByNodes, removedEventType } from '../core/system-types.ts'
+import { type CommandRecord, withStamp } from '../core/events/record.ts'
 import {
   type AggregateActor,
   actorName,

@@ -1,14 +1,14 @@
 // Quarantines aggregates whose history the loaded code cannot read. They are refused until the code changes, while all
 // other aggregates keep working. Aggregates with lost events are reported here too.
 
-import { aggregateName } from '../core/aggregate-name.ts'
+import { aggregateName } from '../core/aggregate/aggregate-name.ts'
+import type { AggregateKey } from '../core/aggregate/command.ts'
+import { lostEventType } from '../core/aggregate/system-types.ts'
 import type { Clock } from '../core/clock.ts'
-import type { AggregateKey } from '../core/command.ts'
 import { GlynError } from '../core/errors.ts'
+import type { Misfit } from '../core/events/upcast.ts'
+import type { OpenLoss } from '../core/history/lost-events.ts'
 import type { Log } from '../core/log.ts'
-import type { OpenLoss } from '../core/lost-events.ts'
-import { lostEventType } from '../core/system-types.ts'
-import type { Misfit } from '../core/upcast.ts'
 import { type ActorInit, type AggregateActor, actorName } from './aggregate-actor.ts'
 import { misfitDetailsOf } from './aggregate-code.ts'
 

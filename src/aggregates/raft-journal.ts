@@ -1,11 +1,11 @@
 // The journal on this node's Raft logs. Raft orders all proposals, so there are no conflicts with other writers. A
 // deposed leader loses all pending proposals at once, and their outcome is unknown.
 
+import { subjectsOf } from '../core/aggregate/subjects-of.ts'
 import { invariant } from '../core/assert.ts'
 import type { Cancel, Clock } from '../core/clock.ts'
 import { GlynError } from '../core/errors.ts'
-import type { CommandRecord } from '../core/record.ts'
-import { subjectsOf } from '../core/subjects-of.ts'
+import type { CommandRecord } from '../core/events/record.ts'
 import type { ConfirmedRead, ProposeResult } from '../raft/raft.ts'
 import type { PartitionEngine } from '../replication/partition-engine.ts'
 import { requireProgress } from '../store/event-page.ts'

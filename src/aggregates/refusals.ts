@@ -1,11 +1,11 @@
 // Remembers why each aggregate's last few commands were refused, in the memory of the deciding node, for diagnostics.
 // The node periodically persists the newest refusals so that they survive a restart.
 import { LRUCache } from 'lru-cache'
+import type { AggregateKey, CommandEnvelope } from '../core/aggregate/command.ts'
+import { type Outcome, reasonNotKept } from '../core/aggregate/outcome.ts'
+import { isSystemType } from '../core/aggregate/system-types.ts'
 import type { Clock } from '../core/clock.ts'
-import type { AggregateKey, CommandEnvelope } from '../core/command.ts'
 import { isGlynError } from '../core/errors.ts'
-import { type Outcome, reasonNotKept } from '../core/outcome.ts'
-import { isSystemType } from '../core/system-types.ts'
 import { actorName } from './aggregate-actor.ts'
 import type { AggregateBindings } from './aggregate-code.ts'
 import { createIsPersonal } from './personal-reasons.ts'

@@ -1,21 +1,21 @@
 // Both sides of the RPC methods that a leader serves for aggregates. Nodes and clients use the same wire format.
 
-import type { Clock } from '../core/clock.ts'
 import {
   type AggregateKey,
   type CommandEnvelope,
   type CommandOptions,
   commandOptionMethods,
   forAttempt,
-} from '../core/command.ts'
+} from '../core/aggregate/command.ts'
+import { checkAggregateKey, checkName } from '../core/aggregate/names.ts'
+import type { Outcome } from '../core/aggregate/outcome.ts'
+import { refuseOwnNames } from '../core/aggregate/system-types.ts'
+import type { Clock } from '../core/clock.ts'
 import { GlynError, hasCode } from '../core/errors.ts'
+import type { StoredEvent } from '../core/events/record.ts'
 import { isUnsupportedMethod } from '../core/foreign-texts/older-releases.ts'
-import { decodeJson } from '../core/json.ts'
-import { checkAggregateKey, checkName } from '../core/names.ts'
-import { checkDetails } from '../core/non-json-values.ts'
-import type { Outcome } from '../core/outcome.ts'
-import type { StoredEvent } from '../core/record.ts'
-import { refuseOwnNames } from '../core/system-types.ts'
+import { decodeJson } from '../core/json/json.ts'
+import { checkDetails } from '../core/json/non-json-values.ts'
 import type { Rpc } from '../mesh/rpc.ts'
 import type { LeaderWait } from '../registry/leader-wait.ts'
 import type { Router } from '../registry/router.ts'

@@ -1,7 +1,7 @@
 // Sends batches of external events to the leader of their partition.
 
+import { ownIdPrefix } from '../core/aggregate/system-types.ts'
 import { GlynError } from '../core/errors.ts'
-import { ownIdPrefix } from '../core/system-types.ts'
 import type { Rpc } from '../mesh/rpc.ts'
 import type { LeaderWait } from '../registry/leader-wait.ts'
 import type { Append } from '../store/shared-store.ts'

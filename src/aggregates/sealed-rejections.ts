@@ -2,9 +2,9 @@
 // redelivered after a crash. If the aggregate has a `subject`, the rejection may contain personal data. It is then
 // encrypted with the keys of the aggregate's state, and erased with any of them. The same goes for the members of its
 // group that the command has used.
-import { type Rejection, reject } from '../core/aggregate.ts'
-import type { AggregateKey, CommandEnvelope } from '../core/command.ts'
-import { reasonNotKept } from '../core/outcome.ts'
+import { type Rejection, reject } from '../core/aggregate/aggregate.ts'
+import type { AggregateKey, CommandEnvelope } from '../core/aggregate/command.ts'
+import { reasonNotKept } from '../core/aggregate/outcome.ts'
 import type { SubjectCipher } from '../store/subject-cipher.ts'
 
 /** A rejection in its stored form. */

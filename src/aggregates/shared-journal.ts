@@ -1,9 +1,9 @@
 // The journal on a store that all nodes share. Raft elects the leader, but the store has the final say: every append
 // carries its expected sequence, so a deposed leader cannot write on stale state.
 
-import { aggregateName } from '../core/aggregate-name.ts'
+import { aggregateName } from '../core/aggregate/aggregate-name.ts'
+import type { AggregateKey } from '../core/aggregate/command.ts'
 import type { Clock } from '../core/clock.ts'
-import type { AggregateKey } from '../core/command.ts'
 import { GlynError } from '../core/errors.ts'
 import type { Log } from '../core/log.ts'
 import type { SharedSnapshot, SharedStore } from '../store/shared-store.ts'

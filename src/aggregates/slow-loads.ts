@@ -1,6 +1,6 @@
 // Remembers the aggregates whose load was slow for lack of snapshots, for a note in `status`.
-import type { AggregateKey } from '../core/command.ts'
-import { isSystemType } from '../core/system-types.ts'
+import type { AggregateKey } from '../core/aggregate/command.ts'
+import { isSystemType } from '../core/aggregate/system-types.ts'
 import { type AggregateActor, loadPageEvents } from './aggregate-actor.ts'
 
 /** A load of more than one page that takes this long is slow. */

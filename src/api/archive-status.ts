@@ -1,5 +1,5 @@
 // The status that a node reports for its archive.
-import type { Fault } from '../core/faults.ts'
+import type { Fault } from '../core/failures/faults.ts'
 
 /** The archive of a node, in its status. */
 export interface ArchiveState {

@@ -1,15 +1,15 @@
 // The known fields of every object that a call of a node or client takes, and a wrapper that reports all others. The
 // compiler asks for a row here when a call gains such a parameter, or a parameter gains a field. The wrapper also refuses
 // names and ids that are missing, so that the node and its clients do that alike.
-import type { AggregateKey, Command } from '../core/command.ts'
-import { toText } from '../core/names.ts'
-import type { RecordedEvent } from '../core/record.ts'
+import type { AggregateKey, Command } from '../core/aggregate/command.ts'
+import { toText } from '../core/aggregate/names.ts'
 import {
   type AnyFieldNames,
   type FieldNames,
   findUnknownFields,
   type UnknownField,
-} from '../core/unknown-fields.ts'
+} from '../core/code/unknown-fields.ts'
+import type { RecordedEvent } from '../core/events/record.ts'
 import { findRefused } from './check-option-names.ts'
 import type { NodeApi, ReadOptions } from './node-api.ts'
 

@@ -1,11 +1,11 @@
 // Validates external events before they are appended, because stored events are permanent.
 
+import { checkAggregateKey, checkName } from '../core/aggregate/names.ts'
+import { isSystemType, systemPrefix } from '../core/aggregate/system-types.ts'
 import { GlynError } from '../core/errors.ts'
+import type { RecordedEvent } from '../core/events/record.ts'
+import { parseSealed, sealedField } from '../core/events/sealed-data.ts'
 import { limits } from '../core/limits.ts'
-import { checkAggregateKey, checkName } from '../core/names.ts'
-import type { RecordedEvent } from '../core/record.ts'
-import { parseSealed, sealedField } from '../core/sealed-data.ts'
-import { isSystemType, systemPrefix } from '../core/system-types.ts'
 import { latestMomentMs } from '../time/moment.ts'
 import { checkAt, checkMetadata, refuseField } from './check-arguments.ts'
 import type { GivenAppend } from './node-api.ts'

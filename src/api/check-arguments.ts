@@ -1,10 +1,10 @@
 // Validates the arguments that callers pass to a node.
 
-import type { Metadata } from '../core/command.ts'
+import type { Metadata } from '../core/aggregate/command.ts'
+import { systemPrefix } from '../core/aggregate/system-types.ts'
 import { GlynError } from '../core/errors.ts'
-import { showValue } from '../core/format.ts'
 import { limits } from '../core/limits.ts'
-import { systemPrefix } from '../core/system-types.ts'
+import { showValue } from '../core/text/format.ts'
 import type { SharedSettings } from './node-api.ts'
 import type { ParkedSelection } from './queries-api.ts'
 

@@ -1,5 +1,5 @@
 // Fixes the end of a stream in the default order, for a reader that needs that end as a position token.
-import type { SubscriptionFilter } from '../core/event-filter.ts'
+import type { SubscriptionFilter } from '../core/events/event-filter.ts'
 import type { NodeApi } from './node-api.ts'
 
 /**

@@ -1,7 +1,7 @@
 // What a node tells its servers and clients about its cluster, so that no client mixes two clusters.
 import type { ClusterSettings } from '../cluster/cluster-state.ts'
 import { GlynError, hasCode } from '../core/errors.ts'
-import { clustersOf, concealIdentity, identifyHistory } from '../core/history-identity.ts'
+import { clustersOf, concealIdentity, identifyHistory } from '../core/history/history-identity.ts'
 import { mistakenMark } from './media-types.ts'
 import type { NodeApi } from './node-api.ts'
 

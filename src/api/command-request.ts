@@ -1,11 +1,11 @@
 // Parses the JSON form of a command: the body of POST …/commands, or a line of a batch.
 
-import type { AggregateKey, Metadata } from '../core/command.ts'
+import type { AggregateKey, Metadata } from '../core/aggregate/command.ts'
+import { checkAggregateKey, checkName } from '../core/aggregate/names.ts'
+import { withoutOwnMetadata } from '../core/aggregate/system-types.ts'
 import { GlynError, messageOf } from '../core/errors.ts'
-import { showValue } from '../core/format.ts'
-import { fromJson, NotJson } from '../core/json.ts'
-import { checkAggregateKey, checkName } from '../core/names.ts'
-import { withoutOwnMetadata } from '../core/system-types.ts'
+import { fromJson, NotJson } from '../core/json/json.ts'
+import { showValue } from '../core/text/format.ts'
 import { checkAt, checkMetadata as checkGivenMetadata, checkRetry, refuseField } from './check-arguments.ts'
 import { executeOptions, readSent } from './execute-options.ts'
 import type { ExecuteOptions } from './node-api.ts'

@@ -1,7 +1,7 @@
 // The API of named consumers: external clients that share the processing of events. The library, HTTP and the CLI all
 // use it.
-import type { EventEnvelope } from '../core/event.ts'
-import type { EventFilter } from '../core/event-filter.ts'
+import type { EventEnvelope } from '../core/events/event.ts'
+import type { EventFilter } from '../core/events/event-filter.ts'
 import type { LastError } from '../plugin/error-text.ts'
 import type { ConsumerDefinition } from '../readers/consumer/consumer.ts'
 import type { ParkedEvent } from '../readers/dead-letters/parked-events.ts'

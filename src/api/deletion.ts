@@ -1,5 +1,5 @@
 // The result of deleting an aggregate.
-import type { AggregateKey } from '../core/command.ts'
+import type { AggregateKey } from '../core/aggregate/command.ts'
 import type { NotReached } from './erasure-reports.ts'
 
 /** The result of a request to delete an aggregate. */

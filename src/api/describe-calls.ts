@@ -1,5 +1,5 @@
 // Describes the calls, the pause and the fan-outs of a handler or an activity, for the CLI and the dashboard.
-import { formatDuration } from '../core/format.ts'
+import { formatDuration } from '../core/text/format.ts'
 import { type WaitReason, waitReasons } from '../readers/reactions/waits.ts'
 import type { NodeStatus } from './node-api.ts'
 

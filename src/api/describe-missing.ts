@@ -1,5 +1,5 @@
 // Explains why a total is incomplete, for the CLI and the dashboard.
-import { formatIds } from '../core/format.ts'
+import { formatIds } from '../core/text/format.ts'
 import type { MissingPartitions } from './reaction-totals.ts'
 
 const reasons: Readonly<Record<MissingPartitions['reason'], (node: string) => string>> = {

@@ -1,5 +1,5 @@
 // Formats problems for the CLI and the dashboard: the affected nodes, duration, description and fix.
-import { formatDuration } from '../core/format.ts'
+import { formatDuration } from '../core/text/format.ts'
 import type { NodeStatus, ProblemDetails } from './node-api.ts'
 
 export interface FormattedProblem {

@@ -1,5 +1,5 @@
 // The words for the result of a verification, shared by the CLI, the dashboard, the test cluster and `check`.
-import { counted } from '../core/counted.ts'
+import { counted } from '../core/text/counted.ts'
 import {
   isAcceptance,
   type QueryVerification,

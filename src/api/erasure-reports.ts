@@ -1,5 +1,5 @@
 // The options and reports of the calls that erase a subject or search for lost keys.
-import type { AggregateKey } from '../core/command.ts'
+import type { AggregateKey } from '../core/aggregate/command.ts'
 
 /** The erasure state that one member reports. */
 export interface MemberMemory {

@@ -1,11 +1,11 @@
 // The single definition of command options. The library, HTTP, the OpenAPI document, clients, RPC and `send-command`
 // all use this table.
-import { type CommandOptions, commandOptionMethods } from '../core/command.ts'
+import { type CommandOptions, commandOptionMethods } from '../core/aggregate/command.ts'
+import { checkName } from '../core/aggregate/names.ts'
+import { checkUnless } from '../core/aggregate/unless.ts'
 import { GlynError } from '../core/errors.ts'
-import { showValue } from '../core/format.ts'
-import { checkName } from '../core/names.ts'
-import { parseToken } from '../core/token.ts'
-import { checkUnless } from '../core/unless.ts'
+import { parseToken } from '../core/history/token.ts'
+import { showValue } from '../core/text/format.ts'
 import { checkMetadata } from './check-arguments.ts'
 import { pickOptions } from './check-option-names.ts'
 import type { ExecuteOptions } from './node-api.ts'

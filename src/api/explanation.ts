@@ -2,7 +2,7 @@
 
 import type { QuarantinedAggregate } from '../aggregates/quarantine.ts'
 import type { Refusal } from '../aggregates/refusals.ts'
-import type { AggregateKey } from '../core/command.ts'
+import type { AggregateKey } from '../core/aggregate/command.ts'
 import type { Role } from '../raft/raft.ts'
 
 /** The result of `explain`: which nodes hold an aggregate, and why. */

@@ -1,6 +1,6 @@
 // Failures of queries, handlers, processes and consumers on all nodes: items being retried, and parked items (see
 // dead-letters.ts).
-import type { AggregateKey } from '../core/command.ts'
+import type { AggregateKey } from '../core/aggregate/command.ts'
 import type { ReadOptions } from './queries-api.ts'
 
 /** A parked event or command, with its aggregate and the reason and time of the failure. */

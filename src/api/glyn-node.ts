@@ -1,9 +1,16 @@
 // The node that the library returns. Every call that takes a name also takes a definition, which gives it exact types.
 
-import type { AnyAggregate } from '../core/aggregate.ts'
-import type { CommandNamed, CommandOf, EnvelopesOf, OutcomeOf, StateOf } from '../core/aggregate-types.ts'
-import type { Command } from '../core/command.ts'
-import type { EnvelopeOf, EventEnvelope } from '../core/event.ts'
+import type { AnyAggregate } from '../core/aggregate/aggregate.ts'
+import type {
+  CommandNamed,
+  CommandOf,
+  EnvelopesOf,
+  OutcomeOf,
+  StateOf,
+} from '../core/aggregate/aggregate-types.ts'
+import type { Command } from '../core/aggregate/command.ts'
+import type { Outcome } from '../core/aggregate/outcome.ts'
+import type { EnvelopeOf, EventEnvelope } from '../core/events/event.ts'
 import type {
   AggregatesFilter,
   DeliveredType,
@@ -11,8 +18,7 @@ import type {
   FilteredEvents,
   FilteredType,
   SubscriptionFilter,
-} from '../core/event-filter.ts'
-import type { Outcome } from '../core/outcome.ts'
+} from '../core/events/event-filter.ts'
 import type { AnyQuery } from '../readers/query/define-query.ts'
 import type { AnswerOf, ParametersOf, QuestionOf } from '../readers/query/query-types.ts'
 import { checkOptionNames, type OptionNames } from './check-option-names.ts'

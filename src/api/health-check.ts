@@ -1,7 +1,7 @@
 // The types with which a feature declares its health checks. Released output calls a health check a "promise".
 
 import type { ClusterState } from '../cluster/cluster-state.ts'
-import type { Fault } from '../core/faults.ts'
+import type { Fault } from '../core/failures/faults.ts'
 import type { EngineAdvice } from '../replication/partition-engine.ts'
 import type { ArchiveState } from './archive-status.ts'
 import type { ProblemSubject } from './cluster-status.ts'

@@ -1,8 +1,8 @@
 // Types for snapshots and for aggregate and node statistics, shared by the library, HTTP and the CLI.
 
 import type { QuarantinedAggregate } from '../aggregates/quarantine.ts'
-import type { AggregateKey } from '../core/command.ts'
-import type { Position } from '../core/position.ts'
+import type { AggregateKey } from '../core/aggregate/command.ts'
+import type { Position } from '../core/history/position.ts'
 
 /** The stored state of an aggregate at a sequence. It is only a cache of the events. */
 export interface AggregateSnapshot<State = unknown> {

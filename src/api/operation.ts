@@ -1,8 +1,8 @@
 // Defines an operation of the HTTP API. The OpenAPI document is generated from operations, as are the server route and
 // client method of those with a `call`.
 import type { z } from 'zod'
+import type { About, everything, Verb } from '../core/access/rights.ts'
 import { type ErrorCode, GlynError } from '../core/errors.ts'
-import type { About, everything, Verb } from '../core/rights.ts'
 import type { ConsumersApi } from './consumers-api.ts'
 import type { MemberApi, NodeApi } from './node-api.ts'
 import type { Responses } from './responses.ts'

@@ -1,6 +1,6 @@
 // The HTTP routes of process managers.
 import { z } from 'zod'
-import { processPrefix } from '../core/system-types.ts'
+import { processPrefix } from '../core/aggregate/system-types.ts'
 import { pausing } from './consumer-operations.ts'
 import {
   handlingDeadLetters,

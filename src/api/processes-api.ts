@@ -1,5 +1,5 @@
 // The API of process managers, shared by the library, HTTP and the CLI.
-import type { AggregateKey } from '../core/command.ts'
+import type { AggregateKey } from '../core/aggregate/command.ts'
 import type { RefusedCommand } from '../readers/dead-letters/refused-commands.ts'
 import type { PauseOutcome } from './handlers-api.ts'
 import type { ParkedOptions, ParkedSelection, ReadOptions } from './queries-api.ts'

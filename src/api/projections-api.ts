@@ -1,7 +1,7 @@
 // The types of `project`, which keeps a read model in the user's own database, and of the three calls that it makes.
-import type { AnyAggregate } from '../core/aggregate.ts'
-import type { EnvelopesOf } from '../core/aggregate-types.ts'
-import type { EnvelopeOf, EventEnvelope } from '../core/event.ts'
+import type { AnyAggregate } from '../core/aggregate/aggregate.ts'
+import type { EnvelopesOf } from '../core/aggregate/aggregate-types.ts'
+import type { EnvelopeOf, EventEnvelope } from '../core/events/event.ts'
 import type {
   AggregatesFilter,
   DeliveredType,
@@ -9,7 +9,7 @@ import type {
   FilteredType,
   ForgottenEvent,
   RemovedEvent,
-} from '../core/event-filter.ts'
+} from '../core/events/event-filter.ts'
 import type { ReadOptions } from './queries-api.ts'
 
 /**

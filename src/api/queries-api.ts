@@ -1,7 +1,7 @@
 // The API for managing queries (projections), shared by the library, HTTP and the CLI.
 
 import { GlynError } from '../core/errors.ts'
-import { showValue } from '../core/format.ts'
+import { showValue } from '../core/text/format.ts'
 import type { QueryStatus } from '../readers/query/query.ts'
 import type { SqlAnswer } from '../readers/query/sql/sql-limits.ts'
 import type { ParkedList, ParkedOutcome, ParkedSelection } from '../readers/query/thread/parked-operations.ts'

@@ -1,8 +1,8 @@
 // The thresholds and texts that the health checks of queries, handlers, process managers and consumers share.
 
-import { counted } from '../core/counted.ts'
-import { formatDuration } from '../core/format.ts'
-import { archiveWaitAdvice } from '../core/history-offloaded.ts'
+import { archiveWaitAdvice } from '../core/history/history-offloaded.ts'
+import { counted } from '../core/text/counted.ts'
+import { formatDuration } from '../core/text/format.ts'
 import type { SlowLink } from '../mesh/transfer-watch.ts'
 import type { LastError } from '../plugin/error-text.ts'
 import type { ClusterSources, Finding } from './health-check.ts'

@@ -1,11 +1,11 @@
 // The responses of the HTTP API. `response-schemas.json` is generated from these types and their docstrings.
 
 import type { QuarantinedAggregate } from '../aggregates/quarantine.ts'
-import type { AggregateKey } from '../core/command.ts'
+import type { AggregateKey } from '../core/aggregate/command.ts'
+import type { Accepted, Outcome, Rejected } from '../core/aggregate/outcome.ts'
 import type { ErrorBody } from '../core/errors.ts'
-import type { EventEnvelope } from '../core/event.ts'
-import type { Accepted, Outcome, Rejected } from '../core/outcome.ts'
-import type { Position } from '../core/position.ts'
+import type { EventEnvelope } from '../core/events/event.ts'
+import type { Position } from '../core/history/position.ts'
 import type { ClusterActivity, Flow, Speed } from './activity.ts'
 import type { ArchiveRepair, ArchiveSync, ConfirmedOff, SkippedErasures } from './archive-api.ts'
 import type { NodeStatus, PlacementStatus, SharedSettings } from './cluster-status.ts'

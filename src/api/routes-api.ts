@@ -1,6 +1,6 @@
 // What the public listener needs from a node to serve the application's routes. `src/features/routes` implements it. It is
 // not part of the public node API, so it is stored under a symbol.
-import type { Timing } from '../core/timings.ts'
+import type { Timing } from '../core/meters/timings.ts'
 import type { LastError } from '../plugin/error-text.ts'
 import type { UserSession } from './users-api.ts'
 

@@ -1,10 +1,10 @@
 // Types and summaries of a story: the causal trace of a business case, with its events, process steps and pending work.
 // The library, HTTP, the CLI and the dashboard share them.
 
-import { aggregateName } from '../core/aggregate-name.ts'
-import type { AggregateKey } from '../core/command.ts'
-import { parseEventId } from '../core/record.ts'
-import { processPrefix } from '../core/system-types.ts'
+import { aggregateName } from '../core/aggregate/aggregate-name.ts'
+import type { AggregateKey } from '../core/aggregate/command.ts'
+import { processPrefix } from '../core/aggregate/system-types.ts'
+import { parseEventId } from '../core/events/record.ts'
 
 /** A column of a story: the events of one aggregate, or the steps of one process instance. */
 export interface StoryLane {

@@ -1,8 +1,8 @@
 // The schemas and descriptions of subscription options. `GET /v1/events`, the OpenAPI document, clients, mesh paging and the
 // flags of `events` use these tables.
 import { GlynError } from '../core/errors.ts'
-import type { SubscriptionFilter } from '../core/event-filter.ts'
-import { showValue } from '../core/format.ts'
+import type { SubscriptionFilter } from '../core/events/event-filter.ts'
+import { showValue } from '../core/text/format.ts'
 import { pickOptions } from './check-option-names.ts'
 import type { NodeApi, SubscribeOptions } from './node-api.ts'
 import type { Option } from './operation.ts'

@@ -1,7 +1,7 @@
 // How clients send the options of a subscription, and how a node confirms them. This file also runs in browsers, so the
 // descriptions of the options are in subscribe-options.ts.
 import { GlynError } from '../core/errors.ts'
-import type { SubscriptionFilter } from '../core/event-filter.ts'
+import type { SubscriptionFilter } from '../core/events/event-filter.ts'
 import type { NodeApi, SubscribeOptions } from './node-api.ts'
 
 /** The options in the form that `subscribe` takes. */

@@ -1,15 +1,15 @@
 // Builds the envelope that carries a command to its aggregate's leader. Nodes and mesh clients share it.
 
+import { sentBy, type User } from '../core/access/user.ts'
 import {
   type AggregateKey,
   asRetry,
   type Command,
   type CommandEnvelope,
   toJsonCommand,
-} from '../core/command.ts'
-import { checkAggregateKey, checkName } from '../core/names.ts'
-import { refuseOwnNames } from '../core/system-types.ts'
-import { sentBy, type User } from '../core/user.ts'
+} from '../core/aggregate/command.ts'
+import { checkAggregateKey, checkName } from '../core/aggregate/names.ts'
+import { refuseOwnNames } from '../core/aggregate/system-types.ts'
 import { withCause } from '../readers/reactions/cause.ts'
 import { checkMetadata, checkRetry } from './check-arguments.ts'
 import { createCommandId } from './command-id.ts'

@@ -1,6 +1,6 @@
 // The API of named HTTP access tokens, shared by the library, HTTP and the CLI.
 import { hash } from 'node:crypto'
-import type { AccessToken, Verb } from '../core/rights.ts'
+import type { AccessToken, Verb } from '../core/access/rights.ts'
 import type { ReadOptions } from './queries-api.ts'
 
 /** The prefix makes a leaked token recognisable. */

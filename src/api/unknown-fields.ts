@@ -1,7 +1,8 @@
 // Turns unknown fields into messages with a suggestion. `status`, the log, `doctor`, `check` and the testing helpers all
 // print these messages.
-import { showValue } from '../core/format.ts'
-import type { UnknownField } from '../core/unknown-fields.ts'
+
+import type { UnknownField } from '../core/code/unknown-fields.ts'
+import { showValue } from '../core/text/format.ts'
 import { isActivity } from '../readers/activity/define-activity.ts'
 import { type DefinitionKind, findDefinitionFields } from '../readers/definition-fields.ts'
 import { findMisspelt } from './misspelt.ts'

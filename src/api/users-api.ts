@@ -1,7 +1,7 @@
 // What the HTTP server needs from a node to serve signed-in users. `src/features/users` implements it. It is not part of
 // the public node API, so it is stored under a symbol.
-import type { Rights, UserCall } from '../core/rights.ts'
-import type { User } from '../core/user.ts'
+import type { Rights, UserCall } from '../core/access/rights.ts'
+import type { User } from '../core/access/user.ts'
 
 /** A URL or a body up to this size costs no more than its request, and does not count towards `bytesPerSecond`. */
 export const smallInputBytes = 512

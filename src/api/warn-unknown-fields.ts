@@ -1,6 +1,7 @@
 // Warns about unknown fields, in a log or else on the standard error stream of the process.
+
+import type { UnknownField } from '../core/code/unknown-fields.ts'
 import { type Log, silentLog } from '../core/log.ts'
-import type { UnknownField } from '../core/unknown-fields.ts'
 import { reportUnknownFields, unknownFieldText } from './unknown-fields.ts'
 
 /** Field names may come from data, so the number of warnings is limited. */

@@ -4,8 +4,8 @@ import type { BatchConnection } from '../client/batch-connection.ts'
 import type { ControlClient } from '../client/control-client.ts'
 import type { PeerClient } from '../client/peer-client.ts'
 import { callRetrying } from '../client/retrying.ts'
+import type { Outcome } from '../core/aggregate/outcome.ts'
 import { GlynError } from '../core/errors.ts'
-import type { Outcome } from '../core/outcome.ts'
 
 /** The timeout of one attempt, after which another node is tried. The node retries internally for the same time. */
 const attemptMsMax = 10_000

@@ -1,9 +1,9 @@
 // Validates import records against the aggregate types and event schemas of the config directory.
 import { findNearest } from '../api/suggest.ts'
-import type { AnyAggregate } from '../core/aggregate.ts'
-import type { EventEnvelope } from '../core/event.ts'
-import { eventIssues } from '../core/schema-issues.ts'
-import { describeMisfit, misfitOf } from '../core/upcast.ts'
+import type { AnyAggregate } from '../core/aggregate/aggregate.ts'
+import type { EventEnvelope } from '../core/events/event.ts'
+import { describeMisfit, misfitOf } from '../core/events/upcast.ts'
+import { eventIssues } from '../core/json/schema-issues.ts'
 
 /**
  * Returns what is wrong with an event, or null. An undefined type passes unless it looks like a typo, because a history

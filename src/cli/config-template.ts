@@ -2,8 +2,8 @@
 import { copyFile, readdir } from 'node:fs/promises'
 import { dirname, join, relative } from 'node:path'
 import { fileURLToPath } from 'node:url'
+import { isClutter } from '../core/code/folder-clutter.ts'
 import { ownFileUrl } from '../core/entry-points.ts'
-import { isClutter } from '../core/folder-clutter.ts'
 import { makeDirectory } from '../platform/make-directory.ts'
 
 /** The folder is next to bin/ and dist/ in the package. A checkout runs with the same folder. */

@@ -1,6 +1,6 @@
 // Warns if removing a member leaves too few replicas of each partition.
 import type { NodeStatus } from '../api/node-api.ts'
-import { oddAtMost } from '../core/placement.ts'
+import { oddAtMost } from '../core/partitions/placement.ts'
 
 /** Returns the warning, or null if enough replicas remain or the member holds none. */
 export function fewerCopies(

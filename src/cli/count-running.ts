@@ -1,7 +1,7 @@
 // Counts the running instances and the timers that an export leaves out.
 import type { ControlClient } from '../client/control-client.ts'
-import { counted } from '../core/counted.ts'
 import { isGlynError } from '../core/errors.ts'
+import { counted } from '../core/text/counted.ts'
 import type { RunningCounts } from '../features/process-instances/count-stored.ts'
 
 export async function* countOnNode({ processes }: ControlClient): RunningCounts {

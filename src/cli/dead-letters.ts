@@ -11,7 +11,7 @@ import {
 import type { ParkedSelection } from '../api/queries-api.ts'
 import { suggesting } from '../api/suggest.ts'
 import type { ControlClient } from '../client/control-client.ts'
-import { aggregateName } from '../core/aggregate-name.ts'
+import { aggregateName } from '../core/aggregate/aggregate-name.ts'
 import { GlynError, isGlynError } from '../core/errors.ts'
 import {
   type CommandContext,

@@ -1,6 +1,6 @@
 // Computes the number of entries in a backup from its header.
 
-import { parseToken } from '../core/token.ts'
+import { parseToken } from '../core/history/token.ts'
 import type { BackupHeader } from '../features/backup/backup-contents.ts'
 
 export const entriesIn = ({ token }: BackupHeader): number =>

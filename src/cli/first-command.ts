@@ -1,8 +1,8 @@
 // Finds a command line that works with the application of a node that has just started.
 import { join } from 'node:path'
 import type { NodeApi } from '../api/node-api.ts'
-import type { AnyAggregate } from '../core/aggregate.ts'
-import { decide } from '../core/decide.ts'
+import type { AnyAggregate } from '../core/aggregate/aggregate.ts'
+import { decide } from '../core/aggregate/decide.ts'
 import { isGlynError } from '../core/errors.ts'
 import { loadAggregates } from '../plugin/load-aggregates.ts'
 

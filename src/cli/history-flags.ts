@@ -2,7 +2,7 @@
 import type { Command } from 'commander'
 import { subscribeOptions } from '../api/subscribe-options.ts'
 import { GlynError } from '../core/errors.ts'
-import { parseToken } from '../core/token.ts'
+import { parseToken } from '../core/history/token.ts'
 import type { RowOptions } from '../features/export/index.ts'
 import { checkMoment } from '../time/moment.ts'
 import type { StoreFlags } from './direct-store.ts'

@@ -1,10 +1,10 @@
 // `import --records` checks a table or a JSON file, reports what is doubtful, and writes its rows as past events.
 import { existsSync } from 'node:fs'
 import { join, resolve } from 'node:path'
-import type { AnyAggregate } from '../core/aggregate.ts'
-import { counted } from '../core/counted.ts'
+import type { AnyAggregate } from '../core/aggregate/aggregate.ts'
 import { GlynError, messageOf } from '../core/errors.ts'
 import { levelOf } from '../core/level.ts'
+import { counted } from '../core/text/counted.ts'
 import { gatherAggregates, importCommands } from '../features/export/index.ts'
 import { checkEventTime } from '../time/moment.ts'
 import { parseDateOrder, parseDecimalSeparator } from './cell-formats.ts'

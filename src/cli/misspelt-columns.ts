@@ -1,11 +1,11 @@
 // Finds the fields of records that a schema spells differently, such as AMOUNT for amount. Nothing is renamed, because a
 // repeated import must give the same events even if the schema has changed.
 import type { StandardSchemaV1 } from '@standard-schema/spec'
-import type { AnyAggregate } from '../core/aggregate.ts'
+import type { AnyAggregate } from '../core/aggregate/aggregate.ts'
 import { hasCode } from '../core/errors.ts'
-import { toJsonSchema } from '../core/json-schema.ts'
-import { schemaIssues, validateSync } from '../core/schema-issues.ts'
-import { currentVersion } from '../core/upcast.ts'
+import { currentVersion } from '../core/events/upcast.ts'
+import { toJsonSchema } from '../core/json/json-schema.ts'
+import { schemaIssues, validateSync } from '../core/json/schema-issues.ts'
 import { quoted } from './quoted.ts'
 import type { RecordCommand } from './read-records.ts'
 

@@ -1,5 +1,5 @@
 // What `restore` reports about the erasures and deletions of other clusters with the same history.
-import { counted } from '../core/counted.ts'
+import { counted } from '../core/text/counted.ts'
 import type { OtherClusterReport, OtherRemovalsReport } from '../features/archive/restore/other-removals.ts'
 import { listAggregates } from './restore-report.ts'
 

@@ -1,8 +1,8 @@
 // Says what a change of the placement strategy costs, before it is made.
 import type { ControlClient } from '../client/control-client.ts'
-import { counted } from '../core/counted.ts'
 import { levelForRing } from '../core/level.ts'
-import type { PlacementStrategy } from '../core/placement.ts'
+import type { PlacementStrategy } from '../core/partitions/placement.ts'
+import { counted } from '../core/text/counted.ts'
 import { statusIfAllowed } from './full-copy-warning.ts'
 
 const endsRollback = `raises the cluster level to ${levelForRing}, after which no member can roll back to 0.8.0 or earlier`

@@ -3,7 +3,7 @@
 import { existsSync, statSync } from 'node:fs'
 import { resolve } from 'node:path'
 import { GlynError } from '../core/errors.ts'
-import { mayBeSecret, withoutSecrets } from '../core/without-secrets.ts'
+import { mayBeSecret, withoutSecrets } from '../core/text/without-secrets.ts'
 import type { NodeSettings } from '../options/node-settings.ts'
 import { settingNames } from '../options/option-table.ts'
 import { connectionValues, type SettingValue, type ValueOf } from '../options/text-values.ts'

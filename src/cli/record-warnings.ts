@@ -1,7 +1,7 @@
 // Collects what is doubtful about the records of an import. Each kind of doubt is one warning, however many rows have it.
-import type { AnyAggregate } from '../core/aggregate.ts'
-import { counted } from '../core/counted.ts'
+import type { AnyAggregate } from '../core/aggregate/aggregate.ts'
 import { hasCode } from '../core/errors.ts'
+import { counted } from '../core/text/counted.ts'
 import { findFault } from './check-records.ts'
 import { findMisspeltFields, type MisspeltField } from './misspelt-columns.ts'
 import type { RecordCommand, RecordOptions } from './read-records.ts'

@@ -1,5 +1,5 @@
 // Describes, for `recover`, how its plan compares with the archive, and what lost events mean for outside services.
-import { counted } from '../core/counted.ts'
+import { counted } from '../core/text/counted.ts'
 import type { ArchiveComparison, RecoveryProposal } from '../features/recovery/index.ts'
 import type { Io } from './io.ts'
 import { quoted } from './quoted.ts'

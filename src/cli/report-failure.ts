@@ -1,9 +1,9 @@
 // Reports a failed command: the error, the next step and the exit code.
 import { CommanderError } from 'commander'
 import { type ErrorCode, exitCodeOf, GlynError, isGlynError, messageOf, toErrorBody } from '../core/errors.ts'
-import { faultOf } from '../core/faults.ts'
+import { faultOf } from '../core/failures/faults.ts'
 import { readDependencyText } from '../core/foreign-texts/dependencies.ts'
-import { withoutSecrets } from '../core/without-secrets.ts'
+import { withoutSecrets } from '../core/text/without-secrets.ts'
 import { isPermanentFailure } from '../features/archive/locations/object-store.ts'
 import { toMachineError } from '../machine/diagnose-file.ts'
 import { machineFaultNamed } from '../machine/machine-faults.ts'

@@ -1,8 +1,8 @@
 // Describes, for `restore` and `backup verify`, what a restore does not recover.
 
-import { aggregateName } from '../core/aggregate-name.ts'
-import type { AggregateKey } from '../core/command.ts'
-import { formatDuration } from '../core/format.ts'
+import { aggregateName } from '../core/aggregate/aggregate-name.ts'
+import type { AggregateKey } from '../core/aggregate/command.ts'
+import { formatDuration } from '../core/text/format.ts'
 import {
   type BackupHeader,
   type LostRange,

@@ -4,7 +4,7 @@ import { resolve } from 'node:path'
 import { decodeFile } from '../api/decode-text.ts'
 import type { ClientTls } from '../client/http-calls.ts'
 import { GlynError } from '../core/errors.ts'
-import { unreadableSecretFile } from '../core/without-secrets.ts'
+import { unreadableSecretFile } from '../core/text/without-secrets.ts'
 import { cleanValue } from './clean-value.ts'
 import type { Io } from './io.ts'
 

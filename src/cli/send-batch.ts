@@ -3,10 +3,10 @@ import { createReadStream } from 'node:fs'
 import { resolve } from 'node:path'
 import { v7 as uuidv7 } from 'uuid'
 import { type BatchRequest, parseBatchRequest } from '../api/command-request.ts'
-import { aggregateName } from '../core/aggregate-name.ts'
-import type { Metadata } from '../core/command.ts'
+import { aggregateName } from '../core/aggregate/aggregate-name.ts'
+import type { Metadata } from '../core/aggregate/command.ts'
+import type { Outcome } from '../core/aggregate/outcome.ts'
 import { exitCodeOf, GlynError, isGlynError, toErrorBody } from '../core/errors.ts'
-import type { Outcome } from '../core/outcome.ts'
 import { createKeyedScheduler } from '../server/keyed-scheduler.ts'
 import {
   type BatchSender,

@@ -2,7 +2,7 @@
 
 import { type LogFn, type Logger, pino, stdSerializers } from 'pino'
 import { fullMessage } from '../core/errors.ts'
-import { faultOf } from '../core/faults.ts'
+import { faultOf } from '../core/failures/faults.ts'
 import type { LogFields } from '../core/log.ts'
 import { machineFaultNamed } from '../machine/machine-faults.ts'
 import type { Io } from './io.ts'

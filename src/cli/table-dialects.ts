@@ -1,6 +1,6 @@
 // How each database spells NULL, empty text, escapes and booleans in an export, and how to recognise such a file.
 import { GlynError } from '../core/errors.ts'
-import { showValue } from '../core/format.ts'
+import { showValue } from '../core/text/format.ts'
 import type { Field } from './record-columns.ts'
 
 export interface DatabaseDialect {

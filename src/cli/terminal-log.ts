@@ -1,7 +1,8 @@
 // Presents the records of the log to a person at a terminal: one line each, and the source of a broken file.
+
+import { stackOf } from '../core/failures/thrown-value.ts'
 import type { LogFields } from '../core/log.ts'
-import { type HintFields, type TerminalHints, terminalHints } from '../core/terminal-hints.ts'
-import { stackOf } from '../core/thrown-value.ts'
+import { type HintFields, type TerminalHints, terminalHints } from '../core/text/terminal-hints.ts'
 import { formatTimeOfDay } from '../time/local-time.ts'
 import { asCalled } from './as-called.ts'
 import { createPaint, type Io, onTerminal } from './io.ts'

@@ -2,7 +2,7 @@
 import { hash } from 'node:crypto'
 import { LRUCache } from 'lru-cache'
 import type { BatchRequest } from '../api/command-request.ts'
-import type { Outcome } from '../core/outcome.ts'
+import type { Outcome } from '../core/aggregate/outcome.ts'
 
 /** The number of command ids that are remembered. They need about 20 MB. */
 const idsMax = 100_000

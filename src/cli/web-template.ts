@@ -4,8 +4,8 @@ import { existsSync } from 'node:fs'
 import { readdir, readFile } from 'node:fs/promises'
 import { dirname, join, relative, resolve, sep } from 'node:path'
 import { fileURLToPath } from 'node:url'
+import { isClutter } from '../core/code/folder-clutter.ts'
 import { ownFileUrl } from '../core/entry-points.ts'
-import { isClutter } from '../core/folder-clutter.ts'
 
 interface Manifest {
   readonly dependencies?: Readonly<Record<string, string>>

@@ -3,9 +3,9 @@
 import type { BatchRequest } from '../api/command-request.ts'
 import { inOrder, ndjson, streamHeartbeatMs } from '../api/media-types.ts'
 import { readAnswerLines } from '../api/read-lines.ts'
+import type { Outcome } from '../core/aggregate/outcome.ts'
 import type { Cancel } from '../core/clock.ts'
 import { type ErrorBody, fromErrorBody, GlynError } from '../core/errors.ts'
-import type { Outcome } from '../core/outcome.ts'
 import { systemClock } from '../platform/system-clock.ts'
 import { bodyBytesMax, type HttpCalls, inBodies } from './http-calls.ts'
 

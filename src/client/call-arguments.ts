@@ -1,7 +1,7 @@
 // Small helpers for the arguments of a client's calls. This file also runs in browsers.
-import type { AnyAggregate } from '../core/aggregate.ts'
+import type { AnyAggregate } from '../core/aggregate/aggregate.ts'
+import { toText } from '../core/aggregate/names.ts'
 import { GlynError } from '../core/errors.ts'
-import { toText } from '../core/names.ts'
 import type { AnyQuery } from '../readers/query/define-query.ts'
 
 /** Invalid values pass through, so that the call's own validation reports them. */

@@ -2,7 +2,7 @@
 
 import { mistakenMark } from '../api/media-types.ts'
 import { GlynError, isGlynError } from '../core/errors.ts'
-import { faultOf } from '../core/faults.ts'
+import { faultOf } from '../core/failures/faults.ts'
 
 export interface ClusterChoice {
   /** Returns the headers with the preference that makes another cluster refuse the request. */

@@ -3,7 +3,7 @@
 
 import type { Deletion } from '../api/deletion.ts'
 import type { NodeApi, ReadOptions } from '../api/node-api.ts'
-import type { AnyAggregate } from '../core/aggregate.ts'
+import type { AnyAggregate } from '../core/aggregate/aggregate.ts'
 import { GlynError } from '../core/errors.ts'
 import type { TicketCalls } from './ticket-calls.ts'
 

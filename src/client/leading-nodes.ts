@@ -3,10 +3,10 @@
 // the default route.
 
 import type { NodeApi } from '../api/node-api.ts'
+import type { AggregateKey } from '../core/aggregate/command.ts'
 import type { Clock } from '../core/clock.ts'
-import type { AggregateKey } from '../core/command.ts'
 import { hasCode, isGlynError } from '../core/errors.ts'
-import { partitionOf } from '../core/partition-of.ts'
+import { partitionOf } from '../core/partitions/partition-of.ts'
 import type { ControlClient } from './control-client.ts'
 
 /** How often leadership is refreshed while commands are being sent. */

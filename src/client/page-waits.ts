@@ -1,6 +1,6 @@
 // A member holds a request for a page of events until there are some. This ends that wait, and the subscription behind it,
 // as soon as the client has left.
-import { decodeJson, encodeJson } from '../core/json.ts'
+import { decodeJson, encodeJson } from '../core/json/json.ts'
 import type { Rpc } from '../mesh/rpc.ts'
 
 const endMethod = 'client.events-end'

@@ -8,9 +8,9 @@
 import { checkPositive, checkRetry } from '../api/check-arguments.ts'
 import type { NodeApi, ReadOptions } from '../api/node-api.ts'
 import { callTimeoutMs, timeoutMsMax } from '../api/timeouts.ts'
+import { toText } from '../core/aggregate/names.ts'
 import type { Clock } from '../core/clock.ts'
 import { afterOpenAttempt, GlynError, isGlynError, leavesOutcomeOpen } from '../core/errors.ts'
-import { toText } from '../core/names.ts'
 import { type Attempt, type RetryOptions, retrying, within } from '../time/waiting.ts'
 
 /** What a client takes from the platform that it runs on. */

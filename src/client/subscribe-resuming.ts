@@ -2,9 +2,9 @@
 // mesh request delivers one page. Both resume in the same way. This file also runs in browsers.
 import type { NodeApi, Subscription } from '../api/node-api.ts'
 import { type GlynError, hasCode, isGlynError } from '../core/errors.ts'
-import type { EventEnvelope } from '../core/event.ts'
-import { checkEventFilter, isOfAggregate } from '../core/event-filter.ts'
-import { isArchiveFailure } from '../core/history-offloaded.ts'
+import type { EventEnvelope } from '../core/events/event.ts'
+import { checkEventFilter, isOfAggregate } from '../core/events/event-filter.ts'
+import { isArchiveFailure } from '../core/history/history-offloaded.ts'
 import { interruptible } from '../time/interruptible.ts'
 import { pause } from '../time/waiting.ts'
 import { type ClientPlatform, retryCall } from './retry-policy.ts'

@@ -1,8 +1,8 @@
 // Reports the unknown options of a client and of its calls. A client has no `status`, so it uses its log or a process warning.
 import { watchCallFields } from '../api/call-fields.ts'
 import { warnOfUnknownFields } from '../api/warn-unknown-fields.ts'
+import { createSeenFields } from '../core/code/unknown-fields.ts'
 import type { Log } from '../core/log.ts'
-import { createSeenFields } from '../core/unknown-fields.ts'
 
 export function watchClient<Client extends object>(
   client: Client,

@@ -2,7 +2,7 @@
 // activates a version once the cluster level allows it and the record of every full member has it.
 
 import type { Clock } from '../core/clock.ts'
-import { faultOf } from '../core/faults.ts'
+import { faultOf } from '../core/failures/faults.ts'
 import type { Log } from '../core/log.ts'
 import { throttledLog } from '../time/throttled-log.ts'
 import { type ClusterNode, type ClusterState, levelForProcessVersions } from './cluster-state.ts'

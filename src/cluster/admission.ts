@@ -1,6 +1,6 @@
 // The member's side of joining: it describes the cluster to any peer, and admits new nodes. `joining.ts` is the other side.
 import { GlynError } from '../core/errors.ts'
-import { decodeJson, encodeJson } from '../core/json.ts'
+import { decodeJson, encodeJson } from '../core/json/json.ts'
 import type { Rpc } from '../mesh/rpc.ts'
 import type { ClusterDescription, ClusterNode, ClusterSettings } from './cluster-state.ts'
 import type { ControllerLog } from './controller-log.ts'

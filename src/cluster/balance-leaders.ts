@@ -1,8 +1,8 @@
 // Evens out the number of partitions that each node leads. The hash alone leaves a third of the nodes without a
 // leadership if there are about as many nodes as partitions. Only the order of each partition's voters changes, so no data moves.
 import { levelOf } from '../core/level.ts'
-import type { Placement } from '../core/placement.ts'
-import type { ReplicaId } from '../core/replica-id.ts'
+import type { Placement } from '../core/partitions/placement.ts'
+import type { ReplicaId } from '../core/partitions/replica-id.ts'
 import { type ClusterState, members } from './cluster-state.ts'
 
 const levelForBalancedLeaders = 6

@@ -2,9 +2,9 @@
 // many partitions share a line and brief ones are not logged.
 
 import type { Cancel, Clock } from '../core/clock.ts'
-import { formatDuration, formatIds } from '../core/format.ts'
 import type { Log } from '../core/log.ts'
-import { hints, routine } from '../core/terminal-hints.ts'
+import { formatDuration, formatIds } from '../core/text/format.ts'
+import { hints, routine } from '../core/text/terminal-hints.ts'
 import { repeat } from '../time/waiting.ts'
 import type { Poller } from './poller.ts'
 

@@ -2,7 +2,7 @@
 // would stop all of them permanently.
 import { z } from 'zod'
 import { GlynError } from '../core/errors.ts'
-import { schemaIssues } from '../core/schema-issues.ts'
+import { schemaIssues } from '../core/json/schema-issues.ts'
 import type { ControllerCommand } from './cluster-state.ts'
 
 const name = z.string().min(1)

@@ -1,8 +1,8 @@
 // Answers common questions about the cluster: who is a member, who holds a partition, and who is reachable.
 
 import type { Clock } from '../core/clock.ts'
-import { controllerPartition } from '../core/partition-of.ts'
-import { peerIdOf, type ReplicaId } from '../core/replica-id.ts'
+import { controllerPartition } from '../core/partitions/partition-of.ts'
+import { peerIdOf, type ReplicaId } from '../core/partitions/replica-id.ts'
 import type { Mesh } from '../mesh/mesh.ts'
 import type { LeaderTable } from '../registry/leader-table.ts'
 import type { PartitionEngine } from '../replication/partition-engine.ts'

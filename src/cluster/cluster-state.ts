@@ -1,12 +1,13 @@
 // The state in the controller's log: the cluster's settings, its nodes, and the desired replicas of every partition. It
 // is a pure fold over the committed entries of group 0, so every node has the same state at the same index.
+
+import { type AccessToken, isExpired } from '../core/access/rights.ts'
+import type { Grouping } from '../core/aggregate/grouping.ts'
 import { GlynError } from '../core/errors.ts'
-import type { Grouping } from '../core/grouping.ts'
 import { firstLevel, levelForNamedGroups, levelForRing, levelForStamps, levelOf } from '../core/level.ts'
-import { partitionOfGroup } from '../core/partition-of.ts'
-import type { Placement, PlacementStrategy } from '../core/placement.ts'
-import type { ReplicaId } from '../core/replica-id.ts'
-import { type AccessToken, isExpired } from '../core/rights.ts'
+import { partitionOfGroup } from '../core/partitions/partition-of.ts'
+import type { Placement, PlacementStrategy } from '../core/partitions/placement.ts'
+import type { ReplicaId } from '../core/partitions/replica-id.ts'
 
 export interface ClusterSettings {
   readonly clusterId: string
@@ -38,7 +39,7 @@ export interface ClusterSettings {
    */
   readonly engine?: 'database'
   /**
-   * The list of cuts that defines the global order (see `core/event-order.ts`). Absent until a reader asks for that
+   * The list of cuts that defines the global order (see `core/history/event-order.ts`). Absent until a reader asks for that
    * order.
    */
   readonly cuts?: string

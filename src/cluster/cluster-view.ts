@@ -1,8 +1,8 @@
 // Builds the plain-data view of the cluster that the change log polls.
 
-import { controllerPartition } from '../core/partition-of.ts'
-import type { Placement } from '../core/placement.ts'
-import { peerIdOf } from '../core/replica-id.ts'
+import { controllerPartition } from '../core/partitions/partition-of.ts'
+import type { Placement } from '../core/partitions/placement.ts'
+import { peerIdOf } from '../core/partitions/replica-id.ts'
 import type { Mesh } from '../mesh/mesh.ts'
 import type { LeaderTable } from '../registry/leader-table.ts'
 import type { PartitionEngine } from '../replication/partition-engine.ts'

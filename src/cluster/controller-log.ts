@@ -2,10 +2,10 @@
 // commands.
 import type { Clock } from '../core/clock.ts'
 import { type ErrorCode, GlynError, hasCode } from '../core/errors.ts'
-import { encodeJson } from '../core/json.ts'
+import { encodeJson } from '../core/json/json.ts'
 import { firstLevel } from '../core/level.ts'
 import type { Log } from '../core/log.ts'
-import { peerIdOf } from '../core/replica-id.ts'
+import { peerIdOf } from '../core/partitions/replica-id.ts'
 import type { Rpc } from '../mesh/rpc.ts'
 import type { RoleChange } from '../raft/raft.ts'
 import type { PartitionGroup } from '../replication/partition-engine.ts'

@@ -1,8 +1,8 @@
 // Limits how much new replicas copy at once from the groups that this node leads. A replica that has caught up does not
 // count, and the limits apply per node, so a stuck node blocks no other.
-import type { GroupStatus } from '../core/group-status.ts'
-import type { Placement } from '../core/placement.ts'
-import { peerIdOf, type ReplicaId } from '../core/replica-id.ts'
+import type { GroupStatus } from '../core/partitions/group-status.ts'
+import type { Placement } from '../core/partitions/placement.ts'
+import { peerIdOf, type ReplicaId } from '../core/partitions/replica-id.ts'
 
 /**
  * At most `groupsMax` groups copy to one node at once. More may do so while that node lacks at most `entriesMax`

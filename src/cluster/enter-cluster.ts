@@ -2,10 +2,10 @@
 
 import { invariant } from '../core/assert.ts'
 import type { Clock } from '../core/clock.ts'
-import { counted } from '../core/counted.ts'
 import { GlynError, messageOf } from '../core/errors.ts'
 import { type ReleaseLevels, thisRelease } from '../core/level.ts'
 import type { Log } from '../core/log.ts'
+import { counted } from '../core/text/counted.ts'
 import type { LeaderTable } from '../registry/leader-table.ts'
 import type { PartitionEngine } from '../replication/partition-engine.ts'
 import type { RaftEngine } from '../replication/raft-engine.ts'

@@ -1,8 +1,8 @@
 // Keeps a full copy of every partition on a disk. A node with `--keep-local` offloads old events to the archive, and relies on a voter
 // that keeps all of them. Pure, so every member computes the same placement from the same state.
 import { levelForFullCopies, levelOf } from '../core/level.ts'
-import { oddAtMost } from '../core/placement.ts'
-import type { ReplicaId } from '../core/replica-id.ts'
+import { oddAtMost } from '../core/partitions/placement.ts'
+import type { ReplicaId } from '../core/partitions/replica-id.ts'
 import { type ClusterNode, type ClusterState, members } from './cluster-state.ts'
 
 /**

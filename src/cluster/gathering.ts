@@ -1,7 +1,7 @@
 // Runs cluster formation on an empty node. It exchanges promises with the other waiting nodes, and stores its own on
 // disk. `forming.ts` makes the decisions.
 import { GlynError, isGlynError } from '../core/errors.ts'
-import { decodeJson, encodeJson } from '../core/json.ts'
+import { decodeJson, encodeJson } from '../core/json/json.ts'
 import type { Mesh, PeerAddress } from '../mesh/mesh.ts'
 import type { Rpc } from '../mesh/rpc.ts'
 import type { ClusterDescription, ClusterNode, ClusterSettings, WantedCluster } from './cluster-state.ts'

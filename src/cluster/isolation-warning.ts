@@ -2,7 +2,7 @@
 // replaced while this node was down, it stays isolated until it is given a member's address, because it ignores unknown
 // peers.
 import type { Cancel, Clock } from '../core/clock.ts'
-import { formatDuration } from '../core/format.ts'
+import { formatDuration } from '../core/text/format.ts'
 import { describeDialError } from '../mesh/dialling/dial-error.ts'
 import { secretAdvice } from '../mesh/dialling/secret-advice.ts'
 import type { Mesh } from '../mesh/mesh.ts'

@@ -1,7 +1,7 @@
 // Decides for whom a joining node relays. Joining needs a quorum, and voters behind NAT may have none until the
 // replacement of their only relay connects them again.
 import { isGlynError } from '../core/errors.ts'
-import { decodeJson } from '../core/json.ts'
+import { decodeJson } from '../core/json/json.ts'
 import type { Log } from '../core/log.ts'
 import type { RelayCheck } from '../mesh/mesh.ts'
 import type { Rpc } from '../mesh/rpc.ts'

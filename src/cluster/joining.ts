@@ -2,7 +2,7 @@
 // form the cluster also waits for the other empty nodes.
 import type { Clock } from '../core/clock.ts'
 import { GlynError, messageOf } from '../core/errors.ts'
-import { decodeJson, encodeJson } from '../core/json.ts'
+import { decodeJson, encodeJson } from '../core/json/json.ts'
 import type { Mesh, PeerAddress } from '../mesh/mesh.ts'
 import type { Rpc } from '../mesh/rpc.ts'
 import { pause, withDeadline } from '../time/waiting.ts'

@@ -2,9 +2,9 @@
 // vouches for. After a long downtime, a node's log may end before the current leaders joined.
 
 import type { Clock } from '../core/clock.ts'
-import { decodeJson } from '../core/json.ts'
+import { decodeJson } from '../core/json/json.ts'
 import type { Log } from '../core/log.ts'
-import { routine } from '../core/terminal-hints.ts'
+import { routine } from '../core/text/terminal-hints.ts'
 import type { Mesh, PeerAddress } from '../mesh/mesh.ts'
 import type { Rpc } from '../mesh/rpc.ts'
 import type { ClusterNode } from './cluster-state.ts'

@@ -1,8 +1,8 @@
 // New features are refused until the cluster level rises. The error names the members that block the rise, or the
 // remaining time. Only the controller's leader knows since when all members have run the newer release.
 import { type ErrorCode, GlynError } from '../core/errors.ts'
-import { formatDuration } from '../core/format.ts'
 import { levelOf } from '../core/level.ts'
+import { formatDuration } from '../core/text/format.ts'
 import { type ClusterState, members } from './cluster-state.ts'
 import { levelHolders } from './level-holders.ts'
 import type { MemberCalls } from './member-calls.ts'

@@ -3,7 +3,7 @@
 
 import { type GlynError, isGlynError } from '../core/errors.ts'
 import { isUnsupportedMethod } from '../core/foreign-texts/older-releases.ts'
-import { decodeJson, encodeJson } from '../core/json.ts'
+import { decodeJson, encodeJson } from '../core/json/json.ts'
 import type { Log } from '../core/log.ts'
 import type { Rpc } from '../mesh/rpc.ts'
 import type { LeaderWait } from '../registry/leader-wait.ts'

@@ -5,7 +5,7 @@
 //
 // A member that does not answer counts neither as reaching nor as missing the peer.
 import type { Cancel, Clock } from '../core/clock.ts'
-import { decodeJson, encodeJson } from '../core/json.ts'
+import { decodeJson, encodeJson } from '../core/json/json.ts'
 import { levelOf } from '../core/level.ts'
 import type { Log } from '../core/log.ts'
 import type { Mesh } from '../mesh/mesh.ts'

@@ -3,8 +3,8 @@
 
 import type { Clock } from '../core/clock.ts'
 import { GlynError, hasCode } from '../core/errors.ts'
-import { faultOf } from '../core/faults.ts'
-import { decodeJson, encodeJson } from '../core/json.ts'
+import { faultOf } from '../core/failures/faults.ts'
+import { decodeJson, encodeJson } from '../core/json/json.ts'
 import { levelOf } from '../core/level.ts'
 import type { Log } from '../core/log.ts'
 import type { Mesh, PeerAddress } from '../mesh/mesh.ts'

@@ -1,6 +1,6 @@
 // Describes which voters of a partition are unreachable and since when, for callers that wait for a quorum.
 
-import { formatDuration } from '../core/format.ts'
+import { formatDuration } from '../core/text/format.ts'
 import type { EngineAdvice } from '../replication/partition-engine.ts'
 import type { Contacts } from './contacts.ts'
 

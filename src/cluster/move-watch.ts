@@ -1,7 +1,7 @@
 // Detects stalled replica moves, and records the next step, what it waits for, and since when. A replica may take hours
 // to catch up, so a move counts as stalled only if it has made no progress for a while.
 import type { Clock } from '../core/clock.ts'
-import { peerIdOf } from '../core/replica-id.ts'
+import { peerIdOf } from '../core/partitions/replica-id.ts'
 import type { Wait } from './next-change.ts'
 
 const stalledMsMin = 60_000

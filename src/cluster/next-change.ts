@@ -1,8 +1,8 @@
 // Computes the next single step that brings a group's configuration closer to the desired placement. It is pure and is
 // called again after each step, so an interrupted move resumes where it stopped.
-import type { GroupStatus } from '../core/group-status.ts'
-import type { Placement } from '../core/placement.ts'
-import type { ReplicaId } from '../core/replica-id.ts'
+import type { GroupStatus } from '../core/partitions/group-status.ts'
+import type { Placement } from '../core/partitions/placement.ts'
+import type { ReplicaId } from '../core/partitions/replica-id.ts'
 import { majorityOf } from '../raft/quorum.ts'
 import type { ConfigurationChange } from '../raft/raft.ts'
 

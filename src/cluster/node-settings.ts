@@ -1,8 +1,8 @@
 // What a node stores about itself and its cluster outside the log, as settings of the local store.
 
+import type { Positions } from '../core/history/position.ts'
+import { formatToken, parseToken } from '../core/history/token.ts'
 import type { Log } from '../core/log.ts'
-import type { Positions } from '../core/position.ts'
-import { formatToken, parseToken } from '../core/token.ts'
 import { archiveSetting } from '../store/check-write.ts'
 import type { ReadEntry } from '../store/shared-log.ts'
 import type { LocalStore } from '../store/store.ts'

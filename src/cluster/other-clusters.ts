@@ -4,7 +4,7 @@
 
 import type { Clock } from '../core/clock.ts'
 import { GlynError } from '../core/errors.ts'
-import { faultOf } from '../core/faults.ts'
+import { faultOf } from '../core/failures/faults.ts'
 import type { Log } from '../core/log.ts'
 import { isLoopbackAddress } from '../mesh/listen-address.ts'
 import type { Mesh } from '../mesh/mesh.ts'

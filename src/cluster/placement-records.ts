@@ -4,7 +4,7 @@
 import type { Clock } from '../core/clock.ts'
 import { limits } from '../core/limits.ts'
 import type { Log } from '../core/log.ts'
-import { peerIdOf } from '../core/replica-id.ts'
+import { peerIdOf } from '../core/partitions/replica-id.ts'
 import type { Mesh, RecordRules } from '../mesh/mesh.ts'
 import { type Announcer, createAnnouncer } from '../registry/announcer.ts'
 import type { LeaderTable } from '../registry/leader-table.ts'

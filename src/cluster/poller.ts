@@ -1,6 +1,6 @@
 // Periodic work of the cluster, which is assembled first and started later.
 import type { Cancel } from '../core/clock.ts'
-import { faultOf } from '../core/faults.ts'
+import { faultOf } from '../core/failures/faults.ts'
 import type { Log } from '../core/log.ts'
 import { repeat, type Timers } from '../time/waiting.ts'
 

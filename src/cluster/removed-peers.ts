@@ -2,7 +2,7 @@
 // keep dialling, and their operators would suspect a network fault.
 import type { Clock } from '../core/clock.ts'
 import { GlynError } from '../core/errors.ts'
-import { decodeJson, encodeJson } from '../core/json.ts'
+import { decodeJson, encodeJson } from '../core/json/json.ts'
 import type { Log } from '../core/log.ts'
 import type { Mesh } from '../mesh/mesh.ts'
 import type { Rpc } from '../mesh/rpc.ts'

@@ -12,10 +12,10 @@
 // was cut off or paused knows nothing about the others.
 
 import type { Clock } from '../core/clock.ts'
-import { formatDuration } from '../core/format.ts'
 import type { Log } from '../core/log.ts'
-import type { Placement } from '../core/placement.ts'
-import { peerIdOf, type ReplicaId } from '../core/replica-id.ts'
+import type { Placement } from '../core/partitions/placement.ts'
+import { peerIdOf, type ReplicaId } from '../core/partitions/replica-id.ts'
+import { formatDuration } from '../core/text/format.ts'
 import { majorityOf } from '../raft/quorum.ts'
 import {
   type ClusterNode,

@@ -1,7 +1,7 @@
 // Asks the leaders which replicas each group actually has. The controller's log holds only the desired placement.
 
-import type { GroupStatus } from '../core/group-status.ts'
-import { peerIdOf } from '../core/replica-id.ts'
+import type { GroupStatus } from '../core/partitions/group-status.ts'
+import { peerIdOf } from '../core/partitions/replica-id.ts'
 import type { Configuration } from '../raft/configuration.ts'
 import { answersOf, type MemberCalls } from './member-calls.ts'
 

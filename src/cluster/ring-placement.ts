@@ -3,8 +3,8 @@
 // are even, and therefore the replicas are, too. These are copysets (Cidon et al., 2013) that suit any number of nodes.
 //
 // A missing node keeps its position, and a replacement inherits it, so a failure moves no replica of another node.
-import { hash32 } from '../core/hash.ts'
-import type { ReplicaId } from '../core/replica-id.ts'
+import { hash32 } from '../core/partitions/hash.ts'
+import type { ReplicaId } from '../core/partitions/replica-id.ts'
 import { type ClusterNode, type ClusterState, placeableNodes, replicaIdOfNode } from './cluster-state.ts'
 
 interface RingNode {

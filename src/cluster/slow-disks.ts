@@ -3,7 +3,7 @@
 // that have acknowledged it, because others would hand the leadership back. The acknowledgement has the peer's own
 // speed, for comparison. Healthy nodes send nothing.
 import type { Cancel, Clock } from '../core/clock.ts'
-import { decodeJson, encodeJson } from '../core/json.ts'
+import { decodeJson, encodeJson } from '../core/json/json.ts'
 import type { Log } from '../core/log.ts'
 import { machineFaults } from '../machine/machine-faults.ts'
 import type { Rpc } from '../mesh/rpc.ts'

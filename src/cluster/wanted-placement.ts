@@ -1,6 +1,6 @@
 // Computes the desired placement of every partition, and of the controller's own group, on the active nodes.
 import { invariant } from '../core/assert.ts'
-import { controllerPartition } from '../core/partition-of.ts'
+import { controllerPartition } from '../core/partitions/partition-of.ts'
 import {
   type NodeTraits,
   oddAtMost,
@@ -8,8 +8,8 @@ import {
   rankByTraits,
   rankNodes,
   toPlacement,
-} from '../core/placement.ts'
-import { peerIdOf, type ReplicaId } from '../core/replica-id.ts'
+} from '../core/partitions/placement.ts'
+import { peerIdOf, type ReplicaId } from '../core/partitions/replica-id.ts'
 import type { Configuration } from '../raft/configuration.ts'
 import { balanceLeaders, balancesLeaders } from './balance-leaders.ts'
 import {

@@ -1,6 +1,6 @@
 // Defines every error code, whether a retry can help, and the CLI's exit code. What each code means is in error-summaries.ts.
-import { type Fault, faultOf, withFault } from './faults.ts'
-import { describeThrown, fieldOf, isObject, truncate } from './thrown-value.ts'
+import { type Fault, faultOf, withFault } from './failures/faults.ts'
+import { describeThrown, fieldOf, isObject, truncate } from './failures/thrown-value.ts'
 
 interface ErrorKind {
   readonly retryable: boolean

@@ -1,8 +1,8 @@
 // Counts the outcomes of a node's calls and the durations of its commands. Recording a call costs only a few additions.
 import type { CommandCounts, SystemStats } from '../api/inspection.ts'
+import type { Outcome } from '../core/aggregate/outcome.ts'
 import { isGlynError } from '../core/errors.ts'
-import type { Outcome } from '../core/outcome.ts'
-import { durationsMs } from '../core/timings.ts'
+import { durationsMs } from '../core/meters/timings.ts'
 
 export interface CallCounts {
   /** Records a command that finished after `ms` milliseconds. */

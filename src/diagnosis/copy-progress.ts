@@ -2,7 +2,7 @@
 import type { MemberStatus } from '../api/node-api.ts'
 import type { ClusterState } from '../cluster/cluster-state.ts'
 import type { Clock } from '../core/clock.ts'
-import { peerIdOf } from '../core/replica-id.ts'
+import { peerIdOf } from '../core/partitions/replica-id.ts'
 import type { Feed } from '../pubsub/feed.ts'
 
 /** A shorter copy is over before anyone could read about it. */

@@ -3,7 +3,7 @@
 import type { AggregateBinding } from '../aggregates/aggregate-code.ts'
 import { definitionName } from '../aggregates/code-calls.ts'
 import type { NodeApi } from '../api/node-api.ts'
-import { eventIssues } from '../core/schema-issues.ts'
+import { eventIssues } from '../core/json/schema-issues.ts'
 import type { QueryHost } from '../readers/query/query-host.ts'
 import { type CodeGuard, unguarded } from '../time/code-guard.ts'
 

@@ -1,10 +1,15 @@
 // Finds unknown and outdated type names in event filters. A reader with a misspelled name would otherwise wait
 // indefinitely without any error.
 import { findNearest } from '../api/suggest.ts'
-import type { AnyAggregate } from '../core/aggregate.ts'
-import { type EventFilter, formerNames, passesSinceRenamed, type RenamedTypes } from '../core/event-filter.ts'
-import { forgottenEventType, isSystemType } from '../core/system-types.ts'
-import { currentVersion, misfitOf, renamedTypes } from '../core/upcast.ts'
+import type { AnyAggregate } from '../core/aggregate/aggregate.ts'
+import { forgottenEventType, isSystemType } from '../core/aggregate/system-types.ts'
+import {
+  type EventFilter,
+  formerNames,
+  passesSinceRenamed,
+  type RenamedTypes,
+} from '../core/events/event-filter.ts'
+import { currentVersion, misfitOf, renamedTypes } from '../core/events/upcast.ts'
 import type { EventKind } from '../store/store.ts'
 
 export interface FilterReader {

@@ -2,8 +2,8 @@
 // managers and handlers send it commands.
 import type { Flow, FlowBox, FlowLine } from '../api/activity.ts'
 import type { ConsumerStatus } from '../api/consumers-api.ts'
-import type { AnyAggregate } from '../core/aggregate.ts'
-import { isSystemType } from '../core/system-types.ts'
+import type { AnyAggregate } from '../core/aggregate/aggregate.ts'
+import { isSystemType } from '../core/aggregate/system-types.ts'
 import { activityProcess } from '../readers/activity/activity-steps.ts'
 import type { QueryHost } from '../readers/query/query-host.ts'
 import type { Reactions } from '../readers/reaction-host/reactions.ts'

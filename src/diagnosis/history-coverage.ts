@@ -1,14 +1,14 @@
 // Checks that the loaded aggregates can read the stored history. The check runs on each node and in `doctor`, so that an
 // unknown event is reported before a command encounters it.
 
-import type { AnyAggregate } from '../core/aggregate.ts'
-import { aggregateName } from '../core/aggregate-name.ts'
-import type { AggregateKey } from '../core/command.ts'
-import { counted } from '../core/counted.ts'
-import { HistoryOffloaded } from '../core/history-offloaded.ts'
-import type { StoredEvent } from '../core/record.ts'
-import { isSystemType } from '../core/system-types.ts'
-import { describeMisfit, type Misfit, misfitOf } from '../core/upcast.ts'
+import type { AnyAggregate } from '../core/aggregate/aggregate.ts'
+import { aggregateName } from '../core/aggregate/aggregate-name.ts'
+import type { AggregateKey } from '../core/aggregate/command.ts'
+import { isSystemType } from '../core/aggregate/system-types.ts'
+import type { StoredEvent } from '../core/events/record.ts'
+import { describeMisfit, type Misfit, misfitOf } from '../core/events/upcast.ts'
+import { HistoryOffloaded } from '../core/history/history-offloaded.ts'
+import { counted } from '../core/text/counted.ts'
 import type { EventKind, LocalStore } from '../store/store.ts'
 
 /** An event kind that no loaded aggregate can read. */

@@ -2,7 +2,7 @@
 import type { AggregateHost } from '../aggregates/aggregate-host.ts'
 import type { InspectionApi } from '../api/inspection.ts'
 import type { NodeApi } from '../api/node-api.ts'
-import type { Timings } from '../core/timings.ts'
+import type { Timings } from '../core/meters/timings.ts'
 import type { Reactions } from '../readers/reaction-host/reactions.ts'
 import { createActivity } from './activity.ts'
 import { type CodeVersionNeeds, trackCodeVersion } from './code-version.ts'

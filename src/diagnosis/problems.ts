@@ -2,7 +2,7 @@
 
 import { joinLines } from '../api/describe-problems.ts'
 import type { Finding, HealthCheck } from '../api/health-check.ts'
-import { capitalized } from '../core/format.ts'
+import { capitalized } from '../core/text/format.ts'
 import { withCpuAdvice } from './health/machine.ts'
 import { healthChecks } from './health-checks.ts'
 import type { StatusSources } from './status-sources.ts'

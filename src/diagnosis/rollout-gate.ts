@@ -6,7 +6,7 @@
 import { type ClusterNode, type ClusterState, members } from '../cluster/cluster-state.ts'
 import type { MemberCalls, MemberReply } from '../cluster/member-calls.ts'
 import type { Clock } from '../core/clock.ts'
-import { faultOf } from '../core/faults.ts'
+import { faultOf } from '../core/failures/faults.ts'
 import { levelOf } from '../core/level.ts'
 import type { Log } from '../core/log.ts'
 import type { PartitionEngine } from '../replication/partition-engine.ts'

@@ -3,7 +3,7 @@
 
 import type { Flow, Speed, SpeedItem } from '../api/activity.ts'
 import type { Clock } from '../core/clock.ts'
-import { durationsMs, noTiming, type Timing, type Timings } from '../core/timings.ts'
+import { durationsMs, noTiming, type Timing, type Timings } from '../core/meters/timings.ts'
 import { repeat } from '../time/waiting.ts'
 import { durationQuantile } from './activity.ts'
 import type { Traffic } from './flow.ts'

@@ -1,7 +1,7 @@
 // A leader announces its confirmed rows over the mesh, which only saves the wait for the next heartbeat. An announcement
 // without rows tests whether this node reaches any member.
-import { decodeJson, encodeJson } from '../core/json.ts'
-import { peerIdOf, type ReplicaId } from '../core/replica-id.ts'
+import { decodeJson, encodeJson } from '../core/json/json.ts'
+import { peerIdOf, type ReplicaId } from '../core/partitions/replica-id.ts'
 import type { Mesh } from '../mesh/mesh.ts'
 import type { Rpc } from '../mesh/rpc.ts'
 import type { EngineContext } from './engine-context.ts'

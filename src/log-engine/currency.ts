@@ -1,8 +1,8 @@
 // The cluster removes a silent node, and `forget` then no longer waits for it. The node cannot know that, so it stops
 // answering from its own copies after half of that time.
 import { GlynError } from '../core/errors.ts'
-import { formatDuration } from '../core/format.ts'
-import { controllerPartition } from '../core/partition-of.ts'
+import { controllerPartition } from '../core/partitions/partition-of.ts'
+import { formatDuration } from '../core/text/format.ts'
 import type { EngineContext } from './engine-context.ts'
 import type { ConfirmedView } from './log-store.ts'
 

@@ -2,7 +2,7 @@
 
 import type { Clock } from '../core/clock.ts'
 import type { Log } from '../core/log.ts'
-import type { ReplicaId } from '../core/replica-id.ts'
+import type { ReplicaId } from '../core/partitions/replica-id.ts'
 import type { StampClock } from '../time/stamp-clock.ts'
 import type { CommitWatch } from './commit-watch.ts'
 import type { HealthRecord } from './database-health.ts'

@@ -2,7 +2,7 @@
 import type { ClusterNode } from '../cluster/cluster-state.ts'
 import { invariant } from '../core/assert.ts'
 import type { Clock } from '../core/clock.ts'
-import { controllerPartition } from '../core/partition-of.ts'
+import { controllerPartition } from '../core/partitions/partition-of.ts'
 import { type Entry, genesisHash, isKnownHash } from '../raft/entry.ts'
 import { entryBytes } from '../raft/entry-bytes.ts'
 import { retryWhenOverloaded } from '../replication/raft-writes.ts'

@@ -1,7 +1,7 @@
 // A group as the other parts of a node see it, in the terms of the seam.
 
-import type { GroupStatus, ReplicaProgress } from '../core/group-status.ts'
-import type { ReplicaId } from '../core/replica-id.ts'
+import type { GroupStatus, ReplicaProgress } from '../core/partitions/group-status.ts'
+import type { ReplicaId } from '../core/partitions/replica-id.ts'
 import type { Configuration } from '../raft/configuration.ts'
 import { type Entry, isKnownHash } from '../raft/entry.ts'
 import { entryBytes } from '../raft/entry-bytes.ts'

@@ -1,8 +1,8 @@
 // Changes the leaders in the partitions' rows: takeovers, transfers and releases. Each is a compare-and-set of the term.
 import type { ClusterNode } from '../cluster/cluster-state.ts'
 import { messageOf } from '../core/errors.ts'
-import { controllerPartition } from '../core/partition-of.ts'
-import type { ReplicaId } from '../core/replica-id.ts'
+import { controllerPartition } from '../core/partitions/partition-of.ts'
+import type { ReplicaId } from '../core/partitions/replica-id.ts'
 import type { Configuration } from '../raft/configuration.ts'
 import { checkRow } from './cache-mismatch.ts'
 import type { EngineContext } from './engine-context.ts'

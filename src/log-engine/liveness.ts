@@ -1,6 +1,6 @@
 // Judges from the heartbeat counters which nodes are alive, and which of them may lead.
-import { controllerPartition } from '../core/partition-of.ts'
-import type { ReplicaId } from '../core/replica-id.ts'
+import { controllerPartition } from '../core/partitions/partition-of.ts'
+import type { ReplicaId } from '../core/partitions/replica-id.ts'
 import type { ConfirmedView, NodeRow } from './log-store.ts'
 import type { LogTiming } from './log-timing.ts'
 

@@ -1,6 +1,6 @@
 // This node's state in one partition: how far its cache is, and where it stands in taking or holding the leadership.
 import { invariant } from '../core/assert.ts'
-import { peerIdOf, type ReplicaId } from '../core/replica-id.ts'
+import { peerIdOf, type ReplicaId } from '../core/partitions/replica-id.ts'
 import type { Entry, EntryKind } from '../raft/entry.ts'
 import { entryBytes } from '../raft/entry-bytes.ts'
 import type { RoleChange } from '../raft/raft.ts'

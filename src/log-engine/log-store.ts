@@ -2,7 +2,7 @@
 // PostgreSQL and for memory.
 import type { ClusterNode, ClusterSettings } from '../cluster/cluster-state.ts'
 import { hasCode } from '../core/errors.ts'
-import type { ReplicaId } from '../core/replica-id.ts'
+import type { ReplicaId } from '../core/partitions/replica-id.ts'
 import type { Entry } from '../raft/entry.ts'
 
 /** The index and the hash of a log's last entry. Terms can be reused after a failover, so only the hash identifies it. */

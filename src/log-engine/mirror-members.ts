@@ -8,9 +8,9 @@ import {
 } from '../cluster/cluster-state.ts'
 import { type ControllerLog, isTransientClusterError } from '../cluster/controller-log.ts'
 import { lastNodeObstacle } from '../cluster/decommission/removal-obstacle.ts'
-import { faultOf } from '../core/faults.ts'
+import { faultOf } from '../core/failures/faults.ts'
 import { levelOf } from '../core/level.ts'
-import { peerIdOf, type ReplicaId } from '../core/replica-id.ts'
+import { peerIdOf, type ReplicaId } from '../core/partitions/replica-id.ts'
 import type { EngineContext } from './engine-context.ts'
 import type { Liveness, Observed } from './liveness.ts'
 

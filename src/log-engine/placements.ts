@@ -1,7 +1,7 @@
 // A partition's configuration is its placement. It decides nothing about safety, so `config` entries are ignored.
 import { type ClusterState, members, replicaIdOfNode } from '../cluster/cluster-state.ts'
 import { controllerPlacement } from '../cluster/wanted-placement.ts'
-import { controllerPartition } from '../core/partition-of.ts'
+import { controllerPartition } from '../core/partitions/partition-of.ts'
 import { type Configuration, emptyConfiguration } from '../raft/configuration.ts'
 
 /** Returns a lookup that gives the same object for a partition until the cluster state changes. */

@@ -2,7 +2,7 @@
 // node closes stamps only up to a fixed distance beyond it. A new leader raises its clock above what any node has closed:
 // to the reading of each node that acknowledges the new term, and to the bound of each node that does not.
 import { messageOf } from '../core/errors.ts'
-import { peerIdOf } from '../core/replica-id.ts'
+import { peerIdOf } from '../core/partitions/replica-id.ts'
 import type { StampBound } from '../replication/partition-engine.ts'
 import { sharingNext, within } from '../time/waiting.ts'
 import type { Announcements } from './announcements.ts'

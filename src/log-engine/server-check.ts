@@ -1,9 +1,9 @@
 // Notices that the database's server has changed. Empty nodes have no cache that could reveal a restore, so a new server
 // is trusted only if it continues the cache of a member that followed the old one. Otherwise an operator decides.
 
+import type { ServerChange } from '../core/aggregate/system-types.ts'
 import { messageOf } from '../core/errors.ts'
-import { faultOf } from '../core/faults.ts'
-import type { ServerChange } from '../core/system-types.ts'
+import { faultOf } from '../core/failures/faults.ts'
 import type { LocalStore } from '../store/store.ts'
 import type { EngineContext } from './engine-context.ts'
 import type { ConfirmedView, PartitionRow } from './log-store.ts'

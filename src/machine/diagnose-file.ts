@@ -14,11 +14,11 @@ import {
 } from 'node:fs'
 import { devNull } from 'node:os'
 import { dirname, join, resolve } from 'node:path'
+import { isClutter } from '../core/code/folder-clutter.ts'
 import { GlynError, hasCode, isGlynError, messageOf } from '../core/errors.ts'
-import { chainOf, type Fault, faultOf } from '../core/faults.ts'
-import { isClutter } from '../core/folder-clutter.ts'
+import { chainOf, type Fault, faultOf } from '../core/failures/faults.ts'
+import { fieldOf } from '../core/failures/thrown-value.ts'
 import { hasDependencyText } from '../core/foreign-texts/dependencies.ts'
-import { fieldOf } from '../core/thrown-value.ts'
 import { machineFaultNamed, machineFaults } from './machine-faults.ts'
 
 /** A failed attempt has closed its files again, so a single free descriptor proves nothing. */

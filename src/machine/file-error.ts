@@ -1,7 +1,7 @@
 // Reports failures of reading or writing a file that the user has named.
 
 import { GlynError } from '../core/errors.ts'
-import { faultOf } from '../core/faults.ts'
+import { faultOf } from '../core/failures/faults.ts'
 import { toMachineError } from './diagnose-file.ts'
 
 /** Converts file system errors to a `GlynError`, and returns other errors unchanged. */

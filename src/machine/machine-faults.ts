@@ -1,7 +1,7 @@
 // The words and the remedy for each fault of the machine, so that no message blames it on the application. The CLI, the
-// log and `status` all use this table. `core/faults.ts` recognises the faults.
+// log and `status` all use this table. `core/failures/faults.ts` recognises the faults.
 import type { ErrorCode } from '../core/errors.ts'
-import { faultOf, type MachineFaultName } from '../core/faults.ts'
+import { faultOf, type MachineFaultName } from '../core/failures/faults.ts'
 
 export interface MachineFault {
   readonly cause: string

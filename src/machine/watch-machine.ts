@@ -1,6 +1,6 @@
 // Measures the shortages that cause no error of their own: CPU time, memory and file descriptors. It needs Linux.
 
-import { faultOf } from '../core/faults.ts'
+import { faultOf } from '../core/failures/faults.ts'
 import type { Log } from '../core/log.ts'
 import { throttledLog } from '../time/throttled-log.ts'
 import { countThrottles, type MemoryLimit, readIfThere, readMemoryLimits } from './control-groups.ts'

@@ -1,7 +1,7 @@
 // Counts the answers that wait for mesh clients towards the node's unsent bytes. Each send queue is bounded, but there
 // can be a thousand clients. Members are never counted or disconnected.
 import type { Cancel, Clock } from '../core/clock.ts'
-import type { UnsentAccount, UnsentBytes } from '../core/unsent-bytes.ts'
+import type { UnsentAccount, UnsentBytes } from '../core/meters/unsent-bytes.ts'
 import type { Mesh } from './mesh.ts'
 
 /** A shorter queue is not counted, so that ordinary calls cost no timer. */

@@ -8,8 +8,8 @@ import {
   toPeerBody,
   withoutMethodList,
 } from '../core/foreign-texts/older-releases.ts'
-import { hash32 } from '../core/hash.ts'
 import { silentLog } from '../core/log.ts'
+import { hash32 } from '../core/partitions/hash.ts'
 import { throttledLog } from '../time/throttled-log.ts'
 import type { RequestOptions, Rpc, RpcHandler, RpcInit } from './rpc.ts'
 import {

@@ -8,7 +8,7 @@
 import type { Clock } from '../core/clock.ts'
 import { GlynError, hasCode } from '../core/errors.ts'
 import { isUnsupportedMethod } from '../core/foreign-texts/older-releases.ts'
-import { encodeJson } from '../core/json.ts'
+import { encodeJson } from '../core/json/json.ts'
 import { pause } from '../time/waiting.ts'
 import type { Mesh } from './mesh.ts'
 import type { RequestOptions, Rpc, RpcHandler } from './rpc.ts'

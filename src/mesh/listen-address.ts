@@ -3,7 +3,7 @@
 import { multiaddr } from '@multiformats/multiaddr'
 import { invariant } from '../core/assert.ts'
 import { GlynError } from '../core/errors.ts'
-import { hasAmbiguousLogin, withoutSecrets } from '../core/without-secrets.ts'
+import { hasAmbiguousLogin, withoutSecrets } from '../core/text/without-secrets.ts'
 
 const allowed =
   'host:port, /ip4/<address>/tcp/<port>, /ip6/<address>/tcp/<port>, /dns4/<name>/tcp/<port>, ws://host:port/path, wss://host:port/path'

@@ -1,7 +1,7 @@
 // The network port: long-lived channels between peers, pubsub, and signed records. The adapters are in libp2p/ and
 // memory/.
 
-import type { HandshakeCounts } from '../core/handshake-counts.ts'
+import type { HandshakeCounts } from '../core/meters/handshake-counts.ts'
 /**
  * Each channel is one long-lived stream per peer:
  * - `raft` carries consensus messages and heartbeats.

@@ -2,7 +2,7 @@
 
 import type { Clock } from '../core/clock.ts'
 import type { Log } from '../core/log.ts'
-import type { StallDetector } from '../core/stall-detector.ts'
+import type { StallDetector } from '../core/meters/stall-detector.ts'
 import type { StampClock } from '../time/stamp-clock.ts'
 import type { ClientQueues } from './client-queues.ts'
 import type { Mesh } from './mesh.ts'

@@ -17,12 +17,12 @@ import {
   levelForSealedRejections,
   members,
 } from '../cluster/cluster-state.ts'
+import type { AggregateKey } from '../core/aggregate/command.ts'
+import { isSystemType } from '../core/aggregate/system-types.ts'
 import type { Clock } from '../core/clock.ts'
-import type { AggregateKey } from '../core/command.ts'
-import { cutsAggregate } from '../core/event-order.ts'
+import { cutsAggregate } from '../core/history/event-order.ts'
+import { checkPartitions } from '../core/history/token.ts'
 import type { Log } from '../core/log.ts'
-import { isSystemType } from '../core/system-types.ts'
-import { checkPartitions } from '../core/token.ts'
 import { secretAggregate } from '../features/claims/index.ts'
 import type { EventOrder } from '../features/ordering/index.ts'
 import { retentionAggregate } from '../features/retention/index.ts'

@@ -2,9 +2,9 @@
 // start fails if the other one answers at a bootstrap address. If it answers only later, the running node reports it.
 import { join } from 'node:path'
 import type { Clock } from '../core/clock.ts'
-import { duplicateAdvice } from '../core/duplicate-advice.ts'
 import { GlynError } from '../core/errors.ts'
-import { faultOf } from '../core/faults.ts'
+import { duplicateAdvice } from '../core/failures/duplicate-advice.ts'
+import { faultOf } from '../core/failures/faults.ts'
 import { withoutPeerId } from '../mesh/dialling/wiring.ts'
 import { type DuplicateSearch, findDuplicates } from '../mesh/libp2p/duplicate-identity.ts'
 import { readPeerId } from '../mesh/libp2p/identity.ts'

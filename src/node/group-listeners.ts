@@ -2,7 +2,7 @@
 
 import type { AggregateHost } from '../aggregates/aggregate-host.ts'
 import type { ControllerLog } from '../cluster/controller-log.ts'
-import { controllerPartition } from '../core/partition-of.ts'
+import { controllerPartition } from '../core/partitions/partition-of.ts'
 import type { Erasure } from '../features/erasure/index.ts'
 import type { NodePubsub } from '../pubsub/assemble-pubsub.ts'
 import type { ReactionLeadership } from '../readers/reaction-host/reaction-leadership.ts'

@@ -1,7 +1,7 @@
 // Internal limits and intervals that tests and the simulator reduce, so that a short run reaches what takes months in production.
 
 import type { ReleaseLevels } from '../core/level.ts'
-import type { UnsentLimits } from '../core/unsent-bytes.ts'
+import type { UnsentLimits } from '../core/meters/unsent-bytes.ts'
 import type { PoolLimits } from '../plugin/sharing/pool-limits.ts'
 import type { LateCheckLimits } from '../readers/query/verify/late-checks.ts'
 import type { NodePartsInit } from './node-parts.ts'

@@ -1,7 +1,7 @@
 // Connects a node to its key database, if a database commits the log.
 
 import { GlynError, messageOf } from '../core/errors.ts'
-import { faultOf } from '../core/faults.ts'
+import { faultOf } from '../core/failures/faults.ts'
 import {
   checkNoSubjects,
   type ExternalKeys,

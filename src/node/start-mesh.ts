@@ -3,7 +3,7 @@
 import { rememberedListen, rememberListen } from '../cluster/node-settings.ts'
 import type { Clock } from '../core/clock.ts'
 import { GlynError } from '../core/errors.ts'
-import { faultOf } from '../core/faults.ts'
+import { faultOf } from '../core/failures/faults.ts'
 import { createLibp2pMesh, type Libp2pMeshInit } from '../mesh/libp2p/libp2p-mesh.ts'
 import {
   isLoopbackAddress,

@@ -1,7 +1,7 @@
 // The state and the helpers that the steps of a start share.
 import type { ClusterSettings } from '../cluster/cluster-state.ts'
 import { GlynError } from '../core/errors.ts'
-import type { UnsentBytes } from '../core/unsent-bytes.ts'
+import type { UnsentBytes } from '../core/meters/unsent-bytes.ts'
 import type { Mesh } from '../mesh/mesh.ts'
 import type { CompleteNodeOptions } from '../options/node-defaults.ts'
 import type { ApplicationCode } from './application-code.ts'

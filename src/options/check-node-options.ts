@@ -6,7 +6,7 @@ import {
   droppedFieldsOf,
   findUnknownFields,
   type UnknownField,
-} from '../core/unknown-fields.ts'
+} from '../core/code/unknown-fields.ts'
 import type { GlynStore } from '../features/glyn-store/index.ts'
 import type { TlsFiles } from '../server/tls-files.ts'
 import type { HttpOptions, NodeOptions, WebOptions } from './node-options.ts'

@@ -1,6 +1,7 @@
 // The defaults of `createNode`, collected from the option table.
-import type { Overload } from '../core/overload.ts'
-import type { OwnedFields } from '../core/unknown-fields.ts'
+
+import type { OwnedFields } from '../core/code/unknown-fields.ts'
+import type { Overload } from '../core/failures/overload.ts'
 import type { NodeOptions } from './node-options.ts'
 import { type OptionTable, optionRows } from './option-table.ts'
 

@@ -1,6 +1,6 @@
 // The options of `createNode`. It reads no environment variables, and no files outside the configured folders.
 // Every field needs a row in `option-table.ts`.
-import type { AnyAggregate } from '../core/aggregate.ts'
+import type { AnyAggregate } from '../core/aggregate/aggregate.ts'
 import type { Log } from '../core/log.ts'
 import type { GlynStore, InnerStore } from '../features/glyn-store/index.ts'
 import type { UsersDefinition } from '../features/users/index.ts'

@@ -1,8 +1,8 @@
 // Sends a command to an aggregate, from a schema-derived form or a JSON text box.
 import type { JSX, TargetedSubmitEvent } from 'preact'
 import { useId, useState } from 'preact/hooks'
-import type { AggregateKey } from '../core/command.ts'
-import type { Outcome } from '../core/outcome.ts'
+import type { AggregateKey } from '../core/aggregate/command.ts'
+import type { Outcome } from '../core/aggregate/outcome.ts'
 import { CallError, call } from './calls.ts'
 import { type CommandFields, type Field, writeData } from './command-fields.ts'
 import { useDoing } from './elements.tsx'

@@ -1,7 +1,7 @@
 // Shows what a reader costs: its recent busy share as a bar, its rate of events, and its total busy time.
 import type { JSX } from 'preact'
 import type { QueryStatus } from '../api/queries-api.ts'
-import { formatDuration } from '../core/format.ts'
+import { formatDuration } from '../core/text/format.ts'
 import { formatMs, formatRate } from './format.ts'
 
 export type ReportedCost = Pick<QueryStatus, 'busyMs' | 'busyShare' | 'eventsPerSecond'>

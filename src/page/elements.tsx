@@ -1,7 +1,7 @@
 // Shared components: messages, aggregate links, action state and the confirmation dialog.
 import type { ComponentChildren, JSX, RefObject } from 'preact'
 import { useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks'
-import type { AggregateKey } from '../core/command.ts'
+import type { AggregateKey } from '../core/aggregate/command.ts'
 import { CallError } from './calls.ts'
 import { formatFullTime, formatTime } from './format.ts'
 import { hrefOfAggregate } from './routes.ts'

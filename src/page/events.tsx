@@ -1,9 +1,9 @@
 // An expandable event, and the live event list with its filters.
 import type { JSX } from 'preact'
 import { useEffect, useRef, useState } from 'preact/hooks'
-import type { EventEnvelope } from '../core/event.ts'
-import { type EventLocator, parseEventId } from '../core/record.ts'
-import { packToken, parseToken } from '../core/token.ts'
+import type { EventEnvelope } from '../core/events/event.ts'
+import { type EventLocator, parseEventId } from '../core/events/record.ts'
+import { packToken, parseToken } from '../core/history/token.ts'
 import { CallError, call, send } from './calls.ts'
 import { AggregateLink, Failure, Section, Time } from './elements.tsx'
 import { loadEvent } from './failures.tsx'

@@ -9,8 +9,8 @@ import type {
   FailureSelection,
   FailuresOf,
 } from '../api/failures-api.ts'
-import type { EventEnvelope } from '../core/event.ts'
-import { type EventLocator, parseEventId } from '../core/record.ts'
+import type { EventEnvelope } from '../core/events/event.ts'
+import { type EventLocator, parseEventId } from '../core/events/record.ts'
 import { CallError, call, send } from './calls.ts'
 import { AggregateLink, confirm, Time, Failure as Trouble, useDoing } from './elements.tsx'
 import { formatCount, formatJson } from './format.ts'

@@ -1,5 +1,5 @@
 // Formats numbers and times for display.
-import { formatDuration } from '../core/format.ts'
+import { formatDuration } from '../core/text/format.ts'
 import { localTimeOf } from '../time/local-time.ts'
 
 export const formatNumber = new Intl.NumberFormat('en', { maximumFractionDigits: 0 }).format

@@ -1,6 +1,6 @@
 // Shows a reader's lag as a sparkline with an estimated catch-up time. The page keeps the samples.
 import type { JSX } from 'preact'
-import { formatDuration } from '../core/format.ts'
+import { formatDuration } from '../core/text/format.ts'
 import { formatCount } from './format.ts'
 
 interface Sample {

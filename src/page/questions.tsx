@@ -4,7 +4,7 @@ import type { JSX } from 'preact'
 import { useEffect, useState } from 'preact/hooks'
 import type { NodeStatus } from '../api/node-api.ts'
 import { isGlynError, messageOf } from '../core/errors.ts'
-import { tableOf } from '../core/format.ts'
+import { tableOf } from '../core/text/format.ts'
 import { CallError, call, usePolled } from './calls.ts'
 import {
   type ApiDocument,

@@ -2,7 +2,7 @@
 import { createContext } from 'preact'
 import { useContext } from 'preact/hooks'
 import type { OwnAccess } from '../api/tokens-api.ts'
-import { type About, covers, knownRights, type Verb } from '../core/rights.ts'
+import { type About, covers, knownRights, type Verb } from '../core/access/rights.ts'
 
 /** Checks a permission for the target `about` or, if that is omitted, for any target. */
 export type May = (verb: Verb, about?: About) => boolean

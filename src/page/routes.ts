@@ -1,6 +1,6 @@
 // The routes of the page. Each view, aggregate, event, filter and failure has a shareable URL.
-import type { AggregateKey } from '../core/command.ts'
-import { parseEventId } from '../core/record.ts'
+import type { AggregateKey } from '../core/aggregate/command.ts'
+import { parseEventId } from '../core/events/record.ts'
 
 /** A parsed URL fragment, such as `/aggregates/order/o-300` or `/events?eventType=OrderPlaced`. */
 export interface Route {

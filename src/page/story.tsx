@@ -2,7 +2,7 @@
 // result, and dotted ones an event to the process that received it. The view updates live.
 import type { JSX } from 'preact'
 import { askedAgain, type Story, type StoryBox, type StoryLane, summarizeStory } from '../api/story-api.ts'
-import { formatDuration } from '../core/format.ts'
+import { formatDuration } from '../core/text/format.ts'
 import { usePolled } from './calls.ts'
 import { Failure, useRectangles } from './elements.tsx'
 import { formatJson, formatTime, shorten } from './format.ts'

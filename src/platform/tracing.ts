@@ -2,10 +2,10 @@
 // caller's `traceparent` propagates unchanged through commands, events and their effects.
 import { createRequire } from 'node:module'
 import type * as Api from '@opentelemetry/api'
-import type { CommandEnvelope, Metadata } from '../core/command.ts'
+import type { CommandEnvelope, Metadata } from '../core/aggregate/command.ts'
+import type { Outcome } from '../core/aggregate/outcome.ts'
 import { isGlynError, messageOf } from '../core/errors.ts'
 import { limits } from '../core/limits.ts'
-import type { Outcome } from '../core/outcome.ts'
 import { packageVersion } from './version.ts'
 
 /** The prefix of attribute names. */

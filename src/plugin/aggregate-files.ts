@@ -1,6 +1,6 @@
 // The aggregate files as a node has loaded them. Code that loads later compares them with the disk, because a deployment may
 // have replaced them since.
-import { isNamed, tokensOf } from '../core/source-tokens.ts'
+import { isNamed, tokensOf } from '../core/code/source-tokens.ts'
 import { isOnDisk, readIfPossible } from './named-files.ts'
 import { unlessShortage } from './plugin-files.ts'
 import type { FileHash } from './plugin-parts.ts'

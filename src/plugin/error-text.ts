@@ -2,8 +2,8 @@
 
 import type { Clock } from '../core/clock.ts'
 import { fullMessage, messageOf } from '../core/errors.ts'
-import { type Fault, faultOf, withFault } from '../core/faults.ts'
-import { fieldOf, stackOf } from '../core/thrown-value.ts'
+import { type Fault, faultOf, withFault } from '../core/failures/faults.ts'
+import { fieldOf, stackOf } from '../core/failures/thrown-value.ts'
 import { plainStack } from './plugin-files.ts'
 
 /** The most recent error. */

@@ -1,5 +1,5 @@
 // Loads the aggregates of a config directory.
-import { type AnyAggregate, checkAggregate } from '../core/aggregate.ts'
+import { type AnyAggregate, checkAggregate } from '../core/aggregate/aggregate.ts'
 import { loadPluginFolder, type PluginFolder } from './load-folder.ts'
 
 /** Loads `<config>/aggregates`. Aggregates run on the main thread, so they must be pure and fast. */

@@ -3,9 +3,9 @@
 
 import type { Cancel, Clock } from '../core/clock.ts'
 import { type ErrorCode, GlynError } from '../core/errors.ts'
-import { locatedMessage } from '../core/located-message.ts'
+import { locatedMessage } from '../core/failures/located-message.ts'
 import type { Log, LogFields } from '../core/log.ts'
-import { type HintFields, hints, terminalHints } from '../core/terminal-hints.ts'
+import { type HintFields, hints, terminalHints } from '../core/text/terminal-hints.ts'
 import { machineFaultNamed } from '../machine/machine-faults.ts'
 import { codeDeadlines } from '../time/code-deadlines.ts'
 import { throttledLog } from '../time/throttled-log.ts'

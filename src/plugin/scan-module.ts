@@ -1,8 +1,8 @@
 // Reads from the tokens of a module which files it names. It runs no code, and so also sees what no loader has seen yet.
 import { createRequire } from 'node:module'
 import { dirname, extname, isAbsolute, sep } from 'node:path'
-import { forEachToken } from '../core/lexer.ts'
-import { literalOf, type Tokens, wholeLiteralAt } from '../core/source-tokens.ts'
+import { forEachToken } from '../core/code/lexer.ts'
+import { literalOf, type Tokens, wholeLiteralAt } from '../core/code/source-tokens.ts'
 import { mountedPath } from '../machine/volume-versions.ts'
 import type { CodePart } from './plugin-parts.ts'
 

@@ -2,7 +2,7 @@
 // must not start to load them, because an application may keep retired handlers there.
 import { readdir, readFile, stat } from 'node:fs/promises'
 import { dirname, extname, join, relative, resolve, sep } from 'node:path'
-import { indexesAfter, type Tokens, tokensOf } from '../core/source-tokens.ts'
+import { indexesAfter, type Tokens, tokensOf } from '../core/code/source-tokens.ts'
 import { unlessShortage, whyIgnored } from './plugin-files.ts'
 import { traceImports } from './trace-imports.ts'
 

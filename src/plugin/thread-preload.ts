@@ -2,7 +2,7 @@
 // calls the optional exports of that module, and flushes when its node asks for it.
 import { MessageChannel, type MessagePort } from 'node:worker_threads'
 import { GlynError } from '../core/errors.ts'
-import { locatedMessage } from '../core/located-message.ts'
+import { locatedMessage } from '../core/failures/located-message.ts'
 
 /** What a thread receives. The port must be transferred. */
 export interface PreloadData {

@@ -2,13 +2,14 @@
 // calls only those that want an event. The other readers are not woken, and ask later how far they may skip.
 //
 // The router keeps no events, and the log remains the source of truth. A reader that is behind a delivery reads the log.
+
+import { forgottenEventType } from '../core/aggregate/system-types.ts'
 import { invariant } from '../core/assert.ts'
 import type { Cancel, Clock } from '../core/clock.ts'
 import { messageOf } from '../core/errors.ts'
-import type { RenamedTypes } from '../core/event-filter.ts'
+import type { RenamedTypes } from '../core/events/event-filter.ts'
+import type { EntryRef, StoredEvent } from '../core/events/record.ts'
 import type { Log } from '../core/log.ts'
-import type { EntryRef, StoredEvent } from '../core/record.ts'
-import { forgottenEventType } from '../core/system-types.ts'
 import { trimToCommands } from '../store/whole-commands.ts'
 import { oncePerTurn, withHardDeadline } from '../time/waiting.ts'
 import { type EventKind, KindTable } from './kind-table.ts'

@@ -1,18 +1,18 @@
 // A batch of events with cached representations. Each representation is computed once, however many readers want it.
 
-import { aggregateName } from '../core/aggregate-name.ts'
-import type { AggregateKey } from '../core/command.ts'
-import type { EventBatch, EventEnvelope } from '../core/event.ts'
-import { formatOpen } from '../core/event-cursor.ts'
+import { aggregateName } from '../core/aggregate/aggregate-name.ts'
+import type { AggregateKey } from '../core/aggregate/command.ts'
+import type { EventBatch, EventEnvelope } from '../core/events/event.ts'
 import {
   type EventFilter,
   passesFilter,
   type RenamedTypes,
   type SubscriptionFilter,
-} from '../core/event-filter.ts'
-import type { Positions } from '../core/position.ts'
-import type { StoredEvent } from '../core/record.ts'
-import { createMovingToken } from '../core/token.ts'
+} from '../core/events/event-filter.ts'
+import type { StoredEvent } from '../core/events/record.ts'
+import { formatOpen } from '../core/history/event-cursor.ts'
+import type { Positions } from '../core/history/position.ts'
+import { createMovingToken } from '../core/history/token.ts'
 import { toExactEnvelope } from '../store/event-envelope.ts'
 
 /** The maximum number of cached representations. Further ones are recomputed for each reader. */

@@ -2,8 +2,8 @@
 // later read of the same entries joins the fetch in flight instead of asking for them again.
 import type { Clock } from '../core/clock.ts'
 import { GlynError } from '../core/errors.ts'
-import type { SubscriptionFilter } from '../core/event-filter.ts'
-import { encodeJson } from '../core/json.ts'
+import type { SubscriptionFilter } from '../core/events/event-filter.ts'
+import { encodeJson } from '../core/json/json.ts'
 import type { Rpc } from '../mesh/rpc.ts'
 import type { Entry } from '../raft/entry.ts'
 import { decodeEntries } from './topic-message.ts'

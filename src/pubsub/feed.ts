@@ -2,13 +2,13 @@
 // They come from the local replica if there is one, and otherwise from gossip or a remote replica. Gossip is only a
 // hint, and may be lost.
 
+import { isForReaders } from '../core/aggregate/system-types.ts'
 import type { Cancel, Clock } from '../core/clock.ts'
 import { GlynError, hasCode } from '../core/errors.ts'
-import type { SubscriptionFilter } from '../core/event-filter.ts'
-import { decodeJson, encodeJson } from '../core/json.ts'
+import type { SubscriptionFilter } from '../core/events/event-filter.ts'
+import { type EntryRef, markWithNext, type StoredEvent, toStoredEvents } from '../core/events/record.ts'
+import { decodeJson, encodeJson } from '../core/json/json.ts'
 import type { Log } from '../core/log.ts'
-import { type EntryRef, markWithNext, type StoredEvent, toStoredEvents } from '../core/record.ts'
-import { isForReaders } from '../core/system-types.ts'
 import type { Rpc } from '../mesh/rpc.ts'
 import type { Entry } from '../raft/entry.ts'
 import type { LogReader } from '../raft/raft.ts'

@@ -3,7 +3,7 @@
 
 import type { Clock } from '../core/clock.ts'
 import { isGlynError } from '../core/errors.ts'
-import { faultOf } from '../core/faults.ts'
+import { faultOf } from '../core/failures/faults.ts'
 import type { Log } from '../core/log.ts'
 import { pause, within } from '../time/waiting.ts'
 import type { Feed } from './feed.ts'

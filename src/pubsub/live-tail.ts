@@ -4,10 +4,10 @@
 // A follower of one aggregate is woken only for that aggregate's events. While all followers are of that kind, only
 // their partitions are read. Each of the three orders has its own tail.
 
-import { aggregateName } from '../core/aggregate-name.ts'
+import { aggregateName } from '../core/aggregate/aggregate-name.ts'
 import type { Clock } from '../core/clock.ts'
-import type { Positions } from '../core/position.ts'
-import type { StoredEvent } from '../core/record.ts'
+import type { StoredEvent } from '../core/events/record.ts'
+import type { Positions } from '../core/history/position.ts'
 import type { EventPage } from '../store/event-page.ts'
 import { createOrderedReader, type OrderedReader } from '../store/ordered-reader.ts'
 import type { Turns } from '../time/turns.ts'

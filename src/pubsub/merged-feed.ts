@@ -2,7 +2,7 @@
 // bounds it for any number of streams, and keeps it for clients that start a new subscription for each page.
 import { LRUCache } from 'lru-cache'
 import type { Cancel, Clock } from '../core/clock.ts'
-import type { Positions } from '../core/position.ts'
+import type { Positions } from '../core/history/position.ts'
 import type { Turns } from '../time/turns.ts'
 import { type ClosedHeads, reaches } from './closed-heads.ts'
 import type { Feed } from './feed.ts'

@@ -1,9 +1,9 @@
 // Merges the partitions of a feed for one stream, and decides how long the stream waits for a partition that it cannot read.
 import type { LRUCache } from 'lru-cache'
-import { renewedWaitMs, unavailableWaitMs } from '../core/causal-order.ts'
 import type { Clock } from '../core/clock.ts'
-import type { SubscriptionFilter } from '../core/event-filter.ts'
-import type { Positions } from '../core/position.ts'
+import type { SubscriptionFilter } from '../core/events/event-filter.ts'
+import { renewedWaitMs, unavailableWaitMs } from '../core/history/causal-order.ts'
+import type { Positions } from '../core/history/position.ts'
 import type { EventPage } from '../store/event-page.ts'
 import { type MergedRun, type MergeRange, PartitionMerge } from '../store/partition-merge.ts'
 import { liveEntriesMax } from '../time/read-budget.ts'

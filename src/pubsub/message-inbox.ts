@@ -1,7 +1,8 @@
 // Receives published messages for queries. It drops duplicates and messages that cannot be parsed.
-import { faultOf } from '../core/faults.ts'
+
+import type { QueryMessage } from '../core/events/query-message.ts'
+import { faultOf } from '../core/failures/faults.ts'
 import type { Log } from '../core/log.ts'
-import type { QueryMessage } from '../core/query-message.ts'
 import type { WireMessage } from './topic-message.ts'
 
 /** The number of ids kept for deduplication. Gossip repeats a message within seconds, if at all. */

@@ -6,9 +6,9 @@
 
 import type { Cancel, Clock } from '../core/clock.ts'
 import { GlynError, hasCode } from '../core/errors.ts'
-import { faultOf } from '../core/faults.ts'
-import { hash32 } from '../core/hash.ts'
+import { faultOf } from '../core/failures/faults.ts'
 import type { Log } from '../core/log.ts'
+import { hash32 } from '../core/partitions/hash.ts'
 import type { Mesh } from '../mesh/mesh.ts'
 import type { Entry } from '../raft/entry.ts'
 import { throttledLog } from '../time/throttled-log.ts'

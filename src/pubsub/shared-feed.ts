@@ -1,9 +1,10 @@
 // The feed of a node on a shared store. Every node reads the store directly, and gossip only triggers an earlier poll.
+
+import { isForReaders } from '../core/aggregate/system-types.ts'
 import type { Cancel, Clock } from '../core/clock.ts'
 import { hasCode } from '../core/errors.ts'
+import type { EntryRef, StoredEvent } from '../core/events/record.ts'
 import type { Log } from '../core/log.ts'
-import type { EntryRef, StoredEvent } from '../core/record.ts'
-import { isForReaders } from '../core/system-types.ts'
 import {
   createSharedLog,
   type LogRange,

@@ -2,7 +2,7 @@
 // within the budget, and messages to queries. Other programs may read it, so the format is public and may only be
 // extended.
 import { type PbfReader, PbfWriter } from 'pbf'
-import type { AggregateKey } from '../core/command.ts'
+import type { AggregateKey } from '../core/aggregate/command.ts'
 import type { Entry } from '../raft/entry.ts'
 import { readEntry, writeEntry } from '../store/entry-codec.ts'
 import { readProtobuf } from '../store/read-protobuf.ts'

@@ -1,7 +1,7 @@
 // The voters and learners of a partition, stored as the payload of a `config` entry.
 import { invariant } from '../core/assert.ts'
-import { decodeJson, encodeJson } from '../core/json.ts'
-import type { ReplicaId } from '../core/replica-id.ts'
+import { decodeJson, encodeJson } from '../core/json/json.ts'
+import type { ReplicaId } from '../core/partitions/replica-id.ts'
 
 export interface Configuration {
   readonly voters: readonly ReplicaId[]

@@ -1,6 +1,6 @@
 // One replica of one partition: the entry points of the state machine, and the order in which it emits effects.
 import { invariant } from '../core/assert.ts'
-import type { ReplicaId } from '../core/replica-id.ts'
+import type { ReplicaId } from '../core/partitions/replica-id.ts'
 import { type Configuration, encodeConfiguration } from './configuration.ts'
 import { countOwnVote, hasRecentLeader, startCampaign } from './election.ts'
 import type { Entry } from './entry.ts'

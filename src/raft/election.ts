@@ -1,5 +1,5 @@
 // Elections: pre-vote, vote, leader stickiness and a new leader's first steps (Raft 5.2, 5.4.1, thesis 9.6).
-import type { ReplicaId } from '../core/replica-id.ts'
+import type { ReplicaId } from '../core/partitions/replica-id.ts'
 import type { PreVote, PreVoteResponse, Vote, VoteResponse } from './message.ts'
 import { voteResult } from './quorum.ts'
 import { ReadQueue } from './read-queue.ts'

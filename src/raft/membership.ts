@@ -1,6 +1,6 @@
 // Tracks the effective configuration: the last one in the log, committed or not. Truncating its entry reverts it.
 import { invariant } from '../core/assert.ts'
-import type { ReplicaId } from '../core/replica-id.ts'
+import type { ReplicaId } from '../core/partitions/replica-id.ts'
 import {
   type Configuration,
   type ConfigurationEntry,

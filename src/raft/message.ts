@@ -1,5 +1,5 @@
 // The messages between the replicas of one partition. The driver adds the partition and the cluster id.
-import type { ReplicaId } from '../core/replica-id.ts'
+import type { ReplicaId } from '../core/partitions/replica-id.ts'
 import type { Entry } from './entry.ts'
 
 interface Addressed {

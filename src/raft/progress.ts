@@ -1,6 +1,6 @@
 // Tracks one follower's progress and limits the appends in flight to it, like etcd's `tracker.Progress` and
 // `Inflights`.
-import type { ReplicaId } from '../core/replica-id.ts'
+import type { ReplicaId } from '../core/partitions/replica-id.ts'
 
 interface FlowBounds {
   readonly inflightAppendsMax: number

@@ -8,7 +8,7 @@
 // nodes for all partitions, and reports a node that is unreachable. The replica then continues as if it had been
 // waiting for heartbeats all along. Safety does not depend on quiescence, because votes and commits need the same
 // messages as before.
-import type { ReplicaId } from '../core/replica-id.ts'
+import type { ReplicaId } from '../core/partitions/replica-id.ts'
 import type { RaftMessage } from './message.ts'
 import type { ReplicaState } from './replica-state.ts'
 

@@ -1,5 +1,5 @@
 // Quorum arithmetic for commit indexes, read rounds and votes.
-import type { ReplicaId } from '../core/replica-id.ts'
+import type { ReplicaId } from '../core/partitions/replica-id.ts'
 
 export const majorityOf = (voters: number): number => Math.floor(voters / 2) + 1
 

@@ -5,8 +5,8 @@
 // 2. Make `persist` durable (one write at a time), call `persisted()`, and then send `persist.messages`.
 // 3. Act on `committed`, `reads` and `role`.
 import type { Random } from '../core/clock.ts'
-import type { GroupStatus, ReplicaProgress } from '../core/group-status.ts'
-import type { ReplicaId } from '../core/replica-id.ts'
+import type { GroupStatus, ReplicaProgress } from '../core/partitions/group-status.ts'
+import type { ReplicaId } from '../core/partitions/replica-id.ts'
 import type { Configuration, ConfigurationEntry } from './configuration.ts'
 import type { Entry, HashEntry } from './entry.ts'
 import type { RaftMessage } from './message.ts'

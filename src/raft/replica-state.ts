@@ -1,7 +1,7 @@
 // The state of one replica, and the transition to follower, which any module may trigger.
 import { invariant } from '../core/assert.ts'
 import type { Random } from '../core/clock.ts'
-import type { ReplicaId } from '../core/replica-id.ts'
+import type { ReplicaId } from '../core/partitions/replica-id.ts'
 import type { Entry } from './entry.ts'
 import type { Membership } from './membership.ts'
 import type { Outbox } from './outbox.ts'

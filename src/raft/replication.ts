@@ -2,8 +2,8 @@
 
 import { invariant } from '../core/assert.ts'
 import { hasCode } from '../core/errors.ts'
-import { HistoryOffloaded } from '../core/history-offloaded.ts'
-import type { ReplicaId } from '../core/replica-id.ts'
+import { HistoryOffloaded } from '../core/history/history-offloaded.ts'
+import type { ReplicaId } from '../core/partitions/replica-id.ts'
 import type { Entry } from './entry.ts'
 import { entryBytes } from './entry-bytes.ts'
 import type { AppendResponse, CommitNotification, HeartbeatResponse } from './message.ts'

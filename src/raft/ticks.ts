@@ -1,5 +1,5 @@
 // Handles ticks: election timeouts, heartbeats, the quorum check, and recovery from a process stall.
-import type { ReplicaId } from '../core/replica-id.ts'
+import type { ReplicaId } from '../core/partitions/replica-id.ts'
 import { mayCampaign, startCampaign } from './election.ts'
 import { maybeQuiesce, wake } from './quiescence.ts'
 import type { Raft } from './raft.ts'

@@ -1,6 +1,6 @@
 // Decrypts the events of subjects for readers.
 import { GlynError, hasCode } from '../core/errors.ts'
-import type { StoredEvent } from '../core/record.ts'
+import type { StoredEvent } from '../core/events/record.ts'
 import type { Feed } from '../pubsub/feed.ts'
 import type { SubjectCipher } from '../store/subject-cipher.ts'
 

@@ -2,14 +2,14 @@
 // `upcast` are not listed, because loading a definition refuses their unknown fields.
 
 import type { StandardSchemaV1 } from '@standard-schema/spec'
-import type { AnyAggregate, EventRename } from '../core/aggregate.ts'
-import { indexesAfter, tokensOf } from '../core/source-tokens.ts'
+import type { AnyAggregate, EventRename } from '../core/aggregate/aggregate.ts'
+import { indexesAfter, tokensOf } from '../core/code/source-tokens.ts'
 import {
   type FieldNames,
   findUnknownFields,
   findUnknownMethods,
   type UnknownField,
-} from '../core/unknown-fields.ts'
+} from '../core/code/unknown-fields.ts'
 import { type AnyActivity, isActivity } from './activity/define-activity.ts'
 import type { AnyHandler } from './handler/define-handler.ts'
 import type { AnyProcess } from './process/define-process.ts'

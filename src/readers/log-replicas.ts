@@ -3,7 +3,7 @@
 
 import type { AggregateHost } from '../aggregates/aggregate-host.ts'
 import type { MemberCalls } from '../cluster/member-calls.ts'
-import { HistoryOffloaded, isLostInArchive } from '../core/history-offloaded.ts'
+import { HistoryOffloaded, isLostInArchive } from '../core/history/history-offloaded.ts'
 import { decodeEntries, encodeEntries } from '../pubsub/topic-message.ts'
 import type { Entry } from '../raft/entry.ts'
 import type { PartitionEngine } from '../replication/partition-engine.ts'

@@ -2,8 +2,8 @@
 
 import type { AggregateHost } from '../aggregates/aggregate-host.ts'
 import type { RemoteAggregates } from '../aggregates/remote-aggregates.ts'
-import type { AggregateKey } from '../core/command.ts'
-import type { EventLocator, StoredEvent } from '../core/record.ts'
+import type { AggregateKey } from '../core/aggregate/command.ts'
+import type { EventLocator, StoredEvent } from '../core/events/record.ts'
 import type { Router } from '../registry/router.ts'
 import type { EventUpcaster } from './upcast-events.ts'
 

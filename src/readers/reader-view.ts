@@ -1,8 +1,8 @@
 // One view of how far every reader is. Features ask this view instead of the engines that run queries, handlers,
 // process managers and consumers. It calls no other member, except in `consumers` and `reportedConsumers`.
-import type { AggregateKey } from '../core/command.ts'
-import type { EventFilter } from '../core/event-filter.ts'
-import { parseToken } from '../core/token.ts'
+import type { AggregateKey } from '../core/aggregate/command.ts'
+import type { EventFilter } from '../core/events/event-filter.ts'
+import { parseToken } from '../core/history/token.ts'
 import type { ConsumerDefinition, Consumers, StoredConsumer } from './consumer/consumer.ts'
 import { isSameAggregateKey, type ParkedOwner } from './dead-letters/parked-events.ts'
 import type { FailingPartition } from './query/host/query-lifecycle.ts'

@@ -1,6 +1,6 @@
 // What all readers of the log have in common, and the one rule for whether a reader is done with an aggregate.
-import type { AggregateKey } from '../core/command.ts'
-import { type EventFilter, passesSinceRenamed, type RenamedTypes } from '../core/event-filter.ts'
+import type { AggregateKey } from '../core/aggregate/command.ts'
+import { type EventFilter, passesSinceRenamed, type RenamedTypes } from '../core/events/event-filter.ts'
 
 export type ReaderKind = 'query' | 'handler' | 'process' | 'consumer'
 

@@ -2,6 +2,7 @@
 // deadline. Retries are safe, because a request either carries a command id or only reads.
 
 import type { Cancel, Clock, Random } from '../core/clock.ts'
+import { wasStopped } from '../core/code/watched-calls.ts'
 import {
   afterOpenAttempt,
   GlynError,
@@ -11,7 +12,6 @@ import {
   leavesOutcomeOpen,
   mayHaveArrived,
 } from '../core/errors.ts'
-import { wasStopped } from '../core/watched-calls.ts'
 import { nativeMicrotask } from '../time/native-timers.ts'
 import { type Attempt, backoffMs } from '../time/waiting.ts'
 import type { LeaderTable } from './leader-table.ts'

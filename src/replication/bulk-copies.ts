@@ -7,10 +7,10 @@
 
 import type { Clock } from '../core/clock.ts'
 import { hasCode } from '../core/errors.ts'
-import { faultOf } from '../core/faults.ts'
+import { faultOf } from '../core/failures/faults.ts'
 import type { Log } from '../core/log.ts'
-import { controllerPartition } from '../core/partition-of.ts'
-import { peerIdOf } from '../core/replica-id.ts'
+import { controllerPartition } from '../core/partitions/partition-of.ts'
+import { peerIdOf } from '../core/partitions/replica-id.ts'
 import type { Rpc } from '../mesh/rpc.ts'
 import type { Append, RaftMessage } from '../raft/message.ts'
 import type { CommittedEnd } from '../raft/raft.ts'

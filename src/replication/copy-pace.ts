@@ -1,7 +1,7 @@
 // Decides how long copies of history pause between chunks, from the latency of the commands that this node decides. An
 // idle node copies without pauses. On a busy one, the pauses grow while commands take longer than before the copy.
 import type { Clock } from '../core/clock.ts'
-import type { Timing } from '../core/timings.ts'
+import type { Timing } from '../core/meters/timings.ts'
 
 /** The latency is averaged over at least this long. */
 const windowMs = 100

@@ -2,7 +2,7 @@
 // Releases up to 0.3.0 know neither, and those up to 0.5.0 only the first.
 import { type PbfReader, PbfWriter } from 'pbf'
 import { GlynError } from '../core/errors.ts'
-import { decodeJson, encodeJson } from '../core/json.ts'
+import { decodeJson, encodeJson } from '../core/json/json.ts'
 import type { Rpc } from '../mesh/rpc.ts'
 import type { RaftStatus } from '../raft/raft.ts'
 import { readProtobuf } from '../store/read-protobuf.ts'

@@ -3,7 +3,7 @@
 // in each group is handled again. The election timeout then runs only when bytes stop arriving.
 //
 // This is safe because Raft tolerates duplicates, and it needs nothing from the peer, which may run an older release.
-import { peerIdOf, type ReplicaId } from '../core/replica-id.ts'
+import { peerIdOf, type ReplicaId } from '../core/partitions/replica-id.ts'
 import type { Mesh } from '../mesh/mesh.ts'
 import { arrivingBytesMin } from '../mesh/transfer-watch.ts'
 import type { Heartbeat, HeartbeatResponse } from '../raft/message.ts'

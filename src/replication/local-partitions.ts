@@ -1,6 +1,6 @@
 // Tracks the partitions of which this node holds an active replica. The answer is cached, because every event batch
 // needs it.
-import type { Placement } from '../core/placement.ts'
+import type { Placement } from '../core/partitions/placement.ts'
 import type { PartitionEngine } from './partition-engine.ts'
 
 export interface LocalPartitions {

@@ -7,7 +7,7 @@
 //
 // Each frame announces when the next one is due. Older releases do not support this, so they get a frame every other
 // tick.
-import { peerIdOf, type ReplicaId } from '../core/replica-id.ts'
+import { peerIdOf, type ReplicaId } from '../core/partitions/replica-id.ts'
 import type { Mesh } from '../mesh/mesh.ts'
 import type { RaftGroup } from './raft-groups.ts'
 

@@ -3,9 +3,9 @@
 
 import type { Cancel, Clock } from '../core/clock.ts'
 import { hasCode } from '../core/errors.ts'
-import { HistoryOffloaded } from '../core/history-offloaded.ts'
-import { controllerPartition } from '../core/partition-of.ts'
-import { peerIdOf, type ReplicaId } from '../core/replica-id.ts'
+import { HistoryOffloaded } from '../core/history/history-offloaded.ts'
+import { controllerPartition } from '../core/partitions/partition-of.ts'
+import { peerIdOf, type ReplicaId } from '../core/partitions/replica-id.ts'
 import { type CopyPace, pauseMsAfter } from './copy-pace.ts'
 import type { RaftGroup } from './raft-groups.ts'
 import { transferToBestVoter } from './raft-ticker.ts'

@@ -1,7 +1,7 @@
 // The seam between a node and whatever commits its partition logs and chooses their leaders: Raft among the nodes
 // (`raft-engine.ts`), or a database (`src/log-engine`). It has only what both provide.
-import type { GroupStatus } from '../core/group-status.ts'
-import type { ReplicaId } from '../core/replica-id.ts'
+import type { GroupStatus } from '../core/partitions/group-status.ts'
+import type { ReplicaId } from '../core/partitions/replica-id.ts'
 import type { Raft, ReportedCommit } from '../raft/raft.ts'
 import type { Snapshot } from '../store/store.ts'
 import type { RoleRecord } from './role-history.ts'

@@ -1,7 +1,7 @@
 // The wire format of Raft messages. One frame holds a turn's messages for one peer, across all partitions (see
 // raft.proto).
 import { type PbfReader, PbfWriter } from 'pbf'
-import type { ReplicaId } from '../core/replica-id.ts'
+import type { ReplicaId } from '../core/partitions/replica-id.ts'
 import type { Entry } from '../raft/entry.ts'
 import type { RaftMessage } from '../raft/message.ts'
 import { readEntry, writeEntry } from '../store/entry-codec.ts'

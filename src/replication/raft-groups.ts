@@ -2,9 +2,9 @@
 // inactive.
 import { invariant } from '../core/assert.ts'
 import type { Random } from '../core/clock.ts'
-import { HistoryOffloaded } from '../core/history-offloaded.ts'
+import { HistoryOffloaded } from '../core/history/history-offloaded.ts'
 import type { Log } from '../core/log.ts'
-import { peerIdOf, type ReplicaId } from '../core/replica-id.ts'
+import { peerIdOf, type ReplicaId } from '../core/partitions/replica-id.ts'
 import type { Configuration } from '../raft/configuration.ts'
 import { createRaft } from '../raft/create-raft.ts'
 import type { RaftMessage } from '../raft/message.ts'

@@ -2,9 +2,9 @@
 // messages travel in one frame per peer, on the channel that suits their size.
 
 import type { Clock } from '../core/clock.ts'
-import { faultOf } from '../core/faults.ts'
+import { faultOf } from '../core/failures/faults.ts'
 import type { Log } from '../core/log.ts'
-import { peerIdOf, type ReplicaId, replicaId, storageIdOf } from '../core/replica-id.ts'
+import { peerIdOf, type ReplicaId, replicaId, storageIdOf } from '../core/partitions/replica-id.ts'
 import type { Channel, Mesh } from '../mesh/mesh.ts'
 import type { Append, RaftMessage } from '../raft/message.ts'
 import type { StampClock } from '../time/stamp-clock.ts'

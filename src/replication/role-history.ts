@@ -3,8 +3,8 @@
 
 import type { Cancel, Clock } from '../core/clock.ts'
 import type { Log } from '../core/log.ts'
-import { peerIdOf } from '../core/replica-id.ts'
-import { routine } from '../core/terminal-hints.ts'
+import { peerIdOf } from '../core/partitions/replica-id.ts'
+import { routine } from '../core/text/terminal-hints.ts'
 import type { Role, RoleChange } from '../raft/raft.ts'
 
 /** The number of changes kept per partition, which covers several elections. */

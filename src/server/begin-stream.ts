@@ -2,7 +2,7 @@
 import type { OutgoingHttpHeaders } from 'node:http'
 import type { FastifyReply } from 'fastify'
 import type { NodeApi } from '../api/node-api.ts'
-import type { StreamKind } from '../core/unsent-bytes.ts'
+import type { StreamKind } from '../core/meters/unsent-bytes.ts'
 import { ClientStream } from './client-stream.ts'
 
 /** Writes the status 200 and the headers, including those that hooks have set, and returns the stream for the body. */

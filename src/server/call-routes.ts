@@ -15,8 +15,8 @@ import {
   timeoutMs,
 } from '../api/operation.ts'
 import { operations } from '../api/operations.ts'
+import type { About, Verb } from '../core/access/rights.ts'
 import { GlynError } from '../core/errors.ts'
-import type { About, Verb } from '../core/rights.ts'
 import { createCallSignal } from './call-signal.ts'
 import { callerOf } from './callers.ts'
 import { parseParameter } from './parse-parameter.ts'

@@ -2,7 +2,7 @@
 
 import type { FastifyReply, FastifyRequest } from 'fastify'
 import { GlynError } from '../core/errors.ts'
-import { chainOf } from '../core/faults.ts'
+import { chainOf } from '../core/failures/faults.ts'
 import { findCaller } from './callers.ts'
 import { onSocketClose } from './on-socket-close.ts'
 import { streamTurns } from './stream-turns.ts'

@@ -2,9 +2,6 @@
 import type { FastifyRequest } from 'fastify'
 import type { NodeApi } from '../api/node-api.ts'
 import type { EndUserSession } from '../api/users-api.ts'
-import type { Metadata } from '../core/command.ts'
-import { GlynError, hasCode } from '../core/errors.ts'
-import { concealIdentity } from '../core/history-identity.ts'
 import {
   type About,
   type AccessToken,
@@ -16,9 +13,12 @@ import {
   knownRights,
   type Rights,
   type Verb,
-} from '../core/rights.ts'
-import { callerName } from '../core/system-types.ts'
-import { routeNamePrefix, userNamePrefix } from '../core/user.ts'
+} from '../core/access/rights.ts'
+import { routeNamePrefix, userNamePrefix } from '../core/access/user.ts'
+import type { Metadata } from '../core/aggregate/command.ts'
+import { callerName } from '../core/aggregate/system-types.ts'
+import { GlynError, hasCode } from '../core/errors.ts'
+import { concealIdentity } from '../core/history/history-identity.ts'
 import type { Pending } from './pending.ts'
 
 export interface Caller {

@@ -2,7 +2,7 @@
 import type { IncomingMessage } from 'node:http'
 import { BlockList, isIP, isIPv6, SocketAddress } from 'node:net'
 import { parseAddressRange } from '../api/address-range.ts'
-import { withoutIpv4Prefix } from '../core/address-group.ts'
+import { withoutIpv4Prefix } from '../core/access/address-group.ts'
 
 export interface Client {
   /** An IP address. It is undefined if the connection was lost before the node read it. */

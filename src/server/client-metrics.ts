@@ -1,6 +1,6 @@
 // The metrics of what a node holds for its clients, and of the clients that it has dropped to stay within its bounds.
 import { Counter, Gauge, Registry } from '@prometheus-io/client'
-import { streamKinds, type UnsentBytes } from '../core/unsent-bytes.ts'
+import { streamKinds, type UnsentBytes } from '../core/meters/unsent-bytes.ts'
 import { dropReasons } from './budget/fair-pool.ts'
 import type { ListenerShare } from './budget/listener-share.ts'
 

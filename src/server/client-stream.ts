@@ -3,7 +3,7 @@
 import type { ServerResponse } from 'node:http'
 import type { Socket } from 'node:net'
 import type { Cancel } from '../core/clock.ts'
-import type { StreamKind, UnsentAccount, UnsentBytes } from '../core/unsent-bytes.ts'
+import type { StreamKind, UnsentAccount, UnsentBytes } from '../core/meters/unsent-bytes.ts'
 import { heldOf } from './budget/held-request.ts'
 import { onSocketClose } from './on-socket-close.ts'
 

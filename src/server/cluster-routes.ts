@@ -1,8 +1,8 @@
 // Routes for liveness, readiness, metrics and the caller's own permissions.
 import type { FastifyInstance } from 'fastify'
 import type { OwnAccess } from '../api/tokens-api.ts'
+import { type Verb, verbs } from '../core/access/rights.ts'
 import { GlynError } from '../core/errors.ts'
-import { type Verb, verbs } from '../core/rights.ts'
 import { callerOf } from './callers.ts'
 import type { ServerContext } from './server-context.ts'
 

@@ -2,7 +2,13 @@
 // leader, refusing a fast one costs as much as deciding it. Here, both waiting and refusing cost almost nothing.
 
 import type { Clock } from '../core/clock.ts'
-import { countRefusals, earlyRefusal, overloadedShare, type Refusals, waitingMax } from '../core/overload.ts'
+import {
+  countRefusals,
+  earlyRefusal,
+  overloadedShare,
+  type Refusals,
+  waitingMax,
+} from '../core/failures/overload.ts'
 
 /** Lists wait while this many commands are running. With more, turns and garbage collections grow long. */
 const runningMax = 1024

@@ -1,6 +1,6 @@
 // The metrics of the connections to the mesh's listeners that have not completed their handshake.
 import { Counter, Gauge, Registry } from '@prometheus-io/client'
-import { type HandshakeCounts, handshakeBounds, noHandshakes } from '../core/handshake-counts.ts'
+import { type HandshakeCounts, handshakeBounds, noHandshakes } from '../core/meters/handshake-counts.ts'
 
 /** The counts are undefined while the node starts. */
 export function metricsOfHandshakes({ pending, dropped }: HandshakeCounts = noHandshakes): Promise<string> {

@@ -8,10 +8,10 @@ import { operations } from '../api/operations.ts'
 import { schemas } from '../api/request-schemas.ts'
 import generated from '../api/response-schemas.json' with { type: 'json' }
 import { statusOfError } from '../api/status-of-error.ts'
-import { errorSummaries } from '../core/error-summaries.ts'
 import { type ErrorCode, GlynError } from '../core/errors.ts'
-import { toJsonSchema } from '../core/json-schema.ts'
+import { toJsonSchema } from '../core/json/json-schema.ts'
 import { packageVersion } from '../platform/version.ts'
+import { errorSummaries } from './error-summaries.ts'
 
 const about = `These routes return the same JSON that \`glyn-node --json\` prints. Each aggregate type that this node has loaded has its own
 path for commands, with the schemas of their data. The \`data\` of an event can be any JSON value.

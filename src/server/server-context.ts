@@ -1,7 +1,7 @@
 // What the routes of one control server share.
 import type { NodeApi } from '../api/node-api.ts'
 import type { Log } from '../core/log.ts'
-import type { StallDetector } from '../core/stall-detector.ts'
+import type { StallDetector } from '../core/meters/stall-detector.ts'
 import type { Audit } from './audit.ts'
 import type { ErrorBodyFor } from './browsers/hidden-errors.ts'
 import type { Callers } from './callers.ts'

@@ -7,7 +7,7 @@ import { decodeFile } from '../api/decode-text.ts'
 import { toKeyPair } from '../api/key-pair.ts'
 import { GlynError, messageOf } from '../core/errors.ts'
 import type { Log } from '../core/log.ts'
-import { unreadableSecretFile } from '../core/without-secrets.ts'
+import { unreadableSecretFile } from '../core/text/without-secrets.ts'
 import { realTimers, repeat } from '../time/waiting.ts'
 
 /** Paths of PEM files. */

@@ -1,6 +1,6 @@
 // The interface of a store that can offload old blocks. The store does not know the archive: its caller reads that and
 // decides what to offload.
-import type { OffloadedBlock } from '../core/history-offloaded.ts'
+import type { OffloadedBlock } from '../core/history/history-offloaded.ts'
 import type { Entry } from '../raft/entry.ts'
 import type { Block } from './block.ts'
 

@@ -1,8 +1,8 @@
 // Computes the part of an offloaded block that stays local: the few events that a node needs even without the archive.
 // They can be located without the other events. This module is pure.
 import { deflateSync, inflateSync } from 'node:zlib'
-import { cutsAggregate } from '../core/event-order.ts'
-import { isSystemType, processPrefix } from '../core/system-types.ts'
+import { isSystemType, processPrefix } from '../core/aggregate/system-types.ts'
+import { cutsAggregate } from '../core/history/event-order.ts'
 import { type Block, type CommandLine, eventsAt } from './block.ts'
 import { readStamps, stampsLines } from './block-stamps.ts'
 

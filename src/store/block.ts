@@ -7,14 +7,14 @@
 // hash. Stamps have a line of their own, after those of the entries (`block-stamps.ts`).
 import { isAscii } from 'node:buffer'
 import { deflateSync, inflateSync } from 'node:zlib'
-import type { AggregateKey } from '../core/command.ts'
+import type { AggregateKey } from '../core/aggregate/command.ts'
 import {
   type CommandRecord,
   markWithNext,
   type RecordedEvent,
   type StoredEvent,
   withStamp,
-} from '../core/record.ts'
+} from '../core/events/record.ts'
 import type { Entry, EntryKind, HashEntry } from '../raft/entry.ts'
 import { readStamps, type StampAt, stampsLines, type TimedStamp } from './block-stamps.ts'
 import { decodeRecord, encodeRecord, isWithNext } from './record-codec.ts'

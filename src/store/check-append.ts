@@ -1,10 +1,10 @@
 // Validates appends for every shared store adapter. It refuses names and strings that would not survive a round trip.
 
-import { aggregateName } from '../core/aggregate-name.ts'
+import { aggregateName } from '../core/aggregate/aggregate-name.ts'
+import { checkName } from '../core/aggregate/names.ts'
 import { GlynError } from '../core/errors.ts'
-import { showValue } from '../core/format.ts'
 import { limits } from '../core/limits.ts'
-import { checkName } from '../core/names.ts'
+import { showValue } from '../core/text/format.ts'
 import type { Append, AppendResult } from './shared-store.ts'
 
 /**

@@ -5,7 +5,7 @@
 // signature. Adding hashes comes from Bellare and Micciancio, A New Paradigm for Collision-free Hashing (AdHash), 1997.
 import { hash } from 'node:crypto'
 import { GlynError } from '../core/errors.ts'
-import type { EventEnvelope } from '../core/event.ts'
+import type { EventEnvelope } from '../core/events/event.ts'
 
 export interface ContentHash {
   add(event: EventEnvelope): void

@@ -8,12 +8,12 @@ import {
   hash,
   randomBytes,
 } from 'node:crypto'
-import { aggregateNameOfRow } from '../core/aggregate-name.ts'
-import type { AggregateKey } from '../core/command.ts'
+import { aggregateNameOfRow } from '../core/aggregate/aggregate-name.ts'
+import type { AggregateKey } from '../core/aggregate/command.ts'
+import { type Forgotten, forgottenEventType } from '../core/aggregate/system-types.ts'
 import { GlynError } from '../core/errors.ts'
-import type { CommandRecord, RecordedEvent, StoredEvent } from '../core/record.ts'
-import { formatSealed, isLikeSealed, parseSealed, type SealedText } from '../core/sealed-data.ts'
-import { type Forgotten, forgottenEventType } from '../core/system-types.ts'
+import type { CommandRecord, RecordedEvent, StoredEvent } from '../core/events/record.ts'
+import { formatSealed, isLikeSealed, parseSealed, type SealedText } from '../core/events/sealed-data.ts'
 import type { KeyReader, SubjectKey } from './key-store.ts'
 import { keyBytes } from './sealing-key.ts'
 

@@ -1,8 +1,8 @@
 // Converts between stored events and the envelopes that readers see.
-import type { Metadata } from '../core/command.ts'
-import type { EventEnvelope } from '../core/event.ts'
-import { copyJson, fromStoredJson } from '../core/json.ts'
-import { eventIdOf, type StoredEvent } from '../core/record.ts'
+import type { Metadata } from '../core/aggregate/command.ts'
+import type { EventEnvelope } from '../core/events/event.ts'
+import { eventIdOf, type StoredEvent } from '../core/events/record.ts'
+import { copyJson, fromStoredJson } from '../core/json/json.ts'
 
 /** Returns the public form of a stored event. Its JSON is trusted, because this program wrote it. */
 export const toEventEnvelope = (row: StoredEvent): EventEnvelope => envelopeOf(row, JSON.parse(row.data))

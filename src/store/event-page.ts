@@ -1,6 +1,6 @@
 // The result of reading a range of a log. An empty page does not mean that the range has no events.
 import { GlynError } from '../core/errors.ts'
-import type { StoredEvent } from '../core/record.ts'
+import type { StoredEvent } from '../core/events/record.ts'
 
 /** A page of a log. Only `throughIndex` shows progress; the number of events does not. */
 export interface EventPage {

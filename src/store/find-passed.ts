@@ -1,7 +1,8 @@
-// Locates a resuming reader among the cuts of the global order (see `core/event-order.ts`).
-import { hasPassedMark, markEvery } from '../core/event-order.ts'
-import type { Positions } from '../core/position.ts'
-import type { StoredEvent } from '../core/record.ts'
+// Locates a resuming reader among the cuts of the global order (see `core/history/event-order.ts`).
+
+import type { StoredEvent } from '../core/events/record.ts'
+import { hasPassedMark, markEvery } from '../core/history/event-order.ts'
+import type { Positions } from '../core/history/position.ts'
 
 /**
  * Returns an index of partition 1 up to which a reader at these positions has finished the cuts. The result is a lower

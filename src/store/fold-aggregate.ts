@@ -1,6 +1,6 @@
 // Folds the events of an internal aggregate straight from the local store, without asking its leader.
 
-import type { AggregateKey } from '../core/command.ts'
+import type { AggregateKey } from '../core/aggregate/command.ts'
 import type { LocalStore } from './store.ts'
 
 const eventsPerRead = 1000

@@ -1,6 +1,6 @@
 // The port for a node's encryption keys. Keys are stored apart from the log, and never in it or in data derived from
 // it. The adapters are in memory/ and sqlite/.
-import type { AggregateKey } from '../core/command.ts'
+import type { AggregateKey } from '../core/aggregate/command.ts'
 
 /** The key of one subject for one aggregate. There may be several if two nodes created one concurrently. */
 export interface SubjectKey {

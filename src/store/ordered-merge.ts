@@ -1,6 +1,6 @@
-// Merges partitions into the global order (`core/event-order.ts`), one stage of a cut at a time. As with a plain merge,
+// Merges partitions into the global order (`core/history/event-order.ts`), one stage of a cut at a time. As with a plain merge,
 // the reader's checkpoints fully describe its progress.
-import { cutsPartition, type Stage, toCut } from '../core/event-order.ts'
+import { cutsPartition, type Stage, toCut } from '../core/history/event-order.ts'
 import type { EventPage } from './event-page.ts'
 import {
   type MergedRun,

@@ -1,7 +1,8 @@
 // Reads the events of all partitions in the global order, for readers other than queries. See `ordered-merge.ts`.
-import { cutsPartition } from '../core/event-order.ts'
-import type { Positions } from '../core/position.ts'
-import type { StoredEvent } from '../core/record.ts'
+
+import type { StoredEvent } from '../core/events/record.ts'
+import { cutsPartition } from '../core/history/event-order.ts'
+import type { Positions } from '../core/history/position.ts'
 import type { EventPage } from './event-page.ts'
 import { OrderedMerge } from './ordered-merge.ts'
 import type { MergedRun } from './partition-merge.ts'

@@ -1,9 +1,9 @@
-// Merges partitions into the causal order (`core/causal-order.ts`). It always takes the partition whose next entry has
+// Merges partitions into the causal order (`core/history/causal-order.ts`). It always takes the partition whose next entry has
 // the lowest key, so a reader needs no state but its checkpoints. The pages that it keeps only save reads.
 import { invariant } from '../core/assert.ts'
-import { mergeKeyOf } from '../core/causal-order.ts'
+import { continuesCommand, type StoredEvent } from '../core/events/record.ts'
+import { mergeKeyOf } from '../core/history/causal-order.ts'
 import { createPriorityQueue } from '../core/priority-queue.ts'
-import { continuesCommand, type StoredEvent } from '../core/record.ts'
 import { charactersOf, type EventPage } from './event-page.ts'
 
 /** The entries of one partition with `afterIndex` < index <= `throughIndex`. */

@@ -1,6 +1,6 @@
 // Runs a read that may need offloaded events. It fetches them and retries the read.
 import { GlynError } from '../core/errors.ts'
-import { HistoryOffloaded } from '../core/history-offloaded.ts'
+import { HistoryOffloaded } from '../core/history/history-offloaded.ts'
 import type { LocalStore } from './store.ts'
 
 /**

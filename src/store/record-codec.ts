@@ -2,7 +2,7 @@
 import { PbfReader, PbfWriter } from 'pbf'
 import { invariant } from '../core/assert.ts'
 import { GlynError, messageOf } from '../core/errors.ts'
-import { type CommandRecord, type RecordedEvent, withStamp } from '../core/record.ts'
+import { type CommandRecord, type RecordedEvent, withStamp } from '../core/events/record.ts'
 import { pooledBytes } from './pooled-bytes.ts'
 import { fromStampDelta, toStampDelta } from './stamp-delta.ts'
 

@@ -5,8 +5,8 @@
 // to which the next entry is chained. In a run of removed entries only the last needs the hash, so blocks omit it from
 // the others.
 import { hash } from 'node:crypto'
-import type { AggregateKey } from '../core/command.ts'
-import type { CommandRecord } from '../core/record.ts'
+import type { AggregateKey } from '../core/aggregate/command.ts'
+import type { CommandRecord } from '../core/events/record.ts'
 import { type Entry, unknownHash } from '../raft/entry.ts'
 
 /**

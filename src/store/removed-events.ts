@@ -1,13 +1,14 @@
 // Helpers for aggregates whose events were removed. Such an aggregate starts with the tombstone `glyn.Removed`, which
 // more events may follow.
-import type { StoredEvent } from '../core/record.ts'
+
 import {
   isDeletion,
   isSystemType,
   type Released,
   releasedEventType,
   removedEventType,
-} from '../core/system-types.ts'
+} from '../core/aggregate/system-types.ts'
+import type { StoredEvent } from '../core/events/record.ts'
 import type { LocalStore, Removal } from './store.ts'
 
 /**

@@ -2,7 +2,7 @@
 // hash chain from the last local entry through every sent entry proves that they are unchanged and belong to this log.
 import { type PbfReader, PbfWriter } from 'pbf'
 import { GlynError, messageOf } from '../core/errors.ts'
-import type { CommandRecord } from '../core/record.ts'
+import type { CommandRecord } from '../core/events/record.ts'
 import { type ConfigurationEntry, decodeConfiguration } from '../raft/configuration.ts'
 import { type Entry, genesisHash, isKnownHash, unknownHash } from '../raft/entry.ts'
 import type { CommittedEnd, HardState, LogReader } from '../raft/raft.ts'

@@ -3,15 +3,15 @@
 // skip the new entries. Each read therefore starts with the last entry read and compares it, like Raft's consistency
 // check.
 
-import { aggregateName } from '../core/aggregate-name.ts'
+import { aggregateName } from '../core/aggregate/aggregate-name.ts'
+import type { AggregateKey } from '../core/aggregate/command.ts'
+import { isSystemType } from '../core/aggregate/system-types.ts'
 import type { Clock } from '../core/clock.ts'
-import type { AggregateKey } from '../core/command.ts'
 import { GlynError } from '../core/errors.ts'
-import type { SubscriptionFilter } from '../core/event-filter.ts'
+import type { SubscriptionFilter } from '../core/events/event-filter.ts'
+import { type EntryRef, entryRefOf, type StoredEvent } from '../core/events/record.ts'
 import { limits } from '../core/limits.ts'
 import type { Log } from '../core/log.ts'
-import { type EntryRef, entryRefOf, type StoredEvent } from '../core/record.ts'
-import { isSystemType } from '../core/system-types.ts'
 import { sharingNext } from '../time/waiting.ts'
 import { wholeEntries } from './event-page.ts'
 import type { SharedStore } from './shared-store.ts'

@@ -1,8 +1,8 @@
 // The port for a shared store: one history that all nodes access and that the database itself replicates. The adapters
 // are in memory/, postgres/ and sqlite/shared/.
-import type { AggregateKey } from '../core/command.ts'
-import type { EventFilter } from '../core/event-filter.ts'
-import type { RecordedEvent, StoredEvent } from '../core/record.ts'
+import type { AggregateKey } from '../core/aggregate/command.ts'
+import type { EventFilter } from '../core/events/event-filter.ts'
+import type { RecordedEvent, StoredEvent } from '../core/events/record.ts'
 
 /** The events of one command for one aggregate. They are appended atomically. */
 export interface Append {

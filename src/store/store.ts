@@ -1,9 +1,9 @@
 // The port for a local store, which holds one node's replicas. glyn-node replicates it with Raft. The adapters are in
 // memory/ and sqlite/.
-import type { AggregateKey } from '../core/command.ts'
-import type { SubscriptionFilter } from '../core/event-filter.ts'
-import type { OffloadedBlock } from '../core/history-offloaded.ts'
-import type { StoredEvent } from '../core/record.ts'
+import type { AggregateKey } from '../core/aggregate/command.ts'
+import type { SubscriptionFilter } from '../core/events/event-filter.ts'
+import type { StoredEvent } from '../core/events/record.ts'
+import type { OffloadedBlock } from '../core/history/history-offloaded.ts'
 import type { ConfigurationEntry } from '../raft/configuration.ts'
 import type { Entry } from '../raft/entry.ts'
 import type { CommittedEnd, HardState, LogReader } from '../raft/raft.ts'

@@ -1,7 +1,8 @@
 // The interface through which aggregate hosts encrypt the data of subjects. It is implemented in erasure/.
+
+import type { AggregateKey } from '../core/aggregate/command.ts'
 import { invariant } from '../core/assert.ts'
-import type { AggregateKey } from '../core/command.ts'
-import type { CommandRecord, StoredEvent } from '../core/record.ts'
+import type { CommandRecord, StoredEvent } from '../core/events/record.ts'
 import type { StateIdentity } from './event-cipher.ts'
 
 /** The result of `seal`. `keys` has one key id per event, and is empty if nothing was encrypted. */

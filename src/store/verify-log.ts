@@ -1,6 +1,6 @@
 // Verifies a partition's hash chain and reports the first damaged entry.
 import { isGlynError, messageOf } from '../core/errors.ts'
-import { HistoryOffloaded, type OffloadedBlock } from '../core/history-offloaded.ts'
+import { HistoryOffloaded, type OffloadedBlock } from '../core/history/history-offloaded.ts'
 import { type Entry, genesisHash, type HashEntry, unknownHash } from '../raft/entry.ts'
 import type { LogReader } from '../raft/raft.ts'
 

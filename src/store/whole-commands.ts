@@ -4,8 +4,8 @@
 //
 // Invariant: a partition's head is never within a run, because a run is appended, committed and closed as a whole.
 import { GlynError } from '../core/errors.ts'
+import { continuesCommand } from '../core/events/record.ts'
 import { limits } from '../core/limits.ts'
-import { continuesCommand } from '../core/record.ts'
 import type { EventPage } from './event-page.ts'
 
 /**

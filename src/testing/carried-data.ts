@@ -1,10 +1,10 @@
 // Finds personal data that a carry event copies out of encrypted events, where `forget` cannot erase it. A node cannot find
 // it, because it decides from a state, and no longer knows which event a value came from.
-import type { AnyAggregate } from '../core/aggregate.ts'
+import type { AnyAggregate } from '../core/aggregate/aggregate.ts'
+import { subjectsOf } from '../core/aggregate/subjects-of.ts'
 import { fullMessage } from '../core/errors.ts'
-import type { RecordedEvent } from '../core/record.ts'
-import { carriedIn } from '../core/retention.ts'
-import { subjectsOf } from '../core/subjects-of.ts'
+import type { RecordedEvent } from '../core/events/record.ts'
+import { carriedIn } from '../core/history/retention.ts'
 
 /** Returns a warning for each new event with a string that only the events of other subjects had before. */
 export function findCarriedData(

@@ -1,7 +1,7 @@
 // Reports a failed expectation with a diff and a stack trace that starts in the test.
 
 import { AssertionError, deepStrictEqual } from 'node:assert'
-import { stringify } from '../core/non-json-values.ts'
+import { stringify } from '../core/json/non-json-values.ts'
 
 // biome-ignore lint/complexity/noBannedTypes: what AssertionError takes.
 export type From = Function

@@ -1,8 +1,8 @@
 // The simulator's default application: counters, a query that sums them, and clients that add, load and query. Some
 // seeds also run a process manager and handlers that react to the additions.
-import { defineAggregate, reject } from '../core/aggregate.ts'
-import type { Command } from '../core/command.ts'
-import type { DomainEvent } from '../core/event.ts'
+import { defineAggregate, reject } from '../core/aggregate/aggregate.ts'
+import type { Command } from '../core/aggregate/command.ts'
+import type { DomainEvent } from '../core/events/event.ts'
 import { defineHandler } from '../readers/handler/define-handler.ts'
 import { after, cancel, end, type ProcessAction, send } from '../readers/process/actions.ts'
 import { defineProcess } from '../readers/process/define-process.ts'

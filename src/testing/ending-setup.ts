@@ -1,10 +1,10 @@
 // The simulator's application for seeds that remove history: tickets that end, books that carry their balance forward,
 // and their readers.
-import { defineAggregate, reject } from '../core/aggregate.ts'
-import { aggregateName } from '../core/aggregate-name.ts'
-import type { Command } from '../core/command.ts'
-import type { DomainEvent } from '../core/event.ts'
-import { removedEventType } from '../core/system-types.ts'
+import { defineAggregate, reject } from '../core/aggregate/aggregate.ts'
+import { aggregateName } from '../core/aggregate/aggregate-name.ts'
+import type { Command } from '../core/aggregate/command.ts'
+import { removedEventType } from '../core/aggregate/system-types.ts'
+import type { DomainEvent } from '../core/events/event.ts'
 import { defineHandler } from '../readers/handler/define-handler.ts'
 import { after, again, end, send } from '../readers/process/actions.ts'
 import { defineProcess } from '../readers/process/define-process.ts'

@@ -1,7 +1,7 @@
 // The aggregate that the simulator adds in runs that forget subjects: people whose events and state contain a secret.
-import { defineAggregate } from '../core/aggregate.ts'
-import type { Command } from '../core/command.ts'
-import type { DomainEvent } from '../core/event.ts'
+import { defineAggregate } from '../core/aggregate/aggregate.ts'
+import type { Command } from '../core/aggregate/command.ts'
+import type { DomainEvent } from '../core/events/event.ts'
 import type { SimulatedClient } from './simulator/client.ts'
 
 interface Secret {

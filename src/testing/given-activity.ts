@@ -1,12 +1,12 @@
 // Tests an activity by calling it as a node does: page by page, with retries, giving up and rejected commands.
 
 import { isDeepStrictEqual } from 'node:util'
-import type { Rejection } from '../core/aggregate.ts'
-import { aggregateName } from '../core/aggregate-name.ts'
+import type { Rejection } from '../core/aggregate/aggregate.ts'
+import { aggregateName } from '../core/aggregate/aggregate-name.ts'
+import { checkName } from '../core/aggregate/names.ts'
 import { fullMessage, GlynError } from '../core/errors.ts'
-import type { EventEnvelope } from '../core/event.ts'
-import { passesFilter } from '../core/event-filter.ts'
-import { checkName } from '../core/names.ts'
+import type { EventEnvelope } from '../core/events/event.ts'
+import { passesFilter } from '../core/events/event-filter.ts'
 import { systemClock } from '../platform/system-clock.ts'
 import { type CallResult, invalidResult, type StoredSend } from '../readers/activity/activity-result.ts'
 import { type AnyActivity, type GiveUpReason, isActivity } from '../readers/activity/define-activity.ts'

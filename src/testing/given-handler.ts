@@ -1,8 +1,8 @@
 // Tests an event handler by calling it as a node does, including redelivery after a crash.
 
 import { GlynError } from '../core/errors.ts'
-import type { EventEnvelope } from '../core/event.ts'
-import { passesFilter } from '../core/event-filter.ts'
+import type { EventEnvelope } from '../core/events/event.ts'
+import { passesFilter } from '../core/events/event-filter.ts'
 import { systemClock } from '../platform/system-clock.ts'
 import { isActivity } from '../readers/activity/define-activity.ts'
 import {

@@ -1,5 +1,5 @@
 // Answers `load` and `query` from the events of a given/when/then test.
-import type { AnyAggregate } from '../core/aggregate.ts'
+import type { AnyAggregate } from '../core/aggregate/aggregate.ts'
 import { GlynError } from '../core/errors.ts'
 import type { ReadContext } from '../readers/handler/read-context.ts'
 import type { AnyQuery } from '../readers/query/define-query.ts'

@@ -2,12 +2,7 @@
 
 import { AssertionError } from 'node:assert'
 import { randomUUID } from 'node:crypto'
-import type { AnyAggregate } from '../core/aggregate.ts'
-import type { CommandOf, StateOf } from '../core/aggregate-types.ts'
-import { isPromise } from '../core/check-definition.ts'
-import { deepFreeze } from '../core/deep-freeze.ts'
-import { GlynError } from '../core/errors.ts'
-import { hasValues } from '../core/fixed-parameters.ts'
+import { hasValues } from '../core/access/fixed-parameters.ts'
 import {
   type About,
   choicesFor,
@@ -16,9 +11,14 @@ import {
   type Rights,
   type UserCall,
   type Verb,
-} from '../core/rights.ts'
-import { schemaIssues } from '../core/schema-issues.ts'
-import type { User } from '../core/user.ts'
+} from '../core/access/rights.ts'
+import type { User } from '../core/access/user.ts'
+import type { AnyAggregate } from '../core/aggregate/aggregate.ts'
+import type { CommandOf, StateOf } from '../core/aggregate/aggregate-types.ts'
+import { isPromise } from '../core/code/check-definition.ts'
+import { GlynError } from '../core/errors.ts'
+import { schemaIssues } from '../core/json/schema-issues.ts'
+import { deepFreeze } from '../core/state/deep-freeze.ts'
 import {
   applyRules,
   candidatesFor,

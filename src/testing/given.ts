@@ -1,11 +1,16 @@
 // Given/when/then tests of an aggregate, without a node.
 
 import { AssertionError } from 'node:assert'
-import { type AnyAggregate, checkAggregate, type Decision, type Rejection } from '../core/aggregate.ts'
-import { aggregateName } from '../core/aggregate-name.ts'
-import type { CodeOf, CommandOf, EitherFormOf, EventOf, StateOf } from '../core/aggregate-types.ts'
-import { invariant } from '../core/assert.ts'
-import { claimed, heldBy, isAmong, wantedBy } from '../core/claims.ts'
+import type { User } from '../core/access/user.ts'
+import {
+  type AnyAggregate,
+  checkAggregate,
+  type Decision,
+  type Rejection,
+} from '../core/aggregate/aggregate.ts'
+import { aggregateName } from '../core/aggregate/aggregate-name.ts'
+import type { CodeOf, CommandOf, EitherFormOf, EventOf, StateOf } from '../core/aggregate/aggregate-types.ts'
+import { claimed, heldBy, isAmong, wantedBy } from '../core/aggregate/claims.ts'
 import {
   type AggregateKey,
   type Command,
@@ -13,26 +18,26 @@ import {
   type Metadata,
   toJsonCommand,
   type WithOptionalData,
-} from '../core/command.ts'
-import { applyNew, type Decided, decide } from '../core/decide.ts'
-import { decideInGroup, type Member, noGroup } from '../core/decide-in-group.ts'
-import { deepFreeze } from '../core/deep-freeze.ts'
+} from '../core/aggregate/command.ts'
+import { applyNew, type Decided, decide } from '../core/aggregate/decide.ts'
+import { decideInGroup, type Member, noGroup } from '../core/aggregate/decide-in-group.ts'
+import { isGrouped } from '../core/aggregate/grouping.ts'
+import { invariant } from '../core/assert.ts'
+import type { FieldNames } from '../core/code/unknown-fields.ts'
 import { type ErrorCode, GlynError, isGlynError } from '../core/errors.ts'
-import type { DomainEvent } from '../core/event.ts'
-import { eventFields } from '../core/event-fields.ts'
-import { checkAllCalls } from '../core/frozen-calls.ts'
-import { isGrouped } from '../core/grouping.ts'
-import { NotJson, toJson } from '../core/json.ts'
+import type { DomainEvent } from '../core/events/event.ts'
+import { eventFields } from '../core/events/event-fields.ts'
+import type { RecordedEvent } from '../core/events/record.ts'
+import { currentVersion } from '../core/events/upcast.ts'
+import { carriedIn } from '../core/history/retention.ts'
+import { NotJson, toJson } from '../core/json/json.ts'
+import { checkDetails } from '../core/json/non-json-values.ts'
 import { limits } from '../core/limits.ts'
-import { contentOf, hasChanged } from '../core/mutation-watch.ts'
-import { checkDetails } from '../core/non-json-values.ts'
-import { copyState } from '../core/own-state.ts'
-import type { RecordedEvent } from '../core/record.ts'
-import { carriedIn } from '../core/retention.ts'
-import { accessTo, onCopies, type StateAccess } from '../core/state-access.ts'
-import type { FieldNames } from '../core/unknown-fields.ts'
-import { currentVersion } from '../core/upcast.ts'
-import type { User } from '../core/user.ts'
+import { deepFreeze } from '../core/state/deep-freeze.ts'
+import { checkAllCalls } from '../core/state/frozen-calls.ts'
+import { contentOf, hasChanged } from '../core/state/mutation-watch.ts'
+import { copyState } from '../core/state/own-state.ts'
+import { accessTo, onCopies, type StateAccess } from '../core/state/state-access.ts'
 import { findCarriedData } from './carried-data.ts'
 import { compare, type From, throughJson } from './compare.ts'
 import { warnOfNonJson, warnOfState } from './non-json-warnings.ts'

@@ -1,6 +1,6 @@
 // Lists the orders in which the events of several aggregates can reach a process manager.
-import { aggregateName } from '../core/aggregate-name.ts'
-import type { EventEnvelope } from '../core/event.ts'
+import { aggregateName } from '../core/aggregate/aggregate-name.ts'
+import type { EventEnvelope } from '../core/events/event.ts'
 
 /**
  * Returns every order that keeps the events of each aggregate in sequence, beginning with the given one. Returns null if

@@ -1,8 +1,8 @@
 // Warns about values whose type misleads, because callers receive their JSON form. They work, so no test fails.
 import { stateText } from '../aggregates/aggregate-snapshot.ts'
-import type { AnyAggregate } from '../core/aggregate.ts'
-import { remedyForValue } from '../core/json.ts'
-import { explainState, findNonJson, pathIn } from '../core/non-json-values.ts'
+import type { AnyAggregate } from '../core/aggregate/aggregate.ts'
+import { remedyForValue } from '../core/json/json.ts'
+import { explainState, findNonJson, pathIn } from '../core/json/non-json-values.ts'
 import { warnOnce } from './test-warnings.ts'
 
 const code = 'GLYN_NOT_JSON'

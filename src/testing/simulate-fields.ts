@@ -1,5 +1,5 @@
 // The known fields of the options of `simulate`.
-import type { FieldNames } from '../core/unknown-fields.ts'
+import type { FieldNames } from '../core/code/unknown-fields.ts'
 import type { ArchiveOptions } from './simulator/archive/archive-plan.ts'
 import type { GrowthStep } from './simulator/growth.ts'
 import type { Invariant } from './simulator/invariant.ts'

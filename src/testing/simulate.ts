@@ -1,9 +1,9 @@
 // The entry point of the simulator. It turns a seed and options into a plan, and runs that plan.
 
 import { copyLimits } from '../cluster/copying.ts'
-import type { AnyAggregate } from '../core/aggregate.ts'
+import type { AnyAggregate } from '../core/aggregate/aggregate.ts'
+import type { FieldNames } from '../core/code/unknown-fields.ts'
 import { GlynError } from '../core/errors.ts'
-import type { FieldNames } from '../core/unknown-fields.ts'
 import { assertNodeVersion } from '../platform/version.ts'
 import { type AnyActivity, isActivity } from '../readers/activity/define-activity.ts'
 import type { AnyHandler } from '../readers/handler/define-handler.ts'

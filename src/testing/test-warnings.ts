@@ -1,10 +1,10 @@
 // The testing helpers report unknown fields and unsafe code as process warnings. An error would break tests that passed with
 // earlier releases.
 import { warnOfUnknownFields } from '../api/warn-unknown-fields.ts'
-import type { AnyAggregate } from '../core/aggregate.ts'
-import type { AggregateKey, Command } from '../core/command.ts'
-import { eventFieldsOf } from '../core/event-fields.ts'
-import { type AnyFieldNames, type FieldNames, findUnknownFields } from '../core/unknown-fields.ts'
+import type { AnyAggregate } from '../core/aggregate/aggregate.ts'
+import type { AggregateKey, Command } from '../core/aggregate/command.ts'
+import { type AnyFieldNames, type FieldNames, findUnknownFields } from '../core/code/unknown-fields.ts'
+import { eventFieldsOf } from '../core/events/event-fields.ts'
 import { isActivity } from '../readers/activity/define-activity.ts'
 import { type DefinitionKind, findDefinitionFields } from '../readers/definition-fields.ts'
 import { watchActionFields } from '../readers/process/action-fields.ts'

@@ -5,7 +5,7 @@
 import { getEnvironmentData, setEnvironmentData, Worker, type WorkerOptions } from 'node:worker_threads'
 import { entryPointUrl } from '../core/entry-points.ts'
 import { GlynError } from '../core/errors.ts'
-import { faultOf } from '../core/faults.ts'
+import { faultOf } from '../core/failures/faults.ts'
 import { machineFaults } from '../machine/machine-faults.ts'
 import { inheritedOptions } from './inherited-options.ts'
 import { envelopeOf, isEnvelope } from './own-messages.ts'

@@ -2,7 +2,7 @@
 // `--watch`, Node.js reports each import on it, and a package that finds itself in a thread may assume that it has started it.
 import { parentPort, receiveMessageOnPort, type Transferable } from 'node:worker_threads'
 import { invariant } from '../core/assert.ts'
-import { isObject } from '../core/thrown-value.ts'
+import { isObject } from '../core/failures/thrown-value.ts'
 
 type Envelope = Readonly<Record<'glyn', unknown>>
 

@@ -1,8 +1,8 @@
 // Limits the time of each synchronous call of application code on the main thread.
 import { invariant } from '../core/assert.ts'
 import type { Clock } from '../core/clock.ts'
+import { type CodeCall, describeCall, type Watchdog } from '../core/code/watched-calls.ts'
 import type { Log } from '../core/log.ts'
-import { type CodeCall, describeCall, type Watchdog } from '../core/watched-calls.ts'
 import { type AsyncContext, currentContext, isSameContext } from './async-context.ts'
 import { createLongCalls, type LongCalls } from './long-calls.ts'
 import { nativeMicrotask } from './native-timers.ts'

@@ -2,9 +2,9 @@
 // of stopped calls, because each would stall the node again.
 import { LRUCache } from 'lru-cache'
 import type { Clock } from '../core/clock.ts'
+import { type CodeCall, describeCall, type StoppedDetails } from '../core/code/watched-calls.ts'
 import { GlynError } from '../core/errors.ts'
 import type { Log } from '../core/log.ts'
-import { type CodeCall, describeCall, type StoppedDetails } from '../core/watched-calls.ts'
 import { throttledLog } from './throttled-log.ts'
 
 /** Other members start an election after 800 ms without a heartbeat. */

@@ -2,7 +2,7 @@
 // lenient: it turns 30 February into a day in March.
 
 import { GlynError } from '../core/errors.ts'
-import { showValue } from '../core/format.ts'
+import { showValue } from '../core/text/format.ts'
 
 const minuteMs = 60_000
 /** The last millisecond with a four-digit year. Later timestamps do not sort chronologically as strings. */

@@ -1,10 +1,10 @@
 // The aggregate host on one partition: pipelining, command ids, rejections on committed state, bounds, snapshots, cache.
 
 import t, { type Test } from 'tap'
-import type { AnyAggregate } from '../../src/core/aggregate.ts'
+import type { AnyAggregate } from '../../src/core/aggregate/aggregate.ts'
+import type { Accepted, Outcome } from '../../src/core/aggregate/outcome.ts'
 import { GlynError } from '../../src/core/errors.ts'
-import type { DomainEvent } from '../../src/core/event.ts'
-import type { Accepted, Outcome } from '../../src/core/outcome.ts'
+import type { DomainEvent } from '../../src/core/events/event.ts'
 import { createMemoryStore } from '../../src/store/memory/memory-store.ts'
 import { eventually } from '../support/eventually.ts'
 import { counterAggregate, holdable, partition, type SingleHost, startSingleHost } from './single-host.ts'

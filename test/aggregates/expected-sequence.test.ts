@@ -1,7 +1,7 @@
 // A command that expects the aggregate to be where its caller has read it, and what `handle` knows of a command.
 import t, { type Test } from 'tap'
-import { defineAggregate, reject } from '../../src/core/aggregate.ts'
-import type { Command, CommandContext, CommandEnvelope } from '../../src/core/command.ts'
+import { defineAggregate, reject } from '../../src/core/aggregate/aggregate.ts'
+import type { Command, CommandContext, CommandEnvelope } from '../../src/core/aggregate/command.ts'
 import { createSharedMemory } from '../../src/store/memory/memory-shared-store.ts'
 import { openMemory, startSharedHost } from './shared-hosts.ts'
 import { partition, type SingleHost, startSingleHost } from './single-host.ts'

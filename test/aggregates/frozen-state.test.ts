@@ -1,8 +1,8 @@
 // An aggregate with `frozenState` shares its state between calls, and a mutation fails with its line.
 import t from 'tap'
-import { type AnyAggregate, defineAggregate } from '../../src/core/aggregate.ts'
-import { applyEvent, decide } from '../../src/core/decide.ts'
-import { freezeState } from '../../src/core/frozen-state.ts'
+import { type AnyAggregate, defineAggregate } from '../../src/core/aggregate/aggregate.ts'
+import { applyEvent, decide } from '../../src/core/aggregate/decide.ts'
+import { freezeState } from '../../src/core/state/frozen-state.ts'
 import { createCodeWatch } from '../../src/diagnosis/doctor/doctor-code.ts'
 import { given } from '../../src/testing/given.ts'
 import { onVirtualTime } from '../support/virtual-cluster.ts'

@@ -1,7 +1,7 @@
 // A command that is refused if something has happened in its group since its caller has read.
 import t, { type Test } from 'tap'
-import { defineAggregate } from '../../src/core/aggregate.ts'
-import type { Command, CommandEnvelope, Unless } from '../../src/core/command.ts'
+import { defineAggregate } from '../../src/core/aggregate/aggregate.ts'
+import type { Command, CommandEnvelope, Unless } from '../../src/core/aggregate/command.ts'
 import { partition, type SingleHost, startSingleHost } from './single-host.ts'
 
 const seat = defineAggregate({

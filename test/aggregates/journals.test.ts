@@ -1,6 +1,6 @@
 // What the host promises on whichever journal: the same claims on the log of this node and on a store that all nodes share.
 import t, { type Test } from 'tap'
-import type { Upcast } from '../../src/core/aggregate.ts'
+import type { Upcast } from '../../src/core/aggregate/aggregate.ts'
 import { createSharedMemory } from '../../src/store/memory/memory-shared-store.ts'
 import { createMemoryStore } from '../../src/store/memory/memory-store.ts'
 import { openMemory, type SharedHostUnderTest, startSharedHost } from './shared-hosts.ts'

@@ -2,7 +2,7 @@
 // retries of everybody, after an attempt that may still arrive.
 import t, { type Test } from 'tap'
 import { retriesKey } from '../../src/aggregates/outcomes.ts'
-import type { CommandEnvelope } from '../../src/core/command.ts'
+import type { CommandEnvelope } from '../../src/core/aggregate/command.ts'
 import { limits } from '../../src/core/limits.ts'
 import { createMemoryStore } from '../../src/store/memory/memory-store.ts'
 import { counterAggregate, holdable, partition, type SingleHost, startSingleHost } from './single-host.ts'

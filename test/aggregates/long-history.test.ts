@@ -1,6 +1,6 @@
 // Aggregates with a long history and no snapshot: they load page by page, and nobody sees a half of them.
 import t from 'tap'
-import type { Accepted } from '../../src/core/outcome.ts'
+import type { Accepted } from '../../src/core/aggregate/outcome.ts'
 import { createMemoryStore } from '../../src/store/memory/memory-store.ts'
 import { counterAggregate, holdable, partition, type SingleHost, startSingleHost } from './single-host.ts'
 

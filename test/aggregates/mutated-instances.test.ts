@@ -1,8 +1,8 @@
 // A mutation that a node cannot contain by copying is reported in tests and in `status`.
 import t from 'tap'
-import type { AnyAggregate } from '../../src/core/aggregate.ts'
-import { decide } from '../../src/core/decide.ts'
-import { mutationBy } from '../../src/core/state-access.ts'
+import type { AnyAggregate } from '../../src/core/aggregate/aggregate.ts'
+import { decide } from '../../src/core/aggregate/decide.ts'
+import { mutationBy } from '../../src/core/state/state-access.ts'
 import { given } from '../../src/testing/given.ts'
 import { captureFieldWarnings } from '../support/field-warnings.ts'
 import { onVirtualTime } from '../support/virtual-cluster.ts'

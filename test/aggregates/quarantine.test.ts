@@ -1,6 +1,6 @@
 // An aggregate whose history does not fit its code is quarantined, alone, and is not loaded again for every command.
 import t, { type Test } from 'tap'
-import type { AnyAggregate, Upcast } from '../../src/core/aggregate.ts'
+import type { AnyAggregate, Upcast } from '../../src/core/aggregate/aggregate.ts'
 import { createMemoryStore } from '../../src/store/memory/memory-store.ts'
 import { counterAggregate, holdable, startSingleHost } from './single-host.ts'
 

@@ -1,8 +1,8 @@
 // Why commands were refused, as far as it outlives a restart.
 import t from 'tap'
 import { createRefusals } from '../../src/aggregates/refusals.ts'
-import type { CommandEnvelope } from '../../src/core/command.ts'
-import type { Outcome } from '../../src/core/outcome.ts'
+import type { CommandEnvelope } from '../../src/core/aggregate/command.ts'
+import type { Outcome } from '../../src/core/aggregate/outcome.ts'
 
 t.test('what was forgotten does not come back with a restart', async t => {
   const create = () => createRefusals({ clock: { wallTime: () => 0 }, aggregates: { get: () => undefined } })

@@ -1,7 +1,7 @@
 // What a leader takes from others: from nodes everything, from clients no command that reactions of nodes send each other.
 import t from 'tap'
 import { createRemoteAggregates, serveAggregates } from '../../src/aggregates/remote-aggregates.ts'
-import type { CommandEnvelope } from '../../src/core/command.ts'
+import type { CommandEnvelope } from '../../src/core/aggregate/command.ts'
 import { GlynError } from '../../src/core/errors.ts'
 import type { Rpc } from '../../src/mesh/rpc.ts'
 

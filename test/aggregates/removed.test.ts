@@ -1,10 +1,10 @@
 // An aggregate whose events are gone: what it says to commands of before, and to new ones.
 import t from 'tap'
-import { defineAggregate } from '../../src/core/aggregate.ts'
-import type { Command } from '../../src/core/command.ts'
+import { defineAggregate } from '../../src/core/aggregate/aggregate.ts'
+import type { Command } from '../../src/core/aggregate/command.ts'
+import type { Outcome } from '../../src/core/aggregate/outcome.ts'
+import { removedEventType, removeIdPrefix } from '../../src/core/aggregate/system-types.ts'
 import { hasCode } from '../../src/core/errors.ts'
-import type { Outcome } from '../../src/core/outcome.ts'
-import { removedEventType, removeIdPrefix } from '../../src/core/system-types.ts'
 import { createMemoryStore } from '../../src/store/memory/memory-store.ts'
 import { counterAggregate, holdable, partition, type SingleHost, startSingleHost } from './single-host.ts'
 

@@ -1,7 +1,7 @@
 // Two hosts that may both believe to lead, on a store that loses answers, delays and lets later calls overtake earlier ones.
 import t from 'tap'
+import type { Outcome } from '../../src/core/aggregate/outcome.ts'
 import { hasCode, isGlynError } from '../../src/core/errors.ts'
-import type { Outcome } from '../../src/core/outcome.ts'
 import { createMemorySharedStore, createSharedMemory } from '../../src/store/memory/memory-shared-store.ts'
 import type { Append, AppendOptions } from '../../src/store/shared-store.ts'
 import { createRandom } from '../store/random.ts'

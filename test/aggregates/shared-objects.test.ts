@@ -1,10 +1,10 @@
 // Code that mutates its state affects no other aggregate, and a replay gives the state that the commands gave.
 import t from 'tap'
 import { applyStored } from '../../src/aggregates/aggregate-code.ts'
-import type { AnyAggregate } from '../../src/core/aggregate.ts'
-import { decide } from '../../src/core/decide.ts'
-import { copyState } from '../../src/core/own-state.ts'
-import type { StoredEvent } from '../../src/core/record.ts'
+import type { AnyAggregate } from '../../src/core/aggregate/aggregate.ts'
+import { decide } from '../../src/core/aggregate/decide.ts'
+import type { StoredEvent } from '../../src/core/events/record.ts'
+import { copyState } from '../../src/core/state/own-state.ts'
 
 /** Each command produces the event of its name, whose step mutates the state. */
 const mutating = <State>(

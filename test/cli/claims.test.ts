@@ -1,7 +1,7 @@
 // `glyn-node claims`: aggregates that are older than the claims of their type hold what they have from then on.
 import t from 'tap'
-import { defineAggregate } from '../../src/core/aggregate.ts'
-import type { Command } from '../../src/core/command.ts'
+import { defineAggregate } from '../../src/core/aggregate/aggregate.ts'
+import type { Command } from '../../src/core/aggregate/command.ts'
 import { createServedWorld } from '../support/served-world.ts'
 
 const member = defineAggregate({

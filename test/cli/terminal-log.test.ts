@@ -5,7 +5,7 @@ import { mock } from 'node:test'
 import { stripVTControlCharacters } from 'node:util'
 import t from 'tap'
 import { createStderrLog } from '../../src/cli/stderr-log.ts'
-import { hints, routine } from '../../src/core/terminal-hints.ts'
+import { hints, routine } from '../../src/core/text/terminal-hints.ts'
 import { createFolder, createMemoryIo } from '../support/memory-io.ts'
 
 function open({ cwd = '/app', level = 'info', isTTY = true, env = { NO_COLOR: '1' } } = {}) {

@@ -1,6 +1,6 @@
 import type { Test } from 'tap'
 import { type Client, type ConnectOptions, connect } from '../../src/client/connect.ts'
-import { defineAggregate } from '../../src/core/aggregate.ts'
+import { defineAggregate } from '../../src/core/aggregate/aggregate.ts'
 import { createNode } from '../../src/node/create-node.ts'
 import { defineQuery } from '../../src/readers/query/define-query.ts'
 import { balance, bankAccount } from '../support/bank.ts'

@@ -2,7 +2,7 @@
 import t, { type Test } from 'tap'
 import type { Deletion } from '../../src/api/deletion.ts'
 import { createClient } from '../../src/client/fetch/index.ts'
-import type { AnyAggregate } from '../../src/core/aggregate.ts'
+import type { AnyAggregate } from '../../src/core/aggregate/aggregate.ts'
 import { GlynError } from '../../src/core/errors.ts'
 import { type LogFields, silentLog } from '../../src/core/log.ts'
 import { createControlServer } from '../../src/server/control-server.ts'

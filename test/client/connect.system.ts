@@ -4,8 +4,8 @@ import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
 import { type ConnectOptions, connect } from '../../src/client/connect.ts'
+import type { Accepted } from '../../src/core/aggregate/outcome.ts'
 import { silentLog } from '../../src/core/log.ts'
-import type { Accepted } from '../../src/core/outcome.ts'
 import { createNode } from '../../src/node/create-node.ts'
 import { createControlServer } from '../../src/server/control-server.ts'
 import { balance, bankAccount } from '../support/bank.ts'
@@ -238,7 +238,7 @@ t.test('of several addresses one is enough, and a program may start while nobody
 })
 
 t.test('long histories come in pages, also entries of many events, and cut where they may be', async t => {
-  const { defineAggregate } = await import('../../src/core/aggregate.ts')
+  const { defineAggregate } = await import('../../src/core/aggregate/aggregate.ts')
   const many = defineAggregate({
     type: 'many',
     emptyState: 0,

@@ -7,7 +7,7 @@ import {
   type FetchClient,
   type FetchWatchOptions,
 } from '../../src/client/fetch/index.ts'
-import type { Accepted } from '../../src/core/outcome.ts'
+import type { Accepted } from '../../src/core/aggregate/outcome.ts'
 import { eventually } from '../support/eventually.ts'
 import { add, reading, startUsersNode } from './users-node.ts'
 

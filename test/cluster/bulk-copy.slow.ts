@@ -1,7 +1,7 @@
 // A new node copies a long history in bulk, and `status` on every member shows how far it is.
 import t from 'tap'
 import { formatCopies } from '../../src/cli/commands/status.ts'
-import { defineAggregate } from '../../src/core/aggregate.ts'
+import { defineAggregate } from '../../src/core/aggregate/aggregate.ts'
 import { pause } from '../../src/time/waiting.ts'
 import { onVirtualTime } from '../support/virtual-cluster.ts'
 

@@ -2,7 +2,7 @@
 import t from 'tap'
 import { type ClusterView, createChangeLog } from '../../src/cluster/change-log.ts'
 import type { LogFields } from '../../src/core/log.ts'
-import { terminalHints } from '../../src/core/terminal-hints.ts'
+import { terminalHints } from '../../src/core/text/terminal-hints.ts'
 import { createManualClock } from '../mesh/manual-clock.ts'
 
 type Member = ClusterView['members'] extends ReadonlyMap<string, infer M> ? M : never

@@ -1,6 +1,6 @@
 // Of three nodes, one is down. Its replacement dies during the move, and the two healthy nodes keep their quorum.
 import t from 'tap'
-import { peerIdOf } from '../../src/core/replica-id.ts'
+import { peerIdOf } from '../../src/core/partitions/replica-id.ts'
 import { add, idIn, leaderOf, settle, startCluster, startMember } from '../support/steering.ts'
 import { onVirtualTime, type World } from '../support/virtual-cluster.ts'
 

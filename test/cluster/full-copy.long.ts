@@ -1,7 +1,7 @@
 // Nodes with --keep-local rely on a voter that keeps all events. Placement retains that voter, and status reports its loss.
 import t from 'tap'
 import type { GlynNode } from '../../src/api/glyn-node.ts'
-import { defineAggregate } from '../../src/core/aggregate.ts'
+import { defineAggregate } from '../../src/core/aggregate/aggregate.ts'
 import { thisRelease } from '../../src/core/level.ts'
 import type { NodeOptions } from '../../src/options/node-options.ts'
 import { onVirtualTime, type World } from '../support/virtual-cluster.ts'

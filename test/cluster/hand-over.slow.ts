@@ -1,7 +1,7 @@
 // A node that stops gracefully first hands over its leaderships, so clients of other nodes notice nothing.
 import t from 'tap'
+import type { Accepted } from '../../src/core/aggregate/outcome.ts'
 import { type Log, silentLog } from '../../src/core/log.ts'
-import type { Accepted } from '../../src/core/outcome.ts'
 import { counter } from '../support/counter.ts'
 import {
   add,

@@ -2,7 +2,7 @@
 import t from 'tap'
 import { createJoiningRelayCheck } from '../../src/cluster/joining-relay.ts'
 import { GlynError } from '../../src/core/errors.ts'
-import { encodeJson } from '../../src/core/json.ts'
+import { encodeJson } from '../../src/core/json/json.ts'
 import { silentLog } from '../../src/core/log.ts'
 import { createMemoryNetwork } from '../../src/mesh/memory/memory-mesh.ts'
 import { createManualClock } from '../mesh/manual-clock.ts'

@@ -1,6 +1,6 @@
 // Nodes form a cluster, join it, restart and are removed.
 import t from 'tap'
-import type { Accepted } from '../../src/core/outcome.ts'
+import type { Accepted } from '../../src/core/aggregate/outcome.ts'
 import { createRpc } from '../../src/mesh/create-rpc.ts'
 import type { ReplacePorts } from '../../src/testing/cluster/virtual-world.ts'
 import { counter } from '../support/counter.ts'

@@ -2,8 +2,8 @@
 import t from 'tap'
 import { emptyClusterState } from '../../src/cluster/cluster-state.ts'
 import { createLeaving, type LeaveProgress } from '../../src/cluster/decommission/leaving.ts'
-import { controllerPartition } from '../../src/core/partition-of.ts'
-import { peerIdOf } from '../../src/core/replica-id.ts'
+import { controllerPartition } from '../../src/core/partitions/partition-of.ts'
+import { peerIdOf } from '../../src/core/partitions/replica-id.ts'
 import { createManualClock } from '../mesh/manual-clock.ts'
 import { counter } from '../support/counter.ts'
 import {

@@ -1,6 +1,6 @@
 // After an upgrade, new features wait for an hour. A refused caller learns why, and for how long.
 import t from 'tap'
-import { claimCommand } from '../../src/core/claims.ts'
+import { claimCommand } from '../../src/core/aggregate/claims.ts'
 import { purse } from '../sim/purses.ts'
 import { atLevel, startMember } from '../support/steering.ts'
 import { onVirtualTime } from '../support/virtual-cluster.ts'

@@ -10,9 +10,9 @@ import {
   members,
 } from '../../src/cluster/cluster-state.ts'
 import { createLevelRaiser } from '../../src/cluster/raise-level.ts'
+import { packedLevel } from '../../src/core/history/token.ts'
 import { levelOf, type ReleaseLevels, thisRelease } from '../../src/core/level.ts'
 import { silentLog } from '../../src/core/log.ts'
-import { packedLevel } from '../../src/core/token.ts'
 import { migrations } from '../../src/store/sqlite/sqlite-schema.ts'
 import { createManualClock } from '../mesh/manual-clock.ts'
 import { createRandom } from '../store/random.ts'

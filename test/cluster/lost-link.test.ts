@@ -1,6 +1,6 @@
 // Two of three nodes cannot reach each other. Their traffic goes through the third node.
 import t from 'tap'
-import { peerIdOf } from '../../src/core/replica-id.ts'
+import { peerIdOf } from '../../src/core/partitions/replica-id.ts'
 import { counter } from '../support/counter.ts'
 import { add, idIn, leaderOf, type Member, membersOf, required, startCluster } from '../support/steering.ts'
 import { onVirtualTime, type World } from '../support/virtual-cluster.ts'

@@ -2,7 +2,7 @@
 import t from 'tap'
 import { hashOfToken } from '../../src/api/tokens-api.ts'
 import type { ControllerCommand } from '../../src/cluster/cluster-state.ts'
-import { controllerPartition } from '../../src/core/partition-of.ts'
+import { controllerPartition } from '../../src/core/partitions/partition-of.ts'
 import { counter } from '../support/counter.ts'
 import { add, leaderOf, membersOf, required, settle, startCluster } from '../support/steering.ts'
 import { onVirtualTime } from '../support/virtual-cluster.ts'

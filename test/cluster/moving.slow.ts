@@ -1,6 +1,6 @@
 // A new node receives its share of the replicas while commands continue. Crashes only delay the move.
 import t from 'tap'
-import { controllerPartition, partitionOf } from '../../src/core/partition-of.ts'
+import { controllerPartition, partitionOf } from '../../src/core/partitions/partition-of.ts'
 import { counter } from '../support/counter.ts'
 import {
   add,

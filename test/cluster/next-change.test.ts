@@ -1,8 +1,8 @@
 // The next step of a move, as tables: what the leader sees and what is wanted give one change at a time.
 import t from 'tap'
 import { type NextChange, nextChange, type ReplicaNodes } from '../../src/cluster/next-change.ts'
-import type { Placement } from '../../src/core/placement.ts'
-import type { ReplicaId } from '../../src/core/replica-id.ts'
+import type { Placement } from '../../src/core/partitions/placement.ts'
+import type { ReplicaId } from '../../src/core/partitions/replica-id.ts'
 import type { ConfigurationChange, RaftStatus } from '../../src/raft/raft.ts'
 
 const place = (voters: string, learners = ''): Placement => ({ voters: [...voters], learners: [...learners] })

@@ -4,8 +4,8 @@ import { type ClusterNode, type ClusterState, emptyClusterState } from '../../sr
 import type { ControllerLog } from '../../src/cluster/controller-log.ts'
 import { createReconciler } from '../../src/cluster/reconciler.ts'
 import { silentLog } from '../../src/core/log.ts'
-import type { Placement } from '../../src/core/placement.ts'
-import { peerIdOf } from '../../src/core/replica-id.ts'
+import type { Placement } from '../../src/core/partitions/placement.ts'
+import { peerIdOf } from '../../src/core/partitions/replica-id.ts'
 import type { ConfigurationChange, Raft, RaftStatus } from '../../src/raft/raft.ts'
 import { createManualClock } from '../mesh/manual-clock.ts'
 

@@ -1,7 +1,7 @@
 // Removing members, in quick succession and while they are down, and what a removed node does afterwards.
 import t from 'tap'
-import { controllerPartition } from '../../src/core/partition-of.ts'
-import { peerIdOf } from '../../src/core/replica-id.ts'
+import { controllerPartition } from '../../src/core/partitions/partition-of.ts'
+import { peerIdOf } from '../../src/core/partitions/replica-id.ts'
 import { createRpc } from '../../src/mesh/create-rpc.ts'
 import { encodeRaftFrame } from '../../src/replication/raft-frame.ts'
 import { counter } from '../support/counter.ts'

@@ -17,7 +17,7 @@ import {
 import { controllerPlacement, placementChanges } from '../../src/cluster/wanted-placement.ts'
 import { GlynError } from '../../src/core/errors.ts'
 import { silentLog } from '../../src/core/log.ts'
-import { peerIdOf } from '../../src/core/replica-id.ts'
+import { peerIdOf } from '../../src/core/partitions/replica-id.ts'
 import { seededRandom } from '../../src/testing/simulator/seeded-random.ts'
 import { createManualClock } from '../mesh/manual-clock.ts'
 import { counter } from '../support/counter.ts'

@@ -2,7 +2,7 @@
 import t from 'tap'
 import { applyControllerCommand, emptyClusterState } from '../../src/cluster/cluster-state.ts'
 import { placementChanges } from '../../src/cluster/wanted-placement.ts'
-import { peerIdOf } from '../../src/core/replica-id.ts'
+import { peerIdOf } from '../../src/core/partitions/replica-id.ts'
 
 const join = (peerId: string, fields = {}) => ({
   type: 'put-node',

@@ -2,7 +2,6 @@
 import { readFileSync, writeFileSync } from 'node:fs'
 import t from 'tap'
 import { statusOfError, statusOfRejection } from '../../src/api/status-of-error.ts'
-import { errorSummaries } from '../../src/core/error-summaries.ts'
 import {
   type ErrorCode,
   errorTable,
@@ -16,6 +15,7 @@ import {
   toErrorBody,
 } from '../../src/core/errors.ts'
 import { toErrorText } from '../../src/plugin/error-text.ts'
+import { errorSummaries } from '../../src/server/error-summaries.ts'
 
 const codes = Object.keys(errorTable) as ErrorCode[]
 const docsPath = new URL('../../docs/reference/errors.md', import.meta.url)

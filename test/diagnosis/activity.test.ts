@@ -2,9 +2,9 @@
 
 import t from 'tap'
 import { emptyClusterState } from '../../src/cluster/cluster-state.ts'
+import type { Outcome } from '../../src/core/aggregate/outcome.ts'
 import { GlynError } from '../../src/core/errors.ts'
-import type { Outcome } from '../../src/core/outcome.ts'
-import { createPairCounts, createTimings } from '../../src/core/timings.ts'
+import { createPairCounts, createTimings } from '../../src/core/meters/timings.ts'
 import { type ActivityStep, addSteps, createActivity } from '../../src/diagnosis/activity.ts'
 import { createCallCounts } from '../../src/diagnosis/call-counts.ts'
 import { addSpeeds, speedBetween } from '../../src/diagnosis/speed.ts'

@@ -2,7 +2,7 @@
 import { chmodSync, mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
-import type { StoredEvent } from '../../src/core/record.ts'
+import type { StoredEvent } from '../../src/core/events/record.ts'
 import { createDiskWatch, sharePerDay } from '../../src/diagnosis/disk.ts'
 import { createManualClock } from '../mesh/manual-clock.ts'
 import { asOrdinaryUser } from '../support/as-ordinary-user.ts'

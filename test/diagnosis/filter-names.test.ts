@@ -1,7 +1,7 @@
 // Names in filters that nothing has, or has no more: a misspelt one is told, and whatever is or was there is none.
 import t from 'tap'
-import { defineAggregate } from '../../src/core/aggregate.ts'
-import type { EventFilter } from '../../src/core/event-filter.ts'
+import { defineAggregate } from '../../src/core/aggregate/aggregate.ts'
+import type { EventFilter } from '../../src/core/events/event-filter.ts'
 import { findFilterNameIssues } from '../../src/diagnosis/filter-names.ts'
 import type { EventKind } from '../../src/store/store.ts'
 

@@ -1,8 +1,8 @@
 // Events that are found by what their metadata say, in a log that is read backwards.
 
 import t from 'tap'
+import { causationName } from '../../src/core/aggregate/system-types.ts'
 import { GlynError } from '../../src/core/errors.ts'
-import { causationName } from '../../src/core/system-types.ts'
 import { createEventFinder } from '../../src/diagnosis/story/find-events.ts'
 import { systemClock } from '../../src/platform/system-clock.ts'
 import { createReadBudget } from '../../src/time/read-budget.ts'

@@ -3,7 +3,7 @@ import t from 'tap'
 import { z } from 'zod'
 import * as mini from 'zod/mini'
 import * as z3 from 'zod/v3'
-import { nonJsonSchemasOfAggregate } from '../../src/core/non-json-schemas.ts'
+import { nonJsonSchemasOfAggregate } from '../../src/core/json/non-json-schemas.ts'
 import { defineAggregate } from '../../src/index.ts'
 import { onVirtualTime } from '../support/virtual-cluster.ts'
 

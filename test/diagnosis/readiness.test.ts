@@ -5,7 +5,7 @@ import type { ClusterNode, ClusterState } from '../../src/cluster/cluster-state.
 import { emptyClusterState, replicaIdOfNode } from '../../src/cluster/cluster-state.ts'
 import { placementChanges } from '../../src/cluster/wanted-placement.ts'
 import { silentLog } from '../../src/core/log.ts'
-import type { Placement } from '../../src/core/placement.ts'
+import type { Placement } from '../../src/core/partitions/placement.ts'
 import { databaseHealth } from '../../src/diagnosis/health/database.ts'
 import { raftHealth } from '../../src/diagnosis/health/raft.ts'
 import { watchReadiness } from '../../src/diagnosis/readiness.ts'

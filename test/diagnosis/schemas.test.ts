@@ -1,7 +1,7 @@
 // A node reports the parts of schemas that refuse every JSON value, such as `z.date()`, when it loads a definition.
 import t from 'tap'
 import { z } from 'zod'
-import { nonJsonSchemasOfAggregate } from '../../src/core/non-json-schemas.ts'
+import { nonJsonSchemasOfAggregate } from '../../src/core/json/non-json-schemas.ts'
 import { defineAggregate, defineAnswer, defineQuery } from '../../src/index.ts'
 import { onVirtualTime } from '../support/virtual-cluster.ts'
 

@@ -2,7 +2,7 @@
 
 import t from 'tap'
 import { placementChanges } from '../../src/cluster/wanted-placement.ts'
-import type { Placement } from '../../src/core/placement.ts'
+import type { Placement } from '../../src/core/partitions/placement.ts'
 import { mergeProblems, toStatus } from '../../src/diagnosis/cluster-problems.ts'
 import { savedBytes } from '../../src/diagnosis/disk.ts'
 import { explanationOf, type PartitionView } from '../../src/diagnosis/explain.ts'

@@ -4,7 +4,7 @@ import t from 'tap'
 import type { GlynNode } from '../../src/api/glyn-node.ts'
 import { type Story, summarizeStory, visibleStory } from '../../src/api/story-api.ts'
 import { GlynError } from '../../src/core/errors.ts'
-import { parseEventId } from '../../src/core/record.ts'
+import { parseEventId } from '../../src/core/events/record.ts'
 import {
   buildStory,
   type StorySources,

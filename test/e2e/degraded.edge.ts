@@ -6,7 +6,7 @@ import { Client } from 'undici'
 import type { Explanation } from '../../src/api/explanation.ts'
 import type { NodeStatus } from '../../src/api/node-api.ts'
 import { type ControlClient, createControlClient } from '../../src/client/control-client.ts'
-import type { Outcome } from '../../src/core/outcome.ts'
+import type { Outcome } from '../../src/core/aggregate/outcome.ts'
 import {
   ask,
   askInWords,

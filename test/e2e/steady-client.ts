@@ -1,6 +1,6 @@
 // A client that sends commands without a pause while nodes come and go, and remembers what failed and how long it waited.
 import { setTimeout } from 'node:timers/promises'
-import type { Outcome } from '../../src/core/outcome.ts'
+import type { Outcome } from '../../src/core/aggregate/outcome.ts'
 import { eventually } from './real-node.ts'
 
 /** Each has one command under way. */

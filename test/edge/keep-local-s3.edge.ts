@@ -1,7 +1,7 @@
 // Old events that rest in a bucket of a real server only, which is killed and comes back.
 import { join } from 'node:path'
 import t from 'tap'
-import { defineAggregate } from '../../src/core/aggregate.ts'
+import { defineAggregate } from '../../src/core/aggregate/aggregate.ts'
 import { startNode } from '../../src/node/start-node.ts'
 import { directoryOf } from '../support/directory-of.ts'
 import { eventually } from '../support/eventually.ts'

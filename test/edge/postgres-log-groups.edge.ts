@@ -1,7 +1,7 @@
 // examples/school, unchanged, with the log in a real PostgreSQL. The database alone must keep the group and its unique values.
 import { join } from 'node:path'
 import t from 'tap'
-import { partitionOfGroup } from '../../src/core/partition-of.ts'
+import { partitionOfGroup } from '../../src/core/partitions/partition-of.ts'
 import { createNode, postgresLog } from '../../src/index.ts'
 import { startPostgres } from '../support/postgres-server.ts'
 

@@ -1,7 +1,7 @@
 // The database goes away and comes back: nothing acknowledged is lost, nothing happens twice, and callers are told the truth.
 import t from 'tap'
 import { hasCode } from '../../src/core/errors.ts'
-import type { StoredEvent } from '../../src/core/record.ts'
+import type { StoredEvent } from '../../src/core/events/record.ts'
 import { createConfirmations } from '../../src/store/postgres/confirmations.ts'
 import { createConnections } from '../../src/store/postgres/connections.ts'
 import { checkPostgresOptions } from '../../src/store/postgres/postgres-options.ts'

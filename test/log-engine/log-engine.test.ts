@@ -3,7 +3,7 @@
 import t from 'tap'
 import { emptyClusterState } from '../../src/cluster/cluster-state.ts'
 import { InvariantError } from '../../src/core/assert.ts'
-import { decodeJson, encodeJson } from '../../src/core/json.ts'
+import { decodeJson, encodeJson } from '../../src/core/json/json.ts'
 import { createLogEngine } from '../../src/log-engine/log-engine.ts'
 import { decodeRecord } from '../../src/store/record-codec.ts'
 import { noStamps } from '../../src/time/stamp-clock.ts'

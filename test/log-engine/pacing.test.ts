@@ -1,6 +1,6 @@
 // How often the parts of the log engine call the database and other members, and when they stop.
 import t from 'tap'
-import { decodeJson } from '../../src/core/json.ts'
+import { decodeJson } from '../../src/core/json/json.ts'
 import { createAnnouncements } from '../../src/log-engine/announcements.ts'
 import { createCommitWatch } from '../../src/log-engine/commit-watch.ts'
 import { createCurrency } from '../../src/log-engine/currency.ts'

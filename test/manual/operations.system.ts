@@ -1,6 +1,6 @@
 // Forms a cluster of three nodes, and follows the pages about routine operations, lost nodes, secrets and a stalled handler.
 import t, { type Test } from 'tap'
-import { partitionOf } from '../../src/core/partition-of.ts'
+import { partitionOf } from '../../src/core/partitions/partition-of.ts'
 import {
   type Cluster,
   checkHealthy,

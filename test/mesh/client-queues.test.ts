@@ -1,7 +1,7 @@
 // Mesh clients that do not read count towards the node's unsent bytes, on virtual time.
 import t from 'tap'
 import { createMeshWatch } from '../../src/client/mesh-watch.ts'
-import { encodeJson } from '../../src/core/json.ts'
+import { encodeJson } from '../../src/core/json/json.ts'
 import { createRpc } from '../../src/mesh/create-rpc.ts'
 import { add, record, totalOf, totals } from '../features/live-queries/totals.ts'
 import { counter } from '../support/counter.ts'

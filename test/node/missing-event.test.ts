@@ -2,7 +2,7 @@
 import { join } from 'node:path'
 import Database from 'better-sqlite3'
 import t from 'tap'
-import { defineAggregate } from '../../src/core/aggregate.ts'
+import { defineAggregate } from '../../src/core/aggregate/aggregate.ts'
 import { createNode } from '../../src/node/create-node.ts'
 
 const account = defineAggregate({

@@ -1,6 +1,6 @@
 // A node that has just joined knows about older events, although it has no replica of them yet.
 import t from 'tap'
-import type { EventEnvelope } from '../../src/core/event.ts'
+import type { EventEnvelope } from '../../src/core/events/event.ts'
 import { bankAccount } from '../support/bank.ts'
 import { gather } from '../support/gather.ts'
 import { onVirtualTime } from '../support/virtual-cluster.ts'

@@ -42,7 +42,7 @@ const [small, large] = [50, 200]
 const exempt = [
   // The key copy's verification must cover everything, so a test below bounds its step instead.
   /^(s3:\/\/keys\.(list|read)|keys\.(find|isForgotten))$/,
-  /(key-(fingerprints|store|objects|copy-writer)|known-keys-codec|merged-keys|core\/names)\.ts$/,
+  /(key-(fingerprints|store|objects|copy-writer)|known-keys-codec|merged-keys|core\/aggregate\/names)\.ts$/,
   // These lists have limits above both sizes: 1,200 blocked events, and an hour of samples. Tests below exceed the limits.
   /(rule-scan|blocked-removals|diagnosis\/activity)\.ts$/,
   // Binary searches grow visibly among a handful of objects. A test below compares thousands.

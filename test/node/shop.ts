@@ -1,8 +1,8 @@
 // An application whose history need not stay for ever: orders end, and accounts close their books.
 import type { Deletion } from '../../src/api/deletion.ts'
 import type { NodeApi } from '../../src/api/node-api.ts'
-import { defineAggregate } from '../../src/core/aggregate.ts'
-import type { Command } from '../../src/core/command.ts'
+import { defineAggregate } from '../../src/core/aggregate/aggregate.ts'
+import type { Command } from '../../src/core/aggregate/command.ts'
 import { hasCode } from '../../src/core/errors.ts'
 import { eventually } from '../support/eventually.ts'
 

@@ -1,6 +1,6 @@
 // The node that production runs also runs on virtual time, and a seed determines the whole run.
 import t, { type Test } from 'tap'
-import { defineAggregate } from '../../src/core/aggregate.ts'
+import { defineAggregate } from '../../src/core/aggregate/aggregate.ts'
 import { systemPorts } from '../../src/node/node-ports.ts'
 import { startNode } from '../../src/node/start-node.ts'
 import { onVirtualTime } from '../support/virtual-cluster.ts'

@@ -1,6 +1,6 @@
 import t, { type Test } from 'tap'
 import type { GlynNode } from '../../src/api/glyn-node.ts'
-import type { Accepted } from '../../src/core/outcome.ts'
+import type { Accepted } from '../../src/core/aggregate/outcome.ts'
 import { decodeTopicMessage } from '../../src/pubsub/topic-message.ts'
 import { genesisHash } from '../../src/raft/entry.ts'
 import { type AnyQuery, defineQuery } from '../../src/readers/query/define-query.ts'

@@ -11,7 +11,7 @@ import {
 } from '../../src/aggregates/append-frame.ts'
 import type { AppendAnswer } from '../../src/aggregates/external-appends.ts'
 import { GlynError, toErrorBody } from '../../src/core/errors.ts'
-import { toStoredEvents } from '../../src/core/record.ts'
+import { toStoredEvents } from '../../src/core/events/record.ts'
 import { createFrameParser } from '../../src/mesh/libp2p/frame-parser.ts'
 import { createFrameQueue } from '../../src/mesh/libp2p/frame-queue.ts'
 import { createMemoryNetwork } from '../../src/mesh/memory/memory-mesh.ts'

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import * as fc from 'fast-check'
 import t from 'tap'
 import type { ClusterSettings } from '../../src/cluster/cluster-state.ts'
-import { toStoredEvents } from '../../src/core/record.ts'
+import { toStoredEvents } from '../../src/core/events/record.ts'
 import {
   decodeObject,
   type Ends,

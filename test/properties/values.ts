@@ -1,7 +1,7 @@
 // Generators for the values that several formats carry: names, records and hash-chained logs.
 import assert from 'node:assert/strict'
 import * as fc from 'fast-check'
-import type { CommandRecord } from '../../src/core/record.ts'
+import type { CommandRecord } from '../../src/core/events/record.ts'
 import { encodeConfiguration } from '../../src/raft/configuration.ts'
 import { type Entry, genesisHash } from '../../src/raft/entry.ts'
 import { hashEntry } from '../../src/store/hash-entry.ts'

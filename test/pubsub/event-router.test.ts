@@ -1,7 +1,7 @@
 // The router calls only the readers that want an event, and tells the others how far they may skip.
 import t from 'tap'
+import type { StoredEvent } from '../../src/core/events/record.ts'
 import { silentLog } from '../../src/core/log.ts'
-import type { StoredEvent } from '../../src/core/record.ts'
 import { createEventRouter, type RoutedReader, type RouterSource } from '../../src/pubsub/event-router.ts'
 import { KindTable } from '../../src/pubsub/kind-table.ts'
 import { createManualClock } from '../mesh/manual-clock.ts'

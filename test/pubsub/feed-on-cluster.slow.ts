@@ -1,6 +1,6 @@
 // Subscriptions on nodes with and without a replica, with and without gossip, and while replicas move.
 import t, { type Test } from 'tap'
-import type { SubscriptionFilter } from '../../src/core/event-filter.ts'
+import type { SubscriptionFilter } from '../../src/core/events/event-filter.ts'
 import { counter } from '../support/counter.ts'
 import {
   add,

@@ -1,7 +1,7 @@
 // When the feeds wait, poll and share their work, and that they stop.
 import t from 'tap'
 import { GlynError } from '../../src/core/errors.ts'
-import { encodeJson } from '../../src/core/json.ts'
+import { encodeJson } from '../../src/core/json/json.ts'
 import { silentLog as log } from '../../src/core/log.ts'
 import { budgetedFeed } from '../../src/pubsub/budgeted-feed.ts'
 import { createEventRouter } from '../../src/pubsub/event-router.ts'

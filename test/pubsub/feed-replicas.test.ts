@@ -2,7 +2,7 @@
 import { getEventListeners } from 'node:events'
 import t from 'tap'
 import { GlynError } from '../../src/core/errors.ts'
-import { encodeJson } from '../../src/core/json.ts'
+import { encodeJson } from '../../src/core/json/json.ts'
 import { silentLog as log } from '../../src/core/log.ts'
 import { createFeed, unlessTransient } from '../../src/pubsub/feed.ts'
 import { createMemoryStore } from '../../src/store/memory/memory-store.ts'

@@ -1,6 +1,6 @@
 // The feed of a node without a replica: whatever gossip does, each event comes once and in order.
 import t, { type Test } from 'tap'
-import type { SubscriptionFilter } from '../../src/core/event-filter.ts'
+import type { SubscriptionFilter } from '../../src/core/events/event-filter.ts'
 import { silentLog } from '../../src/core/log.ts'
 import { subscribeToFeed } from '../../src/features/subscriptions/subscription.ts'
 import { createRpc } from '../../src/mesh/create-rpc.ts'

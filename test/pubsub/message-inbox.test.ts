@@ -1,7 +1,7 @@
 // Messages to queries as they come in: each once, in order, and what cannot be read is named.
 import t from 'tap'
+import type { QueryMessage } from '../../src/core/events/query-message.ts'
 import type { LogFields } from '../../src/core/log.ts'
-import type { QueryMessage } from '../../src/core/query-message.ts'
 import { createMessageInbox } from '../../src/pubsub/message-inbox.ts'
 import type { WireMessage } from '../../src/pubsub/topic-message.ts'
 

@@ -1,9 +1,9 @@
 // The publisher: few and full messages, only of what is committed.
 import t from 'tap'
 import { GlynError } from '../../src/core/errors.ts'
-import { hash32 } from '../../src/core/hash.ts'
 import { limits } from '../../src/core/limits.ts'
 import { silentLog } from '../../src/core/log.ts'
+import { hash32 } from '../../src/core/partitions/hash.ts'
 import { createMemoryNetwork } from '../../src/mesh/memory/memory-mesh.ts'
 import type { Mesh } from '../../src/mesh/mesh.ts'
 import { createPublisher, type Publisher } from '../../src/pubsub/publisher.ts'

@@ -1,5 +1,5 @@
 // What must hold whatever happens to a group of replicas (Raft, figure 3), checked from what they say and write.
-import type { ReplicaId } from '../../src/core/replica-id.ts'
+import type { ReplicaId } from '../../src/core/partitions/replica-id.ts'
 import { decodeConfiguration } from '../../src/raft/configuration.ts'
 import { type Entry, isKnownHash } from '../../src/raft/entry.ts'
 import type { RaftMessage } from '../../src/raft/message.ts'

@@ -2,7 +2,7 @@
 // membership churn. Safety is checked after every step; then the world heals, and the group must get going again.
 import { invariant } from '../../src/core/assert.ts'
 import type { Random } from '../../src/core/clock.ts'
-import type { ReplicaId } from '../../src/core/replica-id.ts'
+import type { ReplicaId } from '../../src/core/partitions/replica-id.ts'
 import { type Entry, isKnownHash } from '../../src/raft/entry.ts'
 import type { RaftMessage } from '../../src/raft/message.ts'
 import { majorityOf } from '../../src/raft/quorum.ts'

@@ -1,7 +1,7 @@
 // The disk of one replica in tests: what is durable, written in transactions, and the state machine opened on it.
 import { createHash } from 'node:crypto'
 import type { Random } from '../../src/core/clock.ts'
-import type { ReplicaId } from '../../src/core/replica-id.ts'
+import type { ReplicaId } from '../../src/core/partitions/replica-id.ts'
 import {
   type Configuration,
   type ConfigurationEntry,

@@ -13,8 +13,9 @@ t.teardown(() => released?.close())
 async function modulesOf(folder: string) {
   const files = [
     'core/errors',
-    'core/decide',
-    'core/history-offloaded',
+    ...(folder === repository
+      ? ['core/aggregate/decide', 'core/history/history-offloaded']
+      : ['core/decide', 'core/history-offloaded']),
     'readers/process/version-errors',
     'readers/process/action-level',
   ]

@@ -1,6 +1,6 @@
 // What happens to commands and reads when the leader of their partition dies or is isolated.
 import t from 'tap'
-import type { Accepted, Outcome } from '../../src/core/outcome.ts'
+import type { Accepted, Outcome } from '../../src/core/aggregate/outcome.ts'
 import { counter } from '../support/counter.ts'
 import {
   add,

@@ -1,6 +1,6 @@
 // What a light load costs in frames. The counts do not depend on the machine.
 import t from 'tap'
-import { partitionOf } from '../../src/core/partition-of.ts'
+import { partitionOf } from '../../src/core/partitions/partition-of.ts'
 import { defineQuery } from '../../src/index.ts'
 import { counter } from '../support/counter.ts'
 import { add, leaderOf, settle, startMember } from '../support/steering.ts'

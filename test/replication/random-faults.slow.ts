@@ -1,8 +1,8 @@
 // Clients send commands through all nodes while links fail and nodes crash and restart. Then every command is accounted for.
 import t, { type Test } from 'tap'
+import type { Accepted } from '../../src/core/aggregate/outcome.ts'
 import { isGlynError } from '../../src/core/errors.ts'
-import type { Accepted } from '../../src/core/outcome.ts'
-import { partitionOf } from '../../src/core/partition-of.ts'
+import { partitionOf } from '../../src/core/partitions/partition-of.ts'
 import { counter } from '../support/counter.ts'
 import {
   add,

@@ -1,7 +1,7 @@
 // A node that starts on a stale copy of its data directory neither votes nor acknowledges. It exits and explains what to do.
 import t from 'tap'
 import { silentLog } from '../../src/core/log.ts'
-import { controllerPartition } from '../../src/core/partition-of.ts'
+import { controllerPartition } from '../../src/core/partitions/partition-of.ts'
 import { recover } from '../../src/features/recovery/recover.ts'
 import { planRecovery, type Survivor } from '../../src/features/recovery/recovery-plan.ts'
 import { createRpc } from '../../src/mesh/create-rpc.ts'

@@ -2,7 +2,7 @@
 import '../support/resolve-glyn-node.ts'
 import t from 'tap'
 import type { Payments } from '../../examples/once/charge-once.ts'
-import { defineAggregate } from '../../src/core/aggregate.ts'
+import { defineAggregate } from '../../src/core/aggregate/aggregate.ts'
 import { deriveUuid } from '../../src/index.ts'
 import { givenActivity } from '../../src/testing/index.ts'
 import { onVirtualTime } from '../support/virtual-cluster.ts'

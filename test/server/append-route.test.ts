@@ -2,7 +2,7 @@
 import t from 'tap'
 import { request } from 'undici'
 import { z } from 'zod'
-import { defineAggregate } from '../../src/core/aggregate.ts'
+import { defineAggregate } from '../../src/core/aggregate/aggregate.ts'
 import { silentLog } from '../../src/core/log.ts'
 import { createControlServer } from '../../src/server/control-server.ts'
 import { startMemoryNode } from '../support/memory-node.ts'

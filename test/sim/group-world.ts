@@ -1,7 +1,7 @@
 // Two named groups and an ungrouped type compete for a few unique names. One command renames several pupils of a school.
-import { type AnyAggregate, defineAggregate, reject } from '../../src/core/aggregate.ts'
-import type { Command } from '../../src/core/command.ts'
-import type { DomainEvent } from '../../src/core/event.ts'
+import { type AnyAggregate, defineAggregate, reject } from '../../src/core/aggregate/aggregate.ts'
+import type { Command } from '../../src/core/aggregate/command.ts'
+import type { DomainEvent } from '../../src/core/events/event.ts'
 import { defineQuery } from '../../src/readers/query/define-query.ts'
 import { member } from '../../src/testing/default-setup.ts'
 import type { Invariant, SimulatedClient, SimulateOptions } from '../../src/testing/index.ts'

@@ -1,7 +1,7 @@
 // Events that have become several, or none, in a world where everything breaks: each query, handler and process gets each part once.
 import t from 'tap'
-import type { Command } from '../../src/core/command.ts'
-import type { DomainEvent } from '../../src/core/event.ts'
+import type { Command } from '../../src/core/aggregate/command.ts'
+import type { DomainEvent } from '../../src/core/events/event.ts'
 import { defineAggregate, defineHandler, defineProcess, defineQuery, send } from '../../src/index.ts'
 import { simulate } from '../../src/testing/index.ts'
 import { seedsToRun } from './test-seeds.ts'

@@ -45,7 +45,11 @@ export const claimBugs: readonly PlantedBug[] = [
     name: 'claim-for-two-members',
     what: 'one command gives the same value to two members',
     changes: [
-      { file: 'src/core/claims.ts', find: 'if (wanted.has(normalize(claim)))', replace: 'if (false)' },
+      {
+        file: 'src/core/aggregate/claims.ts',
+        find: 'if (wanted.has(normalize(claim)))',
+        replace: 'if (false)',
+      },
     ],
   },
 ]

@@ -1,7 +1,7 @@
 // Importing this file checks two rules for every node that this process starts on virtual time. README.md explains them.
 import type { Cadence, Clock } from '../../src/core/clock.ts'
 import { hasCode } from '../../src/core/errors.ts'
-import { HistoryOffloaded } from '../../src/core/history-offloaded.ts'
+import { HistoryOffloaded } from '../../src/core/history/history-offloaded.ts'
 import { startNode } from '../../src/node/start-node.ts'
 import { virtualNodes } from '../../src/testing/simulator/virtual-start.ts'
 import type { VirtualTime } from '../../src/testing/simulator/virtual-time.ts'

@@ -1,9 +1,9 @@
 // A simulated application in which one command changes several aggregates of a group. Purses transfer money, and
 // clients count it.
-import { defineAggregate, reject } from '../../src/core/aggregate.ts'
-import type { Command } from '../../src/core/command.ts'
+import { defineAggregate, reject } from '../../src/core/aggregate/aggregate.ts'
+import type { Command } from '../../src/core/aggregate/command.ts'
 import { hasCode } from '../../src/core/errors.ts'
-import type { Position } from '../../src/core/position.ts'
+import type { Position } from '../../src/core/history/position.ts'
 import type { Invariant, SimulatedClient, SimulateOptions } from '../../src/testing/index.ts'
 
 const first = 100

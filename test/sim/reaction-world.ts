@@ -1,6 +1,6 @@
 // The world `reactions`: handlers with narrow filters, which most commits do not wake, while nodes crash, subjects are
 // forgotten and events are removed. The built-in process managers run too.
-import type { EventFilter } from '../../src/core/event-filter.ts'
+import type { EventFilter } from '../../src/core/events/event-filter.ts'
 import { defineHandler } from '../../src/readers/handler/define-handler.ts'
 import type { SimulateOptions } from '../../src/testing/simulate.ts'
 import { createDice } from '../../src/testing/simulator/seeded-random.ts'

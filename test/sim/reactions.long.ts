@@ -1,7 +1,7 @@
 // Handlers and processes in a world where everything breaks: the invariants of the simulator hold, timers fire in virtual
 // time, and an idle log stays as it is.
 import t from 'tap'
-import type { Command } from '../../src/core/command.ts'
+import type { Command } from '../../src/core/aggregate/command.ts'
 import {
   after,
   cancel,

@@ -1,6 +1,6 @@
 // The simulator's check that no event is released before every query has handled it.
 import t from 'tap'
-import { removedEventType } from '../../src/core/system-types.ts'
+import { removedEventType } from '../../src/core/aggregate/system-types.ts'
 import { defineQuery } from '../../src/readers/query/define-query.ts'
 import { createRemovalWatch } from '../../src/testing/simulator/removal-watch.ts'
 

@@ -1,7 +1,7 @@
 // The door of the simulator: what it refuses, what it reports, and that its parts behave like what they stand for.
 import t from 'tap'
-import { defineAggregate, reject } from '../../src/core/aggregate.ts'
-import type { Command } from '../../src/core/command.ts'
+import { defineAggregate, reject } from '../../src/core/aggregate/aggregate.ts'
+import type { Command } from '../../src/core/aggregate/command.ts'
 import { hasCode } from '../../src/core/errors.ts'
 import { bootstrapEntry } from '../../src/raft/create-raft.ts'
 import { hashEntry } from '../../src/store/hash-entry.ts'

@@ -1,5 +1,5 @@
 // Builds chained entries for the tests of the stores.
-import type { CommandRecord } from '../../src/core/record.ts'
+import type { CommandRecord } from '../../src/core/events/record.ts'
 import { encodeConfiguration } from '../../src/raft/configuration.ts'
 import { type Entry, type EntryKind, genesisHash } from '../../src/raft/entry.ts'
 import { hashEntry } from '../../src/store/hash-entry.ts'

@@ -1,7 +1,7 @@
 // Sealed data open in their own place, with their own key, and say in words why they do not elsewhere.
 import t from 'tap'
-import type { CommandRecord, StoredEvent } from '../../src/core/record.ts'
-import { toStoredEvents } from '../../src/core/record.ts'
+import type { CommandRecord, StoredEvent } from '../../src/core/events/record.ts'
+import { toStoredEvents } from '../../src/core/events/record.ts'
 import {
   createSubjectKey,
   openRow,

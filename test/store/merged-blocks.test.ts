@@ -2,7 +2,7 @@
 import { join } from 'node:path'
 import Database from 'better-sqlite3'
 import t from 'tap'
-import { HistoryOffloaded } from '../../src/core/history-offloaded.ts'
+import { HistoryOffloaded } from '../../src/core/history/history-offloaded.ts'
 import type { FetchedBlock } from '../../src/store/archivable.ts'
 import { encodeBlock } from '../../src/store/block.ts'
 import type { EventPage } from '../../src/store/event-page.ts'

@@ -2,7 +2,7 @@
 import { inflateSync } from 'node:zlib'
 import type { Database } from 'better-sqlite3'
 import { GlynError } from '../../src/core/errors.ts'
-import { HistoryOffloaded } from '../../src/core/history-offloaded.ts'
+import { HistoryOffloaded } from '../../src/core/history/history-offloaded.ts'
 import type { ArchivableBlocks, BlockText } from '../../src/store/archivable.ts'
 import { levelSetting } from '../../src/store/check-write.ts'
 import { blocksLevel } from '../../src/store/sqlite/block-tables.ts'

@@ -1,6 +1,6 @@
 import { PbfReader, PbfWriter } from 'pbf'
 import t from 'tap'
-import type { CommandRecord } from '../../src/core/record.ts'
+import type { CommandRecord } from '../../src/core/events/record.ts'
 import { genesisHash } from '../../src/raft/entry.ts'
 import { readEntry, writeEntry } from '../../src/store/entry-codec.ts'
 import { hashEntry } from '../../src/store/hash-entry.ts'

@@ -2,7 +2,7 @@
 import { join } from 'node:path'
 import { isDeepStrictEqual } from 'node:util'
 import t from 'tap'
-import type { StoredEvent } from '../../src/core/record.ts'
+import type { StoredEvent } from '../../src/core/events/record.ts'
 import { hashEntry } from '../../src/store/hash-entry.ts'
 import { checkBlockIndexes } from '../../src/store/sqlite/block-check.ts'
 import { openReadConnection } from '../../src/store/sqlite/sqlite-connection.ts'

@@ -1,6 +1,6 @@
 // Appends for tests of shared stores.
 import type { Test } from 'tap'
-import { partitionOf } from '../../src/core/partition-of.ts'
+import { partitionOf } from '../../src/core/partitions/partition-of.ts'
 import type { Append, SharedStore } from '../../src/store/shared-store.ts'
 
 export const binding = { scope: 'test', partitions: 4 } as const

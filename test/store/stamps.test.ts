@@ -1,7 +1,7 @@
 import { join } from 'node:path'
 import Database from 'better-sqlite3'
 import t from 'tap'
-import { type CommandRecord, toStoredEvents } from '../../src/core/record.ts'
+import { type CommandRecord, toStoredEvents } from '../../src/core/events/record.ts'
 import { tombstonePayload } from '../../src/features/backup/appended-entries.ts'
 import { encodeBlock, openBlock } from '../../src/store/block.ts'
 import { localPartOf } from '../../src/store/block-local-part.ts'

@@ -1,7 +1,7 @@
 // The aggregate that most cluster tests use.
-import { defineAggregate, reject } from '../../src/core/aggregate.ts'
-import type { Command } from '../../src/core/command.ts'
-import type { DomainEvent } from '../../src/core/event.ts'
+import { defineAggregate, reject } from '../../src/core/aggregate/aggregate.ts'
+import type { Command } from '../../src/core/aggregate/command.ts'
+import type { DomainEvent } from '../../src/core/events/event.ts'
 
 interface CounterState {
   readonly total: number

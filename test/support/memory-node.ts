@@ -3,9 +3,9 @@
 
 import type { Test } from 'tap'
 import type { ExecuteOptions, NodeApi, NodeStatus } from '../../src/api/node-api.ts'
-import type { AnyAggregate } from '../../src/core/aggregate.ts'
-import type { Command } from '../../src/core/command.ts'
-import type { DomainEvent } from '../../src/core/event.ts'
+import type { AnyAggregate } from '../../src/core/aggregate/aggregate.ts'
+import type { Command } from '../../src/core/aggregate/command.ts'
+import type { DomainEvent } from '../../src/core/events/event.ts'
 import { createMemoryNetwork, type MemoryNetwork } from '../../src/mesh/memory/memory-mesh.ts'
 import { type NodePorts, systemPorts } from '../../src/node/node-ports.ts'
 import { startNode } from '../../src/node/start-node.ts'

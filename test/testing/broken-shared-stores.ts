@@ -1,8 +1,8 @@
 // Shared stores with one mistake each, for the conformance kit to find: what authors get wrong, as wrappers of the one in memory.
-import type { AggregateKey } from '../../src/core/command.ts'
+import type { AggregateKey } from '../../src/core/aggregate/command.ts'
 import { GlynError } from '../../src/core/errors.ts'
-import { passesStored } from '../../src/core/event-filter.ts'
-import type { StoredEvent } from '../../src/core/record.ts'
+import { passesStored } from '../../src/core/events/event-filter.ts'
+import type { StoredEvent } from '../../src/core/events/record.ts'
 import {
   createMemorySharedStore,
   createSharedMemory,

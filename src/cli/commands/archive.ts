@@ -3,7 +3,7 @@
 import { Command } from 'commander'
 import type { ArchiveApi } from '../../api/archive-api.ts'
 import type { ArchiveRepairReport } from '../../api/archive-repair.ts'
-import { counted } from '../../core/counted.ts'
+import { counted } from '../../core/text/counted.ts'
 import { confirm } from '../confirm.ts'
 import { type CommandContext, type Io, writeJson, writeLine } from '../io.ts'
 import { parseDuration } from '../parse-arguments.ts'

@@ -2,8 +2,8 @@
 
 import { resolve } from 'node:path'
 import { Command } from 'commander'
-import { counted } from '../../core/counted.ts'
 import { GlynError, hasCode, messageOf } from '../../core/errors.ts'
+import { counted } from '../../core/text/counted.ts'
 import { KeyAudit, type KeyAuditReport } from '../../features/archive/keys/key-audit.ts'
 import type { BackupHeader, BackupSummary } from '../../features/backup/backup-contents.ts'
 import { type BackupName, nameBackup, pruneBackups } from '../../features/backup/backup-series.ts'

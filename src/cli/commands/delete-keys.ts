@@ -1,8 +1,8 @@
 // `archive delete-keys`: deletes the key copy of a retired cluster. Nothing else does, because the other cluster may be production.
 
 import { Command } from 'commander'
-import { counted } from '../../core/counted.ts'
 import { GlynError } from '../../core/errors.ts'
+import { counted } from '../../core/text/counted.ts'
 import {
   deleteKeyCopy,
   type KeyCopyListing,

@@ -1,8 +1,8 @@
 // `explain` shows where an aggregate is placed, why, and the lag of its replicas and queries.
 import { Command } from 'commander'
 import type { Explanation, LeadershipChange, ReplicaExplanation } from '../../api/explanation.ts'
-import { aggregateName } from '../../core/aggregate-name.ts'
-import { counted } from '../../core/counted.ts'
+import { aggregateName } from '../../core/aggregate/aggregate-name.ts'
+import { counted } from '../../core/text/counted.ts'
 import { type CommandContext, createPaint, type Io, write, writeJson } from '../io.ts'
 import { formatLines, showText } from '../show-value.ts'
 import { formatTable } from '../table.ts'

@@ -2,8 +2,8 @@
 
 import { resolve } from 'node:path'
 import { Command, Option } from 'commander'
-import { counted } from '../../core/counted.ts'
 import { GlynError } from '../../core/errors.ts'
+import { counted } from '../../core/text/counted.ts'
 import { type ExportFormatName, exportFormats } from '../../features/export/export-format.ts'
 import {
   type ExportSummary,

@@ -2,9 +2,9 @@
 
 import { Command } from 'commander'
 import type { KeyCopyReport, LostKeys, MemberMemory, SubjectReport } from '../../api/node-api.ts'
-import { aggregateName } from '../../core/aggregate-name.ts'
-import { counted } from '../../core/counted.ts'
+import { aggregateName } from '../../core/aggregate/aggregate-name.ts'
 import { GlynError } from '../../core/errors.ts'
+import { counted } from '../../core/text/counted.ts'
 import { asCalled } from '../as-called.ts'
 import { confirm, requireTerminal } from '../confirm.ts'
 import { type CommandContext, createPaint, type Io, write, writeJson, writeLine } from '../io.ts'

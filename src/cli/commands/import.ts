@@ -1,8 +1,8 @@
 // `import` loads an export into a running node, or directly into a shared store.
 
 import { Command } from 'commander'
-import { counted } from '../../core/counted.ts'
 import { GlynError } from '../../core/errors.ts'
+import { counted } from '../../core/text/counted.ts'
 import {
   checkExport,
   type ExportContents,

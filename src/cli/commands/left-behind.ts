@@ -2,8 +2,8 @@
 
 import { Command } from 'commander'
 import type { LeftBehind } from '../../api/left-behind-api.ts'
-import { counted } from '../../core/counted.ts'
 import { GlynError } from '../../core/errors.ts'
+import { counted } from '../../core/text/counted.ts'
 import { type CommandContext, isWanted, write, writeJson, writeLine } from '../io.ts'
 import { formatTable } from '../table.ts'
 import { addTargetOptions, type TargetFlags, withControlClient } from '../target.ts'

@@ -1,7 +1,7 @@
 // `placement` draws a chart of which node holds which partition.
 import { Command } from 'commander'
 import type { PlacementStatus } from '../../api/node-api.ts'
-import { counted } from '../../core/counted.ts'
+import { counted } from '../../core/text/counted.ts'
 import { type CommandContext, createPaint, type Io, write, writeJson } from '../io.ts'
 import { addPeerOptions, addTargetOptions, type TargetFlags, withMemberClient } from '../target.ts'
 

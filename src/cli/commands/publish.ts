@@ -1,7 +1,7 @@
 // `publish` sends a transient message, which is not an event, to the queries on all nodes.
 import { Command } from 'commander'
-import { counted } from '../../core/counted.ts'
 import { GlynError } from '../../core/errors.ts'
+import { counted } from '../../core/text/counted.ts'
 import { type CommandContext, createPaint, writeJson, writeLine } from '../io.ts'
 import { readData } from '../parse-arguments.ts'
 import { addPeerOptions, addTargetOptions, type TargetFlags, withMemberClient } from '../target.ts'

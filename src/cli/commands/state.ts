@@ -1,7 +1,7 @@
 // `state` shows the current or a past state of an aggregate.
 import { Command } from 'commander'
 import { suggesting } from '../../api/suggest.ts'
-import { aggregateName } from '../../core/aggregate-name.ts'
+import { aggregateName } from '../../core/aggregate/aggregate-name.ts'
 import { GlynError } from '../../core/errors.ts'
 import { type CommandContext, createPaint, writeJson, writeLine } from '../io.ts'
 import { parseDuration } from '../parse-arguments.ts'

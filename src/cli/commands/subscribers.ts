@@ -1,7 +1,7 @@
 // `subscribers` shows which nodes run which queries.
 import { Command } from 'commander'
 import type { NodeSubscribers } from '../../api/node-api.ts'
-import { counted } from '../../core/counted.ts'
+import { counted } from '../../core/text/counted.ts'
 import { type CommandContext, createPaint, type Io, write, writeJson } from '../io.ts'
 import { parseDuration } from '../parse-arguments.ts'
 import { formatTable } from '../table.ts'

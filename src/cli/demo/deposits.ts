@@ -2,9 +2,9 @@
 import { v7 as uuidv7 } from 'uuid'
 import type { BatchRequest } from '../../api/command-request.ts'
 import type { ControlClient } from '../../client/control-client.ts'
+import type { Accepted } from '../../core/aggregate/outcome.ts'
 import { GlynError } from '../../core/errors.ts'
-import type { Accepted } from '../../core/outcome.ts'
-import type { Position } from '../../core/position.ts'
+import type { Position } from '../../core/history/position.ts'
 import { type BatchTarget, createBatchSender, createControlTarget } from '../batch-target.ts'
 import { pause } from './within.ts'
 

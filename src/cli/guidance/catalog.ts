@@ -1,6 +1,7 @@
 // Reads the commands and questions of the running application, with their fields, from the node's OpenAPI document.
+
+import { isSystemType } from '../../core/aggregate/system-types.ts'
 import { isGlynError } from '../../core/errors.ts'
-import { isSystemType } from '../../core/system-types.ts'
 import type { Io } from '../io.ts'
 import { openControlClient, type TargetFlags } from '../target.ts'
 

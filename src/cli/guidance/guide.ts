@@ -1,7 +1,7 @@
 // Finds what to print after the error of a wrong or incomplete call: the corrected call, the names to choose from, or the usage.
 import { type Command, CommanderError } from 'commander'
 import { GlynError, hasCode } from '../../core/errors.ts'
-import { withoutSecrets } from '../../core/without-secrets.ts'
+import { withoutSecrets } from '../../core/text/without-secrets.ts'
 import { asCalled } from '../as-called.ts'
 import { createPaint, type Io } from '../io.ts'
 import { quoted } from '../quoted.ts'

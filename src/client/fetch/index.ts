@@ -7,7 +7,7 @@
 export type { Ticket, TicketScope } from '../../api/ticket-api.ts'
 export type { WatchHistory, WatchOptions, WatchUpdate } from '../../api/watch-api.ts'
 export { type ErrorCode, GlynError, isGlynError } from '../../core/errors.ts'
-export { coversToken } from '../../core/token.ts'
+export { coversToken } from '../../core/history/token.ts'
 export type { AnswerOf, ParametersOf } from '../../readers/query/query-types.ts'
 export type { TicketCalls, TicketOptions } from '../ticket-calls.ts'
 export {

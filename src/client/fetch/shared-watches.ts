@@ -8,7 +8,7 @@ import {
 } from '../../api/shared-watch-protocol.ts'
 import { watchTimeoutMs } from '../../api/watch-api.ts'
 import { fromErrorBody, type GlynError, hasCode } from '../../core/errors.ts'
-import { coversToken, formatToken, parseToken } from '../../core/token.ts'
+import { coversToken, formatToken, parseToken } from '../../core/history/token.ts'
 import { pause } from '../../time/waiting.ts'
 import { readServerSentEvents } from '../server-sent-events.ts'
 import type { WatchConnection, WatchMessage } from '../watch-resuming.ts'

@@ -3,8 +3,8 @@ import { checkPositive } from '../../api/check-arguments.ts'
 import { checkOptionNames, type OptionNames } from '../../api/check-option-names.ts'
 import { type ProjectOptions, projectionPageEvents } from '../../api/projections-api.ts'
 import { GlynError } from '../../core/errors.ts'
-import { checkEventFilter, type EventFilter, withNamedFilter } from '../../core/event-filter.ts'
-import { showValue } from '../../core/format.ts'
+import { checkEventFilter, type EventFilter, withNamedFilter } from '../../core/events/event-filter.ts'
+import { showValue } from '../../core/text/format.ts'
 import { checkReactionName } from '../../readers/reactions/check-options.ts'
 
 type Input = ProjectOptions<unknown> & { readonly filter?: EventFilter }

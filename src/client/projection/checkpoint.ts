@@ -1,9 +1,9 @@
 // The checkpoint of a projection, as it is stored in the user's database. This is a stored format.
 import type { PartitionProgress, ProjectionState } from '../../api/projections-api.ts'
 import { GlynError } from '../../core/errors.ts'
-import type { EventFilter } from '../../core/event-filter.ts'
-import { showValue } from '../../core/format.ts'
-import type { Positions } from '../../core/position.ts'
+import type { EventFilter } from '../../core/events/event-filter.ts'
+import type { Positions } from '../../core/history/position.ts'
+import { showValue } from '../../core/text/format.ts'
 
 const format = 1
 

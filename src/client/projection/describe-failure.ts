@@ -1,7 +1,7 @@
 // Describes the failure of a projection for `status` and the log. More people can read those than the events, and
 // `forget` does not reach them, so the description has the database's reason but no row values.
 import { fullMessage, isGlynError } from '../../core/errors.ts'
-import type { EventEnvelope } from '../../core/event.ts'
+import type { EventEnvelope } from '../../core/events/event.ts'
 import { isOneCommand } from './failed-batch.ts'
 
 const reasonCharactersMax = 1000

@@ -1,6 +1,6 @@
 // Narrows a failed batch down to one command. Each failure halves the next pages, and those that succeed are committed.
-import type { EventEnvelope } from '../../core/event.ts'
-import type { Positions } from '../../core/position.ts'
+import type { EventEnvelope } from '../../core/events/event.ts'
+import type { Positions } from '../../core/history/position.ts'
 
 /** The last batch that failed in `handle` or at its commit. */
 export interface FailedBatch {

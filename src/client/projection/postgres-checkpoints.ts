@@ -2,7 +2,7 @@
 import { checkOptionNames } from '../../api/check-option-names.ts'
 import type { CheckpointStore } from '../../api/projections-api.ts'
 import { GlynError } from '../../core/errors.ts'
-import { showValue } from '../../core/format.ts'
+import { showValue } from '../../core/text/format.ts'
 
 /** The part of a `PoolClient` of `pg` that {@link postgresCheckpoints} uses. */
 export interface PostgresConnection {

@@ -2,7 +2,7 @@
 import type { WatchOptions } from '../../api/watch-api.ts'
 import type { Cancel } from '../../core/clock.ts'
 import { GlynError, hasCode, messageOf } from '../../core/errors.ts'
-import { coversToken } from '../../core/token.ts'
+import { coversToken } from '../../core/history/token.ts'
 import { backoffMs, pause, realTimers, within } from '../../time/waiting.ts'
 import type { FetchClient } from '../fetch/create-client.ts'
 import { linkOf } from '../fetch/hook-link.ts'

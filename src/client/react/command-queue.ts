@@ -1,9 +1,9 @@
 // Sends the commands of one client's hooks, one at a time for each aggregate. This file does not know React.
 import type { ExecuteOptions } from '../../api/node-api.ts'
 import { statusOfError } from '../../api/status-of-error.ts'
-import type { Command } from '../../core/command.ts'
+import type { Command } from '../../core/aggregate/command.ts'
+import type { Outcome } from '../../core/aggregate/outcome.ts'
 import { GlynError } from '../../core/errors.ts'
-import type { Outcome } from '../../core/outcome.ts'
 import type { FetchClient } from '../fetch/create-client.ts'
 import { linkOf, senderOption } from '../fetch/hook-link.ts'
 import type { UserCredential } from '../fetch/user-session.ts'

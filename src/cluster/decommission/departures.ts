@@ -4,9 +4,9 @@
 
 import type { Clock } from '../../core/clock.ts'
 import type { Log } from '../../core/log.ts'
-import { controllerPartition } from '../../core/partition-of.ts'
-import { peerIdOf } from '../../core/replica-id.ts'
-import { routine } from '../../core/terminal-hints.ts'
+import { controllerPartition } from '../../core/partitions/partition-of.ts'
+import { peerIdOf } from '../../core/partitions/replica-id.ts'
+import { routine } from '../../core/text/terminal-hints.ts'
 import { type ClusterNode, type ClusterState, isLeaving, members, queriesPlacedOn } from '../cluster-state.ts'
 import type { ControllerLog } from '../controller-log.ts'
 import { createPoller, type Poller, warnOfFailure } from '../poller.ts'

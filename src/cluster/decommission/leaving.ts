@@ -2,9 +2,9 @@
 // move away.
 import type { Clock } from '../../core/clock.ts'
 import { GlynError } from '../../core/errors.ts'
-import { controllerPartition } from '../../core/partition-of.ts'
-import { oddAtMost } from '../../core/placement.ts'
-import { peerIdOf } from '../../core/replica-id.ts'
+import { controllerPartition } from '../../core/partitions/partition-of.ts'
+import { oddAtMost } from '../../core/partitions/placement.ts'
+import { peerIdOf } from '../../core/partitions/replica-id.ts'
 import { pause } from '../../time/waiting.ts'
 import { type ClusterNode, type ClusterState, placeableNodes, queriesPlacedOn } from '../cluster-state.ts'
 import type { ControllerLog } from '../controller-log.ts'

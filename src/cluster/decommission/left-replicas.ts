@@ -7,9 +7,9 @@
 
 import type { Clock } from '../../core/clock.ts'
 import type { Log } from '../../core/log.ts'
-import { controllerPartition } from '../../core/partition-of.ts'
-import type { ReplicaId } from '../../core/replica-id.ts'
-import { routine } from '../../core/terminal-hints.ts'
+import { controllerPartition } from '../../core/partitions/partition-of.ts'
+import type { ReplicaId } from '../../core/partitions/replica-id.ts'
+import { routine } from '../../core/text/terminal-hints.ts'
 import type { RaftStatus } from '../../raft/raft.ts'
 import type { ClusterState } from '../cluster-state.ts'
 import { createPoller, type Poller, warnOfFailure } from '../poller.ts'

@@ -1,7 +1,7 @@
 // Decides whether a node can be removed safely. A removed identity is refused permanently, so a group that needs it for
 // its quorum would never commit again. The functions are pure.
-import { controllerPartition } from '../../core/partition-of.ts'
-import { peerIdOf, type ReplicaId } from '../../core/replica-id.ts'
+import { controllerPartition } from '../../core/partitions/partition-of.ts'
+import { peerIdOf, type ReplicaId } from '../../core/partitions/replica-id.ts'
 import { majorityOf } from '../../raft/quorum.ts'
 import { type ClusterState, placeableNodes, replicaIdOfNode } from '../cluster-state.ts'
 import type { GroupConfigurations } from '../replica-survey.ts'

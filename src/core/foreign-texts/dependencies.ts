@@ -1,6 +1,6 @@
 // The errors that Node.js and our dependencies tell apart only by their texts. A pattern applies only to errors with the
 // code or the name beside it, or to a call that runs no code of the application.
-import { fieldOf } from '../thrown-value.ts'
+import { fieldOf } from '../failures/thrown-value.ts'
 
 const texts = {
   // Node.js

@@ -1,7 +1,7 @@
 // What releases up to 0.8.0 say only in words. Those releases read the same words in our errors, so the words are part
 // of the protocol. A pattern matches only the beginning of a message, which never quotes an id or an event.
 import { type ErrorBody, type GlynError, hasCode, toErrorBody } from '../errors.ts'
-import type { Fault } from '../faults.ts'
+import type { Fault } from '../failures/faults.ts'
 
 /** Members that understand this level send the causes of their errors, and the subjects of their problems, as fields. */
 export const levelForFaults = 9

@@ -1,8 +1,8 @@
 // Builds the read model of a query in a scratch database, with the code that a node uses for it.
 
 import type { Database } from 'better-sqlite3'
-import { aggregateNameOfRow } from '../../core/aggregate-name.ts'
-import { eventIdOf, type StoredEvent } from '../../core/record.ts'
+import { aggregateNameOfRow } from '../../core/aggregate/aggregate-name.ts'
+import { eventIdOf, type StoredEvent } from '../../core/events/record.ts'
 import type { NormalQuery } from '../../readers/query/query-declaration.ts'
 import { callHandle } from '../../readers/query/thread/apply-batch.ts'
 import { checkInit } from '../../readers/query/thread/read-model/check-init.ts'

@@ -1,6 +1,7 @@
 // Calls the answers of a query on its scratch read model, and records how each call ends.
+
+import { indexesAfter, tokensOf, wholeLiteralAt } from '../../core/code/source-tokens.ts'
 import { hasCode, messageOf } from '../../core/errors.ts'
-import { indexesAfter, tokensOf, wholeLiteralAt } from '../../core/source-tokens.ts'
 import type { AnyQuery } from '../../readers/query/define-query.ts'
 import type { QueryDatabase, QueryParameters } from '../../readers/query/query.ts'
 import { type NormalQuery, questionNamesOf } from '../../readers/query/query-declaration.ts'

@@ -1,7 +1,7 @@
 // Judges the calls of a query's answers. A call without parameters is only a guess, so an error counts as evidence only if
 // neither a missing parameter nor the scratch read model can have caused it.
 import { hasDependencyText, readDependencyText } from '../../core/foreign-texts/dependencies.ts'
-import type { SchemaIssues } from '../../core/schema-issues.ts'
+import type { SchemaIssues } from '../../core/json/schema-issues.ts'
 import { type NormalQuery, questionNamesOf } from '../../readers/query/query-declaration.ts'
 import { type AnswerCall, isExampleList, type Question } from './call-answers.ts'
 import { acceptBothForms, breaks, takesParameters } from './check-clients.ts'

@@ -2,8 +2,8 @@
 // history does not show what clients use, so these findings are risks.
 
 import type { StandardSchemaV1 } from '@standard-schema/spec'
-import type { AnyAggregate } from '../../core/aggregate.ts'
-import { tokensOf } from '../../core/source-tokens.ts'
+import type { AnyAggregate } from '../../core/aggregate/aggregate.ts'
+import { tokensOf } from '../../core/code/source-tokens.ts'
 import type { NormalQuery } from '../../readers/query/query-declaration.ts'
 import type { CheckContext } from './context.ts'
 import { type ReleaseFinding, risk, type Subject } from './finding.ts'

@@ -1,8 +1,8 @@
 // The checks that call no application code: files that do not load, unknown fields, filters, and removed readers.
 import { type UnknownFieldReport, unknownFieldsOf } from '../../api/unknown-fields.ts'
-import { capitalized } from '../../core/format.ts'
-import { nonJsonSchemasOfAggregate } from '../../core/non-json-schemas.ts'
-import { inEnglish } from '../../core/upcast-chains.ts'
+import { inEnglish } from '../../core/events/upcast-chains.ts'
+import { nonJsonSchemasOfAggregate } from '../../core/json/non-json-schemas.ts'
+import { capitalized } from '../../core/text/format.ts'
 import { describeHiddenErasures, findFilterNameIssues } from '../filter-names.ts'
 import type { CheckContext } from './context.ts'
 import { finding, plural, type ReleaseFinding, risk, type Subject } from './finding.ts'

@@ -1,6 +1,6 @@
 // Checks that the new code of a process manager still finds, understands and cancels what the old code left behind.
 
-import { eventIdOf, type StoredEvent } from '../../core/record.ts'
+import { eventIdOf, type StoredEvent } from '../../core/events/record.ts'
 import type { AnyProcess } from '../../readers/process/define-process.ts'
 import { toEventEnvelope } from '../../store/event-envelope.ts'
 import { compareCode } from './code-changes.ts'

@@ -7,8 +7,8 @@ import {
   levelForRemovals,
   recordedGrouping,
 } from '../../cluster/cluster-state.ts'
-import type { AnyAggregate } from '../../core/aggregate.ts'
-import { explainRegrouping, fitsRecord, groupingOf } from '../../core/grouping.ts'
+import type { AnyAggregate } from '../../core/aggregate/aggregate.ts'
+import { explainRegrouping, fitsRecord, groupingOf } from '../../core/aggregate/grouping.ts'
 import { levelForNamedGroups } from '../../core/level.ts'
 import { levelForActivities } from '../../readers/activity/activity-steps.ts'
 import type { NormalHandler } from '../../readers/handler/define-handler.ts'

@@ -1,8 +1,8 @@
 // Migrates every stored instance of a process manager as a node would, and compares its version with the active one.
 import { levelForProcessVersions } from '../../cluster/cluster-state.ts'
-import { formatDuration } from '../../core/format.ts'
+import { schemaIssues, validateSync } from '../../core/json/schema-issues.ts'
 import { levelForAddedTimers, levelForMovedTimers } from '../../core/level.ts'
-import { schemaIssues, validateSync } from '../../core/schema-issues.ts'
+import { formatDuration } from '../../core/text/format.ts'
 import { type ProcessMigration, versionOf } from '../../readers/process/define-migrations.ts'
 import type { AnyProcess } from '../../readers/process/define-process.ts'
 import { migrateInstance } from '../../readers/process/migrate-instance.ts'

@@ -1,7 +1,7 @@
 // Reports the questions that a release opens to visitors, with the parameters that a visitor can choose.
-import { hasValues } from '../../core/fixed-parameters.ts'
-import { toJsonSchema } from '../../core/json-schema.ts'
-import type { Permission, Rights } from '../../core/rights.ts'
+import { hasValues } from '../../core/access/fixed-parameters.ts'
+import type { Permission, Rights } from '../../core/access/rights.ts'
+import { toJsonSchema } from '../../core/json/json-schema.ts'
 import { finding, type ReleaseFinding, type Subject } from './finding.ts'
 import type { Release } from './release.ts'
 

@@ -1,8 +1,8 @@
 // Builds each read model with the new code, and predicts whether the nodes will rebuild it.
 
 import { messageOf } from '../../core/errors.ts'
-import { passesSinceRenamed } from '../../core/event-filter.ts'
-import { capitalized } from '../../core/format.ts'
+import { passesSinceRenamed } from '../../core/events/event-filter.ts'
+import { capitalized } from '../../core/text/format.ts'
 import type { NormalQuery } from '../../readers/query/query-declaration.ts'
 import { fingerprintOf, whyRebuilt } from '../../readers/query/rebuild-rule.ts'
 import type { ReadModel } from '../../readers/query/thread/read-model/read-model.ts'

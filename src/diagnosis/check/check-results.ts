@@ -1,6 +1,6 @@
 // Checks the commands that an activity has recorded, but that have no outcome yet. A checkpoint cannot identify them,
 // because it covers the events that the activity reads, and not its steps.
-import { eventIdOf, type StoredEvent } from '../../core/record.ts'
+import { eventIdOf, type StoredEvent } from '../../core/events/record.ts'
 import { type ActivityStep, activityProcess } from '../../readers/activity/activity-steps.ts'
 import { outputId } from '../../readers/process/derived-id.ts'
 import { instanceType, reactedType } from '../../readers/process/process-aggregate.ts'

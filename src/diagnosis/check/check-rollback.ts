@@ -1,8 +1,8 @@
 // Checks the other direction. During a rolling restart and after a rollback, the old code meets what the new code wrote.
 
-import type { AnyAggregate } from '../../core/aggregate.ts'
-import { indexesAfter, isNamed, literalOf, tokensOf } from '../../core/source-tokens.ts'
-import { currentTypes, currentVersion, misfitOf } from '../../core/upcast.ts'
+import type { AnyAggregate } from '../../core/aggregate/aggregate.ts'
+import { indexesAfter, isNamed, literalOf, tokensOf } from '../../core/code/source-tokens.ts'
+import { currentTypes, currentVersion, misfitOf } from '../../core/events/upcast.ts'
 import type { CheckContext } from './context.ts'
 import { finding, type ReleaseFinding } from './finding.ts'
 import { codeOf, type Definition, hasUnloaded, type Release, readersOf, sourceOf } from './release.ts'

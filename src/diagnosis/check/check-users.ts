@@ -1,7 +1,7 @@
 // Checks that the rules for users load, because a node refuses every user otherwise.
 import { randomBytes } from 'node:crypto'
 import { basename, dirname, relative } from 'node:path'
-import type { Rights } from '../../core/rights.ts'
+import type { Rights } from '../../core/access/rights.ts'
 import {
   erasableMembers,
   findRules,

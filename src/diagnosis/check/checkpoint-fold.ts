@@ -1,5 +1,5 @@
 // Follows the checkpoints of handlers and process managers while the log is read.
-import type { StoredEvent } from '../../core/record.ts'
+import type { StoredEvent } from '../../core/events/record.ts'
 import type { CheckpointChange } from '../../readers/reactions/checkpoint-aggregate.ts'
 import type { CheckpointPositions } from '../../readers/reactions/checkpoint-keys.ts'
 import { ownersOf, processKeys } from '../../readers/reactions/names.ts'

@@ -1,6 +1,6 @@
 // Compares the words in the source code of two releases of a process manager. A replay reaches no branch that depends on a
 // timer or a rejection, so for those branches the source is the only sign that a name has changed.
-import { indexesAfter, literalOf, tokensOf, wholeLiteralAt } from '../../core/source-tokens.ts'
+import { indexesAfter, literalOf, tokensOf, wholeLiteralAt } from '../../core/code/source-tokens.ts'
 import { wordsOf } from './redaction.ts'
 import type { Side } from './running-instances.ts'
 

@@ -1,7 +1,7 @@
 // Decides whether a release would refuse a command before its aggregate's `handle` sees it.
-import { checkCommand } from '../../core/decide.ts'
+import { checkCommand } from '../../core/aggregate/decide.ts'
 import { hasCode } from '../../core/errors.ts'
-import type { SchemaIssues } from '../../core/schema-issues.ts'
+import type { SchemaIssues } from '../../core/json/schema-issues.ts'
 import type { Send } from '../../readers/process/actions.ts'
 import { describeIssue, type Redaction } from './redaction.ts'
 import { hasUnloaded, type Release } from './release.ts'

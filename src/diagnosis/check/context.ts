@@ -1,9 +1,9 @@
 // What all parts of the check work with.
 
-import type { EventEnvelope } from '../../core/event.ts'
-import { type EventFilter, passesSinceRenamed } from '../../core/event-filter.ts'
-import type { EventLocator, StoredEvent } from '../../core/record.ts'
-import { upcastRow } from '../../core/upcast.ts'
+import type { EventEnvelope } from '../../core/events/event.ts'
+import { type EventFilter, passesSinceRenamed } from '../../core/events/event-filter.ts'
+import type { EventLocator, StoredEvent } from '../../core/events/record.ts'
+import { upcastRow } from '../../core/events/upcast.ts'
 import { toEventEnvelope } from '../../store/event-envelope.ts'
 import { type CheckName, finding, type ReleaseFinding, type Subject } from './finding.ts'
 import type { HistoryFacts } from './read-history.ts'

@@ -1,9 +1,9 @@
 // A probe is an input that a running instance may still receive, in the form in which each release would deliver it. The
 // functions of a process manager are pure, so a probe can be tried on any state.
-import type { EventEnvelope } from '../../core/event.ts'
-import { passesSinceRenamed } from '../../core/event-filter.ts'
-import type { StoredEvent } from '../../core/record.ts'
-import { currentVersion } from '../../core/upcast.ts'
+import type { EventEnvelope } from '../../core/events/event.ts'
+import { passesSinceRenamed } from '../../core/events/event-filter.ts'
+import type { StoredEvent } from '../../core/events/record.ts'
+import { currentVersion } from '../../core/events/upcast.ts'
 import type { AnyProcess } from '../../readers/process/define-process.ts'
 import { storedSend } from '../../readers/process/instance-timers.ts'
 import { normalizeReaction } from '../../readers/process/process-aggregate.ts'

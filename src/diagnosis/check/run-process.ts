@@ -1,9 +1,9 @@
 // Runs a process manager over the history, to learn which commands its code sends. Its functions are pure, and nothing
 // is sent. Timers do not fire, and no command is rejected.
-import type { CommandContext } from '../../core/command.ts'
-import type { EventEnvelope } from '../../core/event.ts'
-import { copyState } from '../../core/own-state.ts'
-import { eventIdOf, type StoredEvent } from '../../core/record.ts'
+import type { CommandContext } from '../../core/aggregate/command.ts'
+import type { EventEnvelope } from '../../core/events/event.ts'
+import { eventIdOf, type StoredEvent } from '../../core/events/record.ts'
+import { copyState } from '../../core/state/own-state.ts'
 import type { AnyProcess } from '../../readers/process/define-process.ts'
 import {
   applyStep,

@@ -1,7 +1,7 @@
 // Collects what `check-instances.ts` compares: each running instance as it is stored and as both releases replay it, and
 // samples of the inputs that it may still receive. The instances are kept on disk.
-import type { EventEnvelope } from '../../core/event.ts'
-import type { StoredEvent } from '../../core/record.ts'
+import type { EventEnvelope } from '../../core/events/event.ts'
+import type { StoredEvent } from '../../core/events/record.ts'
 import type { InstanceState, Reacted } from '../../readers/process/process-aggregate.ts'
 import type { SentCommand } from './command-refusal.ts'
 import type { PastTimers } from './past-timers.ts'

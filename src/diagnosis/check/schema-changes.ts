@@ -2,8 +2,8 @@
 // minimum, which are business rules.
 import type { StandardSchemaV1 } from '@standard-schema/spec'
 import { hasCode } from '../../core/errors.ts'
-import { toJsonSchema } from '../../core/json-schema.ts'
-import { schemaIssues, validateSync } from '../../core/schema-issues.ts'
+import { toJsonSchema } from '../../core/json/json-schema.ts'
+import { schemaIssues, validateSync } from '../../core/json/schema-issues.ts'
 import { isRecord, ownPart } from './state-difference.ts'
 
 /** The part of JSON Schema that is compared. */

@@ -1,14 +1,15 @@
 // A copy of the history in a scratch database. A source can be read only once and only in log order, whereas the check
 // needs the events by aggregate and in the order of each query. SQLite sorts them on disk, so memory stays constant.
-import { mergeKeyOf } from '../../core/causal-order.ts'
-import type { AggregateKey } from '../../core/command.ts'
+
+import type { AggregateKey } from '../../core/aggregate/command.ts'
+import { isSystemType, processPrefix, removedEventType } from '../../core/aggregate/system-types.ts'
 import { hasCode } from '../../core/errors.ts'
-import { cutsAggregate, toCut } from '../../core/event-order.ts'
-import { hash32 } from '../../core/hash.ts'
-import { groupOf } from '../../core/partition-of.ts'
-import type { StoredEvent } from '../../core/record.ts'
-import { isLikeSealed, sealedField } from '../../core/sealed-data.ts'
-import { isSystemType, processPrefix, removedEventType } from '../../core/system-types.ts'
+import type { StoredEvent } from '../../core/events/record.ts'
+import { isLikeSealed, sealedField } from '../../core/events/sealed-data.ts'
+import { mergeKeyOf } from '../../core/history/causal-order.ts'
+import { cutsAggregate, toCut } from '../../core/history/event-order.ts'
+import { hash32 } from '../../core/partitions/hash.ts'
+import { groupOf } from '../../core/partitions/partition-of.ts'
 import { checkpointType } from '../../readers/reactions/checkpoint-aggregate.ts'
 import { openRow } from '../../store/event-cipher.ts'
 import type { KeyReader } from '../../store/key-store.ts'

@@ -1,9 +1,9 @@
 // Records which commands of activities are settled. It sees all events, even those outside of a sample, because a step
 // and the outcomes of its commands belong to different aggregates.
 import type { Database } from 'better-sqlite3'
-import type { AggregateKey } from '../../core/command.ts'
-import type { StoredEvent } from '../../core/record.ts'
-import { ownIdPrefix, type Removed, removedEventType } from '../../core/system-types.ts'
+import type { AggregateKey } from '../../core/aggregate/command.ts'
+import { ownIdPrefix, type Removed, removedEventType } from '../../core/aggregate/system-types.ts'
+import type { StoredEvent } from '../../core/events/record.ts'
 import { activityProcess, isActivityProcess } from '../../readers/activity/activity-steps.ts'
 import { type RefusedCommand, refusedType } from '../../readers/dead-letters/refused-commands.ts'
 import { outputAgainId } from '../../readers/process/derived-id.ts'

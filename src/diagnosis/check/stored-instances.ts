@@ -1,6 +1,7 @@
 // Rebuilds the instances of a process manager from their stored steps. That needs none of the application's code.
-import { eventIdOf, type StoredEvent } from '../../core/record.ts'
-import { removedEventType } from '../../core/system-types.ts'
+
+import { removedEventType } from '../../core/aggregate/system-types.ts'
+import { eventIdOf, type StoredEvent } from '../../core/events/record.ts'
 import {
   applyStep,
   emptyInstance,

@@ -3,12 +3,12 @@
 
 import { applyStored } from '../../aggregates/aggregate-code.ts'
 import { stateText } from '../../aggregates/aggregate-snapshot.ts'
-import type { AnyAggregate } from '../../core/aggregate.ts'
-import { applyEvent } from '../../core/decide.ts'
-import { deepFreeze } from '../../core/deep-freeze.ts'
-import { explainState, type NonJsonValue } from '../../core/non-json-values.ts'
-import { copyState } from '../../core/own-state.ts'
-import { eventIdOf, type StoredEvent } from '../../core/record.ts'
+import type { AnyAggregate } from '../../core/aggregate/aggregate.ts'
+import { applyEvent } from '../../core/aggregate/decide.ts'
+import { eventIdOf, type StoredEvent } from '../../core/events/record.ts'
+import { explainState, type NonJsonValue } from '../../core/json/non-json-values.ts'
+import { deepFreeze } from '../../core/state/deep-freeze.ts'
+import { copyState } from '../../core/state/own-state.ts'
 import { type DoctorCheck, notOk, ok } from './doctor-check.ts'
 
 /** The number of events per type that are also applied to a frozen copy of the state. */

@@ -1,8 +1,8 @@
 // Checks the database that commits the log. A running node reports its state. Otherwise `doctor` connects, and only reads.
 import type { DatabaseStatus } from '../../api/cluster-status.ts'
 import { isGlynError } from '../../core/errors.ts'
-import { formatDuration } from '../../core/format.ts'
 import { silentLog } from '../../core/log.ts'
+import { formatDuration } from '../../core/text/format.ts'
 import type { LogStoreChoice } from '../../log-engine/log-choice.ts'
 import { isTransient } from '../../log-engine/log-store.ts'
 import { systemClock } from '../../platform/system-clock.ts'

@@ -1,7 +1,7 @@
 // Checks how many threads the files of an application need, and which files cannot share one.
 import { basename, join } from 'node:path'
 import type { NodeStatus } from '../../api/node-api.ts'
-import { counted } from '../../core/counted.ts'
+import { counted } from '../../core/text/counted.ts'
 import { listPluginFiles } from '../../plugin/plugin-files.ts'
 import { type DoctorCheck, type DoctorOptions, notOk, ok } from './doctor-check.ts'
 

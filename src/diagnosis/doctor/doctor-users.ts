@@ -1,6 +1,7 @@
 // Checks that the identity provider in `config/users.ts` has the configured issuer, and serves keys.
-import { counted } from '../../core/counted.ts'
+
 import { hasCode } from '../../core/errors.ts'
+import { counted } from '../../core/text/counted.ts'
 import { fetchKeys, findRules, keyTimes, loadUsersFile } from '../../features/users/index.ts'
 import { type DoctorCheck, type DoctorOptions, notOk, ok, skipped, textOf } from './doctor-check.ts'
 

@@ -4,9 +4,9 @@
 import { remedyOf } from '../../aggregates/quarantine.ts'
 import { kindAmong } from '../../api/describe-calls.ts'
 import { type Finding, type HealthCheck, healthCheckIntervalMs } from '../../api/health-check.ts'
-import { aggregateName } from '../../core/aggregate-name.ts'
-import { isSystemType } from '../../core/system-types.ts'
-import { inEnglish } from '../../core/upcast-chains.ts'
+import { aggregateName } from '../../core/aggregate/aggregate-name.ts'
+import { isSystemType } from '../../core/aggregate/system-types.ts'
+import { inEnglish } from '../../core/events/upcast-chains.ts'
 import { describeHiddenErasures } from '../filter-names.ts'
 import type { StatusSources } from '../status-sources.ts'
 

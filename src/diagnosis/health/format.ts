@@ -1,6 +1,7 @@
 // Text formatting that several health checks share.
-import { formatDuration, formatIds } from '../../core/format.ts'
-import { controllerPartition } from '../../core/partition-of.ts'
+
+import { controllerPartition } from '../../core/partitions/partition-of.ts'
+import { formatDuration, formatIds } from '../../core/text/format.ts'
 import type { PartitionCondition } from '../node-status.ts'
 import type { StatusSources } from '../status-sources.ts'
 

@@ -2,7 +2,7 @@
 
 import { describeKind, describeResume, isRoutineRetry } from '../../api/describe-calls.ts'
 import { type Finding, healthCheckIntervalMs } from '../../api/health-check.ts'
-import { counted } from '../../core/counted.ts'
+import { counted } from '../../core/text/counted.ts'
 import { activityProcess } from '../../readers/activity/activity-steps.ts'
 import { parkedCommand } from '../../readers/dead-letters/parked-command.ts'
 import type { ReactionStatus } from '../../readers/reaction-host/reaction-status.ts'

@@ -3,10 +3,10 @@
 
 import { type Finding, type HealthCheck, healthCheckIntervalMs } from '../../api/health-check.ts'
 import { describeSlowLink, slowLinkAdvice } from '../../api/reader-health.ts'
-import { duplicateAdvice } from '../../core/duplicate-advice.ts'
 import { hasCode } from '../../core/errors.ts'
-import { formatDuration } from '../../core/format.ts'
+import { duplicateAdvice } from '../../core/failures/duplicate-advice.ts'
 import { levelForStamps, levelOf } from '../../core/level.ts'
+import { formatDuration } from '../../core/text/format.ts'
 import { machineFaults } from '../../machine/machine-faults.ts'
 import { majorityOf } from '../../raft/quorum.ts'
 import { memberStatuses, partitionConditions } from '../node-status.ts'

@@ -3,7 +3,7 @@ import { type Finding, type HealthCheck, healthCheckIntervalMs } from '../../api
 import { type ClusterNode, levelForProcessVersions } from '../../cluster/cluster-state.ts'
 import { levelHolders } from '../../cluster/level-holders.ts'
 import { type PendingActivation, pendingActivations } from '../../cluster/process-versions.ts'
-import { counted } from '../../core/counted.ts'
+import { counted } from '../../core/text/counted.ts'
 import type { StatusSources } from '../status-sources.ts'
 
 /** The last node of a deployment takes the previous version with it, so work is held while that node restarts. */

@@ -8,8 +8,8 @@ import {
   healthCheckIntervalMs,
 } from '../../api/health-check.ts'
 import { about, archiveWaitOf, describeReaderLag, secondsBehindMax } from '../../api/reader-health.ts'
-import { counted } from '../../core/counted.ts'
-import { formatIds } from '../../core/format.ts'
+import { counted } from '../../core/text/counted.ts'
+import { formatIds } from '../../core/text/format.ts'
 import { remedyOr } from '../../machine/machine-faults.ts'
 import { describeLosses } from '../../readers/process/silent-losses.ts'
 import { abbreviationText } from '../../readers/process/time-zone.ts'

@@ -1,8 +1,8 @@
 // Rebuilds the snapshots of a list of aggregates one at a time, on the node that received the request, and summarizes
 // the results.
 import type { InspectionApi, RebuiltSnapshot, SnapshotDifference } from '../../api/inspection.ts'
+import type { AggregateKey } from '../../core/aggregate/command.ts'
 import type { Clock } from '../../core/clock.ts'
-import type { AggregateKey } from '../../core/command.ts'
 import { hasCode } from '../../core/errors.ts'
 import { pause } from '../../time/waiting.ts'
 import type { RebuildStep } from './snapshot-rebuilder.ts'

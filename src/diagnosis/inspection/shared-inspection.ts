@@ -4,10 +4,10 @@ import type { AggregateBinding, AggregateHost } from '../../aggregates/aggregate
 import type { Quarantine } from '../../aggregates/quarantine.ts'
 import type { AggregateSnapshot, InspectionApi } from '../../api/inspection.ts'
 import type { ClusterState } from '../../cluster/cluster-state.ts'
-import type { AggregateKey } from '../../core/command.ts'
+import type { AggregateKey } from '../../core/aggregate/command.ts'
+import { checkAggregateKey } from '../../core/aggregate/names.ts'
 import { GlynError } from '../../core/errors.ts'
-import { checkAggregateKey } from '../../core/names.ts'
-import type { StoredEvent } from '../../core/record.ts'
+import type { StoredEvent } from '../../core/events/record.ts'
 import type { LeaderTable } from '../../registry/leader-table.ts'
 import type { SharedSnapshot, SharedStore } from '../../store/shared-store.ts'
 

@@ -1,5 +1,5 @@
 // Prepares the steps of activities for a story, which shows them like those of process managers.
-import type { EventEnvelope } from '../../core/event.ts'
+import type { EventEnvelope } from '../../core/events/event.ts'
 import { type ActivityStep, activityOf } from '../../readers/activity/activity-steps.ts'
 import type { Reacted } from '../../readers/process/process-aggregate.ts'
 

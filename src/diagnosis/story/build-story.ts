@@ -4,12 +4,12 @@
 
 import type { Refusal } from '../../aggregates/refusals.ts'
 import type { Story, StoryBox, StoryLane } from '../../api/story-api.ts'
-import { aggregateName } from '../../core/aggregate-name.ts'
-import type { AggregateKey } from '../../core/command.ts'
+import { aggregateName } from '../../core/aggregate/aggregate-name.ts'
+import type { AggregateKey } from '../../core/aggregate/command.ts'
+import { causationName, ownIdPrefix } from '../../core/aggregate/system-types.ts'
 import { GlynError, hasCode } from '../../core/errors.ts'
-import type { EventEnvelope } from '../../core/event.ts'
-import { parseEventId } from '../../core/record.ts'
-import { causationName, ownIdPrefix } from '../../core/system-types.ts'
+import type { EventEnvelope } from '../../core/events/event.ts'
+import { parseEventId } from '../../core/events/record.ts'
 import { type RefusedCommand, refusedKey } from '../../readers/dead-letters/refused-commands.ts'
 import { outputEntry, outputId, refusedId } from '../../readers/process/derived-id.ts'
 import {

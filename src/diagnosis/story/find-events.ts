@@ -3,8 +3,8 @@
 // costs nothing while unused and works wherever old events are stored.
 
 import { LRUCache } from 'lru-cache'
-import { eventIdOf, type StoredEvent } from '../../core/record.ts'
-import { causationName, ownIdPrefix } from '../../core/system-types.ts'
+import { causationName, ownIdPrefix } from '../../core/aggregate/system-types.ts'
+import { eventIdOf, type StoredEvent } from '../../core/events/record.ts'
 import type { LocalStore } from '../../store/store.ts'
 import { scanAfter } from './scan-after.ts'
 import {

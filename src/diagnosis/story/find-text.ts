@@ -1,7 +1,7 @@
 // Resolves search text to aggregates, events, event types, commands or correlations.
 import type { Found, FoundList } from '../../api/story-api.ts'
-import type { AggregateKey } from '../../core/command.ts'
-import { parseEventId } from '../../core/record.ts'
+import type { AggregateKey } from '../../core/aggregate/command.ts'
+import { parseEventId } from '../../core/events/record.ts'
 import type { EventKind } from '../../store/store.ts'
 import type { StorySources } from './build-story.ts'
 

@@ -1,5 +1,5 @@
 // Scans the part of a partition's log that directly follows a moment. Most effects are stored just after their cause.
-import type { StoredEvent } from '../../core/record.ts'
+import type { StoredEvent } from '../../core/events/record.ts'
 import { indexAt, PartitionUnreadable, readOne, type ScanNeeds } from './scan-backwards.ts'
 
 const pageEvents = 100

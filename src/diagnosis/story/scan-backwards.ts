@@ -1,8 +1,8 @@
 // Scans the log of a partition from its end towards its start, and remembers the range that earlier scans covered.
 
+import { pastIdPrefix } from '../../core/aggregate/system-types.ts'
 import type { Clock } from '../../core/clock.ts'
-import type { StoredEvent } from '../../core/record.ts'
-import { pastIdPrefix } from '../../core/system-types.ts'
+import type { StoredEvent } from '../../core/events/record.ts'
 import { type Feed, readPage } from '../../pubsub/feed.ts'
 import { scanPages } from '../../store/scan-pages.ts'
 import type { ReadBudget } from '../../time/read-budget.ts'

@@ -15,7 +15,7 @@ import type { Membership } from '../../cluster/membership.ts'
 import type { LevelRaiser } from '../../cluster/raise-level.ts'
 import { GlynError } from '../../core/errors.ts'
 import { levelForRing } from '../../core/level.ts'
-import type { PlacementStrategy } from '../../core/placement.ts'
+import type { PlacementStrategy } from '../../core/partitions/placement.ts'
 import type { LocalStore } from '../../store/store.ts'
 
 const changeTimeoutMs = 10_000

@@ -2,7 +2,7 @@
 import type { ClusterSettings } from '../../cluster/cluster-state.ts'
 import { readSeenArchive } from '../../cluster/node-settings.ts'
 import { GlynError } from '../../core/errors.ts'
-import { formatDuration } from '../../core/format.ts'
+import { formatDuration } from '../../core/text/format.ts'
 import type { SharedStore } from '../../store/shared-store.ts'
 import type { LocalStore } from '../../store/store.ts'
 import type { ObjectStore, ObjectStoreOpener } from './locations/object-store.ts'

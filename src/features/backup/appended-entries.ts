@@ -1,9 +1,9 @@
 // Builds the entries that a restore or a recovery appends after the surviving history.
-import type { AggregateKey } from '../../core/command.ts'
+import type { AggregateKey } from '../../core/aggregate/command.ts'
+import { isDeletion, removeIdPrefix } from '../../core/aggregate/system-types.ts'
 import { hasCode } from '../../core/errors.ts'
-import type { StoredEvent } from '../../core/record.ts'
-import { removedEvent } from '../../core/retention.ts'
-import { isDeletion, removeIdPrefix } from '../../core/system-types.ts'
+import type { StoredEvent } from '../../core/events/record.ts'
+import { removedEvent } from '../../core/history/retention.ts'
 import type { Entry } from '../../raft/entry.ts'
 import { type RestoredData, readRestored, restoredRecord } from '../../readers/reactions/restores.ts'
 import { hashEntry } from '../../store/hash-entry.ts'

@@ -1,6 +1,6 @@
 // The contents of a backup's frames.
 import type { ClusterSettings } from '../../cluster/cluster-state.ts'
-import type { AggregateKey } from '../../core/command.ts'
+import type { AggregateKey } from '../../core/aggregate/command.ts'
 import type { Entry } from '../../raft/entry.ts'
 import type { Gap } from '../../readers/log-replicas.ts'
 

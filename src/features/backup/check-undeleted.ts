@@ -1,8 +1,8 @@
 // Checks that an aggregate that `restore --undelete` brings back is complete. An archive lacks its events if they were
 // copied after the deletion.
 
-import { aggregateName } from '../../core/aggregate-name.ts'
-import type { AggregateKey } from '../../core/command.ts'
+import { aggregateName } from '../../core/aggregate/aggregate-name.ts'
+import type { AggregateKey } from '../../core/aggregate/command.ts'
 import { GlynError, hasCode } from '../../core/errors.ts'
 import type { LocalStore } from '../../store/store.ts'
 

@@ -1,6 +1,6 @@
 // Turns a history into the bytes of a backup.
 import { createHash } from 'node:crypto'
-import { parseToken } from '../../core/token.ts'
+import { parseToken } from '../../core/history/token.ts'
 import { encodeEntries } from '../../pubsub/topic-message.ts'
 import type { BackupEnd, BackupHeader, HistoryPart } from './backup-contents.ts'
 import { backupMagic, encodeFrame, type FrameKind } from './backup-frames.ts'

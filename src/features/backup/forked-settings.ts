@@ -1,7 +1,7 @@
 // The settings of a cluster that continues the history of another one.
 import type { ClusterSettings } from '../../cluster/cluster-state.ts'
-import { forkHistory, identifyHistory } from '../../core/history-identity.ts'
-import type { Positions } from '../../core/position.ts'
+import { forkHistory, identifyHistory } from '../../core/history/history-identity.ts'
+import type { Positions } from '../../core/history/position.ts'
 
 export interface Fork {
   /** The id of the new cluster. */

@@ -8,7 +8,7 @@ import {
 } from '../../api/health-check.ts'
 import type { NodeStatus } from '../../api/node-api.ts'
 import { type ClusterState, members } from '../../cluster/cluster-state.ts'
-import { formatDuration } from '../../core/format.ts'
+import { formatDuration } from '../../core/text/format.ts'
 
 export interface BackupHealthSources extends Pick<ClusterSources, 'nowMs' | 'state' | 'running'> {
   readonly store: Pick<NodeStatus['store'], 'type'>

@@ -2,11 +2,8 @@
 // their positions. Some of these entries hold placeholders for lost events, so that every aggregate keeps its sequence numbers. The placeholders
 // precede the events that reveal them, which is why the history is read twice.
 
-import { aggregateName } from '../../core/aggregate-name.ts'
-import type { AggregateKey } from '../../core/command.ts'
-import { limits } from '../../core/limits.ts'
-import { lostEvent } from '../../core/lost-events.ts'
-import type { CommandRecord, RecordedEvent } from '../../core/record.ts'
+import { aggregateName } from '../../core/aggregate/aggregate-name.ts'
+import type { AggregateKey } from '../../core/aggregate/command.ts'
 import {
   isSystemType,
   pastIdPrefix,
@@ -14,7 +11,10 @@ import {
   type Released,
   releasedEventType,
   removedEventType,
-} from '../../core/system-types.ts'
+} from '../../core/aggregate/system-types.ts'
+import type { CommandRecord, RecordedEvent } from '../../core/events/record.ts'
+import { lostEvent } from '../../core/history/lost-events.ts'
+import { limits } from '../../core/limits.ts'
 import { reactedType } from '../../readers/process/process-aggregate.ts'
 import { checkpointPartKey, checkpointType } from '../../readers/reactions/checkpoint-aggregate.ts'
 import { decodeRecord } from '../../store/record-codec.ts'

@@ -1,10 +1,10 @@
 // Reads and verifies a backup: each frame by its checksum, each entry by its partition's hash chain, and the whole file
 // by its end frame.
 import { createHash } from 'node:crypto'
+import { isSystemType } from '../../core/aggregate/system-types.ts'
 import { type ErrorBody, fromErrorBody, GlynError } from '../../core/errors.ts'
-import { toStoredEvents } from '../../core/record.ts'
-import { isSystemType } from '../../core/system-types.ts'
-import { formatToken, parseToken } from '../../core/token.ts'
+import { toStoredEvents } from '../../core/events/record.ts'
+import { formatToken, parseToken } from '../../core/history/token.ts'
 import { decodeEntries } from '../../pubsub/topic-message.ts'
 import { type Entry, genesisHash } from '../../raft/entry.ts'
 import { createContentHash } from '../../store/content-hash.ts'

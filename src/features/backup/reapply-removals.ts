@@ -1,7 +1,7 @@
 // A backup can contain events that the cluster removed before or after the backup was made. A restore must not bring
 // them back.
 
-import { removedEventType } from '../../core/system-types.ts'
+import { removedEventType } from '../../core/aggregate/system-types.ts'
 import type { EventPage } from '../../store/event-page.ts'
 import { removalsOf, removingTypes } from '../../store/removed-events.ts'
 import { scanPages } from '../../store/scan-pages.ts'

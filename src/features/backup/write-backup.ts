@@ -2,7 +2,7 @@
 // the backup starts.
 import type { ClusterSettings } from '../../cluster/cluster-state.ts'
 import { GlynError, toErrorBody } from '../../core/errors.ts'
-import { formatToken } from '../../core/token.ts'
+import { formatToken } from '../../core/history/token.ts'
 import { packageVersion } from '../../platform/version.ts'
 import type { LogCopy } from '../../readers/log-copy.ts'
 import {

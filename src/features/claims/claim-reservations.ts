@@ -5,8 +5,8 @@
 // value, all are reserved again, and commands that take a claim wait. A sample would miss a nearly finished pass, so a
 // marker records the pass in case the node exits.
 import { createHash } from 'node:crypto'
-import type { AnyAggregate } from '../../core/aggregate.ts'
-import { aggregateName } from '../../core/aggregate-name.ts'
+import type { AnyAggregate } from '../../core/aggregate/aggregate.ts'
+import { aggregateName } from '../../core/aggregate/aggregate-name.ts'
 import { GlynError, hasCode, messageOf } from '../../core/errors.ts'
 import { withHardDeadline } from '../../time/waiting.ts'
 import { type ClaimLookupNeeds, createClaimLookup } from './claim-lookup.ts'

@@ -1,7 +1,7 @@
 // Tracks the unique values that a reservation pass found with two holders, until commands have resolved them.
 import type { AggregateBinding } from '../../aggregates/aggregate-host.ts'
-import type { AnyAggregate } from '../../core/aggregate.ts'
-import { isAmong } from '../../core/claims.ts'
+import type { AnyAggregate } from '../../core/aggregate/aggregate.ts'
+import { isAmong } from '../../core/aggregate/claims.ts'
 import type { Clock } from '../../core/clock.ts'
 import type { Log } from '../../core/log.ts'
 import type { PartitionEngine } from '../../replication/partition-engine.ts'

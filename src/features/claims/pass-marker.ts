@@ -1,7 +1,7 @@
 // The marker that records the reservation passes of an aggregate type. It is a register that no claim maps to. It gets
 // one event when a pass starts and one when it ends, so its sequence is odd while a pass is unfinished.
 import { claimAggregate } from '../../aggregates/claims.ts'
-import type { AggregateKey, Command } from '../../core/command.ts'
+import type { AggregateKey, Command } from '../../core/aggregate/command.ts'
 
 /** Two aggregates that hold the same unique value. */
 export type Pair = readonly [AggregateKey, AggregateKey]

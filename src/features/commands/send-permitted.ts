@@ -3,9 +3,9 @@
 import { isHandedBack } from '../../aggregates/outcomes.ts'
 import type { AroundAttempt } from '../../aggregates/remote-aggregates.ts'
 import type { Permit } from '../../api/users-api.ts'
+import type { Outcome } from '../../core/aggregate/outcome.ts'
 import type { Clock } from '../../core/clock.ts'
 import { GlynError, hasCode, mayHaveArrived, messageOf } from '../../core/errors.ts'
-import type { Outcome } from '../../core/outcome.ts'
 
 /** Carries a failed check past the router, which would retry some codes and blame the leader for others. */
 class CheckFailed extends Error {}

@@ -3,8 +3,8 @@
 import { checkPositive } from '../../api/check-arguments.ts'
 import type { NewConsumer } from '../../api/consumers-api.ts'
 import { GlynError } from '../../core/errors.ts'
-import { checkEventFilter, type EventFilter } from '../../core/event-filter.ts'
-import { parseToken } from '../../core/token.ts'
+import { checkEventFilter, type EventFilter } from '../../core/events/event-filter.ts'
+import { parseToken } from '../../core/history/token.ts'
 import { filterBeforeReset, isTime, isToken, type StoredConsumer } from '../../readers/consumer/consumer.ts'
 import { checkMoment } from '../../time/moment.ts'
 

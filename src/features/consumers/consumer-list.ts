@@ -6,7 +6,7 @@ import type { NodeApi, ReadOptions } from '../../api/node-api.ts'
 import type { Clock } from '../../core/clock.ts'
 import { GlynError, hasCode } from '../../core/errors.ts'
 import type { Log } from '../../core/log.ts'
-import { partitionOf } from '../../core/partition-of.ts'
+import { partitionOf } from '../../core/partitions/partition-of.ts'
 import {
   applyToConsumers,
   type Consumers,

@@ -9,8 +9,8 @@ import {
   healthCheckIntervalMs,
 } from '../../api/health-check.ts'
 import { about, archiveWaitOf, describeReaderLag, secondsBehindMax } from '../../api/reader-health.ts'
-import { counted } from '../../core/counted.ts'
-import { formatDuration } from '../../core/format.ts'
+import { counted } from '../../core/text/counted.ts'
+import { formatDuration } from '../../core/text/format.ts'
 
 export interface ConsumerHealthSources extends Pick<ClusterSources, 'nowMs' | 'running'> {
   readonly consumers: readonly ConsumerStatus[]

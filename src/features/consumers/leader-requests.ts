@@ -1,7 +1,7 @@
 // The requests that a node serves for the partitions that it leads. Their names and bodies are protocol.
 
 import { notLeader } from '../../aggregates/leaderships.ts'
-import { parseToken } from '../../core/token.ts'
+import { parseToken } from '../../core/history/token.ts'
 import type { ConsumerReport } from '../../readers/consumer/consumer-host.ts'
 import type { Pulled, PullOptions, Settlement } from '../../readers/consumer/consumer-partition.ts'
 import type { LeftBehindAnswer, LeftBehindRequest } from '../../readers/reaction-host/left-behind.ts'

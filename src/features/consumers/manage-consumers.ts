@@ -5,8 +5,8 @@ import type { ConsumerStatus, ConsumersApi } from '../../api/consumers-api.ts'
 import type { NodeApi, ReadOptions } from '../../api/node-api.ts'
 import type { Clock } from '../../core/clock.ts'
 import { GlynError } from '../../core/errors.ts'
-import { noOrder } from '../../core/event-order.ts'
-import { parseToken } from '../../core/token.ts'
+import { noOrder } from '../../core/history/event-order.ts'
+import { parseToken } from '../../core/history/token.ts'
 import {
   filterBeforeReset,
   isToken,

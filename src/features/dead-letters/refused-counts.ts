@@ -1,7 +1,7 @@
 // Counts the dead letters of each process manager, for `status` and the list of failures.
 
 import type { NodeApi } from '../../api/node-api.ts'
-import { partitionOf } from '../../core/partition-of.ts'
+import { partitionOf } from '../../core/partitions/partition-of.ts'
 import {
   applyRefused,
   type RefusedCommands,

@@ -1,9 +1,9 @@
 // Finds failure reasons that earlier releases stored unencrypted. The log is immutable, so `forget` reports them.
 
-import { aggregateName } from '../../core/aggregate-name.ts'
-import type { AggregateKey } from '../../core/command.ts'
-import { reasonNotKept } from '../../core/outcome.ts'
-import { partitionOf } from '../../core/partition-of.ts'
+import { aggregateName } from '../../core/aggregate/aggregate-name.ts'
+import type { AggregateKey } from '../../core/aggregate/command.ts'
+import { reasonNotKept } from '../../core/aggregate/outcome.ts'
+import { partitionOf } from '../../core/partitions/partition-of.ts'
 import {
   type ParkedChange,
   parkedType,

@@ -1,7 +1,7 @@
 // Wires together the parts that encrypt the data of subjects and erase it by destroying keys.
 import type { PendingErasures } from '../../cluster/cluster-state.ts'
+import type { AggregateKey, CommandEnvelope } from '../../core/aggregate/command.ts'
 import type { Clock } from '../../core/clock.ts'
-import type { AggregateKey, CommandEnvelope } from '../../core/command.ts'
 import type { Log } from '../../core/log.ts'
 import type { CreateSubjectKey } from '../../store/event-cipher.ts'
 import type { KeyStore, SubjectKey } from '../../store/key-store.ts'

@@ -2,9 +2,9 @@
 // erasure when it returns.
 import type { ForgetOptions, KeysReport, MemberMemory } from '../../api/erasure-reports.ts'
 import type { CallOptions, MemberMethod } from '../../cluster/member-calls.ts'
+import { checkName } from '../../core/aggregate/names.ts'
 import type { Clock } from '../../core/clock.ts'
 import { GlynError, messageOf } from '../../core/errors.ts'
-import { checkName } from '../../core/names.ts'
 import { referenceOf } from '../../store/event-cipher.ts'
 import type { KeyStore } from '../../store/key-store.ts'
 import { pause } from '../../time/waiting.ts'

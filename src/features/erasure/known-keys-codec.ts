@@ -1,6 +1,7 @@
 // The JSON form in which members exchange keys. The mesh encrypts it in transit.
+
+import { checkAggregateKey } from '../../core/aggregate/names.ts'
 import { GlynError } from '../../core/errors.ts'
-import { checkAggregateKey } from '../../core/names.ts'
 import type { KnownKeys, SubjectKey } from '../../store/key-store.ts'
 import { keyBytes } from '../../store/sealing-key.ts'
 

@@ -2,10 +2,10 @@
 // Readers wait for such a key, since a member that is down may still have it. An operator can declare it lost, and it
 // then counts as destroyed.
 import type { LostKeys } from '../../api/erasure-reports.ts'
+import type { AggregateKey } from '../../core/aggregate/command.ts'
 import type { Clock } from '../../core/clock.ts'
-import type { AggregateKey } from '../../core/command.ts'
 import { GlynError } from '../../core/errors.ts'
-import { parseSealed } from '../../core/sealed-data.ts'
+import { parseSealed } from '../../core/events/sealed-data.ts'
 import type { Entry } from '../../raft/entry.ts'
 import { referenceOf } from '../../store/event-cipher.ts'
 import type { KeyStore } from '../../store/key-store.ts'

@@ -1,11 +1,11 @@
 // The cipher of a node. It finds or creates a subject's key, and blocks proposals until that key is durable.
 
-import { aggregateNameOfRow } from '../../core/aggregate-name.ts'
+import { aggregateNameOfRow } from '../../core/aggregate/aggregate-name.ts'
+import type { AggregateKey } from '../../core/aggregate/command.ts'
 import type { Clock } from '../../core/clock.ts'
-import type { AggregateKey } from '../../core/command.ts'
 import { GlynError } from '../../core/errors.ts'
-import type { StoredEvent } from '../../core/record.ts'
-import { isLikeSealed, parseSealed } from '../../core/sealed-data.ts'
+import type { StoredEvent } from '../../core/events/record.ts'
+import { isLikeSealed, parseSealed } from '../../core/events/sealed-data.ts'
 import {
   type CreateSubjectKey,
   createSubjectKey,

@@ -2,12 +2,12 @@
 // like any event, in order and exactly once. The aggregate's current leader writes it, so the original request need not
 // be remembered.
 
+import type { AggregateKey, CommandEnvelope } from '../../core/aggregate/command.ts'
+import { type Forgotten, forgetIdPrefix } from '../../core/aggregate/system-types.ts'
 import type { Cancel, Clock } from '../../core/clock.ts'
-import type { AggregateKey, CommandEnvelope } from '../../core/command.ts'
 import { hasCode } from '../../core/errors.ts'
-import { faultOf } from '../../core/faults.ts'
+import { faultOf } from '../../core/failures/faults.ts'
 import type { Log } from '../../core/log.ts'
-import { type Forgotten, forgetIdPrefix } from '../../core/system-types.ts'
 import type { KeyStore, SubjectKey } from '../../store/key-store.ts'
 import { lostReference } from './lost-keys.ts'
 

@@ -1,11 +1,11 @@
 // CloudEvents 1.0 in the JSON event format, one per line: https://github.com/cloudevents/spec. Envelope fields without
 // a standard attribute become extension attributes, so that an import loses nothing.
 
-import { aggregateName } from '../../core/aggregate-name.ts'
-import type { Metadata } from '../../core/command.ts'
-import type { EventEnvelope } from '../../core/event.ts'
-import { parseEnvelope } from '../../core/json.ts'
-import { parseToken, tokenOf } from '../../core/token.ts'
+import { aggregateName } from '../../core/aggregate/aggregate-name.ts'
+import type { Metadata } from '../../core/aggregate/command.ts'
+import type { EventEnvelope } from '../../core/events/event.ts'
+import { parseToken, tokenOf } from '../../core/history/token.ts'
+import { parseEnvelope } from '../../core/json/json.ts'
 import { type ControlName, controlNames, type ExportFormat, type Fields } from './export-format.ts'
 
 /** The `sequence` extension requires strings that sort in numeric order. */

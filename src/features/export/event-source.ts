@@ -2,10 +2,10 @@
 
 import { closedEnd } from '../../api/closed-end.ts'
 import type { NodeApi, SubscribeOptions } from '../../api/node-api.ts'
-import type { EventEnvelope } from '../../core/event.ts'
+import type { EventEnvelope } from '../../core/events/event.ts'
+import type { Positions } from '../../core/history/position.ts'
+import { parseToken } from '../../core/history/token.ts'
 import { levelForStamps, levelOf } from '../../core/level.ts'
-import type { Positions } from '../../core/position.ts'
-import { parseToken } from '../../core/token.ts'
 
 export interface EventSource {
   /** Identifies the history that the positions refer to. */

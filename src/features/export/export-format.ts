@@ -1,7 +1,7 @@
 // The line formats of an export: event envelopes as in the HTTP API, or CloudEvents 1.0 in JSON. Control lines between
 // the events let a reader verify that the file is complete.
-import type { EventEnvelope } from '../../core/event.ts'
-import { parseEnvelope } from '../../core/json.ts'
+import type { EventEnvelope } from '../../core/events/event.ts'
+import { parseEnvelope } from '../../core/json/json.ts'
 
 export const exportFormats = ['ndjson', 'cloudevents'] as const
 export type ExportFormatName = (typeof exportFormats)[number]

@@ -1,5 +1,5 @@
 // The first line of an export, which describes its contents.
-import { formatToken, parseToken } from '../../core/token.ts'
+import { formatToken, parseToken } from '../../core/history/token.ts'
 import type { ExportFormatName, Fields } from './export-format.ts'
 
 export const exportVersion = 1

@@ -2,8 +2,8 @@
 // which line is damaged.
 import { otherKindOf } from '../../api/decode-text.ts'
 import { GlynError, messageOf } from '../../core/errors.ts'
-import type { EventEnvelope } from '../../core/event.ts'
-import { parseToken } from '../../core/token.ts'
+import type { EventEnvelope } from '../../core/events/event.ts'
+import { parseToken } from '../../core/history/token.ts'
 import { createContentHash } from '../../store/content-hash.ts'
 import { type ByteLine, readByteLines } from './byte-lines.ts'
 import type { ControlName, ExportFormat, Fields } from './export-format.ts'

@@ -2,9 +2,9 @@
 // records where to resume.
 import { createHash, type Hash } from 'node:crypto'
 import { crc32 } from 'node:zlib'
-import type { EventEnvelope } from '../../core/event.ts'
-import type { Positions } from '../../core/position.ts'
-import { formatToken } from '../../core/token.ts'
+import type { EventEnvelope } from '../../core/events/event.ts'
+import type { Positions } from '../../core/history/position.ts'
+import { formatToken } from '../../core/history/token.ts'
 import { type ContentHash, createContentHash } from '../../store/content-hash.ts'
 import type { ControlName, ExportFormat, Fields } from './export-format.ts'
 

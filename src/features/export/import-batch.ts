@@ -7,8 +7,8 @@
 // to that sequence can only be duplicates or conflicts.
 import { LRUCache } from 'lru-cache'
 import type { GivenAppend, GivenAppendResult } from '../../api/node-api.ts'
-import type { EventEnvelope } from '../../core/event.ts'
-import { type Forgotten, forgottenEventType, withoutOwnMetadata } from '../../core/system-types.ts'
+import { type Forgotten, forgottenEventType, withoutOwnMetadata } from '../../core/aggregate/system-types.ts'
+import type { EventEnvelope } from '../../core/events/event.ts'
 import { hashOfEvent } from '../../store/content-hash.ts'
 import { toExactEnvelope } from '../../store/event-envelope.ts'
 

@@ -1,8 +1,9 @@
 // Reads a store without a node in the order that a subscription would have.
-import type { Positions } from '../../core/position.ts'
-import type { StoredEvent } from '../../core/record.ts'
-import { isSystemType } from '../../core/system-types.ts'
-import { parseToken } from '../../core/token.ts'
+
+import { isSystemType } from '../../core/aggregate/system-types.ts'
+import type { StoredEvent } from '../../core/events/record.ts'
+import type { Positions } from '../../core/history/position.ts'
+import { parseToken } from '../../core/history/token.ts'
 import type { EventPage } from '../../store/event-page.ts'
 import { type MergeRange, PartitionMerge } from '../../store/partition-merge.ts'
 import type { EventSource } from './event-source.ts'

@@ -1,7 +1,7 @@
 // Reads the events of a source as rows of the `events` table, in batches of bounded size.
 import { setImmediate as turn } from 'node:timers/promises'
-import type { EventEnvelope } from '../../core/event.ts'
-import { formatToken, orderOf, parseToken } from '../../core/token.ts'
+import type { EventEnvelope } from '../../core/events/event.ts'
+import { formatToken, orderOf, parseToken } from '../../core/history/token.ts'
 import { type EventRow, toEventRow } from '../../store/sqlite/events-table.ts'
 import { createProgressMeter, type EventSource } from './event-source.ts'
 import { type ExportOptions, parseKnown } from './run-export.ts'

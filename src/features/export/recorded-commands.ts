@@ -1,7 +1,7 @@
+import { checkAggregateKey, checkName } from '../../core/aggregate/names.ts'
 import { messageOf } from '../../core/errors.ts'
-import type { EventEnvelope } from '../../core/event.ts'
-import { checkAggregateKey, checkName } from '../../core/names.ts'
-import { eventIdOf, isBefore, type PartPosition, parseEventId, partIn } from '../../core/record.ts'
+import type { EventEnvelope } from '../../core/events/event.ts'
+import { eventIdOf, isBefore, type PartPosition, parseEventId, partIn } from '../../core/events/record.ts'
 
 /** `errorAt` creates the error for the event at an index. */
 export function toRecordedCommands(

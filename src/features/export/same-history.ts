@@ -1,7 +1,7 @@
 // Checks that a partial export can be resumed. `recover` keeps the id of the cluster but reuses the positions that it
 // has lost, so a resumed export could join two histories into one file whose checksums are all valid.
-import type { EventEnvelope } from '../../core/event.ts'
-import { formatToken } from '../../core/token.ts'
+import type { EventEnvelope } from '../../core/events/event.ts'
+import { formatToken } from '../../core/history/token.ts'
 import type { EventSource } from './event-source.ts'
 
 /**

@@ -3,7 +3,7 @@
 import { checkAppend } from '../../api/check-append.ts'
 import { GlynError, hasCode } from '../../core/errors.ts'
 import { clusterDefaults } from '../../core/limits.ts'
-import { partitionOf } from '../../core/partition-of.ts'
+import { partitionOf } from '../../core/partitions/partition-of.ts'
 import { provenLocationOf, storeFromText } from '../../platform/store-from-text.ts'
 import { toExactEnvelope } from '../../store/event-envelope.ts'
 import type { MergeRange } from '../../store/partition-merge.ts'

@@ -2,8 +2,8 @@
 // import stamps commands as they arrive, so the order of such a file would otherwise become permanent.
 import Sqlite from 'better-sqlite3'
 import { GlynError } from '../../core/errors.ts'
-import type { EventEnvelope } from '../../core/event.ts'
-import { parseEnvelope } from '../../core/json.ts'
+import type { EventEnvelope } from '../../core/events/event.ts'
+import { parseEnvelope } from '../../core/json/json.ts'
 import type { ImportCommand } from './import-batch.ts'
 
 /**

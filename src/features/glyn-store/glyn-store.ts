@@ -1,9 +1,9 @@
 // `glynStore(config, innerStore, queries)` makes any store distributed. A node runs on the result, which is itself an
 // event store: appends go to the leader, are published and reach the queries.
 
+import { checkName } from '../../core/aggregate/names.ts'
+import { type FieldNames, findUnknownFields, noteDroppedFields } from '../../core/code/unknown-fields.ts'
 import { GlynError } from '../../core/errors.ts'
-import { checkName } from '../../core/names.ts'
-import { type FieldNames, findUnknownFields, noteDroppedFields } from '../../core/unknown-fields.ts'
 import type { AnyQuery, AnyQueryFunction } from '../../readers/query/define-query.ts'
 import type { SharedStore } from '../../store/shared-store.ts'
 import type { InnerStore } from './inner-store.ts'

@@ -1,8 +1,8 @@
 // The stores that a user can choose for a node.
 
+import { type FieldNames, findUnknownFields, noteDroppedFields } from '../../core/code/unknown-fields.ts'
 import { GlynError } from '../../core/errors.ts'
-import { showValue } from '../../core/format.ts'
-import { type FieldNames, findUnknownFields, noteDroppedFields } from '../../core/unknown-fields.ts'
+import { showValue } from '../../core/text/format.ts'
 import type { LogStoreChoice } from '../../log-engine/log-choice.ts'
 import type { SharedStore } from '../../store/shared-store.ts'
 

@@ -3,8 +3,8 @@
 import { withSuggestion } from '../../api/suggest.ts'
 import type { Clock } from '../../core/clock.ts'
 import { fromErrorBody, GlynError, hasCode, isGlynError } from '../../core/errors.ts'
-import { decodeJson } from '../../core/json.ts'
-import type { Positions } from '../../core/position.ts'
+import type { Positions } from '../../core/history/position.ts'
+import { decodeJson } from '../../core/json/json.ts'
 import type { QueryHost } from '../../readers/query/query-host.ts'
 import type {
   WatchResult,

@@ -1,7 +1,7 @@
 // One caller of `watch`. It receives the results of a shared run, and decides which of them its reader gets.
 import { LatestAnswer, type TimedAnswer } from '../../api/watch-api.ts'
 import type { Clock } from '../../core/clock.ts'
-import type { Positions } from '../../core/position.ts'
+import type { Positions } from '../../core/history/position.ts'
 import { Alarm } from '../../time/alarm.ts'
 import type { Turns } from '../../time/turns.ts'
 import { watchLimits } from './watch-limits.ts'

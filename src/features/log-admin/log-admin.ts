@@ -1,7 +1,7 @@
 // The port for an operator's changes to a database that commits the log. No node runs while they are made. Its adapters
 // are for PostgreSQL and for memory.
 import type { ClusterSettings } from '../../cluster/cluster-state.ts'
-import type { AggregateKey } from '../../core/command.ts'
+import type { AggregateKey } from '../../core/aggregate/command.ts'
 import { GlynError } from '../../core/errors.ts'
 import type { LogStore, PartitionRow } from '../../log-engine/log-store.ts'
 import type { Entry } from '../../raft/entry.ts'

@@ -1,6 +1,6 @@
 // A LogAdmin on the tables of the memory adapter, for tests on virtual time.
 import { isDeepStrictEqual } from 'node:util'
-import { controllerPartition } from '../../core/partition-of.ts'
+import { controllerPartition } from '../../core/partitions/partition-of.ts'
 import { createMemoryLogStore, type MemoryLogTables } from '../../log-engine/memory/memory-log-store.ts'
 import { decodeRecord } from '../../store/record-codec.ts'
 import { changedMeanwhile, type LogAdmin, type LogPage, type NewCluster, notEmpty } from './log-admin.ts'

@@ -1,6 +1,6 @@
 // The LogAdmin in PostgreSQL.
 import type { Log } from '../../core/log.ts'
-import { controllerPartition } from '../../core/partition-of.ts'
+import { controllerPartition } from '../../core/partitions/partition-of.ts'
 import { entryValues, insertEntriesSql } from '../../log-engine/postgres/entry-rows.ts'
 import { clusterIdSql } from '../../log-engine/postgres/log-format.ts'
 import { openLogSchema } from '../../log-engine/postgres/log-schema.ts'

@@ -2,7 +2,7 @@
 
 import type { NodeApi } from '../../api/node-api.ts'
 import type { Clock } from '../../core/clock.ts'
-import { checkMessage } from '../../core/query-message.ts'
+import { checkMessage } from '../../core/events/query-message.ts'
 import type { MessageInbox } from '../../pubsub/message-inbox.ts'
 import type { Publisher } from '../../pubsub/publisher.ts'
 

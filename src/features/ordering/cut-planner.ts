@@ -1,11 +1,12 @@
 // Finds the stages of the next cut by reading as a query does: up to closed heads, in the causal order, and without a
 // partition that stays unavailable. The global order is therefore the default order of one node, made permanent.
-import { unavailableWaitMs } from '../../core/causal-order.ts'
+
 import type { Clock } from '../../core/clock.ts'
 import { GlynError, messageOf } from '../../core/errors.ts'
-import type { Stage } from '../../core/event-order.ts'
+import { unavailableWaitMs } from '../../core/history/causal-order.ts'
+import type { Stage } from '../../core/history/event-order.ts'
+import type { Positions } from '../../core/history/position.ts'
 import type { Log } from '../../core/log.ts'
-import type { Positions } from '../../core/position.ts'
 import { type ClosedHeads, reaches } from '../../pubsub/closed-heads.ts'
 import { type Feed, readCommands } from '../../pubsub/feed.ts'
 import { type EventPage, requireProgress } from '../../store/event-page.ts'

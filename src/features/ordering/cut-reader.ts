@@ -1,8 +1,8 @@
 // Reads the stored cuts from partition 1 for the readers of the global order.
 import type { Cancel, Clock } from '../../core/clock.ts'
-import { cutsAggregate, cutsPartition, toCut } from '../../core/event-order.ts'
-import type { Positions } from '../../core/position.ts'
-import type { StoredEvent } from '../../core/record.ts'
+import type { StoredEvent } from '../../core/events/record.ts'
+import { cutsAggregate, cutsPartition, toCut } from '../../core/history/event-order.ts'
+import type { Positions } from '../../core/history/position.ts'
 import type { Feed } from '../../pubsub/feed.ts'
 import type { EventPage } from '../../store/event-page.ts'
 import { findPassed } from '../../store/find-passed.ts'

@@ -1,7 +1,7 @@
 // Divides a sequence in the causal order into the stages of a cut. Stamps only grow, so one stage usually holds it all.
 // Times can fall, and a reader that lacks the event before a fall would merge differently, so each fall ends a stage.
-import { mergeKeyOf } from '../../core/causal-order.ts'
-import type { Reach, Stage } from '../../core/event-order.ts'
+import { mergeKeyOf } from '../../core/history/causal-order.ts'
+import type { Reach, Stage } from '../../core/history/event-order.ts'
 import type { EventPage } from '../../store/event-page.ts'
 
 export class CutStages {

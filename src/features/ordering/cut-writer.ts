@@ -2,6 +2,7 @@
 // `event-order.ts` in the core.
 
 import type { AggregateHost } from '../../aggregates/aggregate-host.ts'
+import { ownIdPrefix } from '../../core/aggregate/system-types.ts'
 import { GlynError } from '../../core/errors.ts'
 import {
   type CutContent,
@@ -14,10 +15,9 @@ import {
   stagesOf,
   toCut,
   toReaches,
-} from '../../core/event-order.ts'
-import { HistoryOffloaded } from '../../core/history-offloaded.ts'
-import type { Positions } from '../../core/position.ts'
-import { ownIdPrefix } from '../../core/system-types.ts'
+} from '../../core/history/event-order.ts'
+import { HistoryOffloaded } from '../../core/history/history-offloaded.ts'
+import type { Positions } from '../../core/history/position.ts'
 import { reaches } from '../../pubsub/closed-heads.ts'
 import type { Feed } from '../../pubsub/feed.ts'
 import type { PartitionEngine } from '../../replication/partition-engine.ts'

@@ -2,8 +2,8 @@
 // costs nothing until a reader asks for it.
 import type { ControllerLog } from '../../cluster/controller-log.ts'
 import type { MemberCalls } from '../../cluster/member-calls.ts'
-import { cutsPartition } from '../../core/event-order.ts'
-import { hash32 } from '../../core/hash.ts'
+import { cutsPartition } from '../../core/history/event-order.ts'
+import { hash32 } from '../../core/partitions/hash.ts'
 import type { Feed } from '../../pubsub/feed.ts'
 import type { LeaderTable } from '../../registry/leader-table.ts'
 import type { StampClock } from '../../time/stamp-clock.ts'

@@ -6,9 +6,9 @@ import {
   type HealthCheck,
   healthCheckIntervalMs,
 } from '../../api/health-check.ts'
-import { unavailableWaitMs } from '../../core/causal-order.ts'
-import { cutsPartition } from '../../core/event-order.ts'
-import { formatIds } from '../../core/format.ts'
+import { unavailableWaitMs } from '../../core/history/causal-order.ts'
+import { cutsPartition } from '../../core/history/event-order.ts'
+import { formatIds } from '../../core/text/format.ts'
 
 /** Describes a period in which effects may precede their causes in the global order. */
 export interface Unordered {

@@ -1,6 +1,6 @@
 // Below `levelForStamps`, orders the events from before the global order was enabled. The result becomes the first cut.
 import type { Clock } from '../../core/clock.ts'
-import { orderByTime, type Reach, type Stretch } from '../../core/event-order.ts'
+import { orderByTime, type Reach, type Stretch } from '../../core/history/event-order.ts'
 import type { Feed } from '../../pubsub/feed.ts'
 import type { EventPage } from '../../store/event-page.ts'
 import { scanPages } from '../../store/scan-pages.ts'

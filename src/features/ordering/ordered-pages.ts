@@ -1,8 +1,8 @@
 // Reads pages for a subscription in the global order, from any starting position. See `event-order.ts` in the core.
 import { GlynError } from '../../core/errors.ts'
-import type { Positions } from '../../core/position.ts'
-import type { StoredEvent } from '../../core/record.ts'
-import { orderOf } from '../../core/token.ts'
+import type { StoredEvent } from '../../core/events/record.ts'
+import type { Positions } from '../../core/history/position.ts'
+import { orderOf } from '../../core/history/token.ts'
 import { unlessTransient } from '../../pubsub/feed.ts'
 import type { LiveTail } from '../../pubsub/live-tail.ts'
 import type { EventPage } from '../../store/event-page.ts'

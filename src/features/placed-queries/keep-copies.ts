@@ -8,7 +8,7 @@ import { type ClusterState, levelForPlacedQueries, type QueryPlacement } from '.
 import type { MemberCalls } from '../../cluster/member-calls.ts'
 import type { Clock } from '../../core/clock.ts'
 import { messageOf } from '../../core/errors.ts'
-import { faultOf } from '../../core/faults.ts'
+import { faultOf } from '../../core/failures/faults.ts'
 import type { Log } from '../../core/log.ts'
 import type { QueryStatus } from '../../readers/query/query.ts'
 import type { LocalCopy } from '../../readers/query/query-copies.ts'

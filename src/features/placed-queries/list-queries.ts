@@ -1,7 +1,7 @@
 // Lists the queries of a node for operators. A query without a copy on this node is described by the copy that answers for it.
 import type { ClusterState } from '../../cluster/cluster-state.ts'
 import { isGlynError } from '../../core/errors.ts'
-import { decodeJson, encodeJson } from '../../core/json.ts'
+import { decodeJson, encodeJson } from '../../core/json/json.ts'
 import type { QueryCopiesStatus, QueryStatus } from '../../readers/query/query.ts'
 import type { LocalCopy } from '../../readers/query/query-copies.ts'
 import type { QueryHost } from '../../readers/query/query-host.ts'

@@ -7,7 +7,7 @@ import {
   type QueryPlacement,
   replaceAfterMsDefault,
 } from '../../cluster/cluster-state.ts'
-import { hash32 } from '../../core/hash.ts'
+import { hash32 } from '../../core/partitions/hash.ts'
 import { isComplete } from '../../readers/query/copy-state.ts'
 import type { LocalCopy } from '../../readers/query/query-copies.ts'
 

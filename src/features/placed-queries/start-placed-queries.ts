@@ -2,8 +2,8 @@
 
 import type { ControllerLog } from '../../cluster/controller-log.ts'
 import { fromErrorBody, messageOf } from '../../core/errors.ts'
-import { faultOf } from '../../core/faults.ts'
-import { decodeJson } from '../../core/json.ts'
+import { faultOf } from '../../core/failures/faults.ts'
+import { decodeJson } from '../../core/json/json.ts'
 import type { AskOptions } from '../../readers/query/host/ask-queue.ts'
 import type { QueryStatus } from '../../readers/query/query.ts'
 import type { QueryHost } from '../../readers/query/query-host.ts'

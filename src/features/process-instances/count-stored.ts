@@ -1,6 +1,6 @@
 // Counts the running instances of all process managers in a store that has no node.
-import type { AggregateKey } from '../../core/command.ts'
-import { processPrefix } from '../../core/system-types.ts'
+import type { AggregateKey } from '../../core/aggregate/command.ts'
+import { processPrefix } from '../../core/aggregate/system-types.ts'
 import { isActivityProcess } from '../../readers/activity/activity-steps.ts'
 import { processOf } from '../../readers/process/process-aggregate.ts'
 import { readInstance, type Steps } from './local-instances.ts'

@@ -2,10 +2,10 @@
 // every instance would evict the aggregates that are in use from the host's cache.
 import type { AggregateHost } from '../../aggregates/aggregate-host.ts'
 import type { ProcessInstance } from '../../api/processes-api.ts'
+import type { AggregateKey } from '../../core/aggregate/command.ts'
+import { removedEventType } from '../../core/aggregate/system-types.ts'
 import type { Clock } from '../../core/clock.ts'
-import type { AggregateKey } from '../../core/command.ts'
-import type { StoredEvent } from '../../core/record.ts'
-import { removedEventType } from '../../core/system-types.ts'
+import type { StoredEvent } from '../../core/events/record.ts'
 import { versionOf } from '../../readers/process/define-migrations.ts'
 import { runOf } from '../../readers/process/instance-state.ts'
 import {

@@ -1,6 +1,6 @@
 // Decides whether a projection that has no checkpoint has committed events before, according to its consumer.
 import type { Clock } from '../../core/clock.ts'
-import type { EventFilter } from '../../core/event-filter.ts'
+import type { EventFilter } from '../../core/events/event-filter.ts'
 import { linkSignal } from '../../time/linked-signal.ts'
 import type { SubscriptionsApi } from '../subscriptions/index.ts'
 

@@ -2,8 +2,8 @@
 import type { PartitionProgress } from '../../api/projections-api.ts'
 import type { CallOptions } from '../../cluster/member-calls.ts'
 import { GlynError } from '../../core/errors.ts'
-import type { EventEnvelope } from '../../core/event.ts'
-import type { Positions } from '../../core/position.ts'
+import type { EventEnvelope } from '../../core/events/event.ts'
+import type { Positions } from '../../core/history/position.ts'
 import { type EntryHashes, isSameEntry } from './entry-hashes.ts'
 
 /**

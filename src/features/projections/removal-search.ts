@@ -4,9 +4,9 @@
 // does not need them. A release after the checkpoint of a projection that needs ended aggregates is therefore a hole.
 import type { AggregateHost } from '../../aggregates/aggregate-host.ts'
 import type { CallOptions, MemberCalls } from '../../cluster/member-calls.ts'
+import { isSystemType, type Released, releasedEventType } from '../../core/aggregate/system-types.ts'
 import type { Clock } from '../../core/clock.ts'
-import type { EventFilter } from '../../core/event-filter.ts'
-import { isSystemType, type Released, releasedEventType } from '../../core/system-types.ts'
+import type { EventFilter } from '../../core/events/event-filter.ts'
 import type { Feed } from '../../pubsub/feed.ts'
 import { readsType } from '../../readers/reader.ts'
 import { requireProgress } from '../../store/event-page.ts'

@@ -1,9 +1,9 @@
 // Supplies one version of a query file with events. Its thread upcasts them, except for the aggregates that it cannot import.
 import type { AggregateBinding } from '../../aggregates/aggregate-host.ts'
-import type { AnyAggregate } from '../../core/aggregate.ts'
-import { type EventFilter, passesSinceRenamed } from '../../core/event-filter.ts'
+import type { AnyAggregate } from '../../core/aggregate/aggregate.ts'
+import { type EventFilter, passesSinceRenamed } from '../../core/events/event-filter.ts'
+import { currentVersion, hasUpcasters } from '../../core/events/upcast.ts'
 import type { Log } from '../../core/log.ts'
-import { currentVersion, hasUpcasters } from '../../core/upcast.ts'
 import { noUpcasters, readsType } from '../../readers/query/own-upcasters.ts'
 import type { EventSource } from '../../readers/query/query.ts'
 import { createEventUpcaster } from '../../readers/upcast-events.ts'

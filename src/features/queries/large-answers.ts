@@ -5,7 +5,7 @@
 // answer and reports its size. The question then waits for room, and runs again.
 import type { Cancel, Clock } from '../../core/clock.ts'
 import { GlynError } from '../../core/errors.ts'
-import type { UnsentBytes } from '../../core/unsent-bytes.ts'
+import type { UnsentBytes } from '../../core/meters/unsent-bytes.ts'
 import type { QueryHost } from '../../readers/query/query-host.ts'
 import { largeAnswerBytes, refusedBytesOf } from '../../readers/query/thread/answers/size-guard.ts'
 

@@ -1,9 +1,9 @@
 // Tells the automatic checks of late entries how long this node's history is, and whether it has lost events.
 
 import type { ClusterState } from '../../cluster/cluster-state.ts'
+import { removedEventType } from '../../core/aggregate/system-types.ts'
 import type { Clock } from '../../core/clock.ts'
-import { passesSinceRenamed } from '../../core/event-filter.ts'
-import { removedEventType } from '../../core/system-types.ts'
+import { passesSinceRenamed } from '../../core/events/event-filter.ts'
 import { readsType } from '../../readers/query/own-upcasters.ts'
 import type { EventSource } from '../../readers/query/query.ts'
 import {

@@ -1,6 +1,6 @@
 // Gives a query's worker thread read-only access to the events on this node's disk.
 import { dirname } from 'node:path'
-import { isForReaders } from '../../core/system-types.ts'
+import { isForReaders } from '../../core/aggregate/system-types.ts'
 import type { LogFileReader } from '../../readers/query/query.ts'
 import { openRow } from '../../store/event-cipher.ts'
 import { hasKeyFiles } from '../../store/sqlite/key-files.ts'

@@ -2,9 +2,9 @@
 import type { NodeApi } from '../../api/node-api.ts'
 import type { Clock } from '../../core/clock.ts'
 import { GlynError } from '../../core/errors.ts'
-import { showValue } from '../../core/format.ts'
-import type { Positions } from '../../core/position.ts'
-import { checkPartitions, parseToken } from '../../core/token.ts'
+import type { Positions } from '../../core/history/position.ts'
+import { checkPartitions, parseToken } from '../../core/history/token.ts'
+import { showValue } from '../../core/text/format.ts'
 import type { Feed } from '../../pubsub/feed.ts'
 import { sharingNext, withHardDeadline } from '../../time/waiting.ts'
 

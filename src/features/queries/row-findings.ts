@@ -2,7 +2,7 @@
 import { describeVerification } from '../../api/describe-verification.ts'
 import type { Finding } from '../../api/health-check.ts'
 import { about } from '../../api/reader-health.ts'
-import { counted } from '../../core/counted.ts'
+import { counted } from '../../core/text/counted.ts'
 import type { QueryStatus } from '../../readers/query/query.ts'
 
 export const acceptAdvice = (name: string): string =>

@@ -3,7 +3,7 @@
 import { checkPositive } from '../../api/check-arguments.ts'
 import { checkPartial, type SqlApi } from '../../api/queries-api.ts'
 import { GlynError } from '../../core/errors.ts'
-import { decodeJson, encodeJson } from '../../core/json.ts'
+import { decodeJson, encodeJson } from '../../core/json/json.ts'
 import type { QueryHost } from '../../readers/query/query-host.ts'
 import { createSqlRunner } from '../../readers/query/sql/run-sql.ts'
 import { type SqlAnswer, sqlLimits } from '../../readers/query/sql/sql-limits.ts'

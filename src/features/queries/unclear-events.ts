@@ -1,8 +1,9 @@
 // While an aggregate's file does not load, its `upcast` is unknown, so any of its events may have a type that a filter
 // lists. A query must wait at such an event, because skipping it would be irreversible (G4).
-import type { EventFilter } from '../../core/event-filter.ts'
-import { entryRefOf } from '../../core/record.ts'
-import { isSystemType } from '../../core/system-types.ts'
+
+import { isSystemType } from '../../core/aggregate/system-types.ts'
+import type { EventFilter } from '../../core/events/event-filter.ts'
+import { entryRefOf } from '../../core/events/record.ts'
 import type { StoredPage } from '../../pubsub/event-router.ts'
 import type { EventKind } from '../../pubsub/kind-table.ts'
 

@@ -4,7 +4,7 @@ import type { QueriesApi } from '../../api/queries-api.ts'
 import { timeoutMsMax } from '../../api/timeouts.ts'
 import type { Clock } from '../../core/clock.ts'
 import { GlynError } from '../../core/errors.ts'
-import { showValue } from '../../core/format.ts'
+import { showValue } from '../../core/text/format.ts'
 import type { QueryHost } from '../../readers/query/query-host.ts'
 import { withHardDeadline } from '../../time/waiting.ts'
 

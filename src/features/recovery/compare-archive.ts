@@ -2,10 +2,10 @@
 //
 // Both hold a log with a common beginning. The archive is read backwards from its newest restore point, only as far as
 // the last entry that a survivor has too. Whatever follows that entry on one side is lost by choosing the other.
-import type { AggregateKey } from '../../core/command.ts'
+import type { AggregateKey } from '../../core/aggregate/command.ts'
+import { isDeletion, isSystemType } from '../../core/aggregate/system-types.ts'
 import { GlynError } from '../../core/errors.ts'
-import { controllerPartition } from '../../core/partition-of.ts'
-import { isDeletion, isSystemType } from '../../core/system-types.ts'
+import { controllerPartition } from '../../core/partitions/partition-of.ts'
 import { type Entry, isKnownHash } from '../../raft/entry.ts'
 import { decodeRecord, isWithNext } from '../../store/record-codec.ts'
 import type { LocalStore } from '../../store/store.ts'

@@ -1,7 +1,7 @@
 // Checks whether reloaded aggregate code can still replay the stored history, and logs the result.
 
 import type { AggregateHost } from '../../aggregates/aggregate-host.ts'
-import type { AggregateKey } from '../../core/command.ts'
+import type { AggregateKey } from '../../core/aggregate/command.ts'
 import { hasCode } from '../../core/errors.ts'
 import type { Log } from '../../core/log.ts'
 import type { PartitionEngine } from '../../replication/partition-engine.ts'

@@ -1,8 +1,8 @@
 // The reasons why events cannot be removed yet.
 
 import type { NotReached } from '../../api/erasure-reports.ts'
-import { aggregateName } from '../../core/aggregate-name.ts'
-import type { AggregateKey } from '../../core/command.ts'
+import { aggregateName } from '../../core/aggregate/aggregate-name.ts'
+import type { AggregateKey } from '../../core/aggregate/command.ts'
 import { hasCode } from '../../core/errors.ts'
 import type { LastEvent } from '../../readers/reader.ts'
 

@@ -6,12 +6,17 @@ import type { Deletion } from '../../api/deletion.ts'
 import { type ClusterState, levelForRemovals } from '../../cluster/cluster-state.ts'
 import type { ControllerLog } from '../../cluster/controller-log.ts'
 import { isUnsupportedMethod, type MemberCalls } from '../../cluster/member-calls.ts'
-import { aggregateName } from '../../core/aggregate-name.ts'
+import { aggregateName } from '../../core/aggregate/aggregate-name.ts'
+import type { AggregateKey } from '../../core/aggregate/command.ts'
+import { checkAggregateKey } from '../../core/aggregate/names.ts'
+import {
+  isDeletion,
+  isSystemType,
+  removedEventType,
+  removeIdPrefix,
+} from '../../core/aggregate/system-types.ts'
 import type { Clock } from '../../core/clock.ts'
-import type { AggregateKey } from '../../core/command.ts'
 import { GlynError, hasCode } from '../../core/errors.ts'
-import { checkAggregateKey } from '../../core/names.ts'
-import { isDeletion, isSystemType, removedEventType, removeIdPrefix } from '../../core/system-types.ts'
 import type { LogEngine } from '../../log-engine/log-engine.ts'
 import type { Router } from '../../registry/router.ts'
 import { pause, within } from '../../time/waiting.ts'

@@ -2,12 +2,12 @@
 // the deleting node is unreachable at the wrong moment, and the archive never blocks a deletion. So a copy also checks, after reading, whether a
 // deletion was committed beyond its end. Retention needs no such check: it removes events only after every copy has their `glyn.Removed`.
 
-import { aggregateName } from '../../core/aggregate-name.ts'
-import type { AggregateKey } from '../../core/command.ts'
+import { aggregateName } from '../../core/aggregate/aggregate-name.ts'
+import type { AggregateKey } from '../../core/aggregate/command.ts'
+import { isDeletion, removedEventType } from '../../core/aggregate/system-types.ts'
 import { GlynError } from '../../core/errors.ts'
-import type { Positions } from '../../core/position.ts'
-import type { StoredEvent } from '../../core/record.ts'
-import { isDeletion, removedEventType } from '../../core/system-types.ts'
+import type { StoredEvent } from '../../core/events/record.ts'
+import type { Positions } from '../../core/history/position.ts'
 import type { Feed } from '../../pubsub/feed.ts'
 import type { Entry } from '../../raft/entry.ts'
 import { keyOf } from '../../readers/dead-letters/parked-events.ts'

@@ -1,6 +1,6 @@
 // Finds everything that blocks the removal of events. It combines the members' reports with what the partition's leader
 // knows about handlers, process managers and consumers.
-import type { EventFilter } from '../../core/event-filter.ts'
+import type { EventFilter } from '../../core/events/event-filter.ts'
 import { isActivityProcess } from '../../readers/activity/activity-steps.ts'
 import { processOf } from '../../readers/process/process-aggregate.ts'
 import { type LastEvent, type Reader, readsType } from '../../readers/reader.ts'

@@ -5,8 +5,8 @@ import {
   type HealthCheck,
   healthCheckIntervalMs,
 } from '../../api/health-check.ts'
-import type { AnyAggregate } from '../../core/aggregate.ts'
-import { removedEventType } from '../../core/system-types.ts'
+import type { AnyAggregate } from '../../core/aggregate/aggregate.ts'
+import { removedEventType } from '../../core/aggregate/system-types.ts'
 import type { QueryDeclaration } from '../../readers/query/query-declaration.ts'
 import type { EventKind } from '../../store/store.ts'
 import type { BlockedRemoval } from './blocked-removals.ts'

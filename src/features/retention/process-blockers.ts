@@ -2,9 +2,9 @@
 
 import type { AggregateHost } from '../../aggregates/aggregate-host.ts'
 import type { RemoteAggregates } from '../../aggregates/remote-aggregates.ts'
-import { aggregateName } from '../../core/aggregate-name.ts'
-import type { AggregateKey } from '../../core/command.ts'
-import type { EventLocator } from '../../core/record.ts'
+import { aggregateName } from '../../core/aggregate/aggregate-name.ts'
+import type { AggregateKey } from '../../core/aggregate/command.ts'
+import type { EventLocator } from '../../core/events/record.ts'
 import { isSameAggregateKey } from '../../readers/dead-letters/parked-events.ts'
 import { type RefusedCommands, refusedKey } from '../../readers/dead-letters/refused-commands.ts'
 import { type InstanceState, instanceType } from '../../readers/process/process-aggregate.ts'

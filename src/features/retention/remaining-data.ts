@@ -1,9 +1,9 @@
 // Lists where the data of a deleted aggregate can remain, and what the operator can do about it.
 
 import type { NotReached } from '../../api/erasure-reports.ts'
-import type { AggregateKey } from '../../core/command.ts'
+import type { AggregateKey } from '../../core/aggregate/command.ts'
+import { removedEventType } from '../../core/aggregate/system-types.ts'
 import { isStoreLine } from '../../core/foreign-texts/older-releases.ts'
-import { removedEventType } from '../../core/system-types.ts'
 import { readsType } from '../../readers/reader.ts'
 import { groupByText } from './blocker.ts'
 import type { MemberAnswers, QueryRemovalProgress } from './member-reports.ts'

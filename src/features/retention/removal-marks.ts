@@ -3,10 +3,10 @@
 // are marked again.
 
 import type { MemberCalls } from '../../cluster/member-calls.ts'
+import { isDeletion, removedEventType } from '../../core/aggregate/system-types.ts'
 import type { Clock } from '../../core/clock.ts'
-import { faultOf } from '../../core/faults.ts'
+import { faultOf } from '../../core/failures/faults.ts'
 import type { Log } from '../../core/log.ts'
-import { isDeletion, removedEventType } from '../../core/system-types.ts'
 import type { PartitionEngine } from '../../replication/partition-engine.ts'
 import { readWithFetch } from '../../store/read-with-fetch.ts'
 import { removalsOf, removingTypes } from '../../store/removed-events.ts'

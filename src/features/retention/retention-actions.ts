@@ -7,8 +7,7 @@
 
 import type { AggregateHost } from '../../aggregates/aggregate-host.ts'
 import { upcastCall } from '../../aggregates/code-calls.ts'
-import type { AnyAggregate } from '../../core/aggregate.ts'
-import type { StoredEvent } from '../../core/record.ts'
+import type { AnyAggregate } from '../../core/aggregate/aggregate.ts'
 import {
   forgottenEventType,
   isLossEvent,
@@ -16,8 +15,9 @@ import {
   processPrefix,
   type Released,
   releasedEventType,
-} from '../../core/system-types.ts'
-import { currentTypes, upcastEvent } from '../../core/upcast.ts'
+} from '../../core/aggregate/system-types.ts'
+import type { StoredEvent } from '../../core/events/record.ts'
+import { currentTypes, upcastEvent } from '../../core/events/upcast.ts'
 import { keyOf } from '../../readers/dead-letters/parked-events.ts'
 import type { InstanceState } from '../../readers/process/process-aggregate.ts'
 import type { Reactions } from '../../readers/reaction-host/reactions.ts'

@@ -3,10 +3,10 @@
 // Retention does not use dates, because imports bring old ones and a clock may be a year ahead. Instead a partition has
 // an age, to which each leader adds its time as leader, measured by a monotonic clock. Leaders periodically record
 // which log index they saw at which age.
-import type { AnyAggregate } from '../../core/aggregate.ts'
-import type { AggregateKey, Command } from '../../core/command.ts'
-import type { DomainEvent } from '../../core/event.ts'
-import { systemPrefix } from '../../core/system-types.ts'
+import type { AnyAggregate } from '../../core/aggregate/aggregate.ts'
+import type { AggregateKey, Command } from '../../core/aggregate/command.ts'
+import { systemPrefix } from '../../core/aggregate/system-types.ts'
+import type { DomainEvent } from '../../core/events/event.ts'
 
 /** The progress of one rule. */
 export interface RuleProgress {

@@ -1,12 +1,12 @@
 // Turns `ends` and `carry` of aggregates, and `keepFor` of processes, into retention rules: which events to find, and
 // what to do when they expire.
 
-import type { AnyAggregate } from '../../core/aggregate.ts'
-import { durationMs } from '../../core/delay.ts'
-import type { EventFilter } from '../../core/event-filter.ts'
-import type { StoredEvent } from '../../core/record.ts'
-import { isSystemType, type Removed, removedEventType } from '../../core/system-types.ts'
-import { currentTypes } from '../../core/upcast.ts'
+import type { AnyAggregate } from '../../core/aggregate/aggregate.ts'
+import { isSystemType, type Removed, removedEventType } from '../../core/aggregate/system-types.ts'
+import type { EventFilter } from '../../core/events/event-filter.ts'
+import type { StoredEvent } from '../../core/events/record.ts'
+import { currentTypes } from '../../core/events/upcast.ts'
+import { durationMs } from '../../core/text/delay.ts'
 import { instanceType, type Reacted, reactedType } from '../../readers/process/process-aggregate.ts'
 import type { Reactions } from '../../readers/reaction-host/reactions.ts'
 import type { EventKind } from '../../store/store.ts'

@@ -2,7 +2,7 @@
 // retried every round.
 
 import type { Clock } from '../../core/clock.ts'
-import type { StoredEvent } from '../../core/record.ts'
+import type { StoredEvent } from '../../core/events/record.ts'
 import { readWithFetch } from '../../store/read-with-fetch.ts'
 import type { LocalStore } from '../../store/store.ts'
 import { nextTurn } from '../../time/waiting.ts'

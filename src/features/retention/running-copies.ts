@@ -5,10 +5,10 @@
 import type { MemberCalls } from '../../cluster/member-calls.ts'
 import type { Clock } from '../../core/clock.ts'
 import { fullMessage, GlynError } from '../../core/errors.ts'
-import type { EventFilter } from '../../core/event-filter.ts'
-import { faultOf } from '../../core/faults.ts'
+import type { EventFilter } from '../../core/events/event-filter.ts'
+import { faultOf } from '../../core/failures/faults.ts'
+import type { Positions } from '../../core/history/position.ts'
 import type { Log } from '../../core/log.ts'
-import type { Positions } from '../../core/position.ts'
 import { withHardDeadline } from '../../time/waiting.ts'
 
 /** The longest duration of a deletion attempt: members and replicas get five seconds each to answer. */

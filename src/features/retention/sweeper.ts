@@ -2,10 +2,10 @@
 // so that the next leader resumes there.
 import type { AggregateHost } from '../../aggregates/aggregate-host.ts'
 import { type ClusterState, levelForRemovals } from '../../cluster/cluster-state.ts'
+import { ownIdPrefix } from '../../core/aggregate/system-types.ts'
 import { runningTime } from '../../core/clock.ts'
 import { messageOf } from '../../core/errors.ts'
 import type { Log } from '../../core/log.ts'
-import { ownIdPrefix } from '../../core/system-types.ts'
 import type { PartitionEngine } from '../../replication/partition-engine.ts'
 import { createWaker } from '../../time/waker.ts'
 import { type BlockedRemoval, blockedByFailure, mostUrgentByOwner } from './blocked-removals.ts'

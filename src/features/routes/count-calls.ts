@@ -1,5 +1,5 @@
 // Counts the calls that a route makes, for the dashboard's map.
-import type { PairCounts } from '../../core/timings.ts'
+import type { PairCounts } from '../../core/meters/timings.ts'
 import type { CalledNode } from './route-calls.ts'
 
 /**

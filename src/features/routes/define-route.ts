@@ -1,9 +1,9 @@
 // The public types of a route, and the validation of its definition.
 import type { TypedCalls } from '../../api/glyn-node.ts'
 import { findMisspelt } from '../../api/misspelt.ts'
-import { describeValue } from '../../core/check-definition.ts'
+import type { User } from '../../core/access/user.ts'
+import { describeValue } from '../../core/code/check-definition.ts'
 import { GlynError } from '../../core/errors.ts'
-import type { User } from '../../core/user.ts'
 import { findPathMistake } from './route-paths.ts'
 
 export const routeMethods = ['GET', 'HEAD', 'POST', 'PUT', 'PATCH', 'DELETE', 'OPTIONS'] as const

@@ -5,14 +5,19 @@ import { pickSent } from '../../api/execute-options.ts'
 import type { QueryOptions } from '../../api/glyn-node.ts'
 import type { ExecuteOptions, LoadOptions, NodeApi } from '../../api/node-api.ts'
 import type { UserSession } from '../../api/users-api.ts'
-import type { Command } from '../../core/command.ts'
+import { routeNamePrefix } from '../../core/access/user.ts'
+import type { Command } from '../../core/aggregate/command.ts'
+import { checkAggregateKey, checkName } from '../../core/aggregate/names.ts'
+import type { Outcome } from '../../core/aggregate/outcome.ts'
+import {
+  callerName,
+  isSystemType,
+  refuseOwnNames,
+  withoutOwnMetadata,
+} from '../../core/aggregate/system-types.ts'
 import { GlynError } from '../../core/errors.ts'
-import { checkDepth } from '../../core/json-depth.ts'
-import { checkAggregateKey, checkName } from '../../core/names.ts'
-import { checkDetails } from '../../core/non-json-values.ts'
-import type { Outcome } from '../../core/outcome.ts'
-import { callerName, isSystemType, refuseOwnNames, withoutOwnMetadata } from '../../core/system-types.ts'
-import { routeNamePrefix } from '../../core/user.ts'
+import { checkDepth } from '../../core/json/json-depth.ts'
+import { checkDetails } from '../../core/json/non-json-values.ts'
 import { authorize, callerOfSession } from '../../server/users/user-caller.ts'
 import { executeAsUser } from '../../server/users/user-commands.ts'
 import { grantQuestion } from '../../server/users/user-questions.ts'

@@ -2,7 +2,7 @@
 import type { RouteRequest, RouteResponse } from '../../api/routes-api.ts'
 import { statusOfError } from '../../api/status-of-error.ts'
 import { errorTable, GlynError, isErrorCode, toErrorBody } from '../../core/errors.ts'
-import { encodeJson } from '../../core/json.ts'
+import { encodeJson } from '../../core/json/json.ts'
 
 /** No client receives it. nginx logs a disconnect under the same status. */
 export const disconnected: RouteResponse = { status: 499, headers: [], body: null }

@@ -1,8 +1,8 @@
 // Serves the requests of one version of a route on the main thread, and enforces its limits of size and time.
 import type { RouteRequest, RouteResponse } from '../../api/routes-api.ts'
+import type { User } from '../../core/access/user.ts'
 import type { Cancel } from '../../core/clock.ts'
 import { GlynError, toErrorBody } from '../../core/errors.ts'
-import type { User } from '../../core/user.ts'
 import type { ErrorText } from '../../plugin/error-text.ts'
 import type { Timers } from '../../time/waiting.ts'
 import { BodyReceiver, BodySender } from './body-channel.ts'

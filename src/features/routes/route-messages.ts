@@ -1,6 +1,7 @@
 // The messages between the main thread and the code of a route. `id` identifies a request.
+
+import type { User } from '../../core/access/user.ts'
 import type { ErrorBody } from '../../core/errors.ts'
-import type { User } from '../../core/user.ts'
 import type { ErrorText } from '../../plugin/error-text.ts'
 import type { KeptCode } from '../../plugin/resolve-hook.ts'
 import type { RouteSettings } from './define-route.ts'

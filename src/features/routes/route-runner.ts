@@ -1,7 +1,7 @@
 // Runs the code of a route: it turns messages into a `Request` and a context, and the `Response` into messages.
 import { type NamedCalls, withDefinitions } from '../../api/glyn-node.ts'
-import { describeValue } from '../../core/check-definition.ts'
-import { toJsonCommand } from '../../core/command.ts'
+import { toJsonCommand } from '../../core/aggregate/command.ts'
+import { describeValue } from '../../core/code/check-definition.ts'
 import { fromErrorBody, GlynError, isGlynError } from '../../core/errors.ts'
 import { underSpan } from '../../platform/tracing.ts'
 import { toErrorText } from '../../plugin/error-text.ts'

@@ -2,9 +2,9 @@
 
 import type { Cancel, Clock } from '../../core/clock.ts'
 import { GlynError } from '../../core/errors.ts'
-import type { Fault } from '../../core/faults.ts'
+import type { Fault } from '../../core/failures/faults.ts'
 import type { Log, LogFields } from '../../core/log.ts'
-import { hints } from '../../core/terminal-hints.ts'
+import { hints } from '../../core/text/terminal-hints.ts'
 import { createErrorMemory, type ErrorText } from '../../plugin/error-text.ts'
 import { type PluginFile, stemOf } from '../../plugin/plugin-files.ts'
 import { createPluginThread, threadLimits } from '../../plugin/plugin-thread.ts'

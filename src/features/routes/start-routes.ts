@@ -1,7 +1,7 @@
 // Starts the routes of a node, and reports on them.
 import type { NodeRoutes } from '../../api/routes-api.ts'
 import { invariant } from '../../core/assert.ts'
-import { createPairCounts, type PairCounts, type Timings } from '../../core/timings.ts'
+import { createPairCounts, type PairCounts, type Timings } from '../../core/meters/timings.ts'
 import { within } from '../../time/waiting.ts'
 import { countCalls } from './count-calls.ts'
 import type { RoutesHealth } from './health-checks.ts'

@@ -3,7 +3,7 @@
 import { rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { messageOf } from '../../core/errors.ts'
-import { faultOf } from '../../core/faults.ts'
+import { faultOf } from '../../core/failures/faults.ts'
 import type { SeedReadModel } from '../../readers/query/query.ts'
 import { createSeedFetcher, type FetchNeeds } from './fetch-seed.ts'
 import { type OfferNeeds, serveSeeds } from './offer-seeds.ts'

@@ -2,9 +2,9 @@
 
 import type { AggregateBinding } from '../../aggregates/aggregate-host.ts'
 import type { ClusterSettings } from '../../cluster/cluster-state.ts'
-import type { AnyAggregate } from '../../core/aggregate.ts'
+import type { AnyAggregate } from '../../core/aggregate/aggregate.ts'
+import { isGrouped } from '../../core/aggregate/grouping.ts'
 import { GlynError } from '../../core/errors.ts'
-import { isGrouped } from '../../core/grouping.ts'
 import type { SharedStore } from '../../store/shared-store.ts'
 
 /**

@@ -5,7 +5,7 @@ import {
   type HealthCheck,
   healthCheckIntervalMs,
 } from '../../api/health-check.ts'
-import { formatIds } from '../../core/format.ts'
+import { formatIds } from '../../core/text/format.ts'
 import { describeTruncation, type Truncation } from '../../store/shared-log.ts'
 
 export interface SharedStoreHealthSources extends Pick<ClusterSources, 'nowMs'> {

@@ -2,11 +2,11 @@
 
 import type { Clock } from '../../core/clock.ts'
 import { hasCode } from '../../core/errors.ts'
-import { formatOpen, type PositionInEntry } from '../../core/event-cursor.ts'
-import type { SubscriptionFilter } from '../../core/event-filter.ts'
-import { isArchiveFailure } from '../../core/history-offloaded.ts'
-import type { Positions } from '../../core/position.ts'
-import type { StoredEvent } from '../../core/record.ts'
+import type { SubscriptionFilter } from '../../core/events/event-filter.ts'
+import type { StoredEvent } from '../../core/events/record.ts'
+import { formatOpen, type PositionInEntry } from '../../core/history/event-cursor.ts'
+import { isArchiveFailure } from '../../core/history/history-offloaded.ts'
+import type { Positions } from '../../core/history/position.ts'
 import { reaches } from '../../pubsub/closed-heads.ts'
 import { type Feed, readPage } from '../../pubsub/feed.ts'
 import {

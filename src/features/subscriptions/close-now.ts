@@ -1,7 +1,7 @@
 // Finds the end of `until: 'now'` in the causal order. The heads of the feed can include an effect without its cause.
 import type { Clock } from '../../core/clock.ts'
 import { GlynError } from '../../core/errors.ts'
-import type { Positions } from '../../core/position.ts'
+import type { Positions } from '../../core/history/position.ts'
 import { type ClosedHeads, reaches } from '../../pubsub/closed-heads.ts'
 import { createWaker } from '../../time/waker.ts'
 import { stallMsMax } from './catch-up-reader.ts'

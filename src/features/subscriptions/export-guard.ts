@@ -1,8 +1,8 @@
 // Protects an export, which is a bounded subscription to more than one aggregate, from deletions that run at the same
 // time. Retention waits for a registered export, and the export fails if it has read only part of a deleted aggregate.
-import type { EventFilter } from '../../core/event-filter.ts'
-import type { Positions } from '../../core/position.ts'
-import type { StoredEvent } from '../../core/record.ts'
+import type { EventFilter } from '../../core/events/event-filter.ts'
+import type { StoredEvent } from '../../core/events/record.ts'
+import type { Positions } from '../../core/history/position.ts'
 import type { Feed } from '../../pubsub/feed.ts'
 import { checkExport, type RunningCopies, type RunningCopy } from '../retention/index.ts'
 

@@ -1,9 +1,9 @@
 // Resolves and checks where a subscription starts and ends.
 import { GlynError, hasCode } from '../../core/errors.ts'
-import { type PositionInEntry, parseCursor } from '../../core/event-cursor.ts'
-import { clustersOf, findLoss, historyLost } from '../../core/history-identity.ts'
-import type { Positions } from '../../core/position.ts'
-import { formatToken, parseToken } from '../../core/token.ts'
+import { type PositionInEntry, parseCursor } from '../../core/history/event-cursor.ts'
+import { clustersOf, findLoss, historyLost } from '../../core/history/history-identity.ts'
+import type { Positions } from '../../core/history/position.ts'
+import { formatToken, parseToken } from '../../core/history/token.ts'
 import type { Feed } from '../../pubsub/feed.ts'
 import type { FollowedAggregate } from '../../pubsub/feed-batch.ts'
 import { describeTruncation, type Truncation } from '../../store/shared-log.ts'

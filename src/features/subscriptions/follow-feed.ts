@@ -1,17 +1,18 @@
 // Streams the committed events of all partitions in batches, each event once and each partition in order. A reader that
 // is catching up reads its own batches. Once caught up, it shares those of the live tail.
+
+import type { AggregateKey } from '../../core/aggregate/command.ts'
 import type { Clock } from '../../core/clock.ts'
-import type { AggregateKey } from '../../core/command.ts'
 import { type GlynError, isGlynError } from '../../core/errors.ts'
 import {
   checkEventFilter,
   type RenamedTypes,
   type SubscriptionFilter,
   toStoredFilter,
-} from '../../core/event-filter.ts'
-import { partitionOf } from '../../core/partition-of.ts'
-import type { Positions } from '../../core/position.ts'
-import { formatToken } from '../../core/token.ts'
+} from '../../core/events/event-filter.ts'
+import type { Positions } from '../../core/history/position.ts'
+import { formatToken } from '../../core/history/token.ts'
+import { partitionOf } from '../../core/partitions/partition-of.ts'
 import type { Feed } from '../../pubsub/feed.ts'
 import type { FeedBatch, FollowedAggregate } from '../../pubsub/feed-batch.ts'
 import type { LiveTail } from '../../pubsub/live-tail.ts'

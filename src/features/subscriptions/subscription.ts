@@ -1,7 +1,7 @@
 // Exposes a feed as an async iterable of single events that reports its position.
-import type { EventEnvelope } from '../../core/event.ts'
-import { parseCursor } from '../../core/event-cursor.ts'
-import { formatToken, parseToken } from '../../core/token.ts'
+import type { EventEnvelope } from '../../core/events/event.ts'
+import { parseCursor } from '../../core/history/event-cursor.ts'
+import { formatToken, parseToken } from '../../core/history/token.ts'
 import type { Feed } from '../../pubsub/feed.ts'
 import type { FeedBatch } from '../../pubsub/feed-batch.ts'
 import { copyEnvelope } from '../../store/event-envelope.ts'

@@ -1,5 +1,5 @@
 // Tracks whether a subscription takes its batches from the store or from the live tail, and what wakes it up.
-import type { Positions } from '../../core/position.ts'
+import type { Positions } from '../../core/history/position.ts'
 import type { Feed } from '../../pubsub/feed.ts'
 import type { FollowedAggregate } from '../../pubsub/feed-batch.ts'
 import type { LiveTail, TailCursor } from '../../pubsub/live-tail.ts'

@@ -2,12 +2,12 @@
 // because the change may have been meant to withdraw a permission.
 
 import type { UserLimits, VisitorSession } from '../../api/users-api.ts'
+import type { Rights } from '../../core/access/rights.ts'
 import type { Clock } from '../../core/clock.ts'
 import { GlynError, hasCode, messageOf } from '../../core/errors.ts'
-import { type Fault, faultOf } from '../../core/faults.ts'
+import { type Fault, faultOf } from '../../core/failures/faults.ts'
 import type { Log } from '../../core/log.ts'
-import type { Rights } from '../../core/rights.ts'
-import { hints } from '../../core/terminal-hints.ts'
+import { hints } from '../../core/text/terminal-hints.ts'
 import { type CodeGuard, unguarded } from '../../time/code-guard.ts'
 import { throttledLog } from '../../time/throttled-log.ts'
 import { applyRules, type JwtClaims } from './apply-rules.ts'

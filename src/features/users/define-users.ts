@@ -2,10 +2,10 @@
 import { isDeepStrictEqual } from 'node:util'
 import type { StandardSchemaV1 } from '@standard-schema/spec'
 import type { UserLimits, VisitorLimits } from '../../api/users-api.ts'
+import { pageOriginOf } from '../../core/access/page-origin.ts'
+import type { FieldNames } from '../../core/code/unknown-fields.ts'
 import { GlynError } from '../../core/errors.ts'
-import { showValue } from '../../core/format.ts'
-import { pageOriginOf } from '../../core/page-origin.ts'
-import type { FieldNames } from '../../core/unknown-fields.ts'
+import { showValue } from '../../core/text/format.ts'
 import { type Allow, type Grants, type PublicAllow, toPublicRights } from './grants.ts'
 
 /** The signature algorithms of JWTs. All of them use public keys. */

@@ -1,6 +1,6 @@
 // Fetches the public keys of an identity provider. Only the configuration determines where from, never a JWT.
 import { fullMessage, GlynError } from '../../core/errors.ts'
-import { showValue } from '../../core/format.ts'
+import { showValue } from '../../core/text/format.ts'
 import { isPublicKey, isSafeUrl } from './define-users.ts'
 
 const documentBytesMax = 256 * 1024

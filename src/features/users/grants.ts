@@ -1,13 +1,13 @@
 // Turns the grants of `may` into the permissions that access tokens have too. The values come from claims, so they are
 // never parsed as patterns, and a missing or malformed value grants nothing.
 
-import type { AnyAggregate } from '../../core/aggregate.ts'
-import type { CommandOf, StateOf } from '../../core/aggregate-types.ts'
-import { isPromise } from '../../core/check-definition.ts'
-import type { FixedParameters } from '../../core/fixed-parameters.ts'
-import { showValue } from '../../core/format.ts'
-import { type Pattern, type Permission, type Rights, startingWith } from '../../core/rights.ts'
-import { isSystemType } from '../../core/system-types.ts'
+import type { FixedParameters } from '../../core/access/fixed-parameters.ts'
+import { type Pattern, type Permission, type Rights, startingWith } from '../../core/access/rights.ts'
+import type { AnyAggregate } from '../../core/aggregate/aggregate.ts'
+import type { CommandOf, StateOf } from '../../core/aggregate/aggregate-types.ts'
+import { isSystemType } from '../../core/aggregate/system-types.ts'
+import { isPromise } from '../../core/code/check-definition.ts'
+import { showValue } from '../../core/text/format.ts'
 import type { AnyQuery } from '../../readers/query/define-query.ts'
 import type { ParametersOf, QuestionOf } from '../../readers/query/query-types.ts'
 import {

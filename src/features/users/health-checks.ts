@@ -1,6 +1,6 @@
 // Checks that users can be verified and that their rules work.
 import { type Finding, type HealthCheck, healthCheckIntervalMs } from '../../api/health-check.ts'
-import type { Fault } from '../../core/faults.ts'
+import type { Fault } from '../../core/failures/faults.ts'
 import { remedyOr } from '../../machine/machine-faults.ts'
 import type { ProviderOutage } from './key-set.ts'
 

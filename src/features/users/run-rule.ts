@@ -1,8 +1,8 @@
 // Calls the application's code in `config/users.ts`.
 
+import { wasStopped } from '../../core/code/watched-calls.ts'
 import { fullMessage, GlynError } from '../../core/errors.ts'
-import { errorLocationOf } from '../../core/upcast.ts'
-import { wasStopped } from '../../core/watched-calls.ts'
+import { errorLocationOf } from '../../core/events/upcast.ts'
 import type { CodeGuard } from '../../time/code-guard.ts'
 
 /** Throws PLUGIN_FAILED, which names `what`. */

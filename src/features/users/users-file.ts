@@ -2,7 +2,7 @@
 import { basename, extname, join } from 'node:path'
 import type { Clock } from '../../core/clock.ts'
 import { messageOf } from '../../core/errors.ts'
-import { faultOf } from '../../core/faults.ts'
+import { faultOf } from '../../core/failures/faults.ts'
 import type { Log } from '../../core/log.ts'
 import { machineFaultNamed } from '../../machine/machine-faults.ts'
 import { checkDefinition, importPlugin, partsOfImported } from '../../plugin/import-plugin.ts'

@@ -3,7 +3,7 @@
 import type { JWK, JWTPayload, ProtectedHeaderParameters } from 'jose'
 import type { Clock } from '../../core/clock.ts'
 import { GlynError, messageOf } from '../../core/errors.ts'
-import { showValue } from '../../core/format.ts'
+import { showValue } from '../../core/text/format.ts'
 import type { JwtClaims } from './apply-rules.ts'
 import type { JwtOptions } from './define-users.ts'
 import type { KeySet } from './key-set.ts'

@@ -1,6 +1,6 @@
 // A LogStore on plain objects, for tests and the simulator. Every call takes effect before it returns.
 import { GlynError } from '../../core/errors.ts'
-import type { ReplicaId } from '../../core/replica-id.ts'
+import type { ReplicaId } from '../../core/partitions/replica-id.ts'
 import type { Entry } from '../../raft/entry.ts'
 import { isSameEnd } from '../log-end.ts'
 import type {

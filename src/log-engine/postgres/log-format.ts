@@ -1,7 +1,7 @@
 // The formats of the log's tables, and the step from one to the next. README.md in this folder describes them.
 
 import { messageOf } from '../../core/errors.ts'
-import { faultOf } from '../../core/faults.ts'
+import { faultOf } from '../../core/failures/faults.ts'
 import { levelForLockingCommits } from '../../core/level.ts'
 import type { Log } from '../../core/log.ts'
 

@@ -1,6 +1,7 @@
 // The public way to keep the partition logs in PostgreSQL.
+
+import { findUnknownFields, noteDroppedFields } from '../../core/code/unknown-fields.ts'
 import { GlynError } from '../../core/errors.ts'
-import { findUnknownFields, noteDroppedFields } from '../../core/unknown-fields.ts'
 import {
   checkPostgresOptions,
   type PostgresOptions,

@@ -2,10 +2,14 @@
 // these bounds, and established connections do not count, so strangers cannot displace a member.
 import type { Socket } from 'node:net'
 import type { MultiaddrConnection, Upgrader, UpgraderOptions } from '@libp2p/interface'
-import { addressGroupOf } from '../../core/address-group.ts'
+import { addressGroupOf } from '../../core/access/address-group.ts'
 import type { Cancel, Clock } from '../../core/clock.ts'
-import { type HandshakeBound, type HandshakeCounts, noHandshakes } from '../../core/handshake-counts.ts'
 import type { Log } from '../../core/log.ts'
+import {
+  type HandshakeBound,
+  type HandshakeCounts,
+  noHandshakes,
+} from '../../core/meters/handshake-counts.ts'
 import { throttledLog } from '../../time/throttled-log.ts'
 import type { InboundOptions } from './patches/noise.ts'
 

@@ -7,7 +7,7 @@ import type { Connection, MessageStreamDirection, Stream, Upgrader } from '@libp
 import { AbstractMultiaddrConnection, lpStream, type SendResult } from '@libp2p/utils'
 import { multiaddr } from '@multiformats/multiaddr'
 import type { Clock } from '../../core/clock.ts'
-import { decodeJson, encodeJson } from '../../core/json.ts'
+import { decodeJson, encodeJson } from '../../core/json/json.ts'
 import type { Log } from '../../core/log.ts'
 import { withDeadline } from '../../time/waiting.ts'
 import type { RelayRequest } from '../dialling/wiring.ts'

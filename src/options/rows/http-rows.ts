@@ -1,7 +1,7 @@
 // The options of the HTTP API, the public listener and the control socket.
 import { addressRanges, findAddressRange, parseAddressRange } from '../../api/address-range.ts'
+import { pageOriginOf } from '../../core/access/page-origin.ts'
 import { GlynError } from '../../core/errors.ts'
-import { pageOriginOf } from '../../core/page-origin.ts'
 import type { OptionRows } from '../option-row.ts'
 import { connectionValues } from '../text-values.ts'
 

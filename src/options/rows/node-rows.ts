@@ -2,8 +2,8 @@
 
 import { existsSync } from 'node:fs'
 import { GlynError } from '../../core/errors.ts'
-import { showValue } from '../../core/format.ts'
 import { silentLog } from '../../core/log.ts'
+import { showValue } from '../../core/text/format.ts'
 import type { OptionRows } from '../option-row.ts'
 
 const sharedThreadsMax = 64

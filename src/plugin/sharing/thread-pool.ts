@@ -1,8 +1,8 @@
 // Decides on which thread each file runs, and when it moves. README.md describes the rules.
 
 import type { Cancel, Clock } from '../../core/clock.ts'
-import { counted } from '../../core/counted.ts'
 import type { Log } from '../../core/log.ts'
+import { counted } from '../../core/text/counted.ts'
 import { codeDeadlines } from '../../time/code-deadlines.ts'
 import type { ErrorText } from '../error-text.ts'
 import type { StartThread, ThreadCode, ThreadEvents, ThreadHandle } from '../start-thread.ts'

@@ -1,6 +1,6 @@
 // A member's side of a round: it raises its clock to the stamp, and names its terms and the ends of its partitions.
 import type { Clock } from '../../core/clock.ts'
-import type { ReplicaId } from '../../core/replica-id.ts'
+import type { ReplicaId } from '../../core/partitions/replica-id.ts'
 import type { PartitionEngine } from '../../replication/partition-engine.ts'
 import type { StampClock } from '../../time/stamp-clock.ts'
 import { type CloseAnswer, type CloseRequest, changesBetween } from './close-protocol.ts'

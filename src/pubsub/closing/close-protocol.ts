@@ -1,5 +1,5 @@
 // The messages with which a node asks a member to close a stamp. Members of different releases exchange them as JSON.
-import type { ReplicaId } from '../../core/replica-id.ts'
+import type { ReplicaId } from '../../core/partitions/replica-id.ts'
 
 export interface CloseRequest {
   readonly stamp: number

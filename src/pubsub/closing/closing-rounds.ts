@@ -1,6 +1,7 @@
 // The closed heads of a node. It runs one round at a time for all readers, and only when a reader wants one.
-import { unavailableWaitMs } from '../../core/causal-order.ts'
+
 import type { Clock } from '../../core/clock.ts'
+import { unavailableWaitMs } from '../../core/history/causal-order.ts'
 import { Alarm } from '../../time/alarm.ts'
 import type { StampClock } from '../../time/stamp-clock.ts'
 import { oncePerTurn } from '../../time/waiting.ts'

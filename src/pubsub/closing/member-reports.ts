@@ -1,7 +1,7 @@
 // Asks the full members to close a stamp, keeps the last answer of each, and judges from them where a partition is closed.
 import type { MemberMethod } from '../../cluster/member-calls.ts'
 import type { Clock } from '../../core/clock.ts'
-import type { ReplicaId } from '../../core/replica-id.ts'
+import type { ReplicaId } from '../../core/partitions/replica-id.ts'
 import type { ReportedCommit } from '../../raft/raft.ts'
 import type { StampClock } from '../../time/stamp-clock.ts'
 import { holdMsMax } from './close-answers.ts'

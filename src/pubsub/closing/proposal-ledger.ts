@@ -1,8 +1,8 @@
 // Remembers the stamps of this node's recent proposals, so that it can say where each partition that it leads ends for
 // a stamp. It never reads the log.
 
-import { unavailableWaitMs } from '../../core/causal-order.ts'
 import type { Cancel, Clock } from '../../core/clock.ts'
+import { unavailableWaitMs } from '../../core/history/causal-order.ts'
 
 /** The older half of the proposals is dropped when it is this old, or when there are this many. */
 const keptUs = 2 * unavailableWaitMs * 1000

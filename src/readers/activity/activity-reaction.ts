@@ -1,7 +1,7 @@
 // Turns the reaction of a handler into that of an activity, which records and sends what each call returns.
-import { aggregateNameOfRow } from '../../core/aggregate-name.ts'
+import { aggregateNameOfRow } from '../../core/aggregate/aggregate-name.ts'
+import { removedEventType } from '../../core/aggregate/system-types.ts'
 import { invariant } from '../../core/assert.ts'
-import { removedEventType } from '../../core/system-types.ts'
 import type { EventKind } from '../../pubsub/kind-table.ts'
 import { toEventEnvelope } from '../../store/event-envelope.ts'
 import type { Reaction } from '../reactions/reaction.ts'

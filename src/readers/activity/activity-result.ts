@@ -1,8 +1,9 @@
 // Validates what the code of an activity has returned, and converts it to plain data.
-import { isPromise } from '../../core/check-definition.ts'
-import { toJsonCommand } from '../../core/command.ts'
+
+import { toJsonCommand } from '../../core/aggregate/command.ts'
+import { isPromise } from '../../core/code/check-definition.ts'
 import { messageOf } from '../../core/errors.ts'
-import { showValue } from '../../core/format.ts'
+import { showValue } from '../../core/text/format.ts'
 import { type Send, send } from '../process/actions.ts'
 import { withAdvice } from '../reactions/call-errors.ts'
 import type { ActivityPage } from './define-activity.ts'

@@ -1,12 +1,12 @@
 // The stored form of an activity's results. Each result is a step of a built-in process instance, one per source
 // aggregate. Its command id derives from the event, so the first result wins.
 import { createHash } from 'node:crypto'
-import type { AnyAggregate } from '../../core/aggregate.ts'
-import { aggregateName } from '../../core/aggregate-name.ts'
-import type { AggregateKey, Command, CommandContext, Metadata } from '../../core/command.ts'
-import type { DomainEvent, EventEnvelope } from '../../core/event.ts'
+import type { AnyAggregate } from '../../core/aggregate/aggregate.ts'
+import { aggregateName } from '../../core/aggregate/aggregate-name.ts'
+import type { AggregateKey, Command, CommandContext, Metadata } from '../../core/aggregate/command.ts'
+import { type Removed, removedEventType, systemPrefix } from '../../core/aggregate/system-types.ts'
+import type { DomainEvent, EventEnvelope } from '../../core/events/event.ts'
 import { limits } from '../../core/limits.ts'
-import { type Removed, removedEventType, systemPrefix } from '../../core/system-types.ts'
 import { inputId } from '../process/derived-id.ts'
 import { instanceType, processOf, type Reacted, reactedType } from '../process/process-aggregate.ts'
 import type { GiveUpReason } from './define-activity.ts'

@@ -1,7 +1,6 @@
 // Defines and validates activities: handlers that call the outside world and return commands.
-import type { AnyAggregate } from '../../core/aggregate.ts'
-import { durationMs } from '../../core/delay.ts'
-import type { DomainEvent, EnvelopeOf } from '../../core/event.ts'
+import type { AnyAggregate } from '../../core/aggregate/aggregate.ts'
+import type { DomainEvent, EnvelopeOf } from '../../core/events/event.ts'
 import {
   type AggregatesFilter,
   type DeliveredType,
@@ -9,7 +8,8 @@ import {
   type FilteredType,
   type ReaderEvents,
   withNamedFilter,
-} from '../../core/event-filter.ts'
+} from '../../core/events/event-filter.ts'
+import { durationMs } from '../../core/text/delay.ts'
 import { checkHandlerOptions } from '../handler/check-handler-options.ts'
 import type { HandlerContext, HandlerDefinition, WithUuid } from '../handler/handler-types.ts'
 import type { ReadContext } from '../handler/read-context.ts'

@@ -1,11 +1,12 @@
 // Handles one event for an activity, page by page: it looks for a recorded result, otherwise calls or gives up and
 // records that, and then sends the commands. The event counts as handled only after all of that, so a new leader
 // repeats exactly the steps that are missing.
-import { durationMs } from '../../core/delay.ts'
+
 import { fullMessage, messageOf } from '../../core/errors.ts'
-import type { EventEnvelope } from '../../core/event.ts'
-import { locatedMessage } from '../../core/located-message.ts'
-import type { StoredEvent } from '../../core/record.ts'
+import type { EventEnvelope } from '../../core/events/event.ts'
+import type { StoredEvent } from '../../core/events/record.ts'
+import { locatedMessage } from '../../core/failures/located-message.ts'
+import { durationMs } from '../../core/text/delay.ts'
 import { toEventEnvelope } from '../../store/event-envelope.ts'
 import { pause } from '../../time/waiting.ts'
 import type { HandlerSettings } from '../handler/define-handler.ts'

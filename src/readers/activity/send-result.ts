@@ -1,12 +1,12 @@
 // Sends the commands of a recorded step. Each has an id derived from the step and a stored outcome, so sending a step
 // again changes nothing. A rejection goes to `rejected` or on the list of refused commands, and is never only logged.
-import { aggregateName } from '../../core/aggregate-name.ts'
+import { aggregateName } from '../../core/aggregate/aggregate-name.ts'
+import type { AggregateKey } from '../../core/aggregate/command.ts'
+import { type Outcome, type Rejected, type RejectedAt, reasonNotKept } from '../../core/aggregate/outcome.ts'
+import { answeredBeforeRestore } from '../../core/aggregate/system-types.ts'
 import { runningTime } from '../../core/clock.ts'
-import type { AggregateKey } from '../../core/command.ts'
 import { hasCode } from '../../core/errors.ts'
-import { locatedMessage } from '../../core/located-message.ts'
-import { type Outcome, type Rejected, type RejectedAt, reasonNotKept } from '../../core/outcome.ts'
-import { answeredBeforeRestore } from '../../core/system-types.ts'
+import { locatedMessage } from '../../core/failures/located-message.ts'
 import { throttledLog } from '../../time/throttled-log.ts'
 import { parkedCommand } from '../dead-letters/parked-command.ts'
 import { type RefusedCommand, refusedKey, refusedMax } from '../dead-letters/refused-commands.ts'

@@ -1,11 +1,11 @@
 // Finds and records the steps of one event on the current leader of their instance. The result of an encrypted event is
 // encrypted with the event's key, so that it is erased with it.
 
+import type { AggregateKey, Metadata } from '../../core/aggregate/command.ts'
+import { forgottenEventType } from '../../core/aggregate/system-types.ts'
 import { invariant } from '../../core/assert.ts'
-import type { AggregateKey, Metadata } from '../../core/command.ts'
+import { eventIdOf, type StoredEvent } from '../../core/events/record.ts'
 import { limits } from '../../core/limits.ts'
-import { eventIdOf, type StoredEvent } from '../../core/record.ts'
-import { forgottenEventType } from '../../core/system-types.ts'
 import { throttledLog } from '../../time/throttled-log.ts'
 import { pause } from '../../time/waiting.ts'
 import type { Reasons } from '../dead-letters/reasons.ts'

@@ -1,7 +1,7 @@
 // Serves named consumers across all partitions that this node leads. A client gets events from the next partition that
 // has some and is not leased, or waits until there is one.
 import type { Clock } from '../../core/clock.ts'
-import type { Positions } from '../../core/position.ts'
+import type { Positions } from '../../core/history/position.ts'
 import { newestError } from '../../plugin/error-text.ts'
 import { Alarm } from '../../time/alarm.ts'
 import { createWaker, type Waker } from '../../time/waker.ts'

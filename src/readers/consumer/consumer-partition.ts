@@ -6,15 +6,15 @@
 // `consumer-reader.ts` selects the next events, `leases.ts` tracks the lease, `retries.ts` tracks the last failure, and
 // `parked-events.ts` keeps the parked events. This file decides what a pull, a result or an expiry does to them.
 
-import { blame } from '../../core/blame.ts'
+import type { Metadata } from '../../core/aggregate/command.ts'
 import { runningTime } from '../../core/clock.ts'
-import type { Metadata } from '../../core/command.ts'
 import { GlynError } from '../../core/errors.ts'
-import type { Positions } from '../../core/position.ts'
-import { eventIdOf, type StoredEvent } from '../../core/record.ts'
+import { eventIdOf, type StoredEvent } from '../../core/events/record.ts'
+import type { Positions } from '../../core/history/position.ts'
 import { createErrorMemory, type LastError, toOwnErrorText } from '../../plugin/error-text.ts'
 import { throttledLog } from '../../time/throttled-log.ts'
 import { createOneAtATime } from '../../time/waiting.ts'
+import { blame } from '../blame.ts'
 import {
   createParkedEvents,
   type FailingEvent,

@@ -1,12 +1,12 @@
 // Selects a consumer's next events in one partition and tracks its position. Parked events that an operator has
 // released come first, then the events after the position. `ordered-consumer.ts` does the same for the global order.
 
+import { isSystemType } from '../../core/aggregate/system-types.ts'
 import type { Clock } from '../../core/clock.ts'
-import { type EventFilter, passesSinceRenamed } from '../../core/event-filter.ts'
-import type { Positions } from '../../core/position.ts'
-import { isBefore, type PartPosition, type StoredEvent } from '../../core/record.ts'
-import { isSystemType } from '../../core/system-types.ts'
-import { parseToken } from '../../core/token.ts'
+import { type EventFilter, passesSinceRenamed } from '../../core/events/event-filter.ts'
+import { isBefore, type PartPosition, type StoredEvent } from '../../core/events/record.ts'
+import type { Positions } from '../../core/history/position.ts'
+import { parseToken } from '../../core/history/token.ts'
 import { firstEntries, requireProgress } from '../../store/event-page.ts'
 import { liveEntriesMax } from '../../time/read-budget.ts'
 import { nextTurn } from '../../time/waiting.ts'

@@ -1,7 +1,8 @@
 // Wakes the waiting clients of a consumer in one partition only for the events that it wants, and spares it the reads of
 // all others.
-import { passesSinceRenamed } from '../../core/event-filter.ts'
-import { isSystemType } from '../../core/system-types.ts'
+
+import { isSystemType } from '../../core/aggregate/system-types.ts'
+import { passesSinceRenamed } from '../../core/events/event-filter.ts'
 import type { EventKind } from '../../pubsub/kind-table.ts'
 import type { PartitionRoute, PartitionRoutes } from '../reactions/partition-routes.ts'
 import { mayBeUnclear, type ReactionEnvironment } from '../reactions/reaction.ts'

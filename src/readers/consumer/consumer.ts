@@ -1,11 +1,11 @@
 // A named consumer is a handler whose code runs in a client outside the cluster. The cluster stores its filter and
 // position, and one or more clients pull its events. This file defines the system aggregate that lists all consumers.
 // See `checkpoint-aggregate.ts` for their positions and `parked-events.ts` for their parked events.
-import { type AnyAggregate, reject } from '../../core/aggregate.ts'
-import type { AggregateKey, Command } from '../../core/command.ts'
-import type { DomainEvent } from '../../core/event.ts'
-import type { EventFilter } from '../../core/event-filter.ts'
-import { systemPrefix } from '../../core/system-types.ts'
+import { type AnyAggregate, reject } from '../../core/aggregate/aggregate.ts'
+import type { AggregateKey, Command } from '../../core/aggregate/command.ts'
+import { systemPrefix } from '../../core/aggregate/system-types.ts'
+import type { DomainEvent } from '../../core/events/event.ts'
+import type { EventFilter } from '../../core/events/event-filter.ts'
 import { parseMoment } from '../../time/moment.ts'
 import { type Backfill, formatCheckpointKey, parseCheckpointKey } from '../reactions/checkpoint-keys.ts'
 

@@ -2,7 +2,7 @@
 // change all unacknowledged events are redelivered.
 import { type Clock, runningTime } from '../../core/clock.ts'
 import { GlynError } from '../../core/errors.ts'
-import { eventIdOf, type StoredEvent } from '../../core/record.ts'
+import { eventIdOf, type StoredEvent } from '../../core/events/record.ts'
 import type { ConsumerBatch } from './consumer-reader.ts'
 
 /** The leased events. Finished events are removed from it. */

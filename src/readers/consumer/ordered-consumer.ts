@@ -1,11 +1,11 @@
 // Selects the next events of a consumer with `order: 'cluster'`. The leader of partition 1 reads all partitions in
 // global order, and stores the consumer's positions in that partition's checkpoint.
 
-import { passesSinceRenamed } from '../../core/event-filter.ts'
-import { cutsPartition } from '../../core/event-order.ts'
-import type { Positions } from '../../core/position.ts'
-import type { StoredEvent } from '../../core/record.ts'
-import { isSystemType } from '../../core/system-types.ts'
+import { isSystemType } from '../../core/aggregate/system-types.ts'
+import { passesSinceRenamed } from '../../core/events/event-filter.ts'
+import type { StoredEvent } from '../../core/events/record.ts'
+import { cutsPartition } from '../../core/history/event-order.ts'
+import type { Positions } from '../../core/history/position.ts'
 import { firstEntries } from '../../store/event-page.ts'
 import { createOrderedReader } from '../../store/ordered-reader.ts'
 import { nextTurn } from '../../time/waiting.ts'

@@ -1,9 +1,9 @@
 // Finds the position in a partition at which the events since a given time begin. Leaders assign event times in order,
 // so sampling narrows the search. Only imported events have times that are out of order.
 
+import { pastIdPrefix } from '../../core/aggregate/system-types.ts'
 import type { Clock } from '../../core/clock.ts'
-import type { StoredEvent } from '../../core/record.ts'
-import { pastIdPrefix } from '../../core/system-types.ts'
+import type { StoredEvent } from '../../core/events/record.ts'
 import { scanPages } from '../../store/scan-pages.ts'
 import type { ReactionLog } from '../reactions/reaction.ts'
 

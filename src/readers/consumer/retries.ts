@@ -1,6 +1,6 @@
 // The last failure of one consumer in one partition, and the backoff during which no events are handed out.
 import { type Clock, runningTime } from '../../core/clock.ts'
-import { eventIdOf, type StoredEvent } from '../../core/record.ts'
+import { eventIdOf, type StoredEvent } from '../../core/events/record.ts'
 import { retryDelayMs } from '../reactions/reaction.ts'
 import type { ConsumerBatch } from './consumer-reader.ts'
 

@@ -2,9 +2,10 @@
 // the later events of its aggregate, while other aggregates continue. Only a reference is stored, never a copy, so
 // erasure also applies here. The list is an aggregate in the same partition, so the next leader inherits it.
 
-import type { AnyAggregate } from '../../core/aggregate.ts'
-import type { AggregateKey, Command } from '../../core/command.ts'
-import type { DomainEvent } from '../../core/event.ts'
+import type { AnyAggregate } from '../../core/aggregate/aggregate.ts'
+import type { AggregateKey, Command } from '../../core/aggregate/command.ts'
+import { ownIdPrefix, systemPrefix } from '../../core/aggregate/system-types.ts'
+import type { DomainEvent } from '../../core/events/event.ts'
 import {
   eventIdOf,
   isBefore,
@@ -12,8 +13,7 @@ import {
   type PartPosition,
   parseEventId,
   type StoredEvent,
-} from '../../core/record.ts'
-import { ownIdPrefix, systemPrefix } from '../../core/system-types.ts'
+} from '../../core/events/record.ts'
 import { formatCheckpointKey, parseCheckpointKey } from '../reactions/checkpoint-keys.ts'
 import type { ReactionEnvironment } from '../reactions/reaction.ts'
 import type { KeptReason } from './reasons.ts'

@@ -2,9 +2,9 @@
 // encrypted with its event's key and erased with it. If there is no key and the type has a `subject`, the reason is not
 // stored.
 import type { IsPersonal } from '../../aggregates/personal-reasons.ts'
-import type { AggregateKey } from '../../core/command.ts'
-import { reasonNotKept } from '../../core/outcome.ts'
-import type { StoredEvent } from '../../core/record.ts'
+import type { AggregateKey } from '../../core/aggregate/command.ts'
+import { reasonNotKept } from '../../core/aggregate/outcome.ts'
+import type { StoredEvent } from '../../core/events/record.ts'
 import type { StateIdentity } from '../../store/event-cipher.ts'
 import type { SubjectCipher } from '../../store/subject-cipher.ts'
 

@@ -1,9 +1,9 @@
 // Each process manager has a list of refused commands. It is an aggregate, so it survives restarts and leader changes.
 // Operators inspect it, and resend or drop its commands.
-import { type AnyAggregate, reject } from '../../core/aggregate.ts'
-import type { AggregateKey, Command } from '../../core/command.ts'
-import type { DomainEvent } from '../../core/event.ts'
-import { systemPrefix } from '../../core/system-types.ts'
+import { type AnyAggregate, reject } from '../../core/aggregate/aggregate.ts'
+import type { AggregateKey, Command } from '../../core/aggregate/command.ts'
+import { systemPrefix } from '../../core/aggregate/system-types.ts'
+import type { DomainEvent } from '../../core/events/event.ts'
 
 /** A process manager's command that was rejected or could not be delivered, and is still unresolved. */
 export interface RefusedCommand {

@@ -1,7 +1,7 @@
 // A handler whose first load has failed is loaded again later. By then, its file may belong to a release with other upcasters
 // than the node's, and a side effect from the wrong shape of an event cannot be undone.
 import { GlynError } from '../../core/errors.ts'
-import type { EventFilter } from '../../core/event-filter.ts'
+import type { EventFilter } from '../../core/events/event-filter.ts'
 import { type AggregateFile, isUnchanged, mentionsUpcast } from '../../plugin/aggregate-files.ts'
 
 /** Throws PLUGIN_FAILED if an aggregate that the filter admits has changed on disk, and has or had upcasters. */

@@ -1,7 +1,8 @@
 // Defines and validates handlers, which run side effects of events once per cluster. Both forms of a handler are
 // normalised to one.
-import type { AnyAggregate } from '../../core/aggregate.ts'
-import type { DomainEvent } from '../../core/event.ts'
+import type { AnyAggregate } from '../../core/aggregate/aggregate.ts'
+import type { UnknownField } from '../../core/code/unknown-fields.ts'
+import type { DomainEvent } from '../../core/events/event.ts'
 import {
   type AggregatesFilter,
   type DeliveredType,
@@ -9,8 +10,7 @@ import {
   type FilteredType,
   type ReaderEvents,
   withNamedFilter,
-} from '../../core/event-filter.ts'
-import type { UnknownField } from '../../core/unknown-fields.ts'
+} from '../../core/events/event-filter.ts'
 import { type AnyActivity, checkActivity, isActivity } from '../activity/define-activity.ts'
 import { checkReactionName, type EventFilter, invalidField } from '../reactions/check-options.ts'
 import { checkHandlerOptions } from './check-handler-options.ts'

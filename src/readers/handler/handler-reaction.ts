@@ -1,11 +1,11 @@
 // Adapts a handler to a reaction, which delivers events in order and at least once, each with an idempotency key.
 
-import { aggregateNameOfRow } from '../../core/aggregate-name.ts'
-import { blame } from '../../core/blame.ts'
-import { passesSinceRenamed } from '../../core/event-filter.ts'
-import type { StoredEvent } from '../../core/record.ts'
+import { aggregateNameOfRow } from '../../core/aggregate/aggregate-name.ts'
+import { passesSinceRenamed } from '../../core/events/event-filter.ts'
+import type { StoredEvent } from '../../core/events/record.ts'
 import { toEventEnvelope } from '../../store/event-envelope.ts'
 import { activityReaction } from '../activity/activity-reaction.ts'
+import { blame } from '../blame.ts'
 import { formatCheckpointKey } from '../reactions/checkpoint-keys.ts'
 import { type LaneTurn, readmit } from '../reactions/lane-turn.ts'
 import {

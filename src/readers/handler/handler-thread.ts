@@ -1,6 +1,5 @@
 // Runs a handler file on a worker thread, and identifies the responsible call when the thread is lost.
 
-import { blame } from '../../core/blame.ts'
 import type { Cancel, Clock } from '../../core/clock.ts'
 import { GlynError, isGlynError, messageOf } from '../../core/errors.ts'
 import type { Log } from '../../core/log.ts'
@@ -19,6 +18,7 @@ import { startTurns } from '../../plugin/start-turns.ts'
 import { codeDeadlines } from '../../time/code-deadlines.ts'
 import { throttledLog } from '../../time/throttled-log.ts'
 import type { CallResult } from '../activity/activity-result.ts'
+import { blame } from '../blame.ts'
 import { withAdvice } from '../reactions/call-errors.ts'
 import type { UnhandledRejections } from '../reactions/call-status.ts'
 import type { HandlerSettings } from './define-handler.ts'

@@ -1,6 +1,6 @@
 // The public types of a handler's definition and context. Activities share most of them.
-import type { DomainEvent, EnvelopeOf } from '../../core/event.ts'
-import type { EventFilter } from '../../core/event-filter.ts'
+import type { DomainEvent, EnvelopeOf } from '../../core/events/event.ts'
+import type { EventFilter } from '../../core/events/event-filter.ts'
 import type { RateLimit } from './call-limits.ts'
 import type { ReadContext } from './read-context.ts'
 

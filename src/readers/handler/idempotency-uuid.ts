@@ -2,8 +2,8 @@
 // change: another result for the same input would repeat a payment. Fixed test vectors pin both.
 import { hash } from 'node:crypto'
 import { GlynError } from '../../core/errors.ts'
-import type { EventEnvelope } from '../../core/event.ts'
-import { describeThrown, truncate } from '../../core/thrown-value.ts'
+import type { EventEnvelope } from '../../core/events/event.ts'
+import { describeThrown, truncate } from '../../core/failures/thrown-value.ts'
 
 const namespaceOf = (uuid: string): Buffer => Buffer.from(uuid.replaceAll('-', ''), 'hex')
 

@@ -2,7 +2,7 @@
 
 import { type ClusterState, members, namedGroupPartition } from '../../cluster/cluster-state.ts'
 import type { Clock } from '../../core/clock.ts'
-import type { EventFilter } from '../../core/event-filter.ts'
+import type { EventFilter } from '../../core/events/event-filter.ts'
 import type { LeaderTable } from '../../registry/leader-table.ts'
 
 const cacheMs = 250

@@ -1,8 +1,8 @@
 // `load` and `query` in the context of handlers and activities. Each read is plain data, so that it can leave a thread.
-import type { AnyAggregate } from '../../core/aggregate.ts'
-import type { StateOf } from '../../core/aggregate-types.ts'
-import type { AggregateKey } from '../../core/command.ts'
-import type { Position } from '../../core/position.ts'
+import type { AnyAggregate } from '../../core/aggregate/aggregate.ts'
+import type { StateOf } from '../../core/aggregate/aggregate-types.ts'
+import type { AggregateKey } from '../../core/aggregate/command.ts'
+import type { Position } from '../../core/history/position.ts'
 import type { AnyQuery } from '../query/define-query.ts'
 import type { AnswerOf, ParametersOf, QuestionOf } from '../query/query-types.ts'
 

@@ -2,8 +2,8 @@
 
 import type { Clock } from '../../core/clock.ts'
 import { fullMessage, GlynError } from '../../core/errors.ts'
-import type { EventEnvelope } from '../../core/event.ts'
-import { isReadable } from '../../core/thrown-value.ts'
+import type { EventEnvelope } from '../../core/events/event.ts'
+import { isReadable } from '../../core/failures/thrown-value.ts'
 import { codeDeadlines } from '../../time/code-deadlines.ts'
 import { skippingClock } from '../../time/skipping-clock.ts'
 import { withHardDeadline } from '../../time/waiting.ts'

@@ -1,13 +1,13 @@
 // Finds the unknown fields of the actions that a process manager returns. Unlike those of a definition, they are visible
 // only when `react` or `rejected` runs.
-import type { AggregateKey, Command } from '../../core/command.ts'
+import type { AggregateKey, Command } from '../../core/aggregate/command.ts'
 import {
   type AnyFieldNames,
   droppedFieldsOf,
   type FieldNames,
   findUnknownFields,
   type UnknownField,
-} from '../../core/unknown-fields.ts'
+} from '../../core/code/unknown-fields.ts'
 import type { After, CancelTimer, End, ProcessAction, Send } from './actions.ts'
 import type { AnyProcess } from './define-process.ts'
 

@@ -1,5 +1,5 @@
 // Some timers have a stored form that earlier releases would misread, so they wait for the cluster's level.
-import { faultOf, withFault } from '../../core/faults.ts'
+import { faultOf, withFault } from '../../core/failures/faults.ts'
 import { levelForAddedTimers, levelForMovedTimers } from '../../core/level.ts'
 import type { ProcessAction } from './actions.ts'
 import type { Reacted } from './instance-state.ts'

@@ -1,6 +1,7 @@
 // Runs the `addTimers` function of a migration. From then on, an added timer is treated like a moved one.
-import { showValue } from '../../core/format.ts'
-import { toJson } from '../../core/json.ts'
+
+import { toJson } from '../../core/json/json.ts'
+import { showValue } from '../../core/text/format.ts'
 import { type After, noActions } from './actions.ts'
 import { type InstanceState, runOf } from './instance-state.ts'
 import { applyTimers, setTimers } from './instance-timers.ts'

@@ -1,5 +1,5 @@
 // Defines and validates the version of a process manager, and the migrations that bring stored instances to it.
-import { checkSynchronous } from '../../core/check-definition.ts'
+import { checkSynchronous } from '../../core/code/check-definition.ts'
 import type { After, ScheduleOptions, Send } from './actions.ts'
 
 /** A waiting timer, as a migration sees it. */

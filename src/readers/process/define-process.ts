@@ -1,10 +1,9 @@
 // Defines and validates process managers, which keep state per correlation id, receive events and send commands.
 import type { StandardSchemaV1 } from '@standard-schema/spec'
-import type { AnyAggregate } from '../../core/aggregate.ts'
-import { checkSynchronous } from '../../core/check-definition.ts'
-import type { AggregateKey, Command } from '../../core/command.ts'
-import { durationMs } from '../../core/delay.ts'
-import type { DomainEvent, EnvelopeOf } from '../../core/event.ts'
+import type { AnyAggregate } from '../../core/aggregate/aggregate.ts'
+import type { AggregateKey, Command } from '../../core/aggregate/command.ts'
+import { checkSynchronous } from '../../core/code/check-definition.ts'
+import type { DomainEvent, EnvelopeOf } from '../../core/events/event.ts'
 import {
   type AggregatesFilter,
   type DeliveredType,
@@ -12,9 +11,10 @@ import {
   type FilteredType,
   type ReaderEvents,
   withNamedFilter,
-} from '../../core/event-filter.ts'
-import type { JsonForm, UnlessJson } from '../../core/json-form.ts'
-import { keepForAllowed } from '../../core/retention.ts'
+} from '../../core/events/event-filter.ts'
+import { keepForAllowed } from '../../core/history/retention.ts'
+import type { JsonForm, UnlessJson } from '../../core/json/json-form.ts'
+import { durationMs } from '../../core/text/delay.ts'
 import {
   checkAttempts,
   checkBackfill,

@@ -1,7 +1,7 @@
 // Derives command ids from their causes, so a command that is sent again always has the same id.
 import { createHash } from 'node:crypto'
+import { ownIdPrefix } from '../../core/aggregate/system-types.ts'
 import { limits } from '../../core/limits.ts'
-import { ownIdPrefix } from '../../core/system-types.ts'
 
 /** The id that delivers an event to a process. See `restores.ts` for `restore`. */
 export const inputId = (process: string, eventId: string, restore?: number): string =>

@@ -1,9 +1,9 @@
 // The leader of an event upcasts it, but the leader of the instance calls `react`. During a deployment, the two may have
 // different upcasters. An input therefore carries the stored event too, and the instance's leader upcasts that itself.
-import type { AnyAggregate } from '../../core/aggregate.ts'
-import type { EventEnvelope } from '../../core/event.ts'
-import { partIn, type StoredEvent } from '../../core/record.ts'
-import { isCurrent, upcastRow, whyNewer } from '../../core/upcast.ts'
+import type { AnyAggregate } from '../../core/aggregate/aggregate.ts'
+import type { EventEnvelope } from '../../core/events/event.ts'
+import { partIn, type StoredEvent } from '../../core/events/record.ts'
+import { isCurrent, upcastRow, whyNewer } from '../../core/events/upcast.ts'
 import { toEventEnvelope, toStoredEvent } from '../../store/event-envelope.ts'
 import { storedRowOf } from '../upcast-events.ts'
 import { wrongVersion } from './version-errors.ts'

@@ -1,5 +1,5 @@
 // The stored form of an instance: its steps, and the state that results from them.
-import type { EventLocator } from '../../core/record.ts'
+import type { EventLocator } from '../../core/events/record.ts'
 import type { Send } from './actions.ts'
 import type { ChangedTimer, InstanceTimers, StoredTimer } from './instance-timers.ts'
 

@@ -1,6 +1,6 @@
 // The timers in the state of one instance: how a step sets, keeps, drops, fires and skips them. Everything here is pure.
-import type { AggregateKey } from '../../core/command.ts'
-import type { EventLocator } from '../../core/record.ts'
+import type { AggregateKey } from '../../core/aggregate/command.ts'
+import type { EventLocator } from '../../core/events/record.ts'
 import type { Actions, After, Send } from './actions.ts'
 import { isSameSchedule, nextOccurrence, type Schedule, type TimerTime } from './schedule.ts'
 import { isAbbreviation } from './time-zone.ts'

@@ -1,5 +1,5 @@
 // The command that migrates an instance which receives no input.
-import type { CommandEnvelope } from '../../core/command.ts'
+import type { CommandEnvelope } from '../../core/aggregate/command.ts'
 import { migratedId } from './derived-id.ts'
 import { instanceType } from './process-aggregate.ts'
 

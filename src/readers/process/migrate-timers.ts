@@ -1,6 +1,7 @@
 // Runs the `timer` functions of migrations on the waiting timers of one instance. Everything here is pure.
-import { showValue } from '../../core/format.ts'
-import { toJson } from '../../core/json.ts'
+
+import { toJson } from '../../core/json/json.ts'
+import { showValue } from '../../core/text/format.ts'
 import { checkTimerName, type Send, send } from './actions.ts'
 import type { TimerMigration, WaitingTimer } from './define-migrations.ts'
 import type { InstanceState, Reacted } from './instance-state.ts'

@@ -1,5 +1,5 @@
 // Shows the time of a waiting timer to a migration, and computes the time that the migration asks for.
-import { durationMs } from '../../core/delay.ts'
+import { durationMs } from '../../core/text/delay.ts'
 import { again, at } from './actions.ts'
 import type { TimerMigration, WaitingTimer } from './define-migrations.ts'
 import type { InstanceTimer } from './instance-timers.ts'

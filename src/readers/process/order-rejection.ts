@@ -1,7 +1,7 @@
 // Holds a rejection back until its instance has received every event that was stored before it.
-import type { AggregateKey } from '../../core/command.ts'
-import type { Position } from '../../core/position.ts'
-import type { StoredEvent } from '../../core/record.ts'
+import type { AggregateKey } from '../../core/aggregate/command.ts'
+import type { StoredEvent } from '../../core/events/record.ts'
+import type { Position } from '../../core/history/position.ts'
 import { within } from '../../time/waiting.ts'
 import { Halted } from '../reactions/lane-turn.ts'
 import type { Earlier } from '../reactions/open-rows.ts'

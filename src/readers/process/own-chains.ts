@@ -1,11 +1,12 @@
 // Notices an instance that keeps answering the events of its own commands with further commands. Such a chain can be
 // right, so it is only reported. It is recognized by command ids and the existing metadata, and counted in memory, on the
 // node that leads the events' partition.
+
+import type { Outcome } from '../../core/aggregate/outcome.ts'
+import { scheduledForName } from '../../core/aggregate/system-types.ts'
 import type { Clock } from '../../core/clock.ts'
-import type { EventEnvelope } from '../../core/event.ts'
+import type { EventEnvelope } from '../../core/events/event.ts'
 import type { Log } from '../../core/log.ts'
-import type { Outcome } from '../../core/outcome.ts'
-import { scheduledForName } from '../../core/system-types.ts'
 import { throttledLog } from '../../time/throttled-log.ts'
 import { decidingStep } from './derived-id.ts'
 import type { Reacted } from './instance-state.ts'

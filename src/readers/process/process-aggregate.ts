@@ -1,11 +1,11 @@
 // Each process instance is an aggregate, in the partition of its correlation id. Each input becomes one event, a step,
 // that holds the new state and the actions, so no decision is ever made twice.
-import type { AnyAggregate } from '../../core/aggregate.ts'
-import { isPromise } from '../../core/check-definition.ts'
-import type { Command, CommandContext } from '../../core/command.ts'
-import type { DomainEvent, EventEnvelope } from '../../core/event.ts'
-import { type EventLocator, partIn } from '../../core/record.ts'
-import { forgottenEventType, processPrefix } from '../../core/system-types.ts'
+import type { AnyAggregate } from '../../core/aggregate/aggregate.ts'
+import type { Command, CommandContext } from '../../core/aggregate/command.ts'
+import { forgottenEventType, processPrefix } from '../../core/aggregate/system-types.ts'
+import { isPromise } from '../../core/code/check-definition.ts'
+import type { DomainEvent, EventEnvelope } from '../../core/events/event.ts'
+import { type EventLocator, partIn } from '../../core/events/record.ts'
 import { requireLevel, requireLevelToMove } from './action-level.ts'
 import { type Actions, type Firing, noActions, type ProcessAction, sortActions } from './actions.ts'
 import { versionOf } from './define-migrations.ts'

@@ -1,14 +1,14 @@
 // Sends a process manager's commands. Each has exactly one outcome, and a rejection is delivered to its instance.
 // Unhandled rejections go on the list of refused commands.
 
-import { aggregateName } from '../../core/aggregate-name.ts'
-import { blame } from '../../core/blame.ts'
+import { aggregateName } from '../../core/aggregate/aggregate-name.ts'
+import { type Outcome, type Rejected, type RejectedAt, reasonNotKept } from '../../core/aggregate/outcome.ts'
+import { answeredBeforeRestore } from '../../core/aggregate/system-types.ts'
 import { type ErrorCode, GlynError, hasCode } from '../../core/errors.ts'
-import type { EventEnvelope } from '../../core/event.ts'
+import type { EventEnvelope } from '../../core/events/event.ts'
+import type { StoredEvent } from '../../core/events/record.ts'
 import { isEndOf } from '../../core/foreign-texts/older-releases.ts'
-import { type Outcome, type Rejected, type RejectedAt, reasonNotKept } from '../../core/outcome.ts'
-import type { StoredEvent } from '../../core/record.ts'
-import { answeredBeforeRestore } from '../../core/system-types.ts'
+import { blame } from '../blame.ts'
 import { type RefusedCommand, refusedKey, refusedMax } from '../dead-letters/refused-commands.ts'
 import { canPark, type PerformContext, type ReactionEnvironment } from '../reactions/reaction.ts'
 import { withRestore } from '../reactions/restores.ts'

@@ -1,8 +1,8 @@
 // The type of the rejections that a process manager receives from known aggregates.
-import type { AnyAggregate } from '../../core/aggregate.ts'
-import type { CodeOf, CommandOf } from '../../core/aggregate-types.ts'
+import type { AnyAggregate } from '../../core/aggregate/aggregate.ts'
+import type { CodeOf, CommandOf } from '../../core/aggregate/aggregate-types.ts'
 import type { ErrorCode } from '../../core/errors.ts'
-import type { ReceivedEvent } from '../../core/event.ts'
+import type { ReceivedEvent } from '../../core/events/event.ts'
 import type { ProcessRejection } from './define-process.ts'
 
 /**

@@ -3,12 +3,12 @@
 // instance stores the queue as references into the history. After an operator retries or drops the event, each step
 // triggers the next queued input, on whichever node leads.
 
-import type { CommandEnvelope } from '../../core/command.ts'
-import type { EventEnvelope } from '../../core/event.ts'
-import { passesSinceRenamed } from '../../core/event-filter.ts'
-import { reasonNotKept } from '../../core/outcome.ts'
-import { eventIdOf, type StoredEvent } from '../../core/record.ts'
-import { wasStopped } from '../../core/watched-calls.ts'
+import type { CommandEnvelope } from '../../core/aggregate/command.ts'
+import { reasonNotKept } from '../../core/aggregate/outcome.ts'
+import { wasStopped } from '../../core/code/watched-calls.ts'
+import type { EventEnvelope } from '../../core/events/event.ts'
+import { passesSinceRenamed } from '../../core/events/event-filter.ts'
+import { eventIdOf, type StoredEvent } from '../../core/events/record.ts'
 import { keyOf } from '../dead-letters/parked-events.ts'
 import { refusedKey, stoppedCode } from '../dead-letters/refused-commands.ts'
 import { causedBy } from '../reactions/cause.ts'

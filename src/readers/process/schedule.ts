@@ -1,8 +1,8 @@
 // Recurring schedules: at a fixed interval, or at a time of day in a time zone, including daylight saving changes.
 
-import { parseDelay } from '../../core/delay.ts'
 import { GlynError } from '../../core/errors.ts'
-import { showValue } from '../../core/format.ts'
+import { parseDelay } from '../../core/text/delay.ts'
+import { showValue } from '../../core/text/format.ts'
 import { checkTimeZone, offsetMs, toUtc } from './time-zone.ts'
 
 /** A day of the week, in lower-case English. */

@@ -3,9 +3,9 @@
 // records are in memory, on the node that saw the loss.
 import { types } from 'node:util'
 import { messageOf } from '../../core/errors.ts'
-import type { EventEnvelope } from '../../core/event.ts'
-import { MutationWatch } from '../../core/mutation-watch.ts'
-import { parseEventId } from '../../core/record.ts'
+import type { EventEnvelope } from '../../core/events/event.ts'
+import { parseEventId } from '../../core/events/record.ts'
+import { MutationWatch } from '../../core/state/mutation-watch.ts'
 import type { ReactionEnvironment } from '../reactions/reaction.ts'
 import type { AnyProcess, ProcessReaction } from './define-process.ts'
 import { decidingStep } from './derived-id.ts'

@@ -1,6 +1,6 @@
 // After the rollback of a split, an instance may get the whole of an event whose parts it has received or parked. The whole
 // event shares its command id only with the first part, so the instance remembers the others.
-import { aggregateName } from '../../core/aggregate-name.ts'
+import { aggregateName } from '../../core/aggregate/aggregate-name.ts'
 import type { EventInput } from './event-input.ts'
 import type { InstanceState } from './instance-state.ts'
 

@@ -1,8 +1,8 @@
 // Checks the state of an instance against the optional `stateSchema` of its process. The schema's output is ignored.
 import type { StandardSchemaV1 } from '@standard-schema/spec'
 import { messageOf } from '../../core/errors.ts'
-import { toJson } from '../../core/json.ts'
-import { schemaIssues, validateSync } from '../../core/schema-issues.ts'
+import { toJson } from '../../core/json/json.ts'
+import { schemaIssues, validateSync } from '../../core/json/schema-issues.ts'
 
 interface WithSchema {
   readonly stateSchema?: StandardSchemaV1 | undefined

@@ -1,6 +1,6 @@
 // Converts between UTC and the local time of a time zone, and detects zone names that are probably mistakes.
 import { GlynError } from '../../core/errors.ts'
-import { showValue } from '../../core/format.ts'
+import { showValue } from '../../core/text/format.ts'
 
 const dayMs = 86_400_000
 

@@ -1,8 +1,8 @@
 // Reports what the steps of a process manager reveal about its timers: dropped and skipped ones, and ambiguous time
 // zones. The records are in memory, on the node that leads the instance's partition.
 import type { Clock } from '../../core/clock.ts'
+import type { StoredEvent } from '../../core/events/record.ts'
 import type { Log } from '../../core/log.ts'
-import type { StoredEvent } from '../../core/record.ts'
 import type { UncheckedAction } from './action-fields.ts'
 import { abbreviatedZonesOf } from './instance-timers.ts'
 import type { Reacted } from './process-aggregate.ts'

@@ -1,6 +1,6 @@
 // Brings the pending timers of a partition in line with one step of an instance. Repeating a step has the same result,
 // whichever of its changes a checkpoint already holds.
-import type { StoredEvent } from '../../core/record.ts'
+import type { StoredEvent } from '../../core/events/record.ts'
 import type { LeadershipContext } from '../reaction-host/partition-reactions.ts'
 import { type PendingTimer, timerKey } from '../reactions/checkpoint-aggregate.ts'
 import type { ChangedTimer, StoredTimer } from './instance-timers.ts'

@@ -1,10 +1,10 @@
 // Validates what a query file exports, and infers the types of a query (projection).
 
 import type { StandardSchemaV1 } from '@standard-schema/spec'
-import type { AnyAggregate } from '../../core/aggregate.ts'
-import { describeValue, isAsync } from '../../core/check-definition.ts'
+import type { AnyAggregate } from '../../core/aggregate/aggregate.ts'
+import { describeValue, isAsync } from '../../core/code/check-definition.ts'
 import { GlynError } from '../../core/errors.ts'
-import type { DomainEvent } from '../../core/event.ts'
+import type { DomainEvent } from '../../core/events/event.ts'
 import {
   type AggregatesFilter,
   type DeliveredType,
@@ -12,7 +12,7 @@ import {
   type FilteredType,
   type ReaderEvents,
   withNamedFilter,
-} from '../../core/event-filter.ts'
+} from '../../core/events/event-filter.ts'
 import type { AnswerWithSchema, AnyAnswers, QueryAnswers, QueryDefinition, QueryFunction } from './query.ts'
 
 /** Any query of the full form. Every query definition is assignable to this type. */

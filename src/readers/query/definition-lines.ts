@@ -1,6 +1,6 @@
 // Removes the properties from a query's file that do not affect its rows, so that editing them keeps the hash of its code.
-import { forEachToken } from '../../core/lexer.ts'
-import { isNamed } from '../../core/source-tokens.ts'
+import { forEachToken } from '../../core/code/lexer.ts'
+import { isNamed } from '../../core/code/source-tokens.ts'
 
 /** The values are those of the loaded definition. */
 export interface NeutralSettings {

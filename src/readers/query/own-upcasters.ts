@@ -1,6 +1,7 @@
 // Each version of a query file brings its own upcasters. These types pass between the host and the thread that loads them.
-import type { EventFilter, RenamedTypes } from '../../core/event-filter.ts'
-import { isSystemType } from '../../core/system-types.ts'
+
+import { isSystemType } from '../../core/aggregate/system-types.ts'
+import type { EventFilter, RenamedTypes } from '../../core/events/event-filter.ts'
 import type { AggregateFile } from '../../plugin/aggregate-files.ts'
 
 /** Where a thread finds the upcasters of its query. */

@@ -1,6 +1,6 @@
 // Flattens routed events for the way to a query's thread. A structured clone of objects would copy the name of each field, which
 // more than doubles its cost. Each text stays a string of its own, so one that a query keeps holds no other event's data.
-import type { StoredEvent } from '../../core/record.ts'
+import type { StoredEvent } from '../../core/events/record.ts'
 import type { ToRunner } from './runner-messages.ts'
 
 /** A message of which `packed` has the routed events, as one list for each head. */

@@ -1,8 +1,9 @@
 // Normalizes both forms of a query (projection) to one declaration, which the host and the runner share.
-import type { EventFilter } from '../../core/event-filter.ts'
-import { toJsonSchema } from '../../core/json-schema.ts'
-import { type NonJsonSchema, nonJsonSchemasOfQuery } from '../../core/non-json-schemas.ts'
-import type { UnknownField } from '../../core/unknown-fields.ts'
+
+import type { UnknownField } from '../../core/code/unknown-fields.ts'
+import type { EventFilter } from '../../core/events/event-filter.ts'
+import { toJsonSchema } from '../../core/json/json-schema.ts'
+import { type NonJsonSchema, nonJsonSchemasOfQuery } from '../../core/json/non-json-schemas.ts'
 import { findDefinitionFields } from '../definition-fields.ts'
 import {
   type AnyQuery,

@@ -2,11 +2,11 @@
 
 import type { StandardSchemaV1 } from '@standard-schema/spec'
 import type { Database } from 'better-sqlite3'
-import type { DomainEvent, EnvelopeOf } from '../../core/event.ts'
-import type { EventFilter, RenamedTypes } from '../../core/event-filter.ts'
-import type { Fault } from '../../core/faults.ts'
-import type { QueryMessage } from '../../core/query-message.ts'
-import type { EntryRef, StoredEvent } from '../../core/record.ts'
+import type { DomainEvent, EnvelopeOf } from '../../core/events/event.ts'
+import type { EventFilter, RenamedTypes } from '../../core/events/event-filter.ts'
+import type { QueryMessage } from '../../core/events/query-message.ts'
+import type { EntryRef, StoredEvent } from '../../core/events/record.ts'
+import type { Fault } from '../../core/failures/faults.ts'
 import type { ClosedHeads } from '../../pubsub/closed-heads.ts'
 import type { EventRouter } from '../../pubsub/event-router.ts'
 import type { EventKind } from '../../pubsub/kind-table.ts'
@@ -460,7 +460,7 @@ export interface EventSource {
   forgottenSubjects(filter: EventFilter): number | null
   /**
    * For queries with `order: 'cluster'`: returns the cuts (ordering barriers) after this index of partition 1, and the
-   * index up to which the log was scanned. See `core/event-order.ts`. Absent if the source has no global order.
+   * index up to which the log was scanned. See `core/history/event-order.ts`. Absent if the source has no global order.
    */
   readCuts?(afterIndex: number, options: { readonly signal: AbortSignal }): Promise<EventPage>
   /**

@@ -1,10 +1,10 @@
 // The messages between the host and the runner of one query, across threads or within one.
 
 import type { ErrorBody } from '../../core/errors.ts'
-import type { EventFilter, RenamedTypes } from '../../core/event-filter.ts'
+import type { EventFilter, RenamedTypes } from '../../core/events/event-filter.ts'
+import type { EntryRef, StoredEvent } from '../../core/events/record.ts'
+import type { Positions } from '../../core/history/position.ts'
 import type { LogFields } from '../../core/log.ts'
-import type { Positions } from '../../core/position.ts'
-import type { EntryRef, StoredEvent } from '../../core/record.ts'
 import type { ErrorText } from '../../plugin/error-text.ts'
 import type { KeptCode } from '../../plugin/resolve-hook.ts'
 import type { OwnUpcasters, UpcasterHashes } from './own-upcasters.ts'

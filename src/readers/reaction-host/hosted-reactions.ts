@@ -1,12 +1,12 @@
 // The registry of a node's handlers and process managers, from files or defined in code. It tracks their names and
 // builds each partition's reactions. `reactions.ts` decides where and when they run.
 
-import type { AnyAggregate } from '../../core/aggregate.ts'
+import type { AnyAggregate } from '../../core/aggregate/aggregate.ts'
+import { createSeenFields, type OwnedFields } from '../../core/code/unknown-fields.ts'
 import { GlynError } from '../../core/errors.ts'
-import type { EventEnvelope } from '../../core/event.ts'
-import { type EventFilter, passesFilter } from '../../core/event-filter.ts'
-import { createPairCounts, createTimings, type PairCounts, type Timings } from '../../core/timings.ts'
-import { createSeenFields, type OwnedFields } from '../../core/unknown-fields.ts'
+import type { EventEnvelope } from '../../core/events/event.ts'
+import { type EventFilter, passesFilter } from '../../core/events/event-filter.ts'
+import { createPairCounts, createTimings, type PairCounts, type Timings } from '../../core/meters/timings.ts'
 import type { AggregateFile } from '../../plugin/aggregate-files.ts'
 import { type DefinitionCode, hashOfDefinition } from '../../plugin/code-hash.ts'
 import { type PluginFile, stemOf } from '../../plugin/plugin-files.ts'

@@ -3,9 +3,9 @@
 // the other's keys. Process instances move to another process with their state and timers, unless it already has that
 // instance, which may have received an event that cancels such a timer.
 
-import type { AggregateKey } from '../../core/command.ts'
-import type { StoredEvent } from '../../core/record.ts'
-import { removedEventType } from '../../core/system-types.ts'
+import type { AggregateKey } from '../../core/aggregate/command.ts'
+import { removedEventType } from '../../core/aggregate/system-types.ts'
+import type { StoredEvent } from '../../core/events/record.ts'
 import { createParkedEvents, type ParkedEvent, type ParkedEvents } from '../dead-letters/parked-events.ts'
 import { versionOf } from '../process/define-migrations.ts'
 import { takenOverId } from '../process/derived-id.ts'

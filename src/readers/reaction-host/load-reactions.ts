@@ -1,6 +1,6 @@
 // Loads the handlers and process managers of a config directory.
 
-import { labelled } from '../../core/format.ts'
+import { labelled } from '../../core/text/format.ts'
 import type { ErrorText } from '../../plugin/error-text.ts'
 import { loadPluginFolder } from '../../plugin/load-folder.ts'
 import { listPluginFiles } from '../../plugin/plugin-files.ts'

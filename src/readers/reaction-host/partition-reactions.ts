@@ -1,6 +1,6 @@
 // Runs the reactions of one partition while this node leads it, starting from the previous leader's checkpoint.
 
-import { cutsPartition } from '../../core/event-order.ts'
+import { cutsPartition } from '../../core/history/event-order.ts'
 import type { Truncation } from '../../store/shared-log.ts'
 import { throttledLog } from '../../time/throttled-log.ts'
 import { nextTurn, pause, within } from '../../time/waiting.ts'

@@ -1,6 +1,6 @@
 // What a partition's leader knows about work that its handlers and process managers have not done yet. Features reach
 // it through `reader-view.ts`.
-import { aggregateName } from '../../core/aggregate-name.ts'
+import { aggregateName } from '../../core/aggregate/aggregate-name.ts'
 import { isSameAggregateKey } from '../dead-letters/parked-events.ts'
 import { standInsOf } from '../reactions/checkpoint-keys.ts'
 import { lastFilterOf } from '../reactions/missed-events.ts'

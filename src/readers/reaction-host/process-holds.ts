@@ -1,6 +1,6 @@
 // Holds the work of a process manager while this node's version of it is not the cluster's active one. Its cursors read
 // nothing, its timers do not fire, and its instances accept no input, so only one version ever decides.
-import type { AggregateKey } from '../../core/command.ts'
+import type { AggregateKey } from '../../core/aggregate/command.ts'
 import { GlynError } from '../../core/errors.ts'
 import type { Log } from '../../core/log.ts'
 import { processOf } from '../process/process-aggregate.ts'

@@ -1,8 +1,8 @@
 // Access to the events of all partitions, for readers that use the global order. See `event-order.ts`.
-import type { AggregateKey } from '../../core/command.ts'
-import type { EventFilter } from '../../core/event-filter.ts'
-import type { Positions } from '../../core/position.ts'
-import type { StoredEvent } from '../../core/record.ts'
+import type { AggregateKey } from '../../core/aggregate/command.ts'
+import type { EventFilter } from '../../core/events/event-filter.ts'
+import type { StoredEvent } from '../../core/events/record.ts'
+import type { Positions } from '../../core/history/position.ts'
 import type { EventPage } from '../../store/event-page.ts'
 
 interface Options {

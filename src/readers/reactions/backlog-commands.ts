@@ -1,8 +1,9 @@
 // Limits the commands that process managers have in flight while they work off a backlog. With all lanes of all
 // partitions running, a client's command would queue behind a thousand of them.
+
+import { isSystemType, ownIdPrefix, userIdPrefix } from '../../core/aggregate/system-types.ts'
 import type { Clock } from '../../core/clock.ts'
-import type { StoredEvent } from '../../core/record.ts'
-import { isSystemType, ownIdPrefix, userIdPrefix } from '../../core/system-types.ts'
+import type { StoredEvent } from '../../core/events/record.ts'
 import type { EventRouter, Route } from '../../pubsub/event-router.ts'
 import { type Urgency, UrgencyQueue } from '../../time/urgency-queue.ts'
 import { oncePerTurn } from '../../time/waiting.ts'

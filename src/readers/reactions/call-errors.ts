@@ -1,6 +1,7 @@
 // The errors with which a handler or an activity says whether and when its call is retried.
-import { durationMs } from '../../core/delay.ts'
-import { fieldOf } from '../../core/thrown-value.ts'
+
+import { fieldOf } from '../../core/failures/thrown-value.ts'
+import { durationMs } from '../../core/text/delay.ts'
 
 /** What an error says about retries. It is plain data, so that it can leave the handler's thread. */
 export interface RetryAdvice {

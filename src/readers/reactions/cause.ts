@@ -2,9 +2,9 @@
 // shared by everything that one command set off. A process manager adds both to its commands. Commands that a running
 // handler sends get them automatically.
 import { AsyncLocalStorage } from 'node:async_hooks'
-import type { Metadata } from '../../core/command.ts'
-import type { EventEnvelope } from '../../core/event.ts'
-import { causationName } from '../../core/system-types.ts'
+import type { Metadata } from '../../core/aggregate/command.ts'
+import { causationName } from '../../core/aggregate/system-types.ts'
+import type { EventEnvelope } from '../../core/events/event.ts'
 
 type Cause = Pick<EventEnvelope, 'id' | 'commandId' | 'metadata'>
 type Caused = Metadata & { readonly [causationName]: string }

@@ -1,8 +1,8 @@
 // Validates the options that handlers and process managers share, such as filters and names.
-import { describeValue } from '../../core/check-definition.ts'
+import { describeValue } from '../../core/code/check-definition.ts'
 import { GlynError } from '../../core/errors.ts'
 
-export type { EventFilter } from '../../core/event-filter.ts'
+export type { EventFilter } from '../../core/events/event-filter.ts'
 
 type Kind = 'handler' | 'activity' | 'process'
 

@@ -2,10 +2,10 @@
 // aggregate in that partition, so the next leader can resume from it. It is split into parts that each begin with the
 // complete state, so a new leader reads only the last part.
 
-import type { AnyAggregate } from '../../core/aggregate.ts'
-import type { AggregateKey, Command } from '../../core/command.ts'
-import type { DomainEvent } from '../../core/event.ts'
-import { systemPrefix } from '../../core/system-types.ts'
+import type { AnyAggregate } from '../../core/aggregate/aggregate.ts'
+import type { AggregateKey, Command } from '../../core/aggregate/command.ts'
+import { systemPrefix } from '../../core/aggregate/system-types.ts'
+import type { DomainEvent } from '../../core/events/event.ts'
 import type { CheckpointPositions } from './checkpoint-keys.ts'
 import type { ReactionLog } from './reaction.ts'
 

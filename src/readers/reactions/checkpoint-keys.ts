@@ -1,6 +1,6 @@
 // The codec for the keys of a checkpoint's `positions`. Besides the positions of readers, that record holds facts whose
 // data is in the key, because every release preserves keys that it does not know. The strings are a stored format.
-import type { EventFilter } from '../../core/event-filter.ts'
+import type { EventFilter } from '../../core/events/event-filter.ts'
 
 /** The numbers of a checkpoint, by formatted {@link CheckpointKey}. */
 export type CheckpointPositions = Readonly<Record<string, number>>

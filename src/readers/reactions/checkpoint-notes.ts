@@ -4,7 +4,7 @@
 
 import type { MemberCalls, MemberMethod } from '../../cluster/member-calls.ts'
 import { hasCode } from '../../core/errors.ts'
-import { peerIdOf, type ReplicaId } from '../../core/replica-id.ts'
+import { peerIdOf, type ReplicaId } from '../../core/partitions/replica-id.ts'
 import type { LogReader } from '../../raft/raft.ts'
 import type { LeaderNotes, PartitionEngine } from '../../replication/partition-engine.ts'
 import { readWithFetch } from '../../store/read-with-fetch.ts'

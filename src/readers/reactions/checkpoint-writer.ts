@@ -1,4 +1,4 @@
-import { ownIdPrefix } from '../../core/system-types.ts'
+import { ownIdPrefix } from '../../core/aggregate/system-types.ts'
 import { throttledLog } from '../../time/throttled-log.ts'
 import { pause } from '../../time/waiting.ts'
 import {

@@ -2,7 +2,7 @@
 // once. A checkpoint cannot pass an unfinished event, so a lane that is slow or failing is deferred: it moves from the
 // read window to the list of parked events, and from then on reads its aggregate's events from the log.
 
-import type { StoredEvent } from '../../core/record.ts'
+import type { StoredEvent } from '../../core/events/record.ts'
 import { Alarm } from '../../time/alarm.ts'
 import type { ParkedListId } from '../dead-letters/parked-events.ts'
 import { ConcurrentState } from './concurrent-state.ts'

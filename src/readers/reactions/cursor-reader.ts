@@ -1,8 +1,8 @@
 // Reads the log for both kinds of cursors: only the events that the reaction may want, and a backlog within the node's
 // read budget.
 
-import { type EventFilter, toStoredFilter } from '../../core/event-filter.ts'
-import type { StoredEvent } from '../../core/record.ts'
+import { type EventFilter, toStoredFilter } from '../../core/events/event-filter.ts'
+import type { StoredEvent } from '../../core/events/record.ts'
 import { requireProgress } from '../../store/event-page.ts'
 import { KeepPace } from '../../time/keep-pace.ts'
 import { liveEntriesMax } from '../../time/read-budget.ts'

@@ -2,7 +2,7 @@
 // tracks how far everything is done. A failed event blocks only its own lane. Other lanes and reading continue, within
 // limits.
 
-import type { StoredEvent } from '../../core/record.ts'
+import type { StoredEvent } from '../../core/events/record.ts'
 import type { LastError } from '../../plugin/error-text.ts'
 import { Alarm } from '../../time/alarm.ts'
 import { skippingClock } from '../../time/skipping-clock.ts'

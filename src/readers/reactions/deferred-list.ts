@@ -1,8 +1,8 @@
 // Stores the events that the concurrent cursor has moved out of its read window. They share the list of parked events,
 // so retention, operators and earlier releases see them as unhandled. Changes are batched, and written in order.
-import { aggregateName } from '../../core/aggregate-name.ts'
-import type { AggregateKey } from '../../core/command.ts'
-import { ownIdPrefix } from '../../core/system-types.ts'
+import { aggregateName } from '../../core/aggregate/aggregate-name.ts'
+import type { AggregateKey } from '../../core/aggregate/command.ts'
+import { ownIdPrefix } from '../../core/aggregate/system-types.ts'
 import { pause } from '../../time/waiting.ts'
 import {
   type ParkedChange,

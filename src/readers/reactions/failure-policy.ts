@@ -1,13 +1,13 @@
 // Decides what follows a failed attempt, and reports it. Both cursors use this one policy.
 
-import type { Verdict } from '../../core/blame.ts'
 import { runningTime } from '../../core/clock.ts'
 import { fullMessage } from '../../core/errors.ts'
-import { locatedMessage } from '../../core/located-message.ts'
-import { eventIdOf, type StoredEvent } from '../../core/record.ts'
-import { hints } from '../../core/terminal-hints.ts'
+import { eventIdOf, type StoredEvent } from '../../core/events/record.ts'
+import { locatedMessage } from '../../core/failures/located-message.ts'
+import { hints } from '../../core/text/terminal-hints.ts'
 import { createErrorMemory, type LastError, toErrorText } from '../../plugin/error-text.ts'
 import { throttledLog } from '../../time/throttled-log.ts'
+import type { Verdict } from '../blame.ts'
 import { parkedCommand } from '../dead-letters/parked-command.ts'
 import { messageCharactersMax } from '../dead-letters/parked-events.ts'
 import { adviceOf, type RetryAdvice } from './call-errors.ts'

@@ -3,8 +3,8 @@
 // lowest row never waits, so there is no deadlock. Nothing is stored. A finished row stays finished, so the answer of a
 // deposed leader can only cause a needless wait.
 import { answersOf, type MemberCalls } from '../../cluster/member-calls.ts'
-import { giveWayMs, unavailableWaitMs } from '../../core/causal-order.ts'
 import type { Clock } from '../../core/clock.ts'
+import { giveWayMs, unavailableWaitMs } from '../../core/history/causal-order.ts'
 import type { Log } from '../../core/log.ts'
 import type { ClosedHeads } from '../../pubsub/closed-heads.ts'
 import type { Feed } from '../../pubsub/feed.ts'

@@ -1,6 +1,6 @@
 // Answers an operator's requests to list, retry, park or drop the events of the concurrent cursor.
 import { GlynError } from '../../core/errors.ts'
-import { parseEventId } from '../../core/record.ts'
+import { parseEventId } from '../../core/events/record.ts'
 import { pause } from '../../time/waiting.ts'
 import type { FailingEvent, ParkedEvent, ParkedOwner } from '../dead-letters/parked-events.ts'
 import type { AggregateLane } from './aggregate-lane.ts'

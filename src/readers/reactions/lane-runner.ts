@@ -1,6 +1,6 @@
 // Runs the lanes of the concurrent cursor: it makes their attempts, and acts on each outcome.
 import { InvariantError } from '../../core/assert.ts'
-import type { StoredEvent } from '../../core/record.ts'
+import type { StoredEvent } from '../../core/events/record.ts'
 import { skippingClock } from '../../time/skipping-clock.ts'
 import type { AggregateLane } from './aggregate-lane.ts'
 import type { ConcurrentState } from './concurrent-state.ts'

@@ -1,6 +1,6 @@
 // Holds the lanes of the concurrent cursor, and moves them from the read window to the list of parked events.
-import { aggregateNameOfRow } from '../../core/aggregate-name.ts'
-import { eventIdOf, isBefore, type StoredEvent } from '../../core/record.ts'
+import { aggregateNameOfRow } from '../../core/aggregate/aggregate-name.ts'
+import { eventIdOf, isBefore, type StoredEvent } from '../../core/events/record.ts'
 import { keyOf, nextOf, parkedMax } from '../dead-letters/parked-events.ts'
 import { AggregateLane } from './aggregate-lane.ts'
 import type { ConcurrentState } from './concurrent-state.ts'

@@ -1,6 +1,6 @@
 // A lane with its rows and its backoff timer. All decisions about its state are in `lane-state.ts`.
 import { type Cancel, type Clock, runningTime } from '../../core/clock.ts'
-import { eventIdOf, type StoredEvent } from '../../core/record.ts'
+import { eventIdOf, type StoredEvent } from '../../core/events/record.ts'
 import { type LaneInput, type LaneState, newLane, nextLaneState, type RunStep, waitOf } from './lane-state.ts'
 import type { WaitReason, Waits } from './waits.ts'
 

@@ -1,6 +1,6 @@
 // Schedules the lanes of the ordered cursor, of which a limited number runs at once. An empty lane is removed.
-import { aggregateNameOfRow } from '../../core/aggregate-name.ts'
-import { eventIdOf, type StoredEvent } from '../../core/record.ts'
+import { aggregateNameOfRow } from '../../core/aggregate/aggregate-name.ts'
+import { eventIdOf, type StoredEvent } from '../../core/events/record.ts'
 import {
   type FailingAction,
   type FailingEvent,

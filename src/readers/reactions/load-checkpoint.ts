@@ -1,7 +1,7 @@
 // Loads what a new leader needs to resume the reactions of a partition: the checkpoint in the log, the positions stored
 // outside it, the restores, and any loss of events that an operator has not resolved.
 
-import { ownIdPrefix } from '../../core/system-types.ts'
+import { ownIdPrefix } from '../../core/aggregate/system-types.ts'
 import type { Truncation } from '../../store/shared-log.ts'
 import { nextTurn } from '../../time/waiting.ts'
 import { checkpointPartKey, type Loss, lastPart, readPart, resumedKey } from './checkpoint-aggregate.ts'

@@ -2,8 +2,8 @@
 // later, and events from before it started. `backfill` delivers those. The ranges are stored among the checkpoint
 // positions, whose keys earlier releases preserve.
 
-import { type EventFilter, passesSinceRenamed, type RenamedTypes } from '../../core/event-filter.ts'
-import type { StoredEvent } from '../../core/record.ts'
+import { type EventFilter, passesSinceRenamed, type RenamedTypes } from '../../core/events/event-filter.ts'
+import type { StoredEvent } from '../../core/events/record.ts'
 import {
   type Backfill,
   type CheckpointPositions,

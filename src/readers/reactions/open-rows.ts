@@ -1,6 +1,7 @@
 // The unfinished rows of one cursor, by lane. Other partitions ask about them, so that each lane runs in the causal order.
-import { mergeKeyOf } from '../../core/causal-order.ts'
-import type { StoredEvent } from '../../core/record.ts'
+
+import type { StoredEvent } from '../../core/events/record.ts'
+import { mergeKeyOf } from '../../core/history/causal-order.ts'
 
 /** A point in the causal order. `rank` counts the rows of one lane within an entry. */
 export type Place = readonly [key: number, partition: number, index: number, rank: number]

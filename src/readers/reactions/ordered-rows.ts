@@ -3,7 +3,7 @@
 //
 // Waiting for the earlier row costs a commit for each event. The rows of a busy instance are therefore sent ahead, and each
 // waits on the instance's leader for its predecessor. If that fails, the row still takes the ordinary path.
-import type { StoredEvent } from '../../core/record.ts'
+import type { StoredEvent } from '../../core/events/record.ts'
 import type { LaneOrder, Search } from './lane-order.ts'
 import { type Earlier, type OpenRow, OpenRows } from './open-rows.ts'
 import type { ReactionOrder } from './reaction.ts'

@@ -1,5 +1,5 @@
 // The filter with which reactions and consumers read the log.
-import type { EventFilter } from '../../core/event-filter.ts'
+import type { EventFilter } from '../../core/events/event-filter.ts'
 import type { ReactionEnvironment } from './reaction.ts'
 
 /** Selects all event types if an aggregate's code is not loaded, because their former names are then unknown. */

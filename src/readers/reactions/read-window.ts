@@ -1,7 +1,7 @@
 // The range of a partition that a cursor has read but not finished. It bounds how far the cursor reads ahead, and
 // derives the position from the oldest unfinished row.
 import { invariant } from '../../core/assert.ts'
-import type { StoredEvent } from '../../core/record.ts'
+import type { StoredEvent } from '../../core/events/record.ts'
 import { charactersOf, type EventPage, firstEntries } from '../../store/event-page.ts'
 import type { RoutedRange } from './partition-routes.ts'
 import type { Reaction } from './reaction.ts'

@@ -1,7 +1,8 @@
 // Reads the next events of a deferred lane from the log.
+
+import { forgottenEventType } from '../../core/aggregate/system-types.ts'
 import { invariant } from '../../core/assert.ts'
-import { eventIdOf, isBefore, parseEventId, type StoredEvent } from '../../core/record.ts'
-import { forgottenEventType } from '../../core/system-types.ts'
+import { eventIdOf, isBefore, parseEventId, type StoredEvent } from '../../core/events/record.ts'
 import { nextTurn } from '../../time/waiting.ts'
 import { parkedCommand } from '../dead-letters/parked-command.ts'
 import { movedTo, nextOf } from '../dead-letters/parked-events.ts'

@@ -1,11 +1,16 @@
 // Marks the points at which a partition was restored from a backup, recovered, or continued on a database server that may
 // have lost commits. Later events may reuse the ids of lost ones. Those ids are known to other systems as idempotency keys
 // and, without a restore point, to other partitions as command ids. So ids derived after a restore include its number.
-import type { AnyAggregate } from '../../core/aggregate.ts'
-import type { AggregateKey, Metadata } from '../../core/command.ts'
-import type { Position } from '../../core/position.ts'
-import type { CommandRecord, StoredEvent } from '../../core/record.ts'
-import { ownIdPrefix, restoreName, type ServerChange, systemPrefix } from '../../core/system-types.ts'
+import type { AnyAggregate } from '../../core/aggregate/aggregate.ts'
+import type { AggregateKey, Metadata } from '../../core/aggregate/command.ts'
+import {
+  ownIdPrefix,
+  restoreName,
+  type ServerChange,
+  systemPrefix,
+} from '../../core/aggregate/system-types.ts'
+import type { CommandRecord, StoredEvent } from '../../core/events/record.ts'
+import type { Position } from '../../core/history/position.ts'
 import type { LocalStore } from '../../store/store.ts'
 import type { ReactionLog } from './reaction.ts'
 

@@ -1,5 +1,5 @@
 // Makes the attempts of the ordered cursor, and moves an event that the failure policy parks to the list of parked events.
-import { eventIdOf, type StoredEvent } from '../../core/record.ts'
+import { eventIdOf, type StoredEvent } from '../../core/events/record.ts'
 import { type ParkedEvents, parkedMax } from '../dead-letters/parked-events.ts'
 import type { FailurePolicy } from './failure-policy.ts'
 import type { RunStep } from './lane-state.ts'

@@ -6,8 +6,8 @@
 import { createHash, timingSafeEqual } from 'node:crypto'
 import type { Ticket, TicketScope } from '../../api/ticket-api.ts'
 import { secretPrefix } from '../../api/tokens-api.ts'
+import type { About, Verb } from '../../core/access/rights.ts'
 import { GlynError, messageOf } from '../../core/errors.ts'
-import type { About, Verb } from '../../core/rights.ts'
 import type { Caller, Callers } from '../callers.ts'
 import { createSigners, sign } from '../tickets.ts'
 

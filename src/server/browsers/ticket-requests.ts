@@ -1,8 +1,8 @@
 // Recognises requests with a restricted ticket.
 import type { FastifyRequest } from 'fastify'
+import { pageOriginOf } from '../../core/access/page-origin.ts'
 import { GlynError } from '../../core/errors.ts'
-import { showValue } from '../../core/format.ts'
-import { pageOriginOf } from '../../core/page-origin.ts'
+import { showValue } from '../../core/text/format.ts'
 import { routeOf } from '../request-route.ts'
 import { ticketPrefix } from './restricted-tickets.ts'
 

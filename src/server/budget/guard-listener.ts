@@ -9,7 +9,7 @@ import {
 import type { ServerHttp2Session, ServerHttp2Stream } from 'node:http2'
 import type { Socket } from 'node:net'
 import { type TLSSocket, Server as TlsServer } from 'node:tls'
-import { addressGroupOf, withoutIpv4Prefix } from '../../core/address-group.ts'
+import { addressGroupOf, withoutIpv4Prefix } from '../../core/access/address-group.ts'
 import type { Cancel } from '../../core/clock.ts'
 import { hasBody } from '../call-routes.ts'
 import { type IsProxy, readForwarded } from '../client-address.ts'

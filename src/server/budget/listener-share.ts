@@ -2,7 +2,7 @@
 import { totalmem } from 'node:os'
 import { getHeapStatistics } from 'node:v8'
 import type { Log } from '../../core/log.ts'
-import type { StreamKind } from '../../core/unsent-bytes.ts'
+import type { StreamKind } from '../../core/meters/unsent-bytes.ts'
 import { readDescriptorLimit } from '../../machine/descriptor-reserve.ts'
 import { returnFreedMemory } from '../../machine/return-freed-memory.ts'
 import { systemClock } from '../../platform/system-clock.ts'

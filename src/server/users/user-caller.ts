@@ -1,10 +1,10 @@
 // A signed-in user or a visitor as a caller. Its permissions are checked in the same way as those of an access token.
 
 import type { EndUserSession, UserSession } from '../../api/users-api.ts'
+import { type About, covers, type Verb } from '../../core/access/rights.ts'
+import { userNamePrefix } from '../../core/access/user.ts'
 import { GlynError } from '../../core/errors.ts'
-import { showValue } from '../../core/format.ts'
-import { type About, covers, type Verb } from '../../core/rights.ts'
-import { userNamePrefix } from '../../core/user.ts'
+import { showValue } from '../../core/text/format.ts'
 import type { Caller } from '../callers.ts'
 import { type Pending, whenReady } from '../pending.ts'
 

@@ -2,7 +2,7 @@
 import type { FastifyRequest } from 'fastify'
 import { type EndUserSession, smallInputBytes } from '../../api/users-api.ts'
 import { GlynError } from '../../core/errors.ts'
-import { checkDepth } from '../../core/json-depth.ts'
+import { checkDepth } from '../../core/json/json-depth.ts'
 import { pause, realTimers } from '../../time/waiting.ts'
 import { findCaller } from '../callers.ts'
 import { routeOf } from '../request-route.ts'

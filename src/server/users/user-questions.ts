@@ -1,8 +1,8 @@
 // Applies the fixed parameters of a user's grants to a question.
 
+import { asVisitor, type FixedParameters, hasValues, withFixed } from '../../core/access/fixed-parameters.ts'
+import { choicesFor, type Rights } from '../../core/access/rights.ts'
 import { GlynError } from '../../core/errors.ts'
-import { asVisitor, type FixedParameters, hasValues, withFixed } from '../../core/fixed-parameters.ts'
-import { choicesFor, type Rights } from '../../core/rights.ts'
 import type { Caller } from '../callers.ts'
 import { type Pending, whenReady } from '../pending.ts'
 import { describeCall, notGranted } from './user-caller.ts'

@@ -1,7 +1,7 @@
 // An in-memory shared store. Nodes in one process share its history, which is lost when the process exits.
-import type { AggregateKey } from '../../core/command.ts'
+import type { AggregateKey } from '../../core/aggregate/command.ts'
 import { GlynError } from '../../core/errors.ts'
-import { type StoredEvent, toStoredEvents } from '../../core/record.ts'
+import { type StoredEvent, toStoredEvents } from '../../core/events/record.ts'
 import { checkAppends, rolledBack } from '../check-append.ts'
 import { byKey } from '../key-order.ts'
 import type { Append, AppendResult, SharedSnapshot, SharedStore, StoreBinding } from '../shared-store.ts'

@@ -1,14 +1,19 @@
 // An in-memory local store for tests, demonstrations and ephemeral nodes. It behaves like the SQLite store.
 import { randomUUID } from 'node:crypto'
-import { aggregateName } from '../../core/aggregate-name.ts'
+import { aggregateName } from '../../core/aggregate/aggregate-name.ts'
+import type { AggregateKey } from '../../core/aggregate/command.ts'
+import { removedEventType } from '../../core/aggregate/system-types.ts'
 import { invariant } from '../../core/assert.ts'
-import type { AggregateKey } from '../../core/command.ts'
 import { GlynError } from '../../core/errors.ts'
-import { isOfAggregate, passesStored } from '../../core/event-filter.ts'
+import { isOfAggregate, passesStored } from '../../core/events/event-filter.ts'
+import {
+  type CommandRecord,
+  markWithNext,
+  type StoredEvent,
+  toStoredEvents,
+} from '../../core/events/record.ts'
 import { levelForStamps } from '../../core/level.ts'
-import { controllerPartition } from '../../core/partition-of.ts'
-import { type CommandRecord, markWithNext, type StoredEvent, toStoredEvents } from '../../core/record.ts'
-import { removedEventType } from '../../core/system-types.ts'
+import { controllerPartition } from '../../core/partitions/partition-of.ts'
 import { decodeConfiguration } from '../../raft/configuration.ts'
 import { type Entry, genesisHash, isKnownHash } from '../../raft/entry.ts'
 import { entryBytes } from '../../raft/entry-bytes.ts'

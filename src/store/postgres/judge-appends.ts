@@ -1,6 +1,6 @@
 // Determines which appends must be refused, and why, while their partitions are locked.
-import type { AggregateKey } from '../../core/command.ts'
-import { type StoredEvent, toStoredEvents } from '../../core/record.ts'
+import type { AggregateKey } from '../../core/aggregate/command.ts'
+import { type StoredEvent, toStoredEvents } from '../../core/events/record.ts'
 import type { Append, AppendResult } from '../shared-store.ts'
 import type { Session } from './connections.ts'
 import { eventColumns } from './stored-rows.ts'

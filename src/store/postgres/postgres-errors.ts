@@ -7,7 +7,7 @@ import {
   hasDependencyText,
   readDependencyText,
 } from '../../core/foreign-texts/dependencies.ts'
-import { labelled } from '../../core/format.ts'
+import { labelled } from '../../core/text/format.ts'
 import { escapeAdvice, hiddenLocation } from './connection-url.ts'
 
 /** Returns an error's SQLSTATE or Node.js code, or ''. */

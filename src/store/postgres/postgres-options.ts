@@ -1,6 +1,7 @@
 // Validates the PostgreSQL options and derives the store's name for logs and errors.
+
+import type { FieldNames } from '../../core/code/unknown-fields.ts'
 import { GlynError } from '../../core/errors.ts'
-import type { FieldNames } from '../../core/unknown-fields.ts'
 import {
   type ConnectionUrl,
   formatConnectionUrl,

@@ -1,7 +1,7 @@
 // A shared store in PostgreSQL. The database provides ordering, durability and replication. See docs/operate/stores.md.
 
+import { findUnknownFields, noteDroppedFields } from '../../core/code/unknown-fields.ts'
 import { GlynError } from '../../core/errors.ts'
-import { findUnknownFields, noteDroppedFields } from '../../core/unknown-fields.ts'
 import { untilAborted } from '../../time/interruptible.ts'
 import { checkAppends } from '../check-append.ts'
 import type { SharedStore, StoreBinding } from '../shared-store.ts'

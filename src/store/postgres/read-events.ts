@@ -1,7 +1,7 @@
 // Reads events. Each statement uses one index.
-import type { AggregateKey } from '../../core/command.ts'
-import type { EventFilter } from '../../core/event-filter.ts'
-import type { StoredEvent } from '../../core/record.ts'
+import type { AggregateKey } from '../../core/aggregate/command.ts'
+import type { EventFilter } from '../../core/events/event-filter.ts'
+import type { StoredEvent } from '../../core/events/record.ts'
 import { wholeEntries } from '../event-page.ts'
 import { filteredEntriesMax } from '../shared-store.ts'
 import type { Session } from './connections.ts'

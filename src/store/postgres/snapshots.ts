@@ -1,5 +1,5 @@
 // Stores one snapshot per aggregate. A snapshot with the same or a higher sequence replaces it.
-import type { AggregateKey } from '../../core/command.ts'
+import type { AggregateKey } from '../../core/aggregate/command.ts'
 import type { SharedSnapshot } from '../shared-store.ts'
 import type { Session } from './connections.ts'
 

@@ -1,5 +1,5 @@
 // The parameters of a connection string: the numbers that glyn-node reads, and those that nothing reads.
-import { showValue } from '../../core/format.ts'
+import { showValue } from '../../core/text/format.ts'
 
 const numberNames = ['poolSize', 'connectTimeoutMs', 'statementTimeoutMs'] as const
 

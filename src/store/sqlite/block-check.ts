@@ -1,8 +1,8 @@
 // Compares the block indexes with the blocks, for `doctor --deep`. The hash chain verifies the content, but an event
 // that no index refers to is still missing. The database may be in use meanwhile.
 import type { Database, Statement } from 'better-sqlite3'
-import { aggregateName } from '../../core/aggregate-name.ts'
-import type { StoredEvent } from '../../core/record.ts'
+import { aggregateName } from '../../core/aggregate/aggregate-name.ts'
+import type { StoredEvent } from '../../core/events/record.ts'
 import { type Block, openBlock } from '../block.ts'
 import { hasArchivedBlocks } from './archived-blocks.ts'
 import { commandBitsDefault, commandHash, hasBlockTables, hashOfDigest } from './block-tables.ts'

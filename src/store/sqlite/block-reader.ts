@@ -1,10 +1,10 @@
 // Reads committed entries from blocks. Every method must be called in the read transaction that also reads `log` and
 // `tail`, so that concurrent packing causes no gaps or duplicates.
 import type { Database, Statement } from 'better-sqlite3'
-import type { AggregateKey } from '../../core/command.ts'
+import type { AggregateKey } from '../../core/aggregate/command.ts'
 import { hasCode, messageOf } from '../../core/errors.ts'
-import { HistoryOffloaded, type OffloadedBlock } from '../../core/history-offloaded.ts'
-import type { StoredEvent } from '../../core/record.ts'
+import type { StoredEvent } from '../../core/events/record.ts'
+import { HistoryOffloaded, type OffloadedBlock } from '../../core/history/history-offloaded.ts'
 import { type ConfigurationEntry, decodeConfiguration } from '../../raft/configuration.ts'
 import { type Entry, genesisHash } from '../../raft/entry.ts'
 import type { BlockText } from '../archivable.ts'

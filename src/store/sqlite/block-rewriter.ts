@@ -4,7 +4,7 @@
 import type { Database } from 'better-sqlite3'
 import { InvariantError } from '../../core/assert.ts'
 import { GlynError } from '../../core/errors.ts'
-import { toStoredEvents } from '../../core/record.ts'
+import { toStoredEvents } from '../../core/events/record.ts'
 import { genesisHash } from '../../raft/entry.ts'
 import { checkBlock, encodeBlock } from '../block.ts'
 import { hashEntry } from '../hash-entry.ts'

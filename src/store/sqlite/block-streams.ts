@@ -6,8 +6,8 @@
 // Invariant: these rows hold a gapless prefix of each aggregate's remaining events, and end at a block boundary.
 import { deflateSync, inflateSync } from 'node:zlib'
 import type { Database } from 'better-sqlite3'
-import type { AggregateKey } from '../../core/command.ts'
-import type { StoredEvent } from '../../core/record.ts'
+import type { AggregateKey } from '../../core/aggregate/command.ts'
+import type { StoredEvent } from '../../core/events/record.ts'
 import { isCorrupt } from './sqlite-errors.ts'
 
 /** A copy is worthwhile if one read opens at least this many blocks. */

@@ -8,7 +8,7 @@
 // sequence in that block. `block_streams` holds copies (see `block-streams.ts`). `block_rewrites` lists the blocks that
 // have or had removed events (see `block-rewriter.ts`).
 import type { Database } from 'better-sqlite3'
-import type { AggregateKey } from '../../core/command.ts'
+import type { AggregateKey } from '../../core/aggregate/command.ts'
 import { eventsAt } from '../block.ts'
 import { shortDigestOf } from '../removed-entry.ts'
 import { removalsTable } from './removals.ts'

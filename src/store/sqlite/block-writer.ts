@@ -1,10 +1,10 @@
 // Moves entries between the rows of `log` and blocks. Every method must be called in a transaction of the writer
 // connection.
 import type { Database, Statement } from 'better-sqlite3'
-import { aggregateName } from '../../core/aggregate-name.ts'
+import { aggregateName } from '../../core/aggregate/aggregate-name.ts'
+import type { AggregateKey } from '../../core/aggregate/command.ts'
 import { invariant } from '../../core/assert.ts'
-import type { AggregateKey } from '../../core/command.ts'
-import type { StoredEvent } from '../../core/record.ts'
+import type { StoredEvent } from '../../core/events/record.ts'
 import type { Entry } from '../../raft/entry.ts'
 import { type Block, openBlock } from '../block.ts'
 import { decodeRecord } from '../record-codec.ts'

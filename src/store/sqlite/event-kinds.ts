@@ -1,7 +1,7 @@
 // Counts the kinds of events as rows are folded into the log, so that a start needs no scan of the history.
 import type { Database } from 'better-sqlite3'
-import type { StoredEvent } from '../../core/record.ts'
-import { removedEventType } from '../../core/system-types.ts'
+import { removedEventType } from '../../core/aggregate/system-types.ts'
+import type { StoredEvent } from '../../core/events/record.ts'
 import { beginnings } from '../removed-events.ts'
 import type { EventKind } from '../store.ts'
 import { hasRemovals } from './removals.ts'

@@ -1,7 +1,7 @@
 // The `events` table of `export --format sqlite` and `sql --events`. Users write SQL against it, so columns may be added
 // but never renamed. It uses only plain types and has no key, because the parts of an upcast event share a sequence.
 import type { Database } from 'better-sqlite3'
-import type { EventEnvelope } from '../../core/event.ts'
+import type { EventEnvelope } from '../../core/events/event.ts'
 
 const columns = [
   'aggregate_type text',

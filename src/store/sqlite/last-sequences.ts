@@ -1,8 +1,8 @@
 // Tracks the last sequence of recently written aggregates, because the tail has no unique index to refuse duplicates.
 import type { Database } from 'better-sqlite3'
-import { aggregateName } from '../../core/aggregate-name.ts'
+import { aggregateName } from '../../core/aggregate/aggregate-name.ts'
 import { invariant } from '../../core/assert.ts'
-import type { CommandRecord } from '../../core/record.ts'
+import type { CommandRecord } from '../../core/events/record.ts'
 import { plannedOnce } from './sqlite-connection.ts'
 
 /** Above this many aggregates, those that are not in the tail are evicted. */

@@ -1,6 +1,6 @@
 // Writes an entry directly into the rows of `log`, without the detour through the tail.
 import type { Database } from 'better-sqlite3'
-import type { CommandRecord } from '../../core/record.ts'
+import type { CommandRecord } from '../../core/events/record.ts'
 import type { Entry } from '../../raft/entry.ts'
 import { shortDigestIn } from '../removed-entry.ts'
 import { checkRowIdRange, rowId } from './row-id.ts'

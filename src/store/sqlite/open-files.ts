@@ -4,7 +4,7 @@
 import { closeSync, existsSync, fstatSync, openSync, readlinkSync, statfsSync, statSync } from 'node:fs'
 import { dirname } from 'node:path'
 import { GlynError } from '../../core/errors.ts'
-import type { Fault } from '../../core/faults.ts'
+import type { Fault } from '../../core/failures/faults.ts'
 import { machineFaults } from '../../machine/machine-faults.ts'
 import type { Wal } from './wal.ts'
 

@@ -1,6 +1,6 @@
 // A thread of `prefetcher.ts`. It reads the pages that hold an aggregate's events, and reports only how long that took.
 import { workerData } from 'node:worker_threads'
-import type { AggregateKey } from '../../core/command.ts'
+import type { AggregateKey } from '../../core/aggregate/command.ts'
 import { parentChannel } from '../../threads/own-messages.ts'
 import type { PrefetchRequest } from '../store.ts'
 import type { ReadTime } from './prefetcher.ts'

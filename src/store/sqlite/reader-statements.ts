@@ -1,6 +1,6 @@
 // The prepared statements of the main thread's read connection, and their row types.
 import type { Database, Statement } from 'better-sqlite3'
-import type { AggregateKey } from '../../core/command.ts'
+import type { AggregateKey } from '../../core/aggregate/command.ts'
 import type { Snapshot } from '../store.ts'
 import { type EntryRow, entryColumns, type RawEntryRow, rawEntryColumns } from './log-entries.ts'
 import { rowsBetween } from './row-id.ts'

@@ -1,7 +1,7 @@
 // Fills an empty `event_kinds` table from the history, after the old one was damaged.
 import type { Database } from 'better-sqlite3'
-import { HistoryOffloaded } from '../../core/history-offloaded.ts'
-import { toStoredEvents } from '../../core/record.ts'
+import { toStoredEvents } from '../../core/events/record.ts'
+import { HistoryOffloaded } from '../../core/history/history-offloaded.ts'
 import { decodeRecord } from '../record-codec.ts'
 import { createBlockReader } from './block-reader.ts'
 import { createKindsOfLog } from './event-kinds.ts'

@@ -1,8 +1,8 @@
 // Records which events are removed. Reads filter them out atomically per aggregate, wherever they are still stored.
 // Every method must be called in the read transaction that also reads the events.
 import type { Database, Statement } from 'better-sqlite3'
-import type { AggregateKey } from '../../core/command.ts'
-import type { StoredEvent } from '../../core/record.ts'
+import type { AggregateKey } from '../../core/aggregate/command.ts'
+import type { StoredEvent } from '../../core/events/record.ts'
 import type { Entry } from '../../raft/entry.ts'
 import { decodeRecord } from '../record-codec.ts'
 import { removedEntry } from '../removed-entry.ts'

@@ -3,8 +3,8 @@
 //
 // There is no work list on disk. After each start, the eraser scans `removals`, which also finds what a crash or an older release left behind.
 import type { Database } from 'better-sqlite3'
-import type { AggregateKey } from '../../core/command.ts'
-import type { Position } from '../../core/position.ts'
+import type { AggregateKey } from '../../core/aggregate/command.ts'
+import type { Position } from '../../core/history/position.ts'
 import type { Entry } from '../../raft/entry.ts'
 import { shortDigestIn } from '../removed-entry.ts'
 import { type EntryRow, entriesOfRows, entryColumns } from './log-entries.ts'

@@ -4,8 +4,8 @@
 // A packed stamp has at most eight bytes, and every record has more. Its first hexadecimal digit holds the flags below,
 // and the others hold the magnitude of the difference from the time.
 import type { Database } from 'better-sqlite3'
+import type { CommandRecord } from '../../core/events/record.ts'
 import { levelForStamps } from '../../core/level.ts'
-import type { CommandRecord } from '../../core/record.ts'
 import { highestStampSetting, levelSetting } from '../check-write.ts'
 import { isEncodingOf, isWithNext, stampIn } from '../record-codec.ts'
 import { fromStampDelta, toStampDelta } from '../stamp-delta.ts'

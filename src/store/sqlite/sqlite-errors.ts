@@ -2,7 +2,7 @@
 
 import { InvariantError } from '../../core/assert.ts'
 import { type ErrorCode, GlynError, isGlynError, messageOf } from '../../core/errors.ts'
-import { type Fault, faultOf } from '../../core/faults.ts'
+import { type Fault, faultOf } from '../../core/failures/faults.ts'
 import { diagnoseFile, withDiagnosis } from '../../machine/diagnose-file.ts'
 import type { LogReader } from '../../raft/raft.ts'
 import { lockHoldersOf } from './lock-holders.ts'

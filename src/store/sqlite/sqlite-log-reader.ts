@@ -1,8 +1,8 @@
 // Lets query workers read committed history from a log that another thread writes.
 import type { Database, Statement } from 'better-sqlite3'
 import { GlynError } from '../../core/errors.ts'
-import { type EventFilter, passesStored } from '../../core/event-filter.ts'
-import { markWithNext, type StoredEvent, withStamp } from '../../core/record.ts'
+import { type EventFilter, passesStored } from '../../core/events/event-filter.ts'
+import { markWithNext, type StoredEvent, withStamp } from '../../core/events/record.ts'
 import { staysLocal } from '../block-local-part.ts'
 import type { EventPage } from '../event-page.ts'
 import { type BlockReader, createBlockReader } from './block-reader.ts'

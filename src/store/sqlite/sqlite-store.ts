@@ -1,7 +1,7 @@
 // A node's SQLite store. A separate thread writes with group commit, and reads run on the calling thread.
 import { dirname, resolve } from 'node:path'
 import { GlynError, hasCode } from '../../core/errors.ts'
-import { HistoryOffloaded } from '../../core/history-offloaded.ts'
+import { HistoryOffloaded } from '../../core/history/history-offloaded.ts'
 import { type Log, silentLog } from '../../core/log.ts'
 import { realTimers } from '../../time/waiting.ts'
 import type { ArchivableBlocks } from '../archivable.ts'

@@ -1,7 +1,7 @@
 // The writer thread. It commits all queued writes with one fsync, reports them as durable, and repeats. Between commits
 // and while idle, it folds rows from the tail into the log.
 import { workerData } from 'node:worker_threads'
-import type { AggregateKey } from '../../core/command.ts'
+import type { AggregateKey } from '../../core/aggregate/command.ts'
 import { hasCode } from '../../core/errors.ts'
 import { parentChannel } from '../../threads/own-messages.ts'
 import type { PartitionWrite, Snapshot } from '../store.ts'

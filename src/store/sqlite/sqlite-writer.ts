@@ -1,10 +1,10 @@
 // The only connection that writes. It runs in the writer thread but does not depend on that.
 import { randomUUID } from 'node:crypto'
 import Database from 'better-sqlite3'
+import type { AggregateKey } from '../../core/aggregate/command.ts'
 import { invariant } from '../../core/assert.ts'
-import type { AggregateKey } from '../../core/command.ts'
 import { GlynError } from '../../core/errors.ts'
-import { HistoryOffloaded } from '../../core/history-offloaded.ts'
+import { HistoryOffloaded } from '../../core/history/history-offloaded.ts'
 import type { Entry } from '../../raft/entry.ts'
 import { checkWrite, levelSetting, storageIdIsReserved, storageIdSetting } from '../check-write.ts'
 import { decodeRecord } from '../record-codec.ts'

@@ -1,11 +1,11 @@
 // The main thread's side of the writer thread. It sends the writes of one run of microtasks together and settles the
 // callers' promises.
 
-import { aggregateName } from '../../core/aggregate-name.ts'
-import type { AggregateKey } from '../../core/command.ts'
+import { aggregateName } from '../../core/aggregate/aggregate-name.ts'
+import type { AggregateKey } from '../../core/aggregate/command.ts'
 import { entryPointUrl } from '../../core/entry-points.ts'
 import { GlynError, messageOf } from '../../core/errors.ts'
-import { faultOf } from '../../core/faults.ts'
+import { faultOf } from '../../core/failures/faults.ts'
 import type { Log } from '../../core/log.ts'
 import type { CommittedEnd } from '../../raft/raft.ts'
 import { GuardedWorker } from '../../threads/guarded-worker.ts'

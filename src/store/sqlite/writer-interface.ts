@@ -1,5 +1,5 @@
 // The calls and options of the connection that writes. `sqlite-writer.ts` implements them, and `repairing-writer.ts` wraps that.
-import type { AggregateKey } from '../../core/command.ts'
+import type { AggregateKey } from '../../core/aggregate/command.ts'
 import type { CommittedEnd } from '../../raft/raft.ts'
 import type { FetchedBlock, OffloadableBlock } from '../archivable.ts'
 import type { PartitionWrite, Removal, SentBlock, Snapshot, WriteMode } from '../store.ts'

@@ -1,5 +1,5 @@
 // The messages between the main thread and the writer thread.
-import type { AggregateKey } from '../../core/command.ts'
+import type { AggregateKey } from '../../core/aggregate/command.ts'
 import type { CommittedEnd } from '../../raft/raft.ts'
 import type { FetchedBlock, OffloadableBlock } from '../archivable.ts'
 import type { Removal, SentBlock, Snapshot, WriteMode } from '../store.ts'

@@ -2,7 +2,7 @@
 import { checkPositive } from '../../api/check-arguments.ts'
 import type { OptionNames } from '../../api/check-option-names.ts'
 import { GlynError } from '../../core/errors.ts'
-import { showValue } from '../../core/format.ts'
+import { showValue } from '../../core/text/format.ts'
 import type { TestClusterOptions, TestNodeName, TestRelease } from './test-cluster.ts'
 
 export interface ClusterSettings {

@@ -4,7 +4,7 @@
 import { statSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { type AnyAggregate, checkAggregate } from '../../core/aggregate.ts'
+import { type AnyAggregate, checkAggregate } from '../../core/aggregate/aggregate.ts'
 import { GlynError } from '../../core/errors.ts'
 import { findConflict, loadRoutes, type NamedRoute, normalizeRoute } from '../../features/routes/index.ts'
 import { loadUsers, type UsersDefinition } from '../../features/users/index.ts'

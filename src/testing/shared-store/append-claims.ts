@@ -1,5 +1,5 @@
 // Conformance checks for appends: expected sequences, command ids and batches.
-import { partitionOf } from '../../core/partition-of.ts'
+import { partitionOf } from '../../core/partitions/partition-of.ts'
 import type { SharedStore } from '../../store/shared-store.ts'
 import {
   appendTo,

@@ -1,7 +1,7 @@
 // The conformance suite for shared stores runs every claim (a requirement with its check) and explains each failure.
 
+import type { FieldNames } from '../../core/code/unknown-fields.ts'
 import { messageOf } from '../../core/errors.ts'
-import type { FieldNames } from '../../core/unknown-fields.ts'
 import type { SharedStore } from '../../store/shared-store.ts'
 import { warnOfArgument } from '../test-warnings.ts'
 import { appendClaims } from './append-claims.ts'

@@ -1,11 +1,11 @@
 // The type of a conformance claim, and helpers that check results and describe failures.
 import { isDeepStrictEqual } from 'node:util'
-import { aggregateName } from '../../core/aggregate-name.ts'
-import type { AggregateKey } from '../../core/command.ts'
+import { aggregateName } from '../../core/aggregate/aggregate-name.ts'
+import type { AggregateKey } from '../../core/aggregate/command.ts'
 import { type ErrorCode, hasCode } from '../../core/errors.ts'
-import { showValue } from '../../core/format.ts'
-import { partitionOf } from '../../core/partition-of.ts'
-import type { StoredEvent } from '../../core/record.ts'
+import type { StoredEvent } from '../../core/events/record.ts'
+import { partitionOf } from '../../core/partitions/partition-of.ts'
+import { showValue } from '../../core/text/format.ts'
 import type { Append, AppendResult, SharedStore } from '../../store/shared-store.ts'
 
 /** A requirement that every shared store must meet, with its check. */

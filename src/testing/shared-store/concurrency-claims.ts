@@ -1,5 +1,5 @@
 // Conformance checks for concurrent callers: one winner, one outcome per command id, and one order for all readers.
-import type { StoredEvent } from '../../core/record.ts'
+import type { StoredEvent } from '../../core/events/record.ts'
 import type { Append } from '../../store/shared-store.ts'
 import {
   appendTo,

@@ -1,6 +1,6 @@
 // Conformance checks for reads: ranges, limits, heads, snapshots and listings.
-import { passesStored } from '../../core/event-filter.ts'
-import type { StoredEvent } from '../../core/record.ts'
+import { passesStored } from '../../core/events/event-filter.ts'
+import type { StoredEvent } from '../../core/events/record.ts'
 import type { SharedSnapshot, SharedStore } from '../../store/shared-store.ts'
 import {
   appendTo,

@@ -2,7 +2,7 @@
 
 import { invariant } from '../../core/assert.ts'
 import { isGlynError } from '../../core/errors.ts'
-import { parseToken } from '../../core/token.ts'
+import { parseToken } from '../../core/history/token.ts'
 import { fillStore, readToEnd, writeBackup } from '../../features/backup/index.ts'
 import type { LogCopy } from '../../readers/log-copy.ts'
 import type { KeyStore, KnownKeys } from '../../store/key-store.ts'

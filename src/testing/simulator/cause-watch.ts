@@ -3,11 +3,11 @@
 // - A compensation follows the event that caused the rejection.
 // - A command follows the position that it was sent `after`.
 // With stamps, the first two need only the higher stamp, without exception. `cut-watch.ts` checks that cuts respect it.
-import type { AggregateKey, Metadata } from '../../core/command.ts'
-import { cutsAggregate } from '../../core/event-order.ts'
-import { eventIdOf, type StoredEvent } from '../../core/record.ts'
-import { causationName, isSystemType } from '../../core/system-types.ts'
-import { parseToken } from '../../core/token.ts'
+import type { AggregateKey, Metadata } from '../../core/aggregate/command.ts'
+import { causationName, isSystemType } from '../../core/aggregate/system-types.ts'
+import { eventIdOf, type StoredEvent } from '../../core/events/record.ts'
+import { cutsAggregate } from '../../core/history/event-order.ts'
+import { parseToken } from '../../core/history/token.ts'
 import type { NodeParts } from '../../node/node-parts.ts'
 import type { CommitOracle } from './commit-oracle.ts'
 import { followOrder } from './order-watch.ts'

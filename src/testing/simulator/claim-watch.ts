@@ -1,8 +1,8 @@
 // Tracks the holder of each claim (unique value) from the committed events. A claim has one holder at a time, and a
 // command may be rejected for a claim only if another aggregate held it.
-import type { AnyAggregate } from '../../core/aggregate.ts'
-import { aggregateName } from '../../core/aggregate-name.ts'
-import { claimsOf } from '../../core/claims.ts'
+import type { AnyAggregate } from '../../core/aggregate/aggregate.ts'
+import { aggregateName } from '../../core/aggregate/aggregate-name.ts'
+import { claimsOf } from '../../core/aggregate/claims.ts'
 import { type AggregateHistory, hasEnded } from './commit-oracle.ts'
 
 interface Holding {

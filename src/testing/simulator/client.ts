@@ -4,21 +4,21 @@
 import { orConflict } from '../../aggregates/outcomes.ts'
 import { readForLeader } from '../../api/execute-options.ts'
 import { nameOfQuery, typeOf } from '../../api/glyn-node.ts'
-import type { AnyAggregate } from '../../core/aggregate.ts'
-import { aggregateName } from '../../core/aggregate-name.ts'
-import type { CommandOf, OutcomeOf, StateOf } from '../../core/aggregate-types.ts'
+import type { AnyAggregate } from '../../core/aggregate/aggregate.ts'
+import { aggregateName } from '../../core/aggregate/aggregate-name.ts'
+import type { CommandOf, OutcomeOf, StateOf } from '../../core/aggregate/aggregate-types.ts'
 import {
   type AggregateKey,
   asRetry,
   type Command,
   type CommandEnvelope,
   type CommandOptions,
-} from '../../core/command.ts'
+} from '../../core/aggregate/command.ts'
+import type { Outcome } from '../../core/aggregate/outcome.ts'
+import type { FieldNames } from '../../core/code/unknown-fields.ts'
 import { GlynError, hasCode, isGlynError, mayHaveArrived } from '../../core/errors.ts'
-import type { Outcome } from '../../core/outcome.ts'
-import type { Position } from '../../core/position.ts'
-import { formatToken } from '../../core/token.ts'
-import type { FieldNames } from '../../core/unknown-fields.ts'
+import type { Position } from '../../core/history/position.ts'
+import { formatToken } from '../../core/history/token.ts'
 import type { AnyQuery } from '../../readers/query/define-query.ts'
 import { commandFields, warnOfArgument } from '../test-warnings.ts'
 import type { Ledger } from './ledger.ts'

@@ -1,7 +1,7 @@
 // Checks that no answer can show a part of a command that has changed several aggregates. An answer sees a committed
 // checkpoint, so every checkpoint is checked when it is written, whether or not a question happens to arrive then.
 import type { Database } from 'better-sqlite3'
-import { type StoredEvent, toStoredEvents } from '../../core/record.ts'
+import { type StoredEvent, toStoredEvents } from '../../core/events/record.ts'
 import type { AnyQuery } from '../../readers/query/define-query.ts'
 import { hasTable } from '../../readers/query/thread/read-model/building-mark.ts'
 import { isWithNext } from '../../store/record-codec.ts'

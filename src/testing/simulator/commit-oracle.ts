@@ -1,14 +1,9 @@
 // The test oracle: one reference log per partition, built from the commit notifications of all replicas. Every other
 // check compares what it observes with these logs.
-import type { AnyAggregate } from '../../core/aggregate.ts'
-import { aggregateName } from '../../core/aggregate-name.ts'
-import type { AggregateKey } from '../../core/command.ts'
-import { applyEvent, timed } from '../../core/decide.ts'
-import type { RenamedTypes } from '../../core/event-filter.ts'
-import { copyState } from '../../core/own-state.ts'
-import { controllerPartition } from '../../core/partition-of.ts'
-import type { Positions } from '../../core/position.ts'
-import { type CommandRecord, type StoredEvent, toStoredEvents } from '../../core/record.ts'
+import type { AnyAggregate } from '../../core/aggregate/aggregate.ts'
+import { aggregateName } from '../../core/aggregate/aggregate-name.ts'
+import type { AggregateKey } from '../../core/aggregate/command.ts'
+import { applyEvent, timed } from '../../core/aggregate/decide.ts'
 import {
   forgetIdPrefix,
   isSystemType,
@@ -16,8 +11,13 @@ import {
   releasedEventType,
   removedEventType,
   removeIdPrefix,
-} from '../../core/system-types.ts'
-import { renamedTypes, upcastRow } from '../../core/upcast.ts'
+} from '../../core/aggregate/system-types.ts'
+import type { RenamedTypes } from '../../core/events/event-filter.ts'
+import { type CommandRecord, type StoredEvent, toStoredEvents } from '../../core/events/record.ts'
+import { renamedTypes, upcastRow } from '../../core/events/upcast.ts'
+import type { Positions } from '../../core/history/position.ts'
+import { controllerPartition } from '../../core/partitions/partition-of.ts'
+import { copyState } from '../../core/state/own-state.ts'
 import { type Configuration, decodeConfiguration } from '../../raft/configuration.ts'
 import { type Entry, isKnownHash } from '../../raft/entry.ts'
 import { decodeRecord, isWithNext } from '../../store/record-codec.ts'

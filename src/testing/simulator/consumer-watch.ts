@@ -1,10 +1,10 @@
 // What one named consumer received, compared with what is committed. It gets every event at least once and in the order of its aggregate, and
 // an acknowledgement that the cluster has confirmed is not lost.
 import type { ParkedEvent, PulledEvents } from '../../api/consumers-api.ts'
-import { aggregateName } from '../../core/aggregate-name.ts'
-import type { AggregateKey } from '../../core/command.ts'
-import type { EventEnvelope } from '../../core/event.ts'
-import { eventIdOf, type StoredEvent } from '../../core/record.ts'
+import { aggregateName } from '../../core/aggregate/aggregate-name.ts'
+import type { AggregateKey } from '../../core/aggregate/command.ts'
+import type { EventEnvelope } from '../../core/events/event.ts'
+import { eventIdOf, type StoredEvent } from '../../core/events/record.ts'
 import { differenceOf } from './event-watch.ts'
 import type { TraceSubject } from './trace.ts'
 

@@ -3,7 +3,7 @@
 import type { Database } from 'better-sqlite3'
 import { levelForPlacedQueries } from '../../cluster/cluster-state.ts'
 import { hasCode, isGlynError } from '../../core/errors.ts'
-import { formatToken } from '../../core/token.ts'
+import { formatToken } from '../../core/history/token.ts'
 import type { AnyQuery } from '../../readers/query/define-query.ts'
 import type { CommitOracle } from './commit-oracle.ts'
 import { dueTo, handledBy, parkedBy } from './event-watch.ts'

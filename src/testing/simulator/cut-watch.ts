@@ -1,8 +1,15 @@
-// Checks the content and the timing of cuts (ordering barriers) against the rules in `core/event-order.ts`.
+// Checks the content and the timing of cuts (ordering barriers) against the rules in `core/history/event-order.ts`.
 // `order-watch.ts` trusts the cuts.
-import { type CutContent, cutsAggregate, cutsPartition, type Reach, toCut } from '../../core/event-order.ts'
-import { controllerPartition } from '../../core/partition-of.ts'
-import { eventIdOf, type StoredEvent } from '../../core/record.ts'
+
+import { eventIdOf, type StoredEvent } from '../../core/events/record.ts'
+import {
+  type CutContent,
+  cutsAggregate,
+  cutsPartition,
+  type Reach,
+  toCut,
+} from '../../core/history/event-order.ts'
+import { controllerPartition } from '../../core/partitions/partition-of.ts'
 import type { CommitOracle } from './commit-oracle.ts'
 import { followOrder, inCausalOrder } from './order-watch.ts'
 import type { Outages } from './outages.ts'

@@ -1,5 +1,5 @@
 // What the nodes and the ledger report to the checks of an engine: `raft-watch.ts`, or `database/log-watch.ts`.
-import type { Accepted } from '../../core/outcome.ts'
+import type { Accepted } from '../../core/aggregate/outcome.ts'
 import type { Raft } from '../../raft/raft.ts'
 import type { GroupListener } from '../../replication/raft-groups.ts'
 import type { LocalStore, StoreBatch } from '../../store/store.ts'

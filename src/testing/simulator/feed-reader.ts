@@ -1,8 +1,8 @@
 // Runs the readers of the feed. Each follows the feed on one node, switches to another node at random, and resumes from
 // its checkpoint.
 import { invariant } from '../../core/assert.ts'
-import type { EventEnvelope } from '../../core/event.ts'
-import type { Positions } from '../../core/position.ts'
+import type { EventEnvelope } from '../../core/events/event.ts'
+import type { Positions } from '../../core/history/position.ts'
 import type { Feed } from '../../pubsub/feed.ts'
 import { pause } from '../../time/waiting.ts'
 import type { FeedReader } from './event-watch.ts'

@@ -1,5 +1,5 @@
 // The nodes of a simulated cluster. A supervisor restarts nodes that have exited, and an operator removes lost ones.
-import { peerIdOf } from '../../core/replica-id.ts'
+import { peerIdOf } from '../../core/partitions/replica-id.ts'
 import { isStaleDirectory } from '../../replication/stale-directory.ts'
 import type { LocalStore } from '../../store/store.ts'
 import type { NemesisInit } from './nemesis.ts'

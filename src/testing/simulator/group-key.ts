@@ -1,9 +1,9 @@
 // Tells the checks which aggregates one command can change together.
 
-import type { AnyAggregate } from '../../core/aggregate.ts'
-import type { AggregateKey } from '../../core/command.ts'
-import { groupingOf } from '../../core/grouping.ts'
-import { groupOf } from '../../core/partition-of.ts'
+import type { AnyAggregate } from '../../core/aggregate/aggregate.ts'
+import type { AggregateKey } from '../../core/aggregate/command.ts'
+import { groupingOf } from '../../core/aggregate/grouping.ts'
+import { groupOf } from '../../core/partitions/partition-of.ts'
 
 /** Returns the same string for all members of a group, and undefined for an ungrouped aggregate. */
 export function groupKeyOf(

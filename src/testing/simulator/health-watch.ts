@@ -4,7 +4,7 @@
 import type { NodeStatus } from '../../api/node-api.ts'
 import { gracefulStopReason } from '../../cluster/goodbyes.ts'
 import { isGlynError } from '../../core/errors.ts'
-import { peerIdOf } from '../../core/replica-id.ts'
+import { peerIdOf } from '../../core/partitions/replica-id.ts'
 import type { SimulatedNetwork } from './simulated-network.ts'
 import type { RunningNode, SimulatedNode } from './simulated-node.ts'
 import type { VirtualTime } from './virtual-time.ts'

@@ -1,8 +1,8 @@
 // Checks that a process instance receives its events by stamp, and a rejection after the events that were stored before it.
 import { membersLevel } from '../../cluster/cluster-state.ts'
-import { giveWayMs } from '../../core/causal-order.ts'
+import type { StoredEvent } from '../../core/events/record.ts'
+import { giveWayMs } from '../../core/history/causal-order.ts'
 import { levelForProcessOrder, levelForStamps } from '../../core/level.ts'
-import type { StoredEvent } from '../../core/record.ts'
 import type { Outages } from './outages.ts'
 import type { SimulatedNode } from './simulated-node.ts'
 import type { SimulationRun } from './simulation-run.ts'

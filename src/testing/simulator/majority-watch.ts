@@ -1,6 +1,6 @@
 // Checks guarantee G1 under Raft: an acknowledged entry is durable on a majority of a configuration that may be in effect.
-import type { Accepted } from '../../core/outcome.ts'
-import { peerIdOf, storageIdOf } from '../../core/replica-id.ts'
+import type { Accepted } from '../../core/aggregate/outcome.ts'
+import { peerIdOf, storageIdOf } from '../../core/partitions/replica-id.ts'
 import type { Configuration } from '../../raft/configuration.ts'
 import { majorityOf } from '../../raft/quorum.ts'
 import type { LocalStore } from '../../store/store.ts'

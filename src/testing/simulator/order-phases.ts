@@ -1,9 +1,9 @@
 // The phases that test the global order: an upgrade that orders an existing history, a stalled partition, and a final
 // rebuild.
 import type { Database } from 'better-sqlite3'
-import { unavailableWaitMs } from '../../core/causal-order.ts'
 import { hasCode } from '../../core/errors.ts'
-import { cutsPartition } from '../../core/event-order.ts'
+import { unavailableWaitMs } from '../../core/history/causal-order.ts'
+import { cutsPartition } from '../../core/history/event-order.ts'
 import { levelForStamps, thisRelease } from '../../core/level.ts'
 import { silentLog } from '../../core/log.ts'
 import type { AnyQuery } from '../../readers/query/define-query.ts'

@@ -1,9 +1,9 @@
 // Derives the global order from the committed logs. Every ordered query must see this order, on each node and in every
 // rebuild.
 import { createHash } from 'node:crypto'
-import { mergeKeyOf } from '../../core/causal-order.ts'
-import { cutsAggregate, cutsPartition, type Reach, toCut } from '../../core/event-order.ts'
-import { eventIdOf, type StoredEvent } from '../../core/record.ts'
+import { eventIdOf, type StoredEvent } from '../../core/events/record.ts'
+import { mergeKeyOf } from '../../core/history/causal-order.ts'
+import { cutsAggregate, cutsPartition, type Reach, toCut } from '../../core/history/event-order.ts'
 import type { CommitOracle } from './commit-oracle.ts'
 
 /**

@@ -1,7 +1,7 @@
 // Records when the exceptions to the causal order apply. It judges by the injected faults and by the leaders, and never
 // by what the readers say about themselves.
-import { unavailableWaitMs } from '../../core/causal-order.ts'
-import { peerIdOf } from '../../core/replica-id.ts'
+import { unavailableWaitMs } from '../../core/history/causal-order.ts'
+import { peerIdOf } from '../../core/partitions/replica-id.ts'
 import { healthyDisk } from './simulated-disk.ts'
 import type { SimulatedNode } from './simulated-node.ts'
 import type { SimulationRun } from './simulation-run.ts'

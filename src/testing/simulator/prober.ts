@@ -1,9 +1,9 @@
 // Issues consistent reads continuously, preferably to paused nodes, whose state may be stale. Clients wait for each
 // response before their next request, so they rarely reach a deposed leader at the moment when it resumes.
 
-import { aggregateName } from '../../core/aggregate-name.ts'
+import { aggregateName } from '../../core/aggregate/aggregate-name.ts'
+import { isSystemType } from '../../core/aggregate/system-types.ts'
 import { hasCode, isGlynError } from '../../core/errors.ts'
-import { isSystemType } from '../../core/system-types.ts'
 import type { CommitOracle } from './commit-oracle.ts'
 import type { Ledger } from './ledger.ts'
 import type { Dice } from './seeded-random.ts'

@@ -1,7 +1,7 @@
 // An operator that pauses the process managers during the faults. Work in progress may finish, so the checks cover the
 // events that were committed, and the timers that became due, after `pause` had succeeded.
 import type { GlynNode } from '../../api/glyn-node.ts'
-import { eventIdOf, type StoredEvent } from '../../core/record.ts'
+import { eventIdOf, type StoredEvent } from '../../core/events/record.ts'
 import { isActivityProcess } from '../../readers/activity/activity-steps.ts'
 import type { AnyProcess } from '../../readers/process/define-process.ts'
 import { processOf, type Reacted, reactedType } from '../../readers/process/process-aggregate.ts'

@@ -1,7 +1,7 @@
 // Checks Raft's safety properties (figure 3 of the paper) at each write, vote, acknowledgement and commit of each
 // replica.
-import type { Accepted } from '../../core/outcome.ts'
-import { peerIdOf, type ReplicaId, replicaId } from '../../core/replica-id.ts'
+import type { Accepted } from '../../core/aggregate/outcome.ts'
+import { peerIdOf, type ReplicaId, replicaId } from '../../core/partitions/replica-id.ts'
 import { type Configuration, type ConfigurationEntry, decodeConfiguration } from '../../raft/configuration.ts'
 import { type Entry, isKnownHash } from '../../raft/entry.ts'
 import type { Append, RaftMessage } from '../../raft/message.ts'

@@ -2,12 +2,12 @@
 // manager receives each of its events once, and each of its commands is executed or rejected exactly once.
 
 import { keptOutcomeType } from '../../aggregates/outcomes.ts'
-import { aggregateName } from '../../core/aggregate-name.ts'
-import type { AggregateKey } from '../../core/command.ts'
-import type { EventEnvelope } from '../../core/event.ts'
-import { type EventFilter, passesSinceRenamed } from '../../core/event-filter.ts'
-import { eventIdOf, type StoredEvent } from '../../core/record.ts'
-import { isSystemType, removedEventType } from '../../core/system-types.ts'
+import { aggregateName } from '../../core/aggregate/aggregate-name.ts'
+import type { AggregateKey } from '../../core/aggregate/command.ts'
+import { isSystemType, removedEventType } from '../../core/aggregate/system-types.ts'
+import type { EventEnvelope } from '../../core/events/event.ts'
+import { type EventFilter, passesSinceRenamed } from '../../core/events/event-filter.ts'
+import { eventIdOf, type StoredEvent } from '../../core/events/record.ts'
 import { type RefusedCommand, refusedType } from '../../readers/dead-letters/refused-commands.ts'
 import { type AnyHandler, normalizeHandler } from '../../readers/handler/define-handler.ts'
 import type { ProcessMigration, ProcessMigrations } from '../../readers/process/define-migrations.ts'

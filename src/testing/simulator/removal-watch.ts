@@ -1,11 +1,11 @@
 // Checks the removal of events: no event is removed before its retention has expired or before every reader has handled
 // it, and all due events are removed eventually.
-import type { AnyAggregate } from '../../core/aggregate.ts'
-import { aggregateName } from '../../core/aggregate-name.ts'
-import { durationMs } from '../../core/delay.ts'
-import { eventIdOf, type StoredEvent } from '../../core/record.ts'
-import { forgottenEventType, type Removed, removedEventType } from '../../core/system-types.ts'
-import { currentTypes } from '../../core/upcast.ts'
+import type { AnyAggregate } from '../../core/aggregate/aggregate.ts'
+import { aggregateName } from '../../core/aggregate/aggregate-name.ts'
+import { forgottenEventType, type Removed, removedEventType } from '../../core/aggregate/system-types.ts'
+import { eventIdOf, type StoredEvent } from '../../core/events/record.ts'
+import { currentTypes } from '../../core/events/upcast.ts'
+import { durationMs } from '../../core/text/delay.ts'
 import { activityProcess, endedInstancesKeptFor } from '../../readers/activity/activity-steps.ts'
 import type { AnyProcess } from '../../readers/process/define-process.ts'
 import {

@@ -1,6 +1,6 @@
 // Replaces a node that is down, kills a second node at one step of the move, and brings the old node back. The seeds
 // take the steps in turn, first with the death of the replacement, and then with that of another node.
-import { peerIdOf } from '../../core/replica-id.ts'
+import { peerIdOf } from '../../core/partitions/replica-id.ts'
 import { majorityOf } from '../../raft/quorum.ts'
 import type { Fleet } from './fleet.ts'
 import type { Dice } from './seeded-random.ts'

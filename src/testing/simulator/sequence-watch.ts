@@ -3,7 +3,7 @@
 // unstamped entries must have received the same sequence.
 import { createHash } from 'node:crypto'
 import type { Database } from 'better-sqlite3'
-import type { EventEnvelope } from '../../core/event.ts'
+import type { EventEnvelope } from '../../core/events/event.ts'
 import type { AnyQuery } from '../../readers/query/define-query.ts'
 import type { EventWatchInit } from './event-watch.ts'
 import type { Outages } from './outages.ts'

@@ -1,6 +1,6 @@
 import type { ClusterSettings } from '../../cluster/cluster-state.ts'
-import type { AnyAggregate } from '../../core/aggregate.ts'
-import type { CommandContext } from '../../core/command.ts'
+import type { AnyAggregate } from '../../core/aggregate/aggregate.ts'
+import type { CommandContext } from '../../core/aggregate/command.ts'
 import type { AnyQuery } from '../../readers/query/define-query.ts'
 import { withGapReport } from './answer-watch.ts'
 import { watchCommands } from './command-watch.ts'

@@ -2,9 +2,9 @@
 // its code is fixed at the end of the run.
 import type { NewConsumer, PulledEvents } from '../../api/consumers-api.ts'
 import type { GlynNode } from '../../api/glyn-node.ts'
+import { isSystemType } from '../../core/aggregate/system-types.ts'
 import { hasCode, isGlynError } from '../../core/errors.ts'
-import { eventIdOf, type StoredEvent } from '../../core/record.ts'
-import { isSystemType } from '../../core/system-types.ts'
+import { eventIdOf, type StoredEvent } from '../../core/events/record.ts'
 import type { CommitOracle } from './commit-oracle.ts'
 import { type ConsumerWatch, createConsumerWatch } from './consumer-watch.ts'
 import { createOperator, type OperatorInit } from './operator.ts'

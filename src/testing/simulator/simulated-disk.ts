@@ -2,8 +2,8 @@
 // loses writes that were not durable. The disk can be slow, full or broken.
 
 import type { PaceLimits } from '../../cluster/disk-pace.ts'
+import { removedEventType } from '../../core/aggregate/system-types.ts'
 import { GlynError, hasCode } from '../../core/errors.ts'
-import { removedEventType } from '../../core/system-types.ts'
 import { closableKeyStore, closableStore } from '../../store/closable-stores.ts'
 import type { KeyStore } from '../../store/key-store.ts'
 import { createMemoryKeyStore } from '../../store/memory/memory-key-store.ts'

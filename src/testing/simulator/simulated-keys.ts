@@ -1,7 +1,7 @@
 // The encryption keys of simulated nodes. The bytes of a key follow from its id, so the simulator can read every event, even in a restored
 // cluster or after the nodes have destroyed the key.
 import { hash } from 'node:crypto'
-import type { StoredEvent } from '../../core/record.ts'
+import type { StoredEvent } from '../../core/events/record.ts'
 import { createReasons, type Reasons } from '../../readers/dead-letters/reasons.ts'
 import { openRow, openState, type StateIdentity } from '../../store/event-cipher.ts'
 import { type KeyReader, type KeyStore, type KnownKeys, keyBuckets } from '../../store/key-store.ts'

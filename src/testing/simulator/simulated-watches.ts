@@ -3,7 +3,7 @@
 import type { Database } from 'better-sqlite3'
 import { type WatchConnection, type WatchMessage, watchResuming } from '../../client/watch-resuming.ts'
 import { GlynError, hasCode } from '../../core/errors.ts'
-import { coversToken, formatToken } from '../../core/token.ts'
+import { coversToken, formatToken } from '../../core/history/token.ts'
 import type { AnyQuery } from '../../readers/query/define-query.ts'
 import type { CommitOracle } from './commit-oracle.ts'
 import type { Dice } from './seeded-random.ts'

@@ -2,8 +2,8 @@
 
 import { claimAggregate } from '../../aggregates/claims.ts'
 import { keptOutcomeAggregate } from '../../aggregates/outcomes.ts'
-import type { AnyAggregate } from '../../core/aggregate.ts'
-import { cutsAggregate } from '../../core/event-order.ts'
+import type { AnyAggregate } from '../../core/aggregate/aggregate.ts'
+import { cutsAggregate } from '../../core/history/event-order.ts'
 import { secretAggregate } from '../../features/claims/index.ts'
 import { retentionAggregate } from '../../features/retention/index.ts'
 import { activityAggregate, activityProcess } from '../../readers/activity/activity-steps.ts'

@@ -1,6 +1,6 @@
 // The input and the report of a simulation.
 import type { CopyLimits } from '../../cluster/copying.ts'
-import type { AnyAggregate } from '../../core/aggregate.ts'
+import type { AnyAggregate } from '../../core/aggregate/aggregate.ts'
 import type { AnyActivity } from '../../readers/activity/define-activity.ts'
 import type { AnyHandler } from '../../readers/handler/define-handler.ts'
 import type { AnyProcess } from '../../readers/process/define-process.ts'

@@ -1,5 +1,5 @@
 // The state that all parts of one run share: virtual time, the trace, the network and the first violation.
-import type { Position } from '../../core/position.ts'
+import type { Position } from '../../core/history/position.ts'
 import { createSimulatedNetwork, type SimulatedNetwork } from './simulated-network.ts'
 import type { SimulationInit } from './simulation-plan.ts'
 import { createTrace, type Trace, type TraceSubject } from './trace.ts'

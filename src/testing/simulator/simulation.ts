@@ -1,4 +1,4 @@
-import { orderOf } from '../../core/token.ts'
+import { orderOf } from '../../core/history/token.ts'
 import { startActivities, startSkippingToGiveUp } from './activities/activity-phases.ts'
 import { startAnswerWatch } from './answer-watch.ts'
 import { type Backups, restoreTo, startBackups } from './backups.ts'

@@ -1,6 +1,6 @@
 // Makes one disk slow for a long time, like a dying disk, without other faults. Other nodes must hold its node's
 // leaderships until it recovers.
-import { peerIdOf } from '../../core/replica-id.ts'
+import { peerIdOf } from '../../core/partitions/replica-id.ts'
 import type { Dice } from './seeded-random.ts'
 import { healthyDisk, simulatedPace } from './simulated-disk.ts'
 import type { SimulatedNode } from './simulated-node.ts'

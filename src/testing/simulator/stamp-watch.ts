@@ -4,9 +4,9 @@
 // - A command follows all that its node had acknowledged when it was sent.
 // - It also follows what other nodes had acknowledged, unless the client may have outrun the links between the nodes.
 
-import { aggregateName } from '../../core/aggregate-name.ts'
-import { eventIdOf, type StoredEvent } from '../../core/record.ts'
-import { isForReaders } from '../../core/system-types.ts'
+import { aggregateName } from '../../core/aggregate/aggregate-name.ts'
+import { isForReaders } from '../../core/aggregate/system-types.ts'
+import { eventIdOf, type StoredEvent } from '../../core/events/record.ts'
 import { restoredAggregate } from '../../readers/reactions/restores.ts'
 import type { CommandWatch } from './ledger.ts'
 import type { Outages } from './outages.ts'

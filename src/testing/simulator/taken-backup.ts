@@ -1,6 +1,6 @@
 // What the simulator remembers about a backup, in order to check the cluster that is restored from it.
-import type { AggregateKey } from '../../core/command.ts'
-import type { Positions } from '../../core/position.ts'
+import type { AggregateKey } from '../../core/aggregate/command.ts'
+import type { Positions } from '../../core/history/position.ts'
 import type { KnownKeys } from '../../store/key-store.ts'
 import type { CommittedEntry } from './commit-oracle.ts'
 

@@ -1,6 +1,6 @@
 // `check` sorts its copy of the history into the order in which a node would build a query.
 import t from 'tap'
-import { cutsAggregate } from '../../../src/core/event-order.ts'
+import { cutsAggregate } from '../../../src/core/history/event-order.ts'
 import { ScratchHistory } from '../../../src/diagnosis/check/scratch-history.ts'
 
 /** Each event is an entry of its own. The partitions are copied from the last to the first. */

@@ -1,6 +1,6 @@
 // The leader of the controller writes the archive. Everything that was acknowledged before `completeUntil` is in it.
 import t from 'tap'
-import { parseToken } from '../../../src/core/token.ts'
+import { parseToken } from '../../../src/core/history/token.ts'
 import { add, leaderOf, required, startCluster } from '../../support/steering.ts'
 import { onVirtualTime } from '../../support/virtual-cluster.ts'
 import { restored } from './some-archive.ts'

@@ -1,7 +1,7 @@
 // A cluster on virtual time whose customers have encrypted events, with an archive and a key copy.
 import type { GlynNode } from '../../../src/api/glyn-node.ts'
 import type { NodeApi } from '../../../src/api/node-api.ts'
-import { defineAggregate } from '../../../src/core/aggregate.ts'
+import { defineAggregate } from '../../../src/core/aggregate/aggregate.ts'
 import { loadKeyCopy } from '../../../src/features/archive/keys/read-key-copy.ts'
 import { referenceOf } from '../../../src/store/event-cipher.ts'
 import { createMemoryKeyStore } from '../../../src/store/memory/memory-key-store.ts'

@@ -1,6 +1,6 @@
 // A ledger on virtual time whose archive has one object for each payment, for tests that damage the archive.
 import type { GlynNode } from '../../../src/api/glyn-node.ts'
-import { defineAggregate } from '../../../src/core/aggregate.ts'
+import { defineAggregate } from '../../../src/core/aggregate/aggregate.ts'
 import type { World } from '../../support/virtual-cluster.ts'
 
 export const archive = 's3://archive'

@@ -2,7 +2,7 @@
 
 import t from 'tap'
 import { emptyClusterState } from '../../../src/cluster/cluster-state.ts'
-import { decodeJson, encodeJson } from '../../../src/core/json.ts'
+import { decodeJson, encodeJson } from '../../../src/core/json/json.ts'
 import { createOffloadBounds } from '../../../src/features/archive/offload/offload-bounds.ts'
 import type { RpcHandler } from '../../../src/mesh/rpc.ts'
 import { membersOver, viewOver } from '../../support/reader-stubs.ts'

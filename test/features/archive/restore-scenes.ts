@@ -2,7 +2,7 @@
 import { join } from 'node:path'
 import type { Test } from 'tap'
 import type { GlynNode } from '../../../src/api/glyn-node.ts'
-import { defineAggregate } from '../../../src/core/aggregate.ts'
+import { defineAggregate } from '../../../src/core/aggregate/aggregate.ts'
 import { createNode } from '../../../src/node/create-node.ts'
 import type { NodeOptions } from '../../../src/options/node-options.ts'
 import type { World } from '../../support/virtual-cluster.ts'

@@ -1,6 +1,6 @@
 // Wherever an archive is damaged, every entry is either recovered unchanged, inside a reported gap, or after the reported restore point.
 import type { Test } from 'tap'
-import { parseToken } from '../../../src/core/token.ts'
+import { parseToken } from '../../../src/core/history/token.ts'
 import { archiveAsBackup } from '../../../src/features/archive/restore/read-archive.ts'
 import { readToEnd } from '../../../src/features/backup/save-backup.ts'
 import { onVirtualTime, type World } from '../../support/virtual-cluster.ts'

@@ -1,6 +1,6 @@
 // A cluster on virtual time that takes payments and archives them, for the tests of the archive writer.
 import type { GlynNode } from '../../../src/api/glyn-node.ts'
-import { defineAggregate } from '../../../src/core/aggregate.ts'
+import { defineAggregate } from '../../../src/core/aggregate/aggregate.ts'
 import { archiveAsBackup } from '../../../src/features/archive/restore/read-archive.ts'
 import { planLoss } from '../../../src/features/backup/plan-loss.ts'
 import { fillStore } from '../../../src/features/backup/restore-backup.ts'

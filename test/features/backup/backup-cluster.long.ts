@@ -3,7 +3,7 @@
 import { join } from 'node:path'
 import t from 'tap'
 import type { NodeApi } from '../../../src/api/node-api.ts'
-import { formatToken, parseToken } from '../../../src/core/token.ts'
+import { formatToken, parseToken } from '../../../src/core/history/token.ts'
 import type { NodeOptions } from '../../../src/options/node-options.ts'
 import { defineQuery } from '../../../src/readers/query/define-query.ts'
 import { counter } from '../../support/counter.ts'

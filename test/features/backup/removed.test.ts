@@ -1,7 +1,7 @@
 // Removed events on the ways that history takes out of a cluster, and back: none of them comes along, and what is left stays proven.
 import t from 'tap'
 import { silentLog } from '../../../src/core/log.ts'
-import { partitionOf } from '../../../src/core/partition-of.ts'
+import { partitionOf } from '../../../src/core/partitions/partition-of.ts'
 import { frameOf, type Increment, pack, unpack } from '../../../src/features/archive/format/increment.ts'
 import { archiveAsBackup } from '../../../src/features/archive/restore/read-archive.ts'
 import { removalWarnings } from '../../../src/features/backup/backup-contents.ts'

@@ -2,7 +2,7 @@
 import { join } from 'node:path'
 import type { Test } from 'tap'
 import type { NodeApi } from '../../../src/api/node-api.ts'
-import type { AnyAggregate } from '../../../src/core/aggregate.ts'
+import type { AnyAggregate } from '../../../src/core/aggregate/aggregate.ts'
 import { silentLog } from '../../../src/core/log.ts'
 import { createNode } from '../../../src/node/create-node.ts'
 import type { NodeOptions } from '../../../src/options/node-options.ts'

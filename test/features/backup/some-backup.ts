@@ -1,4 +1,4 @@
-import { partitionOf } from '../../../src/core/partition-of.ts'
+import { partitionOf } from '../../../src/core/partitions/partition-of.ts'
 import type { RestorePoints } from '../../../src/features/backup/restore-points.ts'
 import { writeBackup } from '../../../src/features/backup/write-backup.ts'
 import type { Entry } from '../../../src/raft/entry.ts'

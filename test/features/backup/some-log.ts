@@ -1,5 +1,5 @@
 // The log of a partition as a store holds it: a chain of entries, those of commands between others.
-import type { EventEnvelope } from '../../../src/core/event.ts'
+import type { EventEnvelope } from '../../../src/core/events/event.ts'
 import { bootstrapEntry } from '../../../src/raft/bootstrap-entry.ts'
 import { type Entry, genesisHash } from '../../../src/raft/entry.ts'
 import { hashEntry } from '../../../src/store/hash-entry.ts'

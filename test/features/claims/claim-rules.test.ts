@@ -1,6 +1,6 @@
 // When a node finds out that unique values have to be reserved anew, without a cluster: it sees a log, and what is in registers.
 import t from 'tap'
-import type { AggregateKey, CommandEnvelope } from '../../../src/core/command.ts'
+import type { AggregateKey, CommandEnvelope } from '../../../src/core/aggregate/command.ts'
 import { silentLog } from '../../../src/core/log.ts'
 import { createClaimReservations } from '../../../src/features/claims/claim-reservations.ts'
 import { defineAggregate } from '../../../src/index.ts'

@@ -2,10 +2,10 @@
 
 import { createHmac } from 'node:crypto'
 import t from 'tap'
-import type { Command } from '../../../src/core/command.ts'
+import type { Command } from '../../../src/core/aggregate/command.ts'
+import type { Outcome } from '../../../src/core/aggregate/outcome.ts'
 import { silentLog } from '../../../src/core/log.ts'
-import type { Outcome } from '../../../src/core/outcome.ts'
-import { partitionOf } from '../../../src/core/partition-of.ts'
+import { partitionOf } from '../../../src/core/partitions/partition-of.ts'
 import { defineAggregate } from '../../../src/index.ts'
 import { atLevel, type Member, membersOf, startCluster, startMember } from '../../support/steering.ts'
 import { onVirtualTime, type World } from '../../support/virtual-cluster.ts'

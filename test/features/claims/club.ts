@@ -1,5 +1,5 @@
 // A group whose members claim e-mail addresses. The club itself claims nothing, and changes its members.
-import type { Command } from '../../../src/core/command.ts'
+import type { Command } from '../../../src/core/aggregate/command.ts'
 import { defineAggregate, reject } from '../../../src/index.ts'
 
 export type Emails = Readonly<Record<string, readonly string[]>>

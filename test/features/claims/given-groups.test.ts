@@ -1,6 +1,6 @@
 // `given` decides the unique values of a group as a node does.
 import t from 'tap'
-import type { AnyAggregate } from '../../../src/core/aggregate.ts'
+import type { AnyAggregate } from '../../../src/core/aggregate/aggregate.ts'
 import { given } from '../../../src/testing/index.ts'
 import { assign, club, member, set } from './club.ts'
 

@@ -1,9 +1,9 @@
 // Unique values of grouped types, whether a member is addressed or changed through `group.execute`.
 import t from 'tap'
 import type { GlynNode } from '../../../src/api/glyn-node.ts'
-import type { AnyAggregate } from '../../../src/core/aggregate.ts'
-import { claimCommand } from '../../../src/core/claims.ts'
-import type { Outcome } from '../../../src/core/outcome.ts'
+import type { AnyAggregate } from '../../../src/core/aggregate/aggregate.ts'
+import { claimCommand } from '../../../src/core/aggregate/claims.ts'
+import type { Outcome } from '../../../src/core/aggregate/outcome.ts'
 import {
   isolate,
   leaderOf,

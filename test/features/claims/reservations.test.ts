@@ -3,7 +3,7 @@ import t from 'tap'
 import { createClaims } from '../../../src/aggregates/claims.ts'
 import { TryAgain } from '../../../src/aggregates/journal.ts'
 import type { Leadership } from '../../../src/aggregates/leaderships.ts'
-import type { Outcome } from '../../../src/core/outcome.ts'
+import type { Outcome } from '../../../src/core/aggregate/outcome.ts'
 
 t.test('a leader that is elected again notices that a reserved claim was taken meanwhile', async t => {
   let answer: object = { type: 'accepted' }

@@ -2,7 +2,7 @@
 
 import t from 'tap'
 import { hasCode } from '../../../src/core/errors.ts'
-import type { EventEnvelope } from '../../../src/core/event.ts'
+import type { EventEnvelope } from '../../../src/core/events/event.ts'
 import { defineQuery } from '../../../src/index.ts'
 import { counter } from '../../support/counter.ts'
 import { onVirtualTime } from '../../support/virtual-cluster.ts'

@@ -1,10 +1,10 @@
 // Aggregate groups on running nodes: their partition, how other nodes learn it, and what is refused.
 
 import t from 'tap'
-import { defineAggregate } from '../../../src/core/aggregate.ts'
-import type { AggregateKey, Command } from '../../../src/core/command.ts'
-import type { Accepted, Outcome } from '../../../src/core/outcome.ts'
-import { partitionOf } from '../../../src/core/partition-of.ts'
+import { defineAggregate } from '../../../src/core/aggregate/aggregate.ts'
+import type { AggregateKey, Command } from '../../../src/core/aggregate/command.ts'
+import type { Accepted, Outcome } from '../../../src/core/aggregate/outcome.ts'
+import { partitionOf } from '../../../src/core/partitions/partition-of.ts'
 import { purse } from '../../sim/purses.ts'
 import { counter } from '../../support/counter.ts'
 import { atLevel, type Member, startMember } from '../../support/steering.ts'

@@ -2,9 +2,9 @@
 
 import t from 'tap'
 import type { NodeApi } from '../../../src/api/node-api.ts'
-import { type AnyAggregate, defineAggregate } from '../../../src/core/aggregate.ts'
-import type { Command } from '../../../src/core/command.ts'
-import type { DomainEvent, EventEnvelope } from '../../../src/core/event.ts'
+import { type AnyAggregate, defineAggregate } from '../../../src/core/aggregate/aggregate.ts'
+import type { Command } from '../../../src/core/aggregate/command.ts'
+import type { DomainEvent, EventEnvelope } from '../../../src/core/events/event.ts'
 import type { NodeOptions } from '../../../src/options/node-options.ts'
 import { defineProcess } from '../../../src/readers/process/define-process.ts'
 import { defineQuery } from '../../../src/readers/query/define-query.ts'

@@ -1,6 +1,6 @@
 // Types that declare the same group name form one group with plain ids.
 import t from 'tap'
-import { partitionOfGroup } from '../../../src/core/partition-of.ts'
+import { partitionOfGroup } from '../../../src/core/partitions/partition-of.ts'
 import { fillStore } from '../../../src/features/backup/restore-backup.ts'
 import { recover } from '../../../src/features/recovery/recover.ts'
 import { planRecovery } from '../../../src/features/recovery/recovery-plan.ts'

@@ -2,7 +2,7 @@
 
 import { join } from 'node:path'
 import t from 'tap'
-import { partitionOfGroup } from '../../../src/core/partition-of.ts'
+import { partitionOfGroup } from '../../../src/core/partitions/partition-of.ts'
 import { createPlace } from '../../readers/reactions/on-a-node.ts'
 import { checkOut, hasRelease } from '../../released/check-out.ts'
 import { eventually } from '../../support/eventually.ts'

@@ -1,7 +1,7 @@
 // Adding, changing and removing the name of a group, and the level that names need.
 import { Readable } from 'node:stream'
 import t from 'tap'
-import { partitionOf } from '../../../src/core/partition-of.ts'
+import { partitionOf } from '../../../src/core/partitions/partition-of.ts'
 import { exportToStream, runImport, runningSource } from '../../../src/features/export/index.ts'
 import { defineAggregate } from '../../../src/index.ts'
 import { counter } from '../../support/counter.ts'

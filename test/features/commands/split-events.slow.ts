@@ -2,9 +2,9 @@
 
 import t from 'tap'
 import type { GlynNode } from '../../../src/api/glyn-node.ts'
-import { type AnyAggregate, defineAggregate } from '../../../src/core/aggregate.ts'
-import type { Command } from '../../../src/core/command.ts'
-import type { DomainEvent, EventEnvelope } from '../../../src/core/event.ts'
+import { type AnyAggregate, defineAggregate } from '../../../src/core/aggregate/aggregate.ts'
+import type { Command } from '../../../src/core/aggregate/command.ts'
+import type { DomainEvent, EventEnvelope } from '../../../src/core/events/event.ts'
 import { runningSource } from '../../../src/features/export/event-source.ts'
 import { exportToStream } from '../../../src/features/export/run-export.ts'
 import { checkExport, runImport } from '../../../src/features/export/run-import.ts'

@@ -1,11 +1,11 @@
 // A handler that parks: an event that it fails at holds up its aggregate, and nothing else, until somebody has decided.
 import t from 'tap'
-import type { CommandEnvelope } from '../../../src/core/command.ts'
+import type { CommandEnvelope } from '../../../src/core/aggregate/command.ts'
+import type { Outcome } from '../../../src/core/aggregate/outcome.ts'
 import { GlynError } from '../../../src/core/errors.ts'
-import type { EventEnvelope } from '../../../src/core/event.ts'
+import type { EventEnvelope } from '../../../src/core/events/event.ts'
+import type { StoredEvent } from '../../../src/core/events/record.ts'
 import { silentLog } from '../../../src/core/log.ts'
-import type { Outcome } from '../../../src/core/outcome.ts'
-import type { StoredEvent } from '../../../src/core/record.ts'
 import {
   changeParked,
   createParkedEvents,

@@ -1,6 +1,6 @@
 // A node with subjects that is used as an event store: what rests encrypted is read as it was, and no state rests in the clear.
 import t from 'tap'
-import { partitionOf } from '../../../src/core/partition-of.ts'
+import { partitionOf } from '../../../src/core/partitions/partition-of.ts'
 import { glynStore } from '../../../src/features/glyn-store/glyn-store.ts'
 import { sqliteStore } from '../../../src/features/glyn-store/inner-store.ts'
 import { createNode } from '../../../src/node/create-node.ts'

@@ -1,6 +1,6 @@
 // A carry event copies the state, including personal data that was encrypted in the earlier events.
 import t from 'tap'
-import type { AnyAggregate } from '../../../src/core/aggregate.ts'
+import type { AnyAggregate } from '../../../src/core/aggregate/aggregate.ts'
 import { given } from '../../../src/testing/given.ts'
 import { captureFieldWarnings } from '../../support/field-warnings.ts'
 import { onVirtualTime } from '../../support/virtual-cluster.ts'

@@ -1,8 +1,8 @@
 // An event is acknowledged only when its key is on a majority, and a node that needs a key fetches it.
 import t from 'tap'
-import { type AnyAggregate, defineAggregate } from '../../../src/core/aggregate.ts'
-import type { Command } from '../../../src/core/command.ts'
-import type { DomainEvent } from '../../../src/core/event.ts'
+import { type AnyAggregate, defineAggregate } from '../../../src/core/aggregate/aggregate.ts'
+import type { Command } from '../../../src/core/aggregate/command.ts'
+import type { DomainEvent } from '../../../src/core/events/event.ts'
 import { referenceOf } from '../../../src/store/event-cipher.ts'
 import type { KeyStore } from '../../../src/store/key-store.ts'
 import { createMemoryKeyStore } from '../../../src/store/memory/memory-key-store.ts'

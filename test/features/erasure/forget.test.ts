@@ -1,6 +1,6 @@
 import t from 'tap'
 import type { NodeApi } from '../../../src/api/node-api.ts'
-import type { EventEnvelope } from '../../../src/core/event.ts'
+import type { EventEnvelope } from '../../../src/core/events/event.ts'
 import { type Member, required, startCluster } from '../../support/steering.ts'
 import { onVirtualTime, type World } from '../../support/virtual-cluster.ts'
 import { customer, tell } from './customers.ts'

@@ -1,7 +1,7 @@
 // What `forget` says of members that do not answer, and of logs that nobody leads just now.
 import t from 'tap'
 import { createMemberCalls, type MemberCallsInit } from '../../../src/cluster/member-calls.ts'
-import { encodeJson } from '../../../src/core/json.ts'
+import { encodeJson } from '../../../src/core/json/json.ts'
 import { silentLog } from '../../../src/core/log.ts'
 import { createErasure, type ErasureInit } from '../../../src/features/erasure/erasure.ts'
 import { formatKnownKeys } from '../../../src/features/erasure/known-keys-codec.ts'

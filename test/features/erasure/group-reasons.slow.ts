@@ -1,7 +1,7 @@
 // A rejection may come from any member of a group. If that member has a `subject`, the reason is stored nowhere in plain text.
 import t from 'tap'
-import type { AnyAggregate } from '../../../src/core/aggregate.ts'
-import { reasonNotKept } from '../../../src/core/outcome.ts'
+import type { AnyAggregate } from '../../../src/core/aggregate/aggregate.ts'
+import { reasonNotKept } from '../../../src/core/aggregate/outcome.ts'
 import { defineProcess, send } from '../../../src/index.ts'
 import { till } from '../../node/shop.ts'
 import { startMember } from '../../support/steering.ts'

@@ -3,7 +3,7 @@ import { createReadStream, existsSync, readFileSync, rmSync, truncateSync, write
 import { join } from 'node:path'
 import { gzipSync } from 'node:zlib'
 import t, { type Test } from 'tap'
-import type { EventEnvelope } from '../../../src/core/event.ts'
+import type { EventEnvelope } from '../../../src/core/events/event.ts'
 import { cloudEventsLines } from '../../../src/features/export/cloud-events.ts'
 import { type EventSource, runningSource } from '../../../src/features/export/event-source.ts'
 import { type ExportFormatName, exportFormats } from '../../../src/features/export/export-format.ts'

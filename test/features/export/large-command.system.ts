@@ -2,7 +2,7 @@
 import { createReadStream } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
-import type { EventEnvelope } from '../../../src/core/event.ts'
+import type { EventEnvelope } from '../../../src/core/events/event.ts'
 import { exportToFile } from '../../../src/features/export/run-export.ts'
 import { checkExport } from '../../../src/features/export/run-import.ts'
 import { someEvents, sourceOf } from './some-events.ts'

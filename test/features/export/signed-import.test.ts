@@ -1,8 +1,8 @@
 // An import with an access token: its events have the name of that, and are the events of the file all the same.
 import t from 'tap'
 import type { GivenAppendResult } from '../../../src/api/node-api.ts'
-import type { EventEnvelope } from '../../../src/core/event.ts'
-import { toStoredEvents } from '../../../src/core/record.ts'
+import type { EventEnvelope } from '../../../src/core/events/event.ts'
+import { toStoredEvents } from '../../../src/core/events/record.ts'
 import { createImportWriter } from '../../../src/features/export/import-batch.ts'
 
 const event = (metadata: EventEnvelope['metadata']): EventEnvelope => ({

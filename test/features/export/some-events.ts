@@ -1,6 +1,6 @@
 // Envelopes as a store has them: several aggregates in several partitions, some commands with more than one event.
 
-import type { EventEnvelope } from '../../../src/core/event.ts'
+import type { EventEnvelope } from '../../../src/core/events/event.ts'
 import type { EventSource } from '../../../src/features/export/event-source.ts'
 
 export interface SomeEvents {

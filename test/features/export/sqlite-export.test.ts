@@ -3,7 +3,7 @@ import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, statSync, wri
 import { join } from 'node:path'
 import Sqlite from 'better-sqlite3'
 import t from 'tap'
-import { fromStoredJson } from '../../../src/core/json.ts'
+import { fromStoredJson } from '../../../src/core/json/json.ts'
 import { silentLog } from '../../../src/core/log.ts'
 import { exportToFile, exportToSqlite } from '../../../src/features/export/index.ts'
 import { createControlServer } from '../../../src/server/control-server.ts'

@@ -2,7 +2,7 @@
 import t, { type Test } from 'tap'
 import { z } from 'zod'
 import { ofVisitor } from '../../../src/api/users-api.ts'
-import { coversToken } from '../../../src/core/token.ts'
+import { coversToken } from '../../../src/core/history/token.ts'
 import { watchLimits } from '../../../src/features/live-queries/watch-limits.ts'
 import { defineQuery } from '../../../src/readers/query/define-query.ts'
 import { ChangedKeys } from '../../../src/readers/query/thread/answers/changed-keys.ts'

@@ -1,7 +1,7 @@
 // Live queries on whole nodes, on virtual time.
 import t, { type Test } from 'tap'
 import type { GlynNode } from '../../../src/api/glyn-node.ts'
-import { coversToken } from '../../../src/core/token.ts'
+import { coversToken } from '../../../src/core/history/token.ts'
 import { watchLimits } from '../../../src/features/live-queries/watch-limits.ts'
 import type { AnyQuery } from '../../../src/readers/query/define-query.ts'
 import { createTestCluster } from '../../../src/testing/cluster/create-test-cluster.ts'

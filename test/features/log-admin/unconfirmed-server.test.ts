@@ -1,7 +1,7 @@
 // Commands that are stored on a changed database server while no cache shows whether it has lost commits.
 import t from 'tap'
-import { partitionOf } from '../../../src/core/partition-of.ts'
-import { parseToken } from '../../../src/core/token.ts'
+import { parseToken } from '../../../src/core/history/token.ts'
+import { partitionOf } from '../../../src/core/partitions/partition-of.ts'
 import { adoptDatabase, confirmFailover } from '../../../src/features/log-admin/index.ts'
 import { defineProcess, type GlynNode, send } from '../../../src/index.ts'
 import { counter } from '../../support/counter.ts'

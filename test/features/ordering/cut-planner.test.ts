@@ -1,6 +1,6 @@
 // Cuts give any history the default order, and readers find that order whichever events they lack.
 import t from 'tap'
-import { cutsAggregate } from '../../../src/core/event-order.ts'
+import { cutsAggregate } from '../../../src/core/history/event-order.ts'
 import { silentLog } from '../../../src/core/log.ts'
 import { CutPlanner } from '../../../src/features/ordering/cut-planner.ts'
 import { createCutWriter } from '../../../src/features/ordering/cut-writer.ts'

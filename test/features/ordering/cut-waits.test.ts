@@ -2,7 +2,7 @@
 // effects may come before their causes; commands with `after` are refused instead.
 import t from 'tap'
 import { GlynError } from '../../../src/core/errors.ts'
-import type { Reach } from '../../../src/core/event-order.ts'
+import type { Reach } from '../../../src/core/history/event-order.ts'
 import type { Log } from '../../../src/core/log.ts'
 import { type CutWaits, createCutWaits } from '../../../src/features/ordering/cut-waits.ts'
 import { createManualClock } from '../../mesh/manual-clock.ts'

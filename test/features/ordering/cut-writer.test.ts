@@ -1,9 +1,9 @@
 // The first cut orders all earlier events, even those that its writer has not seen yet. Later cuts are written more often while a reader waits.
 
 import t from 'tap'
+import type { Outcome } from '../../../src/core/aggregate/outcome.ts'
+import type { StoredEvent } from '../../../src/core/events/record.ts'
 import { silentLog } from '../../../src/core/log.ts'
-import type { Outcome } from '../../../src/core/outcome.ts'
-import type { StoredEvent } from '../../../src/core/record.ts'
 import { createCutWriter } from '../../../src/features/ordering/cut-writer.ts'
 import type { RaftStatus } from '../../../src/raft/raft.ts'
 import { createManualClock } from '../../mesh/manual-clock.ts'

@@ -2,7 +2,7 @@
 // and for events from before the order was turned on.
 
 import t from 'tap'
-import { toCut } from '../../../src/core/event-order.ts'
+import { toCut } from '../../../src/core/history/event-order.ts'
 import { defineQuery } from '../../../src/readers/query/define-query.ts'
 import { createMemorySharedStore } from '../../../src/store/memory/memory-shared-store.ts'
 import { counter } from '../../support/counter.ts'

@@ -1,6 +1,6 @@
 // What a cut names is committed. Where the replica here does not hear that from its leader, readers of the order ask another one.
 import t from 'tap'
-import { cutsAggregate } from '../../../src/core/event-order.ts'
+import { cutsAggregate } from '../../../src/core/history/event-order.ts'
 import { silentLog } from '../../../src/core/log.ts'
 import { createEventOrder } from '../../../src/features/ordering/event-order.ts'
 import { createManualClock } from '../../mesh/manual-clock.ts'

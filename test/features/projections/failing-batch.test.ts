@@ -1,7 +1,7 @@
 // A failing batch is narrowed down to one command, which `status` names with the reason but without row values.
 import t from 'tap'
 import { describeFailure } from '../../../src/client/projection/describe-failure.ts'
-import type { EventEnvelope } from '../../../src/core/event.ts'
+import type { EventEnvelope } from '../../../src/core/events/event.ts'
 import { onVirtualTime } from '../../support/virtual-cluster.ts'
 import { catchUp, createMemoryDatabase, pay, startInstance, type Tables, till } from './memory-database.ts'
 

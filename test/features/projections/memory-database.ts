@@ -1,10 +1,10 @@
 // A transactional database in memory, whose read model is the list of handled events, and a way to run projections on it.
 import type { NodeApi } from '../../../src/api/node-api.ts'
 import type { CheckpointStore, ProjectOptions } from '../../../src/api/projections-api.ts'
-import { defineAggregate } from '../../../src/core/aggregate.ts'
-import type { Command } from '../../../src/core/command.ts'
-import type { EventEnvelope } from '../../../src/core/event.ts'
-import type { EventFilter } from '../../../src/core/event-filter.ts'
+import { defineAggregate } from '../../../src/core/aggregate/aggregate.ts'
+import type { Command } from '../../../src/core/aggregate/command.ts'
+import type { EventEnvelope } from '../../../src/core/events/event.ts'
+import type { EventFilter } from '../../../src/core/events/event-filter.ts'
 
 /** Emits one event of the command's type for each amount. */
 export const till = defineAggregate({

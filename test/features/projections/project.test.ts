@@ -2,7 +2,7 @@
 import t from 'tap'
 import type { NodeApi } from '../../../src/api/node-api.ts'
 import { createProject } from '../../../src/client/projection/run-projection.ts'
-import { defineAggregate } from '../../../src/core/aggregate.ts'
+import { defineAggregate } from '../../../src/core/aggregate/aggregate.ts'
 import { silentLog } from '../../../src/core/log.ts'
 import { createTestCluster } from '../../../src/testing/cluster/create-test-cluster.ts'
 import { atLevel, isolate, required, startCluster, startMember } from '../../support/steering.ts'

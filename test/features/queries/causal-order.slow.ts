@@ -2,7 +2,7 @@
 
 import Sqlite from 'better-sqlite3'
 import t from 'tap'
-import { defineAggregate } from '../../../src/core/aggregate.ts'
+import { defineAggregate } from '../../../src/core/aggregate/aggregate.ts'
 import { thisRelease } from '../../../src/core/level.ts'
 import { defineQuery } from '../../../src/readers/query/define-query.ts'
 import { add, atLevel, idIn, isolate, leaderOf, startCluster, startMember } from '../../support/steering.ts'

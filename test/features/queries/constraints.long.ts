@@ -1,6 +1,6 @@
 // A build meets rows before the rows that they refer to, if they were sent first, or if it reads the partitions in turn.
 import t from 'tap'
-import { partitionOf } from '../../../src/core/partition-of.ts'
+import { partitionOf } from '../../../src/core/partitions/partition-of.ts'
 import { defineAggregate, defineQuery } from '../../../src/index.ts'
 import { onVirtualTime } from '../../support/virtual-cluster.ts'
 

@@ -1,7 +1,7 @@
 // On whole nodes, the entries that a query does not want count as done for everything that waits for the query.
 import t, { type Test } from 'tap'
 import type { GlynNode } from '../../../src/api/glyn-node.ts'
-import { coversToken } from '../../../src/core/token.ts'
+import { coversToken } from '../../../src/core/history/token.ts'
 import type { AnyQuery } from '../../../src/readers/query/define-query.ts'
 import { createMemorySharedStore, createSharedMemory } from '../../../src/store/memory/memory-shared-store.ts'
 import { counter } from '../../support/counter.ts'

@@ -10,7 +10,7 @@ import {
   readHistory,
 } from '../../../src/cluster/node-settings.ts'
 import { silentLog } from '../../../src/core/log.ts'
-import { peerIdOf } from '../../../src/core/replica-id.ts'
+import { peerIdOf } from '../../../src/core/partitions/replica-id.ts'
 import { recover } from '../../../src/features/recovery/recover.ts'
 import { planRecovery, type Survivor } from '../../../src/features/recovery/recovery-plan.ts'
 import { createMemoryStore } from '../../../src/store/memory/memory-store.ts'

@@ -2,7 +2,7 @@
 
 import { join } from 'node:path'
 import t from 'tap'
-import type { AnyAggregate } from '../../../src/core/aggregate.ts'
+import type { AnyAggregate } from '../../../src/core/aggregate/aggregate.ts'
 import { createNode } from '../../../src/node/create-node.ts'
 import { directoryOf } from '../../support/directory-of.ts'
 import { eventually } from '../../support/eventually.ts'

@@ -2,7 +2,7 @@
 
 import t from 'tap'
 import type { NodeApi } from '../../../src/api/node-api.ts'
-import type { AnyAggregate } from '../../../src/core/aggregate.ts'
+import type { AnyAggregate } from '../../../src/core/aggregate/aggregate.ts'
 import { orderKeptFor } from '../../node/shop.ts'
 import { onVirtualTime } from '../../support/virtual-cluster.ts'
 import { accountOf, isClosed } from './closed-books.ts'

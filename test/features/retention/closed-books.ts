@@ -1,5 +1,5 @@
 import type { NodeApi } from '../../../src/api/node-api.ts'
-import type { AnyAggregate } from '../../../src/core/aggregate.ts'
+import type { AnyAggregate } from '../../../src/core/aggregate/aggregate.ts'
 import { accountKeptFor } from '../../node/shop.ts'
 
 /** Adds the command `Many`, which emits `amount` deposits of 1. */

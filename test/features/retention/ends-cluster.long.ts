@@ -1,7 +1,7 @@
 // Retention on several nodes: a new leader never assumes that readers are done, and a wrong wall clock makes no event old.
 
 import t from 'tap'
-import type { AnyAggregate } from '../../../src/core/aggregate.ts'
+import type { AnyAggregate } from '../../../src/core/aggregate/aggregate.ts'
 import type { Sleeper, TimeSkips } from '../../../src/core/clock.ts'
 import { markRemoved } from '../../../src/features/retention/delete-aggregate.ts'
 import { type RetentionState, retentionKey } from '../../../src/features/retention/retention-aggregate.ts'

@@ -1,7 +1,7 @@
 // What deletion and retention wait for on slow and faulty clusters, and what `status` says about it.
 import t from 'tap'
 import type { GlynNode } from '../../../src/api/glyn-node.ts'
-import { defineAggregate } from '../../../src/core/aggregate.ts'
+import { defineAggregate } from '../../../src/core/aggregate/aggregate.ts'
 import { after, again, defineHandler, defineProcess, defineQuery } from '../../../src/index.ts'
 import type { NodeOptions } from '../../../src/options/node-options.ts'
 import { orderKeptFor } from '../../node/shop.ts'

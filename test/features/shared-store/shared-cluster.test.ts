@@ -1,7 +1,7 @@
 // Nodes on one shared store. Raft elects the leaders, and the store orders the events.
 import t from 'tap'
 import { GlynError } from '../../../src/core/errors.ts'
-import type { EventEnvelope } from '../../../src/core/event.ts'
+import type { EventEnvelope } from '../../../src/core/events/event.ts'
 import { defineHandler } from '../../../src/readers/handler/define-handler.ts'
 import { send } from '../../../src/readers/process/actions.ts'
 import { defineProcess } from '../../../src/readers/process/define-process.ts'

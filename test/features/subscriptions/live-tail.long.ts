@@ -1,11 +1,11 @@
 // Readers at the end of the log share what is read there: each gets every event once, in order, however fast or slow it is, and
 // wherever it was cut.
 import t from 'tap'
-import type { EventBatch, EventEnvelope } from '../../../src/core/event.ts'
-import { isOfAggregate, type SubscriptionFilter } from '../../../src/core/event-filter.ts'
-import { partitionOf } from '../../../src/core/partition-of.ts'
-import type { StoredEvent } from '../../../src/core/record.ts'
-import { parseToken } from '../../../src/core/token.ts'
+import type { EventBatch, EventEnvelope } from '../../../src/core/events/event.ts'
+import { isOfAggregate, type SubscriptionFilter } from '../../../src/core/events/event-filter.ts'
+import type { StoredEvent } from '../../../src/core/events/record.ts'
+import { parseToken } from '../../../src/core/history/token.ts'
+import { partitionOf } from '../../../src/core/partitions/partition-of.ts'
 import type { FollowInit } from '../../../src/features/subscriptions/follow-feed.ts'
 import { subscribeToFeed } from '../../../src/features/subscriptions/subscription.ts'
 import type { Feed } from '../../../src/pubsub/feed.ts'

@@ -1,9 +1,9 @@
 // A subscription: where it begins, that it can be resumed after any event, and that a slow reader costs no memory.
 import t from 'tap'
 import { GlynError } from '../../../src/core/errors.ts'
-import type { EventEnvelope } from '../../../src/core/event.ts'
-import { partitionOf } from '../../../src/core/partition-of.ts'
-import type { StoredEvent } from '../../../src/core/record.ts'
+import type { EventEnvelope } from '../../../src/core/events/event.ts'
+import type { StoredEvent } from '../../../src/core/events/record.ts'
+import { partitionOf } from '../../../src/core/partitions/partition-of.ts'
 import type { FollowInit } from '../../../src/features/subscriptions/follow-feed.ts'
 import { subscribeToFeed } from '../../../src/features/subscriptions/subscription.ts'
 import type { Feed } from '../../../src/pubsub/feed.ts'

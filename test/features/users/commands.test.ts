@@ -1,6 +1,6 @@
 // The commands of users: their ids, their metadata and their replies.
 import t from 'tap'
-import { isSentByNodes } from '../../../src/core/system-types.ts'
+import { isSentByNodes } from '../../../src/core/aggregate/system-types.ts'
 import { signed, unnamed } from '../../../src/server/callers.ts'
 import { startMemoryNode } from '../../support/memory-node.ts'
 import { ann, application, bob, eve, issuer } from './help-desk.ts'

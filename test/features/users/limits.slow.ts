@@ -1,7 +1,7 @@
 // One user cannot exhaust a node. The users' clock stands still, so no allowance is refilled unless a test moves it.
 
 import t from 'tap'
-import { packToken } from '../../../src/core/token.ts'
+import { packToken } from '../../../src/core/history/token.ts'
 import { realTimers } from '../../../src/time/waiting.ts'
 import { eventually } from '../../support/eventually.ts'
 import { startMemoryNode } from '../../support/memory-node.ts'

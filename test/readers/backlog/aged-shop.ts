@@ -1,5 +1,5 @@
 // A node with a history, whose store counts what is read from it: in all, and in one turn of the event loop.
-import { defineAggregate } from '../../../src/core/aggregate.ts'
+import { defineAggregate } from '../../../src/core/aggregate/aggregate.ts'
 
 const obeys = { emptyState: null, handle: (_, { type }) => ({ type, data: {} }), apply: () => null }
 export const aggregates = [

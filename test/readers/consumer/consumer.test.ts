@@ -1,8 +1,8 @@
 // One consumer in one partition: who asks gets the next events, each in order, and again until somebody says that they are done.
 import t from 'tap'
+import type { Outcome } from '../../../src/core/aggregate/outcome.ts'
+import type { StoredEvent } from '../../../src/core/events/record.ts'
 import { silentLog } from '../../../src/core/log.ts'
-import type { Outcome } from '../../../src/core/outcome.ts'
-import type { StoredEvent } from '../../../src/core/record.ts'
 import { isOutdatedKey, type StoredConsumer } from '../../../src/readers/consumer/consumer.ts'
 import { createConsumerHost } from '../../../src/readers/consumer/consumer-host.ts'
 import {

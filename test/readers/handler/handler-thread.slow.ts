@@ -2,7 +2,7 @@
 import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import t from 'tap'
-import type { EventEnvelope } from '../../../src/core/event.ts'
+import type { EventEnvelope } from '../../../src/core/events/event.ts'
 import { silentLog } from '../../../src/core/log.ts'
 import { systemClock } from '../../../src/platform/system-clock.ts'
 import { listPluginFiles } from '../../../src/plugin/plugin-files.ts'

@@ -1,8 +1,8 @@
 // One call of a handler on this thread: its signal, its deadline, and that nothing of it stays.
 import { AsyncResource } from 'node:async_hooks'
 import t from 'tap'
-import type { Metadata } from '../../../src/core/command.ts'
-import type { EventEnvelope } from '../../../src/core/event.ts'
+import type { Metadata } from '../../../src/core/aggregate/command.ts'
+import type { EventEnvelope } from '../../../src/core/events/event.ts'
 import { normalizeHandler } from '../../../src/readers/handler/define-handler.ts'
 import { runHandler } from '../../../src/readers/handler/run-handler.ts'
 import { withCause } from '../../../src/readers/reactions/cause.ts'

@@ -1,6 +1,6 @@
 // An event that was stored before a deadline reaches its process manager before the timer does.
 import t from 'tap'
-import { partitionOf } from '../../../src/core/partition-of.ts'
+import { partitionOf } from '../../../src/core/partitions/partition-of.ts'
 import { after, again, at, cancel, defineAggregate, defineProcess, every, send } from '../../../src/index.ts'
 import { createTestCluster } from '../../../src/testing/index.ts'
 import { leaderOf, startCluster } from '../../support/steering.ts'

@@ -1,6 +1,6 @@
 // What the steps of one instance store about its timers and its queue. Each input carries the reaction to it.
 import t from 'tap'
-import { forgottenEventType } from '../../../src/core/system-types.ts'
+import { forgottenEventType } from '../../../src/core/aggregate/system-types.ts'
 import { after, again, at, cancel, end, every, send } from '../../../src/readers/process/actions.ts'
 import { asMigrated, scheduleOf, storedSend } from '../../../src/readers/process/instance-timers.ts'
 import { processAggregate } from '../../../src/readers/process/process-aggregate.ts'

@@ -1,6 +1,6 @@
 // What the causal order of a process manager waits for, for how long, and what `status` says about it.
 import t from 'tap'
-import { partitionOf, partitionOfGroup } from '../../../src/core/partition-of.ts'
+import { partitionOf, partitionOfGroup } from '../../../src/core/partitions/partition-of.ts'
 import { createTestCluster } from '../../../src/testing/index.ts'
 import { settle, startCluster, startMember } from '../../support/steering.ts'
 import { onVirtualTime } from '../../support/virtual-cluster.ts'

@@ -2,7 +2,7 @@
 
 import t from 'tap'
 import { thisRelease } from '../../../src/core/level.ts'
-import { partitionOf } from '../../../src/core/partition-of.ts'
+import { partitionOf } from '../../../src/core/partitions/partition-of.ts'
 import { after, cancel, defineAggregate, defineHandler, defineProcess, send } from '../../../src/index.ts'
 import { createTestCluster } from '../../../src/testing/index.ts'
 import { createServedWorld } from '../../support/served-world.ts'

@@ -1,6 +1,6 @@
 // An instance of a process decides once about each thing that it is told, and its event holds all that follows.
 import t from 'tap'
-import { decide } from '../../../src/core/decide.ts'
+import { decide } from '../../../src/core/aggregate/decide.ts'
 import { after, cancel, end, send } from '../../../src/readers/process/actions.ts'
 import { defineProcess, type ProcessReaction } from '../../../src/readers/process/define-process.ts'
 import {

@@ -1,8 +1,8 @@
 // What the four reactions of a process manager send and track for each event and step, also when a command fails.
 import t from 'tap'
+import { reasonNotKept } from '../../../src/core/aggregate/outcome.ts'
+import { pastIdPrefix, removedEventType } from '../../../src/core/aggregate/system-types.ts'
 import { GlynError } from '../../../src/core/errors.ts'
-import { reasonNotKept } from '../../../src/core/outcome.ts'
-import { pastIdPrefix, removedEventType } from '../../../src/core/system-types.ts'
 import { instanceType } from '../../../src/readers/process/process-aggregate.ts'
 import { processReactions } from '../../../src/readers/process/process-reactions.ts'
 import { instanceMisfit, wrongVersion } from '../../../src/readers/process/version-errors.ts'

@@ -1,8 +1,8 @@
 // What follows when a process manager's command fails or is rejected. Each step is named after the command that it sends.
 
 import t from 'tap'
+import { answeredBeforeRestore } from '../../../src/core/aggregate/system-types.ts'
 import { GlynError } from '../../../src/core/errors.ts'
-import { answeredBeforeRestore } from '../../../src/core/system-types.ts'
 import { sendOne } from '../../../src/readers/process/process-sends.ts'
 import { tryUnlisted } from '../../../src/readers/process/process-waiting.ts'
 import { plainEnvironment } from '../reactions/plain-environment.ts'

@@ -1,6 +1,6 @@
 // Batches of a query are bounded by events and by bytes.
 import t from 'tap'
-import type { StoredEvent } from '../../../src/core/record.ts'
+import type { StoredEvent } from '../../../src/core/events/record.ts'
 import { createBatchSize } from '../../../src/readers/query/thread/batch-size.ts'
 
 const events = (count: number, bytes: number): StoredEvent[] =>

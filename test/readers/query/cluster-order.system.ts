@@ -1,6 +1,6 @@
 // A query with `order: 'cluster'` takes the partitions in turn, as the cuts say: in large batches, after failures, and when its thread ends.
 import t from 'tap'
-import type { StoredEvent } from '../../../src/core/record.ts'
+import type { StoredEvent } from '../../../src/core/events/record.ts'
 import { createMemorySource, type MemorySource } from './memory-source.ts'
 import { directoryOf, until, withHost } from './with-host.ts'
 

@@ -1,7 +1,7 @@
 // The states of a query's versions refuse every illegal input, and no interleaving of a real host produces one.
 import t from 'tap'
 import { InvariantError } from '../../../src/core/assert.ts'
-import { hash32 } from '../../../src/core/hash.ts'
+import { hash32 } from '../../../src/core/partitions/hash.ts'
 import { nextLifecycleState } from '../../../src/readers/query/host/lifecycle-state.ts'
 import { steeredHost } from './steered-host.ts'
 

@@ -1,7 +1,7 @@
 // A history in memory behind the port that queries read through.
 import type { Clock } from '../../../src/core/clock.ts'
+import type { StoredEvent } from '../../../src/core/events/record.ts'
 import { silentLog } from '../../../src/core/log.ts'
-import type { StoredEvent } from '../../../src/core/record.ts'
 import { systemClock } from '../../../src/platform/system-clock.ts'
 import { openHeads } from '../../../src/pubsub/closed-heads.ts'
 import { createEventRouter } from '../../../src/pubsub/event-router.ts'

@@ -1,6 +1,6 @@
 // Messages to queries: each once or not at all, in a transaction of its own, bounded, and no trouble for events.
 import t from 'tap'
-import type { QueryMessage } from '../../../src/core/query-message.ts'
+import type { QueryMessage } from '../../../src/core/events/query-message.ts'
 import { defineQuery } from '../../../src/readers/query/define-query.ts'
 import { countingQuery, directoryOf, until, withHost } from './with-host.ts'
 

@@ -2,8 +2,8 @@
 import { existsSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
-import { decodeJson } from '../../../src/core/json.ts'
-import { entryRefOf } from '../../../src/core/record.ts'
+import { entryRefOf } from '../../../src/core/events/record.ts'
+import { decodeJson } from '../../../src/core/json/json.ts'
 import { directoryOf } from '../../support/directory-of.ts'
 import { ask, close, failOn, heads, openRunner, park, raise, routeEach, sqliteError } from './open-runner.ts'
 

@@ -1,7 +1,7 @@
 // Where a runner gets its events from, and how many it takes at once.
 import t from 'tap'
 import { GlynError } from '../../../src/core/errors.ts'
-import { HistoryOffloaded } from '../../../src/core/history-offloaded.ts'
+import { HistoryOffloaded } from '../../../src/core/history/history-offloaded.ts'
 import { routedCharactersMax } from '../../../src/readers/query/runner-messages.ts'
 import { RoutedPages } from '../../../src/readers/query/thread/routed-pages.ts'
 import { heads, localLog, openRunner, raise } from './open-runner.ts'

@@ -3,7 +3,7 @@
 import { hash } from 'node:crypto'
 import t from 'tap'
 import { GlynError } from '../../../src/core/errors.ts'
-import { decodeJson } from '../../../src/core/json.ts'
+import { decodeJson } from '../../../src/core/json/json.ts'
 import { routedEventsMax } from '../../../src/readers/query/runner-messages.ts'
 import { ask, close, heads, localLog, openRunner, raise, routeEach, watch } from './open-runner.ts'
 

@@ -1,5 +1,5 @@
 // A grouped aggregate whose commands change several accounts, and a query that lists their moves.
-import { defineAggregate } from '../../../src/core/aggregate.ts'
+import { defineAggregate } from '../../../src/core/aggregate/aggregate.ts'
 import { defineQuery } from '../../../src/readers/query/define-query.ts'
 
 /** Gives one cent to each of the other accounts. Their entries precede the giver's. */

@@ -1,7 +1,7 @@
 // What the next leader finds: the last part of the checkpoints that is whole, with all that is known.
 import t from 'tap'
+import type { CommandEnvelope } from '../../../src/core/aggregate/command.ts'
 import type { Clock } from '../../../src/core/clock.ts'
-import type { CommandEnvelope } from '../../../src/core/command.ts'
 import { limits } from '../../../src/core/limits.ts'
 import { silentLog } from '../../../src/core/log.ts'
 import { systemClock } from '../../../src/platform/system-clock.ts'

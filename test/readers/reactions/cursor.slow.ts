@@ -2,8 +2,8 @@
 // not done is.
 
 import t from 'tap'
+import type { StoredEvent } from '../../../src/core/events/record.ts'
 import { silentLog } from '../../../src/core/log.ts'
-import type { StoredEvent } from '../../../src/core/record.ts'
 import { systemClock } from '../../../src/platform/system-clock.ts'
 import { createCursor } from '../../../src/readers/reactions/cursor.ts'
 import type { ReactionEnvironment } from '../../../src/readers/reactions/reaction.ts'

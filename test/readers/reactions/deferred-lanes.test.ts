@@ -1,6 +1,6 @@
 // When the concurrent cursor defers a lane, and what may happen during each of its reads and writes.
 import t from 'tap'
-import { forgottenEventType } from '../../../src/core/system-types.ts'
+import { forgottenEventType } from '../../../src/core/aggregate/system-types.ts'
 import { parkedMax } from '../../../src/readers/dead-letters/parked-events.ts'
 import { withAdvice } from '../../../src/readers/reactions/call-errors.ts'
 import { createDeferredList } from '../../../src/readers/reactions/deferred-list.ts'

@@ -1,8 +1,8 @@
 // What people write: delays, actions, definitions of handlers and processes, and what is refused, by name.
 import t from 'tap'
-import { defineAggregate } from '../../../src/core/aggregate.ts'
-import type { Command } from '../../../src/core/command.ts'
-import { parseDelay } from '../../../src/core/delay.ts'
+import { defineAggregate } from '../../../src/core/aggregate/aggregate.ts'
+import type { Command } from '../../../src/core/aggregate/command.ts'
+import { parseDelay } from '../../../src/core/text/delay.ts'
 import { defineHandler, normalizeHandler } from '../../../src/readers/handler/define-handler.ts'
 import { after, at, cancel, end, send, sortActions } from '../../../src/readers/process/actions.ts'
 import { defineProcess } from '../../../src/readers/process/define-process.ts'

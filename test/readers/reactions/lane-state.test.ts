@@ -2,7 +2,7 @@
 import * as fc from 'fast-check'
 import t, { type Test } from 'tap'
 import { InvariantError } from '../../../src/core/assert.ts'
-import { blame } from '../../../src/core/blame.ts'
+import { blame } from '../../../src/readers/blame.ts'
 import { AggregateLane } from '../../../src/readers/reactions/aggregate-lane.ts'
 import { decideAfterFailure } from '../../../src/readers/reactions/failure-policy.ts'
 import { newLane, nextLaneState, waitOf } from '../../../src/readers/reactions/lane-state.ts'

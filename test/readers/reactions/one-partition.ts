@@ -1,11 +1,11 @@
 // One partition in memory, with its real aggregates, and whoever leads it: what reactions come to, also after a crash, in milliseconds.
-import { defineAggregate } from '../../../src/core/aggregate.ts'
-import type { AggregateKey, CommandEnvelope } from '../../../src/core/command.ts'
-import { decide } from '../../../src/core/decide.ts'
+import { defineAggregate } from '../../../src/core/aggregate/aggregate.ts'
+import type { AggregateKey, CommandEnvelope } from '../../../src/core/aggregate/command.ts'
+import { decide } from '../../../src/core/aggregate/decide.ts'
+import type { Outcome } from '../../../src/core/aggregate/outcome.ts'
 import { GlynError } from '../../../src/core/errors.ts'
+import type { StoredEvent } from '../../../src/core/events/record.ts'
 import { silentLog } from '../../../src/core/log.ts'
-import type { Outcome } from '../../../src/core/outcome.ts'
-import type { StoredEvent } from '../../../src/core/record.ts'
 import { createEventRouter } from '../../../src/pubsub/event-router.ts'
 import {
   createReactions,

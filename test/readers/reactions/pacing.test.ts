@@ -1,7 +1,7 @@
 // How the parts around the cursors limit their work, and what they leave behind when they end.
 import { getEventListeners } from 'node:events'
 import t from 'tap'
-import { ownIdPrefix, userIdPrefix } from '../../../src/core/system-types.ts'
+import { ownIdPrefix, userIdPrefix } from '../../../src/core/aggregate/system-types.ts'
 import { createBacklogCommands } from '../../../src/readers/reactions/backlog-commands.ts'
 import { createCallGate } from '../../../src/readers/reactions/call-gate.ts'
 import { Halted, readmit } from '../../../src/readers/reactions/lane-turn.ts'

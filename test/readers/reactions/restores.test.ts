@@ -1,7 +1,7 @@
 // After a restore, new events must not be mistaken for lost ones, neither by outside systems nor by partitions that were backed up later than others.
 // A backup without a restore point has such partitions.
 import t from 'tap'
-import { partitionOf } from '../../../src/core/partition-of.ts'
+import { partitionOf } from '../../../src/core/partitions/partition-of.ts'
 import { fillStore } from '../../../src/features/backup/restore-backup.ts'
 import { writeBackup } from '../../../src/features/backup/write-backup.ts'
 import { refusedKey } from '../../../src/readers/dead-letters/refused-commands.ts'

@@ -1,7 +1,7 @@
 // A reaction is woken only for its events. The entries that it skips count as done, and it never skips one that it wants.
 import t from 'tap'
 import type { GlynNode } from '../../../src/api/glyn-node.ts'
-import { defineAggregate } from '../../../src/core/aggregate.ts'
+import { defineAggregate } from '../../../src/core/aggregate/aggregate.ts'
 import { defineHandler } from '../../../src/readers/handler/define-handler.ts'
 import { defineProcess } from '../../../src/readers/process/define-process.ts'
 import { onVirtualTime, type World } from '../../support/virtual-cluster.ts'

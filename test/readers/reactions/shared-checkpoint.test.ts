@@ -1,6 +1,6 @@
 // Checkpoints on a shared store, where one that leads no more does not know it yet.
 import t from 'tap'
-import type { AggregateKey } from '../../../src/core/command.ts'
+import type { AggregateKey } from '../../../src/core/aggregate/command.ts'
 import { silentLog } from '../../../src/core/log.ts'
 import { systemClock } from '../../../src/platform/system-clock.ts'
 import {

@@ -1,6 +1,6 @@
 // Which events a reaction reads and receives, also while the file of their aggregate has not loaded.
 import t from 'tap'
-import { lostEventType, pastIdPrefix } from '../../../src/core/system-types.ts'
+import { lostEventType, pastIdPrefix } from '../../../src/core/aggregate/system-types.ts'
 import { mayWantKind, waitingForFiles } from '../../../src/readers/reactions/reaction.ts'
 import { readFilter } from '../../../src/readers/reactions/read-filter.ts'
 

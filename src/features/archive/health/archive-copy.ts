@@ -1,7 +1,7 @@
 // Checks the lag of the archive, and that every member could take over writing it.
 
 import type { Finding } from '../../../api/health-check.ts'
-import { formatDuration } from '../../../core/format.ts'
+import { formatDuration } from '../../../core/text/format.ts'
 import { remedyOr } from '../../../machine/machine-faults.ts'
 import type { ArchiveHealthSources } from './health-sources.ts'
 

@@ -1,9 +1,9 @@
 // Checks that events which this node has offloaded to the archive still have a full copy on a voter's disk.
 import type { Finding } from '../../../api/health-check.ts'
 import type { ClusterNode } from '../../../cluster/cluster-state.ts'
-import { formatIds } from '../../../core/format.ts'
 import { levelForFullCopies, levelOf } from '../../../core/level.ts'
-import { peerIdOf, type ReplicaId } from '../../../core/replica-id.ts'
+import { peerIdOf, type ReplicaId } from '../../../core/partitions/replica-id.ts'
+import { formatIds } from '../../../core/text/format.ts'
 import type { ArchiveHealthSources } from './health-sources.ts'
 
 /** What a member does with old events. Null for a member of an older release that has not described its archive recently. */

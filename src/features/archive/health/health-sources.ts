@@ -1,6 +1,6 @@
 // The data that the health checks of the archive read.
 import type { ClusterSources } from '../../../api/health-check.ts'
-import type { GroupStatus } from '../../../core/group-status.ts'
+import type { GroupStatus } from '../../../core/partitions/group-status.ts'
 import type { MissingLocations } from '../known-locations.ts'
 
 export interface ArchiveHealthSources extends ClusterSources {

@@ -2,7 +2,7 @@
 
 import type { ArchiveState, KeyCopyState } from '../../../api/archive-status.ts'
 import type { Finding } from '../../../api/health-check.ts'
-import { formatDuration } from '../../../core/format.ts'
+import { formatDuration } from '../../../core/text/format.ts'
 import type { ArchiveHealthSources } from './health-sources.ts'
 
 /** The keys are copied every ten seconds. */

@@ -1,6 +1,6 @@
 // Checks that a cluster still has the archive and the key copy that it once had.
 import type { Finding } from '../../../api/health-check.ts'
-import { controllerPartition } from '../../../core/partition-of.ts'
+import { controllerPartition } from '../../../core/partitions/partition-of.ts'
 import type { ArchiveHealthSources } from './health-sources.ts'
 
 /** Only the leader of the controller reports, because only its options decide what is written. */

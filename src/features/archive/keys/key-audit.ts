@@ -1,10 +1,10 @@
 // Checks a key copy against the history that `restore` or `backup verify` reads: every encrypted event needs a key that decrypts it.
 
-import { aggregateName } from '../../../core/aggregate-name.ts'
-import type { AggregateKey } from '../../../core/command.ts'
+import { aggregateName } from '../../../core/aggregate/aggregate-name.ts'
+import type { AggregateKey } from '../../../core/aggregate/command.ts'
 import { GlynError, hasCode } from '../../../core/errors.ts'
-import { type StoredEvent, toStoredEvents } from '../../../core/record.ts'
-import { parseSealed, sealedField } from '../../../core/sealed-data.ts'
+import { type StoredEvent, toStoredEvents } from '../../../core/events/record.ts'
+import { parseSealed, sealedField } from '../../../core/events/sealed-data.ts'
 import type { Entry } from '../../../raft/entry.ts'
 import { openRow } from '../../../store/event-cipher.ts'
 import type { KeyStore, KnownKeys } from '../../../store/key-store.ts'

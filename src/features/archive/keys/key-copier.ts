@@ -1,8 +1,8 @@
 // Runs the key copy (`--keys-to`) on the node that writes the archive. It has its own loop, so a slow key location never delays the archive.
 import type { ArchiveState, KeyCopyState } from '../../../api/archive-status.ts'
 import type { Clock } from '../../../core/clock.ts'
-import { counted } from '../../../core/counted.ts'
 import { GlynError, messageOf } from '../../../core/errors.ts'
+import { counted } from '../../../core/text/counted.ts'
 import type { SubjectKey } from '../../../store/key-store.ts'
 import { createOneAtATime, repeat, sharingNext } from '../../../time/waiting.ts'
 import { oneCallAtATime } from '../locations/one-call-at-a-time.ts'

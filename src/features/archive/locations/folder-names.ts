@@ -2,8 +2,8 @@
 // `opendir` is no alternative: where a file system reports no file types, as NFS may, it makes a synchronous call for each name.
 import { once } from 'node:events'
 import { readdir } from 'node:fs/promises'
+import { isClutter } from '../../../core/code/folder-clutter.ts'
 import { entryPointUrl } from '../../../core/entry-points.ts'
-import { isClutter } from '../../../core/folder-clutter.ts'
 import { countAsFileCall } from '../../../platform/file-calls.ts'
 import { GuardedWorker } from '../../../threads/guarded-worker.ts'
 import { sliceLength } from '../../../time/slices.ts'

@@ -1,7 +1,7 @@
 // Bounds the calls to an object store: each has a deadline, and only one is in progress.
 import type { Cancel, Clock } from '../../../core/clock.ts'
 import { GlynError } from '../../../core/errors.ts'
-import { formatDuration } from '../../../core/format.ts'
+import { formatDuration } from '../../../core/text/format.ts'
 import type { ObjectStore } from './object-store.ts'
 
 /** A call that takes longer than this is reported in `status`. */

@@ -1,7 +1,7 @@
 // Deadlines and retries for commands that read an archive, such as `restore`. A running node instead tries again in its next round.
 import type { Clock, Random } from '../../../core/clock.ts'
 import { fullMessage, GlynError, isGlynError } from '../../../core/errors.ts'
-import { formatDuration } from '../../../core/format.ts'
+import { formatDuration } from '../../../core/text/format.ts'
 import { backoffMs, pause } from '../../../time/waiting.ts'
 import { isPermanentFailure, type ObjectStore } from './object-store.ts'
 

@@ -2,7 +2,7 @@
 // every series of a fresh listing, and in the intact parts of damaged objects.
 import type { Clock } from '../../../core/clock.ts'
 import { type GlynError, hasCode } from '../../../core/errors.ts'
-import type { OffloadedBlock } from '../../../core/history-offloaded.ts'
+import type { OffloadedBlock } from '../../../core/history/history-offloaded.ts'
 import type { ArchivableBlocks } from '../../../store/archivable.ts'
 import { type ArchiveReader, damagedIncrementOf, ignoreDamage } from '../format/archive-series.ts'
 import type { IncrementRef } from '../format/increment.ts'

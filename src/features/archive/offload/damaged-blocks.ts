@@ -1,7 +1,7 @@
 // Remembers the blocks that are damaged in the archive or hit a corrupt page in the local store, so that their fetches back off.
 import type { Clock } from '../../../core/clock.ts'
 import type { GlynError } from '../../../core/errors.ts'
-import type { OffloadedBlock } from '../../../core/history-offloaded.ts'
+import type { OffloadedBlock } from '../../../core/history/history-offloaded.ts'
 
 /** Damage rarely resolves without a repair, and each attempt reads whole objects, which a bucket charges for. */
 const pauseMsMax = 300_000

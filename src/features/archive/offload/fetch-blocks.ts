@@ -1,9 +1,9 @@
 // Fetches offloaded blocks from the archive for the readers of old events. It queues the downloads, shares them between readers,
 // and retries those that fail.
 import { GlynError, messageOf } from '../../../core/errors.ts'
-import { formatDuration } from '../../../core/format.ts'
-import type { OffloadedBlock } from '../../../core/history-offloaded.ts'
+import type { OffloadedBlock } from '../../../core/history/history-offloaded.ts'
 import type { Log } from '../../../core/log.ts'
+import { formatDuration } from '../../../core/text/format.ts'
 import { createOneAtATime, pause, withHardDeadline } from '../../../time/waiting.ts'
 import { type DownloadContext, downloadBlocks } from './block-download.ts'
 import { createCachedListing } from './cached-listing.ts'

@@ -1,7 +1,7 @@
 // Finds the entries of offloaded blocks among the increments of an archive.
 import type { Clock } from '../../../core/clock.ts'
 import { GlynError } from '../../../core/errors.ts'
-import type { OffloadedBlock } from '../../../core/history-offloaded.ts'
+import type { OffloadedBlock } from '../../../core/history/history-offloaded.ts'
 import type { Entry } from '../../../raft/entry.ts'
 import { nextTurn } from '../../../time/waiting.ts'
 import { type ArchiveReader, ignoreDamage, readIncrementsForward } from '../format/archive-series.ts'

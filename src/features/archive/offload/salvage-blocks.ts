@@ -1,5 +1,5 @@
 // Finds offloaded blocks in the intact parts of damaged objects. The caller verifies each block by its hash.
-import type { OffloadedBlock } from '../../../core/history-offloaded.ts'
+import type { OffloadedBlock } from '../../../core/history/history-offloaded.ts'
 import type { Entry } from '../../../raft/entry.ts'
 import type { ArchiveReader } from '../format/archive-series.ts'
 import { framesOf, type IncrementRef } from '../format/increment.ts'

@@ -1,7 +1,7 @@
 // Verifies the entries of a fetched block against the hashes that this node has kept, and stores them in its cache.
 import { invariant } from '../../../core/assert.ts'
 import { GlynError } from '../../../core/errors.ts'
-import type { OffloadedBlock } from '../../../core/history-offloaded.ts'
+import type { OffloadedBlock } from '../../../core/history/history-offloaded.ts'
 import type { Entry } from '../../../raft/entry.ts'
 import type { ArchivableBlocks, FetchedBlock } from '../../../store/archivable.ts'
 import { encodeBlock } from '../../../store/block.ts'

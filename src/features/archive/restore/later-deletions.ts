@@ -1,11 +1,11 @@
 // Reads what an archive holds after a restore point. Aggregates that were deleted later must stay deleted, because the deletion may have been a
 // lawful erasure. The same pass finds out which events before the requested time the restore point lacks.
 
-import { aggregateName } from '../../../core/aggregate-name.ts'
-import type { AggregateKey } from '../../../core/command.ts'
+import { aggregateName } from '../../../core/aggregate/aggregate-name.ts'
+import type { AggregateKey } from '../../../core/aggregate/command.ts'
+import { isDeletion, isSystemType, removedEventType } from '../../../core/aggregate/system-types.ts'
 import { GlynError, hasCode } from '../../../core/errors.ts'
-import type { CommandRecord } from '../../../core/record.ts'
-import { isDeletion, isSystemType, removedEventType } from '../../../core/system-types.ts'
+import type { CommandRecord } from '../../../core/events/record.ts'
 import type { Entry } from '../../../raft/entry.ts'
 import { decodeRecord } from '../../../store/record-codec.ts'
 import type { BackupHeader, RequestedTime } from '../../backup/index.ts'

@@ -3,8 +3,8 @@
 // That cluster may have been production or a staging copy, and only an operator knows which. Its removals are therefore
 // reported, and applied only if the operator names it.
 import type { ClusterSettings } from '../../../cluster/cluster-state.ts'
-import { aggregateName } from '../../../core/aggregate-name.ts'
-import type { AggregateKey } from '../../../core/command.ts'
+import { aggregateName } from '../../../core/aggregate/aggregate-name.ts'
+import type { AggregateKey } from '../../../core/aggregate/command.ts'
 import { GlynError, messageOf } from '../../../core/errors.ts'
 import type { KeyStore, KnownKeys } from '../../../store/key-store.ts'
 import type { OtherRemovals, RestoredHistory } from '../../backup/index.ts'

@@ -1,8 +1,8 @@
 // Presents an archive as the byte stream of a backup, up to the last restore point before a given time. `restore` and
 // `verify` therefore treat archives exactly like backups.
-import type { AggregateKey } from '../../../core/command.ts'
+import type { AggregateKey } from '../../../core/aggregate/command.ts'
 import { GlynError, hasCode } from '../../../core/errors.ts'
-import { formatToken } from '../../../core/token.ts'
+import { formatToken } from '../../../core/history/token.ts'
 import { type BackupHeader, backupVersion, encodeBackup } from '../../backup/index.ts'
 import {
   type ArchiveReader,

@@ -1,8 +1,8 @@
 // Finds the clusters of an archive location that share a history with one cluster: its restored copies, its origin, and their copies.
 import type { ClusterSettings } from '../../../cluster/cluster-state.ts'
-import type { AggregateKey } from '../../../core/command.ts'
+import type { AggregateKey } from '../../../core/aggregate/command.ts'
+import { forgetIdPrefix, isDeletion, isSystemType } from '../../../core/aggregate/system-types.ts'
 import { hasCode } from '../../../core/errors.ts'
-import { forgetIdPrefix, isDeletion, isSystemType } from '../../../core/system-types.ts'
 import type { Entry } from '../../../raft/entry.ts'
 import { decodeRecord } from '../../../store/record-codec.ts'
 import { type ArchiveReader, ignoreDamage } from '../format/archive-series.ts'

@@ -1,7 +1,7 @@
 // Finds the tail of the archive: the increment after which the writer continues.
 import { GlynError, hasCode } from '../../../core/errors.ts'
-import { formatIds } from '../../../core/format.ts'
-import type { Positions } from '../../../core/position.ts'
+import type { Positions } from '../../../core/history/position.ts'
+import { formatIds } from '../../../core/text/format.ts'
 import { withHardDeadline } from '../../../time/waiting.ts'
 import { type ArchiveReader, ignoreDamage, readIncrementsBackward } from '../format/archive-series.ts'
 import type { End, Ends, Increment, IncrementRef } from '../format/increment.ts'

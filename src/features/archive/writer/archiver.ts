@@ -6,7 +6,7 @@
 
 import type { ArchiveState } from '../../../api/archive-status.ts'
 import { GlynError, messageOf } from '../../../core/errors.ts'
-import { type Fault, faultOf } from '../../../core/faults.ts'
+import { type Fault, faultOf } from '../../../core/failures/faults.ts'
 import { untilAborted } from '../../../time/interruptible.ts'
 import { createOneAtATime, sharingNext } from '../../../time/waiting.ts'
 import type { Ends, IncrementRef } from '../format/increment.ts'

@@ -5,10 +5,10 @@
 
 import { waitUntil } from '../../../cluster/enter-cluster.ts'
 import { GlynError, messageOf } from '../../../core/errors.ts'
+import type { Positions } from '../../../core/history/position.ts'
+import { parseToken } from '../../../core/history/token.ts'
 import type { Log } from '../../../core/log.ts'
-import { controllerPartition } from '../../../core/partition-of.ts'
-import type { Positions } from '../../../core/position.ts'
-import { parseToken } from '../../../core/token.ts'
+import { controllerPartition } from '../../../core/partitions/partition-of.ts'
 import type { Feed } from '../../../pubsub/feed.ts'
 import type { LogReader } from '../../../raft/raft.ts'
 import { pause, repeat, withHardDeadline, within } from '../../../time/waiting.ts'

@@ -1,7 +1,7 @@
 // Chooses where the next increment ends: at a restore point, if one can be made. A partition without a leader does not block the others.
 import { GlynError, isGlynError } from '../../../core/errors.ts'
-import { formatIds } from '../../../core/format.ts'
-import type { Positions } from '../../../core/position.ts'
+import type { Positions } from '../../../core/history/position.ts'
+import { formatIds } from '../../../core/text/format.ts'
 import type { LogCopy } from '../../../readers/log-copy.ts'
 import type { RestorePoints } from '../../backup/index.ts'
 

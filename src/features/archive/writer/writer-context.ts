@@ -1,8 +1,8 @@
 // The dependencies that the parts of the archive writer share.
 import type { ClusterSettings } from '../../../cluster/cluster-state.ts'
 import type { Clock } from '../../../core/clock.ts'
+import type { Positions } from '../../../core/history/position.ts'
 import type { Log } from '../../../core/log.ts'
-import type { Positions } from '../../../core/position.ts'
 import type { LogCopy } from '../../../readers/log-copy.ts'
 import type { RestorePoints } from '../../backup/index.ts'
 import type { Ends } from '../format/increment.ts'

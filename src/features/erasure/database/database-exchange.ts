@@ -3,7 +3,7 @@
 
 import type { Cancel, Clock } from '../../../core/clock.ts'
 import { GlynError, isGlynError, messageOf } from '../../../core/errors.ts'
-import { faultOf } from '../../../core/faults.ts'
+import { faultOf } from '../../../core/failures/faults.ts'
 import type { Log } from '../../../core/log.ts'
 import { type KnownKeys, subjectsToForget } from '../../../store/key-store.ts'
 import { repeat } from '../../../time/waiting.ts'

@@ -1,7 +1,8 @@
 // Decides which of a call's conditional grants hold. A cached state can grant a call, but only a new one can refuse it.
-import { aggregateName } from '../../../core/aggregate-name.ts'
+
+import type { Rights } from '../../../core/access/rights.ts'
+import { aggregateName } from '../../../core/aggregate/aggregate-name.ts'
 import { fullMessage, GlynError } from '../../../core/errors.ts'
-import type { Rights } from '../../../core/rights.ts'
 import type { Candidate, Condition } from './conditional-grants.ts'
 import { keyOf, stateTimes, type TenantState, type TenantStates } from './tenant-states.ts'
 

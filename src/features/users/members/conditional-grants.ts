@@ -1,9 +1,10 @@
 // Grants that depend on an aggregate's state. A call names its tenant, and so turns such a grant into an ordinary permission
 // with conditions. Nodes and `givenUser` share this code.
-import type { AggregateKey } from '../../../core/command.ts'
-import type { FixedParameters } from '../../../core/fixed-parameters.ts'
-import { checkName } from '../../../core/names.ts'
-import { coversCall, type Permission, type UserCall } from '../../../core/rights.ts'
+
+import type { FixedParameters } from '../../../core/access/fixed-parameters.ts'
+import { coversCall, type Permission, type UserCall } from '../../../core/access/rights.ts'
+import type { AggregateKey } from '../../../core/aggregate/command.ts'
+import { checkName } from '../../../core/aggregate/names.ts'
 
 /** The result of `allow.idsWhere`. */
 export class Selector {

@@ -2,9 +2,9 @@
 // the cost follows the active tenants, and not the users or the commits.
 import { LRUCache } from 'lru-cache'
 import type { LoadedState } from '../../../aggregates/journal.ts'
+import type { AggregateKey } from '../../../core/aggregate/command.ts'
 import type { Clock } from '../../../core/clock.ts'
-import type { AggregateKey } from '../../../core/command.ts'
-import { deepFreeze } from '../../../core/deep-freeze.ts'
+import { deepFreeze } from '../../../core/state/deep-freeze.ts'
 import { sharingNext, within } from '../../../time/waiting.ts'
 
 export const stateTimes = {

@@ -2,9 +2,9 @@
 
 import type { Cancel, Clock } from '../../../core/clock.ts'
 import { GlynError, messageOf } from '../../../core/errors.ts'
-import { locatedMessage } from '../../../core/located-message.ts'
-import { stringify } from '../../../core/non-json-values.ts'
-import type { Positions } from '../../../core/position.ts'
+import { locatedMessage } from '../../../core/failures/located-message.ts'
+import type { Positions } from '../../../core/history/position.ts'
+import { stringify } from '../../../core/json/non-json-values.ts'
 import { type ErrorText, toError } from '../../../plugin/error-text.ts'
 import type { IncompleteReadModel } from '../query.ts'
 import type { AskKind } from '../runner-messages.ts'

@@ -1,7 +1,7 @@
 // Finds the heads up to which a query in the causal order may read. They must be closed, and the router must have
 // delivered their events, because the runner would otherwise read those a second time.
 import type { Clock } from '../../../core/clock.ts'
-import type { Positions } from '../../../core/position.ts'
+import type { Positions } from '../../../core/history/position.ts'
 import { reaches } from '../../../pubsub/closed-heads.ts'
 import type { EventSource } from '../query.ts'
 

@@ -1,8 +1,8 @@
 // Delivers published messages to the runner of one query. Delivery is at most once, and messages beyond the limits are
 // dropped.
 import type { Clock } from '../../../core/clock.ts'
+import type { QueryMessage } from '../../../core/events/query-message.ts'
 import type { Log } from '../../../core/log.ts'
-import type { QueryMessage } from '../../../core/query-message.ts'
 import type { MessageCounts } from '../query.ts'
 import type { QueryLimits } from '../query-limits.ts'
 import type { FromRunner, ToRunner } from '../runner-messages.ts'

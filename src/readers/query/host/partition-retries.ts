@@ -1,10 +1,10 @@
 // Tracks the partitions in which a query fails: consecutive failures, the backoff, and when to park an entry.
 
-import { blame } from '../../../core/blame.ts'
-import { unavailableWaitMs } from '../../../core/causal-order.ts'
 import type { Cancel, Clock } from '../../../core/clock.ts'
+import { unavailableWaitMs } from '../../../core/history/causal-order.ts'
 import { type LastError, newestError } from '../../../plugin/error-text.ts'
 import { type Backoff, backoffMs } from '../../../time/waiting.ts'
+import { blame } from '../../blame.ts'
 
 export interface PartitionRetriesInit extends Backoff {
   readonly clock: Clock

@@ -2,8 +2,8 @@
 // a partial answer.
 
 import type { Clock } from '../../../core/clock.ts'
-import { counted } from '../../../core/counted.ts'
 import { messageOf } from '../../../core/errors.ts'
+import { counted } from '../../../core/text/counted.ts'
 import { pause } from '../../../time/waiting.ts'
 import type { EventSource, IncompleteReadModel } from '../query.ts'
 import type { BuildingMark } from '../thread/read-model/building-mark.ts'

@@ -2,9 +2,9 @@
 // is retried, an entry is parked, or the thread is restarted or stopped.
 
 import type { Cancel, Clock } from '../../../core/clock.ts'
-import { counted } from '../../../core/counted.ts'
 import { GlynError } from '../../../core/errors.ts'
 import type { Log } from '../../../core/log.ts'
+import { counted } from '../../../core/text/counted.ts'
 import type { ErrorMemory, ErrorText, LastError } from '../../../plugin/error-text.ts'
 import type { PluginThread } from '../../../plugin/plugin-thread.ts'
 import { codeDeadlines } from '../../../time/code-deadlines.ts'

@@ -5,7 +5,7 @@
 // those ranges as done at once (see `query-progress.ts`).
 import { invariant } from '../../../core/assert.ts'
 import type { Cancel, Clock } from '../../../core/clock.ts'
-import { hash32 } from '../../../core/hash.ts'
+import { hash32 } from '../../../core/partitions/hash.ts'
 import { Alarm } from '../../../time/alarm.ts'
 import type { EventSource } from '../query.ts'
 import type { QueryDeclaration } from '../query-declaration.ts'

@@ -1,5 +1,5 @@
 // The identity of one query version: its name, its code, and whether it is the serving version.
-import { hints } from '../../../core/terminal-hints.ts'
+import { hints } from '../../../core/text/terminal-hints.ts'
 import type { FileHash } from '../../../plugin/plugin-parts.ts'
 import { mixedHash } from '../../../plugin/released-hashes.ts'
 import type { KeptCode } from '../../../plugin/resolve-hook.ts'

@@ -1,7 +1,7 @@
 // One query as its host sees it. Each call goes to the version that it concerns: the serving one, the next one, or both.
 
 import { GlynError } from '../../../core/errors.ts'
-import type { QueryMessage } from '../../../core/query-message.ts'
+import type { QueryMessage } from '../../../core/events/query-message.ts'
 import { within } from '../../../time/waiting.ts'
 import { WorkMeter } from '../../../time/work-meter.ts'
 import type { CopyState } from '../copy-state.ts'

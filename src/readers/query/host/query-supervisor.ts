@@ -2,8 +2,8 @@
 // `runner-reports.ts` handles what the runner sends back.
 
 import { GlynError } from '../../../core/errors.ts'
-import { locatedMessage } from '../../../core/located-message.ts'
-import type { QueryMessage } from '../../../core/query-message.ts'
+import type { QueryMessage } from '../../../core/events/query-message.ts'
+import { locatedMessage } from '../../../core/failures/located-message.ts'
 import { createErrorMemory, type ErrorMemory, toError } from '../../../plugin/error-text.ts'
 import { hashParts } from '../../../plugin/plugin-parts.ts'
 import { createPluginThread, type PluginThread } from '../../../plugin/plugin-thread.ts'

@@ -1,9 +1,10 @@
 // The events that the router has delivered for one query version, until they are sent to its runner.
+
+import { forgottenEventType, isForReaders } from '../../../core/aggregate/system-types.ts'
 import { invariant } from '../../../core/assert.ts'
-import { type EventFilter, passesSinceRenamed, type RenamedTypes } from '../../../core/event-filter.ts'
-import type { Positions } from '../../../core/position.ts'
-import { entryRefOf, type StoredEvent } from '../../../core/record.ts'
-import { forgottenEventType, isForReaders } from '../../../core/system-types.ts'
+import { type EventFilter, passesSinceRenamed, type RenamedTypes } from '../../../core/events/event-filter.ts'
+import { entryRefOf, type StoredEvent } from '../../../core/events/record.ts'
+import type { Positions } from '../../../core/history/position.ts'
 import type { Delivery, RangeEnd, Route } from '../../../pubsub/event-router.ts'
 import type { EventKind } from '../../../pubsub/kind-table.ts'
 import { charactersOf } from '../../../store/event-page.ts'

@@ -2,7 +2,7 @@
 
 import { invariant } from '../../../core/assert.ts'
 import { fromErrorBody } from '../../../core/errors.ts'
-import { noOrder } from '../../../core/event-order.ts'
+import { noOrder } from '../../../core/history/event-order.ts'
 import { machineFaultNamed, machineFaults } from '../../../machine/machine-faults.ts'
 import { type ErrorMemory, type ErrorText, toErrorText } from '../../../plugin/error-text.ts'
 import type { PluginThread } from '../../../plugin/plugin-thread.ts'

@@ -2,7 +2,7 @@
 
 import type { Clock } from '../../../core/clock.ts'
 import { GlynError, hasCode } from '../../../core/errors.ts'
-import { cutsPartition, noOrder } from '../../../core/event-order.ts'
+import { cutsPartition, noOrder } from '../../../core/history/event-order.ts'
 import { toOwnErrorText } from '../../../plugin/error-text.ts'
 import { withHardDeadline } from '../../../time/waiting.ts'
 import type { EventSource } from '../query.ts'

@@ -1,8 +1,8 @@
 // What the supervisor of a query version needs from its host, and what it offers.
 
 import type { Clock } from '../../../core/clock.ts'
+import type { QueryMessage } from '../../../core/events/query-message.ts'
 import type { Log } from '../../../core/log.ts'
-import type { QueryMessage } from '../../../core/query-message.ts'
 import type { ErrorText } from '../../../plugin/error-text.ts'
 import type { PluginThreadInit } from '../../../plugin/plugin-thread.ts'
 import type { HeadHistory } from '../../../time/head-history.ts'

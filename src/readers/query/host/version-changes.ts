@@ -3,7 +3,7 @@
 
 import { messageOf } from '../../../core/errors.ts'
 import type { LogFields } from '../../../core/log.ts'
-import { hints } from '../../../core/terminal-hints.ts'
+import { hints } from '../../../core/text/terminal-hints.ts'
 import { within } from '../../../time/waiting.ts'
 import { type LifecycleInput, type LifecycleState, nextLifecycleState } from './lifecycle-state.ts'
 import type { QueryVersion, VersionHost } from './query-version.ts'

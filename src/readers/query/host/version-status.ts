@@ -1,8 +1,8 @@
 // Derives the status of a query and the reason why it is stalled. Status, problems, `explain`, `forget` and the errors
 // of waiting requests all use this file. README.md lists the states.
 
-import { counted } from '../../../core/counted.ts'
-import { archiveWaitAdvice } from '../../../core/history-offloaded.ts'
+import { archiveWaitAdvice } from '../../../core/history/history-offloaded.ts'
+import { counted } from '../../../core/text/counted.ts'
 import { remedyOr } from '../../../machine/machine-faults.ts'
 import type { ErrorMemory, LastError } from '../../../plugin/error-text.ts'
 import type { PluginThread } from '../../../plugin/plugin-thread.ts'

@@ -1,7 +1,7 @@
 // Runs the `slowAnswers` of one query version in an OS process, one question at a time. See README.md.
 import type { Cancel, Clock } from '../../../core/clock.ts'
 import { GlynError } from '../../../core/errors.ts'
-import { locatedMessage } from '../../../core/located-message.ts'
+import { locatedMessage } from '../../../core/failures/located-message.ts'
 import { type ErrorText, toError, toOwnErrorText } from '../../../plugin/error-text.ts'
 import { hashParts } from '../../../plugin/plugin-parts.ts'
 import type { KeptCode } from '../../../plugin/resolve-hook.ts'

@@ -1,8 +1,9 @@
 // Applies a batch from one partition to a query: groups the events by aggregate, handles them in order, and writes the
 // checkpoint.
+
+import { type Forgotten, forgottenEventType } from '../../../core/aggregate/system-types.ts'
 import { InvariantError } from '../../../core/assert.ts'
-import { passesSinceRenamed } from '../../../core/event-filter.ts'
-import { type Forgotten, forgottenEventType } from '../../../core/system-types.ts'
+import { passesSinceRenamed } from '../../../core/events/event-filter.ts'
 import type { AnyQuery } from '../define-query.ts'
 import type { FullQuery, NormalQuery } from '../query-declaration.ts'
 import type { Parking } from '../runner-messages.ts'

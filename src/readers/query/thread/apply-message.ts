@@ -1,7 +1,7 @@
 // Passes one message to `onMessage` in its own transaction. Messages have no checkpoint. Recent message ids are stored
 // for deduplication, because peers resend the last few seconds of messages to a node that restarts.
 import type { Database, Statement } from 'better-sqlite3'
-import type { QueryMessage } from '../../../core/query-message.ts'
+import type { QueryMessage } from '../../../core/events/query-message.ts'
 import type { AnyQuery } from '../define-query.ts'
 import type { ReadModel } from './read-model/read-model.ts'
 

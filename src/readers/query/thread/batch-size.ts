@@ -1,5 +1,5 @@
 // Adapts the number of events per read to their size, so that a query's memory use stays bounded.
-import type { StoredEvent } from '../../../core/record.ts'
+import type { StoredEvent } from '../../../core/events/record.ts'
 
 export interface BatchSize {
   /** The number of events to read next. */

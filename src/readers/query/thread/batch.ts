@@ -1,9 +1,10 @@
 // A batch of events from one partition, and the result of applying it.
+
+import type { Metadata } from '../../../core/aggregate/command.ts'
 import { InvariantError } from '../../../core/assert.ts'
-import type { Metadata } from '../../../core/command.ts'
-import type { EventEnvelope } from '../../../core/event.ts'
-import { type EventFilter, passesSinceRenamed, type RenamedTypes } from '../../../core/event-filter.ts'
-import { continuesCommand, type EntryRef, entryRefOf, type StoredEvent } from '../../../core/record.ts'
+import type { EventEnvelope } from '../../../core/events/event.ts'
+import { type EventFilter, passesSinceRenamed, type RenamedTypes } from '../../../core/events/event-filter.ts'
+import { continuesCommand, type EntryRef, entryRefOf, type StoredEvent } from '../../../core/events/record.ts'
 import { isShortage } from '../../../machine/machine-faults.ts'
 import type { EventPage } from '../../../store/event-page.ts'
 import type { MergedRun } from '../../../store/partition-merge.ts'

@@ -1,8 +1,8 @@
 // Groups the events of a batch as a handler receives them: consecutive events of one aggregate together.
-import type { AggregateKey } from '../../../core/command.ts'
-import type { EventEnvelope } from '../../../core/event.ts'
-import type { Position } from '../../../core/position.ts'
-import type { StoredEvent } from '../../../core/record.ts'
+import type { AggregateKey } from '../../../core/aggregate/command.ts'
+import type { EventEnvelope } from '../../../core/events/event.ts'
+import type { StoredEvent } from '../../../core/events/record.ts'
+import type { Position } from '../../../core/history/position.ts'
 import { toEventEnvelope } from '../../../store/event-envelope.ts'
 
 export interface EventGroup {

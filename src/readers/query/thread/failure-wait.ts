@@ -1,6 +1,7 @@
 // Lets the other partitions wait for a failing event, so that a brief fault causes no late entry.
-import { unavailableWaitMs } from '../../../core/causal-order.ts'
+
 import type { Cancel, Clock } from '../../../core/clock.ts'
+import { unavailableWaitMs } from '../../../core/history/causal-order.ts'
 
 /**
  * After a wait in vain, the next one needs this long without a failure, which exceeds the longest backoff. A query whose

@@ -1,6 +1,6 @@
 // Hashes the upcasters of an aggregate file. Any code in the file or its imports may be their helper, so everything counts
 // except `handle` and `apply`, which is where business rules change.
-import type { AnyAggregate } from '../../../core/aggregate.ts'
+import type { AnyAggregate } from '../../../core/aggregate/aggregate.ts'
 import { type CodePart, copiedParts, hashBytes } from '../../../plugin/plugin-parts.ts'
 
 /** The result does not depend on the names or the directories of the files. */

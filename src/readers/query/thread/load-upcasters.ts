@@ -1,10 +1,10 @@
 // Imports the aggregates whose upcasters a query file needs, on its thread and right after the query itself. The node's own
 // aggregates may belong to another release than this version of the query, so they serve only if a thread cannot import the file.
-import { type AnyAggregate, checkAggregate } from '../../../core/aggregate.ts'
+import { type AnyAggregate, checkAggregate } from '../../../core/aggregate/aggregate.ts'
 import { GlynError, messageOf } from '../../../core/errors.ts'
-import type { EventFilter } from '../../../core/event-filter.ts'
-import { faultOf } from '../../../core/faults.ts'
-import { currentVersion, hasUpcasters, renamedTypes } from '../../../core/upcast.ts'
+import type { EventFilter } from '../../../core/events/event-filter.ts'
+import { currentVersion, hasUpcasters, renamedTypes } from '../../../core/events/upcast.ts'
+import { faultOf } from '../../../core/failures/faults.ts'
 import { isShortage } from '../../../machine/machine-faults.ts'
 import { isUnchanged, mentionsUpcast, realPathOf } from '../../../plugin/aggregate-files.ts'
 import { checkDefinition } from '../../../plugin/import-plugin.ts'

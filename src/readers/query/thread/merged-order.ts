@@ -1,10 +1,10 @@
 // Decides what a query in the causal or the global order handles next, and how long it waits for a partition that it
 // cannot read. A live query in the causal order waits once, and then leaves that partition out. All others keep waiting.
 
-import { renewedWaitMs, unavailableWaitMs } from '../../../core/causal-order.ts'
 import type { Cancel } from '../../../core/clock.ts'
-import { cutsPartition } from '../../../core/event-order.ts'
-import { type EntryRef, entryRefOf } from '../../../core/record.ts'
+import { type EntryRef, entryRefOf } from '../../../core/events/record.ts'
+import { renewedWaitMs, unavailableWaitMs } from '../../../core/history/causal-order.ts'
+import { cutsPartition } from '../../../core/history/event-order.ts'
 import { OrderedMerge } from '../../../store/ordered-merge.ts'
 import { type MergedRun, type MergeRange, PartitionMerge } from '../../../store/partition-merge.ts'
 import { type Batch, firstCommandOf, MergedBatch } from './batch.ts'

@@ -2,12 +2,12 @@
 // writes, and the entries held behind it follow in order. A retry reads the entry from the history again, so that it
 // gets the output of the current upcasts.
 
-import { aggregateName } from '../../../core/aggregate-name.ts'
-import type { AggregateKey } from '../../../core/command.ts'
+import { aggregateName } from '../../../core/aggregate/aggregate-name.ts'
+import type { AggregateKey } from '../../../core/aggregate/command.ts'
 import { GlynError, messageOf } from '../../../core/errors.ts'
-import type { EventEnvelope } from '../../../core/event.ts'
-import { passesFilter } from '../../../core/event-filter.ts'
-import type { Position } from '../../../core/position.ts'
+import type { EventEnvelope } from '../../../core/events/event.ts'
+import { passesFilter } from '../../../core/events/event-filter.ts'
+import type { Position } from '../../../core/history/position.ts'
 import { toErrorText } from '../../../plugin/error-text.ts'
 import { toEventEnvelope } from '../../../store/event-envelope.ts'
 import type { NormalQuery } from '../query-declaration.ts'

@@ -1,9 +1,10 @@
 // Serves the requests that a runner receives: questions for the plugin, and operations on dead letters.
-import type { AggregateKey } from '../../../core/command.ts'
+
+import { isOfVisitor } from '../../../core/access/fixed-parameters.ts'
+import type { AggregateKey } from '../../../core/aggregate/command.ts'
 import { GlynError, hasCode, isGlynError, toErrorBody } from '../../../core/errors.ts'
-import { isOfVisitor } from '../../../core/fixed-parameters.ts'
-import { encodeJson } from '../../../core/json.ts'
-import { locatedMessage } from '../../../core/located-message.ts'
+import { locatedMessage } from '../../../core/failures/located-message.ts'
+import { encodeJson } from '../../../core/json/json.ts'
 import { toErrorText } from '../../../plugin/error-text.ts'
 import { reportToPreload } from '../../../plugin/thread-preload.ts'
 import { type NormalQuery, questionNamesOf } from '../query-declaration.ts'

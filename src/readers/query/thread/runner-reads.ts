@@ -2,11 +2,11 @@
 // file if possible, and otherwise through the host.
 
 import { hasCode, messageOf } from '../../../core/errors.ts'
-import { type EventFilter, type RenamedTypes, toStoredFilter } from '../../../core/event-filter.ts'
-import { withFault } from '../../../core/faults.ts'
-import { HistoryOffloaded } from '../../../core/history-offloaded.ts'
-import type { Positions } from '../../../core/position.ts'
-import type { EntryRef, StoredEvent } from '../../../core/record.ts'
+import { type EventFilter, type RenamedTypes, toStoredFilter } from '../../../core/events/event-filter.ts'
+import type { EntryRef, StoredEvent } from '../../../core/events/record.ts'
+import { withFault } from '../../../core/failures/faults.ts'
+import { HistoryOffloaded } from '../../../core/history/history-offloaded.ts'
+import type { Positions } from '../../../core/history/position.ts'
 import { toWholeCommands, trimToCommands } from '../../../store/whole-commands.ts'
 import type { EventUpcaster } from '../../upcast-events.ts'
 import type { LogFileReader } from '../query.ts'

@@ -1,7 +1,8 @@
 // Applies batches and messages to the read model of a runner, and reports the progress or the failure to the host.
-import { counted } from '../../../core/counted.ts'
-import { locatedMessage } from '../../../core/located-message.ts'
-import type { QueryMessage } from '../../../core/query-message.ts'
+
+import type { QueryMessage } from '../../../core/events/query-message.ts'
+import { locatedMessage } from '../../../core/failures/located-message.ts'
+import { counted } from '../../../core/text/counted.ts'
 import { type ErrorText, toError, toErrorText } from '../../../plugin/error-text.ts'
 import { reportToPreload } from '../../../plugin/thread-preload.ts'
 import type { FunctionQuery } from '../query-declaration.ts'

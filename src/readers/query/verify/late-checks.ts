@@ -3,7 +3,7 @@
 
 import type { Clock } from '../../../core/clock.ts'
 import { messageOf } from '../../../core/errors.ts'
-import type { EventFilter } from '../../../core/event-filter.ts'
+import type { EventFilter } from '../../../core/events/event-filter.ts'
 import { Alarm } from '../../../time/alarm.ts'
 import type { QuerySupervisor } from '../host/supervisor-types.ts'
 import type { QueryStatus } from '../query.ts'

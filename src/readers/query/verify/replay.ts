@@ -2,8 +2,8 @@
 // and paces its events exactly as a rebuild does.
 import type { Cancel, Clock } from '../../../core/clock.ts'
 import { GlynError } from '../../../core/errors.ts'
-import { locatedMessage } from '../../../core/located-message.ts'
-import type { Positions } from '../../../core/position.ts'
+import { locatedMessage } from '../../../core/failures/located-message.ts'
+import type { Positions } from '../../../core/history/position.ts'
 import { type ErrorText, toError } from '../../../plugin/error-text.ts'
 import { hashParts } from '../../../plugin/plugin-parts.ts'
 import type { ThreadEvents, ThreadHandle } from '../../../plugin/start-thread.ts'

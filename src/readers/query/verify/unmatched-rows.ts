@@ -2,7 +2,7 @@
 // memory, and the rest move to a scratch database.
 import { hash } from 'node:crypto'
 import type { Database } from 'better-sqlite3'
-import { hash32 } from '../../../core/hash.ts'
+import { hash32 } from '../../../core/partitions/hash.ts'
 import { limitGrowth } from '../thread/read-model/limit-growth.ts'
 import type { RowDifference, SampleRow, TableDifference } from './verification.ts'
 

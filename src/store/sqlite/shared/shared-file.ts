@@ -1,10 +1,10 @@
 // The synchronous operations on a SQLite file that several nodes share. They run in a thread but do not depend on that.
 import Database from 'better-sqlite3'
+import type { AggregateKey } from '../../../core/aggregate/command.ts'
 import { invariant } from '../../../core/assert.ts'
-import type { AggregateKey } from '../../../core/command.ts'
 import { GlynError } from '../../../core/errors.ts'
-import type { EventFilter } from '../../../core/event-filter.ts'
-import type { StoredEvent } from '../../../core/record.ts'
+import type { EventFilter } from '../../../core/events/event-filter.ts'
+import type { StoredEvent } from '../../../core/events/record.ts'
 import { rolledBack } from '../../check-append.ts'
 import { wholeEntries } from '../../event-page.ts'
 import {

@@ -2,10 +2,10 @@
 
 import { dirname, resolve } from 'node:path'
 import type { Worker } from 'node:worker_threads'
+import { type FieldNames, findUnknownFields, noteDroppedFields } from '../../../core/code/unknown-fields.ts'
 import { entryPointUrl } from '../../../core/entry-points.ts'
 import { GlynError, messageOf } from '../../../core/errors.ts'
-import { showValue } from '../../../core/format.ts'
-import { type FieldNames, findUnknownFields, noteDroppedFields } from '../../../core/unknown-fields.ts'
+import { showValue } from '../../../core/text/format.ts'
 import { GuardedWorker } from '../../../threads/guarded-worker.ts'
 import { realTimers, withHardDeadline } from '../../../time/waiting.ts'
 import { checkAppends } from '../../check-append.ts'

@@ -1,10 +1,10 @@
 // Checks activities against the committed log. Each event gets exactly one result per page, that result is one that the
 // activity's code returned, and no answer that lost against giving up is discarded.
 import { keptOutcomeType } from '../../../aggregates/outcomes.ts'
-import { aggregateNameOfRow } from '../../../core/aggregate-name.ts'
-import { passesSinceRenamed } from '../../../core/event-filter.ts'
-import { eventIdOf, type StoredEvent } from '../../../core/record.ts'
-import { isSystemType } from '../../../core/system-types.ts'
+import { aggregateNameOfRow } from '../../../core/aggregate/aggregate-name.ts'
+import { isSystemType } from '../../../core/aggregate/system-types.ts'
+import { passesSinceRenamed } from '../../../core/events/event-filter.ts'
+import { eventIdOf, type StoredEvent } from '../../../core/events/record.ts'
 import { type ActivityStep, activityOf, isActivityProcess } from '../../../readers/activity/activity-steps.ts'
 import type { AnyActivity } from '../../../readers/activity/define-activity.ts'
 import { openStep } from '../../../readers/activity/step-store.ts'

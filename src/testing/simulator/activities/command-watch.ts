@@ -1,8 +1,8 @@
 // Checks the commands of activities against the committed log. Each takes effect once or is rejected once, and each
 // rejection reaches `rejected` or the list of refused commands.
-import { aggregateName } from '../../../core/aggregate-name.ts'
-import type { AggregateKey } from '../../../core/command.ts'
-import { eventIdOf, type StoredEvent } from '../../../core/record.ts'
+import { aggregateName } from '../../../core/aggregate/aggregate-name.ts'
+import type { AggregateKey } from '../../../core/aggregate/command.ts'
+import { eventIdOf, type StoredEvent } from '../../../core/events/record.ts'
 import type { ActivityStep } from '../../../readers/activity/activity-steps.ts'
 import type { RefusedCommand } from '../../../readers/dead-letters/refused-commands.ts'
 import { outputAgainId, outputId } from '../../../readers/process/derived-id.ts'

@@ -1,6 +1,7 @@
 // What the simulator knows about one event of one activity.
-import { durationMs } from '../../../core/delay.ts'
-import type { StoredEvent } from '../../../core/record.ts'
+
+import type { StoredEvent } from '../../../core/events/record.ts'
+import { durationMs } from '../../../core/text/delay.ts'
 import type { ActivityStep } from '../../../readers/activity/activity-steps.ts'
 import type { NormalHandler } from '../../../readers/handler/define-handler.ts'
 import type { SimulatedProcess } from '../simulated-process.ts'

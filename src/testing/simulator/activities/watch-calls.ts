@@ -1,6 +1,6 @@
 // Wraps an activity for one OS process. The wrapper checks that each call may start, notes what it returns, and injects
 // errors.
-import type { EventEnvelope } from '../../../core/event.ts'
+import type { EventEnvelope } from '../../../core/events/event.ts'
 import { toResult } from '../../../readers/activity/activity-result.ts'
 import type {
   ActivityContext,

@@ -1,9 +1,9 @@
 // Gives a simulated cluster an archive, a key copy and `--keep-local`, together with their faults and invariants.
 
+import type { AggregateKey } from '../../../core/aggregate/command.ts'
 import { invariant } from '../../../core/assert.ts'
 import type { Clock } from '../../../core/clock.ts'
-import type { AggregateKey } from '../../../core/command.ts'
-import type { Position } from '../../../core/position.ts'
+import type { Position } from '../../../core/history/position.ts'
 import { closableStore } from '../../../store/closable-stores.ts'
 import type { SimulatedClient } from '../client.ts'
 import type { CommitOracle } from '../commit-oracle.ts'

@@ -1,7 +1,7 @@
 // Customers with encrypted events. Each one needs a new key, so the key copy always has work to do.
-import { defineAggregate } from '../../../core/aggregate.ts'
-import type { Command } from '../../../core/command.ts'
-import type { DomainEvent } from '../../../core/event.ts'
+import { defineAggregate } from '../../../core/aggregate/aggregate.ts'
+import type { Command } from '../../../core/aggregate/command.ts'
+import type { DomainEvent } from '../../../core/events/event.ts'
 import type { SimulatedClient } from '../client.ts'
 
 type Registered = DomainEvent<'Registered', { readonly name: string }>

@@ -2,8 +2,9 @@
 //
 // The underlying memory store keeps every entry, so that the invariants can still read it. The node uses a view that
 // throws `HistoryOffloaded` for the same reads as the SQLite store.
-import { HistoryOffloaded, type OffloadedBlock } from '../../../core/history-offloaded.ts'
-import type { StoredEvent } from '../../../core/record.ts'
+
+import type { StoredEvent } from '../../../core/events/record.ts'
+import { HistoryOffloaded, type OffloadedBlock } from '../../../core/history/history-offloaded.ts'
 import { type Entry, genesisHash } from '../../../raft/entry.ts'
 import type { ArchivableBlocks, BlockEnd } from '../../../store/archivable.ts'
 import { staysLocal } from '../../../store/block-local-part.ts'

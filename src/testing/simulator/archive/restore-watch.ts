@@ -1,9 +1,9 @@
 // Checks what the nodes promise about the archive, by restoring it: `completeUntil`, and the final copy of a node that stops.
 import type { Clock } from '../../../core/clock.ts'
 import { isGlynError } from '../../../core/errors.ts'
+import type { Positions } from '../../../core/history/position.ts'
 import type { Log } from '../../../core/log.ts'
-import { controllerPartition } from '../../../core/partition-of.ts'
-import type { Positions } from '../../../core/position.ts'
+import { controllerPartition } from '../../../core/partitions/partition-of.ts'
 import { repeat } from '../../../time/waiting.ts'
 import type { CommitOracle } from '../commit-oracle.ts'
 import type { Ledger } from '../ledger.ts'

@@ -1,10 +1,10 @@
 // Restores the archive and the key copy as they are at one moment, as after the loss of all nodes, and compares the result with what was promised.
 
-import { aggregateNameOfRow } from '../../../core/aggregate-name.ts'
+import { aggregateNameOfRow } from '../../../core/aggregate/aggregate-name.ts'
 import type { Clock } from '../../../core/clock.ts'
 import { isGlynError } from '../../../core/errors.ts'
-import type { Positions } from '../../../core/position.ts'
-import { parseToken } from '../../../core/token.ts'
+import type { Positions } from '../../../core/history/position.ts'
+import { parseToken } from '../../../core/history/token.ts'
 import { archiveAsBackup, loadKeyCopy } from '../../../features/archive/index.ts'
 import { fillStore } from '../../../features/backup/index.ts'
 import { openRow } from '../../../store/event-cipher.ts'

@@ -2,7 +2,7 @@
 // - No entry, note or read of an old term follows a takeover.
 // - Every cache is a prefix of the confirmed log.
 // - An entry that a cache has removed does not return after a wipe.
-import { peerIdOf, type ReplicaId } from '../../../core/replica-id.ts'
+import { peerIdOf, type ReplicaId } from '../../../core/partitions/replica-id.ts'
 import type { Append, Fence } from '../../../log-engine/log-store.ts'
 import type { MemoryLogTables } from '../../../log-engine/memory/memory-log-store.ts'
 import { type Entry, isKnownHash } from '../../../raft/entry.ts'

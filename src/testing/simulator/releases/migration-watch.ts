@@ -1,10 +1,10 @@
 // Checks the versions and migrations of process managers against the committed log. The expected result of a migration
 // is computed here from the definitions, without the code that nodes use for it.
 import { isDeepStrictEqual } from 'node:util'
-import { aggregateName } from '../../../core/aggregate-name.ts'
-import { toJson } from '../../../core/json.ts'
-import type { Position } from '../../../core/position.ts'
-import type { StoredEvent } from '../../../core/record.ts'
+import { aggregateName } from '../../../core/aggregate/aggregate-name.ts'
+import type { StoredEvent } from '../../../core/events/record.ts'
+import type { Position } from '../../../core/history/position.ts'
+import { toJson } from '../../../core/json/json.ts'
 import {
   type ProcessMigration,
   versionOf,

@@ -1,8 +1,9 @@
 // Validates the parameters of a question and runs the plugin's answer function read-only.
+
+import { splitFixed } from '../../../../core/access/fixed-parameters.ts'
 import { GlynError } from '../../../../core/errors.ts'
-import { splitFixed } from '../../../../core/fixed-parameters.ts'
-import { stringify } from '../../../../core/non-json-values.ts'
-import { schemaIssues } from '../../../../core/schema-issues.ts'
+import { stringify } from '../../../../core/json/non-json-values.ts'
+import { schemaIssues } from '../../../../core/json/schema-issues.ts'
 import type { NormalQuery } from '../../query-declaration.ts'
 import { explainMismatch } from '../guards/full-text-mismatch.ts'
 import type { ReadModel } from '../read-model/read-model.ts'

@@ -1,8 +1,8 @@
 // Records which of a query's `watchKeys` its changes have touched, so that live queries can skip the other watches.
 import { randomUUID } from 'node:crypto'
-import type { EventEnvelope } from '../../../../core/event.ts'
-import { locatedMessage } from '../../../../core/located-message.ts'
-import { systemPrefix } from '../../../../core/system-types.ts'
+import { systemPrefix } from '../../../../core/aggregate/system-types.ts'
+import type { EventEnvelope } from '../../../../core/events/event.ts'
+import { locatedMessage } from '../../../../core/failures/located-message.ts'
 import type { QueryDatabase, WatchKeys } from '../../query.ts'
 
 type Model = { readonly db: QueryDatabase; readOnly(read: () => unknown): unknown }

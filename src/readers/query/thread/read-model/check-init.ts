@@ -3,8 +3,8 @@
 // than at the next start of the node.
 
 import Sqlite, { type Database } from 'better-sqlite3'
-import { locatedMessage } from '../../../../core/located-message.ts'
-import { stackOf } from '../../../../core/thrown-value.ts'
+import { locatedMessage } from '../../../../core/failures/located-message.ts'
+import { stackOf } from '../../../../core/failures/thrown-value.ts'
 
 /** An `init` that writes more rows than this is not run a second time. */
 const rowsMax = 10_000

@@ -1,8 +1,8 @@
 // Counts what a read model was made from, so that a verification knows whether the history has lost any of it. The counts
 // are written in the transaction of the checkpoints. Earlier releases ignore the table.
 import type { Database, Statement } from 'better-sqlite3'
-import { type EventFilter, passesSinceRenamed } from '../../../../core/event-filter.ts'
-import { type Forgotten, forgottenEventType, isOwnEvent } from '../../../../core/system-types.ts'
+import { type Forgotten, forgottenEventType, isOwnEvent } from '../../../../core/aggregate/system-types.ts'
+import { type EventFilter, passesSinceRenamed } from '../../../../core/events/event-filter.ts'
 import { hasTable } from './building-mark.ts'
 import type { HandledBatch } from './late-entries.ts'
 

@@ -1,8 +1,12 @@
 // Counts the entries that a query has handled after one with a higher stamp. The count is written in the transaction of
 // the checkpoints, and is kept nowhere else, so a rollback cannot falsify it. Earlier releases ignore the table.
 import type { Database, Statement } from 'better-sqlite3'
-import { type EventFilter, passesSinceRenamed, type RenamedTypes } from '../../../../core/event-filter.ts'
-import type { StoredEvent } from '../../../../core/record.ts'
+import {
+  type EventFilter,
+  passesSinceRenamed,
+  type RenamedTypes,
+} from '../../../../core/events/event-filter.ts'
+import type { StoredEvent } from '../../../../core/events/record.ts'
 
 /** The fields of a batch that a count needs. */
 export interface HandledBatch {

@@ -1,10 +1,10 @@
 // Stores the dead letters of a query in its read model: entries on which the handler failed, and entries held behind
 // them.
 import type { Database } from 'better-sqlite3'
-import type { AggregateKey } from '../../../../core/command.ts'
-import type { EventEnvelope } from '../../../../core/event.ts'
-import type { Position } from '../../../../core/position.ts'
-import { type Forgotten, forgottenEventType } from '../../../../core/system-types.ts'
+import type { AggregateKey } from '../../../../core/aggregate/command.ts'
+import { type Forgotten, forgottenEventType } from '../../../../core/aggregate/system-types.ts'
+import type { EventEnvelope } from '../../../../core/events/event.ts'
+import type { Position } from '../../../../core/history/position.ts'
 
 /**
  * The number of parked entries (dead letters). `failed` entries failed themselves, and `held` entries wait behind an

@@ -2,8 +2,8 @@
 // due, so that a restart repeats it. It exists only after the first erasure, and earlier releases ignore it.
 import { closeSync, fstatSync, openSync, rmSync, statSync } from 'node:fs'
 import type { Database } from 'better-sqlite3'
-import type { EventEnvelope } from '../../../../core/event.ts'
-import { forgottenEventType } from '../../../../core/system-types.ts'
+import { forgottenEventType } from '../../../../core/aggregate/system-types.ts'
+import type { EventEnvelope } from '../../../../core/events/event.ts'
 import { hasTable } from '../read-model/building-mark.ts'
 import { purgeFullTextIndexes } from './full-text.ts'
 import { purgeRTrees } from './r-trees.ts'

@@ -1,0 +1,44 @@
+// Determines the data subject of each event with the aggregate's `subject` function.
+
+import { isPromise } from '../code/check-definition.ts'
+import { GlynError } from '../errors.ts'
+import type { DomainEvent } from '../events/event.ts'
+import type { RecordedEvent } from '../events/record.ts'
+import { upcastEvent } from '../events/upcast.ts'
+import { locatedMessage } from '../failures/located-message.ts'
+import type { AnyAggregate } from './aggregate.ts'
+import { checkName } from './names.ts'
+import { isOwnEvent } from './system-types.ts'
+
+/** Returns one subject per event, or undefined for data that is stored unencrypted. Throws AGGREGATE_FAILED. */
+export function subjectsOf(
+  aggregate: AnyAggregate,
+  aggregateId: string,
+  events: readonly RecordedEvent[],
+): readonly (string | undefined)[] {
+  return events.map(({ type, version, data }) => {
+    if (isOwnEvent(type)) return undefined
+    try {
+      // Upcast first, because an imported event may have an old version that `subject` does not know.
+      const event = { type, version, data: JSON.parse(data) as unknown }
+      const parts = upcastEvent(aggregate, event)
+      const found = new Set((parts.length === 0 ? [event] : parts).flatMap(part => subjectOf(part)))
+      if (found.size < 2) return [...found][0]
+      throw new Error(
+        `its parts are about ${[...found].join(' and ')}; allowed: one subject, because they are encrypted with one key`,
+      )
+    } catch (cause) {
+      const why = locatedMessage(cause)
+      throw new GlynError('AGGREGATE_FAILED', `${aggregate.type}: subject(${type}): ${why}`, { cause })
+    }
+  })
+
+  function subjectOf(event: Required<DomainEvent>): string | readonly [] {
+    const subject: unknown = aggregate.subject?.(event, aggregateId)
+    if (subject === undefined) return []
+    if (isPromise(subject))
+      throw new Error('it returned a promise; allowed: a string, returned synchronously')
+    checkName('it', subject)
+    return subject
+  }
+}

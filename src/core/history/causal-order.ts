@@ -1,0 +1,26 @@
+// The default order of readers, in which causes precede their effects. Each entry has a stamp from its leader's stamp
+// clock, and readers merge the partitions by it (`store/partition-merge.ts`).
+import type { StoredEvent } from '../events/record.ts'
+
+/** Above every time that a `Date` can hold. */
+const unstampedShift = 8_640_000_000_000_001
+
+/**
+ * Returns the number by which an entry is merged. The lower partition wins a tie. Entries without a stamp have negative
+ * keys in the order of their times, so a wrong date in old history cannot displace new history.
+ */
+export const mergeKeyOf = ({ stamp, timeMs }: Pick<StoredEvent, 'stamp' | 'timeMs'>): number =>
+  stamp ?? timeMs - unstampedShift
+
+/** How long a live reader waits for an unavailable partition before it continues without it. It outlasts a failover of three seconds. */
+export const unavailableWaitMs = 4000
+
+/** The same for a process manager, whose decisions cannot be rebuilt. It outlasts elections and restarts. */
+export const giveWayMs = 60_000
+
+/**
+ * How long a reader waits again before the first event overtakes a partition that it has left out. A node that was cut off
+ * receives the backlog of all partitions at once. An event that arrives just after the first wait was probably delayed by it.
+ */
+export const renewedWaitMs = (leftOutAtMs: number, nowMs: number): number =>
+  Math.min(unavailableWaitMs, nowMs - leftOutAtMs)

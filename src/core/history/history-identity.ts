@@ -1,0 +1,129 @@
+// Tells whether a position token from an earlier time still refers to the same events. A restore or a recovery forks the
+// history: it keeps the entries up to a fork point, and reuses the later positions for other events.
+//
+// An identity names a history and its ancestors, newest first, with the fork point between each pair:
+// `<id>~<fork point>~<parent id>~<fork point>~<grandparent id>`. A cluster that was never restored or recovered has only
+// its cluster id. Two identities are therefore enough to compute what their histories share, also if both descend from a
+// third one.
+import { GlynError } from '../errors.ts'
+import { showValue } from '../text/format.ts'
+import type { Positions } from './position.ts'
+import { formatToken, packToken, parseToken } from './token.ts'
+
+const separator = '~'
+/** An identity travels in URLs, so it drops the oldest ancestors beyond this length. The parent is always kept. */
+const identityCharactersMax = 4000
+
+/** The cluster settings that identify a history. */
+export interface HistorySettings {
+  readonly clusterId: string
+  readonly store?: 'shared'
+  readonly history?: string
+}
+
+/**
+ * Returns the identity of a cluster's history. A shared store has none, because it outlives its clusters and is restored
+ * without them.
+ */
+export function identifyHistory({ clusterId, store, history }: HistorySettings): string | undefined {
+  if (store === 'shared') return undefined
+  // When 0.5.0 restores a backup, it copies the identity of the original cluster.
+  return history?.startsWith(clusterId) === true ? history : clusterId
+}
+
+/** Returns the identity of a new history `id`, which continues `parent` after the entries up to `forkPoint`. */
+export function forkHistory(parent: string, id: string, forkPoint: Positions): string {
+  const parts = [id, packToken(forkPoint), ...parent.split(separator)]
+  while (parts.length > 3 && parts.join(separator).length > identityCharactersMax) parts.splice(-2)
+  return parts.join(separator)
+}
+
+/** Returns the ids of the clusters in an identity. The id of a recovered history is `<cluster id>.<time>`. */
+export const clustersOf = (identity: string): readonly string[] =>
+  parseIdentity(identity).ids.map(id => id.split('.')[0] ?? id)
+
+/**
+ * Returns the identity for pages, with only the time part of each cluster id. The random part is a secret, because a node
+ * without an access token signs tickets with the id. `findLoss` accepts this form too.
+ */
+export const concealIdentity = (identity: string): string =>
+  identity.replaceAll(/([\da-f]{8}-[\da-f]{4})-[\da-f]{4}-[\da-f]{4}-[\da-f]{12}/g, '$1')
+
+/** A position, and the history in which it was reached. */
+export interface ReaderPosition {
+  /** Undefined or empty if the reader does not know its history. Its position is then trusted. */
+  readonly history: string | undefined
+  readonly positions: Positions
+}
+
+/** What a reader has seen beyond the part that its history shares with the current one. */
+export interface HistoryLoss {
+  /** The reader's position, moved back to the shared part. */
+  readonly kept: Positions
+  /** False if the two histories have no known ancestor in common. */
+  readonly isRelated: boolean
+  /** The identity of the current history. */
+  readonly current: string
+}
+
+/** Returns null if `current` has every entry that the reader has seen. Throws INVALID_ARGUMENT for a malformed identity. */
+export function findLoss(
+  { history, positions }: ReaderPosition,
+  current: string | undefined,
+): HistoryLoss | null {
+  if ((history ?? '') === '' || history === current) return null
+  const theirs = parseIdentity(history)
+  if (current === undefined) return null
+  const forkPoints = forkPointsBetween(theirs, parseIdentity(current))
+  const kept = new Map(
+    [...positions].map(([partition, index]) => [
+      partition,
+      forkPoints === null ? 0 : Math.min(index, ...forkPoints.map(point => point.get(partition) ?? 0)),
+    ]),
+  )
+  const hasAll = [...positions].every(([partition, index]) => kept.get(partition) === index)
+  return hasAll ? null : { kept, isRelated: forkPoints !== null, current }
+}
+
+/** Returns the error for a reader that cannot continue. `reader` is the subject of the message. */
+export function historyLost(reader: string, { kept, isRelated, current }: HistoryLoss): GlynError {
+  const from = formatToken(new Map([...kept].filter(([, index]) => index > 0))) || 'start'
+  const message = isRelated
+    ? `${reader} has read log entries that this cluster does not have, because it was restored or recovered. Rebuild what you derived from the events, and read from start. To accept the loss instead, continue from ${from}`
+    : `${reader} has a position of another cluster, whose events this cluster does not have. Check the address, or rebuild what you derived from the events and read from start`
+  return new GlynError('HISTORY_TRUNCATED', message, { details: { from, history: current } })
+}
+
+interface Ancestry {
+  /** Newest first. */
+  readonly ids: readonly string[]
+  /** The point at which `ids[n]` left `ids[n + 1]`. */
+  readonly forkPoints: readonly Positions[]
+}
+
+/** Returns the fork points on both sides of the newest common ancestor, or null if there is no such ancestor. */
+function forkPointsBetween(one: Ancestry, other: Ancestry): readonly Positions[] | null {
+  for (const [depth, id] of one.ids.entries()) {
+    const otherDepth = other.ids.findIndex(known => known === id || concealIdentity(known) === id)
+    if (otherDepth !== -1)
+      return [...one.forkPoints.slice(0, depth), ...other.forkPoints.slice(0, otherDepth)]
+  }
+  return null
+}
+
+function parseIdentity(identity: unknown): Ancestry {
+  const invalid = (cause?: unknown): GlynError =>
+    new GlynError(
+      'INVALID_ARGUMENT',
+      `history is ${showValue(identity, 80)}; allowed: the history that a subscription, a watch, an export or status has reported`,
+      { cause },
+    )
+  const parts = typeof identity === 'string' ? identity.split(separator) : []
+  const ids = parts.filter((_, index) => index % 2 === 0)
+  if (parts.length % 2 === 0 || !ids.every(id => /^[\w.-]{1,100}$/.test(id))) throw invalid()
+  try {
+    return { ids, forkPoints: parts.filter((_, index) => index % 2 === 1).map(parseToken) }
+  } catch (cause) {
+    throw invalid(cause)
+  }
+}
