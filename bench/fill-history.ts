@@ -3,7 +3,7 @@
 import { chmodSync, cpSync, existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import Sqlite, { type Database } from 'better-sqlite3'
-import { createCommandId } from '../src/api/command-id.ts'
+import { createCommandId } from '../src/api/commands/command-id.ts'
 import { toStoredEvents } from '../src/core/events/record.ts'
 import { partitionOf } from '../src/core/partitions/partition-of.ts'
 import type { Entry } from '../src/raft/entry.ts'

@@ -1,7 +1,7 @@
 // Writes a long history directly to the store, in the form in which a leader writes it. That is much faster than commands.
 
 import { join } from 'node:path'
-import { createCommandId } from '../src/api/command-id.ts'
+import { createCommandId } from '../src/api/commands/command-id.ts'
 import type { AggregateKey } from '../src/core/aggregate/command.ts'
 import type { RecordedEvent } from '../src/core/events/record.ts'
 import { partitionOf } from '../src/core/partitions/partition-of.ts'

@@ -2,7 +2,7 @@
 // sequence and a command id.
 
 import { bytesOf, createSharedAppends, type UnitAnswer } from '../src/aggregates/shared-appends.ts'
-import { createCommandId } from '../src/api/command-id.ts'
+import { createCommandId } from '../src/api/commands/command-id.ts'
 import { partitionOf } from '../src/core/partitions/partition-of.ts'
 import { systemClock } from '../src/platform/system-clock.ts'
 import { postgresStore } from '../src/store/postgres/postgres-store.ts'

@@ -5,7 +5,7 @@
 import { randomBytes } from 'node:crypto'
 import { join } from 'node:path'
 import Database from 'better-sqlite3'
-import { createCommandId } from '../src/api/command-id.ts'
+import { createCommandId } from '../src/api/commands/command-id.ts'
 import { partitionOf } from '../src/core/partitions/partition-of.ts'
 import { createKindsOfLog } from '../src/store/sqlite/event-kinds.ts'
 import { removalsTable } from '../src/store/sqlite/removals.ts'

@@ -4,7 +4,7 @@
 import { availableParallelism } from 'node:os'
 import { join } from 'node:path'
 import { sendCommand } from '../src/aggregates/remote-aggregates.ts'
-import { createCommandId } from '../src/api/command-id.ts'
+import { createCommandId } from '../src/api/commands/command-id.ts'
 import { systemClock as clock } from '../src/platform/system-clock.ts'
 import { createLeaderTable } from '../src/registry/leader-table.ts'
 import { createRouter } from '../src/registry/router.ts'

@@ -2,56 +2,9 @@
 
 export type { QuarantinedAggregate, QuarantineStatus } from './aggregates/quarantine.ts'
 export type { Refusal } from './aggregates/refusals.ts'
-export type {
-  ClusterActivity,
-  Flow,
-  FlowBox,
-  FlowCall,
-  FlowLine,
-  FlowRoute,
-  Speed,
-  SpeedItem,
-} from './api/activity.ts'
-export type {
-  ArchiveApi,
-  ArchiveRepair,
-  ArchiveSync,
-  ConfirmedOff,
-  SkippedErasures,
-} from './api/archive-api.ts'
-export type {
-  ArchiveRepairProgress,
-  ArchiveRepairReport,
-  DamagedArchiveObject,
-  RepairedArchiveObject,
-} from './api/archive-repair.ts'
-export type { ArchiveState, KeyCopyState } from './api/archive-status.ts'
-export type {
-  ConsumeOptions,
-  ConsumerDefinition,
-  ConsumerPullOptions,
-  ConsumerStatus,
-  ConsumersApi,
-  NewConsumer,
-  ParkedEvent,
-  ParkedEventOutcome,
-  ParkedEventSelection,
-  ParkedEventsApi,
-  ProjectionSettings,
-  PulledEvents,
-} from './api/consumers-api.ts'
-export type { Deletion } from './api/deletion.ts'
-export type { Explanation, LeadershipChange, ReplicaExplanation } from './api/explanation.ts'
-export type {
-  DeadLetter,
-  Failure,
-  FailureKind,
-  FailureList,
-  FailureOutcome,
-  FailureSelection,
-  FailuresApi,
-  FailuresOf,
-} from './api/failures-api.ts'
+export type { Ticket } from './api/access/ticket-api.ts'
+export type { NewToken, TokenStatus, TokensApi } from './api/access/tokens-api.ts'
+export type { UserLimits, VisitorLimits } from './api/access/users-api.ts'
 export type {
   DefinitionFilter,
   GlynNode,
@@ -60,21 +13,22 @@ export type {
   TypedCalls,
   TypedInspection,
 } from './api/glyn-node.ts'
-export type { HandlersApi, PauseOutcome } from './api/handlers-api.ts'
 export type {
-  AggregateSnapshot,
-  AggregateStats,
-  CommandCounts,
-  InspectionApi,
-  InspectOptions,
-  RebuildOptions,
-  RebuiltSnapshot,
-  SnapshotDifference,
-  SnapshotRebuildProgress,
-  SnapshotRebuildSummary,
-  SystemStats,
-} from './api/inspection.ts'
-export type { LeftBehind, LeftBehindApi } from './api/left-behind-api.ts'
+  ArchiveApi,
+  ArchiveRepair,
+  ArchiveSync,
+  ConfirmedOff,
+  SkippedErasures,
+} from './api/history/archive-api.ts'
+export type {
+  ArchiveRepairProgress,
+  ArchiveRepairReport,
+  DamagedArchiveObject,
+  RepairedArchiveObject,
+} from './api/history/archive-repair.ts'
+export type { ArchiveState, KeyCopyState } from './api/history/archive-status.ts'
+export type { Deletion } from './api/history/deletion.ts'
+export type { RouteStatus } from './api/http/routes-api.ts'
 export type {
   CommandUnderWay,
   DatabaseStatus,
@@ -111,6 +65,32 @@ export type {
   Subscription,
 } from './api/node-api.ts'
 export type {
+  ConsumeOptions,
+  ConsumerDefinition,
+  ConsumerPullOptions,
+  ConsumerStatus,
+  ConsumersApi,
+  NewConsumer,
+  ParkedEvent,
+  ParkedEventOutcome,
+  ParkedEventSelection,
+  ParkedEventsApi,
+  ProjectionSettings,
+  PulledEvents,
+} from './api/readers/consumers-api.ts'
+export type {
+  DeadLetter,
+  Failure,
+  FailureKind,
+  FailureList,
+  FailureOutcome,
+  FailureSelection,
+  FailuresApi,
+  FailuresOf,
+} from './api/readers/failures-api.ts'
+export type { HandlersApi, PauseOutcome } from './api/readers/handlers-api.ts'
+export type { LeftBehind, LeftBehindApi } from './api/readers/left-behind-api.ts'
+export type {
   EndInstanceOptions,
   FinishedInstance,
   InstanceCounts,
@@ -124,7 +104,7 @@ export type {
   RefusedOutcome,
   RefusedSelection,
   WaitForEndOptions,
-} from './api/processes-api.ts'
+} from './api/readers/processes-api.ts'
 export type {
   CheckpointStore,
   OpenedProjection,
@@ -134,7 +114,7 @@ export type {
   ProjectionState,
   ProjectionsApi,
   ProjectOptions,
-} from './api/projections-api.ts'
+} from './api/readers/projections-api.ts'
 export type {
   ParkedApi,
   ParkedOptions,
@@ -142,9 +122,32 @@ export type {
   SqlApi,
   SqlOptions,
   VerifyOptions,
-} from './api/queries-api.ts'
-export type { MissingPartitions, ReactionTotal } from './api/reaction-totals.ts'
-export type { RouteStatus } from './api/routes-api.ts'
+} from './api/readers/queries-api.ts'
+export type { MissingPartitions, ReactionTotal } from './api/readers/reaction-totals.ts'
+export type {
+  ClusterActivity,
+  Flow,
+  FlowBox,
+  FlowCall,
+  FlowLine,
+  FlowRoute,
+  Speed,
+  SpeedItem,
+} from './api/status/activity.ts'
+export type { Explanation, LeadershipChange, ReplicaExplanation } from './api/status/explanation.ts'
+export type {
+  AggregateSnapshot,
+  AggregateStats,
+  CommandCounts,
+  InspectionApi,
+  InspectOptions,
+  RebuildOptions,
+  RebuiltSnapshot,
+  SnapshotDifference,
+  SnapshotRebuildProgress,
+  SnapshotRebuildSummary,
+  SystemStats,
+} from './api/status/inspection.ts'
 export type {
   Found,
   FoundList,
@@ -153,10 +156,7 @@ export type {
   StoryCommand,
   StoryLane,
   StoryTimer,
-} from './api/story-api.ts'
-export type { Ticket } from './api/ticket-api.ts'
-export type { NewToken, TokenStatus, TokensApi } from './api/tokens-api.ts'
-export type { UserLimits, VisitorLimits } from './api/users-api.ts'
+} from './api/status/story-api.ts'
 export type {
   JsonUpdate,
   WatchApi,
@@ -164,7 +164,7 @@ export type {
   WatchJsonApi,
   WatchOptions,
   WatchUpdate,
-} from './api/watch-api.ts'
+} from './api/streams/watch-api.ts'
 export { type Client, type ConnectOptions, connect } from './client/connect.ts'
 export { createPeerClient } from './client/create-peer-client.ts'
 export type { ClientTls } from './client/http-calls.ts'

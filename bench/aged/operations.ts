@@ -1,7 +1,7 @@
 // Operations that read the history, while a bystander sends 50 commands a second to one aggregate that is in memory.
 import { randomUUID } from 'node:crypto'
 import { setTimeout as sleep } from 'node:timers/promises'
-import type { InstanceCounts } from '../../src/api/processes-api.ts'
+import type { InstanceCounts } from '../../src/api/readers/processes-api.ts'
 import { messageOf } from '../../src/core/errors.ts'
 import { percentile } from '../measure.ts'
 import { partitions } from '../nodes.ts'

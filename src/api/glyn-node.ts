@@ -21,9 +21,8 @@ import type {
 } from '../core/events/event-filter.ts'
 import type { AnyQuery } from '../readers/query/define-query.ts'
 import type { AnswerOf, ParametersOf, QuestionOf } from '../readers/query/query-types.ts'
-import { checkOptionNames, type OptionNames } from './check-option-names.ts'
-import { executeOptions } from './execute-options.ts'
-import type { AggregateSnapshot, AggregateStats } from './inspection.ts'
+import { executeOptions } from './commands/execute-options.ts'
+import { checkOptionNames, type OptionNames } from './input/check-option-names.ts'
 import type {
   ExecuteOptions,
   LoadedAggregate,
@@ -33,8 +32,9 @@ import type {
   SubscribeOptions,
   Subscription,
 } from './node-api.ts'
-import { subscribeOptions } from './subscribe-options.ts'
-import type { WatchOptions, WatchUpdate } from './watch-api.ts'
+import type { AggregateSnapshot, AggregateStats } from './status/inspection.ts'
+import { subscribeOptions } from './streams/subscribe-options.ts'
+import type { WatchOptions, WatchUpdate } from './streams/watch-api.ts'
 
 export { callTimeoutMs, defaultEventsLimit } from './timeouts.ts'
 

@@ -16,25 +16,34 @@ import type { HandlerContext, HandlerFunction, WithUuid } from '../readers/handl
 import type { QueryQuestion } from '../readers/query/define-query.ts'
 import type { QueryStatus } from '../readers/query/query.ts'
 import type { Append, AppendResult } from '../store/shared-store.ts'
-import type { ClusterActivity, Flow, Speed, SpeedItem } from './activity.ts'
-import type { ArchiveApi } from './archive-api.ts'
-import type { NodeStatus, PlacementStatus, SharedSettings } from './cluster-status.ts'
-import type { ConsumeOptions, ConsumersApi } from './consumers-api.ts'
-import type { Deletion } from './deletion.ts'
-import type { ForgetOptions, LostKeys, SubjectReport } from './erasure-reports.ts'
-import type { Explanation } from './explanation.ts'
-import type { FailuresApi } from './failures-api.ts'
-import type { HandlersApi } from './handlers-api.ts'
-import type { InspectionApi, SystemStats } from './inspection.ts'
-import type { LeftBehindApi } from './left-behind-api.ts'
-import type { ProcessesApi } from './processes-api.ts'
-import type { Project, ProjectionsApi } from './projections-api.ts'
-import type { QueriesApi, ReadOptions } from './queries-api.ts'
-import type { FoundList, Story } from './story-api.ts'
-import type { TokensApi } from './tokens-api.ts'
-import type { WatchApi, WatchJsonApi } from './watch-api.ts'
+import type { TokensApi } from './access/tokens-api.ts'
+import type { ArchiveApi } from './history/archive-api.ts'
+import type { Deletion } from './history/deletion.ts'
+import type { ForgetOptions, LostKeys, SubjectReport } from './history/erasure-reports.ts'
+import type { ConsumeOptions, ConsumersApi } from './readers/consumers-api.ts'
+import type { FailuresApi } from './readers/failures-api.ts'
+import type { HandlersApi } from './readers/handlers-api.ts'
+import type { LeftBehindApi } from './readers/left-behind-api.ts'
+import type { ProcessesApi } from './readers/processes-api.ts'
+import type { Project, ProjectionsApi } from './readers/projections-api.ts'
+import type { QueriesApi, ReadOptions } from './readers/queries-api.ts'
+import type { ClusterActivity, Flow, Speed, SpeedItem } from './status/activity.ts'
+import type { NodeStatus, PlacementStatus, SharedSettings } from './status/cluster-status.ts'
+import type { Explanation } from './status/explanation.ts'
+import type { InspectionApi, SystemStats } from './status/inspection.ts'
+import type { FoundList, Story } from './status/story-api.ts'
+import type { WatchApi, WatchJsonApi } from './streams/watch-api.ts'
 
 export type { LeaveProgress } from '../cluster/decommission/leaving.ts'
+export type {
+  ForgetOptions,
+  KeyCopyReport,
+  LostKeys,
+  MemberMemory,
+  NotReached,
+  SubjectReport,
+} from './history/erasure-reports.ts'
+export type { ReadOptions } from './readers/queries-api.ts'
 export type {
   DatabaseStatus,
   DiskStatus,
@@ -46,16 +55,7 @@ export type {
   ProblemKind,
   ProblemSubject,
   SharedSettings,
-} from './cluster-status.ts'
-export type {
-  ForgetOptions,
-  KeyCopyReport,
-  LostKeys,
-  MemberMemory,
-  NotReached,
-  SubjectReport,
-} from './erasure-reports.ts'
-export type { ReadOptions } from './queries-api.ts'
+} from './status/cluster-status.ts'
 
 /** A command in flight. */
 export interface CommandUnderWay {

@@ -1,5 +1,5 @@
 // Spreads the commands of a batch over several nodes, and backs off from unreachable ones.
-import type { BatchRequest } from '../api/command-request.ts'
+import type { BatchRequest } from '../api/commands/command-request.ts'
 import type { BatchConnection } from '../client/batch-connection.ts'
 import type { ControlClient } from '../client/control-client.ts'
 import type { PeerClient } from '../client/peer-client.ts'

@@ -1,5 +1,5 @@
 // Validates import records against the aggregate types and event schemas of the config directory.
-import { findNearest } from '../api/suggest.ts'
+import { findNearest } from '../api/input/suggest.ts'
 import type { AnyAggregate } from '../core/aggregate/aggregate.ts'
 import type { EventEnvelope } from '../core/events/event.ts'
 import { describeMisfit, misfitOf } from '../core/events/upcast.ts'

@@ -1,5 +1,6 @@
 // The list, retry and drop subcommands for dead letters, shared by `queries`, `handlers`, `consumers` and `processes`.
 import { Command } from 'commander'
+import { suggesting } from '../api/input/suggest.ts'
 import {
   type DeadLetter,
   type DeadLetterOwner,
@@ -7,9 +8,8 @@ import {
   deadLetterOwners,
   deadLettersHandled,
   deadLettersIn,
-} from '../api/dead-letters.ts'
-import type { ParkedSelection } from '../api/queries-api.ts'
-import { suggesting } from '../api/suggest.ts'
+} from '../api/readers/dead-letters.ts'
+import type { ParkedSelection } from '../api/readers/queries-api.ts'
 import type { ControlClient } from '../client/control-client.ts'
 import { aggregateName } from '../core/aggregate/aggregate-name.ts'
 import { GlynError, isGlynError } from '../core/errors.ts'

@@ -1,6 +1,6 @@
 // The flags with which `export` and `sql --events` select events.
 import type { Command } from 'commander'
-import { subscribeOptions } from '../api/subscribe-options.ts'
+import { subscribeOptions } from '../api/streams/subscribe-options.ts'
 import { GlynError } from '../core/errors.ts'
 import { parseToken } from '../core/history/token.ts'
 import type { RowOptions } from '../features/export/index.ts'

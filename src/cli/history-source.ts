@@ -1,8 +1,8 @@
 // Opens the history that `export` and `sql --events` read.
 import { existsSync } from 'node:fs'
 import { dirname, join } from 'node:path'
-import { controlSocketName } from '../api/control-socket.ts'
-import { subscribeOptions } from '../api/subscribe-options.ts'
+import { controlSocketName } from '../api/http/control-socket.ts'
+import { subscribeOptions } from '../api/streams/subscribe-options.ts'
 import { GlynError, hasCode } from '../core/errors.ts'
 import { noOrder } from '../core/history/event-order.ts'
 import { findLoss, historyLost } from '../core/history/history-identity.ts'

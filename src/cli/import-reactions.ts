@@ -1,5 +1,5 @@
 // Names the handlers and process managers to which an import delivers its events, because they repeat their side effects.
-import { describeKind } from '../api/describe-calls.ts'
+import { describeKind } from '../api/readers/describe-calls.ts'
 import type { ControlClient } from '../client/control-client.ts'
 import { callRetrying } from '../client/retrying.ts'
 import { hasCode, messageOf } from '../core/errors.ts'

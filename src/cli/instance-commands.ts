@@ -1,7 +1,7 @@
 // The subcommands `instances`, `end` and `wait` of `processes`.
 import { Command } from 'commander'
-import type { InstanceEnd, InstanceList, ListInstancesOptions } from '../api/processes-api.ts'
-import { suggesting } from '../api/suggest.ts'
+import { suggesting } from '../api/input/suggest.ts'
+import type { InstanceEnd, InstanceList, ListInstancesOptions } from '../api/readers/processes-api.ts'
 import { aggregateName } from '../core/aggregate/aggregate-name.ts'
 import { parseDelay } from '../core/text/delay.ts'
 import { formatDuration } from '../core/text/format.ts'

@@ -1,7 +1,7 @@
 // The subcommands `pause` and `resume` of `handlers` and `processes`.
 
 import { Command } from 'commander'
-import { suggesting } from '../api/suggest.ts'
+import { suggesting } from '../api/input/suggest.ts'
 import { asCalled } from './as-called.ts'
 import { type CommandContext, writeJson, writeLine } from './io.ts'
 import { type TargetFlags, withControlClient } from './target.ts'

@@ -1,7 +1,7 @@
 // Counts the instances of a process manager by version, and migrates the idle ones. Both follow the API's pages.
 import { Command } from 'commander'
-import type { InstanceCounts, MigratedInstances } from '../api/processes-api.ts'
-import { suggesting } from '../api/suggest.ts'
+import { suggesting } from '../api/input/suggest.ts'
+import type { InstanceCounts, MigratedInstances } from '../api/readers/processes-api.ts'
 import type { ControlClient } from '../client/control-client.ts'
 import { isGlynError } from '../core/errors.ts'
 import { type CommandContext, type Io, write, writeJson, writeLine } from './io.ts'

@@ -1,8 +1,8 @@
 // Formats the table of queries: one row for the serving version, and another for a version that is being built.
 import { basename } from 'node:path'
-import { describeFailedAnswer } from '../api/describe-answers.ts'
-import { describeLastVerification } from '../api/describe-verification.ts'
-import type { QueryStatus } from '../api/queries-api.ts'
+import { describeFailedAnswer } from '../api/readers/describe-answers.ts'
+import { describeLastVerification } from '../api/readers/describe-verification.ts'
+import type { QueryStatus } from '../api/readers/queries-api.ts'
 import { createPaint, type Io } from './io.ts'
 import { formatLines, showText } from './show-value.ts'
 import { formatTable } from './table.ts'

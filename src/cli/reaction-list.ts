@@ -1,8 +1,8 @@
 // What `handlers` and `processes` share: they list the totals of the cluster, and keep the node's own status in JSON.
 
-import { describeMissing } from '../api/describe-missing.ts'
 import type { NodeStatus } from '../api/node-api.ts'
-import type { ReactionTotal } from '../api/reaction-totals.ts'
+import { describeMissing } from '../api/readers/describe-missing.ts'
+import type { ReactionTotal } from '../api/readers/reaction-totals.ts'
 import type { ControlClient } from '../client/control-client.ts'
 import { isRefusalOf } from '../core/foreign-texts/older-releases.ts'
 import { describeOneNode } from './one-node.ts'

@@ -3,8 +3,8 @@
 import { existsSync, readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { parseDocument, YAMLError } from 'yaml'
-import { decodeFile } from '../api/decode-text.ts'
-import { findNearest } from '../api/suggest.ts'
+import { decodeFile } from '../api/input/decode-text.ts'
+import { findNearest } from '../api/input/suggest.ts'
 
 /** An invalid setting. */
 export interface Complaint {

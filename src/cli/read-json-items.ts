@@ -1,8 +1,8 @@
 // Reads JSON objects from a file that has one per line (with any line ending) or a single array. The encoding is UTF-8,
 // or UTF-16 as PowerShell and Notepad write it.
-import { parseJson } from '../api/command-request.ts'
-import { decodeText, utf16Of } from '../api/decode-text.ts'
-import { readLineGroups } from '../api/read-lines.ts'
+import { parseJson } from '../api/commands/command-request.ts'
+import { decodeText, utf16Of } from '../api/input/decode-text.ts'
+import { readLineGroups } from '../api/input/read-lines.ts'
 import { GlynError } from '../core/errors.ts'
 
 export interface JsonItem {

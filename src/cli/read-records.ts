@@ -1,7 +1,7 @@
 // Converts external records in CSV or JSON to historical events. Each row is one event of one aggregate and keeps its
 // original time.
 import { isDeepStrictEqual } from 'node:util'
-import { checkMetadata, parseJson } from '../api/command-request.ts'
+import { checkMetadata, parseJson } from '../api/commands/command-request.ts'
 import { aggregateName } from '../core/aggregate/aggregate-name.ts'
 import { checkAggregateKey, checkName } from '../core/aggregate/names.ts'
 import { pastIdPrefix } from '../core/aggregate/system-types.ts'

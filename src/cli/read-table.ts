@@ -1,6 +1,6 @@
 // Reads the rows of a table as spreadsheets and databases save it: RFC 4180, with any of several delimiters.
-import { parseJson } from '../api/command-request.ts'
-import { decodeText } from '../api/decode-text.ts'
+import { parseJson } from '../api/commands/command-request.ts'
+import { decodeText } from '../api/input/decode-text.ts'
 import { GlynError } from '../core/errors.ts'
 import { dateReadings, wholeDate } from './cell-formats.ts'
 import { type Cells, lineBreaks, parseTable, possibleRows, type Syntax } from './parse-table.ts'

@@ -1,5 +1,5 @@
 // Decides which field of a record each column of a file holds: by its header, or as `--column` maps it.
-import { findNearest } from '../api/suggest.ts'
+import { findNearest } from '../api/input/suggest.ts'
 import { GlynError } from '../core/errors.ts'
 
 export const ownFields = ['type', 'id', 'event', 'time', 'data', 'version', 'metadata'] as const

@@ -1,5 +1,5 @@
 // The table of routes in `status`.
-import type { RouteStatus } from '../api/routes-api.ts'
+import type { RouteStatus } from '../api/http/routes-api.ts'
 import type { Io } from './io.ts'
 import { formatTable } from './table.ts'
 

@@ -1,7 +1,7 @@
 // Secrets come from files or the environment, never from the command line, which other users can read.
 import { readFile } from 'node:fs/promises'
 import { resolve } from 'node:path'
-import { decodeFile } from '../api/decode-text.ts'
+import { decodeFile } from '../api/input/decode-text.ts'
 import type { ClientTls } from '../client/http-calls.ts'
 import { GlynError } from '../core/errors.ts'
 import { unreadableSecretFile } from '../core/text/without-secrets.ts'

@@ -2,7 +2,7 @@
 import { createReadStream } from 'node:fs'
 import { resolve } from 'node:path'
 import { v7 as uuidv7 } from 'uuid'
-import { type BatchRequest, parseBatchRequest } from '../api/command-request.ts'
+import { type BatchRequest, parseBatchRequest } from '../api/commands/command-request.ts'
 import { aggregateName } from '../core/aggregate/aggregate-name.ts'
 import type { Metadata } from '../core/aggregate/command.ts'
 import type { Outcome } from '../core/aggregate/outcome.ts'

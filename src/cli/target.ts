@@ -1,7 +1,7 @@
 // Selects the node that a command talks to: through the socket in --data-dir, by --url, or by --peer.
 import { join, resolve } from 'node:path'
 import { type Command, Option } from 'commander'
-import { controlSocketName } from '../api/control-socket.ts'
+import { controlSocketName } from '../api/http/control-socket.ts'
 import { chooseAmong } from '../client/cluster-choice.ts'
 import type { ControlClient } from '../client/control-client.ts'
 import { createEverydayClient, type EverydayClient } from '../client/everyday-client.ts'

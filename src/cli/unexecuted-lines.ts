@@ -1,7 +1,7 @@
 // Finds the lines of a batch that are accepted without being executed, because their command id was used before.
 import { hash } from 'node:crypto'
 import { LRUCache } from 'lru-cache'
-import type { BatchRequest } from '../api/command-request.ts'
+import type { BatchRequest } from '../api/commands/command-request.ts'
 import type { Outcome } from '../core/aggregate/outcome.ts'
 
 /** The number of command ids that are remembered. They need about 20 MB. */

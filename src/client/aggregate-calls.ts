@@ -1,6 +1,6 @@
 // Single attempts to execute a command and to load events, for both HTTP clients. This file also runs in browsers.
 import type { LoadEventsOptions } from '../api/glyn-node.ts'
-import { endMark } from '../api/media-types.ts'
+import { endMark } from '../api/http/media-types.ts'
 import type { ExecuteOptions } from '../api/node-api.ts'
 import { callTimeoutMs, graceMs } from '../api/timeouts.ts'
 import { type Command, toJsonCommand } from '../core/aggregate/command.ts'

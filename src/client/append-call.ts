@@ -1,9 +1,9 @@
 // The client side of POST /v1/append. It sends the appends of one call and returns their results in order.
 
-import { inList, type ListOption } from '../api/append-list.ts'
-import { inOrder, ndjson } from '../api/media-types.ts'
+import { inList, type ListOption } from '../api/commands/append-list.ts'
+import { inOrder, ndjson } from '../api/http/media-types.ts'
+import { readAnswerLines } from '../api/input/read-lines.ts'
 import type { GivenAppend, GivenAppendResult } from '../api/node-api.ts'
-import { readAnswerLines } from '../api/read-lines.ts'
 import { type ErrorBody, fromErrorBody, GlynError } from '../core/errors.ts'
 import type { EventEnvelope } from '../core/events/event.ts'
 import { fromJsonToWrite } from '../core/json/json.ts'

@@ -1,8 +1,8 @@
 // The client side of POST /v1/batch. Many commands are in flight, and responses are matched by key. Each request is
 // small and is sent completely before its responses are awaited, because a proxy may buffer whole requests.
-import type { BatchRequest } from '../api/command-request.ts'
-import { inOrder, ndjson, streamHeartbeatMs } from '../api/media-types.ts'
-import { readAnswerLines } from '../api/read-lines.ts'
+import type { BatchRequest } from '../api/commands/command-request.ts'
+import { inOrder, ndjson, streamHeartbeatMs } from '../api/http/media-types.ts'
+import { readAnswerLines } from '../api/input/read-lines.ts'
 import type { Outcome } from '../core/aggregate/outcome.ts'
 import type { Cancel } from '../core/clock.ts'
 import { type ErrorBody, fromErrorBody, GlynError } from '../core/errors.ts'

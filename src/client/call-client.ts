@@ -1,8 +1,8 @@
 // Generates a client method for each operation that calls a node method.
 
 import type { ReadOptions } from '../api/node-api.ts'
-import { argumentsOf, type Call, type CallShape } from '../api/operation.ts'
-import type { CalledApi } from '../api/operations.ts'
+import { argumentsOf, type Call, type CallShape } from '../api/operations/operation.ts'
+import type { CalledApi } from '../api/operations/operations.ts'
 import { graceMs } from '../api/timeouts.ts'
 import { hasCode } from '../core/errors.ts'
 import { toPath } from './call-arguments.ts'

@@ -8,10 +8,10 @@
 // Release 0.1.0 has a separate RPC method for each of four calls. Later releases serve them too, and clients still use
 // them, so that they can ask any member during an upgrade.
 
-import { closedEnd } from '../api/closed-end.ts'
 import type { MemberApi, NodeApi } from '../api/node-api.ts'
-import { type Call, callNode, type MemberMethod } from '../api/operation.ts'
-import { confirm, fromSent } from '../api/subscribe-options.ts'
+import { type Call, callNode, type MemberMethod } from '../api/operations/operation.ts'
+import { closedEnd } from '../api/streams/closed-end.ts'
+import { confirm, fromSent } from '../api/streams/subscribe-options.ts'
 import { InvariantError } from '../core/assert.ts'
 import type { Clock } from '../core/clock.ts'
 import { GlynError } from '../core/errors.ts'
@@ -145,7 +145,7 @@ export function serveClients(
     const { method, args, options } = decodeJson<MemberCall>(body)
     const node = ready()
     // The operations import their schemas, so they are loaded on first use.
-    const { memberCalls } = await import('../api/operations.ts')
+    const { memberCalls } = await import('../api/operations/operations.ts')
     const known = memberCalls.get(method)
     if (known === undefined) throw unknownMethod(method, [...memberCalls.keys()])
     if (!Array.isArray(args) || args.length !== known.count) {

@@ -1,6 +1,6 @@
 // Keeps a client with the cluster that answered first, whichever of its addresses it uses. This file also runs in browsers.
 
-import { mistakenMark } from '../api/media-types.ts'
+import { mistakenMark } from '../api/http/media-types.ts'
 import { GlynError, isGlynError } from '../core/errors.ts'
 import { faultOf } from '../core/failures/faults.ts'
 

@@ -1,9 +1,9 @@
 // Combines the commands that a program issues in one turn of its event loop into one `POST /v1/commands`. Commands wait
 // longer only for a busy node (`batch-pace.ts`), and one without company is sent as an ordinary request. Each request is
 // complete before its answers are read, because a proxy may buffer it.
-import type { BatchRequest } from '../api/command-request.ts'
+import type { BatchRequest } from '../api/commands/command-request.ts'
+import { readAnswerLines } from '../api/input/read-lines.ts'
 import type { ExecuteOptions } from '../api/node-api.ts'
-import { readAnswerLines } from '../api/read-lines.ts'
 import { callTimeoutMs, graceMs, timeoutMsMax } from '../api/timeouts.ts'
 import { type AggregateKey, type Command, toJsonCommand } from '../core/aggregate/command.ts'
 import { toText } from '../core/aggregate/names.ts'

@@ -1,7 +1,7 @@
 // The client loop of a named consumer. It pulls events, calls a function for each, renews the lease, and acknowledges
 // the results.
-import { checkPositive } from '../api/check-arguments.ts'
-import type { ConsumeOptions, ConsumersApi, PulledEvents } from '../api/consumers-api.ts'
+import { checkPositive } from '../api/input/check-arguments.ts'
+import type { ConsumeOptions, ConsumersApi, PulledEvents } from '../api/readers/consumers-api.ts'
 import { restoreName } from '../core/aggregate/system-types.ts'
 import type { Cancel, Clock, Random } from '../core/clock.ts'
 import { GlynError, hasCode, isGlynError } from '../core/errors.ts'

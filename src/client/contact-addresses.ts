@@ -1,5 +1,5 @@
 // The addresses that a mesh client was given. It dials them at its start, and again when it has lost its cluster.
-import { nameCluster } from '../api/cluster-standing.ts'
+import { nameCluster } from '../api/status/cluster-standing.ts'
 import type { ClusterDescription } from '../cluster/cluster-state.ts'
 import type { Clock } from '../core/clock.ts'
 import { GlynError } from '../core/errors.ts'

@@ -1,8 +1,13 @@
 // A client for a node in another process, through its control server.
-import type { InspectionApi, SnapshotRebuildProgress, SnapshotRebuildSummary } from '../api/inspection.ts'
+
+import { readAnswerLines } from '../api/input/read-lines.ts'
 import type { LeaveProgress, NodeApi } from '../api/node-api.ts'
-import { type CalledApi, operations } from '../api/operations.ts'
-import { readAnswerLines } from '../api/read-lines.ts'
+import { type CalledApi, operations } from '../api/operations/operations.ts'
+import type {
+  InspectionApi,
+  SnapshotRebuildProgress,
+  SnapshotRebuildSummary,
+} from '../api/status/inspection.ts'
 import { callTimeoutMs } from '../api/timeouts.ts'
 import { type ErrorBody, fromErrorBody, GlynError } from '../core/errors.ts'
 import { systemClock } from '../platform/system-clock.ts'

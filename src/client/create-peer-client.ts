@@ -1,5 +1,5 @@
 // Creates a mesh client. The mesh code is loaded on first use, as it is for nodes.
-import { warnOfUnknownFields } from '../api/warn-unknown-fields.ts'
+import { warnOfUnknownFields } from '../api/input/warn-unknown-fields.ts'
 import { type FieldNames, findUnknownFields } from '../core/code/unknown-fields.ts'
 import type { PeerClient, PeerClientOptions } from './peer-client.ts'
 import { watchClient } from './watch-client.ts'

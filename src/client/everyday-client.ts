@@ -1,8 +1,8 @@
 // The part of the control client that everyday CLI commands use. It loads no package, so that they start quickly.
-import { createCommandId } from '../api/command-id.ts'
-import { everydayCalls } from '../api/everyday-calls.ts'
-import { pickSent } from '../api/execute-options.ts'
+import { createCommandId } from '../api/commands/command-id.ts'
+import { pickSent } from '../api/commands/execute-options.ts'
 import type { NodeApi } from '../api/node-api.ts'
+import { everydayCalls } from '../api/operations/everyday-calls.ts'
 import { callTimeoutMs } from '../api/timeouts.ts'
 import { GlynError } from '../core/errors.ts'
 import { systemClock } from '../platform/system-clock.ts'

@@ -1,8 +1,8 @@
 // HTTP calls to a control server. Every call has a deadline, and every connection failure becomes a GlynError.
 
 import type { Dispatcher } from 'undici'
-import { toKeyPair } from '../api/key-pair.ts'
-import { clusterHeader } from '../api/media-types.ts'
+import { toKeyPair } from '../api/access/key-pair.ts'
+import { clusterHeader } from '../api/http/media-types.ts'
 import { GlynError, hasCode, messageOf } from '../core/errors.ts'
 import { systemClock } from '../platform/system-clock.ts'
 import { withHardDeadline } from '../time/waiting.ts'

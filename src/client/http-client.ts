@@ -1,10 +1,10 @@
 // The HTTP client that `connect` returns. Each call is retried until it succeeds or times out, even across node
 // restarts.
 
+import type { OwnAccess } from '../api/access/tokens-api.ts'
 import type { MemberApi, ReadOptions } from '../api/node-api.ts'
-import { callNode } from '../api/operation.ts'
+import { callNode } from '../api/operations/operation.ts'
 import { callTimeoutMs, defaultEventsLimit, graceMs } from '../api/timeouts.ts'
-import type { OwnAccess } from '../api/tokens-api.ts'
 import { GlynError, hasCode } from '../core/errors.ts'
 import { systemClock } from '../platform/system-clock.ts'
 import { typeOf } from './call-arguments.ts'

@@ -1,7 +1,7 @@
 // The calls of `connect` that need HTTP or a control socket. The mesh does not serve them, because it has no permissions:
 // any peer could destroy data or issue tickets.
 
-import type { Deletion } from '../api/deletion.ts'
+import type { Deletion } from '../api/history/deletion.ts'
 import type { NodeApi, ReadOptions } from '../api/node-api.ts'
 import type { AnyAggregate } from '../core/aggregate/aggregate.ts'
 import { GlynError } from '../core/errors.ts'

@@ -1,5 +1,5 @@
 // Interprets the addresses and responses of the HTTP API, for both HTTP clients. This file also runs in browsers.
-import { endMark, eventStream, inOrder, ndjson, octets } from '../api/media-types.ts'
+import { endMark, eventStream, inOrder, ndjson, octets } from '../api/http/media-types.ts'
 import { type ErrorBody, fromErrorBody, GlynError, hasCode } from '../core/errors.ts'
 
 export interface Endpoint {

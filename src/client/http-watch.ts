@@ -1,7 +1,7 @@
 // Live queries over HTTP. Each watch has its own connection, because watches would otherwise fill the pool of ordinary calls.
-import { streamHeartbeatMs } from '../api/media-types.ts'
+import { streamHeartbeatMs } from '../api/http/media-types.ts'
+import type { WatchApi } from '../api/streams/watch-api.ts'
 import { graceMs } from '../api/timeouts.ts'
-import type { WatchApi } from '../api/watch-api.ts'
 import { createHttpCalls, type HttpRoute } from './http-calls.ts'
 import { openStream, readServerSentEvents } from './server-sent-events.ts'
 import {

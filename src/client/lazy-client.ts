@@ -1,8 +1,9 @@
 // A mesh client that connects on first use, so that an application can start while the cluster is down.
-import { checkPositive } from '../api/check-arguments.ts'
+
 import { callTimeoutMs } from '../api/glyn-node.ts'
+import { checkPositive } from '../api/input/check-arguments.ts'
 import type { ReadOptions } from '../api/node-api.ts'
-import { callNode } from '../api/operation.ts'
+import { callNode } from '../api/operations/operation.ts'
 import { GlynError } from '../core/errors.ts'
 import { interruptible, untilAborted } from '../time/interruptible.ts'
 import { createMemberApi } from './member-api.ts'

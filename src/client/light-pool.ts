@@ -4,7 +4,7 @@ import { once } from 'node:events'
 import type { ClientRequest, IncomingMessage } from 'node:http'
 import { addAbortSignal } from 'node:stream'
 import { buffer, text } from 'node:stream/consumers'
-import { reachSocket } from '../api/control-socket.ts'
+import { reachSocket } from '../api/http/control-socket.ts'
 import { type Phase, PoolTimeout } from './connection-failures.ts'
 import { connectMsMax, type OpenPool } from './http-calls.ts'
 

@@ -1,8 +1,9 @@
 // Builds the calls that any member answers from their operations, for both HTTP and mesh clients.
-import { checkPositive } from '../api/check-arguments.ts'
+
 import { callTimeoutMs } from '../api/glyn-node.ts'
+import { checkPositive } from '../api/input/check-arguments.ts'
 import type { MemberApi, ReadOptions } from '../api/node-api.ts'
-import { memberCalls } from '../api/operations.ts'
+import { memberCalls } from '../api/operations/operations.ts'
 import { type ErrorCode, type GlynError, hasCode } from '../core/errors.ts'
 import type { MemberCall } from './client-calls.ts'
 import { type CallOptions, callRetrying } from './retrying.ts'

@@ -1,9 +1,9 @@
 // Live queries over the mesh, which has requests but no streams. A member keeps a session for each watch, and the client
 // polls it. A poll returns the next update, or null after a while.
 import type { NodeApi } from '../api/node-api.ts'
-import { createReadinessCheck } from '../api/readiness-check.ts'
-import { type AnswerSharing, createSharedAnswers } from '../api/shared-answers.ts'
-import { encodeWatchParameters, type JsonUpdate, type WatchApi } from '../api/watch-api.ts'
+import { createReadinessCheck } from '../api/streams/readiness-check.ts'
+import { type AnswerSharing, createSharedAnswers } from '../api/streams/shared-answers.ts'
+import { encodeWatchParameters, type JsonUpdate, type WatchApi } from '../api/streams/watch-api.ts'
 import { isUnsupportedMethod } from '../cluster/member-calls.ts'
 import type { Cancel, Clock } from '../core/clock.ts'
 import { GlynError } from '../core/errors.ts'

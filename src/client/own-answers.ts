@@ -1,6 +1,6 @@
 // Refuses a response that does not answer the client's own request: a redirect, the answer to a changed method, or a
 // proxy's own JSON. This file also runs in browsers.
-import { methodHeader } from '../api/media-types.ts'
+import { methodHeader } from '../api/http/media-types.ts'
 import { GlynError } from '../core/errors.ts'
 import { type Timers, withHardDeadline } from '../time/waiting.ts'
 import { parseAnswer } from './http-protocol.ts'

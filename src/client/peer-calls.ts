@@ -1,7 +1,7 @@
 // Mesh calls that any member can answer. The client prefers the member that it last used, and fails over to the others.
-import { pickOptions } from '../api/check-option-names.ts'
+import { pickOptions } from '../api/input/check-option-names.ts'
 import type { MemberApi, NodeApi } from '../api/node-api.ts'
-import { checkConfirmed, filterOptions, toSent } from '../api/subscribe-options.ts'
+import { checkConfirmed, filterOptions, toSent } from '../api/streams/subscribe-options.ts'
 import { GlynError, isGlynError } from '../core/errors.ts'
 import { createEventCursor } from '../core/history/event-cursor.ts'
 import { systemClock } from '../platform/system-clock.ts'

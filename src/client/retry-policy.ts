@@ -5,7 +5,7 @@
 // node's router (src/registry/router.ts) looks for the leader within the remaining time. A mesh client has its own
 // router, and needs no second loop for commands. All attempts share the command id, and those after one that may have
 // arrived are marked as retries.
-import { checkPositive, checkRetry } from '../api/check-arguments.ts'
+import { checkPositive, checkRetry } from '../api/input/check-arguments.ts'
 import type { NodeApi, ReadOptions } from '../api/node-api.ts'
 import { callTimeoutMs, timeoutMsMax } from '../api/timeouts.ts'
 import { toText } from '../core/aggregate/names.ts'

@@ -1,5 +1,5 @@
 // The retry policy of retry-policy.ts, for Node.js.
-import { createCommandId } from '../api/command-id.ts'
+import { createCommandId } from '../api/commands/command-id.ts'
 import type { NodeApi } from '../api/node-api.ts'
 import { systemClock } from '../platform/system-clock.ts'
 import { type Act, type CallOptions, type RetryHooks, retryCall, retryCommands } from './retry-policy.ts'

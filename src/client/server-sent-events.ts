@@ -1,8 +1,8 @@
 // The event stream over HTTP: https://html.spec.whatwg.org/multipage/server-sent-events.html#parsing-an-event-stream
 // This file also runs in browsers.
 
-import { eventStream, streamHeartbeatMs } from '../api/media-types.ts'
-import { checkConfirmed, parameterNames, type SentName, toSent } from '../api/subscribe-protocol.ts'
+import { eventStream, streamHeartbeatMs } from '../api/http/media-types.ts'
+import { checkConfirmed, parameterNames, type SentName, toSent } from '../api/streams/subscribe-protocol.ts'
 import { type ErrorBody, fromErrorBody, GlynError, hasCode } from '../core/errors.ts'
 import { isRefusalOf } from '../core/foreign-texts/older-releases.ts'
 import { parseEnvelope } from '../core/json/json.ts'

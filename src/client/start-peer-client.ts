@@ -2,11 +2,11 @@
 // that it cannot dial is reached through a member.
 
 import { collectPages, createRemoteAggregates, inPartition } from '../aggregates/remote-aggregates.ts'
-import { checkPositive } from '../api/check-arguments.ts'
-import { isFromMistakenCluster } from '../api/cluster-standing.ts'
+import { toEnvelope } from '../api/commands/to-envelope.ts'
 import { defaultEventsLimit } from '../api/glyn-node.ts'
-import { suggesting } from '../api/suggest.ts'
-import { toEnvelope } from '../api/to-envelope.ts'
+import { checkPositive } from '../api/input/check-arguments.ts'
+import { suggesting } from '../api/input/suggest.ts'
+import { isFromMistakenCluster } from '../api/status/cluster-standing.ts'
 import { type ClusterDescription, type ClusterNode, recordedGrouping } from '../cluster/cluster-state.ts'
 import { describeMethod } from '../cluster/known-peers.ts'
 import { forAttempt } from '../core/aggregate/command.ts'

@@ -1,6 +1,7 @@
 // The calls that issue restricted tickets, for `connect` and `glyn-node/client`. This file also runs in browsers.
+
+import type { Ticket } from '../api/access/ticket-api.ts'
 import type { ReadOptions } from '../api/node-api.ts'
-import type { Ticket } from '../api/ticket-api.ts'
 import type { AnyAggregate } from '../core/aggregate/aggregate.ts'
 import { GlynError } from '../core/errors.ts'
 import type { AnyQuery } from '../readers/query/define-query.ts'

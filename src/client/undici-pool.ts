@@ -1,6 +1,6 @@
 // Reused connections through undici, which needs less CPU time per request than `node:http`.
 import { buildConnector, Pool } from 'undici'
-import { reachSocket } from '../api/control-socket.ts'
+import { reachSocket } from '../api/http/control-socket.ts'
 import { connectMsMax, type OpenPool } from './http-calls.ts'
 
 /** The maximum number of concurrent calls per pool. Further calls queue. */

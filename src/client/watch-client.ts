@@ -1,6 +1,6 @@
 // Reports the unknown options of a client and of its calls. A client has no `status`, so it uses its log or a process warning.
-import { watchCallFields } from '../api/call-fields.ts'
-import { warnOfUnknownFields } from '../api/warn-unknown-fields.ts'
+import { watchCallFields } from '../api/input/call-fields.ts'
+import { warnOfUnknownFields } from '../api/input/warn-unknown-fields.ts'
 import { createSeenFields } from '../core/code/unknown-fields.ts'
 import type { Log } from '../core/log.ts'
 

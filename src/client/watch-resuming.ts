@@ -1,6 +1,6 @@
 // A live query that continues after a lost connection, on any node. This file also runs in browsers.
 
-import { eventStream } from '../api/media-types.ts'
+import { eventStream } from '../api/http/media-types.ts'
 import {
   encodeWatchParameters,
   LatestAnswer,
@@ -9,7 +9,7 @@ import {
   type WatchOptions,
   type WatchUpdate,
   watchTimeoutMs,
-} from '../api/watch-api.ts'
+} from '../api/streams/watch-api.ts'
 import type { Clock, Random } from '../core/clock.ts'
 import { type ErrorBody, fromErrorBody, GlynError, isGlynError } from '../core/errors.ts'
 import { isRefusalOf } from '../core/foreign-texts/older-releases.ts'

@@ -1,8 +1,8 @@
 // Command activity of the cluster in the last hour. Each node records its own commands in ten-second steps, and the
 // node that serves a request sums the steps of all members.
 
-import type { ClusterActivity } from '../api/activity.ts'
-import type { CommandCounts } from '../api/inspection.ts'
+import type { ClusterActivity } from '../api/status/activity.ts'
+import type { CommandCounts } from '../api/status/inspection.ts'
 import type { Clock } from '../core/clock.ts'
 import { repeat } from '../time/waiting.ts'
 import { type SampleNeeds, shareSamples } from './member-samples.ts'

@@ -1,5 +1,5 @@
 // Counts the outcomes of a node's calls and the durations of its commands. Recording a call costs only a few additions.
-import type { CommandCounts, SystemStats } from '../api/inspection.ts'
+import type { CommandCounts, SystemStats } from '../api/status/inspection.ts'
 import type { Outcome } from '../core/aggregate/outcome.ts'
 import { isGlynError } from '../core/errors.ts'
 import { durationsMs } from '../core/meters/timings.ts'

@@ -1,6 +1,6 @@
 // Computes the version of the application code that this node runs, from the hashes of its definitions.
 import type { AggregateBinding } from '../aggregates/aggregate-code.ts'
-import type { MemberCode } from '../api/health-check.ts'
+import type { MemberCode } from '../api/status/health-check.ts'
 import type { Clock } from '../core/clock.ts'
 import type { RunningRoutes } from '../features/routes/index.ts'
 import type { DefinitionCode } from '../plugin/code-hash.ts'

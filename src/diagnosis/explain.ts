@@ -4,7 +4,7 @@
 import type { PendingStatus } from '../aggregates/aggregate-host.ts'
 import type { QuarantinedAggregate } from '../aggregates/quarantine.ts'
 import type { Refusal } from '../aggregates/refusals.ts'
-import type { Explanation, LeadershipChange, ReplicaExplanation } from '../api/explanation.ts'
+import type { Explanation, LeadershipChange, ReplicaExplanation } from '../api/status/explanation.ts'
 import { type ClusterState, members } from '../cluster/cluster-state.ts'
 import type { Contacts } from '../cluster/contacts.ts'
 import { answersOf, type MemberCalls } from '../cluster/member-calls.ts'

@@ -1,6 +1,6 @@
 // Finds unknown and outdated type names in event filters. A reader with a misspelled name would otherwise wait
 // indefinitely without any error.
-import { findNearest } from '../api/suggest.ts'
+import { findNearest } from '../api/input/suggest.ts'
 import type { AnyAggregate } from '../core/aggregate/aggregate.ts'
 import { forgottenEventType, isSystemType } from '../core/aggregate/system-types.ts'
 import {

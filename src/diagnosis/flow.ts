@@ -1,7 +1,8 @@
 // Builds the flow graph of an application: which readers receive the events of each aggregate type, and which process
 // managers and handlers send it commands.
-import type { Flow, FlowBox, FlowLine } from '../api/activity.ts'
-import type { ConsumerStatus } from '../api/consumers-api.ts'
+
+import type { ConsumerStatus } from '../api/readers/consumers-api.ts'
+import type { Flow, FlowBox, FlowLine } from '../api/status/activity.ts'
 import type { AnyAggregate } from '../core/aggregate/aggregate.ts'
 import { isSystemType } from '../core/aggregate/system-types.ts'
 import { activityProcess } from '../readers/activity/activity-steps.ts'

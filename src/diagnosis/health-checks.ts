@@ -1,7 +1,7 @@
 // Collects the health checks of the kernel and of all features. `status`, the dashboard, `explain`, metrics and alerts
 // read this list, and the simulator and the chaos tests consult it after each fault.
 
-import type { HealthCheck } from '../api/health-check.ts'
+import type { HealthCheck } from '../api/status/health-check.ts'
 import {
   archiveCheck,
   archiveConfiguredCheck,

@@ -1,9 +1,9 @@
 // Runs the health checks of a node: the local ones periodically, and the cluster-wide ones on request and on the
 // controller's leader.
 
-import type { ConsumerStatus } from '../api/consumers-api.ts'
-import { clusterCheckIntervalMs } from '../api/health-check.ts'
-import { warnOfUnknownFields } from '../api/warn-unknown-fields.ts'
+import { warnOfUnknownFields } from '../api/input/warn-unknown-fields.ts'
+import type { ConsumerStatus } from '../api/readers/consumers-api.ts'
+import { clusterCheckIntervalMs } from '../api/status/health-check.ts'
 import type { ControllerLog } from '../cluster/controller-log.ts'
 import type { MemberCalls } from '../cluster/member-calls.ts'
 import type { MemberContacts } from '../cluster/member-contacts.ts'

@@ -1,7 +1,7 @@
 // Everything that a running node reports about itself and its cluster.
 import type { AggregateHost } from '../aggregates/aggregate-host.ts'
-import type { InspectionApi } from '../api/inspection.ts'
 import type { NodeApi } from '../api/node-api.ts'
+import type { InspectionApi } from '../api/status/inspection.ts'
 import type { Timings } from '../core/meters/timings.ts'
 import type { Reactions } from '../readers/reaction-host/reactions.ts'
 import { createActivity } from './activity.ts'

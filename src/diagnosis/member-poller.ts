@@ -1,7 +1,7 @@
 // Exchanges health reports between members. The node that serves `status` polls all other members for their problems.
 
-import type { MemberWorkload, UnresponsiveMember } from '../api/health-check.ts'
 import type { ProblemDetails, ProblemKind } from '../api/node-api.ts'
+import type { MemberWorkload, UnresponsiveMember } from '../api/status/health-check.ts'
 import { type ClusterState, members } from '../cluster/cluster-state.ts'
 import type { MemberCalls } from '../cluster/member-calls.ts'
 import type { MemberContacts } from '../cluster/member-contacts.ts'

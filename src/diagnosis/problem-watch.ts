@@ -1,7 +1,7 @@
 // Tracks how long each health check has been failing on this node. The checks run periodically, even without a `status`
 // call, so that a problem has a start time and can be reported once its grace period is over.
 
-import { healthCheckIntervalMs } from '../api/health-check.ts'
+import { healthCheckIntervalMs } from '../api/status/health-check.ts'
 import type { Clock } from '../core/clock.ts'
 import type { Log } from '../core/log.ts'
 import { throttledLog } from '../time/throttled-log.ts'

@@ -1,7 +1,7 @@
 // Runs all health checks and returns their findings. The result is empty if the node sees no problem.
 
-import { joinLines } from '../api/describe-problems.ts'
-import type { Finding, HealthCheck } from '../api/health-check.ts'
+import { joinLines } from '../api/status/describe-problems.ts'
+import type { Finding, HealthCheck } from '../api/status/health-check.ts'
 import { capitalized } from '../core/text/format.ts'
 import { withCpuAdvice } from './health/machine.ts'
 import { healthChecks } from './health-checks.ts'

@@ -1,7 +1,7 @@
 // Latency and traffic of commands, queries and handlers across the cluster in the last hour. Each node samples its own
 // counters every minute, and the node that serves a request sums the samples of all members.
 
-import type { Flow, Speed, SpeedItem } from '../api/activity.ts'
+import type { Flow, Speed, SpeedItem } from '../api/status/activity.ts'
 import type { Clock } from '../core/clock.ts'
 import { durationsMs, noTiming, type Timing, type Timings } from '../core/meters/timings.ts'
 import { repeat } from '../time/waiting.ts'

@@ -1,6 +1,7 @@
 // Builds the result of `stats`: what a node stores, and the calls that it has served since it started.
-import type { CommandCounts, SystemStats } from '../api/inspection.ts'
+
 import type { NodeStatus } from '../api/node-api.ts'
+import type { CommandCounts, SystemStats } from '../api/status/inspection.ts'
 import { isForReaders, removedEventType } from '../core/aggregate/system-types.ts'
 import type { QueryStatus } from '../readers/query/query.ts'
 import type { EventKind, LocalStore } from '../store/store.ts'

@@ -10,7 +10,7 @@ import type { GroupedTypes } from '../aggregates/grouped-types.ts'
 import type { Quarantine } from '../aggregates/quarantine.ts'
 import { createRaftJournal } from '../aggregates/raft-journal.ts'
 import { createSharedJournal } from '../aggregates/shared-journal.ts'
-import { findNearest } from '../api/suggest.ts'
+import { findNearest } from '../api/input/suggest.ts'
 import {
   type ClusterState,
   levelForRemovals,

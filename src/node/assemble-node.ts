@@ -2,7 +2,7 @@
 
 import { serveAggregates } from '../aggregates/remote-aggregates.ts'
 import { serveAppends } from '../aggregates/remote-appends.ts'
-import { checkAppend } from '../api/check-append.ts'
+import { checkAppend } from '../api/commands/check-append.ts'
 import { assembleCluster } from '../cluster/assemble-cluster.ts'
 import { createChangeLog } from '../cluster/change-log.ts'
 import { createClusterView } from '../cluster/cluster-view.ts'

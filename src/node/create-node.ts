@@ -2,10 +2,10 @@
 // imports definitions, such as query and handler threads, does not load them.
 
 import { join, resolve } from 'node:path'
-import { watchCallFields } from '../api/call-fields.ts'
-import { controlSocketName } from '../api/control-socket.ts'
 import type { GlynNode } from '../api/glyn-node.ts'
-import { warnOfUnknownFields } from '../api/warn-unknown-fields.ts'
+import { controlSocketName } from '../api/http/control-socket.ts'
+import { watchCallFields } from '../api/input/call-fields.ts'
+import { warnOfUnknownFields } from '../api/input/warn-unknown-fields.ts'
 import { createSeenFields, type UnknownField } from '../core/code/unknown-fields.ts'
 import { GlynError } from '../core/errors.ts'
 import { faultOf } from '../core/failures/faults.ts'

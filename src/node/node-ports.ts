@@ -1,7 +1,7 @@
 // What a node takes from its environment. Production uses the system ports; tests pass others to run the same node on virtual time.
 
 import { v7 as uuidv7 } from 'uuid'
-import { createCommandId } from '../api/command-id.ts'
+import { createCommandId } from '../api/commands/command-id.ts'
 import type { Clock, Random } from '../core/clock.ts'
 import type { Log } from '../core/log.ts'
 import { type ObjectStore, openObjectStore } from '../features/archive/index.ts'

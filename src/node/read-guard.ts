@@ -1,9 +1,10 @@
 // A node that is out of touch with its database may have missed an erasure, so it must not answer from its own copies.
 // Nor must a node that formed a second cluster by mistake: it would report that existing data does not exist.
 // Requests enter a node through its API or as calls of members. Both refuse whatever this file does not exempt.
-import { type ClusterStanding, mistakenClusterError } from '../api/cluster-standing.ts'
+
 import type { NodeApi, Subscription } from '../api/node-api.ts'
-import type { ProjectOptions } from '../api/projections-api.ts'
+import type { ProjectOptions } from '../api/readers/projections-api.ts'
+import { type ClusterStanding, mistakenClusterError } from '../api/status/cluster-standing.ts'
 import type { SubscriptionsApi } from '../features/subscriptions/index.ts'
 import type { LogEngine } from '../log-engine/log-engine.ts'
 import type { Rpc } from '../mesh/rpc.ts'

@@ -1,8 +1,8 @@
 // The last step of a start, which gives a member of a cluster its API.
 import { definitionName } from '../aggregates/code-calls.ts'
-import { type ClusterStanding, nameCluster, standingField } from '../api/cluster-standing.ts'
+import { routesField } from '../api/http/routes-api.ts'
 import type { NodeApi } from '../api/node-api.ts'
-import { routesField } from '../api/routes-api.ts'
+import { type ClusterStanding, nameCluster, standingField } from '../api/status/cluster-standing.ts'
 import { hints } from '../core/text/terminal-hints.ts'
 import { watchReadiness } from '../diagnosis/readiness.ts'
 import type { RunningRoutes } from '../features/routes/index.ts'

@@ -3,8 +3,8 @@
 
 import type { AggregateBinding } from '../aggregates/aggregate-code.ts'
 import { persistRefusals } from '../aggregates/persist-refusals.ts'
+import { usersField } from '../api/access/users-api.ts'
 import type { NodeApi } from '../api/node-api.ts'
-import { usersField } from '../api/users-api.ts'
 import type { ClusterSettings } from '../cluster/cluster-state.ts'
 import type { Clock, Random } from '../core/clock.ts'
 import type { SubscriptionFilter } from '../core/events/event-filter.ts'

@@ -1,8 +1,8 @@
 // The only way to build a node, for production, the simulator and tests. A start has four steps: open the storage, assemble the
 // parts, enter the cluster, and start the features. Each resource is registered with `shutdown`, which closes them in reverse order.
 
-import { checkPositive, checkSharedSettings } from '../api/check-arguments.ts'
 import { type GlynNode, withDefinitions } from '../api/glyn-node.ts'
+import { checkPositive, checkSharedSettings } from '../api/input/check-arguments.ts'
 import type { ClusterSettings } from '../cluster/cluster-state.ts'
 import { awaitClusterState, formCluster, joinCluster, waitsForOthers } from '../cluster/enter-cluster.ts'
 import { readContacts, readHistory } from '../cluster/node-settings.ts'

@@ -1,6 +1,6 @@
 // Validates the options of `createNode`. See also `check-option-names.ts`.
 
-import { checkOptionNames, type OptionNames } from '../api/check-option-names.ts'
+import { checkOptionNames, type OptionNames } from '../api/input/check-option-names.ts'
 import {
   type AnyFieldNames,
   droppedFieldsOf,

@@ -2,7 +2,7 @@
 // `valueKinds` to the rows of the option table, so that the library does not load a schema library.
 import { multiaddr } from '@multiformats/multiaddr'
 import { z } from 'zod'
-import { archiveLocations, isArchiveLocation } from '../api/archive-location.ts'
+import { archiveLocations, isArchiveLocation } from '../api/history/archive-location.ts'
 import { contactAddresses, parseContactAddress, toMultiaddr } from '../mesh/listen-address.ts'
 import { file, identifier, isHttpUrl } from './text-values.ts'
 

@@ -1,7 +1,7 @@
 // Charts of the cluster's throughput, failures and latency in the last hour. The nodes keep the data, so a reload loses
 // nothing.
 import type { JSX } from 'preact'
-import type { ClusterActivity } from '../api/activity.ts'
+import type { ClusterActivity } from '../api/status/activity.ts'
 import { usePolled } from './calls.ts'
 import { Section } from './elements.tsx'
 import { formatCount, formatMs, formatNumber, formatRate, formatTime } from './format.ts'

@@ -1,9 +1,9 @@
 // The view of one aggregate: its state, events, recent refusals and placement, and a form for commands.
 import type { JSX } from 'preact'
 import { useEffect, useState } from 'preact/hooks'
-import type { Explanation } from '../api/explanation.ts'
-import type { SystemStats } from '../api/inspection.ts'
 import type { LoadedAggregate } from '../api/node-api.ts'
+import type { Explanation } from '../api/status/explanation.ts'
+import type { SystemStats } from '../api/status/inspection.ts'
 import type { AggregateKey } from '../core/aggregate/command.ts'
 import type { EventEnvelope } from '../core/events/event.ts'
 import { CallError, call, send, usePolled } from './calls.ts'

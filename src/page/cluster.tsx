@@ -1,8 +1,8 @@
 // The cluster view: problems with advice, members, activity and partitions.
 import type { JSX } from 'preact'
 import { useState } from 'preact/hooks'
-import { describeNotes, describeProblems } from '../api/describe-problems.ts'
 import type { MemberStatus, NodeStatus, PlacementStatus } from '../api/node-api.ts'
+import { describeNotes, describeProblems } from '../api/status/describe-problems.ts'
 import { formatDuration } from '../core/text/format.ts'
 import { Activity } from './activity.tsx'
 import { call, usePolled } from './calls.ts'

@@ -1,6 +1,6 @@
 // Shows what a reader costs: its recent busy share as a bar, its rate of events, and its total busy time.
 import type { JSX } from 'preact'
-import type { QueryStatus } from '../api/queries-api.ts'
+import type { QueryStatus } from '../api/readers/queries-api.ts'
 import { formatDuration } from '../core/text/format.ts'
 import { formatMs, formatRate } from './format.ts'
 

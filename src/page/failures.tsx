@@ -8,7 +8,7 @@ import type {
   FailureOutcome,
   FailureSelection,
   FailuresOf,
-} from '../api/failures-api.ts'
+} from '../api/readers/failures-api.ts'
 import type { EventEnvelope } from '../core/events/event.ts'
 import { type EventLocator, parseEventId } from '../core/events/record.ts'
 import { CallError, call, send } from './calls.ts'

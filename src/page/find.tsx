@@ -1,7 +1,7 @@
 // The search box and its results: ids or id prefixes, events, commands, correlations and reader names.
 import type { JSX } from 'preact'
 import type { NodeStatus } from '../api/node-api.ts'
-import type { Found, FoundList } from '../api/story-api.ts'
+import type { Found, FoundList } from '../api/status/story-api.ts'
 import { usePolled } from './calls.ts'
 import { Failure, Section } from './elements.tsx'
 import { formatCount, formatTime } from './format.ts'

@@ -1,7 +1,7 @@
 // Lists the instances of a process manager page by page, each with a link to its story.
 import type { JSX } from 'preact'
 import { useState } from 'preact/hooks'
-import type { InstanceList } from '../api/processes-api.ts'
+import type { InstanceList } from '../api/readers/processes-api.ts'
 import { usePolled } from './calls.ts'
 import { Failure, Section } from './elements.tsx'
 import { formatCount, formatSince } from './format.ts'

@@ -2,8 +2,8 @@
 // never as markup.
 import { type JSX, render } from 'preact'
 import { useEffect, useMemo, useRef, useState } from 'preact/hooks'
+import type { OwnAccess } from '../api/access/tokens-api.ts'
 import type { NodeStatus } from '../api/node-api.ts'
-import type { OwnAccess } from '../api/tokens-api.ts'
 import { AggregatesView } from './aggregates.tsx'
 import { type CallError, onLocked, token, usePolled } from './calls.ts'
 import { ClusterView } from './cluster.tsx'

@@ -1,6 +1,7 @@
 // Lays out the flow map: box positions, line widths and stalled lines. Pure.
-import type { Flow, FlowBox, FlowLine, FlowRoute } from '../api/activity.ts'
-import type { FailureList } from '../api/failures-api.ts'
+
+import type { FailureList } from '../api/readers/failures-api.ts'
+import type { Flow, FlowBox, FlowLine, FlowRoute } from '../api/status/activity.ts'
 import type { Rectangle } from './story-layout.ts'
 
 interface RouteBox extends Omit<FlowRoute, 'calls'> {

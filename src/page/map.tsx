@@ -2,8 +2,8 @@
 // traffic, and red marks a failure.
 import type { JSX } from 'preact'
 import { useMemo, useState } from 'preact/hooks'
-import type { Flow } from '../api/activity.ts'
-import type { FailureList } from '../api/failures-api.ts'
+import type { FailureList } from '../api/readers/failures-api.ts'
+import type { Flow } from '../api/status/activity.ts'
 import { usePolled } from './calls.ts'
 import { Failure, Section, useRectangles } from './elements.tsx'
 import { formatCount, formatNumber } from './format.ts'

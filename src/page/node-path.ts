@@ -1,5 +1,5 @@
 // Finds the path under which a proxy serves the node. All other paths may belong to other sites, which must not get the token.
-import { methodHeader } from '../api/media-types.ts'
+import { methodHeader } from '../api/http/media-types.ts'
 
 const probeMsMax = 10_000
 

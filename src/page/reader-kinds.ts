@@ -1,8 +1,8 @@
 // Lets every view call an activity an activity. Only the status distinguishes it from a handler.
 import { createContext } from 'preact'
 import { useContext } from 'preact/hooks'
-import { kindAmong } from '../api/describe-calls.ts'
 import type { NodeStatus } from '../api/node-api.ts'
+import { kindAmong } from '../api/readers/describe-calls.ts'
 
 export const Reactions = createContext<NodeStatus['reactions']>([])
 

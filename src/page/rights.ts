@@ -1,7 +1,7 @@
 // The permissions of the page's token, used to hide actions that would be refused.
 import { createContext } from 'preact'
 import { useContext } from 'preact/hooks'
-import type { OwnAccess } from '../api/tokens-api.ts'
+import type { OwnAccess } from '../api/access/tokens-api.ts'
 import { type About, covers, knownRights, type Verb } from '../core/access/rights.ts'
 
 /** Checks a permission for the target `about` or, if that is omitted, for any target. */

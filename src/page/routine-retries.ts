@@ -1,6 +1,6 @@
 // Separates the first few attempts at an event from the failures that need an operator. Only the latter are red.
-import { routineAttemptsMax } from '../api/describe-calls.ts'
-import type { Failure, FailureList } from '../api/failures-api.ts'
+import { routineAttemptsMax } from '../api/readers/describe-calls.ts'
+import type { Failure, FailureList } from '../api/readers/failures-api.ts'
 
 export const isRoutineFailure = ({ state, attempts }: Failure): boolean =>
   state === 'failing' && attempts !== null && attempts <= routineAttemptsMax

@@ -1,6 +1,6 @@
 // Shows the cluster-wide latency of commands, questions, handlers and routes in the last hour.
 import type { JSX } from 'preact'
-import type { Speed, SpeedItem } from '../api/activity.ts'
+import type { Speed, SpeedItem } from '../api/status/activity.ts'
 import { usePolled } from './calls.ts'
 import { Failure, Section } from './elements.tsx'
 import { formatMs, formatNumber, formatRate } from './format.ts'

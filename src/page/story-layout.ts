@@ -1,5 +1,5 @@
 // Lays out the boxes of a story and the arrows between them. Pure.
-import type { StoryBox } from '../api/story-api.ts'
+import type { StoryBox } from '../api/status/story-api.ts'
 
 /** Returns the zero-based row of each box. A process step shares the row of its input event where possible. */
 export function rowsOf(boxes: readonly Pick<StoryBox, 'id' | 'lane' | 'told'>[]): readonly number[] {

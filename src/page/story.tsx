@@ -1,7 +1,13 @@
 // Draws a story with one lane per process and aggregate, and time running downwards. Solid arrows link a command to its
 // result, and dotted ones an event to the process that received it. The view updates live.
 import type { JSX } from 'preact'
-import { askedAgain, type Story, type StoryBox, type StoryLane, summarizeStory } from '../api/story-api.ts'
+import {
+  askedAgain,
+  type Story,
+  type StoryBox,
+  type StoryLane,
+  summarizeStory,
+} from '../api/status/story-api.ts'
 import { formatDuration } from '../core/text/format.ts'
 import { usePolled } from './calls.ts'
 import { Failure, useRectangles } from './elements.tsx'

@@ -1,6 +1,6 @@
 // Watches the answer to a question on the node that serves this page.
-import { streamHeartbeatMs } from '../api/media-types.ts'
-import type { WatchUpdate } from '../api/watch-api.ts'
+import { streamHeartbeatMs } from '../api/http/media-types.ts'
+import type { WatchUpdate } from '../api/streams/watch-api.ts'
 import { toWatchMessages, watchPath, watchResuming } from '../client/watch-resuming.ts'
 import { GlynError, isErrorCode, isGlynError, messageOf } from '../core/errors.ts'
 import { CallError, send } from './calls.ts'

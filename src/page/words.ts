@@ -1,6 +1,7 @@
 // Builds the page's conditional sentences. The functions are pure, so that table-driven tests can cover every case.
-import type { Failure } from '../api/failures-api.ts'
+
 import type { PlacementStatus } from '../api/node-api.ts'
+import type { Failure } from '../api/readers/failures-api.ts'
 import { capitalized } from '../core/text/format.ts'
 import { formatCount } from './format.ts'
 

@@ -1,11 +1,11 @@
 // Routes of one aggregate: execute a command, read the history.
 
 import type { FastifyInstance, FastifyRequest } from 'fastify'
-import { type parseBatchRequest, parseCommandRequest } from '../api/command-request.ts'
+import { type parseBatchRequest, parseCommandRequest } from '../api/commands/command-request.ts'
 import { callTimeoutMs } from '../api/glyn-node.ts'
-import { endMark, ndjson, prefers } from '../api/media-types.ts'
+import { endMark, ndjson, prefers } from '../api/http/media-types.ts'
+import { statusOfRejection } from '../api/http/status-of-error.ts'
 import type { CommandUnderWay, ExecuteOptions, NodeApi } from '../api/node-api.ts'
-import { statusOfRejection } from '../api/status-of-error.ts'
 import type { Outcome } from '../core/aggregate/outcome.ts'
 import { type ErrorBody, GlynError, hasCode, toErrorBody } from '../core/errors.ts'
 import type { EventEnvelope } from '../core/events/event.ts'

@@ -1,6 +1,6 @@
 // The audit log. It records the caller of each irreversible call, and refused callers.
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify'
-import type { Operation } from '../api/operation.ts'
+import type { Operation } from '../api/operations/operation.ts'
 import { hasCode } from '../core/errors.ts'
 import type { Log } from '../core/log.ts'
 import { statusOf } from './call-log.ts'

@@ -1,6 +1,6 @@
 // Streams a backup over HTTP as it is read from the logs of all partitions.
 import type { FastifyInstance } from 'fastify'
-import { octets, streamHeaders } from '../api/media-types.ts'
+import { octets, streamHeaders } from '../api/http/media-types.ts'
 import { beginStream } from './begin-stream.ts'
 import { createCallSignal } from './call-signal.ts'
 import type { ServerContext } from './server-context.ts'

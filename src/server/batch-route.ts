@@ -1,7 +1,7 @@
 // Many commands over one connection.
 import type { FastifyInstance } from 'fastify'
-import { createCommandId } from '../api/command-id.ts'
-import { parseBatchRequest, parseJson } from '../api/command-request.ts'
+import { createCommandId } from '../api/commands/command-id.ts'
+import { parseBatchRequest, parseJson } from '../api/commands/command-request.ts'
 import { callTimeoutMs, timeoutMsMax } from '../api/timeouts.ts'
 import type { Outcome } from '../core/aggregate/outcome.ts'
 import { isEarlyRefusal } from '../core/errors.ts'

@@ -3,7 +3,7 @@
 
 import type { FastifyInstance, FastifyRequest } from 'fastify'
 import type { z } from 'zod'
-import { ndjson } from '../api/media-types.ts'
+import { ndjson } from '../api/http/media-types.ts'
 import {
   after,
   type Call,
@@ -13,8 +13,8 @@ import {
   type Parameter,
   partial,
   timeoutMs,
-} from '../api/operation.ts'
-import { operations } from '../api/operations.ts'
+} from '../api/operations/operation.ts'
+import { operations } from '../api/operations/operations.ts'
 import type { About, Verb } from '../core/access/rights.ts'
 import { GlynError } from '../core/errors.ts'
 import { createCallSignal } from './call-signal.ts'

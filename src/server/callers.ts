@@ -1,7 +1,7 @@
 // Callers and their permissions. A caller holds a named token, is a signed-in user or a visitor, or is unnamed and has full access.
 import type { FastifyRequest } from 'fastify'
+import type { EndUserSession } from '../api/access/users-api.ts'
 import type { NodeApi } from '../api/node-api.ts'
-import type { EndUserSession } from '../api/users-api.ts'
 import {
   type About,
   type AccessToken,

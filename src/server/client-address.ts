@@ -1,7 +1,7 @@
 // Finds the client of a request, also behind trusted proxies. Its address shares out the bounds, and grants nothing.
 import type { IncomingMessage } from 'node:http'
 import { BlockList, isIP, isIPv6, SocketAddress } from 'node:net'
-import { parseAddressRange } from '../api/address-range.ts'
+import { parseAddressRange } from '../api/access/address-range.ts'
 import { withoutIpv4Prefix } from '../core/access/address-group.ts'
 
 export interface Client {

@@ -1,6 +1,6 @@
 // Routes for liveness, readiness, metrics and the caller's own permissions.
 import type { FastifyInstance } from 'fastify'
-import type { OwnAccess } from '../api/tokens-api.ts'
+import type { OwnAccess } from '../api/access/tokens-api.ts'
 import { type Verb, verbs } from '../core/access/rights.ts'
 import { GlynError } from '../core/errors.ts'
 import { callerOf } from './callers.ts'

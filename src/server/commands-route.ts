@@ -1,7 +1,7 @@
 // Many independent commands in one request. This is how `connect` sends commands that are issued concurrently.
 import type { FastifyInstance, FastifyReply } from 'fastify'
-import { parseCommandList, parseCommandRequest } from '../api/command-request.ts'
-import { ndjson, streamHeaders, streamHeartbeatMs } from '../api/media-types.ts'
+import { parseCommandList, parseCommandRequest } from '../api/commands/command-request.ts'
+import { ndjson, streamHeaders, streamHeartbeatMs } from '../api/http/media-types.ts'
 import type { NodeApi } from '../api/node-api.ts'
 import { callTimeoutMs, timeoutMsMax } from '../api/timeouts.ts'
 import { nativeImmediate } from '../time/native-timers.ts'

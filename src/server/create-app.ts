@@ -2,9 +2,9 @@
 
 import type { Http2Stream } from 'node:http2'
 import fastify, { type FastifyInstance, type FastifyReply, type FastifyRequest } from 'fastify'
-import { parseJson } from '../api/command-request.ts'
-import { decodeText } from '../api/decode-text.ts'
-import { statusOfFailure } from '../api/status-of-error.ts'
+import { parseJson } from '../api/commands/command-request.ts'
+import { statusOfFailure } from '../api/http/status-of-error.ts'
+import { decodeText } from '../api/input/decode-text.ts'
 import { GlynError, isGlynError, toErrorBody } from '../core/errors.ts'
 import { mayBeRounded } from '../core/json/json.ts'
 import { limits } from '../core/limits.ts'

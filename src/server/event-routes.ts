@@ -2,8 +2,8 @@
 
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import type { FastifyInstance, FastifyRequest } from 'fastify'
-import { eventStream, streamHeaders, streamHeartbeatMs } from '../api/media-types.ts'
-import { confirm, fromSent, streamParameters } from '../api/subscribe-options.ts'
+import { eventStream, streamHeaders, streamHeartbeatMs } from '../api/http/media-types.ts'
+import { confirm, fromSent, streamParameters } from '../api/streams/subscribe-options.ts'
 import type { About } from '../core/access/rights.ts'
 import { InvariantError } from '../core/assert.ts'
 import { GlynError, isGlynError } from '../core/errors.ts'

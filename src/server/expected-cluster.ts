@@ -1,8 +1,8 @@
 // Refuses a call that is meant for another cluster, before anything of it is executed. See `client/cluster-choice.ts`.
 import type { FastifyReply, FastifyRequest } from 'fastify'
-import { mistakenClusterError, standingOf } from '../api/cluster-standing.ts'
-import { clusterHeader } from '../api/media-types.ts'
-import { statusOfError } from '../api/status-of-error.ts'
+import { clusterHeader } from '../api/http/media-types.ts'
+import { statusOfError } from '../api/http/status-of-error.ts'
+import { mistakenClusterError, standingOf } from '../api/status/cluster-standing.ts'
 import { GlynError, toErrorBody } from '../core/errors.ts'
 import type { ServerContext } from './server-context.ts'
 

@@ -1,9 +1,9 @@
 // Bidirectional NDJSON calls of any length. Responses are streamed while request lines still arrive.
 
 import type { FastifyInstance, FastifyRequest } from 'fastify'
-import { inOrder, ndjson, prefers, streamHeaders, streamHeartbeatMs } from '../api/media-types.ts'
+import { inOrder, ndjson, prefers, streamHeaders, streamHeartbeatMs } from '../api/http/media-types.ts'
+import { readLineGroups } from '../api/input/read-lines.ts'
 import type { CommandUnderWay, NodeApi } from '../api/node-api.ts'
-import { readLineGroups } from '../api/read-lines.ts'
 import type { About } from '../core/access/rights.ts'
 import { type ErrorBody, fromErrorBody } from '../core/errors.ts'
 import { limits } from '../core/limits.ts'

@@ -2,9 +2,9 @@
 
 import { Counter, collectDefaultMetrics, Gauge, Histogram, Registry } from '@prometheus-io/client'
 import type { FastifyInstance } from 'fastify'
-import type { CommandCounts } from '../api/inspection.ts'
+import { routesOf } from '../api/http/routes-api.ts'
 import type { NodeApi, NodeStatus, ProblemKind } from '../api/node-api.ts'
-import { routesOf } from '../api/routes-api.ts'
+import type { CommandCounts } from '../api/status/inspection.ts'
 import type { Outcome } from '../core/aggregate/outcome.ts'
 import { isGlynError } from '../core/errors.ts'
 import { durationsMs, type Timing } from '../core/meters/timings.ts'

@@ -1,7 +1,12 @@
 // Runs one watch for the caller of a request. Every route that serves live answers gets them here.
 import type { FastifyRequest } from 'fastify'
-import { ofVisitor } from '../api/users-api.ts'
-import { type JsonUpdate, type LatestAnswer, readDirectly, type WatchOptions } from '../api/watch-api.ts'
+import { ofVisitor } from '../api/access/users-api.ts'
+import {
+  type JsonUpdate,
+  type LatestAnswer,
+  readDirectly,
+  type WatchOptions,
+} from '../api/streams/watch-api.ts'
 import { invariant } from '../core/assert.ts'
 import { untilAborted } from '../time/interruptible.ts'
 import { callerOf, historyFor } from './callers.ts'

@@ -1,13 +1,13 @@
 // Generates the OpenAPI document from the server's routes, their operations and the node's definitions.
 import { z } from 'zod'
-import { command } from '../api/aggregate-operations.ts'
-import { eventStream, ndjson } from '../api/media-types.ts'
+import { eventStream, ndjson } from '../api/http/media-types.ts'
+import { statusOfError } from '../api/http/status-of-error.ts'
 import type { LoadedDefinitions } from '../api/node-api.ts'
-import type { Answer, Body, Operation, Parameter } from '../api/operation.ts'
-import { operations } from '../api/operations.ts'
-import { schemas } from '../api/request-schemas.ts'
-import generated from '../api/response-schemas.json' with { type: 'json' }
-import { statusOfError } from '../api/status-of-error.ts'
+import { command } from '../api/operations/aggregate-operations.ts'
+import type { Answer, Body, Operation, Parameter } from '../api/operations/operation.ts'
+import { operations } from '../api/operations/operations.ts'
+import { schemas } from '../api/operations/request-schemas.ts'
+import generated from '../api/operations/response-schemas.json' with { type: 'json' }
 import { type ErrorCode, GlynError } from '../core/errors.ts'
 import { toJsonSchema } from '../core/json/json-schema.ts'
 import { packageVersion } from '../platform/version.ts'

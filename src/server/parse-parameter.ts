@@ -1,5 +1,5 @@
 // Parses query string values.
-import type { Parameter } from '../api/operation.ts'
+import type { Parameter } from '../api/operations/operation.ts'
 import { GlynError } from '../core/errors.ts'
 
 /** Converts a value according to its schema. Throws INVALID_ARGUMENT or NON_POSITIVE_ARGUMENT. */

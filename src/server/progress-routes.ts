@@ -1,6 +1,6 @@
 // Long-running calls. JSON lines report progress, and the last line has the result.
 import type { FastifyInstance, FastifyReply } from 'fastify'
-import { ndjson, streamHeaders } from '../api/media-types.ts'
+import { ndjson, streamHeaders } from '../api/http/media-types.ts'
 import { GlynError, toErrorBody } from '../core/errors.ts'
 import { beginStream } from './begin-stream.ts'
 import { createCallSignal } from './call-signal.ts'

@@ -1,8 +1,8 @@
 // What the hooks need to know about the route of a request. It is computed once per route, because every request reads
 // it several times, and Fastify rebuilds `routeOptions` on each access.
 import type { FastifyRequest } from 'fastify'
-import type { Operation } from '../api/operation.ts'
-import { operations } from '../api/operations.ts'
+import type { Operation } from '../api/operations/operation.ts'
+import { operations } from '../api/operations/operations.ts'
 import { GlynError } from '../core/errors.ts'
 
 export interface RequestRoute {

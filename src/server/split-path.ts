@@ -1,5 +1,5 @@
 // Recognises a path in which a slash has split an id. Either the caller did not encode it, or a proxy has decoded it.
-import { operations } from '../api/operations.ts'
+import { operations } from '../api/operations/operations.ts'
 
 /** Matches `METHOD /path` of these routes. `text` is the pattern of the parameters that may contain any character. */
 export const patternOf = (routes: readonly string[], text = '[^/]+'): RegExp =>

@@ -1,6 +1,6 @@
 // The testing helpers report unknown fields and unsafe code as process warnings. An error would break tests that passed with
 // earlier releases.
-import { warnOfUnknownFields } from '../api/warn-unknown-fields.ts'
+import { warnOfUnknownFields } from '../api/input/warn-unknown-fields.ts'
 import type { AnyAggregate } from '../core/aggregate/aggregate.ts'
 import type { AggregateKey, Command } from '../core/aggregate/command.ts'
 import { type AnyFieldNames, type FieldNames, findUnknownFields } from '../core/code/unknown-fields.ts'

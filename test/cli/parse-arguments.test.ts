@@ -1,6 +1,6 @@
 // Arguments of commands as people type them.
 import t from 'tap'
-import { findNearest } from '../../src/api/suggest.ts'
+import { findNearest } from '../../src/api/input/suggest.ts'
 import { parseCount, parseDuration, parseMetadata, parsePairs } from '../../src/cli/parse-arguments.ts'
 
 t.test('key=text is a text, key:=json is JSON', async t => {

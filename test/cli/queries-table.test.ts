@@ -1,6 +1,6 @@
 // The table of queries: how far, how fast, what is built beside, and what is wrong, in one look.
 import t from 'tap'
-import type { QueryStatus } from '../../src/api/queries-api.ts'
+import type { QueryStatus } from '../../src/api/readers/queries-api.ts'
 import { formatProgress, formatQueries } from '../../src/cli/queries-table.ts'
 import { createMemoryIo } from '../support/memory-io.ts'
 

@@ -1,6 +1,6 @@
 // One client from `connect` is enough for a server: it issues tickets and erases data, and needs no permission for the status.
 import t, { type Test } from 'tap'
-import type { Deletion } from '../../src/api/deletion.ts'
+import type { Deletion } from '../../src/api/history/deletion.ts'
 import { createClient } from '../../src/client/fetch/index.ts'
 import type { AnyAggregate } from '../../src/core/aggregate/aggregate.ts'
 import { GlynError } from '../../src/core/errors.ts'

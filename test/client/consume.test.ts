@@ -1,6 +1,6 @@
 // The program of a consumer: what it says to the cluster, and when it gives up.
 import t from 'tap'
-import type { ConsumersApi, PulledEvents } from '../../src/api/consumers-api.ts'
+import type { ConsumersApi, PulledEvents } from '../../src/api/readers/consumers-api.ts'
 import { consumeEvents } from '../../src/client/consume.ts'
 import { GlynError } from '../../src/core/errors.ts'
 import type { EventEnvelope } from '../../src/core/events/event.ts'

@@ -1,6 +1,6 @@
 // Pages behind a proxy that decodes %2F. test/edge/nginx.edge.ts has the real proxy.
 import t from 'tap'
-import { operations } from '../../src/api/operations.ts'
+import { operations } from '../../src/api/operations/operations.ts'
 import { isAmbiguousPath, probePath } from '../../src/client/decoding-proxy.ts'
 import { createClient } from '../../src/client/fetch/index.ts'
 import { patternOf } from '../../src/server/split-path.ts'

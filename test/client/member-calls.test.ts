@@ -2,8 +2,8 @@
 // obstacle.
 import t, { type Test } from 'tap'
 import type { MemberApi } from '../../src/api/node-api.ts'
-import { callNode, type MemberMethod } from '../../src/api/operation.ts'
-import { memberCalls } from '../../src/api/operations.ts'
+import { callNode, type MemberMethod } from '../../src/api/operations/operation.ts'
+import { memberCalls } from '../../src/api/operations/operations.ts'
 import { createClientCalls, serveClients } from '../../src/client/client-calls.ts'
 import { createPeerCalls, type PeerCalls } from '../../src/client/peer-calls.ts'
 import { GlynError } from '../../src/core/errors.ts'

@@ -1,6 +1,6 @@
 // A malformed command never enters the log of the controller, whichever node submits it.
 import t from 'tap'
-import { hashOfToken } from '../../src/api/tokens-api.ts'
+import { hashOfToken } from '../../src/api/access/tokens-api.ts'
 import type { ControllerCommand } from '../../src/cluster/cluster-state.ts'
 import { controllerPartition } from '../../src/core/partitions/partition-of.ts'
 import { counter } from '../support/counter.ts'

@@ -1,7 +1,7 @@
 // Every error code is documented, and survives serialization. This file also generates docs/reference/errors.md.
 import { readFileSync, writeFileSync } from 'node:fs'
 import t from 'tap'
-import { statusOfError, statusOfRejection } from '../../src/api/status-of-error.ts'
+import { statusOfError, statusOfRejection } from '../../src/api/http/status-of-error.ts'
 import {
   type ErrorCode,
   errorTable,

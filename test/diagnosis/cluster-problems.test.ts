@@ -1,5 +1,5 @@
 import t from 'tap'
-import { describeProblems } from '../../src/api/describe-problems.ts'
+import { describeProblems } from '../../src/api/status/describe-problems.ts'
 import { emptyClusterState } from '../../src/cluster/cluster-state.ts'
 import { GlynError } from '../../src/core/errors.ts'
 import { silentLog } from '../../src/core/log.ts'

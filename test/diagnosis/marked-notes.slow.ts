@@ -1,6 +1,6 @@
 // A note that needs action says so on every member, and still fails no health check.
 import t from 'tap'
-import { describeNotes } from '../../src/api/describe-problems.ts'
+import { describeNotes } from '../../src/api/status/describe-problems.ts'
 import { defineAggregate } from '../../src/index.ts'
 import { createMetrics } from '../../src/server/metrics.ts'
 import { createServedWorld } from '../support/served-world.ts'

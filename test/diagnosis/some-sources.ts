@@ -1,7 +1,7 @@
 // The world as one node sees it, made up: all is well, but for what a test says.
 
-import type { ArchiveState } from '../../src/api/archive-status.ts'
-import type { MemberWorkload } from '../../src/api/health-check.ts'
+import type { ArchiveState } from '../../src/api/history/archive-status.ts'
+import type { MemberWorkload } from '../../src/api/status/health-check.ts'
 import { type ClusterNode, type ClusterState, emptyClusterState } from '../../src/cluster/cluster-state.ts'
 import { missingReplicas } from '../../src/cluster/missing-replicas.ts'
 import { createCallCounts } from '../../src/diagnosis/call-counts.ts'

@@ -2,7 +2,7 @@
 import { join } from 'node:path'
 import t from 'tap'
 import type { GlynNode } from '../../src/api/glyn-node.ts'
-import { type Story, summarizeStory, visibleStory } from '../../src/api/story-api.ts'
+import { type Story, summarizeStory, visibleStory } from '../../src/api/status/story-api.ts'
 import { GlynError } from '../../src/core/errors.ts'
 import { parseEventId } from '../../src/core/events/record.ts'
 import {

@@ -1,6 +1,6 @@
 // If a database commits the log, no message gives advice that holds only with Raft.
 import t from 'tap'
-import { describeState, describeWait } from '../../src/api/describe-calls.ts'
+import { describeState, describeWait } from '../../src/api/readers/describe-calls.ts'
 import { fewerCopies } from '../../src/cli/copies-left.ts'
 import { reportFailure } from '../../src/cli/report-failure.ts'
 import { GlynError } from '../../src/core/errors.ts'

@@ -1,6 +1,6 @@
 // Follows the pages about programs that connect to a node.
 import t from 'tap'
-import type { ConsumerStatus } from '../../src/api/consumers-api.ts'
+import type { ConsumerStatus } from '../../src/api/readers/consumers-api.ts'
 import { eventually } from '../support/eventually.ts'
 import { matches } from './support/compare.ts'
 import { check, follow } from './support/follow.ts'

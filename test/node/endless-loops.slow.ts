@@ -1,8 +1,8 @@
 // Application code that loops is stopped and named. The real watchdog is in test/threads/watchdog.system.ts.
 import t from 'tap'
 import { z } from 'zod'
+import { usersField } from '../../src/api/access/users-api.ts'
 import type { GlynNode } from '../../src/api/glyn-node.ts'
-import { usersField } from '../../src/api/users-api.ts'
 import { sentBy } from '../../src/core/access/user.ts'
 import { partitionOf } from '../../src/core/partitions/partition-of.ts'
 import { defineAggregate, defineProcess, defineUsers, send } from '../../src/index.ts'

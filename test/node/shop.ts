@@ -1,5 +1,5 @@
 // An application whose history need not stay for ever: orders end, and accounts close their books.
-import type { Deletion } from '../../src/api/deletion.ts'
+import type { Deletion } from '../../src/api/history/deletion.ts'
 import type { NodeApi } from '../../src/api/node-api.ts'
 import { defineAggregate } from '../../src/core/aggregate/aggregate.ts'
 import type { Command } from '../../src/core/aggregate/command.ts'

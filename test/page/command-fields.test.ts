@@ -1,7 +1,7 @@
 // The forms for commands and questions: their fields come from the schemas in /openapi.json, and what is typed becomes data.
 import t from 'tap'
 import { z } from 'zod'
-import { operations } from '../../src/api/operations.ts'
+import { operations } from '../../src/api/operations/operations.ts'
 import {
   type ApiDocument,
   parametersOf,

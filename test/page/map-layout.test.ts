@@ -1,7 +1,7 @@
 // The map of the flow: where boxes stand, and which lines are red.
 import t from 'tap'
-import type { Flow } from '../../src/api/activity.ts'
-import type { Failure, FailureList } from '../../src/api/failures-api.ts'
+import type { Failure, FailureList } from '../../src/api/readers/failures-api.ts'
+import type { Flow } from '../../src/api/status/activity.ts'
 import { columnsOf, graphOf, isStuck, widthOf } from '../../src/page/map-layout.ts'
 
 const flow: Flow = {

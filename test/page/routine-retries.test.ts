@@ -1,6 +1,6 @@
 // The first few attempts at an event are not shown as failures on the map.
 import t from 'tap'
-import type { Failure } from '../../src/api/failures-api.ts'
+import type { Failure } from '../../src/api/readers/failures-api.ts'
 import { withoutRoutineRetries } from '../../src/page/routine-retries.ts'
 
 const routine = { state: 'failing', attempts: 4 } as Failure

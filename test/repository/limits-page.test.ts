@@ -1,6 +1,6 @@
 // docs/reference/limits.md gives the figures that the source enforces.
 import t from 'tap'
-import { commandListMax } from '../../src/api/command-request.ts'
+import { commandListMax } from '../../src/api/commands/command-request.ts'
 import { limits } from '../../src/core/limits.ts'
 import { watchLimits } from '../../src/features/live-queries/watch-limits.ts'
 import { consumersMax } from '../../src/readers/consumer/consumer.ts'

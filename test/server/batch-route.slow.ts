@@ -3,7 +3,7 @@
 import { PassThrough } from 'node:stream'
 import t, { type Test } from 'tap'
 import { request } from 'undici'
-import { readLineGroups } from '../../src/api/read-lines.ts'
+import { readLineGroups } from '../../src/api/input/read-lines.ts'
 import { createControlClient } from '../../src/client/control-client.ts'
 import { defineAggregate } from '../../src/core/aggregate/aggregate.ts'
 import type { Command } from '../../src/core/aggregate/command.ts'

@@ -1,8 +1,8 @@
 // A restricted ticket opens one answer or the events of one aggregate, and nothing else, also for pages of other origins.
 import { mock } from 'node:test'
 import t, { type Test } from 'tap'
-import { operations } from '../../src/api/operations.ts'
-import { hashOfToken } from '../../src/api/tokens-api.ts'
+import { hashOfToken } from '../../src/api/access/tokens-api.ts'
+import { operations } from '../../src/api/operations/operations.ts'
 import { silentLog } from '../../src/core/log.ts'
 import { createRestrictedTickets } from '../../src/server/browsers/restricted-tickets.ts'
 import { createCallers, unnamed } from '../../src/server/callers.ts'

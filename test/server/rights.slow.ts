@@ -3,7 +3,7 @@
 import { mock } from 'node:test'
 import type { FastifyRequest } from 'fastify'
 import t, { type Test } from 'tap'
-import { operations } from '../../src/api/operations.ts'
+import { operations } from '../../src/api/operations/operations.ts'
 import { connect } from '../../src/client/connect.ts'
 import { createControlClient } from '../../src/client/control-client.ts'
 import type { AccessToken } from '../../src/core/access/rights.ts'

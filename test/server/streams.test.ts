@@ -1,7 +1,7 @@
 // The small parts under the HTTP API: lines, server-sent events, cursors, and many tasks in order per key.
 import t from 'tap'
-import { lineBytesMax, readLineGroups } from '../../src/api/read-lines.ts'
-import { statusOfError } from '../../src/api/status-of-error.ts'
+import { statusOfError } from '../../src/api/http/status-of-error.ts'
+import { lineBytesMax, readLineGroups } from '../../src/api/input/read-lines.ts'
 import { readServerSentEvents } from '../../src/client/server-sent-events.ts'
 import { errorTable } from '../../src/core/errors.ts'
 import type { EventEnvelope } from '../../src/core/events/event.ts'

@@ -1,4 +1,4 @@
-// Generates src/api/response-schemas.json from the types in src/api/responses.ts. With `--check` it writes nothing, and
+// Generates src/api/operations/response-schemas.json from the types in src/api/operations/responses.ts. With `--check` it writes nothing, and
 // fails if the file is outdated. It is in this folder because it needs typedoc's compiler.
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -32,8 +32,8 @@ export function generateSchemas(source: string): string {
 
 // Node.js 23 and 24.0 have no `import.meta.main`.
 if (import.meta.main ?? process.argv[1] === import.meta.filename) {
-  const file = 'src/api/response-schemas.json'
-  const text = generateSchemas(join(root, 'src/api/responses.ts'))
+  const file = 'src/api/operations/response-schemas.json'
+  const text = generateSchemas(join(root, 'src/api/operations/responses.ts'))
   if (!process.argv.includes('--check')) writeFileSync(join(root, file), text)
   else if (readFileSync(join(root, file), 'utf8') !== text) {
     process.stderr.write(`${file} is outdated. Run \`npm run schemas\`, and commit the result.\n`)

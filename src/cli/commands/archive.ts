@@ -1,8 +1,8 @@
 // `archive`: the operator's commands for the archive and the key copy.
 
 import { Command } from 'commander'
-import type { ArchiveApi } from '../../api/archive-api.ts'
-import type { ArchiveRepairReport } from '../../api/archive-repair.ts'
+import type { ArchiveApi } from '../../api/history/archive-api.ts'
+import type { ArchiveRepairReport } from '../../api/history/archive-repair.ts'
 import { counted } from '../../core/text/counted.ts'
 import { confirm } from '../confirm.ts'
 import { type CommandContext, type Io, writeJson, writeLine } from '../io.ts'

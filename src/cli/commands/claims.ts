@@ -2,7 +2,7 @@
 // `claims`.
 
 import { Command } from 'commander'
-import { suggesting } from '../../api/suggest.ts'
+import { suggesting } from '../../api/input/suggest.ts'
 import type { ControlClient } from '../../client/control-client.ts'
 import { executeRetrying } from '../../client/retrying.ts'
 import { aggregateName } from '../../core/aggregate/aggregate-name.ts'

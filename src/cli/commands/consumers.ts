@@ -1,8 +1,8 @@
 // `consumers` manages named consumers (external programs that share the events) and shows their lag and parked events.
 
 import { Command } from 'commander'
-import type { ConsumerStatus } from '../../api/consumers-api.ts'
-import { suggesting } from '../../api/suggest.ts'
+import { suggesting } from '../../api/input/suggest.ts'
+import type { ConsumerStatus } from '../../api/readers/consumers-api.ts'
 import { GlynError } from '../../core/errors.ts'
 import { formatDuration } from '../../core/text/format.ts'
 import { asCalled } from '../as-called.ts'

@@ -1,7 +1,7 @@
 // `delete`: removes the events of an aggregate on every node, or shows what blocks that.
 import { Command } from 'commander'
-import type { Deletion } from '../../api/deletion.ts'
-import { suggesting } from '../../api/suggest.ts'
+import type { Deletion } from '../../api/history/deletion.ts'
+import { suggesting } from '../../api/input/suggest.ts'
 import { aggregateName } from '../../core/aggregate/aggregate-name.ts'
 import { counted } from '../../core/text/counted.ts'
 import { confirm, requireTerminal } from '../confirm.ts'

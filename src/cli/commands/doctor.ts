@@ -1,7 +1,7 @@
 // `doctor` checks an installation and suggests a fix for each problem.
 import { resolve } from 'node:path'
 import { Command } from 'commander'
-import { controlSocketName } from '../../api/control-socket.ts'
+import { controlSocketName } from '../../api/http/control-socket.ts'
 import type { NodeStatus } from '../../api/node-api.ts'
 import { createControlClient } from '../../client/control-client.ts'
 import { hasCode } from '../../core/errors.ts'

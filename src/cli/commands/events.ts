@@ -1,7 +1,7 @@
 // `events` prints the history of one aggregate or of all aggregates. With --follow, it also prints new events.
 import { Command } from 'commander'
-import { fromSent, streamOptions } from '../../api/subscribe-options.ts'
-import { suggesting } from '../../api/suggest.ts'
+import { suggesting } from '../../api/input/suggest.ts'
+import { fromSent, streamOptions } from '../../api/streams/subscribe-options.ts'
 import type { EverydayClient } from '../../client/everyday-client.ts'
 import type { PeerClient } from '../../client/peer-client.ts'
 import { aggregateName } from '../../core/aggregate/aggregate-name.ts'

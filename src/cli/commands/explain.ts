@@ -1,6 +1,6 @@
 // `explain` shows where an aggregate is placed, why, and the lag of its replicas and queries.
 import { Command } from 'commander'
-import type { Explanation, LeadershipChange, ReplicaExplanation } from '../../api/explanation.ts'
+import type { Explanation, LeadershipChange, ReplicaExplanation } from '../../api/status/explanation.ts'
 import { aggregateName } from '../../core/aggregate/aggregate-name.ts'
 import { counted } from '../../core/text/counted.ts'
 import { type CommandContext, createPaint, type Io, write, writeJson } from '../io.ts'

@@ -1,6 +1,6 @@
 // `handlers` shows the status of event handlers and activities, pauses and resumes them, and manages their parked events.
 import { Command } from 'commander'
-import { describeKind, describeState, describeWork } from '../../api/describe-calls.ts'
+import { describeKind, describeState, describeWork } from '../../api/readers/describe-calls.ts'
 import { GlynError } from '../../core/errors.ts'
 import { addDeadLetterCommands, type DeadLetterCommandSpec } from '../dead-letters.ts'
 import { type CommandContext, write, writeJson } from '../io.ts'

@@ -1,7 +1,7 @@
 // `left-behind` lists, hands over or drops the orphaned state of handlers and processes whose files were removed.
 
 import { Command } from 'commander'
-import type { LeftBehind } from '../../api/left-behind-api.ts'
+import type { LeftBehind } from '../../api/readers/left-behind-api.ts'
 import { GlynError } from '../../core/errors.ts'
 import { counted } from '../../core/text/counted.ts'
 import { type CommandContext, isWanted, write, writeJson, writeLine } from '../io.ts'

@@ -1,7 +1,7 @@
 // `members` lists the cluster's members and removes them.
 import { Command } from 'commander'
+import { suggesting } from '../../api/input/suggest.ts'
 import type { NodeStatus } from '../../api/node-api.ts'
-import { suggesting } from '../../api/suggest.ts'
 import type { ControlClient } from '../../client/control-client.ts'
 import { GlynError } from '../../core/errors.ts'
 import { formatIds } from '../../core/text/format.ts'

@@ -1,7 +1,7 @@
 // `processes` shows the status of process managers, pauses them, and manages their instances and refused commands.
 
 import { Command } from 'commander'
-import { describeState } from '../../api/describe-calls.ts'
+import { describeState } from '../../api/readers/describe-calls.ts'
 import { GlynError } from '../../core/errors.ts'
 import { asCalled } from '../as-called.ts'
 import { addDeadLetterCommands, type DeadLetterCommandSpec } from '../dead-letters.ts'

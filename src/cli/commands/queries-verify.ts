@@ -1,8 +1,8 @@
 // `queries verify` compares the read models of one node with replays of their history.
 import { Command } from 'commander'
-import { reportVerification } from '../../api/describe-verification.ts'
-import type { QueryVerification } from '../../api/queries-api.ts'
-import { suggesting } from '../../api/suggest.ts'
+import { suggesting } from '../../api/input/suggest.ts'
+import { reportVerification } from '../../api/readers/describe-verification.ts'
+import type { QueryVerification } from '../../api/readers/queries-api.ts'
 import type { ControlClient } from '../../client/control-client.ts'
 import { GlynError, hasCode } from '../../core/errors.ts'
 import { systemClock } from '../../platform/system-clock.ts'

@@ -1,8 +1,8 @@
 // `queries` shows the status of queries (projections), and rebuilds, verifies, pauses and resumes them.
 
 import { Command } from 'commander'
-import type { QueryStatus } from '../../api/queries-api.ts'
-import { suggesting } from '../../api/suggest.ts'
+import { suggesting } from '../../api/input/suggest.ts'
+import type { QueryStatus } from '../../api/readers/queries-api.ts'
 import type { ControlClient } from '../../client/control-client.ts'
 import { GlynError, isGlynError } from '../../core/errors.ts'
 import { counted } from '../../core/text/counted.ts'

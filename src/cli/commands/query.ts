@@ -1,9 +1,9 @@
 // `query` asks a read model a question.
 import { basename } from 'node:path'
 import { Command } from 'commander'
+import { suggesting } from '../../api/input/suggest.ts'
 import type { NodeApi } from '../../api/node-api.ts'
-import { suggesting } from '../../api/suggest.ts'
-import type { WatchUpdate } from '../../api/watch-api.ts'
+import type { WatchUpdate } from '../../api/streams/watch-api.ts'
 import { GlynError } from '../../core/errors.ts'
 import { tableOf } from '../../core/text/format.ts'
 import { type CommandContext, createPaint, type Io, isGone, write, writeJson, writeLine } from '../io.ts'

@@ -1,9 +1,9 @@
 // `send-command` sends one command and prints its outcome. With --batch, it sends a file of commands.
 import { Command } from 'commander'
-import { createCommandId } from '../../api/command-id.ts'
-import { executeOptions } from '../../api/execute-options.ts'
+import { createCommandId } from '../../api/commands/command-id.ts'
+import { executeOptions } from '../../api/commands/execute-options.ts'
+import { suggesting } from '../../api/input/suggest.ts'
 import type { ExecuteOptions } from '../../api/node-api.ts'
-import { suggesting } from '../../api/suggest.ts'
 import type { EverydayClient } from '../../client/everyday-client.ts'
 import type { PeerClient } from '../../client/peer-client.ts'
 import { aggregateName } from '../../core/aggregate/aggregate-name.ts'

@@ -1,6 +1,6 @@
 // `settings` shows and changes the cluster-wide settings at runtime.
 import { Command } from 'commander'
-import { checkSharedSettings } from '../../api/check-arguments.ts'
+import { checkSharedSettings } from '../../api/input/check-arguments.ts'
 import type { SharedSettings } from '../../api/node-api.ts'
 import { GlynError } from '../../core/errors.ts'
 import { fullCopyLostWithReplicas, statusIfAllowed, writeWarning } from '../full-copy-warning.ts'

@@ -1,7 +1,7 @@
 // `snapshot` shows an aggregate's snapshot, which lets a node load it without replaying from the first event.
 import { Command } from 'commander'
-import type { SnapshotRebuildProgress, SnapshotRebuildSummary } from '../../api/inspection.ts'
-import { suggesting } from '../../api/suggest.ts'
+import { suggesting } from '../../api/input/suggest.ts'
+import type { SnapshotRebuildProgress, SnapshotRebuildSummary } from '../../api/status/inspection.ts'
 import { aggregateName } from '../../core/aggregate/aggregate-name.ts'
 import { GlynError } from '../../core/errors.ts'
 import { counted } from '../../core/text/counted.ts'

@@ -1,7 +1,7 @@
 // `sql` runs one SELECT statement on a read model, or on a temporary copy of the history.
 import { Command } from 'commander'
-import { type SqlAnswer, type SqlValue, sqlLimits } from '../../api/queries-api.ts'
-import { suggesting } from '../../api/suggest.ts'
+import { suggesting } from '../../api/input/suggest.ts'
+import { type SqlAnswer, type SqlValue, sqlLimits } from '../../api/readers/queries-api.ts'
 import { GlynError } from '../../core/errors.ts'
 import { addStoreOptions } from '../direct-store.ts'
 import { addHistoryOptions, type HistoryFlags, readSelection, showProgressOn } from '../history-flags.ts'

@@ -1,6 +1,6 @@
 // `state` shows the current or a past state of an aggregate.
 import { Command } from 'commander'
-import { suggesting } from '../../api/suggest.ts'
+import { suggesting } from '../../api/input/suggest.ts'
 import { aggregateName } from '../../core/aggregate/aggregate-name.ts'
 import { GlynError } from '../../core/errors.ts'
 import { type CommandContext, createPaint, writeJson, writeLine } from '../io.ts'

@@ -1,8 +1,8 @@
 // `stats` shows the statistics of a node or of one aggregate's history.
 
 import { Command } from 'commander'
-import type { AggregateStats, SystemStats } from '../../api/inspection.ts'
-import { suggesting } from '../../api/suggest.ts'
+import { suggesting } from '../../api/input/suggest.ts'
+import type { AggregateStats, SystemStats } from '../../api/status/inspection.ts'
 import { aggregateName } from '../../core/aggregate/aggregate-name.ts'
 import { GlynError } from '../../core/errors.ts'
 import { counted } from '../../core/text/counted.ts'

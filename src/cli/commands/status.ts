@@ -1,10 +1,10 @@
 // `status` shows the node, its cluster, its queries, handlers and processes, and their problems.
 
 import { Command } from 'commander'
-import { describeKind, describeState, describeWork } from '../../api/describe-calls.ts'
-import { describeNotes, describeProblems } from '../../api/describe-problems.ts'
 import type { NodeStatus } from '../../api/node-api.ts'
-import type { QueryStatus } from '../../api/queries-api.ts'
+import { describeKind, describeState, describeWork } from '../../api/readers/describe-calls.ts'
+import type { QueryStatus } from '../../api/readers/queries-api.ts'
+import { describeNotes, describeProblems } from '../../api/status/describe-problems.ts'
 import { isBuildNote } from '../../core/foreign-texts/older-releases.ts'
 import { clustersOf } from '../../core/history/history-identity.ts'
 import { levelForStamps, levelOf } from '../../core/level.ts'

@@ -1,7 +1,7 @@
 // `story` shows the causal history of a business case as a chronological list.
 import { Command } from 'commander'
 import type { StoryOptions } from '../../api/node-api.ts'
-import { askedAgain, type Story, type StoryBox, summarizeStory } from '../../api/story-api.ts'
+import { askedAgain, type Story, type StoryBox, summarizeStory } from '../../api/status/story-api.ts'
 import { aggregateName } from '../../core/aggregate/aggregate-name.ts'
 import { hasCode } from '../../core/errors.ts'
 import { counted } from '../../core/text/counted.ts'

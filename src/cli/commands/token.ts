@@ -1,7 +1,7 @@
 // `token` manages the access tokens and permissions of the HTTP API.
 import { Command } from 'commander'
-import { suggesting } from '../../api/suggest.ts'
-import type { TokenStatus } from '../../api/tokens-api.ts'
+import type { TokenStatus } from '../../api/access/tokens-api.ts'
+import { suggesting } from '../../api/input/suggest.ts'
 import { checkMoment } from '../../time/moment.ts'
 import { type CommandContext, createPaint, write, writeJson, writeLine } from '../io.ts'
 import { collect } from '../parse-arguments.ts'

@@ -1,6 +1,6 @@
 // Generates a steady load of deposits of 1, and records acknowledgements and latencies.
 import { v7 as uuidv7 } from 'uuid'
-import type { BatchRequest } from '../../api/command-request.ts'
+import type { BatchRequest } from '../../api/commands/command-request.ts'
 import type { ControlClient } from '../../client/control-client.ts'
 import type { Accepted } from '../../core/aggregate/outcome.ts'
 import { GlynError } from '../../core/errors.ts'

@@ -1,5 +1,5 @@
 // Corrects a call of `send-command` or `query` with the names and fields of the running application, or lists them.
-import { findNearest } from '../../api/suggest.ts'
+import { findNearest } from '../../api/input/suggest.ts'
 import { splitAggregate } from '../aggregate-arguments.ts'
 import type { Io } from '../io.ts'
 import { type Catalog, type Field, readCatalog } from './catalog.ts'

@@ -1,5 +1,5 @@
 // Turns the ways in which people guess to pass data into the pairs that the CLI takes.
-import { findNearest } from '../../api/suggest.ts'
+import { findNearest } from '../../api/input/suggest.ts'
 import { fromJson } from '../../core/json/json.ts'
 import type { Field } from './catalog.ts'
 import { type Call, replaceNodeOption, type UnknownOption } from './read-call.ts'

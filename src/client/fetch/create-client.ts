@@ -1,8 +1,9 @@
 // A client that needs only `fetch`, for browsers and edge functions. The retry, resume and reconnect rules are those of the
 // Node.js client.
+
+import type { TicketScope } from '../../api/access/ticket-api.ts'
 import type { LoadEventsOptions, QueryOptions, TypedCalls } from '../../api/glyn-node.ts'
 import type { ExecuteOptions, LoadOptions, NodeApi, ReadOptions } from '../../api/node-api.ts'
-import type { TicketScope } from '../../api/ticket-api.ts'
 import { callTimeoutMs, defaultEventsLimit, graceMs } from '../../api/timeouts.ts'
 import type { AnyAggregate } from '../../core/aggregate/aggregate.ts'
 import type { Command } from '../../core/aggregate/command.ts'

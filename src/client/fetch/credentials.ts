@@ -1,5 +1,5 @@
 // Supplies the access token or the restricted ticket for each request of `glyn-node/client`.
-import type { TicketScope } from '../../api/ticket-api.ts'
+import type { TicketScope } from '../../api/access/ticket-api.ts'
 import { GlynError, isGlynError, messageOf } from '../../core/errors.ts'
 
 /**

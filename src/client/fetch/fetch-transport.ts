@@ -1,5 +1,5 @@
 // HTTP calls with `fetch`. Every call has a deadline, and every connection failure becomes a GlynError.
-import { clusterHeader } from '../../api/media-types.ts'
+import { clusterHeader } from '../../api/http/media-types.ts'
 import { GlynError, messageOf } from '../../core/errors.ts'
 import { withHardDeadline } from '../../time/waiting.ts'
 import { chooseAmong } from '../cluster-choice.ts'

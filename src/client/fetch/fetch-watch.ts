@@ -1,8 +1,9 @@
 // The live queries of `glyn-node/client`. With a JWT they share one request; otherwise each has its own.
-import { streamHeartbeatMs } from '../../api/media-types.ts'
-import type { TicketScope } from '../../api/ticket-api.ts'
+
+import type { TicketScope } from '../../api/access/ticket-api.ts'
+import { streamHeartbeatMs } from '../../api/http/media-types.ts'
+import { encodeWatchParameters, type WatchOptions, type WatchUpdate } from '../../api/streams/watch-api.ts'
 import { graceMs } from '../../api/timeouts.ts'
-import { encodeWatchParameters, type WatchOptions, type WatchUpdate } from '../../api/watch-api.ts'
 import { hasCode } from '../../core/errors.ts'
 import { checkNames } from '../call-arguments.ts'
 import { openStream, readServerSentEvents } from '../server-sent-events.ts'

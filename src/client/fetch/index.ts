@@ -4,8 +4,8 @@
  * @module client
  */
 // Everything that this file imports, except types, must run in a browser and fit into 14.2 KB gzipped.
-export type { Ticket, TicketScope } from '../../api/ticket-api.ts'
-export type { WatchHistory, WatchOptions, WatchUpdate } from '../../api/watch-api.ts'
+export type { Ticket, TicketScope } from '../../api/access/ticket-api.ts'
+export type { WatchHistory, WatchOptions, WatchUpdate } from '../../api/streams/watch-api.ts'
 export { type ErrorCode, GlynError, isGlynError } from '../../core/errors.ts'
 export { coversToken } from '../../core/history/token.ts'
 export type { AnswerOf, ParametersOf } from '../../readers/query/query-types.ts'

@@ -1,12 +1,12 @@
 // Carries all watches of a client in one streaming request. To add or remove a watch, the client replaces that request, so
 // consecutive requests need not reach the same node. Each watch retries on its own, in `watchResuming`.
-import { streamHeartbeatMs } from '../../api/media-types.ts'
+import { streamHeartbeatMs } from '../../api/http/media-types.ts'
 import {
   type RequestedWatch,
   type SharedWatchMessage,
   sharedWatchRoute,
-} from '../../api/shared-watch-protocol.ts'
-import { watchTimeoutMs } from '../../api/watch-api.ts'
+} from '../../api/streams/shared-watch-protocol.ts'
+import { watchTimeoutMs } from '../../api/streams/watch-api.ts'
 import { fromErrorBody, type GlynError, hasCode } from '../../core/errors.ts'
 import { coversToken, formatToken, parseToken } from '../../core/history/token.ts'
 import { pause } from '../../time/waiting.ts'

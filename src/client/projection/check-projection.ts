@@ -1,7 +1,7 @@
 // Validates the options of `project`, and fills in their defaults.
-import { checkPositive } from '../../api/check-arguments.ts'
-import { checkOptionNames, type OptionNames } from '../../api/check-option-names.ts'
-import { type ProjectOptions, projectionPageEvents } from '../../api/projections-api.ts'
+import { checkPositive } from '../../api/input/check-arguments.ts'
+import { checkOptionNames, type OptionNames } from '../../api/input/check-option-names.ts'
+import { type ProjectOptions, projectionPageEvents } from '../../api/readers/projections-api.ts'
 import { GlynError } from '../../core/errors.ts'
 import { checkEventFilter, type EventFilter, withNamedFilter } from '../../core/events/event-filter.ts'
 import { showValue } from '../../core/text/format.ts'

@@ -1,5 +1,5 @@
 // The checkpoint of a projection, as it is stored in the user's database. This is a stored format.
-import type { PartitionProgress, ProjectionState } from '../../api/projections-api.ts'
+import type { PartitionProgress, ProjectionState } from '../../api/readers/projections-api.ts'
 import { GlynError } from '../../core/errors.ts'
 import type { EventFilter } from '../../core/events/event-filter.ts'
 import type { Positions } from '../../core/history/position.ts'

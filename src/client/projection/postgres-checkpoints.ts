@@ -1,6 +1,6 @@
 // The checkpoint store for the `pg` package. It uses the caller's pool, and imports nothing from `pg`.
-import { checkOptionNames } from '../../api/check-option-names.ts'
-import type { CheckpointStore } from '../../api/projections-api.ts'
+import { checkOptionNames } from '../../api/input/check-option-names.ts'
+import type { CheckpointStore } from '../../api/readers/projections-api.ts'
 import { GlynError } from '../../core/errors.ts'
 import { showValue } from '../../core/text/format.ts'
 

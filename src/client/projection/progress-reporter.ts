@@ -1,6 +1,6 @@
 // Reports a projection's committed progress to the cluster in the background, so that a slow leader never delays the
 // read model. A lost report only makes the lag look larger and retention wait longer.
-import type { ProjectionState, ProjectionsApi } from '../../api/projections-api.ts'
+import type { ProjectionState, ProjectionsApi } from '../../api/readers/projections-api.ts'
 import type { Clock } from '../../core/clock.ts'
 import { createOneAtATime, repeat } from '../../time/waiting.ts'
 

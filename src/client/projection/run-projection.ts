@@ -6,7 +6,7 @@ import type {
   ProjectionPage,
   ProjectionState,
   ProjectionsApi,
-} from '../../api/projections-api.ts'
+} from '../../api/readers/projections-api.ts'
 import type { Clock, Random } from '../../core/clock.ts'
 import { GlynError, hasCode, isGlynError } from '../../core/errors.ts'
 import type { EventEnvelope } from '../../core/events/event.ts'

@@ -1,5 +1,5 @@
 // The live answers that the hooks of one client show. Identical questions share one watch. This file does not know React.
-import type { WatchOptions } from '../../api/watch-api.ts'
+import type { WatchOptions } from '../../api/streams/watch-api.ts'
 import type { Cancel } from '../../core/clock.ts'
 import { GlynError, hasCode, messageOf } from '../../core/errors.ts'
 import { coversToken } from '../../core/history/token.ts'

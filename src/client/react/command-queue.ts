@@ -1,6 +1,7 @@
 // Sends the commands of one client's hooks, one at a time for each aggregate. This file does not know React.
+
+import { statusOfError } from '../../api/http/status-of-error.ts'
 import type { ExecuteOptions } from '../../api/node-api.ts'
-import { statusOfError } from '../../api/status-of-error.ts'
 import type { Command } from '../../core/aggregate/command.ts'
 import type { Outcome } from '../../core/aggregate/outcome.ts'
 import { GlynError } from '../../core/errors.ts'

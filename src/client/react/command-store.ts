@@ -1,5 +1,5 @@
 // The state of the commands that one `useCommand` sends. This file does not know React.
-import { checkRetry } from '../../api/check-arguments.ts'
+import { checkRetry } from '../../api/input/check-arguments.ts'
 import type { ExecuteOptions } from '../../api/node-api.ts'
 import { callTimeoutMs } from '../../api/timeouts.ts'
 import { type Command, toJsonCommand } from '../../core/aggregate/command.ts'

@@ -1,5 +1,5 @@
 // Finds the fields of an object that glyn-node does not read. A node does not check types, so a misspelt field would
-// otherwise switch a feature off unnoticed. `api/unknown-fields.ts` adds suggestions and formats the messages.
+// otherwise switch a feature off unnoticed. `api/input/unknown-fields.ts` adds suggestions and formats the messages.
 
 /** The keys of all members of a union. */
 type KeysOf<Value> = Value extends unknown ? keyof Value : never

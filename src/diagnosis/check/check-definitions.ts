@@ -1,5 +1,5 @@
 // The checks that call no application code: files that do not load, unknown fields, filters, and removed readers.
-import { type UnknownFieldReport, unknownFieldsOf } from '../../api/unknown-fields.ts'
+import { type UnknownFieldReport, unknownFieldsOf } from '../../api/input/unknown-fields.ts'
 import { inEnglish } from '../../core/events/upcast-chains.ts'
 import { nonJsonSchemasOfAggregate } from '../../core/json/non-json-schemas.ts'
 import { capitalized } from '../../core/text/format.ts'

@@ -1,6 +1,6 @@
 // Runs the checks of one process manager. This file checks what its new code decides: that it does not throw, and that both
 // releases accept its commands.
-import { reportUnknownFields } from '../../api/unknown-fields.ts'
+import { reportUnknownFields } from '../../api/input/unknown-fields.ts'
 import { createSeenFields, type UnknownField } from '../../core/code/unknown-fields.ts'
 import { findActionFields } from '../../readers/process/action-fields.ts'
 import type { ProcessAction } from '../../readers/process/actions.ts'

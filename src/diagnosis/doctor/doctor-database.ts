@@ -1,5 +1,5 @@
 // Checks the database that commits the log. A running node reports its state. Otherwise `doctor` connects, and only reads.
-import type { DatabaseStatus } from '../../api/cluster-status.ts'
+import type { DatabaseStatus } from '../../api/status/cluster-status.ts'
 import { isGlynError } from '../../core/errors.ts'
 import { silentLog } from '../../core/log.ts'
 import { formatDuration } from '../../core/text/format.ts'

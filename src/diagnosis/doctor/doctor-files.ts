@@ -4,7 +4,7 @@
 import { type Stats, statSync } from 'node:fs'
 import { basename, join } from 'node:path'
 import type { LoadedAggregates } from '../../aggregates/loaded-aggregates.ts'
-import { unknownFieldsOf } from '../../api/unknown-fields.ts'
+import { unknownFieldsOf } from '../../api/input/unknown-fields.ts'
 import { nonJsonSchemasOfAggregate } from '../../core/json/non-json-schemas.ts'
 import { counted } from '../../core/text/counted.ts'
 import { labelled } from '../../core/text/format.ts'

@@ -4,7 +4,7 @@
 import { setImmediate as turn } from 'node:timers/promises'
 import { type MisfitDetails, misfitDetailsOf } from '../../aggregates/aggregate-code.ts'
 import type { AggregateBinding } from '../../aggregates/aggregate-host.ts'
-import type { SnapshotDifference } from '../../api/inspection.ts'
+import type { SnapshotDifference } from '../../api/status/inspection.ts'
 import { type ClusterSettings, recordedGrouping } from '../../cluster/cluster-state.ts'
 import { foldController } from '../../cluster/fold-controller.ts'
 import { readClusterSettings } from '../../cluster/node-settings.ts'

@@ -2,8 +2,8 @@
 // stored history.
 
 import { remedyOf } from '../../aggregates/quarantine.ts'
-import { kindAmong } from '../../api/describe-calls.ts'
-import { type Finding, type HealthCheck, healthCheckIntervalMs } from '../../api/health-check.ts'
+import { kindAmong } from '../../api/readers/describe-calls.ts'
+import { type Finding, type HealthCheck, healthCheckIntervalMs } from '../../api/status/health-check.ts'
 import { aggregateName } from '../../core/aggregate/aggregate-name.ts'
 import { isSystemType } from '../../core/aggregate/system-types.ts'
 import { inEnglish } from '../../core/events/upcast-chains.ts'

@@ -5,7 +5,7 @@ import {
   type HealthCheck,
   healthCheckIntervalMs,
   type MemberCode,
-} from '../../api/health-check.ts'
+} from '../../api/status/health-check.ts'
 import type { StatusSources } from '../status-sources.ts'
 
 /** A rollout has stalled if no member has restarted, changed its code or built a query for this long. */

@@ -1,6 +1,6 @@
 // Health checks for the database that commits the log. `status`, the dashboard and `doctor` show the same findings.
-import type { DatabaseStatus } from '../../api/cluster-status.ts'
-import { type Finding, type HealthCheck, healthCheckIntervalMs } from '../../api/health-check.ts'
+import type { DatabaseStatus } from '../../api/status/cluster-status.ts'
+import { type Finding, type HealthCheck, healthCheckIntervalMs } from '../../api/status/health-check.ts'
 import { gracefulStopReason } from '../../cluster/goodbyes.ts'
 import { levelForLockingCommits } from '../../core/level.ts'
 import { formatDuration } from '../../core/text/format.ts'

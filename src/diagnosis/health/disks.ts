@@ -1,5 +1,5 @@
 // Health checks for this node's disk and database.
-import { type Finding, type HealthCheck, healthCheckIntervalMs } from '../../api/health-check.ts'
+import { type Finding, type HealthCheck, healthCheckIntervalMs } from '../../api/status/health-check.ts'
 import { isFullSoon, isNearlyFull } from '../disk.ts'
 import type { StatusSources } from '../status-sources.ts'
 

@@ -1,7 +1,7 @@
 // Finds the handlers and activities that are paused, wait for something, or retry their calls.
 
-import { describeKind, describeResume, isRoutineRetry } from '../../api/describe-calls.ts'
-import { type Finding, healthCheckIntervalMs } from '../../api/health-check.ts'
+import { describeKind, describeResume, isRoutineRetry } from '../../api/readers/describe-calls.ts'
+import { type Finding, healthCheckIntervalMs } from '../../api/status/health-check.ts'
 import { counted } from '../../core/text/counted.ts'
 import { activityProcess } from '../../readers/activity/activity-steps.ts'
 import { parkedCommand } from '../../readers/dead-letters/parked-command.ts'

@@ -1,5 +1,5 @@
 // The health check for the resources of the machine, and the advice for other problems that a lack of CPU time may have caused.
-import { type Finding, type HealthCheck, healthCheckIntervalMs } from '../../api/health-check.ts'
+import { type Finding, type HealthCheck, healthCheckIntervalMs } from '../../api/status/health-check.ts'
 import type { Outpaced } from '../../cluster/slow-disks.ts'
 import { machineFaults } from '../../machine/machine-faults.ts'
 import type { Shortage } from '../../machine/watch-machine.ts'

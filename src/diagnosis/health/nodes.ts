@@ -1,8 +1,8 @@
 // Health checks for nodes: each is reachable, has a correct clock, and runs a release that can read what the others
 // write.
 
-import { type Finding, type HealthCheck, healthCheckIntervalMs } from '../../api/health-check.ts'
-import { describeSlowLink, slowLinkAdvice } from '../../api/reader-health.ts'
+import { describeSlowLink, slowLinkAdvice } from '../../api/readers/reader-health.ts'
+import { type Finding, type HealthCheck, healthCheckIntervalMs } from '../../api/status/health-check.ts'
 import { hasCode } from '../../core/errors.ts'
 import { duplicateAdvice } from '../../core/failures/duplicate-advice.ts'
 import { levelForStamps, levelOf } from '../../core/level.ts'

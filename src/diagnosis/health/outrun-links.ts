@@ -1,6 +1,6 @@
 // Notes the links that a client could outrun. A member's stamp clock can lag by the delay of its link, so a command that
 // it gets right after a quicker commit on this node can have the lower stamp. No single event shows that.
-import type { Finding } from '../../api/health-check.ts'
+import type { Finding } from '../../api/status/health-check.ts'
 import { members } from '../../cluster/cluster-state.ts'
 import { levelForStamps } from '../../core/level.ts'
 import type { StatusSources } from '../status-sources.ts'

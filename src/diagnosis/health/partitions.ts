@@ -1,6 +1,7 @@
 // Health checks for partitions: each accepts commands and has its replicas on the planned nodes.
-import { type Finding, type HealthCheck, healthCheckIntervalMs } from '../../api/health-check.ts'
-import { entriesBehindMax } from '../../api/reader-health.ts'
+
+import { entriesBehindMax } from '../../api/readers/reader-health.ts'
+import { type Finding, type HealthCheck, healthCheckIntervalMs } from '../../api/status/health-check.ts'
 import type { StalledMove } from '../../cluster/move-watch.ts'
 import { controllerPartition } from '../../core/partitions/partition-of.ts'
 import { peerIdOf } from '../../core/partitions/replica-id.ts'

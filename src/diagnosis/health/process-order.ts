@@ -1,6 +1,7 @@
 // Finds the process managers that wait for the causal order, or have had to continue without it.
-import type { Finding } from '../../api/health-check.ts'
-import { describeReaderLag, secondsBehindMax } from '../../api/reader-health.ts'
+
+import { describeReaderLag, secondsBehindMax } from '../../api/readers/reader-health.ts'
+import type { Finding } from '../../api/status/health-check.ts'
 import { counted } from '../../core/text/counted.ts'
 import { formatIds } from '../../core/text/format.ts'
 import type { ReactionStatus } from '../../readers/reaction-host/reaction-status.ts'

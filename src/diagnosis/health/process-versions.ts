@@ -1,5 +1,5 @@
 // The health check that process managers run at their active version, and that a new version becomes active.
-import { type Finding, type HealthCheck, healthCheckIntervalMs } from '../../api/health-check.ts'
+import { type Finding, type HealthCheck, healthCheckIntervalMs } from '../../api/status/health-check.ts'
 import { type ClusterNode, levelForProcessVersions } from '../../cluster/cluster-state.ts'
 import { levelHolders } from '../../cluster/level-holders.ts'
 import { type PendingActivation, pendingActivations } from '../../cluster/process-versions.ts'

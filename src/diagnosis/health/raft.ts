@@ -1,6 +1,6 @@
 // The diagnosis of a cluster whose nodes commit the log, and so hold its only copies.
-import type { Explanation } from '../../api/explanation.ts'
-import type { Finding } from '../../api/health-check.ts'
+import type { Explanation } from '../../api/status/explanation.ts'
+import type { Finding } from '../../api/status/health-check.ts'
 import { type ClusterState, levelForReplacing, members, placeableNodes } from '../../cluster/cluster-state.ts'
 import { placesFullCopies } from '../../cluster/full-copy.ts'
 import { oddAtMost } from '../../core/partitions/placement.ts'

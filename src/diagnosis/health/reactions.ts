@@ -1,13 +1,13 @@
 // Health checks for handlers and process managers: they keep up, their timers fire, and all nodes have the same ones.
 
-import { describeKind, describeWait, waitsOf } from '../../api/describe-calls.ts'
+import { describeKind, describeWait, waitsOf } from '../../api/readers/describe-calls.ts'
+import { about, archiveWaitOf, describeReaderLag, secondsBehindMax } from '../../api/readers/reader-health.ts'
 import {
   clusterCheckIntervalMs,
   type Finding,
   type HealthCheck,
   healthCheckIntervalMs,
-} from '../../api/health-check.ts'
-import { about, archiveWaitOf, describeReaderLag, secondsBehindMax } from '../../api/reader-health.ts'
+} from '../../api/status/health-check.ts'
 import { counted } from '../../core/text/counted.ts'
 import { formatIds } from '../../core/text/format.ts'
 import { remedyOr } from '../../machine/machine-faults.ts'

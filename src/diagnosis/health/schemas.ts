@@ -1,5 +1,5 @@
 // The health check for schemas that refuse every value, such as `z.date()`.
-import { type HealthCheck, healthCheckIntervalMs } from '../../api/health-check.ts'
+import { type HealthCheck, healthCheckIntervalMs } from '../../api/status/health-check.ts'
 import type { Log } from '../../core/log.ts'
 import type { StatusSources } from '../status-sources.ts'
 

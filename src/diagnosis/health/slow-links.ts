@@ -1,6 +1,7 @@
 // Notes the links on which data queues up. A slow link delays readers and replicas, but nothing is broken.
-import type { Finding } from '../../api/health-check.ts'
-import { describeSlowLink, slowLinkAdvice } from '../../api/reader-health.ts'
+
+import { describeSlowLink, slowLinkAdvice } from '../../api/readers/reader-health.ts'
+import type { Finding } from '../../api/status/health-check.ts'
 import type { StatusSources } from '../status-sources.ts'
 
 export const noteSlowLinks = ({ self, slowLinks }: StatusSources): Finding[] =>

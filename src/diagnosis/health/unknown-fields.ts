@@ -1,6 +1,7 @@
 // The health check for fields that have no effect, in definitions, actions and options.
-import { type Finding, type HealthCheck, healthCheckIntervalMs } from '../../api/health-check.ts'
-import { reportUnknownFields } from '../../api/unknown-fields.ts'
+
+import { reportUnknownFields } from '../../api/input/unknown-fields.ts'
+import { type Finding, type HealthCheck, healthCheckIntervalMs } from '../../api/status/health-check.ts'
 import type { StatusSources } from '../status-sources.ts'
 
 const findIgnoredFields = ({ unknownFields }: StatusSources): Finding[] =>

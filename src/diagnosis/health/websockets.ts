@@ -1,5 +1,5 @@
 // Explains why members of an older release cannot dial a member that announces only WebSocket addresses.
-import type { Finding } from '../../api/health-check.ts'
+import type { Finding } from '../../api/status/health-check.ts'
 import { members } from '../../cluster/cluster-state.ts'
 import { levelOf } from '../../core/level.ts'
 import { isWebSocketAddress } from '../../mesh/listen-address.ts'

@@ -2,7 +2,7 @@
 
 import type { AggregateBinding, AggregateHost } from '../../aggregates/aggregate-host.ts'
 import type { Quarantine } from '../../aggregates/quarantine.ts'
-import type { AggregateSnapshot, AggregateStats } from '../../api/inspection.ts'
+import type { AggregateSnapshot, AggregateStats } from '../../api/status/inspection.ts'
 import type { AggregateKey } from '../../core/aggregate/command.ts'
 import type { PartitionEngine } from '../../replication/partition-engine.ts'
 import { readWithFetch } from '../../store/read-with-fetch.ts'

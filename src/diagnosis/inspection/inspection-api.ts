@@ -1,7 +1,7 @@
 // The API for snapshots and aggregate statistics. Requests are routed to the aggregate's leader, as commands are.
 
-import { checkPositive } from '../../api/check-arguments.ts'
-import type { InspectionApi, InspectOptions } from '../../api/inspection.ts'
+import { checkPositive } from '../../api/input/check-arguments.ts'
+import type { InspectionApi, InspectOptions } from '../../api/status/inspection.ts'
 import { type ClusterState, members } from '../../cluster/cluster-state.ts'
 import type { MemberCalls } from '../../cluster/member-calls.ts'
 import type { MemberContacts } from '../../cluster/member-contacts.ts'

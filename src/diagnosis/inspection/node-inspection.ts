@@ -1,5 +1,5 @@
 // Wires up aggregate inspection: the parts that run on the leader, and the API that calls them.
-import type { InspectionApi } from '../../api/inspection.ts'
+import type { InspectionApi } from '../../api/status/inspection.ts'
 import type { SubjectCipher } from '../../store/subject-cipher.ts'
 import { createAggregateInspector, type InspectorInit } from './aggregate-inspector.ts'
 import { createInspectionApi, type InspectionInit } from './inspection-api.ts'

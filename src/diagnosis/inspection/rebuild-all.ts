@@ -1,6 +1,6 @@
 // Rebuilds the snapshots of a list of aggregates one at a time, on the node that received the request, and summarizes
 // the results.
-import type { InspectionApi, RebuiltSnapshot, SnapshotDifference } from '../../api/inspection.ts'
+import type { InspectionApi, RebuiltSnapshot, SnapshotDifference } from '../../api/status/inspection.ts'
 import type { AggregateKey } from '../../core/aggregate/command.ts'
 import type { Clock } from '../../core/clock.ts'
 import { hasCode } from '../../core/errors.ts'

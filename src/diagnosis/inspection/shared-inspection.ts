@@ -2,7 +2,7 @@
 
 import type { AggregateBinding, AggregateHost } from '../../aggregates/aggregate-host.ts'
 import type { Quarantine } from '../../aggregates/quarantine.ts'
-import type { AggregateSnapshot, InspectionApi } from '../../api/inspection.ts'
+import type { AggregateSnapshot, InspectionApi } from '../../api/status/inspection.ts'
 import type { ClusterState } from '../../cluster/cluster-state.ts'
 import type { AggregateKey } from '../../core/aggregate/command.ts'
 import { checkAggregateKey } from '../../core/aggregate/names.ts'

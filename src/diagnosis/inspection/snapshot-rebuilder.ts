@@ -1,6 +1,6 @@
 // Tracks the snapshot rebuilds that run on this leader. A rebuild can outlast one request, so callers poll its job.
 import type { AggregateBinding } from '../../aggregates/aggregate-code.ts'
-import type { RebuiltSnapshot } from '../../api/inspection.ts'
+import type { RebuiltSnapshot } from '../../api/status/inspection.ts'
 import type { AggregateKey } from '../../core/aggregate/command.ts'
 import { GlynError } from '../../core/errors.ts'
 import { within } from '../../time/waiting.ts'

@@ -3,7 +3,7 @@
 // next by id. Only the effects of handlers and other clients need a search.
 
 import type { Refusal } from '../../aggregates/refusals.ts'
-import type { Story, StoryBox, StoryLane } from '../../api/story-api.ts'
+import type { Story, StoryBox, StoryLane } from '../../api/status/story-api.ts'
 import { aggregateName } from '../../core/aggregate/aggregate-name.ts'
 import type { AggregateKey } from '../../core/aggregate/command.ts'
 import { causationName, ownIdPrefix } from '../../core/aggregate/system-types.ts'

@@ -1,5 +1,5 @@
 // Resolves search text to aggregates, events, event types, commands or correlations.
-import type { Found, FoundList } from '../../api/story-api.ts'
+import type { Found, FoundList } from '../../api/status/story-api.ts'
 import type { AggregateKey } from '../../core/aggregate/command.ts'
 import { parseEventId } from '../../core/events/record.ts'
 import type { EventKind } from '../../store/store.ts'

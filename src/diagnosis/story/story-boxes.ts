@@ -1,6 +1,6 @@
 // Converts events, the steps of process managers and refused commands to the boxes of a story.
 import type { Refusal } from '../../aggregates/refusals.ts'
-import type { StoryBox, StoryCommand, StoryLane, StoryTimer } from '../../api/story-api.ts'
+import type { StoryBox, StoryCommand, StoryLane, StoryTimer } from '../../api/status/story-api.ts'
 import { aggregateName } from '../../core/aggregate/aggregate-name.ts'
 import type { AggregateKey } from '../../core/aggregate/command.ts'
 import type { EventEnvelope } from '../../core/events/event.ts'

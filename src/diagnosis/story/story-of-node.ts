@@ -3,7 +3,7 @@
 import type { CommandPath } from '../../aggregates/command-path.ts'
 import { createLeaderReads } from '../../aggregates/leader-reads.ts'
 import { keptOutcomeKey } from '../../aggregates/outcomes.ts'
-import { checkPositive } from '../../api/check-arguments.ts'
+import { checkPositive } from '../../api/input/check-arguments.ts'
 import type { NodeApi, ReadOptions } from '../../api/node-api.ts'
 import type { AggregateKey } from '../../core/aggregate/command.ts'
 import { isSystemType } from '../../core/aggregate/system-types.ts'

@@ -1,8 +1,8 @@
 // Manages the named access tokens of the HTTP API. They are stored in the controller's log, which every member reads.
 import { randomBytes } from 'node:crypto'
-import { checkPositive } from '../../api/check-arguments.ts'
-import type { ReadOptions } from '../../api/queries-api.ts'
-import { hashOfToken, secretPrefix, type TokenStatus, type TokensApi } from '../../api/tokens-api.ts'
+import { hashOfToken, secretPrefix, type TokenStatus, type TokensApi } from '../../api/access/tokens-api.ts'
+import { checkPositive } from '../../api/input/check-arguments.ts'
+import type { ReadOptions } from '../../api/readers/queries-api.ts'
 import type { ControllerLog } from '../../cluster/controller-log.ts'
 import { waitUntil } from '../../cluster/enter-cluster.ts'
 import { type AccessToken, isExpired, parseRights } from '../../core/access/rights.ts'

@@ -1,6 +1,6 @@
 // Named access tokens of the HTTP API.
 
-import { checkPositive } from '../../api/check-arguments.ts'
+import { checkPositive } from '../../api/input/check-arguments.ts'
 import type { NodeApi } from '../../api/node-api.ts'
 import type { CatchUp } from '../../cluster/catch-up.ts'
 import type { ClusterState } from '../../cluster/cluster-state.ts'

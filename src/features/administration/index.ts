@@ -1,6 +1,6 @@
 // Changes that an operator makes to the cluster: its settings and its members.
 
-import { checkSharedSettings } from '../../api/check-arguments.ts'
+import { checkSharedSettings } from '../../api/input/check-arguments.ts'
 import type { NodeApi } from '../../api/node-api.ts'
 import type { CatchUp } from '../../cluster/catch-up.ts'
 import {

@@ -6,14 +6,14 @@ import {
   archiveChangeMsDefault,
   archiveRepairMsDefault,
   archiveSyncMsDefault,
-} from '../../api/archive-api.ts'
+} from '../../api/history/archive-api.ts'
 import type {
   ArchiveRepairOptions,
   ArchiveRepairProgress,
   ArchiveRepairReport,
-} from '../../api/archive-repair.ts'
-import type { ArchiveState } from '../../api/archive-status.ts'
-import { checkPositive } from '../../api/check-arguments.ts'
+} from '../../api/history/archive-repair.ts'
+import type { ArchiveState } from '../../api/history/archive-status.ts'
+import { checkPositive } from '../../api/input/check-arguments.ts'
 import type { ControllerLog } from '../../cluster/controller-log.ts'
 import type { Clock } from '../../core/clock.ts'
 import { GlynError } from '../../core/errors.ts'

@@ -1,5 +1,9 @@
 // The health checks of the archive, its key copy and offloaded events. The functions that find violations are in `health/`.
-import { clusterCheckIntervalMs, type HealthCheck, healthCheckIntervalMs } from '../../api/health-check.ts'
+import {
+  clusterCheckIntervalMs,
+  type HealthCheck,
+  healthCheckIntervalMs,
+} from '../../api/status/health-check.ts'
 import { checkArchiveLag, checkArchiveLocations, checkArchiveRestorable } from './health/archive-copy.ts'
 import { checkFullCopies } from './health/full-copy.ts'
 import type { ArchiveHealthSources } from './health/health-sources.ts'

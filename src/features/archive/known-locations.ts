@@ -1,6 +1,6 @@
 // Remembers in the controller's log that the cluster has an archive and a key copy. A deployment that loses `--archive` or
 // `--keys-to` would otherwise look healthy.
-import type { ConfirmedOff } from '../../api/archive-api.ts'
+import type { ConfirmedOff } from '../../api/history/archive-api.ts'
 import type { ClusterState, KnownLocations } from '../../cluster/cluster-state.ts'
 import type { ControllerLog } from '../../cluster/controller-log.ts'
 import { readSeenArchive } from '../../cluster/node-settings.ts'

@@ -1,7 +1,7 @@
 // Starts everything that a node does with its archive and its key copy.
 
-import type { ArchiveApi } from '../../api/archive-api.ts'
-import type { ArchiveState } from '../../api/archive-status.ts'
+import type { ArchiveApi } from '../../api/history/archive-api.ts'
+import type { ArchiveState } from '../../api/history/archive-status.ts'
 import { describeEarlierClusters } from '../../cluster/earlier-clusters.ts'
 import { GlynError } from '../../core/errors.ts'
 import type { KeyStore } from '../../store/key-store.ts'

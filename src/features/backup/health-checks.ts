@@ -1,12 +1,12 @@
 // Checks the age of the newest backup that was reported to the cluster.
 
+import type { NodeStatus } from '../../api/node-api.ts'
 import {
   type ClusterSources,
   type Finding,
   type HealthCheck,
   healthCheckIntervalMs,
-} from '../../api/health-check.ts'
-import type { NodeStatus } from '../../api/node-api.ts'
+} from '../../api/status/health-check.ts'
 import { type ClusterState, members } from '../../cluster/cluster-state.ts'
 import { formatDuration } from '../../core/text/format.ts'
 

@@ -1,5 +1,5 @@
 // Checks that no unique value belongs to two aggregates.
-import { type Finding, type HealthCheck, healthCheckIntervalMs } from '../../api/health-check.ts'
+import { type Finding, type HealthCheck, healthCheckIntervalMs } from '../../api/status/health-check.ts'
 import { aggregateName } from '../../core/aggregate/aggregate-name.ts'
 import type { DuplicateClaims } from './duplicate-claims.ts'
 

@@ -4,7 +4,7 @@
 import { encodeAppend } from '../../aggregates/append-frame.ts'
 import type { AppendAnswer } from '../../aggregates/external-appends.ts'
 import type { RemoteAppends } from '../../aggregates/remote-appends.ts'
-import { checkAppend } from '../../api/check-append.ts'
+import { checkAppend } from '../../api/commands/check-append.ts'
 import type { GivenAppend, GivenAppendResult } from '../../api/node-api.ts'
 import type { AggregateKey } from '../../core/aggregate/command.ts'
 import { invariant } from '../../core/assert.ts'

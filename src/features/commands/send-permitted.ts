@@ -2,7 +2,7 @@
 // carries the time for which its check holds. A leader that is later than that hands the command back.
 import { isHandedBack } from '../../aggregates/outcomes.ts'
 import type { AroundAttempt } from '../../aggregates/remote-aggregates.ts'
-import type { Permit } from '../../api/users-api.ts'
+import type { Permit } from '../../api/access/users-api.ts'
 import type { Outcome } from '../../core/aggregate/outcome.ts'
 import type { Clock } from '../../core/clock.ts'
 import { GlynError, hasCode, mayHaveArrived, messageOf } from '../../core/errors.ts'

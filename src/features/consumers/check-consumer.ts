@@ -1,7 +1,7 @@
 // Validates the definition of a consumer and the options of a pull, and holds their defaults and limits.
 
-import { checkPositive } from '../../api/check-arguments.ts'
-import type { NewConsumer } from '../../api/consumers-api.ts'
+import { checkPositive } from '../../api/input/check-arguments.ts'
+import type { NewConsumer } from '../../api/readers/consumers-api.ts'
 import { GlynError } from '../../core/errors.ts'
 import { checkEventFilter, type EventFilter } from '../../core/events/event-filter.ts'
 import { parseToken } from '../../core/history/token.ts'

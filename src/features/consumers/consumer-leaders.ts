@@ -1,6 +1,6 @@
 // Sends requests about named consumers to the partition leaders, which hold the events.
 
-import { checkPositive } from '../../api/check-arguments.ts'
+import { checkPositive } from '../../api/input/check-arguments.ts'
 import type { ReadOptions } from '../../api/node-api.ts'
 import { type CallOptions, isUnsupportedMethod, type MemberCalls } from '../../cluster/member-calls.ts'
 import { GlynError, hasCode } from '../../core/errors.ts'

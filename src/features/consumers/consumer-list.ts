@@ -1,7 +1,7 @@
 // The list of named consumers is an aggregate. It is read from the local replica, or else loaded from its leader.
 
 import { type CommandPath, createCommandSender } from '../../aggregates/command-path.ts'
-import { checkPositive } from '../../api/check-arguments.ts'
+import { checkPositive } from '../../api/input/check-arguments.ts'
 import type { NodeApi, ReadOptions } from '../../api/node-api.ts'
 import type { Clock } from '../../core/clock.ts'
 import { GlynError, hasCode } from '../../core/errors.ts'

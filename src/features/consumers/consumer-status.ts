@@ -1,6 +1,6 @@
 // Builds the status of each consumer from the reports of the partition leaders.
 
-import type { ConsumerStatus } from '../../api/consumers-api.ts'
+import type { ConsumerStatus } from '../../api/readers/consumers-api.ts'
 import type { ClusterState } from '../../cluster/cluster-state.ts'
 import { levelForFaults, withOlderFault } from '../../core/foreign-texts/older-releases.ts'
 import { formatToken } from '../../core/history/token.ts'

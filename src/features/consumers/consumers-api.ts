@@ -1,6 +1,6 @@
 // Puts `node.consumers` together.
 
-import type { ConsumersApi } from '../../api/consumers-api.ts'
+import type { ConsumersApi } from '../../api/readers/consumers-api.ts'
 import { createParkedEventsApi } from '../dead-letters/index.ts'
 import type { ConsumerLeaders } from './consumer-leaders.ts'
 import { createManagementApi, type ManageConsumersNeeds } from './manage-consumers.ts'

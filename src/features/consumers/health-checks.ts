@@ -1,14 +1,14 @@
 // Checks that every named consumer is polled, keeps up with the log, and has no parked events, and that no projection
 // has restarted without its checkpoint.
 
-import type { ConsumerStatus } from '../../api/consumers-api.ts'
+import type { ConsumerStatus } from '../../api/readers/consumers-api.ts'
+import { about, archiveWaitOf, describeReaderLag, secondsBehindMax } from '../../api/readers/reader-health.ts'
 import {
   type ClusterSources,
   type Finding,
   type HealthCheck,
   healthCheckIntervalMs,
-} from '../../api/health-check.ts'
-import { about, archiveWaitOf, describeReaderLag, secondsBehindMax } from '../../api/reader-health.ts'
+} from '../../api/status/health-check.ts'
 import { counted } from '../../core/text/counted.ts'
 import { formatDuration } from '../../core/text/format.ts'
 

@@ -1,8 +1,8 @@
 // Creates, lists, resets and removes consumers.
 
-import { checkPositive } from '../../api/check-arguments.ts'
-import type { ConsumerStatus, ConsumersApi } from '../../api/consumers-api.ts'
+import { checkPositive } from '../../api/input/check-arguments.ts'
 import type { NodeApi, ReadOptions } from '../../api/node-api.ts'
+import type { ConsumerStatus, ConsumersApi } from '../../api/readers/consumers-api.ts'
 import type { Clock } from '../../core/clock.ts'
 import { GlynError } from '../../core/errors.ts'
 import { noOrder } from '../../core/history/event-order.ts'

@@ -1,9 +1,9 @@
 // Leases events to a client and settles its leases. Any node serves a pull by asking the leaders for events.
 
-import { checkPositive } from '../../api/check-arguments.ts'
-import type { ConsumersApi, PulledEvents } from '../../api/consumers-api.ts'
+import { checkPositive } from '../../api/input/check-arguments.ts'
 import type { ReadOptions } from '../../api/node-api.ts'
-import { timeoutMsMax } from '../../api/operation.ts'
+import { timeoutMsMax } from '../../api/operations/operation.ts'
+import type { ConsumersApi, PulledEvents } from '../../api/readers/consumers-api.ts'
 import type { Clock } from '../../core/clock.ts'
 import { GlynError, hasCode } from '../../core/errors.ts'
 import type { Log } from '../../core/log.ts'

@@ -1,10 +1,15 @@
 // Lists, retries, parks and drops failed events across the cluster. Each node knows only its read models and the
 // partitions that it leads, so the receiving node asks all members. The lists of refused commands are cluster-wide.
-import { checkPositive, checkSelection } from '../../api/check-arguments.ts'
-import type { ParkedEventsApi } from '../../api/consumers-api.ts'
-import { deadLettersHandled, deadLettersIn } from '../../api/dead-letters.ts'
-import type { FailureKind, FailureOutcome, FailureSelection, FailuresApi } from '../../api/failures-api.ts'
+import { checkPositive, checkSelection } from '../../api/input/check-arguments.ts'
 import type { NodeApi, ReadOptions } from '../../api/node-api.ts'
+import type { ParkedEventsApi } from '../../api/readers/consumers-api.ts'
+import { deadLettersHandled, deadLettersIn } from '../../api/readers/dead-letters.ts'
+import type {
+  FailureKind,
+  FailureOutcome,
+  FailureSelection,
+  FailuresApi,
+} from '../../api/readers/failures-api.ts'
 import { type ClusterState, members } from '../../cluster/cluster-state.ts'
 import type { MemberCalls, MemberMethod } from '../../cluster/member-calls.ts'
 import type { MemberContacts } from '../../cluster/member-contacts.ts'

@@ -1,6 +1,6 @@
 // Checks that no refused command of a process manager awaits an operator. Parked events are reported by the check of
 // their reader.
-import { type Finding, type HealthCheck, healthCheckIntervalMs } from '../../api/health-check.ts'
+import { type Finding, type HealthCheck, healthCheckIntervalMs } from '../../api/status/health-check.ts'
 import { activityProcess } from '../../readers/activity/activity-steps.ts'
 import type { ReactionStatus } from '../../readers/reaction-host/reaction-status.ts'
 

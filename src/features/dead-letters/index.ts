@@ -2,9 +2,9 @@
 
 import type { AggregateBinding } from '../../aggregates/aggregate-code.ts'
 import { createIsPersonal } from '../../aggregates/personal-reasons.ts'
-import type { ParkedEventsApi } from '../../api/consumers-api.ts'
 import type { NodeApi } from '../../api/node-api.ts'
-import type { ParkedApi } from '../../api/queries-api.ts'
+import type { ParkedEventsApi } from '../../api/readers/consumers-api.ts'
+import type { ParkedApi } from '../../api/readers/queries-api.ts'
 import type { ClusterState } from '../../cluster/cluster-state.ts'
 import type { Log } from '../../core/log.ts'
 import type { QueryHost } from '../../readers/query/query-host.ts'

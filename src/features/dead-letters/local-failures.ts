@@ -1,9 +1,9 @@
 // Lists, retries, parks and drops the failed events that only this node knows: those of its queries, and those of the
 // handlers, process managers and consumers in the partitions that it leads.
 
-import { type DeadLetter, deadLettersHandled, deadLettersIn } from '../../api/dead-letters.ts'
-import type { Failure, FailureOutcome, FailureSelection, FailuresOf } from '../../api/failures-api.ts'
 import type { NodeApi } from '../../api/node-api.ts'
+import { type DeadLetter, deadLettersHandled, deadLettersIn } from '../../api/readers/dead-letters.ts'
+import type { Failure, FailureOutcome, FailureSelection, FailuresOf } from '../../api/readers/failures-api.ts'
 import { aggregateNameOfRow } from '../../core/aggregate/aggregate-name.ts'
 import { hasCode } from '../../core/errors.ts'
 import { type EventFilter, toStoredFilter } from '../../core/events/event-filter.ts'

@@ -1,5 +1,5 @@
 // Merges the failures that the members report into one list for each reader.
-import type { Failure, FailuresOf } from '../../api/failures-api.ts'
+import type { Failure, FailuresOf } from '../../api/readers/failures-api.ts'
 import type { OwnFailures } from './local-failures.ts'
 
 /**

@@ -1,7 +1,7 @@
 // Lists, retries and drops the entries that the queries of this node have parked.
 
-import { checkPositive, checkSelection } from '../../api/check-arguments.ts'
-import type { ParkedApi, ParkedOptions } from '../../api/queries-api.ts'
+import { checkPositive, checkSelection } from '../../api/input/check-arguments.ts'
+import type { ParkedApi, ParkedOptions } from '../../api/readers/queries-api.ts'
 import { GlynError } from '../../core/errors.ts'
 import type { QueryHost } from '../../readers/query/query-host.ts'
 import type {

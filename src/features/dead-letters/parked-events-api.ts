@@ -1,7 +1,11 @@
 // Manages the parked events of consumers, handlers and processes. Any node serves it by asking all partition leaders.
-import { checkSelection } from '../../api/check-arguments.ts'
-import type { ParkedEventOutcome, ParkedEventSelection, ParkedEventsApi } from '../../api/consumers-api.ts'
+import { checkSelection } from '../../api/input/check-arguments.ts'
 import type { ReadOptions } from '../../api/node-api.ts'
+import type {
+  ParkedEventOutcome,
+  ParkedEventSelection,
+  ParkedEventsApi,
+} from '../../api/readers/consumers-api.ts'
 import { GlynError } from '../../core/errors.ts'
 import type { ParkedAction } from '../../readers/dead-letters/parked-events.ts'
 import type { ParkedLeaders, ReaderName } from './parked-requests.ts'

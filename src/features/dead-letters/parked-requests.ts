@@ -1,8 +1,8 @@
 // Lists, retries and drops parked events in the partitions that this node leads. The names and bodies of the requests
 // are protocol.
 
-import type { ParkedEvent, ParkedEventSelection } from '../../api/consumers-api.ts'
 import type { ReadOptions } from '../../api/node-api.ts'
+import type { ParkedEvent, ParkedEventSelection } from '../../api/readers/consumers-api.ts'
 import type { ParkedAction, ParkedOwner } from '../../readers/dead-letters/parked-events.ts'
 
 /** Names the reader whose parked events are meant. */

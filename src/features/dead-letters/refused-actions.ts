@@ -1,9 +1,9 @@
 // Retries or drops one entry in the list of a process manager's dead letters.
 
 import { type CommandPath, createCommandSender } from '../../aggregates/command-path.ts'
-import type { ParkedEventsApi } from '../../api/consumers-api.ts'
 import type { NodeApi } from '../../api/node-api.ts'
-import type { ParkedOptions } from '../../api/queries-api.ts'
+import type { ParkedEventsApi } from '../../api/readers/consumers-api.ts'
+import type { ParkedOptions } from '../../api/readers/queries-api.ts'
 import type { CommandEnvelope } from '../../core/aggregate/command.ts'
 import { type Outcome, reasonNotKept } from '../../core/aggregate/outcome.ts'
 import { forgottenEventType } from '../../core/aggregate/system-types.ts'

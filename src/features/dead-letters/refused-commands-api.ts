@@ -1,9 +1,9 @@
 // Lists, retries and drops the dead letters of process managers: refused commands, and events that a process failed on.
 
-import { checkPositive, checkSelection } from '../../api/check-arguments.ts'
+import { checkPositive, checkSelection } from '../../api/input/check-arguments.ts'
 import type { NodeApi } from '../../api/node-api.ts'
-import type { ProcessesApi, RefusedOutcome, RefusedSelection } from '../../api/processes-api.ts'
-import type { ParkedOptions } from '../../api/queries-api.ts'
+import type { ProcessesApi, RefusedOutcome, RefusedSelection } from '../../api/readers/processes-api.ts'
+import type { ParkedOptions } from '../../api/readers/queries-api.ts'
 import { GlynError } from '../../core/errors.ts'
 import { activityProcess } from '../../readers/activity/activity-steps.ts'
 import type { ParkedAction } from '../../readers/dead-letters/parked-events.ts'

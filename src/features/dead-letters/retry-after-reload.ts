@@ -1,7 +1,7 @@
 // Retries the events that a process failed on when a node loads its code again, since the code may have been fixed.
 // Events that fail again stay on the list.
 
-import type { ProcessesApi } from '../../api/processes-api.ts'
+import type { ProcessesApi } from '../../api/readers/processes-api.ts'
 import type { Clock } from '../../core/clock.ts'
 import type { Log } from '../../core/log.ts'
 import { stoppedCode } from '../../readers/dead-letters/refused-commands.ts'

@@ -1,6 +1,6 @@
 // Erases a subject on every member and reports which members have confirmed. A member that is down learns of the
 // erasure when it returns.
-import type { ForgetOptions, KeysReport, MemberMemory } from '../../api/erasure-reports.ts'
+import type { ForgetOptions, KeysReport, MemberMemory } from '../../api/history/erasure-reports.ts'
 import type { CallOptions, MemberMethod } from '../../cluster/member-calls.ts'
 import { checkName } from '../../core/aggregate/names.ts'
 import type { Clock } from '../../core/clock.ts'

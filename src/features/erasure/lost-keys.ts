@@ -1,7 +1,7 @@
 // Finds keys that events need but no member has, because all copies were lost or a backup was restored without them.
 // Readers wait for such a key, since a member that is down may still have it. An operator can declare it lost, and it
 // then counts as destroyed.
-import type { LostKeys } from '../../api/erasure-reports.ts'
+import type { LostKeys } from '../../api/history/erasure-reports.ts'
 import type { AggregateKey } from '../../core/aggregate/command.ts'
 import type { Clock } from '../../core/clock.ts'
 import { GlynError } from '../../core/errors.ts'

@@ -3,8 +3,8 @@
 
 import type { AggregateHost } from '../../aggregates/aggregate-host.ts'
 import { keptOutcomeType } from '../../aggregates/outcomes.ts'
-import { describeKind } from '../../api/describe-calls.ts'
-import type { NotReached } from '../../api/erasure-reports.ts'
+import type { NotReached } from '../../api/history/erasure-reports.ts'
+import { describeKind } from '../../api/readers/describe-calls.ts'
 import { type ClusterState, members } from '../../cluster/cluster-state.ts'
 import type { MemberCalls } from '../../cluster/member-calls.ts'
 import type { MemberContacts } from '../../cluster/member-contacts.ts'

@@ -1,7 +1,7 @@
 // The source that an export reads from: a running node, or a store without one.
 
-import { closedEnd } from '../../api/closed-end.ts'
 import type { NodeApi, SubscribeOptions } from '../../api/node-api.ts'
+import { closedEnd } from '../../api/streams/closed-end.ts'
 import type { EventEnvelope } from '../../core/events/event.ts'
 import type { Positions } from '../../core/history/position.ts'
 import { parseToken } from '../../core/history/token.ts'

@@ -1,6 +1,6 @@
 // Reads and verifies an export. It yields a block of events only after verifying the block's control line, and reports
 // which line is damaged.
-import { otherKindOf } from '../../api/decode-text.ts'
+import { otherKindOf } from '../../api/input/decode-text.ts'
 import { GlynError, messageOf } from '../../core/errors.ts'
 import type { EventEnvelope } from '../../core/events/event.ts'
 import { parseToken } from '../../core/history/token.ts'

@@ -1,9 +1,9 @@
 // Imports the events of an export into a store. Each command is written exactly once, however often the import is
 // repeated.
 
-import { inList } from '../../api/append-list.ts'
+import { inList } from '../../api/commands/append-list.ts'
+import { withSuggestion } from '../../api/input/suggest.ts'
 import type { GivenAppend, GivenAppendResult, NodeApi } from '../../api/node-api.ts'
-import { withSuggestion } from '../../api/suggest.ts'
 import { aggregateName } from '../../core/aggregate/aggregate-name.ts'
 import { invariant } from '../../core/assert.ts'
 import { GlynError, isGlynError } from '../../core/errors.ts'

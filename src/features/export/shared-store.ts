@@ -1,6 +1,6 @@
 // Exports from and imports into a shared store directly, without a node.
 
-import { checkAppend } from '../../api/check-append.ts'
+import { checkAppend } from '../../api/commands/check-append.ts'
 import { GlynError, hasCode } from '../../core/errors.ts'
 import { clusterDefaults } from '../../core/limits.ts'
 import { partitionOf } from '../../core/partitions/partition-of.ts'

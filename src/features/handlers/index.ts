@@ -1,8 +1,9 @@
 // Handlers and activities as a feature: it serves the reads of their code, and pauses them and process managers.
-import { checkPositive } from '../../api/check-arguments.ts'
+
 import { callTimeoutMs } from '../../api/glyn-node.ts'
-import type { HandlersApi, PauseOutcome } from '../../api/handlers-api.ts'
+import { checkPositive } from '../../api/input/check-arguments.ts'
 import type { ReadOptions } from '../../api/node-api.ts'
+import type { HandlersApi, PauseOutcome } from '../../api/readers/handlers-api.ts'
 import { members as membersOf } from '../../cluster/cluster-state.ts'
 import type { ControllerLog } from '../../cluster/controller-log.ts'
 import { levelError } from '../../cluster/level-wait.ts'

@@ -2,8 +2,8 @@
 // partition leaders.
 
 import { type CommandPath, createCommandSender } from '../../aggregates/command-path.ts'
-import type { LeftBehind, LeftBehindApi } from '../../api/left-behind-api.ts'
 import type { NodeApi, ReadOptions } from '../../api/node-api.ts'
+import type { LeftBehind, LeftBehindApi } from '../../api/readers/left-behind-api.ts'
 import type { ClusterState } from '../../cluster/cluster-state.ts'
 import { GlynError } from '../../core/errors.ts'
 import { activityProcess } from '../../readers/activity/activity-steps.ts'

@@ -1,7 +1,8 @@
 // Live queries: `watch` yields the answer to a question again whenever it changes.
-import { checkPositive } from '../../api/check-arguments.ts'
-import { withSuggestion } from '../../api/suggest.ts'
-import { ofVisitor } from '../../api/users-api.ts'
+
+import { ofVisitor } from '../../api/access/users-api.ts'
+import { checkPositive } from '../../api/input/check-arguments.ts'
+import { withSuggestion } from '../../api/input/suggest.ts'
 import {
   type DirectReader,
   encodeWatchParameters,
@@ -12,7 +13,7 @@ import {
   type WatchJsonApi,
   type WatchOptions,
   watchTimeoutMs,
-} from '../../api/watch-api.ts'
+} from '../../api/streams/watch-api.ts'
 import type { ClusterState } from '../../cluster/cluster-state.ts'
 import type { Clock } from '../../core/clock.ts'
 import { GlynError } from '../../core/errors.ts'

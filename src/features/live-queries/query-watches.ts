@@ -1,6 +1,6 @@
 // The watches of one query. After the read model has changed, it runs each distinct question again, in short slices with
 // pauses between them.
-import { withSuggestion } from '../../api/suggest.ts'
+import { withSuggestion } from '../../api/input/suggest.ts'
 import type { Clock } from '../../core/clock.ts'
 import { fromErrorBody, GlynError, hasCode, isGlynError } from '../../core/errors.ts'
 import type { Positions } from '../../core/history/position.ts'

@@ -1,5 +1,5 @@
 // One caller of `watch`. It receives the results of a shared run, and decides which of them its reader gets.
-import { LatestAnswer, type TimedAnswer } from '../../api/watch-api.ts'
+import { LatestAnswer, type TimedAnswer } from '../../api/streams/watch-api.ts'
 import type { Clock } from '../../core/clock.ts'
 import type { Positions } from '../../core/history/position.ts'
 import { Alarm } from '../../time/alarm.ts'

@@ -5,7 +5,7 @@ import {
   type Finding,
   type HealthCheck,
   healthCheckIntervalMs,
-} from '../../api/health-check.ts'
+} from '../../api/status/health-check.ts'
 import { unavailableWaitMs } from '../../core/history/causal-order.ts'
 import { cutsPartition } from '../../core/history/event-order.ts'
 import { formatIds } from '../../core/text/format.ts'

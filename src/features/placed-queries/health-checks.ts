@@ -4,7 +4,7 @@ import {
   type Finding,
   type HealthCheck,
   healthCheckIntervalMs,
-} from '../../api/health-check.ts'
+} from '../../api/status/health-check.ts'
 import type { QueryPlacement } from '../../cluster/cluster-state.ts'
 import type { Contacts } from '../../cluster/contacts.ts'
 import type { LostLink } from '../../cluster/member-contacts.ts'

@@ -2,7 +2,7 @@
 import type { CommandPath } from '../../aggregates/command-path.ts'
 import { createLeaderReads } from '../../aggregates/leader-reads.ts'
 import { keptOutcomeKey } from '../../aggregates/outcomes.ts'
-import type { FinishedInstance, InstanceEnd } from '../../api/processes-api.ts'
+import type { FinishedInstance, InstanceEnd } from '../../api/readers/processes-api.ts'
 import type { AggregateKey } from '../../core/aggregate/command.ts'
 import type { Clock } from '../../core/clock.ts'
 import { isGlynError } from '../../core/errors.ts'

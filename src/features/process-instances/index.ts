@@ -1,7 +1,7 @@
 // Lists, counts, migrates, ends and awaits the instances of a process manager. A call for many instances handles a part
 // of them and returns a cursor, so it is never long and no node keeps state for it.
 import { type CommandPath, createCommandSender } from '../../aggregates/command-path.ts'
-import { checkPositive, refuseField } from '../../api/check-arguments.ts'
+import { checkPositive, refuseField } from '../../api/input/check-arguments.ts'
 import type {
   InstanceCounts,
   InstanceList,
@@ -9,7 +9,7 @@ import type {
   ListInstancesOptions,
   MigratedInstances,
   ProcessesApi,
-} from '../../api/processes-api.ts'
+} from '../../api/readers/processes-api.ts'
 import { membersLevel } from '../../cluster/cluster-state.ts'
 import { levelError } from '../../cluster/level-wait.ts'
 import { activeVersionOf, pendingActivations } from '../../cluster/process-versions.ts'

@@ -1,8 +1,8 @@
 // Ends an instance for an operator, and waits for the end of one.
 import { createCommandSender } from '../../aggregates/command-path.ts'
-import { checkPositive, refuseField } from '../../api/check-arguments.ts'
-import type { FinishedInstance, ProcessesApi, WaitForEndOptions } from '../../api/processes-api.ts'
-import type { ReadOptions } from '../../api/queries-api.ts'
+import { checkPositive, refuseField } from '../../api/input/check-arguments.ts'
+import type { FinishedInstance, ProcessesApi, WaitForEndOptions } from '../../api/readers/processes-api.ts'
+import type { ReadOptions } from '../../api/readers/queries-api.ts'
 import { callTimeoutMs, timeoutMsMax } from '../../api/timeouts.ts'
 import type { MemberCalls } from '../../cluster/member-calls.ts'
 import { checkName } from '../../core/aggregate/names.ts'

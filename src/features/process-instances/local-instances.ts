@@ -1,7 +1,7 @@
 // Reads the instances in the partitions that this node leads. It reads the store directly, because loading
 // every instance would evict the aggregates that are in use from the host's cache.
 import type { AggregateHost } from '../../aggregates/aggregate-host.ts'
-import type { ProcessInstance } from '../../api/processes-api.ts'
+import type { ProcessInstance } from '../../api/readers/processes-api.ts'
 import type { AggregateKey } from '../../core/aggregate/command.ts'
 import { removedEventType } from '../../core/aggregate/system-types.ts'
 import type { Clock } from '../../core/clock.ts'

@@ -1,5 +1,5 @@
 // Verifies and advances the progress of a projection.
-import type { PartitionProgress } from '../../api/projections-api.ts'
+import type { PartitionProgress } from '../../api/readers/projections-api.ts'
 import type { CallOptions } from '../../cluster/member-calls.ts'
 import { GlynError } from '../../core/errors.ts'
 import type { EventEnvelope } from '../../core/events/event.ts'

@@ -1,10 +1,11 @@
 // Implements `open`, `read` and `report`. Each first verifies the caller's progress against the history.
-import { checkPositive } from '../../api/check-arguments.ts'
+
 import { callTimeoutMs } from '../../api/glyn-node.ts'
+import { checkPositive } from '../../api/input/check-arguments.ts'
 import type { NodeApi } from '../../api/node-api.ts'
-import { timeoutMsMax } from '../../api/operation.ts'
-import type { PartitionProgress, ProjectionState, ProjectionsApi } from '../../api/projections-api.ts'
-import type { ReadOptions } from '../../api/queries-api.ts'
+import { timeoutMsMax } from '../../api/operations/operation.ts'
+import type { PartitionProgress, ProjectionState, ProjectionsApi } from '../../api/readers/projections-api.ts'
+import type { ReadOptions } from '../../api/readers/queries-api.ts'
 import {
   checkOrder,
   checkPageEvents,

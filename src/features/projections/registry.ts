@@ -1,7 +1,7 @@
 // Registers a projection as a named consumer. That gives it a lag in `status`, makes retention wait for it, and lets
 // `forget` list it. The consumer's position only mirrors the checkpoint in the user's database.
-import type { ConsumersApi } from '../../api/consumers-api.ts'
-import type { ReadOptions } from '../../api/queries-api.ts'
+import type { ConsumersApi } from '../../api/readers/consumers-api.ts'
+import type { ReadOptions } from '../../api/readers/queries-api.ts'
 import { isSameFilter } from '../../client/projection/checkpoint.ts'
 import type { ClusterState } from '../../cluster/cluster-state.ts'
 import { GlynError } from '../../core/errors.ts'

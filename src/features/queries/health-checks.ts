@@ -1,6 +1,5 @@
 // Checks that every query on this node runs, keeps up with the log, has no parked entries, and answers its questions.
 
-import { type Finding, type HealthCheck, healthCheckIntervalMs } from '../../api/health-check.ts'
 import {
   about,
   buildAdvice,
@@ -10,7 +9,8 @@ import {
   type SlowMemberLink,
   secondsBehindMax,
   slowLinkAdvice,
-} from '../../api/reader-health.ts'
+} from '../../api/readers/reader-health.ts'
+import { type Finding, type HealthCheck, healthCheckIntervalMs } from '../../api/status/health-check.ts'
 import { remedyOr } from '../../machine/machine-faults.ts'
 import { describeQueryStall } from '../../readers/query/host/version-status.ts'
 import type { QueryStatus, ScrubState } from '../../readers/query/query.ts'

@@ -1,10 +1,10 @@
 // Answers questions from the read models of this node.
 
-import { checkPositive } from '../../api/check-arguments.ts'
 import { callTimeoutMs } from '../../api/glyn-node.ts'
+import { checkPositive } from '../../api/input/check-arguments.ts'
+import { suggesting } from '../../api/input/suggest.ts'
 import type { NodeApi } from '../../api/node-api.ts'
-import type { SqlApi } from '../../api/queries-api.ts'
-import { suggesting } from '../../api/suggest.ts'
+import type { SqlApi } from '../../api/readers/queries-api.ts'
 import { decodeJson } from '../../core/json/json.ts'
 import { createTimings, type Timings } from '../../core/meters/timings.ts'
 import { createResolveAfter, type ResolveAfter, type ResolveAfterNeeds } from './resolve-after.ts'

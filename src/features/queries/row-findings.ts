@@ -1,7 +1,7 @@
 // Finds the read models whose rows are stale or in doubt. Each finding advises only commands that can end it.
-import { describeVerification } from '../../api/describe-verification.ts'
-import type { Finding } from '../../api/health-check.ts'
-import { about } from '../../api/reader-health.ts'
+import { describeVerification } from '../../api/readers/describe-verification.ts'
+import { about } from '../../api/readers/reader-health.ts'
+import type { Finding } from '../../api/status/health-check.ts'
 import { counted } from '../../core/text/counted.ts'
 import type { QueryStatus } from '../../readers/query/query.ts'
 

@@ -1,7 +1,7 @@
 // Runs read-only SQL on a read model: that of this node, or a copy of a placed query.
 
-import { checkPositive } from '../../api/check-arguments.ts'
-import { checkPartial, type SqlApi } from '../../api/queries-api.ts'
+import { checkPositive } from '../../api/input/check-arguments.ts'
+import { checkPartial, type SqlApi } from '../../api/readers/queries-api.ts'
 import { GlynError } from '../../core/errors.ts'
 import { decodeJson, encodeJson } from '../../core/json/json.ts'
 import type { QueryHost } from '../../readers/query/query-host.ts'

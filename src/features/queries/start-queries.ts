@@ -2,8 +2,8 @@
 
 import { join, resolve } from 'node:path'
 import { pathToFileURL } from 'node:url'
-import { checkPositive } from '../../api/check-arguments.ts'
-import { checkPartial, type QueriesApi } from '../../api/queries-api.ts'
+import { checkPositive } from '../../api/input/check-arguments.ts'
+import { checkPartial, type QueriesApi } from '../../api/readers/queries-api.ts'
 import type { Clock } from '../../core/clock.ts'
 import { GlynError } from '../../core/errors.ts'
 import type { QueryMessage } from '../../core/events/query-message.ts'

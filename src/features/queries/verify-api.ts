@@ -1,6 +1,6 @@
 // Starts the verification of a read model, and lets a caller wait for it or look it up.
-import { checkPositive } from '../../api/check-arguments.ts'
-import type { QueriesApi } from '../../api/queries-api.ts'
+import { checkPositive } from '../../api/input/check-arguments.ts'
+import type { QueriesApi } from '../../api/readers/queries-api.ts'
 import { timeoutMsMax } from '../../api/timeouts.ts'
 import type { Clock } from '../../core/clock.ts'
 import { GlynError } from '../../core/errors.ts'

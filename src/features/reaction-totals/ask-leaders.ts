@@ -1,5 +1,5 @@
 // Asks every member which partitions it leads, and for the status of its reactions there.
-import type { MissingPartitions } from '../../api/reaction-totals.ts'
+import type { MissingPartitions } from '../../api/readers/reaction-totals.ts'
 import { type ClusterState, members } from '../../cluster/cluster-state.ts'
 import type { CallOptions, MemberCalls, MemberReply } from '../../cluster/member-calls.ts'
 import type { MemberContacts } from '../../cluster/member-contacts.ts'

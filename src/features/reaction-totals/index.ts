@@ -1,8 +1,8 @@
 // Lists handlers and process managers with their figures in the whole cluster. Each member knows only the partitions
 // that it leads, so the node that is asked collects the reports of all members.
-import { checkPositive } from '../../api/check-arguments.ts'
+import { checkPositive } from '../../api/input/check-arguments.ts'
 import type { ReadOptions } from '../../api/node-api.ts'
-import type { ReactionTotal } from '../../api/reaction-totals.ts'
+import type { ReactionTotal } from '../../api/readers/reaction-totals.ts'
 import { activityProcess } from '../../readers/activity/activity-steps.ts'
 import { type AskLeadersNeeds, createAskLeaders } from './ask-leaders.ts'
 import { sumReaction } from './sum-reaction.ts'

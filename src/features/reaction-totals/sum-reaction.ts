@@ -1,5 +1,5 @@
 // Combines the members' parts of one reaction, and finds the partitions that none of them covers.
-import type { MissingPartitions, ReactionTotal } from '../../api/reaction-totals.ts'
+import type { MissingPartitions, ReactionTotal } from '../../api/readers/reaction-totals.ts'
 import { invariant } from '../../core/assert.ts'
 import { newestError } from '../../plugin/error-text.ts'
 import type { OwnReactionStatus } from '../../readers/reaction-host/reaction-status.ts'

@@ -1,6 +1,6 @@
 // The reasons why events cannot be removed yet.
 
-import type { NotReached } from '../../api/erasure-reports.ts'
+import type { NotReached } from '../../api/history/erasure-reports.ts'
 import { aggregateName } from '../../core/aggregate/aggregate-name.ts'
 import type { AggregateKey } from '../../core/aggregate/command.ts'
 import { hasCode } from '../../core/errors.ts'

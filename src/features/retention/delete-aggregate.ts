@@ -2,7 +2,7 @@
 
 import type { AggregateHost } from '../../aggregates/aggregate-host.ts'
 import type { RemoveCommandData } from '../../aggregates/system-decisions.ts'
-import type { Deletion } from '../../api/deletion.ts'
+import type { Deletion } from '../../api/history/deletion.ts'
 import { type ClusterState, levelForRemovals } from '../../cluster/cluster-state.ts'
 import type { ControllerLog } from '../../cluster/controller-log.ts'
 import { isUnsupportedMethod, type MemberCalls } from '../../cluster/member-calls.ts'

@@ -4,7 +4,7 @@ import {
   type Finding,
   type HealthCheck,
   healthCheckIntervalMs,
-} from '../../api/health-check.ts'
+} from '../../api/status/health-check.ts'
 import type { AnyAggregate } from '../../core/aggregate/aggregate.ts'
 import { removedEventType } from '../../core/aggregate/system-types.ts'
 import type { QueryDeclaration } from '../../readers/query/query-declaration.ts'

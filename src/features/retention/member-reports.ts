@@ -1,6 +1,6 @@
 // What each member reports before events are removed: the progress of its queries, its running copies and its archive.
 // Every member is asked each time, because only the member knows what its queries have parked. The types here are protocol.
-import type { ArchiveState } from '../../api/archive-status.ts'
+import type { ArchiveState } from '../../api/history/archive-status.ts'
 import { type ClusterState, members } from '../../cluster/cluster-state.ts'
 import type { MemberCalls } from '../../cluster/member-calls.ts'
 import type { AggregateKey } from '../../core/aggregate/command.ts'

@@ -1,6 +1,6 @@
 // Finds the handlers, process managers and consumers that have not handled all events of an aggregate. It runs on the
 // leader of the aggregate's partition. A parked event does not count as handled.
-import { describeKind } from '../../api/describe-calls.ts'
+import { describeKind } from '../../api/readers/describe-calls.ts'
 import { aggregateName } from '../../core/aggregate/aggregate-name.ts'
 import type { AggregateKey } from '../../core/aggregate/command.ts'
 import { parkedCommand } from '../../readers/dead-letters/parked-command.ts'

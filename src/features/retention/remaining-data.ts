@@ -1,6 +1,6 @@
 // Lists where the data of a deleted aggregate can remain, and what the operator can do about it.
 
-import type { NotReached } from '../../api/erasure-reports.ts'
+import type { NotReached } from '../../api/history/erasure-reports.ts'
 import type { AggregateKey } from '../../core/aggregate/command.ts'
 import { removedEventType } from '../../core/aggregate/system-types.ts'
 import { isStoreLine } from '../../core/foreign-texts/older-releases.ts'

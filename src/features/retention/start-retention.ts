@@ -1,6 +1,6 @@
 // Starts deletion and retention on a node, and returns their part of the node API.
 
-import { checkPositive } from '../../api/check-arguments.ts'
+import { checkPositive } from '../../api/input/check-arguments.ts'
 import type { NodeApi } from '../../api/node-api.ts'
 import { GlynError } from '../../core/errors.ts'
 import type { LocalStore } from '../../store/store.ts'

@@ -1,7 +1,8 @@
 // Finds the readers that receive `glyn.Removed` after a deletion although their event types leave it out. Such a reader
 // compiles, and may then fail on the event's data.
-import { describeKind } from '../../api/describe-calls.ts'
-import type { NotReached } from '../../api/erasure-reports.ts'
+
+import type { NotReached } from '../../api/history/erasure-reports.ts'
+import { describeKind } from '../../api/readers/describe-calls.ts'
 import type { AnyAggregate } from '../../core/aggregate/aggregate.ts'
 import type { AggregateKey } from '../../core/aggregate/command.ts'
 import { removedEventType } from '../../core/aggregate/system-types.ts'

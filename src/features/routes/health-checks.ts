@@ -1,7 +1,7 @@
 // Checks that the routes of a node load and work.
 
-import { type Finding, type HealthCheck, healthCheckIntervalMs } from '../../api/health-check.ts'
-import type { RouteStatus } from '../../api/routes-api.ts'
+import type { RouteStatus } from '../../api/http/routes-api.ts'
+import { type Finding, type HealthCheck, healthCheckIntervalMs } from '../../api/status/health-check.ts'
 import { remedyOr } from '../../machine/machine-faults.ts'
 import type { RouteProblem } from './serve-routes.ts'
 

@@ -1,10 +1,10 @@
 // Performs the calls of a route's context on the main thread: as the request's user, or as the application.
 
-import { checkMetadata } from '../../api/check-arguments.ts'
-import { pickSent } from '../../api/execute-options.ts'
+import type { UserSession } from '../../api/access/users-api.ts'
+import { pickSent } from '../../api/commands/execute-options.ts'
 import type { QueryOptions } from '../../api/glyn-node.ts'
+import { checkMetadata } from '../../api/input/check-arguments.ts'
 import type { ExecuteOptions, LoadOptions, NodeApi } from '../../api/node-api.ts'
-import type { UserSession } from '../../api/users-api.ts'
 import { routeNamePrefix } from '../../core/access/user.ts'
 import type { Command } from '../../core/aggregate/command.ts'
 import { checkAggregateKey, checkName } from '../../core/aggregate/names.ts'

@@ -1,6 +1,6 @@
 // The responses that the node gives in place of a route. They have the form of the API's errors.
-import type { RouteRequest, RouteResponse } from '../../api/routes-api.ts'
-import { statusOfError } from '../../api/status-of-error.ts'
+import type { RouteRequest, RouteResponse } from '../../api/http/routes-api.ts'
+import { statusOfError } from '../../api/http/status-of-error.ts'
 import { errorTable, GlynError, isErrorCode, toErrorBody } from '../../core/errors.ts'
 import { encodeJson } from '../../core/json/json.ts'
 

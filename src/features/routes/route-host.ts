@@ -1,5 +1,5 @@
 // Serves the requests of one version of a route on the main thread, and enforces its limits of size and time.
-import type { RouteRequest, RouteResponse } from '../../api/routes-api.ts'
+import type { RouteRequest, RouteResponse } from '../../api/http/routes-api.ts'
 import type { User } from '../../core/access/user.ts'
 import type { Cancel } from '../../core/clock.ts'
 import { GlynError, toErrorBody } from '../../core/errors.ts'

@@ -1,5 +1,5 @@
 // Decides which request of a route gives up its slot when `maxConcurrent` is reached.
-import type { RouteTransfer } from '../../api/routes-api.ts'
+import type { RouteTransfer } from '../../api/http/routes-api.ts'
 
 /** A request in progress. */
 export interface Slot {

@@ -6,7 +6,7 @@ import type {
   RouteRequest,
   RouteResponse,
   RouteStatus,
-} from '../../api/routes-api.ts'
+} from '../../api/http/routes-api.ts'
 import type { Clock } from '../../core/clock.ts'
 import { GlynError, isGlynError } from '../../core/errors.ts'
 import type { Fault } from '../../core/failures/faults.ts'

@@ -1,5 +1,5 @@
 // Starts the routes of a node, and reports on them.
-import type { NodeRoutes } from '../../api/routes-api.ts'
+import type { NodeRoutes } from '../../api/http/routes-api.ts'
 import { invariant } from '../../core/assert.ts'
 import { createPairCounts, type PairCounts, type Timings } from '../../core/meters/timings.ts'
 import { within } from '../../time/waiting.ts'

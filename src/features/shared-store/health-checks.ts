@@ -4,7 +4,7 @@ import {
   type Finding,
   type HealthCheck,
   healthCheckIntervalMs,
-} from '../../api/health-check.ts'
+} from '../../api/status/health-check.ts'
 import { formatIds } from '../../core/text/format.ts'
 import { describeTruncation, type Truncation } from '../../store/shared-log.ts'
 

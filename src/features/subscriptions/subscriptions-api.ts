@@ -3,7 +3,7 @@
 
 import type { AggregateHost } from '../../aggregates/aggregate-host.ts'
 import type { NodeApi, SubscribeOptions } from '../../api/node-api.ts'
-import { checkStreamOrder } from '../../api/subscribe-options.ts'
+import { checkStreamOrder } from '../../api/streams/subscribe-options.ts'
 import type { ClusterState } from '../../cluster/cluster-state.ts'
 import type { AggregateKey } from '../../core/aggregate/command.ts'
 import type { Clock } from '../../core/clock.ts'

@@ -1,7 +1,7 @@
 // The rules that are in force, and what is wrong with them. Rules that fail to load replace the previous ones too,
 // because the change may have been meant to withdraw a permission.
 
-import type { UserLimits, VisitorSession } from '../../api/users-api.ts'
+import type { UserLimits, VisitorSession } from '../../api/access/users-api.ts'
 import type { Rights } from '../../core/access/rights.ts'
 import type { Clock } from '../../core/clock.ts'
 import { GlynError, hasCode, messageOf } from '../../core/errors.ts'

@@ -1,7 +1,7 @@
 // The definition in `config/users.ts`, and its validation.
 import { isDeepStrictEqual } from 'node:util'
 import type { StandardSchemaV1 } from '@standard-schema/spec'
-import type { UserLimits, VisitorLimits } from '../../api/users-api.ts'
+import type { UserLimits, VisitorLimits } from '../../api/access/users-api.ts'
 import { pageOriginOf } from '../../core/access/page-origin.ts'
 import type { FieldNames } from '../../core/code/unknown-fields.ts'
 import { GlynError } from '../../core/errors.ts'

@@ -1,5 +1,5 @@
 // Checks that users can be verified and that their rules work.
-import { type Finding, type HealthCheck, healthCheckIntervalMs } from '../../api/health-check.ts'
+import { type Finding, type HealthCheck, healthCheckIntervalMs } from '../../api/status/health-check.ts'
 import type { Fault } from '../../core/failures/faults.ts'
 import { remedyOr } from '../../machine/machine-faults.ts'
 import type { ProviderOutage } from './key-set.ts'

@@ -1,6 +1,6 @@
 // An identity provider without a server, for `dev` and for tests.
 import { createHash, createPrivateKey, createPublicKey } from 'node:crypto'
-import type { DevelopmentSignIn, SignedJwt } from '../../api/users-api.ts'
+import type { DevelopmentSignIn, SignedJwt } from '../../api/access/users-api.ts'
 import type { JwtOptions } from './define-users.ts'
 
 /** The PKCS #8 encoding of an Ed25519 key, up to its 32 secret bytes (RFC 8410). */

@@ -2,7 +2,7 @@
 // use: the time, the key and the rules.
 
 import { hash } from 'node:crypto'
-import type { Quota, TurnWait, UserSession } from '../../api/users-api.ts'
+import type { Quota, TurnWait, UserSession } from '../../api/access/users-api.ts'
 import { coversCall, type Rights, type UserCall } from '../../core/access/rights.ts'
 import { aggregateName } from '../../core/aggregate/aggregate-name.ts'
 import { userIdPrefix } from '../../core/aggregate/system-types.ts'

@@ -1,7 +1,7 @@
 // Turns JWTs into sessions for the HTTP server.
 
 import { LRUCache } from 'lru-cache'
-import type { SignedInUsers } from '../../api/users-api.ts'
+import type { SignedInUsers } from '../../api/access/users-api.ts'
 import type { ClusterState } from '../../cluster/cluster-state.ts'
 import type { Clock } from '../../core/clock.ts'
 import { GlynError } from '../../core/errors.ts'

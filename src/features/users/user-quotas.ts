@@ -1,6 +1,6 @@
 // Counts the requests, bytes and open streams of each user on this node. All JWTs of a user share the counts.
 import { LRUCache } from 'lru-cache'
-import type { Quota, UserLimits } from '../../api/users-api.ts'
+import type { Quota, UserLimits } from '../../api/access/users-api.ts'
 import type { Clock } from '../../core/clock.ts'
 import { GlynError } from '../../core/errors.ts'
 

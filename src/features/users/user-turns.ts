@@ -1,6 +1,6 @@
 // Limits the requests that each user has in progress. The others wait in a queue of that user's own, so that they occupy no
 // place in the queues that all tenants share.
-import type { TurnWait, UserLimits } from '../../api/users-api.ts'
+import type { TurnWait, UserLimits } from '../../api/access/users-api.ts'
 import type { Clock } from '../../core/clock.ts'
 import { GlynError } from '../../core/errors.ts'
 import { withHardDeadline } from '../../time/waiting.ts'

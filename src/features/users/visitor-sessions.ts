@@ -1,5 +1,5 @@
 // The sessions of visitors. A visitor has no identity, so the client's address takes the place of the user in every count.
-import type { TurnWait, VisitorSession } from '../../api/users-api.ts'
+import type { TurnWait, VisitorSession } from '../../api/access/users-api.ts'
 import type { Clock } from '../../core/clock.ts'
 import { GlynError } from '../../core/errors.ts'
 import type { CurrentRules } from './current-rules.ts'

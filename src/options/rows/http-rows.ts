@@ -1,5 +1,5 @@
 // The options of the HTTP API, the public listener and the control socket.
-import { addressRanges, findAddressRange, parseAddressRange } from '../../api/address-range.ts'
+import { addressRanges, findAddressRange, parseAddressRange } from '../../api/access/address-range.ts'
 import { pageOriginOf } from '../../core/access/page-origin.ts'
 import { GlynError } from '../../core/errors.ts'
 import type { OptionRows } from '../option-row.ts'

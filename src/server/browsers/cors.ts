@@ -1,8 +1,8 @@
 // Lets pages of other origins call the node (CORS). Only refusals, and responses to requests with a restricted ticket, a
 // JWT or a public question, get CORS headers, so those pages can read nothing else, even from a node that needs no token.
 import type { FastifyReply, FastifyRequest } from 'fastify'
-import { operations } from '../../api/operations.ts'
-import { signInRoute } from '../../api/user-operations.ts'
+import { operations } from '../../api/operations/operations.ts'
+import { signInRoute } from '../../api/operations/user-operations.ts'
 import { GlynError } from '../../core/errors.ts'
 import { callOf, routeOf } from '../request-route.ts'
 import { isSplitPath, patternOf } from '../split-path.ts'

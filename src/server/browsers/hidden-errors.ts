@@ -2,7 +2,7 @@
 // quote SQL, file names or the data of others. They get a request id instead, under which the log has the message.
 
 import type { FastifyRequest } from 'fastify'
-import { statusOfError } from '../../api/status-of-error.ts'
+import { statusOfError } from '../../api/http/status-of-error.ts'
 import type { Clock } from '../../core/clock.ts'
 import { type ErrorBody, type ErrorCode, isErrorCode, toErrorBody } from '../../core/errors.ts'
 import { concealIdentity } from '../../core/history/history-identity.ts'

@@ -4,8 +4,8 @@
 // Nodes up to 0.4.0 refuse such a ticket. As a bearer token it looks like an unknown named token, and in a URL like a
 // full ticket of an unknown token.
 import { createHash, timingSafeEqual } from 'node:crypto'
-import type { Ticket, TicketScope } from '../../api/ticket-api.ts'
-import { secretPrefix } from '../../api/tokens-api.ts'
+import type { Ticket, TicketScope } from '../../api/access/ticket-api.ts'
+import { secretPrefix } from '../../api/access/tokens-api.ts'
 import type { About, Verb } from '../../core/access/rights.ts'
 import { GlynError, messageOf } from '../../core/errors.ts'
 import type { Caller, Callers } from '../callers.ts'

@@ -1,7 +1,7 @@
 // The routes that issue restricted tickets, and the check on the routes that accept them.
 import type { FastifyInstance, FastifyRequest } from 'fastify'
-import { type TicketScope, ticketMsDefault, ticketMsMax } from '../../api/ticket-api.ts'
-import { ticketOperations } from '../../api/ticket-operations.ts'
+import { type TicketScope, ticketMsDefault, ticketMsMax } from '../../api/access/ticket-api.ts'
+import { ticketOperations } from '../../api/operations/ticket-operations.ts'
 import { GlynError } from '../../core/errors.ts'
 import { checkBody, parametersOfQuestion } from '../call-routes.ts'
 import { callerOf, findCaller } from '../callers.ts'

@@ -1,6 +1,7 @@
 // The users of one HTTP server. The server listens before its node has started, and must refuse anonymous callers from then on.
+
+import { type SignedInUsers, type SignIn, usersOf } from '../../api/access/users-api.ts'
 import type { NodeApi } from '../../api/node-api.ts'
-import { type SignedInUsers, type SignIn, usersOf } from '../../api/users-api.ts'
 import { GlynError } from '../../core/errors.ts'
 import { isLoopbackHost } from '../loopback.ts'
 

@@ -1,7 +1,7 @@
 // Signs users in without an identity provider. Only `glyn-node dev` allows it.
 import type { FastifyInstance, FastifyRequest } from 'fastify'
-import { signInRoute, userOperations } from '../../api/user-operations.ts'
-import type { DevelopmentSignIn, SignIn } from '../../api/users-api.ts'
+import type { DevelopmentSignIn, SignIn } from '../../api/access/users-api.ts'
+import { signInRoute, userOperations } from '../../api/operations/user-operations.ts'
 import { GlynError } from '../../core/errors.ts'
 import { checkBody } from '../call-routes.ts'
 import { isLoopback, isLoopbackHost } from '../loopback.ts'

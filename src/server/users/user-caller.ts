@@ -1,6 +1,6 @@
 // A signed-in user or a visitor as a caller. Its permissions are checked in the same way as those of an access token.
 
-import type { EndUserSession, UserSession } from '../../api/users-api.ts'
+import type { EndUserSession, UserSession } from '../../api/access/users-api.ts'
 import { type About, covers, type Verb } from '../../core/access/rights.ts'
 import { userNamePrefix } from '../../core/access/user.ts'
 import { GlynError } from '../../core/errors.ts'

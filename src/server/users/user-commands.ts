@@ -1,8 +1,8 @@
 // What differs when a user sends a command: its id is scoped, it names the user, and its outcome shows less.
 
-import { createCommandId } from '../../api/command-id.ts'
+import { permittedBy, type UserSession } from '../../api/access/users-api.ts'
+import { createCommandId } from '../../api/commands/command-id.ts'
 import type { ExecuteOptions } from '../../api/node-api.ts'
-import { permittedBy, type UserSession } from '../../api/users-api.ts'
 import { type About, covers } from '../../core/access/rights.ts'
 import { sentBy, userCommandIdBytesMax } from '../../core/access/user.ts'
 import type { AggregateKey } from '../../core/aggregate/command.ts'

@@ -1,6 +1,6 @@
 // Bounds what it costs to parse the input of a user or a visitor: its bytes per second, and the nesting of its JSON.
 import type { FastifyRequest } from 'fastify'
-import { type EndUserSession, smallInputBytes } from '../../api/users-api.ts'
+import { type EndUserSession, smallInputBytes } from '../../api/access/users-api.ts'
 import { GlynError } from '../../core/errors.ts'
 import { checkDepth } from '../../core/json/json-depth.ts'
 import { pause, realTimers } from '../../time/waiting.ts'

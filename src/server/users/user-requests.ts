@@ -2,8 +2,8 @@
 
 import { type Readable, Transform } from 'node:stream'
 import type { FastifyRequest } from 'fastify'
+import type { EndUserSession, SignedInUsers, TurnWait, UserSession } from '../../api/access/users-api.ts'
 import { callTimeoutMs } from '../../api/glyn-node.ts'
-import type { EndUserSession, SignedInUsers, TurnWait, UserSession } from '../../api/users-api.ts'
 import { addressGroupOf } from '../../core/access/address-group.ts'
 import { GlynError } from '../../core/errors.ts'
 import { type Caller, findCaller, setCaller } from '../callers.ts'

@@ -1,6 +1,6 @@
 // Ends a user's stream when the JWT expires or the rules no longer allow it, even if the stream is idle.
 import type { FastifyReply } from 'fastify'
-import type { EndUserSession } from '../../api/users-api.ts'
+import type { EndUserSession } from '../../api/access/users-api.ts'
 import { createCallSignal } from '../call-signal.ts'
 import { callerOf } from '../callers.ts'
 import type { Pending } from '../pending.ts'

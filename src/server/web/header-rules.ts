@@ -2,7 +2,7 @@
 import { readFile, stat } from 'node:fs/promises'
 import { join } from 'node:path'
 import { unescape as unescapePath } from 'node:querystring'
-import { decodeFile } from '../../api/decode-text.ts'
+import { decodeFile } from '../../api/input/decode-text.ts'
 import { messageOf } from '../../core/errors.ts'
 import type { Log } from '../../core/log.ts'
 import { isMissing, type PublicFile, versionOf } from './static-folder.ts'

@@ -1,8 +1,8 @@
 // Sends the response of a route or a file at the pace of its client.
 import type { OutgoingHttpHeaders } from 'node:http'
 import type { FastifyReply } from 'fastify'
+import type { RouteResponse } from '../../api/http/routes-api.ts'
 import type { NodeApi } from '../../api/node-api.ts'
-import type { RouteResponse } from '../../api/routes-api.ts'
 import type { Cancel } from '../../core/clock.ts'
 import { heldOf } from '../budget/held-request.ts'
 import { ClientStream } from '../client-stream.ts'

@@ -1,9 +1,9 @@
 // Passes a request to a route of the application: finds its user, applies CORS, and sends the route's response.
 import type { IncomingMessage, OutgoingHttpHeaders } from 'node:http'
 import type { FastifyReply, FastifyRequest } from 'fastify'
+import type { UserSession } from '../../api/access/users-api.ts'
+import { type MatchedRoute, type RouteRequest, routesOf } from '../../api/http/routes-api.ts'
 import type { NodeApi } from '../../api/node-api.ts'
-import { type MatchedRoute, type RouteRequest, routesOf } from '../../api/routes-api.ts'
-import type { UserSession } from '../../api/users-api.ts'
 import { GlynError, hasCode } from '../../core/errors.ts'
 import { checkUserOrigin } from '../access.ts'
 import { unlistedUserOrigin } from '../browsers/cors.ts'

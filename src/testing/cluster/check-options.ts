@@ -1,6 +1,6 @@
 // Checks the options of a test cluster and fills in their defaults.
-import { checkPositive } from '../../api/check-arguments.ts'
-import type { OptionNames } from '../../api/check-option-names.ts'
+import { checkPositive } from '../../api/input/check-arguments.ts'
+import type { OptionNames } from '../../api/input/check-option-names.ts'
 import { GlynError } from '../../core/errors.ts'
 import { showValue } from '../../core/text/format.ts'
 import type { TestClusterOptions, TestNodeName, TestRelease } from './test-cluster.ts'

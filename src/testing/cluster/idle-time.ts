@@ -1,5 +1,5 @@
 // Detects when a cluster is idle, and skips the time until it has work again.
-import { describeKind } from '../../api/describe-calls.ts'
+import { describeKind } from '../../api/readers/describe-calls.ts'
 import type { Sleeper } from '../../core/clock.ts'
 import type { NodeInternals } from '../../node/node-ports.ts'
 import type { ReactionWork } from '../../readers/reaction-host/reaction-status.ts'

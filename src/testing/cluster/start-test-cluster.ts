@@ -1,9 +1,9 @@
 // Puts a test cluster together: the application, the nodes in a virtual world, and the calls that control them.
 
-import { watchCallFields } from '../../api/call-fields.ts'
 import type { GlynNode } from '../../api/glyn-node.ts'
-import type { ProjectOptions } from '../../api/projections-api.ts'
-import { warnOfUnknownFields } from '../../api/warn-unknown-fields.ts'
+import { watchCallFields } from '../../api/input/call-fields.ts'
+import { warnOfUnknownFields } from '../../api/input/warn-unknown-fields.ts'
+import type { ProjectOptions } from '../../api/readers/projections-api.ts'
 import { checkProjection } from '../../client/projection/check-projection.ts'
 import { GlynError, hasCode } from '../../core/errors.ts'
 import { peerIdOf } from '../../core/partitions/replica-id.ts'

@@ -1,7 +1,7 @@
 // The public types of the test cluster.
 
 import type { GlynNode } from '../../api/glyn-node.ts'
-import type { QueryVerification } from '../../api/queries-api.ts'
+import type { QueryVerification } from '../../api/readers/queries-api.ts'
 import type { RouteDefinition } from '../../features/routes/index.ts'
 import type { NodeOptions } from '../../options/node-options.ts'
 import type { GivenClaims } from '../given-user.ts'

@@ -1,7 +1,7 @@
 // Calls the routes of a test cluster's node as the public listener does, but without a socket.
 import { ReadableStream } from 'node:stream/web'
 import type { GlynNode } from '../../api/glyn-node.ts'
-import { type RouteRequest, routesOf } from '../../api/routes-api.ts'
+import { type RouteRequest, routesOf } from '../../api/http/routes-api.ts'
 import type { NamedRoute, RouteCalls } from '../../features/routes/index.ts'
 
 type Call = (...input: unknown[]) => Promise<unknown>

@@ -1,7 +1,13 @@
 // Calls a node of the test cluster as a signed-in user or a visitor. The calls pass the same checks as those of the HTTP server.
+
+import {
+  type EndUserSession,
+  type SignedInUsers,
+  type UserSession,
+  usersOf,
+} from '../../api/access/users-api.ts'
 import type { GlynNode } from '../../api/glyn-node.ts'
 import type { ExecuteOptions, NodeApi } from '../../api/node-api.ts'
-import { type EndUserSession, type SignedInUsers, type UserSession, usersOf } from '../../api/users-api.ts'
 import type { AnyAggregate } from '../../core/aggregate/aggregate.ts'
 import type { Command } from '../../core/aggregate/command.ts'
 import { GlynError } from '../../core/errors.ts'

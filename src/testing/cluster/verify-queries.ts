@@ -1,7 +1,7 @@
 // Verifies every read model of a test cluster, and fails the test if one differs from a replay.
 import { AssertionError } from 'node:assert'
-import { reportVerification } from '../../api/describe-verification.ts'
 import type { GlynNode } from '../../api/glyn-node.ts'
+import { reportVerification } from '../../api/readers/describe-verification.ts'
 import type { TestCluster, TestNodeName } from './test-cluster.ts'
 
 type Verified = Awaited<ReturnType<TestCluster['verifyQueries']>>

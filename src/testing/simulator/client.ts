@@ -2,7 +2,7 @@
 // response in the ledger.
 
 import { orConflict } from '../../aggregates/outcomes.ts'
-import { readForLeader } from '../../api/execute-options.ts'
+import { readForLeader } from '../../api/commands/execute-options.ts'
 import { nameOfQuery, typeOf } from '../../api/glyn-node.ts'
 import type { AnyAggregate } from '../../core/aggregate/aggregate.ts'
 import { aggregateName } from '../../core/aggregate/aggregate-name.ts'

@@ -1,6 +1,6 @@
 // What one named consumer received, compared with what is committed. It gets every event at least once and in the order of its aggregate, and
 // an acknowledgement that the cluster has confirmed is not lost.
-import type { ParkedEvent, PulledEvents } from '../../api/consumers-api.ts'
+import type { ParkedEvent, PulledEvents } from '../../api/readers/consumers-api.ts'
 import { aggregateName } from '../../core/aggregate/aggregate-name.ts'
 import type { AggregateKey } from '../../core/aggregate/command.ts'
 import type { EventEnvelope } from '../../core/events/event.ts'

@@ -4,8 +4,8 @@
 // - After a confirmed `forget`, no member has a key of the subject, and no read returns its data.
 // - All other events stay readable on every member.
 import { isDeepStrictEqual } from 'node:util'
-import type { SubjectReport } from '../../api/erasure-reports.ts'
 import type { GlynNode } from '../../api/glyn-node.ts'
+import type { SubjectReport } from '../../api/history/erasure-reports.ts'
 import type { AnyAggregate } from '../../core/aggregate/aggregate.ts'
 import { aggregateName } from '../../core/aggregate/aggregate-name.ts'
 import type { AggregateKey } from '../../core/aggregate/command.ts'

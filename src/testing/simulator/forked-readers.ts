@@ -1,6 +1,6 @@
 // A scenario of the recovery phase: subscriptions and a watch stay connected through a recovery and then a restore, with the
 // production reconnect logic. Each fork loses events that they have seen, and the new history grows past their positions.
-import type { WatchUpdate } from '../../api/watch-api.ts'
+import type { WatchUpdate } from '../../api/streams/watch-api.ts'
 import { type StreamMessage, type StreamSource, subscribeResuming } from '../../client/subscribe-resuming.ts'
 import { type WatchConnection, type WatchMessage, watchResuming } from '../../client/watch-resuming.ts'
 import type { AnyAggregate } from '../../core/aggregate/aggregate.ts'

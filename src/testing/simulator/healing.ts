@@ -1,5 +1,5 @@
 // Causes late entries with faults that outlast every wait, and checks that the nodes then repair their read models.
-import { describeVerification } from '../../api/describe-verification.ts'
+import { describeVerification } from '../../api/readers/describe-verification.ts'
 import type { AnyQuery } from '../../readers/query/define-query.ts'
 import type { Fleet } from './fleet.ts'
 import { convergenceMsMax, type Phases } from './phases.ts'

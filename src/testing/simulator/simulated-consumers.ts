@@ -1,7 +1,8 @@
 // Named consumers and their workers. A worker pulls through any node, is sometimes slow, abandons some leases, and fails at some events until
 // its code is fixed at the end of the run.
-import type { NewConsumer, PulledEvents } from '../../api/consumers-api.ts'
+
 import type { GlynNode } from '../../api/glyn-node.ts'
+import type { NewConsumer, PulledEvents } from '../../api/readers/consumers-api.ts'
 import { isSystemType } from '../../core/aggregate/system-types.ts'
 import { hasCode, isGlynError } from '../../core/errors.ts'
 import { eventIdOf, type StoredEvent } from '../../core/events/record.ts'

@@ -1,6 +1,6 @@
 // Two instances of `project` on one simulated database. Its transactions fail, hang or lose their acknowledgement, and it is sometimes
 // restored from an older copy. It must hold every committed event once, in the order of its aggregate, and never part of a command.
-import type { CheckpointStore, ProjectionsApi } from '../../api/projections-api.ts'
+import type { CheckpointStore, ProjectionsApi } from '../../api/readers/projections-api.ts'
 import { createProject } from '../../client/projection/run-projection.ts'
 import { aggregateName, aggregateNameOfRow } from '../../core/aggregate/aggregate-name.ts'
 import { hasCode } from '../../core/errors.ts'

@@ -1,6 +1,6 @@
 // What an error says of a value that somebody gave.
 import t from 'tap'
-import { checkPositive } from '../../../src/api/check-arguments.ts'
+import { checkPositive } from '../../../src/api/input/check-arguments.ts'
 import { showValue } from '../../../src/core/text/format.ts'
 
 t.test('every value is shown, and no more of it than people read', async t => {

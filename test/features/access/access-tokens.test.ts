@@ -1,6 +1,6 @@
 // Named tokens, on the state that all members of a cluster share.
 import t from 'tap'
-import { hashOfToken } from '../../../src/api/tokens-api.ts'
+import { hashOfToken } from '../../../src/api/access/tokens-api.ts'
 import { applyControllerCommand, emptyClusterState } from '../../../src/cluster/cluster-state.ts'
 import { createTokensApi } from '../../../src/features/access/access-tokens.ts'
 import { createManualClock } from '../../mesh/manual-clock.ts'

@@ -2,7 +2,7 @@
 
 import { deepStrictEqual } from 'node:assert'
 import t from 'tap'
-import { isArchiveLocation } from '../../../src/api/archive-location.ts'
+import { isArchiveLocation } from '../../../src/api/history/archive-location.ts'
 import { type ArchiveObject, objectName } from '../../../src/features/archive/format/archive-names.ts'
 import { lastOf } from '../../../src/features/archive/format/archive-series.ts'
 import { SeriesObjects, sortObjects } from '../../../src/features/archive/format/series-objects.ts'

@@ -1,9 +1,9 @@
 // One list shows the failures of all readers in the cluster. Each can be retried, parked or dropped from any node.
 
 import t from 'tap'
-import { deadLetterOwners, deadLettersIn } from '../../../src/api/dead-letters.ts'
-import type { Failure, FailureKind } from '../../../src/api/failures-api.ts'
 import type { GlynNode } from '../../../src/api/glyn-node.ts'
+import { deadLetterOwners, deadLettersIn } from '../../../src/api/readers/dead-letters.ts'
+import type { Failure, FailureKind } from '../../../src/api/readers/failures-api.ts'
 import { defineAggregate, reject } from '../../../src/core/aggregate/aggregate.ts'
 import { createFailuresApi } from '../../../src/features/dead-letters/failures-api.ts'
 import { mergeOwners } from '../../../src/features/dead-letters/merge-failures.ts'

@@ -1,6 +1,6 @@
 // However many streams one change wakes, a turn of the event loop serves only a few of them.
 import t from 'tap'
-import { ofVisitor } from '../../../src/api/users-api.ts'
+import { ofVisitor } from '../../../src/api/access/users-api.ts'
 import { counter } from '../../support/counter.ts'
 import { onVirtualTime } from '../../support/virtual-cluster.ts'
 import { add, totalOf, totals } from './totals.ts'

@@ -1,6 +1,6 @@
 // The query that the tests of live queries watch, and helpers that read a watch.
 import type { NodeApi } from '../../../src/api/node-api.ts'
-import type { WatchUpdate } from '../../../src/api/watch-api.ts'
+import type { WatchUpdate } from '../../../src/api/streams/watch-api.ts'
 import { type AnyQuery, defineQuery } from '../../../src/readers/query/define-query.ts'
 
 /** Keeps the total of each counter. A message sets the total of the counter `note`. */

@@ -1,7 +1,7 @@
 // A query with `watchKeys` reruns only the watches that a change can affect, on virtual time.
 import t, { type Test } from 'tap'
 import { z } from 'zod'
-import { ofVisitor } from '../../../src/api/users-api.ts'
+import { ofVisitor } from '../../../src/api/access/users-api.ts'
 import { coversToken } from '../../../src/core/history/token.ts'
 import { watchLimits } from '../../../src/features/live-queries/watch-limits.ts'
 import { defineQuery } from '../../../src/readers/query/define-query.ts'

@@ -1,8 +1,8 @@
 // A consumer with `order: 'cluster'` gives all events in the global order to one client at a time, across restarts, leases and parked events.
 
 import t from 'tap'
-import type { PulledEvents } from '../../../src/api/consumers-api.ts'
 import type { GlynNode } from '../../../src/api/glyn-node.ts'
+import type { PulledEvents } from '../../../src/api/readers/consumers-api.ts'
 import type { NodeOptions } from '../../../src/options/node-options.ts'
 import { createMemorySharedStore } from '../../../src/store/memory/memory-shared-store.ts'
 import { startMember } from '../../support/steering.ts'

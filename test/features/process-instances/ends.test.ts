@@ -1,6 +1,6 @@
 // Instances are listed, ended and awaited on one node. clusters.slow.ts and callers.slow.ts have the rest.
 import t from 'tap'
-import { visibleStory } from '../../../src/api/story-api.ts'
+import { visibleStory } from '../../../src/api/status/story-api.ts'
 import { onVirtualTime } from '../../support/virtual-cluster.ts'
 import { input, running } from './orders.ts'
 

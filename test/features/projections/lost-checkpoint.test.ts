@@ -1,7 +1,7 @@
 // A projection never counts twice or skips in silence when its checkpoint is lost or its store is faulty.
 import t from 'tap'
 import type { NodeApi } from '../../../src/api/node-api.ts'
-import type { CheckpointStore } from '../../../src/api/projections-api.ts'
+import type { CheckpointStore } from '../../../src/api/readers/projections-api.ts'
 import { required } from '../../support/steering.ts'
 import { onVirtualTime, type World } from '../../support/virtual-cluster.ts'
 import { catchUp, createMemoryDatabase, pay, startInstance, type Tables, till } from './memory-database.ts'

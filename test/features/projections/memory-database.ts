@@ -1,6 +1,6 @@
 // A transactional database in memory, whose read model is the list of handled events, and a way to run projections on it.
 import type { NodeApi } from '../../../src/api/node-api.ts'
-import type { CheckpointStore, ProjectOptions } from '../../../src/api/projections-api.ts'
+import type { CheckpointStore, ProjectOptions } from '../../../src/api/readers/projections-api.ts'
 import { defineAggregate } from '../../../src/core/aggregate/aggregate.ts'
 import type { Command } from '../../../src/core/aggregate/command.ts'
 import type { EventEnvelope } from '../../../src/core/events/event.ts'

@@ -1,6 +1,6 @@
 // `queries.verify` on whole nodes: what it calls equal, stale, not deterministic, or impossible to compare.
 import t from 'tap'
-import { reportVerification } from '../../../src/api/describe-verification.ts'
+import { reportVerification } from '../../../src/api/readers/describe-verification.ts'
 import { defineAggregate, defineQuery } from '../../../src/index.ts'
 import { sqliteError } from '../../readers/query/open-runner.ts'
 import { counter } from '../../support/counter.ts'

@@ -1,6 +1,6 @@
 // Streams merge the partitions up to the closed heads. The feed is scripted, so that each fault has an exact time.
 import t from 'tap'
-import { closedEnd } from '../../../src/api/closed-end.ts'
+import { closedEnd } from '../../../src/api/streams/closed-end.ts'
 import { GlynError } from '../../../src/core/errors.ts'
 import { readPage } from '../../../src/features/projections/read-page.ts'
 import { createSubscriptionsApi } from '../../../src/features/subscriptions/index.ts'

@@ -1,7 +1,7 @@
 // The user holds on the node to which a command or a question is forwarded, and users wait for the cluster level.
 import t from 'tap'
 import { serveAggregates } from '../../../src/aggregates/remote-aggregates.ts'
-import { type UserSession, usersOf } from '../../../src/api/users-api.ts'
+import { type UserSession, usersOf } from '../../../src/api/access/users-api.ts'
 import { sentBy } from '../../../src/core/access/user.ts'
 import { encodeJson } from '../../../src/core/json/json.ts'
 import { applyRules } from '../../../src/features/users/index.ts'

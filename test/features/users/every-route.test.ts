@@ -1,6 +1,6 @@
 // A user of one tenant tries every route of the OpenAPI document on the data of another tenant.
 import t from 'tap'
-import { operations } from '../../../src/api/operations.ts'
+import { operations } from '../../../src/api/operations/operations.ts'
 import { startMemoryNode } from '../../support/memory-node.ts'
 import { ann, application, eve } from './help-desk.ts'
 import { provider, type Sent, serveUsers } from './served-users.ts'

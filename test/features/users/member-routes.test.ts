@@ -1,6 +1,6 @@
 // Every route for users applies the grants that depend on a state. The server runs on a query node, one of three members.
 import t from 'tap'
-import { operations } from '../../../src/api/operations.ts'
+import { operations } from '../../../src/api/operations/operations.ts'
 import { startMemoryNode } from '../../support/memory-node.ts'
 import { memberRules, setMembers, withMembers } from './organisations.ts'
 import { provider, serveUsers } from './served-users.ts'

@@ -1,6 +1,6 @@
 // Grants that depend on an aggregate's state, on three nodes.
 import t from 'tap'
-import { usersOf } from '../../../src/api/users-api.ts'
+import { usersOf } from '../../../src/api/access/users-api.ts'
 import { authorize, callerOfSession } from '../../../src/server/users/user-caller.ts'
 import { grantQuestion } from '../../../src/server/users/user-questions.ts'
 import { givenUser } from '../../../src/testing/given-user.ts'

@@ -1,6 +1,6 @@
 // Visitors ask and watch what `public` grants, on the public listener only, and pass the checks that users pass.
 import t, { type Test } from 'tap'
-import { operations } from '../../../src/api/operations.ts'
+import { operations } from '../../../src/api/operations/operations.ts'
 import { watchLimits } from '../../../src/features/live-queries/watch-limits.ts'
 import { defineUsers } from '../../../src/index.ts'
 import { createTestCluster, givenUser } from '../../../src/testing/index.ts'

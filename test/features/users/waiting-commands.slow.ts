@@ -1,6 +1,6 @@
 // A user's command is decided only while the check of its permission holds, wherever it has waited.
 import t from 'tap'
-import { usersOf } from '../../../src/api/users-api.ts'
+import { usersOf } from '../../../src/api/access/users-api.ts'
 import { callerOfSession } from '../../../src/server/users/user-caller.ts'
 import { executeAsUser } from '../../../src/server/users/user-commands.ts'
 import { leaderOf, startCluster } from '../../support/steering.ts'

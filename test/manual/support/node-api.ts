@@ -4,7 +4,7 @@ import { get } from 'node:http'
 import { join } from 'node:path'
 import { json } from 'node:stream/consumers'
 import { setTimeout } from 'node:timers/promises'
-import type { NodeStatus } from '../../../src/api/cluster-status.ts'
+import type { NodeStatus } from '../../../src/api/status/cluster-status.ts'
 import { eventually } from '../../support/eventually.ts'
 import type { Project } from './project.ts'
 

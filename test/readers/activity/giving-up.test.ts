@@ -1,6 +1,6 @@
 // Failed calls: retries, permanent errors, giving up, and what an operator can do.
 import t from 'tap'
-import { describeWork } from '../../../src/api/describe-calls.ts'
+import { describeWork } from '../../../src/api/readers/describe-calls.ts'
 import { defineActivity, defineHandler, PermanentError, RetryAfterError, send } from '../../../src/index.ts'
 import { createCallGate } from '../../../src/readers/reactions/call-gate.ts'
 import { readmit } from '../../../src/readers/reactions/lane-turn.ts'

@@ -1,7 +1,7 @@
 // A version of a process manager does work only while it is the cluster's active one.
 import t from 'tap'
-import { describeState } from '../../../src/api/describe-calls.ts'
 import type { GlynNode } from '../../../src/api/glyn-node.ts'
+import { describeState } from '../../../src/api/readers/describe-calls.ts'
 import { thisRelease } from '../../../src/core/level.ts'
 import type { NodeTuning } from '../../../src/node/node-tuning.ts'
 import type { NodeOptions } from '../../../src/options/node-options.ts'

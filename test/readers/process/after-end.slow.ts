@@ -1,6 +1,6 @@
 // A rejection that arrives after the end of its instance reaches no code, so an operator must see it.
 import t from 'tap'
-import { summarizeStory } from '../../../src/api/story-api.ts'
+import { summarizeStory } from '../../../src/api/status/story-api.ts'
 import { defineAggregate, defineProcess, end, reject, send } from '../../../src/index.ts'
 import { settle, startMember } from '../../support/steering.ts'
 import { onVirtualTime } from '../../support/virtual-cluster.ts'

@@ -1,7 +1,7 @@
 // Why a query does not go on: the first thing that is in its way, and not something that failed earlier.
 import { readFileSync } from 'node:fs'
 import t from 'tap'
-import schemas from '../../../src/api/response-schemas.json' with { type: 'json' }
+import schemas from '../../../src/api/operations/response-schemas.json' with { type: 'json' }
 import {
   describeQueryStall,
   describeQueryState,

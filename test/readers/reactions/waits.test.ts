@@ -1,6 +1,6 @@
 // Every wait of a handler, an activity or a process manager has a reason in the status.
 import t from 'tap'
-import { describeWork, isRoutineRetry } from '../../../src/api/describe-calls.ts'
+import { describeWork, isRoutineRetry } from '../../../src/api/readers/describe-calls.ts'
 import { thisRelease } from '../../../src/core/level.ts'
 import { defineHandler } from '../../../src/index.ts'
 import { startMember } from '../../support/steering.ts'

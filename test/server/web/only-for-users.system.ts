@@ -1,7 +1,7 @@
 // The public listener serves the operations of signed-in users and two probes, and nothing else of the API.
 import { readFileSync } from 'node:fs'
 import t from 'tap'
-import { operations } from '../../../src/api/operations.ts'
+import { operations } from '../../../src/api/operations/operations.ts'
 import { silentLog } from '../../../src/core/log.ts'
 import { createControlServer } from '../../../src/server/control-server.ts'
 import { ann, application } from '../../features/users/help-desk.ts'

@@ -1,6 +1,6 @@
 // Checks the lag of the archive, and that every member could take over writing it.
 
-import type { Finding } from '../../../api/health-check.ts'
+import type { Finding } from '../../../api/status/health-check.ts'
 import { formatDuration } from '../../../core/text/format.ts'
 import { remedyOr } from '../../../machine/machine-faults.ts'
 import type { ArchiveHealthSources } from './health-sources.ts'

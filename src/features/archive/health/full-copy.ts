@@ -1,5 +1,5 @@
 // Checks that events which this node has offloaded to the archive still have a full copy on a voter's disk.
-import type { Finding } from '../../../api/health-check.ts'
+import type { Finding } from '../../../api/status/health-check.ts'
 import type { ClusterNode } from '../../../cluster/cluster-state.ts'
 import { levelForFullCopies, levelOf } from '../../../core/level.ts'
 import { peerIdOf, type ReplicaId } from '../../../core/partitions/replica-id.ts'

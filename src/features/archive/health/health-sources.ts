@@ -1,5 +1,5 @@
 // The data that the health checks of the archive read.
-import type { ClusterSources } from '../../../api/health-check.ts'
+import type { ClusterSources } from '../../../api/status/health-check.ts'
 import type { GroupStatus } from '../../../core/partitions/group-status.ts'
 import type { MissingLocations } from '../known-locations.ts'
 

@@ -1,7 +1,7 @@
 // Checks the copy of the encryption keys (`--keys-to`).
 
-import type { ArchiveState, KeyCopyState } from '../../../api/archive-status.ts'
-import type { Finding } from '../../../api/health-check.ts'
+import type { ArchiveState, KeyCopyState } from '../../../api/history/archive-status.ts'
+import type { Finding } from '../../../api/status/health-check.ts'
 import { formatDuration } from '../../../core/text/format.ts'
 import type { ArchiveHealthSources } from './health-sources.ts'
 

@@ -1,5 +1,5 @@
 // Checks that a cluster still has the archive and the key copy that it once had.
-import type { Finding } from '../../../api/health-check.ts'
+import type { Finding } from '../../../api/status/health-check.ts'
 import { controllerPartition } from '../../../core/partitions/partition-of.ts'
 import type { ArchiveHealthSources } from './health-sources.ts'
 

@@ -1,5 +1,5 @@
 // Checks that the archive is undamaged, and that events which were offloaded to it can be read.
-import type { Finding } from '../../../api/health-check.ts'
+import type { Finding } from '../../../api/status/health-check.ts'
 import type { ArchiveHealthSources } from './health-sources.ts'
 
 /** Offloaded events must be intact in the archive, and reachable. */

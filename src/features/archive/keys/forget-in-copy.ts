@@ -1,6 +1,6 @@
 // Completes the report of `forget` with the key copy: a subject is forgotten only when its keys have left that copy, too.
 
-import type { KeyCopyReport, SubjectReport } from '../../../api/erasure-reports.ts'
+import type { KeyCopyReport, SubjectReport } from '../../../api/history/erasure-reports.ts'
 import { GlynError, isGlynError } from '../../../core/errors.ts'
 import type { KeyStore } from '../../../store/key-store.ts'
 import { defineWriterCall, type WriterCallsInit, withinCall } from '../writer/writer-calls.ts'

@@ -1,5 +1,5 @@
 // Runs the key copy (`--keys-to`) on the node that writes the archive. It has its own loop, so a slow key location never delays the archive.
-import type { ArchiveState, KeyCopyState } from '../../../api/archive-status.ts'
+import type { ArchiveState, KeyCopyState } from '../../../api/history/archive-status.ts'
 import type { Clock } from '../../../core/clock.ts'
 import { GlynError, messageOf } from '../../../core/errors.ts'
 import { counted } from '../../../core/text/counted.ts'

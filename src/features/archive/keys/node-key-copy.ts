@@ -1,5 +1,5 @@
 // Connects the key copy (`--keys-to`) to a running node.
-import type { ArchiveState } from '../../../api/archive-status.ts'
+import type { ArchiveState } from '../../../api/history/archive-status.ts'
 import { GlynError } from '../../../core/errors.ts'
 import type { ObjectStore, ObjectStoreOpener } from '../locations/object-store.ts'
 import { overlaps } from '../locations/open-object-store.ts'

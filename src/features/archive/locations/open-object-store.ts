@@ -2,7 +2,12 @@
 import { realpath } from 'node:fs/promises'
 import { basename, dirname, join, resolve, sep } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { archiveLocations, isArchiveLocation, isFolder, keyPrefixOf } from '../../../api/archive-location.ts'
+import {
+  archiveLocations,
+  isArchiveLocation,
+  isFolder,
+  keyPrefixOf,
+} from '../../../api/history/archive-location.ts'
 import { GlynError } from '../../../core/errors.ts'
 import { withoutSecrets } from '../../../core/text/without-secrets.ts'
 import { realTimers, within } from '../../../time/waiting.ts'

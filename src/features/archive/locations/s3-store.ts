@@ -1,7 +1,7 @@
 // The object store adapter for Amazon S3 and compatible services.
 import { createHash, getFips } from 'node:crypto'
 import { addAbortSignal } from 'node:stream'
-import { keyPrefixOf } from '../../../api/archive-location.ts'
+import { keyPrefixOf } from '../../../api/history/archive-location.ts'
 import { type ListedObject, type ObjectStore, permanentFailure } from './object-store.ts'
 import { connectS3, type ListedPage } from './s3-client.ts'
 import { describeS3Error, isLocked, isMissingObject, statusOf } from './s3-errors.ts'

@@ -1,7 +1,7 @@
 // Connects a node to the old events in its archive: it fetches them for readers, offloads them, and verifies and repairs the archive.
 
-import type { ArchiveRepairOptions, ArchiveRepairReport } from '../../../api/archive-repair.ts'
-import type { ArchiveState } from '../../../api/archive-status.ts'
+import type { ArchiveRepairOptions, ArchiveRepairReport } from '../../../api/history/archive-repair.ts'
+import type { ArchiveState } from '../../../api/history/archive-status.ts'
 import type { Clock } from '../../../core/clock.ts'
 import type { Log } from '../../../core/log.ts'
 import type { LogCopy } from '../../../readers/log-copy.ts'

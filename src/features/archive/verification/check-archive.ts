@@ -1,6 +1,6 @@
 // Verifies the whole archive once a month and on command, so that damage is found while the nodes still have the events to repair it.
 // The writer does the work. Other members send it the damage that they find.
-import type { ArchiveRepairOptions, ArchiveRepairReport } from '../../../api/archive-repair.ts'
+import type { ArchiveRepairOptions, ArchiveRepairReport } from '../../../api/history/archive-repair.ts'
 import type { Clock } from '../../../core/clock.ts'
 import { messageOf } from '../../../core/errors.ts'
 import type { Log } from '../../../core/log.ts'

@@ -1,6 +1,6 @@
 // Examines one suspect increment of an archive: confirms the damage with further reads, finds its extent, and repairs
 // it.
-import type { DamagedArchiveObject, RepairedArchiveObject } from '../../../api/archive-repair.ts'
+import type { DamagedArchiveObject, RepairedArchiveObject } from '../../../api/history/archive-repair.ts'
 import { GlynError, hasCode, messageOf } from '../../../core/errors.ts'
 import type { LogCopy } from '../../../readers/log-copy.ts'
 import { pause } from '../../../time/waiting.ts'

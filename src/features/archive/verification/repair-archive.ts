@@ -4,7 +4,7 @@ import type {
   ArchiveRepairReport,
   DamagedArchiveObject,
   RepairedArchiveObject,
-} from '../../../api/archive-repair.ts'
+} from '../../../api/history/archive-repair.ts'
 import { GlynError } from '../../../core/errors.ts'
 import { sliceLength } from '../../../time/slices.ts'
 import { nextTurn } from '../../../time/waiting.ts'

@@ -1,5 +1,5 @@
 // The work of the member that writes the archive, for as long as it leads the controller: find the tail, check, append, merge.
-import type { ArchiveState } from '../../../api/archive-status.ts'
+import type { ArchiveState } from '../../../api/history/archive-status.ts'
 import { hasCode } from '../../../core/errors.ts'
 import { formatToken } from '../../../core/history/token.ts'
 import type { ArchiveReader } from '../format/archive-series.ts'

@@ -4,7 +4,7 @@
 // is free, so a second or stale writer finds the name taken and looks for the end of the archive again. Entries wait in the log and nowhere else.
 // Whatever is wrong with the location, no queue grows, and the writer has at most one call in progress.
 
-import type { ArchiveState } from '../../../api/archive-status.ts'
+import type { ArchiveState } from '../../../api/history/archive-status.ts'
 import { GlynError, messageOf } from '../../../core/errors.ts'
 import { type Fault, faultOf } from '../../../core/failures/faults.ts'
 import { untilAborted } from '../../../time/interruptible.ts'

@@ -1,6 +1,6 @@
 // An operator forgets customers. Once `forget` has reported that it is complete, the key copy must not hold a key of that subject.
 
-import type { SubjectReport } from '../../../api/erasure-reports.ts'
+import type { SubjectReport } from '../../../api/history/erasure-reports.ts'
 import type { Clock } from '../../../core/clock.ts'
 import { isGlynError } from '../../../core/errors.ts'
 import { decodeKeyObject } from '../../../features/archive/index.ts'

@@ -1,0 +1,94 @@
+// The options and reports of the calls that erase a subject or search for lost keys.
+import type { AggregateKey } from '../../core/aggregate/command.ts'
+
+/** The erasure state that one member reports. */
+export interface MemberMemory {
+  readonly peerId: string
+  readonly name: string
+  /**
+   * `forgotten` means that the keys are permanently destroyed, and `remembers` that they are not. `unknown` means that
+   * the member did not answer. It destroys the keys as soon as another member notifies it.
+   */
+  readonly state: 'forgotten' | 'remembers' | 'unknown'
+  /**
+   * The number of the subject's keys, destroyed or not, with one per aggregate. It is null if the member did not
+   * answer. @count
+   */
+  readonly keys: number | null
+  /**
+   * The number of aggregates whose log still lacks a tombstone, among those that the member leads or that have no
+   * leader. It is null if the last request got no answer. @count
+   */
+  readonly untold: number | null
+  /** Why the last request got no answer. */
+  readonly error: string | null
+}
+
+/** A location that may hold a subject's data and that `forget` cannot erase. */
+export interface NotReached {
+  /** A description of the location and what to do about it. */
+  readonly text: string
+  /** The names of the members that have it. */
+  readonly nodes: readonly string[]
+}
+
+/** The state of a subject's erasure on each member. */
+export interface SubjectReport extends KeysReport {
+  /**
+   * Where the data may remain, each with advice and the names of the affected members: read models, parked entries,
+   * process managers, handlers and files unknown to glyn-node. It is empty if nothing was encrypted for the subject.
+   */
+  readonly notReached: readonly NotReached[]
+  /**
+   * Whether the keys have left the key copy. Omitted without `--keys-to`, and while no member has forgotten the
+   * subject.
+   */
+  readonly keyCopy?: KeyCopyReport | undefined
+}
+
+/** Whether the keys of a forgotten subject have left the key copy (`--keys-to`). */
+export interface KeyCopyReport {
+  /** The URL of the key copy, without credentials. */
+  readonly location: string
+  /** False while the removal is pending. */
+  readonly isRemoved: boolean
+  /** Why the removal is pending. */
+  readonly problem: string | null
+  /** The ids of other clusters that have keys in the same location. Their copies are not changed. */
+  readonly otherClusters: readonly string[]
+}
+
+/** The state of a subject's keys. */
+export interface KeysReport {
+  /** The subject as the caller named it. */
+  readonly subject: string
+  /** The pseudonym that stands for the subject in key files. */
+  readonly reference: string
+  /**
+   * True once every member has destroyed the keys, every affected aggregate has a tombstone in its log, and the keys
+   * have left the key copy.
+   */
+  readonly complete: boolean
+  readonly members: readonly MemberMemory[]
+}
+
+/** The options for erasing a subject. */
+export interface ForgetOptions {
+  /** How long to wait for members to confirm. Defaults to 10,000. */
+  readonly timeoutMs?: number
+  /** Erases the subject even if no responding member has a key for it, which may indicate a typo. */
+  readonly force?: boolean
+  readonly signal?: AbortSignal
+}
+
+/** The result of a search for keys that no member has. */
+export interface LostKeys {
+  /** @count */
+  readonly keys: number
+  /** The number of events that cannot be decrypted. @count */
+  readonly events: number
+  /** The first ten aggregates with such events. */
+  readonly aggregates: readonly AggregateKey[]
+  /** The names of the members that did not report their keys. */
+  readonly notAsked: readonly string[]
+}

@@ -1,0 +1,139 @@
+// The HTTP routes that `project` uses.
+import { z } from 'zod'
+import type { PartitionProgress } from '../readers/projections-api.ts'
+import { type Operation, timeoutMs } from './operation.ts'
+import { count, named } from './request-schemas.ts'
+
+const partitionProgress = named(
+  'PartitionProgress',
+  z.object({
+    partition: count(),
+    index: count().describe('The last entry that was read.'),
+    hash: z.string().describe('Identifies that entry. It is opaque.'),
+    handledIndex: count().describe('The last entry that had events for the projection, or 0.'),
+    handledHash: z.string(),
+  }) satisfies z.ZodType<PartitionProgress>,
+)
+
+const state = {
+  filter: z.object({
+    aggregateTypes: z.array(z.string()).exactOptional(),
+    eventTypes: z.array(z.string()).exactOptional(),
+  }),
+  progress: z
+    .array(partitionProgress)
+    .describe('The `progress` of the last page that the database has committed. It is empty at first.'),
+}
+
+const common = {
+  group: 'consumers',
+  right: 'consume',
+  body: { json: named('ProjectionState', z.object(state)) },
+  errors: ['HISTORY_TRUNCATED', 'ENTITY_NOT_FOUND'],
+} as const
+
+export const projectionOperations = {
+  'PUT /v1/projections/:name': {
+    ...common,
+    id: 'openProjection',
+    isForFilter: true,
+    summary: 'Registers a read model in your own database as a named consumer',
+    description:
+      'Call it at each start, and when the checkpoint in the database has moved back. A caller without `operate` also needs the `events` permission for the filter.',
+    parameters: [
+      {
+        name: 'needsEnded',
+        description: '`false` if the read model is correct without the events that retention removes.',
+        schema: { type: 'boolean', default: true },
+      },
+      // It is a header, because nodes of 0.5.0 refuse an unknown query parameter.
+      {
+        name: 'Glyn-May-Rebuild',
+        in: 'header',
+        sameAs: 'mayRebuild',
+        description:
+          'With `false`, a call that returns `isRebuild` registers nothing. Load the checkpoint again, because another instance may have just written the first one.',
+        schema: { type: 'boolean', default: true },
+      },
+      timeoutMs,
+    ],
+    answers: {
+      200: {
+        json: 'OpenedProjection',
+      },
+    },
+    errors: ['HISTORY_TRUNCATED'],
+    call: { method: 'projections.open', anyMember: true },
+  },
+  'POST /v1/projections/:name/read': {
+    ...common,
+    id: 'readProjection',
+    summary: 'Returns the events after the checkpoint of a projection',
+    description: 'Store the returned `progress` in the same transaction as the effects of the events.',
+    parameters: [
+      {
+        name: 'max',
+        description:
+          'The maximum number of events. The events that one command gave one aggregate are never split.',
+        schema: { type: 'integer', minimum: 1, default: 1000 },
+      },
+      {
+        name: 'waitMs',
+        description: 'How many milliseconds to wait for events. It is limited to half of `timeoutMs`.',
+        schema: { type: 'integer', minimum: 1, default: 2000 },
+      },
+      // These are headers, because nodes before 0.10.0 refuse an unknown query parameter.
+      {
+        name: 'Glyn-Order',
+        in: 'header',
+        sameAs: 'order',
+        description:
+          'By default, causes arrive before their effects. `partition` orders only each partition, and waits for none.',
+        schema: { type: 'string', enum: ['partition'] },
+      },
+      {
+        name: 'Glyn-Waits-For-All',
+        in: 'header',
+        sameAs: 'waitsForAll',
+        description:
+          'With `true`, the default order does not continue without a partition that is unavailable for four seconds.',
+        schema: { type: 'boolean', default: false },
+      },
+      {
+        name: 'Glyn-Whole-Commands',
+        in: 'header',
+        sameAs: 'wholeCommands',
+        description:
+          'With `true`, a command that has changed several aggregates is returned whole even if it exceeds `max`.',
+        schema: { type: 'boolean', default: false },
+      },
+      timeoutMs,
+    ],
+    answers: {
+      200: {
+        json: 'ProjectionPage',
+      },
+    },
+    call: { method: 'projections.read', anyMember: true },
+  },
+  'POST /v1/projections/:name/report': {
+    ...common,
+    id: 'reportProjection',
+    summary: 'Reports the committed progress of a projection',
+    description: 'The cluster uses it for the lag in `status`, and to decide when events may be removed.',
+    parameters: [timeoutMs],
+    body: {
+      json: named(
+        'ProjectionReport',
+        z.object({ ...state, error: z.string().optional().describe('Why the projection is failing.') }),
+      ),
+    },
+    answers: { 200: { json: 'ReportedProjection' } },
+    call: {
+      method: 'projections.report',
+      anyMember: true,
+      toBody: (_, { args }) => ({ reported: args[0] }),
+      fromBody: () => undefined,
+    },
+  },
+} satisfies Readonly<Record<string, Operation>>

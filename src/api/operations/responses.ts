@@ -1,0 +1,196 @@
+// The responses of the HTTP API. `response-schemas.json` is generated from these types and their docstrings.
+
+import type { QuarantinedAggregate } from '../../aggregates/quarantine.ts'
+import type { AggregateKey } from '../../core/aggregate/command.ts'
+import type { Accepted, Outcome, Rejected } from '../../core/aggregate/outcome.ts'
+import type { ErrorBody } from '../../core/errors.ts'
+import type { EventEnvelope } from '../../core/events/event.ts'
+import type { Position } from '../../core/history/position.ts'
+import type { Ticket } from '../access/ticket-api.ts'
+import type { OwnAccess, TokenStatus } from '../access/tokens-api.ts'
+import type { SignedJwt } from '../access/users-api.ts'
+import type { ArchiveRepair, ArchiveSync, ConfirmedOff, SkippedErasures } from '../history/archive-api.ts'
+import type { Deletion } from '../history/deletion.ts'
+import type { LostKeys, SubjectReport } from '../history/erasure-reports.ts'
+import type { LeaveProgress, LoadedAggregate, NodeSubscribers, PublishedMessage } from '../node-api.ts'
+import type {
+  ConsumerStatus,
+  ParkedEvent,
+  ParkedEventOutcome,
+  PulledEvents,
+} from '../readers/consumers-api.ts'
+import type { FailureList, FailureOutcome } from '../readers/failures-api.ts'
+import type { PauseOutcome } from '../readers/handlers-api.ts'
+import type { LeftBehind } from '../readers/left-behind-api.ts'
+import type {
+  FinishedInstance,
+  InstanceCounts,
+  InstanceEnd,
+  InstanceList,
+  MigratedInstances,
+  RefusedCommand,
+  RefusedOutcome,
+} from '../readers/processes-api.ts'
+import type { OpenedProjection, PartitionProgress, ProjectionPage } from '../readers/projections-api.ts'
+import type {
+  ParkedList,
+  ParkedOutcome,
+  QueryStatus,
+  QueryVerification,
+  SqlAnswer,
+} from '../readers/queries-api.ts'
+import type { ReactionTotal } from '../readers/reaction-totals.ts'
+import type { ClusterActivity, Flow, Speed } from '../status/activity.ts'
+import type { NodeStatus, PlacementStatus, SharedSettings } from '../status/cluster-status.ts'
+import type { Explanation } from '../status/explanation.ts'
+import type {
+  AggregateSnapshot,
+  AggregateStats,
+  SnapshotRebuildProgress,
+  SnapshotRebuildSummary,
+  SystemStats,
+} from '../status/inspection.ts'
+import type { FoundList, Story } from '../status/story-api.ts'
+import type { SharedWatchMessage } from '../streams/shared-watch-protocol.ts'
+import type { ConfirmedName } from '../streams/subscribe-protocol.ts'
+import type { WatchHistory } from '../streams/watch-api.ts'
+
+/**
+ * The type of each response, by the name of its schema in the OpenAPI document. Run `npm run schemas` after changing
+ * one of these types or its docstrings.
+ */
+export interface Responses {
+  readonly Accepted: Accepted
+  readonly AggregateStats: AggregateStats
+  readonly AllLeftBehind: readonly LeftBehind[]
+  readonly ArchiveRepair: ArchiveRepair
+  readonly ArchiveSync: ArchiveSync
+  readonly ClusterActivity: ClusterActivity
+  readonly ConfirmedOff: ConfirmedOff
+  readonly ConsumerStatus: ConsumerStatus
+  readonly ConsumerStatuses: readonly ConsumerStatus[]
+  readonly Deletion: Deletion
+  readonly ErrorBody: ErrorBody
+  readonly Event: EventEnvelope
+  readonly Explanation: Explanation
+  readonly FailureOutcome: FailureOutcome
+  readonly Failures: FailureList
+  readonly Flow: Flow
+  readonly FinishedInstance: FinishedInstance
+  readonly Found: FoundList
+  readonly InstanceCounts: InstanceCounts
+  readonly InstanceEnd: InstanceEnd
+  readonly InstanceList: InstanceList
+  readonly LeaveProgress: { readonly event: 'leaving' } & LeaveProgress
+  readonly LeftBehind: LeftBehind
+  readonly LoadedAggregate: LoadedAggregate
+  readonly LostKeys: LostKeys
+  readonly MigratedInstances: MigratedInstances
+  readonly NodeStatus: NodeStatus
+  readonly OpenedProjection: OpenedProjection
+  readonly Outcome: Outcome
+  readonly OwnAccess: OwnAccess
+  readonly ParkedEvent: ParkedEvent
+  readonly ParkedEventOutcome: ParkedEventOutcome
+  readonly ParkedEvents: readonly ParkedEvent[]
+  readonly ParkedList: ParkedList
+  readonly ParkedOutcome: ParkedOutcome
+  readonly PauseOutcome: PauseOutcome
+  readonly Placement: PlacementStatus
+  readonly Position: Position
+  readonly ProjectionPage: ProjectionPage
+  readonly PublishedMessage: PublishedMessage
+  readonly PulledEvents: PulledEvents
+  readonly QuarantinedAggregate: QuarantinedAggregate
+  readonly QueryStatus: QueryStatus
+  readonly QueryStatuses: readonly QueryStatus[]
+  readonly QueryVerification: QueryVerification
+  readonly ReactionTotal: ReactionTotal
+  readonly ReactionTotals: readonly ReactionTotal[]
+  readonly RefusedCommand: RefusedCommand
+  readonly RefusedCommands: readonly RefusedCommand[]
+  readonly RefusedOutcome: RefusedOutcome
+  readonly Rejected: Rejected
+  readonly RestrictedTicket: Ticket
+  readonly SharedSettings: SharedSettings
+  readonly SignedJwt: SignedJwt
+  readonly SkippedErasures: SkippedErasures
+  readonly Snapshot: AggregateSnapshot
+  readonly SnapshotRebuildProgress: { readonly event: 'rebuilding' } & SnapshotRebuildProgress
+  readonly SnapshotRebuildSummary: { readonly event: 'rebuilt' } & SnapshotRebuildSummary
+  readonly Speed: Speed
+  readonly SqlAnswer: SqlAnswer
+  readonly Story: Story
+  readonly SubjectReport: SubjectReport
+  readonly Subscribers: readonly NodeSubscribers[]
+  readonly SystemStats: SystemStats
+  readonly Token: TokenStatus
+  readonly Tokens: readonly TokenStatus[]
+  readonly WatchListUpdate: SharedWatchMessage
+  readonly WatchedHistory: WatchHistory
+
+  // The following responses exist only in the HTTP API.
+  readonly Alive: { readonly status: 'ok' }
+  readonly AppendAnswer: { readonly key: LineKey; readonly result: AppendLineResult } | FailedLine
+  readonly BatchAnswer: { readonly key: LineKey; readonly outcome: Outcome } | FailedLine
+  readonly CommandListAnswer: (Indexed & { readonly outcome: Outcome }) | (Indexed & Responses['Error'])
+  readonly CreatedToken: TokenStatus & { readonly token: string }
+  readonly Document: Readonly<Record<string, unknown>>
+  readonly Error: { readonly error: ErrorBody }
+  readonly Heads: { readonly token: string }
+  readonly Kept: { readonly kept: true }
+  readonly Lease: { readonly lease: string }
+  readonly LeaveLine:
+    | Responses['LeaveProgress' | 'Error']
+    | { readonly event: 'left'; readonly peerId: string }
+  readonly NoData: Record<never, never>
+  readonly NotedBackup: { readonly noted: true }
+  /** The answer to the question. */
+  readonly QueryAnswer: unknown
+  readonly Ready: { readonly status: 'ready'; readonly peerId: string }
+  readonly Removed: { readonly removed: string }
+  readonly RemovedConsumer: { readonly removed: string }
+  readonly ReportedProjection: { readonly reported: string }
+  readonly Resumed: { readonly resumed: true }
+  readonly RevokedToken: { readonly revoked: string }
+  readonly SnapshotRebuildLine: Responses['SnapshotRebuildProgress' | 'SnapshotRebuildSummary' | 'Error']
+  readonly Staying: { readonly staying: string }
+  readonly StreamReady: { readonly [Name in ConfirmedName]?: true } & {
+    /** Identifies the history of the ids in this stream. Send it as `history` when you resume. */
+    readonly history?: string
+  }
+  /** A ticket that stands for the access token in the URL of a stream. */
+  readonly Ticket: Ticket
+  /** The whole answer to the question. */
+  readonly WatchedAnswer: unknown
+  readonly WatchedToken: Record<never, never>
+}
+
+/** Parts of responses that requests contain too. The document refers to the zod schemas with these names. */
+export interface RequestParts {
+  readonly AggregateKey: AggregateKey
+  readonly PartitionProgress: PartitionProgress
+}
+
+/** Matches a response to its request line. Defaults to the line number. */
+type LineKey = string | number
+
+interface FailedLine {
+  /** Null if the line could not be parsed, which ends the request. */
+  readonly key: LineKey | null
+  readonly error: ErrorBody
+}
+
+interface Indexed {
+  /** The index of the command in the request, from 0. @count */
+  readonly index: number
+}
+
+type AppendLineResult =
+  | { readonly type: 'appended'; readonly position: Position }
+  | {
+      readonly type: 'conflict'
+      /** @count */
+      readonly sequence: number
+    }
+  | { readonly type: 'duplicate'; readonly events: readonly EventEnvelope[] }

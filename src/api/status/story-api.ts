@@ -1,0 +1,212 @@
+// Types and summaries of a story: the causal trace of a business case, with its events, process steps and pending work.
+// The library, HTTP, the CLI and the dashboard share them.
+
+import { aggregateName } from '../../core/aggregate/aggregate-name.ts'
+import type { AggregateKey } from '../../core/aggregate/command.ts'
+import { processPrefix } from '../../core/aggregate/system-types.ts'
+import { parseEventId } from '../../core/events/record.ts'
+
+/** A column of a story: the events of one aggregate, or the steps of one process instance. */
+export interface StoryLane {
+  readonly kind: 'aggregate' | 'process'
+  /** `order/o-300`, or the name of the process. */
+  readonly name: string
+  /** The aggregate, or the process manager and its instance. */
+  readonly aggregate: AggregateKey
+}
+
+/** A command that a process has decided. */
+export interface StoryCommand {
+  readonly aggregate: AggregateKey
+  readonly command: string
+  readonly data: unknown
+  /** `done`: the command was accepted. `waits`: it is in flight, or its outcome is unknown. */
+  readonly state: 'done' | 'refused' | 'waits'
+  /** Why it was refused. */
+  readonly reason: string | null
+  /** Set if it was refused, and the instance has ended without receiving the rejection. */
+  readonly isUnreceived?: true
+}
+
+/** A timer that a step has set, with the commands that it sends. */
+export interface StoryTimer {
+  readonly name: string
+  /** ISO 8601. @format date-time */
+  readonly due: string
+  readonly state: 'waits' | 'fired' | 'cancelled'
+  readonly commands: readonly Pick<StoryCommand, 'aggregate' | 'command'>[]
+}
+
+/** An event, process step or refusal in a story. */
+export interface StoryBox {
+  /** The id of the event or process step. */
+  readonly id: string
+  /** An index into `lanes`. @count */
+  readonly lane: number
+  /** ISO 8601. @format date-time */
+  readonly time: string
+  /**
+   * `event`: an aggregate emitted an event. `step`: a process received an input. `refusal`: an aggregate refused a
+   * command.
+   */
+  readonly kind: 'event' | 'step' | 'refusal'
+  /** The event type. For a step, the type of its input or the timer's name. For a refusal, the command type. */
+  readonly title: string
+  /** The event's data. */
+  readonly data: unknown
+  /** The id of the event that the process manager received. The box of that event may be absent. */
+  readonly told: string | null
+  /** The id of the box that caused this one: a step that sent the command, or an event that a handler reacted to. */
+  readonly because: string | null
+  /** Why a command was refused, or a step failed. */
+  readonly reason: string | null
+  /** The commands that the process manager decided in this step. */
+  readonly commands: readonly StoryCommand[]
+  /** The timers that this step set, with their commands. */
+  readonly timers: readonly StoryTimer[]
+  /** True if the process instance has ended. */
+  readonly isEnd: boolean
+  /** The reason of the operator who ended the instance in this step. */
+  readonly endReason?: string
+  /** True if a timer triggered this step. */
+  readonly isTimer: boolean
+}
+
+/** The causal trace of a business case. */
+export interface Story {
+  /** The subject of the story, as it was identified. */
+  readonly about: {
+    readonly kind: 'aggregate' | 'event' | 'command' | 'correlation'
+    readonly id: string
+  }
+  readonly lanes: readonly StoryLane[]
+  /** In causal order: no effect precedes its cause. */
+  readonly boxes: readonly StoryBox[]
+  /** What the story omits, and why. */
+  readonly notes: readonly string[]
+}
+
+/** A search result. */
+export type Found =
+  | { readonly kind: 'aggregate'; readonly aggregate: AggregateKey }
+  /** An event and its aggregate. */
+  | {
+      readonly kind: 'event'
+      readonly aggregate: AggregateKey
+      /** The id of the event. */
+      readonly event: string
+    }
+  /** An event type. */
+  | {
+      readonly kind: 'type'
+      readonly aggregateType: string
+      readonly eventType: string
+      /** @count */
+      readonly events: number
+    }
+
+/** The results of a search. */
+export interface FoundList {
+  readonly found: readonly Found[]
+  /** Aggregates that may exist, but whose partition has no reachable leader. */
+  readonly notAsked: readonly AggregateKey[]
+  /**
+   * ISO 8601: how far back command and correlation ids were searched. Null if the whole history was. @format date-time
+   */
+  readonly lookedBackTo: string | null
+}
+
+/** Removes the results that the caller may not read. */
+export const visibleFound = (
+  list: FoundList,
+  maySee: (about: { readonly type: string; readonly id?: string }) => boolean,
+): FoundList => ({
+  ...list,
+  found: list.found.filter(one => maySee('aggregate' in one ? one.aggregate : { type: one.aggregateType })),
+  notAsked: list.notAsked.filter(maySee),
+})
+
+/** Returns the pending timers, earliest first. */
+export const pendingTimers = ({ boxes }: Story): readonly StoryTimer[] =>
+  boxes
+    .flatMap(({ timers }) => timers.filter(({ state }) => state === 'waits'))
+    .toSorted((a, b) => a.due.localeCompare(b.due))
+
+/** Describes the effect of a timer without commands. */
+export const askedAgain = 'the process manager runs again'
+
+/** Summarises the latest event and what is pending. `clock` formats a time for the reader. */
+export function summarizeStory(story: Story, clock: (time: string) => string): readonly string[] {
+  const { boxes, lanes, about } = story
+  const own = boxes.filter(
+    ({ lane, kind }) => kind !== 'step' && (about.kind !== 'aggregate' || lanes[lane]?.name === about.id),
+  )
+  const last = own.at(-1)
+  const refused = boxes.flatMap(({ commands }) => commands.filter(({ state }) => state === 'refused'))
+  const waiting = boxes.flatMap(({ commands }) => commands.filter(({ state }) => state === 'waits'))
+  return [
+    ...(last === undefined
+      ? []
+      : [
+          `Last activity at ${clock(last.time)}: ${last.title}${last.reason === null ? '' : `, refused: ${last.reason}`}.`,
+        ]),
+    ...pendingTimers(story).map(
+      ({ name, due, commands }) =>
+        `Waiting${name.startsWith('#') ? '' : ` for ${name}`}: at ${clock(due)}, ${
+          commands.map(one => `${one.command} is sent to ${aggregateName(one.aggregate)}`).join(' and ') ||
+          askedAgain
+        }.`,
+    ),
+    ...waiting.map(one => `${one.command} to ${aggregateName(one.aggregate)} has no outcome yet.`),
+    ...refused.map(
+      one =>
+        `${aggregateName(one.aggregate)} refused ${one.command}: ${one.reason ?? 'no reason was recorded'}.${one.isUnreceived ? ' The instance ended without receiving the rejection.' : ''}`,
+    ),
+  ]
+}
+
+/** Removes the events that the caller may not read, and the steps that refer to them. */
+export function visibleStory(story: Story, maySee: (aggregate: AggregateKey) => boolean): Story {
+  const maySeeInput = ({ told }: StoryBox): boolean => {
+    const source = told === null ? null : parseEventId(told)
+    return source === null || maySee(source.aggregate)
+  }
+  const isVisible = story.lanes.map(({ kind, aggregate }, lane) => {
+    if (kind !== 'process') return maySee(aggregate)
+    // Timers and refusals reveal no event. They are visible to callers who may read any event that the instance
+    // received.
+    const withInput = story.boxes.filter(box => box.lane === lane && box.told !== null)
+    if (withInput.length > 0) return withInput.some(maySeeInput)
+    // The story of an instance can be requested without knowing any of its events.
+    return (
+      !story.about.id.startsWith(processPrefix) ||
+      maySee({ ...aggregate, type: processPrefix + aggregate.type })
+    )
+  })
+  // A step reveals its input event, and its commands reveal their targets.
+  const boxes = story.boxes
+    .filter(box => isVisible[box.lane] === true && maySeeInput(box))
+    .map(box => ({
+      ...box,
+      commands: box.commands.filter(({ aggregate }) => maySee(aggregate)),
+      timers: box.timers
+        // A timer without commands calls its process again.
+        .filter(
+          ({ commands }) => commands.length === 0 || commands.some(({ aggregate }) => maySee(aggregate)),
+        )
+        .map(timer => ({ ...timer, commands: timer.commands.filter(({ aggregate }) => maySee(aggregate)) })),
+    }))
+  const hidden = story.boxes.length - boxes.length
+  if (hidden === 0) return { ...story, boxes }
+  const used = [...new Set(boxes.map(({ lane }) => lane))].toSorted((a, b) => a - b)
+  const notes = [
+    ...story.notes,
+    `Hidden steps: ${hidden}. They concern aggregates whose events you may not read.`,
+  ]
+  return {
+    ...story,
+    lanes: story.lanes.filter((_, index) => used.includes(index)),
+    boxes: boxes.map(box => ({ ...box, lane: used.indexOf(box.lane) })),
+    notes,
+  }
+}
