@@ -8,8 +8,8 @@ import { pipeline } from 'node:stream/promises'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
 import type { NodeApi } from '../src/api/node-api.ts'
-import { readRecords } from '../src/cli/read-records.ts'
-import { formatTable } from '../src/cli/table.ts'
+import { readRecords } from '../src/cli/import/read-records.ts'
+import { formatTable } from '../src/cli/output/table.ts'
 import { importCommands } from '../src/features/export/run-import.ts'
 import { openReadConnection } from '../src/store/sqlite/sqlite-connection.ts'
 import { preparePartitionReader } from '../src/store/sqlite/sqlite-log-reader.ts'
@@ -111,7 +111,7 @@ async function tableMemory(folder: string, rows: number): Promise<number> {
       yield `member-${row % 1000},2019-03-01,"Title, ${row}",a note that is some sixty characters long as people write them\n`
   }
   await pipeline(Readable.from(lines()), createWriteStream(file))
-  const reader = fileURLToPath(new URL('../src/cli/read-records.ts', import.meta.url))
+  const reader = fileURLToPath(new URL('../src/cli/import/read-records.ts', import.meta.url))
   const code = `import { createReadStream } from 'node:fs'
 const { readRecords } = await import(${JSON.stringify(reader)})
 for await (const _ of readRecords(createReadStream(${JSON.stringify(file)}), { type: 'a', event: 'E' }));

@@ -2,11 +2,11 @@
 import { Command, type CommanderError, Help, Option } from 'commander'
 import { GlynError } from '../core/errors.ts'
 import { packageVersion } from '../platform/version.ts'
-import { acceptAggregateName } from './aggregate-arguments.ts'
-import { asCalled } from './as-called.ts'
+import { acceptAggregateName } from './arguments/aggregate-arguments.ts'
+import { echoTimes } from './arguments/echo-times.ts'
 import { commandGroups, helpHeading } from './command-groups.ts'
-import { echoTimes } from './echo-times.ts'
 import { type CommandContext, type Io, write } from './io.ts'
+import { asCalled } from './output/as-called.ts'
 
 const examples = `
 Examples:

@@ -3,7 +3,7 @@ import type { Command } from 'commander'
 import { GlynError } from '../core/errors.ts'
 import { limits } from '../core/limits.ts'
 import type { BoundSharedStore } from '../features/export/shared-store.ts'
-import { parseCount } from './parse-arguments.ts'
+import { parseCount } from './arguments/parse-arguments.ts'
 import type { TargetFlags } from './target.ts'
 
 export interface StoreFlags extends TargetFlags {

@@ -4,9 +4,9 @@ import { once } from 'node:events'
 import { createInterface } from 'node:readline/promises'
 import type { Readable, Writable } from 'node:stream'
 import { styleText } from 'node:util'
-import { openFileOutput } from './file-output.ts'
-import { escapeControls } from './show-value.ts'
-import { watchParent } from './watch-parent.ts'
+import { watchParent } from './exit/watch-parent.ts'
+import { openFileOutput } from './output/file-output.ts'
+import { escapeControls } from './output/show-value.ts'
 
 export interface Io {
   readonly stdin: Readable & { readonly isTTY?: boolean }

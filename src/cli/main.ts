@@ -5,12 +5,12 @@ import { GlynError, hasCode, isGlynError } from '../core/errors.ts'
 import { isFileCall } from '../platform/file-calls.ts'
 import { realCodeDeadlines } from '../time/code-deadlines.ts'
 import { realTimers, within } from '../time/waiting.ts'
-import { asCalled } from './as-called.ts'
-import { findPath } from './clean-value.ts'
 import { createProgram } from './create-program.ts'
-import { awaitFileCalls, exitProcess } from './exit-process.ts'
+import { awaitFileCalls, exitProcess } from './exit/exit-process.ts'
 import { type CommandContext, type Io, isGone, processIo, spellOn, writeData } from './io.ts'
-import { reportFailure } from './report-failure.ts'
+import { asCalled } from './output/as-called.ts'
+import { reportFailure } from './output/report-failure.ts'
+import { findPath } from './settings/clean-value.ts'
 
 /** Runs one command line (without the executable's own name). Never throws; returns the exit code. */
 export async function run(args: readonly string[], io: Io): Promise<number> {

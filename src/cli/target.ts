@@ -12,12 +12,12 @@ import { executeRetrying } from '../client/retrying.ts'
 import { GlynError, isGlynError } from '../core/errors.ts'
 import { withoutLogin } from '../core/text/without-secrets.ts'
 import { connectionValues } from '../options/text-values.ts'
-import { findPath } from './clean-value.ts'
+import { collect } from './arguments/parse-arguments.ts'
 import { type Io, writeLine } from './io.ts'
-import { collect } from './parse-arguments.ts'
-import { readSettings } from './read-settings.ts'
-import { readClientTls, readSecret, readToken } from './secret-files.ts'
-import { sourcesOf } from './sources-of.ts'
+import { findPath } from './settings/clean-value.ts'
+import { readSettings } from './settings/read-settings.ts'
+import { readClientTls, readSecret, readToken } from './settings/secret-files.ts'
+import { sourcesOf } from './settings/sources-of.ts'
 
 export interface TargetFlags {
   readonly dataDir?: readonly string[]
@@ -176,12 +176,12 @@ export async function openPeer(io: Io, flags: TargetFlags): Promise<PeerClient |
   const { settings } =
     (flags.peer ?? io.env['GLYN_PEER']) === undefined
       ? readSettings(connectionValues, ...asked)
-      : (await import('./settings.ts')).loadSettings(...asked)
+      : (await import('./settings/settings.ts')).loadSettings(...asked)
   const { peer, scope } = settings
   if (peer === undefined) return null
   const secret = await readSecret(io, settings['secret-file'])
   const { startPeerClient } = await import('../client/start-peer-client.ts')
-  const { createStderrLog } = await import('./stderr-log.ts')
+  const { createStderrLog } = await import('./output/stderr-log.ts')
   const log = createStderrLog(io, { level: 'warn' })
   return await startPeerClient({ peer, scope, log, ...(secret === undefined ? {} : { secret }) })
 }

@@ -5,7 +5,7 @@ import { syncBuiltinESMExports } from 'node:module'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { createStartCommand } from '../../src/cli/commands/start.ts'
 import { processIo } from '../../src/cli/io.ts'
-import { reportFailure } from '../../src/cli/report-failure.ts'
+import { reportFailure } from '../../src/cli/output/report-failure.ts'
 import type { NodeTuning } from '../../src/node/node-tuning.ts'
 import { startNode } from '../../src/node/start-node.ts'
 

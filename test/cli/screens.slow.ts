@@ -7,7 +7,7 @@ import t from 'tap'
 import { createProgram } from '../../src/cli/create-program.ts'
 import { run } from '../../src/cli/main.ts'
 import { createMemoryIo } from '../support/memory-io.ts'
-import { startBank, wordsOf } from './guidance-bank.ts'
+import { startBank, wordsOf } from './guidance/guidance-bank.ts'
 
 const calls = [
   '',

@@ -2,7 +2,7 @@
 // nothing, and a node that leaves takes nothing with it.
 import { join } from 'node:path'
 import t from 'tap'
-import { createBatchSender, createControlTarget } from '../../src/cli/batch-target.ts'
+import { createBatchSender, createControlTarget } from '../../src/cli/batch/batch-target.ts'
 import { createControlClient } from '../../src/client/control-client.ts'
 import { ask, createWorkplace, eventually, repository, runHere, settled } from './real-node.ts'
 import { createSteadyClient } from './steady-client.ts'

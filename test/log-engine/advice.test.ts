@@ -1,8 +1,8 @@
 // If a database commits the log, no message gives advice that holds only with Raft.
 import t from 'tap'
 import { describeState, describeWait } from '../../src/api/readers/describe-calls.ts'
-import { fewerCopies } from '../../src/cli/copies-left.ts'
-import { reportFailure } from '../../src/cli/report-failure.ts'
+import { fewerCopies } from '../../src/cli/cluster/copies-left.ts'
+import { reportFailure } from '../../src/cli/output/report-failure.ts'
 import { GlynError } from '../../src/core/errors.ts'
 import { silentLog } from '../../src/core/log.ts'
 import { problemsOf } from '../../src/diagnosis/problems.ts'

@@ -1,7 +1,7 @@
 // Forming, joining and removal through the database.
 import { PassThrough } from 'node:stream'
 import t from 'tap'
-import { reportFailure } from '../../src/cli/report-failure.ts'
+import { reportFailure } from '../../src/cli/output/report-failure.ts'
 import type { ControllerCommand } from '../../src/cluster/cluster-state.ts'
 import { GlynError } from '../../src/core/errors.ts'
 import { defineQuery } from '../../src/index.ts'

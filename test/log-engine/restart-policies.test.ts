@@ -2,7 +2,7 @@
 import { readdirSync, readFileSync } from 'node:fs'
 import t from 'tap'
 import { parse, parseAllDocuments } from 'yaml'
-import { reportFailure } from '../../src/cli/report-failure.ts'
+import { reportFailure } from '../../src/cli/output/report-failure.ts'
 import { removedError } from '../../src/cluster/removed-peers.ts'
 import { createMemoryIo } from '../support/memory-io.ts'
 

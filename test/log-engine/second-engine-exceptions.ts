@@ -23,7 +23,7 @@ export const excludedFiles: Readonly<Record<string, readonly string[]>> = {
   'They test --keep-local, which is refused, because every full node caches everything.': [
     'features/archive/archive-repair',
     'features/archive/keep-local',
-    'cli/full-copy-warning',
+    'cli/cluster/full-copy-warning',
   ],
   'They bring a store of their own, so they would run on Raft again.': ['features/shared-store/'],
 }
@@ -32,9 +32,9 @@ export const excludedFiles: Readonly<Record<string, readonly string[]>> = {
 export const excludedTests: Readonly<Record<string, readonly (readonly [file: string, name: string])[]>> = {
   'They need a node without a replica of some partition, or count the replicas. Here every full node has all.':
     [
-      ['cli/cluster-flags', '--zone keeps the voters'],
-      ['cli/cluster-flags', '--replace-after sets when'],
-      ['cli/cluster-flags', '--replicas limits'],
+      ['cli/cluster/cluster-flags', '--zone keeps the voters'],
+      ['cli/cluster/cluster-flags', '--replace-after sets when'],
+      ['cli/cluster/cluster-flags', '--replicas limits'],
       ['cluster/leaving', 'a leave reports the unreachable node'],
       ['cluster/leaving', 'a leaving node reports how many copies'],
       ['features/placed-queries/placing', 'a leaving node keeps its copy'],

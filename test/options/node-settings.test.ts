@@ -1,6 +1,6 @@
 // The option table serves both the library and the command line, so the two must agree.
 import t from 'tap'
-import { loadSettings } from '../../src/cli/settings.ts'
+import { loadSettings } from '../../src/cli/settings/settings.ts'
 import { checkNodeOptions } from '../../src/options/check-node-options.ts'
 import { nodeDefaults } from '../../src/options/node-defaults.ts'
 import { nodeFlags, nodeSettingNames, optionsFromSettings } from '../../src/options/node-settings.ts'

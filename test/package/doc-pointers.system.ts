@@ -12,7 +12,7 @@ t.setTimeout(900_000)
 
 /** Returns the paths below `docs` that the code and the deployment files of a commit name. */
 function namedPaths(commit: string): string[] {
-  // src/cli/agents-guide.ts builds its links with `page(title, name)`.
+  // src/cli/init/agents-guide.ts builds its links with `page(title, name)`.
   const pattern = String.raw`docs/[A-Za-z/-]+\.md(#[a-z0-9-]+)?|page\('[^']+', '[a-z/-]+'\)`
   const paths = ['src', 'bin', 'config', 'deploy', ':!*README.md']
   return execFileSync('git', ['grep', '-hoE', pattern, commit, '--', ...paths], {

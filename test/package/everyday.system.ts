@@ -74,5 +74,5 @@ t.test('a command to a peer uses the main build', async t => {
 })
 
 t.test('the stack trace of a bug names the source', async t => {
-  t.match(await runBuilt('status', { BREAK: '1' }), { code: 1, err: /\(src\/cli\/[a-z-]+\.ts:\d+:\d+\)/ })
+  t.match(await runBuilt('status', { BREAK: '1' }), { code: 1, err: /\(src\/cli\/[a-z/-]+\.ts:\d+:\d+\)/ })
 })

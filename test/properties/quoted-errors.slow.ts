@@ -5,8 +5,8 @@ import { globSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import * as fc from 'fast-check'
 import t from 'tap'
-import { reportFailure } from '../../src/cli/report-failure.ts'
-import { createStderrLog } from '../../src/cli/stderr-log.ts'
+import { reportFailure } from '../../src/cli/output/report-failure.ts'
+import { createStderrLog } from '../../src/cli/output/stderr-log.ts'
 import {
   defineActivity,
   defineAggregate,

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import * as fc from 'fast-check'
 import t from 'tap'
-import { parseDuration } from '../../src/cli/parse-arguments.ts'
+import { parseDuration } from '../../src/cli/arguments/parse-arguments.ts'
 import { eventIdOf, parseEventId } from '../../src/core/events/record.ts'
 import { formatOpen, parseCursor } from '../../src/core/history/event-cursor.ts'
 import type { Positions } from '../../src/core/history/position.ts'

@@ -3,7 +3,7 @@
 import { cpSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import Database from 'better-sqlite3'
-import { createBatchSender, createControlTarget } from '../../src/cli/batch-target.ts'
+import { createBatchSender, createControlTarget } from '../../src/cli/batch/batch-target.ts'
 import { createControlClient } from '../../src/client/control-client.ts'
 import { thisRelease } from '../../src/core/level.ts'
 import { highestStampSetting } from '../../src/store/check-write.ts'

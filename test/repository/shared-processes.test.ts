@@ -16,7 +16,7 @@ t.test(
   async t => {
     const sharing = [...groupFiles(systemFiles).shared.values()].flat()
     t.ok(sharing.includes('test/sim/order.long.ts'))
-    t.ok(sharing.includes('test/cli/doctor.system.ts'))
+    t.ok(sharing.includes('test/cli/commands/doctor.system.ts'))
     t.ok(sharing.includes('test/store/sqlite-store.slow.ts'))
     t.strictSame(
       sharing.filter(file => /\.edge\.ts$|^test\/manual\/|second-engine/.test(file)),

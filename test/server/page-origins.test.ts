@@ -1,7 +1,7 @@
 // CORS for pages in mobile apps, for tracing libraries, and while a node starts.
 import t from 'tap'
-import { loadSettings } from '../../src/cli/settings.ts'
-import { sourcesOf } from '../../src/cli/sources-of.ts'
+import { loadSettings } from '../../src/cli/settings/settings.ts'
+import { sourcesOf } from '../../src/cli/settings/sources-of.ts'
 import { silentLog } from '../../src/core/log.ts'
 import { defineUsers } from '../../src/features/users/define-users.ts'
 import { createControlServer } from '../../src/server/control-server.ts'

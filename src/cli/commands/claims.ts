@@ -12,7 +12,7 @@ import { removedEventType } from '../../core/aggregate/system-types.ts'
 import { GlynError, hasCode } from '../../core/errors.ts'
 import { counted } from '../../core/text/counted.ts'
 import { type CommandContext, createPaint, type Io, writeJson, writeLine } from '../io.ts'
-import { showText } from '../show-value.ts'
+import { showText } from '../output/show-value.ts'
 import { addTargetOptions, type TargetFlags, withControlClient } from '../target.ts'
 
 const examples = `

@@ -8,9 +8,9 @@ import { consumeEvents } from '../../client/consume.ts'
 import { createRetryingCalls } from '../../client/http-client.ts'
 import { fullMessage } from '../../core/errors.ts'
 import type { EventEnvelope } from '../../core/events/event.ts'
+import { parseCount, parseDuration } from '../arguments/parse-arguments.ts'
 import { type CommandContext, type Io, isGone, writeData, writeJson, writeLine } from '../io.ts'
-import { parseCount, parseDuration } from '../parse-arguments.ts'
-import { showText } from '../show-value.ts'
+import { showText } from '../output/show-value.ts'
 import { addTargetOptions, type TargetFlags, withControlClient } from '../target.ts'
 
 const examples = `

@@ -11,9 +11,9 @@ import {
 import { openObjectStore } from '../../features/archive/locations/open-object-store.ts'
 import { withRetries } from '../../features/archive/locations/retrying-store.ts'
 import { systemClock } from '../../platform/system-clock.ts'
-import { confirm, requireTerminal } from '../confirm.ts'
+import { untilStopped } from '../exit/stopping.ts'
 import { type CommandContext, writeJson, writeLine } from '../io.ts'
-import { untilStopped } from '../stopping.ts'
+import { confirm, requireTerminal } from '../output/confirm.ts'
 
 const deleting = { what: 'deleting keys', done: 'deleted' }
 

@@ -4,10 +4,10 @@ import type { Deletion } from '../../api/history/deletion.ts'
 import { suggesting } from '../../api/input/suggest.ts'
 import { aggregateName } from '../../core/aggregate/aggregate-name.ts'
 import { counted } from '../../core/text/counted.ts'
-import { confirm, requireTerminal } from '../confirm.ts'
+import { parseDuration } from '../arguments/parse-arguments.ts'
 import { type CommandContext, type Io, writeJson, writeLine } from '../io.ts'
-import { parseDuration } from '../parse-arguments.ts'
-import { showText } from '../show-value.ts'
+import { confirm, requireTerminal } from '../output/confirm.ts'
+import { showText } from '../output/show-value.ts'
 import { addTargetOptions, type TargetFlags, withControlClient } from '../target.ts'
 
 const examples = `

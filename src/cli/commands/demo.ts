@@ -3,10 +3,10 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { constants, tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { Command } from 'commander'
+import { parseCount } from '../arguments/parse-arguments.ts'
 import { createDemoReport } from '../demo/demo-report.ts'
 import { runDemo } from '../demo/run-demo.ts'
 import { type CommandContext, type Io, writeLine } from '../io.ts'
-import { parseCount } from '../parse-arguments.ts'
 
 const examples = `
 Examples:

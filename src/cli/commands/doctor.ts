@@ -7,12 +7,12 @@ import { createControlClient } from '../../client/control-client.ts'
 import { hasCode } from '../../core/errors.ts'
 import type { DoctorCheck, DoctorOptions, DoctorProgress } from '../../diagnosis/doctor/doctor.ts'
 import { notOk } from '../../diagnosis/doctor/doctor-check.ts'
-import { asCalled } from '../as-called.ts'
-import { checkSettings, configuredDatabase } from '../check-settings.ts'
-import { configuredWeb } from '../configured-web.ts'
 import { type CommandContext, createPaint, type Io, write, writeJson } from '../io.ts'
-import { createTerminalBar } from '../progress-bar.ts'
-import { formatTable } from '../table.ts'
+import { asCalled } from '../output/as-called.ts'
+import { createTerminalBar } from '../output/progress-bar.ts'
+import { formatTable } from '../output/table.ts'
+import { checkSettings, configuredDatabase } from '../settings/check-settings.ts'
+import { configuredWeb } from '../settings/configured-web.ts'
 
 const examples = `
 Examples:

@@ -8,9 +8,9 @@ import { aggregateName } from '../../core/aggregate/aggregate-name.ts'
 import { GlynError } from '../../core/errors.ts'
 import type { EventEnvelope } from '../../core/events/event.ts'
 import type { SubscriptionFilter } from '../../core/events/event-filter.ts'
+import { addFlags, readFlags } from '../arguments/option-flags.ts'
+import { parseCount } from '../arguments/parse-arguments.ts'
 import { type CommandContext, createPaint, type Io, writeJson, writeLine } from '../io.ts'
-import { addFlags, readFlags } from '../option-flags.ts'
-import { parseCount } from '../parse-arguments.ts'
 import { addPeerOptions, addTargetOptions, type TargetFlags, withEverydayClient } from '../target.ts'
 
 const examples = `

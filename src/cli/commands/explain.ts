@@ -4,8 +4,8 @@ import type { Explanation, LeadershipChange, ReplicaExplanation } from '../../ap
 import { aggregateName } from '../../core/aggregate/aggregate-name.ts'
 import { counted } from '../../core/text/counted.ts'
 import { type CommandContext, createPaint, type Io, write, writeJson } from '../io.ts'
-import { formatLines, showText } from '../show-value.ts'
-import { formatTable } from '../table.ts'
+import { formatLines, showText } from '../output/show-value.ts'
+import { formatTable } from '../output/table.ts'
 import { addPeerOptions, addTargetOptions, type TargetFlags, withMemberClient } from '../target.ts'
 
 const examples = `

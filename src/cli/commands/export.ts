@@ -11,13 +11,18 @@ import {
   exportToSqlite,
   exportToStream,
 } from '../../features/export/index.ts'
-import { countRunning, describeRunning, type RunningCount } from '../count-running.ts'
 import { addStoreOptions } from '../direct-store.ts'
-import { addHistoryOptions, type HistoryFlags, readSelection, showProgressOn } from '../history-flags.ts'
-import { withEventSource } from '../history-source.ts'
+import { untilStopped } from '../exit/stopping.ts'
+import { countRunning, describeRunning, type RunningCount } from '../history/count-running.ts'
+import {
+  addHistoryOptions,
+  type HistoryFlags,
+  readSelection,
+  showProgressOn,
+} from '../history/history-flags.ts'
+import { withEventSource } from '../history/history-source.ts'
 import { type CommandContext, createPaint, type Io, writeData, writeJson, writeLine } from '../io.ts'
-import { createProgressBar } from '../progress-bar.ts'
-import { untilStopped } from '../stopping.ts'
+import { createProgressBar } from '../output/progress-bar.ts'
 import { addTargetOptions } from '../target.ts'
 
 const examples = `

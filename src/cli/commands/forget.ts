@@ -5,12 +5,12 @@ import type { KeyCopyReport, LostKeys, MemberMemory, SubjectReport } from '../..
 import { aggregateName } from '../../core/aggregate/aggregate-name.ts'
 import { GlynError } from '../../core/errors.ts'
 import { counted } from '../../core/text/counted.ts'
-import { asCalled } from '../as-called.ts'
-import { confirm, requireTerminal } from '../confirm.ts'
+import { parseDuration } from '../arguments/parse-arguments.ts'
 import { type CommandContext, createPaint, type Io, write, writeJson, writeLine } from '../io.ts'
-import { parseDuration } from '../parse-arguments.ts'
-import { showText } from '../show-value.ts'
-import { formatTable } from '../table.ts'
+import { asCalled } from '../output/as-called.ts'
+import { confirm, requireTerminal } from '../output/confirm.ts'
+import { showText } from '../output/show-value.ts'
+import { formatTable } from '../output/table.ts'
 import { addTargetOptions, type TargetFlags, withControlClient } from '../target.ts'
 
 const forgetting = { what: 'forgetting', done: 'forgotten' }

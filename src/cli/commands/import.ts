@@ -10,14 +10,14 @@ import {
   type ImportTarget,
   runImport,
 } from '../../features/export/index.ts'
+import { collect, parseDuration } from '../arguments/parse-arguments.ts'
 import { addStoreOptions, withDirectStore } from '../direct-store.ts'
-import { openInput, resumeAdvice, withBar } from '../import-input.ts'
-import { describeImportReactions } from '../import-reactions.ts'
-import { type ImportFlags, importRecords } from '../import-records.ts'
+import { untilStopped } from '../exit/stopping.ts'
+import { openInput, resumeAdvice, withBar } from '../import/import-input.ts'
+import { describeImportReactions } from '../import/import-reactions.ts'
+import { type ImportFlags, importRecords } from '../import/import-records.ts'
 import { type CommandContext, type Io, writeJson, writeLine } from '../io.ts'
-import { collect, parseDuration } from '../parse-arguments.ts'
-import { showText } from '../show-value.ts'
-import { untilStopped } from '../stopping.ts'
+import { showText } from '../output/show-value.ts'
 import { addTargetOptions, withControlClient } from '../target.ts'
 
 const examples = `

@@ -5,12 +5,12 @@ import { Command } from 'commander'
 import { GlynError } from '../../core/errors.ts'
 import { makeDirectory } from '../../platform/make-directory.ts'
 import { writeNewFile } from '../../platform/write-new-file.ts'
-import { agentsFileName, writeAgentsGuide } from '../agents-guide.ts'
-import { asCalled } from '../as-called.ts'
-import { copyTemplate, templateFiles } from '../config-template.ts'
+import { agentsFileName, writeAgentsGuide } from '../init/agents-guide.ts'
+import { copyTemplate, templateFiles } from '../init/config-template.ts'
+import { type WebTemplate, webTemplate } from '../init/web-template.ts'
 import { type CommandContext, writeData, writeJson } from '../io.ts'
-import { quoted } from '../quoted.ts'
-import { type WebTemplate, webTemplate } from '../web-template.ts'
+import { asCalled } from '../output/as-called.ts'
+import { quoted } from '../output/quoted.ts'
 
 const examples = `
 Examples:

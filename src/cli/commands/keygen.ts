@@ -5,7 +5,7 @@ import { GlynError, messageOf } from '../../core/errors.ts'
 import { createSwarmKey } from '../../platform/swarm-key.ts'
 import { writeNewFile } from '../../platform/write-new-file.ts'
 import { type CommandContext, writeJson, writeLine } from '../io.ts'
-import { quoted } from '../quoted.ts'
+import { quoted } from '../output/quoted.ts'
 
 const examples = `
 Examples:

@@ -3,10 +3,10 @@ import { Command } from 'commander'
 import type { LeaveProgress } from '../../api/node-api.ts'
 import type { ControlClient } from '../../client/control-client.ts'
 import { GlynError } from '../../core/errors.ts'
-import { fewerCopies } from '../copies-left.ts'
-import { fullCopyLostWithout, statusIfAllowed, writeWarning } from '../full-copy-warning.ts'
+import { fewerCopies } from '../cluster/copies-left.ts'
+import { fullCopyLostWithout, statusIfAllowed, writeWarning } from '../cluster/full-copy-warning.ts'
 import { type CommandContext, createPaint, type Io, isNotStopped, writeJson, writeLine } from '../io.ts'
-import { createTerminalBar } from '../progress-bar.ts'
+import { createTerminalBar } from '../output/progress-bar.ts'
 import { addTargetOptions, type TargetFlags, withControlClient } from '../target.ts'
 
 const examples = `

@@ -5,7 +5,7 @@ import type { LeftBehind } from '../../api/readers/left-behind-api.ts'
 import { GlynError } from '../../core/errors.ts'
 import { counted } from '../../core/text/counted.ts'
 import { type CommandContext, isWanted, write, writeJson, writeLine } from '../io.ts'
-import { formatTable } from '../table.ts'
+import { formatTable } from '../output/table.ts'
 import { addTargetOptions, type TargetFlags, withControlClient } from '../target.ts'
 
 const examples = `

@@ -7,10 +7,10 @@ import type { AggregateKey } from '../../core/aggregate/command.ts'
 import { lossAcceptedEventType, lostEventType, removedEventType } from '../../core/aggregate/system-types.ts'
 import { GlynError } from '../../core/errors.ts'
 import { acceptLossCommand, type Lost } from '../../core/history/lost-events.ts'
+import { untilStopped } from '../exit/stopping.ts'
 import { type CommandContext, writeJson, writeLine } from '../io.ts'
-import { createProgressBar } from '../progress-bar.ts'
-import { showText } from '../show-value.ts'
-import { untilStopped } from '../stopping.ts'
+import { createProgressBar } from '../output/progress-bar.ts'
+import { showText } from '../output/show-value.ts'
 import { addTargetOptions, type TargetFlags, withControlClient } from '../target.ts'
 
 const examples = `

@@ -5,10 +5,10 @@ import type { NodeStatus } from '../../api/node-api.ts'
 import type { ControlClient } from '../../client/control-client.ts'
 import { GlynError } from '../../core/errors.ts'
 import { formatIds } from '../../core/text/format.ts'
-import { fewerCopies } from '../copies-left.ts'
-import { fullCopyLostWithout, statusIfAllowed, writeWarning } from '../full-copy-warning.ts'
+import { fewerCopies } from '../cluster/copies-left.ts'
+import { fullCopyLostWithout, statusIfAllowed, writeWarning } from '../cluster/full-copy-warning.ts'
 import { type CommandContext, createPaint, type Io, isWanted, write, writeJson, writeLine } from '../io.ts'
-import { formatRemoved, formatTable } from '../table.ts'
+import { formatRemoved, formatTable } from '../output/table.ts'
 import { addTargetOptions, type TargetFlags, withControlClient } from '../target.ts'
 
 const examples = `

@@ -3,22 +3,22 @@
 import { Command } from 'commander'
 import { describeState } from '../../api/readers/describe-calls.ts'
 import { GlynError } from '../../core/errors.ts'
-import { asCalled } from '../as-called.ts'
-import { addDeadLetterCommands, type DeadLetterCommandSpec } from '../dead-letters.ts'
-import { addInstanceCommands } from '../instance-commands.ts'
+import { parseDuration } from '../arguments/parse-arguments.ts'
 import { type CommandContext, type Io, write, writeJson } from '../io.ts'
-import { parseDuration } from '../parse-arguments.ts'
-import { addPauseCommands, type PauseCommandSpec } from '../pause-commands.ts'
+import { asCalled } from '../output/as-called.ts'
+import { formatLines } from '../output/show-value.ts'
+import { formatTable } from '../output/table.ts'
+import { addDeadLetterCommands, type DeadLetterCommandSpec } from '../readers/dead-letters.ts'
+import { addInstanceCommands } from '../readers/instance-commands.ts'
+import { addPauseCommands, type PauseCommandSpec } from '../readers/pause-commands.ts'
 import {
   type CountedInstances,
   countInstances,
   createMigrateCommand,
   describeInstances,
-} from '../process-instances.ts'
-import { countCell, listReactions, type ReactionList, type ReactionRow } from '../reaction-list.ts'
-import { costCells, costHead } from '../reader-cost.ts'
-import { formatLines } from '../show-value.ts'
-import { formatTable } from '../table.ts'
+} from '../readers/process-instances.ts'
+import { countCell, listReactions, type ReactionList, type ReactionRow } from '../readers/reaction-list.ts'
+import { costCells, costHead } from '../readers/reader-cost.ts'
 import { addTargetOptions, type TargetFlags, withControlClient } from '../target.ts'
 
 const examples = `

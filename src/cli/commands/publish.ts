@@ -2,8 +2,8 @@
 import { Command } from 'commander'
 import { GlynError } from '../../core/errors.ts'
 import { counted } from '../../core/text/counted.ts'
+import { readData } from '../arguments/parse-arguments.ts'
 import { type CommandContext, createPaint, writeJson, writeLine } from '../io.ts'
-import { readData } from '../parse-arguments.ts'
 import { addPeerOptions, addTargetOptions, type TargetFlags, withMemberClient } from '../target.ts'
 
 const examples = `

@@ -9,8 +9,7 @@ import { counted } from '../../core/text/counted.ts'
 import { systemClock } from '../../platform/system-clock.ts'
 import { formatTimeOfDay } from '../../time/local-time.ts'
 import { pause } from '../../time/waiting.ts'
-import { asCalled } from '../as-called.ts'
-import { addDeadLetterCommands, type DeadLetterCommandSpec } from '../dead-letters.ts'
+import { describeOneNode } from '../cluster/one-node.ts'
 import {
   type CommandContext,
   createPaint,
@@ -21,10 +20,11 @@ import {
   writeJson,
   writeLine,
 } from '../io.ts'
-import { describeOneNode } from '../one-node.ts'
-import { createTerminalBar } from '../progress-bar.ts'
-import { formatCount, formatQueries } from '../queries-table.ts'
-import { showText } from '../show-value.ts'
+import { asCalled } from '../output/as-called.ts'
+import { createTerminalBar } from '../output/progress-bar.ts'
+import { showText } from '../output/show-value.ts'
+import { addDeadLetterCommands, type DeadLetterCommandSpec } from '../readers/dead-letters.ts'
+import { formatCount, formatQueries } from '../readers/queries-table.ts'
 import { addTargetOptions, type TargetFlags, withControlClient } from '../target.ts'
 import { createQueriesVerifyCommand } from './queries-verify.ts'
 

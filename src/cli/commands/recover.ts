@@ -8,14 +8,14 @@ import { GlynError, isGlynError, messageOf } from '../../core/errors.ts'
 import { counted } from '../../core/text/counted.ts'
 import type { ObjectStore } from '../../features/archive/locations/object-store.ts'
 import type { GroupPlan, RecoveryPlan, RecoveryProposal } from '../../features/recovery/index.ts'
-import { asCalled } from '../as-called.ts'
+import { collect } from '../arguments/parse-arguments.ts'
+import { untilStopped } from '../exit/stopping.ts'
+import { createReadProgress } from '../history/read-progress.ts'
+import { describeArchive, recoveryWarnings } from '../history/recover-report.ts'
 import { type CommandContext, createPaint, type Io, write, writeJson, writeLine } from '../io.ts'
-import { collect } from '../parse-arguments.ts'
-import { createReadProgress } from '../read-progress.ts'
-import { describeArchive, recoveryWarnings } from '../recover-report.ts'
-import { createStderrLog } from '../stderr-log.ts'
-import { untilStopped } from '../stopping.ts'
-import { formatTable } from '../table.ts'
+import { asCalled } from '../output/as-called.ts'
+import { createStderrLog } from '../output/stderr-log.ts'
+import { formatTable } from '../output/table.ts'
 
 const examples = `
 Examples:
@@ -89,7 +89,7 @@ async function readArchive<Result>(
   flags: RecoverFlags,
   read: (store: ObjectStore, signal: AbortSignal) => Promise<Result>,
 ): Promise<Result> {
-  const { openLocation } = await import('../archived.ts')
+  const { openLocation } = await import('../history/archived.ts')
   const progress = createReadProgress(io, 'recover', { isJson: flags.json })
   return await untilStopped(io, 'nothing was changed', async signal => {
     try {

@@ -10,11 +10,11 @@ import { aggregateName } from '../../core/aggregate/aggregate-name.ts'
 import type { Outcome } from '../../core/aggregate/outcome.ts'
 import { GlynError } from '../../core/errors.ts'
 import { counted } from '../../core/text/counted.ts'
+import { addFlags, flagsOf, readFlags } from '../arguments/option-flags.ts'
+import { collect, parseDuration, parseMetadata, readData } from '../arguments/parse-arguments.ts'
+import type { SendFlags } from '../batch/send-batch.ts'
 import { type CommandContext, createPaint, type Io, writeJson, writeLine } from '../io.ts'
-import { addFlags, flagsOf, readFlags } from '../option-flags.ts'
-import { collect, parseDuration, parseMetadata, readData } from '../parse-arguments.ts'
-import type { SendFlags } from '../send-batch.ts'
-import { showText } from '../show-value.ts'
+import { showText } from '../output/show-value.ts'
 import { addPeerOptions, addTargetOptions, withEverydayClient } from '../target.ts'
 
 const examples = `
@@ -84,7 +84,7 @@ export function createSendCommandCommand(context: CommandContext): Command {
             `--batch reads the commands from its file, and cannot be combined with ${names.join(', ')}`,
           )
         }
-        const { sendBatch } = await import('../send-batch.ts')
+        const { sendBatch } = await import('../batch/send-batch.ts')
         return context.setExitCode(await sendBatch(context.io, flags.batch, flags))
       }
       const missing = Object.entries({ type, id, command: name }).find(([, value]) => value === undefined)

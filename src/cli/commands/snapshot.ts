@@ -5,10 +5,10 @@ import type { SnapshotRebuildProgress, SnapshotRebuildSummary } from '../../api/
 import { aggregateName } from '../../core/aggregate/aggregate-name.ts'
 import { GlynError } from '../../core/errors.ts'
 import { counted } from '../../core/text/counted.ts'
+import { parseDuration } from '../arguments/parse-arguments.ts'
 import { type CommandContext, createPaint, type Io, writeJson, writeLine } from '../io.ts'
-import { parseDuration } from '../parse-arguments.ts'
-import { createTerminalBar } from '../progress-bar.ts'
-import { showText } from '../show-value.ts'
+import { createTerminalBar } from '../output/progress-bar.ts'
+import { showText } from '../output/show-value.ts'
 import { addTargetOptions, type TargetFlags, withControlClient } from '../target.ts'
 
 const examples = `

@@ -3,14 +3,19 @@ import { Command } from 'commander'
 import { suggesting } from '../../api/input/suggest.ts'
 import { type SqlAnswer, type SqlValue, sqlLimits } from '../../api/readers/queries-api.ts'
 import { GlynError } from '../../core/errors.ts'
+import { parseCount, parseDuration, parsePairs } from '../arguments/parse-arguments.ts'
 import { addStoreOptions } from '../direct-store.ts'
-import { addHistoryOptions, type HistoryFlags, readSelection, showProgressOn } from '../history-flags.ts'
+import { untilStopped } from '../exit/stopping.ts'
+import {
+  addHistoryOptions,
+  type HistoryFlags,
+  readSelection,
+  showProgressOn,
+} from '../history/history-flags.ts'
 import { type CommandContext, type Io, write, writeData, writeJson, writeLine } from '../io.ts'
-import { parseCount, parseDuration, parsePairs } from '../parse-arguments.ts'
-import { createProgressBar } from '../progress-bar.ts'
-import { showText } from '../show-value.ts'
-import { untilStopped } from '../stopping.ts'
-import { formatTable } from '../table.ts'
+import { createProgressBar } from '../output/progress-bar.ts'
+import { showText } from '../output/show-value.ts'
+import { formatTable } from '../output/table.ts'
 import { addTargetOptions, withControlClient } from '../target.ts'
 
 const examples = `
@@ -147,7 +152,7 @@ async function askReadModel(io: Io, flags: SqlFlags, name: string, statement: St
 async function askHistory(io: Io, flags: SqlFlags, statement: Statement): Promise<void> {
   const selection = readSelection(flags)
   // These modules load the stores, which SQL on a read model does not need.
-  const { withEventSource } = await import('../history-source.ts')
+  const { withEventSource } = await import('../history/history-source.ts')
   const { selectFromHistory } = await import('../../diagnosis/history-sql/history-sql.ts')
   await untilStopped(io, 'the temporary copy was removed', signal =>
     withEventSource(io, flags, async source => {

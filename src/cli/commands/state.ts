@@ -3,8 +3,8 @@ import { Command } from 'commander'
 import { suggesting } from '../../api/input/suggest.ts'
 import { aggregateName } from '../../core/aggregate/aggregate-name.ts'
 import { GlynError } from '../../core/errors.ts'
+import { parseDuration } from '../arguments/parse-arguments.ts'
 import { type CommandContext, createPaint, writeJson, writeLine } from '../io.ts'
-import { parseDuration } from '../parse-arguments.ts'
 import { addPeerOptions, addTargetOptions, type TargetFlags, withEverydayClient } from '../target.ts'
 
 const examples = `

@@ -7,9 +7,9 @@ import { aggregateName } from '../../core/aggregate/aggregate-name.ts'
 import { GlynError } from '../../core/errors.ts'
 import { counted } from '../../core/text/counted.ts'
 import { type CommandContext, createPaint, type Io, write, writeJson } from '../io.ts'
-import { formatCount } from '../queries-table.ts'
-import { formatLines } from '../show-value.ts'
-import { formatTable } from '../table.ts'
+import { formatLines } from '../output/show-value.ts'
+import { formatTable } from '../output/table.ts'
+import { formatCount } from '../readers/queries-table.ts'
 import {
   addPeerOptions,
   addTargetOptions,

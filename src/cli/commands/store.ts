@@ -12,10 +12,10 @@ import {
   readDatabaseStatus,
   withDatabases,
 } from '../../features/log-admin/index.ts'
-import { confirm, requireTerminal } from '../confirm.ts'
 import { type CommandContext, type Io, writeJson, writeLine } from '../io.ts'
-import { showText } from '../show-value.ts'
-import { createStderrLog } from '../stderr-log.ts'
+import { confirm, requireTerminal } from '../output/confirm.ts'
+import { showText } from '../output/show-value.ts'
+import { createStderrLog } from '../output/stderr-log.ts'
 
 const adopting = { what: 'adopting a database', done: 'adopted' }
 

@@ -6,7 +6,7 @@ import { aggregateName } from '../../core/aggregate/aggregate-name.ts'
 import { hasCode } from '../../core/errors.ts'
 import { counted } from '../../core/text/counted.ts'
 import { type CommandContext, createPaint, type Io, write, writeJson } from '../io.ts'
-import { showText } from '../show-value.ts'
+import { showText } from '../output/show-value.ts'
 import { addPeerOptions, addTargetOptions, type TargetFlags, withMemberClient } from '../target.ts'
 
 const examples = `

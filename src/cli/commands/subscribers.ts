@@ -2,9 +2,9 @@
 import { Command } from 'commander'
 import type { NodeSubscribers } from '../../api/node-api.ts'
 import { counted } from '../../core/text/counted.ts'
+import { parseDuration } from '../arguments/parse-arguments.ts'
 import { type CommandContext, createPaint, type Io, write, writeJson } from '../io.ts'
-import { parseDuration } from '../parse-arguments.ts'
-import { formatTable } from '../table.ts'
+import { formatTable } from '../output/table.ts'
 import { addPeerOptions, addTargetOptions, type TargetFlags, withMemberClient } from '../target.ts'
 
 const examples = `

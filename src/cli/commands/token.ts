@@ -3,9 +3,9 @@ import { Command } from 'commander'
 import type { TokenStatus } from '../../api/access/tokens-api.ts'
 import { suggesting } from '../../api/input/suggest.ts'
 import { checkMoment } from '../../time/moment.ts'
+import { collect } from '../arguments/parse-arguments.ts'
 import { type CommandContext, createPaint, write, writeJson, writeLine } from '../io.ts'
-import { collect } from '../parse-arguments.ts'
-import { formatTable } from '../table.ts'
+import { formatTable } from '../output/table.ts'
 import { addTargetOptions, type TargetFlags, withControlClient } from '../target.ts'
 
 const examples = `

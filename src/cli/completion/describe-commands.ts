@@ -1,6 +1,6 @@
 // Derives the data for shell completion from the command definitions.
 import type { Argument, Command, Option } from 'commander'
-import { choicesOf } from '../settings.ts'
+import { choicesOf } from '../settings/settings.ts'
 
 /** What an argument or option accepts: a file, a folder, any text, or one of the listed words. */
 export type ValueKind = 'file' | 'folder' | 'text' | readonly string[]

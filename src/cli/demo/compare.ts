@@ -1,6 +1,6 @@
 // The demo's last phase compares the acknowledged deposits with each node's read model and history.
 import type { ControlClient } from '../../client/control-client.ts'
-import { formatCount } from '../queries-table.ts'
+import { formatCount } from '../readers/queries-table.ts'
 import type { Comparison } from './demo-update.ts'
 import type { Deposits } from './deposits.ts'
 import { sumOfBalances } from './poll-nodes.ts'

@@ -10,8 +10,8 @@ import { controlSocketName } from '../../api/http/control-socket.ts'
 import { type ControlClient, createControlClient } from '../../client/control-client.ts'
 import { ownFileUrl } from '../../core/entry-points.ts'
 import { GlynError } from '../../core/errors.ts'
+import { parentVariable } from '../exit/watch-parent.ts'
 import type { Io } from '../io.ts'
-import { parentVariable } from '../watch-parent.ts'
 import { within } from './within.ts'
 
 const executable = fileURLToPath(ownFileUrl('../bin/glyn-node.js'))

@@ -1,9 +1,9 @@
 // Prints the demo's updates. On a terminal, a live table of the nodes appears below the permanent output.
 import { Help } from 'commander'
-import { asCalled } from '../as-called.ts'
 import { createPaint, type Io, type OutputStream, ownEscape, write, writeJson } from '../io.ts'
-import { formatCount } from '../queries-table.ts'
-import { formatTable } from '../table.ts'
+import { asCalled } from '../output/as-called.ts'
+import { formatTable } from '../output/table.ts'
+import { formatCount } from '../readers/queries-table.ts'
 import type { Comparison, DemoUpdate, NodePicture, PhaseName, Picture } from './demo-update.ts'
 
 /** Wider lines are hard to read. */

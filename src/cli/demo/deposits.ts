@@ -5,7 +5,7 @@ import type { ControlClient } from '../../client/control-client.ts'
 import type { Accepted } from '../../core/aggregate/outcome.ts'
 import { GlynError } from '../../core/errors.ts'
 import type { Position } from '../../core/history/position.ts'
-import { type BatchTarget, createBatchSender, createControlTarget } from '../batch-target.ts'
+import { type BatchTarget, createBatchSender, createControlTarget } from '../batch/batch-target.ts'
 import { pause } from './within.ts'
 
 /**

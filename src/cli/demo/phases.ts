@@ -1,7 +1,7 @@
 // The demo's phases before the final comparison. Each phase announces itself, runs, and reports its measurements.
 import { join } from 'node:path'
-import { copyTemplate, templateFiles } from '../config-template.ts'
-import { formatCount } from '../queries-table.ts'
+import { copyTemplate, templateFiles } from '../init/config-template.ts'
+import { formatCount } from '../readers/queries-table.ts'
 import type { DemoNode } from './demo-node.ts'
 import { accountsFor, type Deposits, startDeposits } from './deposits.ts'
 import { pollNodes, sumOfBalances } from './poll-nodes.ts'

@@ -1,6 +1,6 @@
 // Corrects a call of `send-command` or `query` with the names and fields of the running application, or lists them.
 import { findNearest } from '../../api/input/suggest.ts'
-import { splitAggregate } from '../aggregate-arguments.ts'
+import { splitAggregate } from '../arguments/aggregate-arguments.ts'
 import type { Io } from '../io.ts'
 import { type Catalog, type Field, readCatalog } from './catalog.ts'
 import { correctData, plain } from './correct-data.ts'

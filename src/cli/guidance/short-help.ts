@@ -1,7 +1,7 @@
 // The help of `-h` and of the bare command, which fits a screen of 80 by 24. `--help` stays complete.
 import type { Command, Help, Option } from 'commander'
-import { asCalled } from '../as-called.ts'
 import { createPaint, type Io, write } from '../io.ts'
+import { asCalled } from '../output/as-called.ts'
 
 /** One line of the screen is left for the prompt. */
 const linesMax = 23

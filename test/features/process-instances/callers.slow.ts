@@ -1,7 +1,7 @@
 // The command line, HTTP and clients list, end and await instances, and `export` counts those that it leaves out.
 import { join } from 'node:path'
 import t from 'tap'
-import { countRunning, describeRunning } from '../../../src/cli/count-running.ts'
+import { countRunning, describeRunning } from '../../../src/cli/history/count-running.ts'
 import { connect } from '../../../src/client/connect.ts'
 import { GlynError } from '../../../src/core/errors.ts'
 import { silentLog } from '../../../src/core/log.ts'

@@ -1,7 +1,7 @@
 // `handlers` and `processes` report on the whole cluster from any node, and say when their figures lack a part of it.
 import t from 'tap'
 import type { GlynNode } from '../../../src/api/glyn-node.ts'
-import { listReactions } from '../../../src/cli/reaction-list.ts'
+import { listReactions } from '../../../src/cli/readers/reaction-list.ts'
 import type { ControlClient } from '../../../src/client/control-client.ts'
 import { GlynError } from '../../../src/core/errors.ts'
 import { defineHandler } from '../../../src/readers/handler/define-handler.ts'

@@ -1,6 +1,6 @@
 // The status shows how long each handler, activity and process manager works, and how many events it handles.
 import t from 'tap'
-import { costCells } from '../../../src/cli/reader-cost.ts'
+import { costCells } from '../../../src/cli/readers/reader-cost.ts'
 import { defineActivity } from '../../../src/readers/activity/define-activity.ts'
 import { defineHandler } from '../../../src/readers/handler/define-handler.ts'
 import { defineProcess } from '../../../src/readers/process/define-process.ts'

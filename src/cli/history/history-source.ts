@@ -1,0 +1,87 @@
+// Opens the history that `export` and `sql --events` read.
+import { existsSync } from 'node:fs'
+import { dirname, join } from 'node:path'
+import { controlSocketName } from '../../api/http/control-socket.ts'
+import { subscribeOptions } from '../../api/streams/subscribe-options.ts'
+import { GlynError, hasCode } from '../../core/errors.ts'
+import { noOrder } from '../../core/history/event-order.ts'
+import { findLoss, historyLost } from '../../core/history/history-identity.ts'
+import { parseToken } from '../../core/history/token.ts'
+import { partitionOf } from '../../core/partitions/partition-of.ts'
+import { type EventSource, runningSource } from '../../features/export/index.ts'
+import { openStoppedSource } from '../../features/export/stopped-source.ts'
+import { countStored, type RunningCounts } from '../../features/process-instances/count-stored.ts'
+import { localSteps, sharedSteps } from '../../features/process-instances/local-instances.ts'
+import { readFlags } from '../arguments/option-flags.ts'
+import { withDirectStore } from '../direct-store.ts'
+import { type Io, writeLine } from '../io.ts'
+import { openControlClient } from '../target.ts'
+import { countOnNode } from './count-running.ts'
+import type { HistoryFlags } from './history-flags.ts'
+
+/** The instances of process managers are counted only if `running` is read. */
+type UseSource = (source: EventSource, running: RunningCounts) => Promise<void>
+
+/**
+ * Reads from a shared store, from the selected node, or from its data directory if the node is not running. Throws
+ * HISTORY_TRUNCATED if the source lacks entries before `--from` that `--history` had.
+ */
+export async function withEventSource(io: Io, flags: HistoryFlags, use: UseSource): Promise<void> {
+  const call: UseSource = async (source, running) => {
+    const loss = findLoss(
+      { history: flags.history, positions: parseToken(flags.from ?? '') },
+      source.identity,
+    )
+    if (loss !== null) throw historyLost('the earlier export', loss)
+    await use(source, running)
+  }
+  const { upcast = false } = flags
+  const { order } = readFlags({ order: subscribeOptions.order }, flags) as Pick<HistoryFlags, 'order'>
+  const isShared = await withDirectStore(flags, async opened => {
+    if (upcast) throw needsNode('a store without a node')
+    if (order === 'cluster') throw new GlynError('INVALID_ARGUMENT', noOrder)
+    const { sharedSource } = await import('../../features/export/shared-store.ts')
+    await call(await sharedSource(opened), countStored(sharedSteps(opened.store)))
+  })
+  if (isShared) return
+  const client = await openControlClient(io, flags)
+  try {
+    let source: EventSource
+    try {
+      source = await runningSource(client, { upcast, ...(order === undefined ? {} : { order }) })
+    } catch (error) {
+      const directory = dirname(client.name)
+      const isThere = client.name.endsWith(controlSocketName) && existsSync(join(directory, 'glyn.db'))
+      if (!hasCode(error, 'NODE_NOT_RUNNING') || !isThere) throw error
+      if (upcast) throw needsNode(`${directory}, where no node runs,`)
+      if (order === 'cluster')
+        throw new GlynError(
+          'INVALID_ARGUMENT',
+          `--order ${order}: no node is running on ${directory}, and the global order needs one. Start the node first`,
+        )
+      await callStopped(io, directory, call)
+      return
+    }
+    await call(source, countOnNode(client))
+  } finally {
+    await client.close()
+  }
+}
+
+/** Only a running node has the upcasting code. */
+const needsNode = (source: string): GlynError =>
+  new GlynError(
+    'INVALID_ARGUMENT',
+    `--upcast: ${source} shows events only as they are stored; name a running node that has loaded the aggregates`,
+  )
+
+async function callStopped(io: Io, directory: string, call: UseSource): Promise<void> {
+  const source = openStoppedSource(directory)
+  try {
+    await writeLine(io.stderr, `no node runs on ${directory}: reading its database`)
+    const steps = localSteps(source.store, key => partitionOf(key, source.partitions), source.heads)
+    await call(source, countStored(steps))
+  } finally {
+    source.close()
+  }
+}

@@ -1,0 +1,262 @@
+// The list, retry and drop subcommands for dead letters, shared by `queries`, `handlers`, `consumers` and `processes`.
+import { Command } from 'commander'
+import { suggesting } from '../../api/input/suggest.ts'
+import {
+  type DeadLetter,
+  type DeadLetterOwner,
+  type DeadLetters,
+  deadLetterOwners,
+  deadLettersHandled,
+  deadLettersIn,
+} from '../../api/readers/dead-letters.ts'
+import type { ParkedSelection } from '../../api/readers/queries-api.ts'
+import type { ControlClient } from '../../client/control-client.ts'
+import { aggregateName } from '../../core/aggregate/aggregate-name.ts'
+import { GlynError, isGlynError } from '../../core/errors.ts'
+import { parseCount, parseDuration } from '../arguments/parse-arguments.ts'
+import {
+  type CommandContext,
+  createPaint,
+  type Io,
+  isNotStopped,
+  isWanted,
+  write,
+  writeJson,
+  writeLine,
+} from '../io.ts'
+import { showText } from '../output/show-value.ts'
+import { formatTable } from '../output/table.ts'
+import { type TargetFlags, withControlClient } from '../target.ts'
+
+type List = Awaited<ReturnType<DeadLetters['list']>>
+
+interface CommandHelp {
+  readonly description: string
+  readonly examples: string
+}
+
+export interface DeadLetterCommandSpec {
+  readonly owner: keyof typeof deadLetterOwners
+  /** The name of the list subcommand. */
+  readonly listed: 'parked' | 'refused'
+  readonly list: CommandHelp
+  readonly retry: CommandHelp
+  readonly drop: CommandHelp
+  /** Describes how to select a dead letter, such as `an entry (3:17) or an aggregate (acc-1)`. */
+  readonly chosenBy: string
+  /** The past participle that reports a successful retry, such as `handled`. */
+  readonly retried: string
+  readonly timeout: string
+  /** Converts one owner's list to an element of the JSON output array. */
+  toJson(name: string, list: List): object
+  /** Prints the bare list as JSON when one owner is named. If omitted, the output is always an array. */
+  readonly isBareJson?: true
+  /** Drops without requiring a confirmation, so that scripts written for earlier releases never block. */
+  readonly dropsUnasked?: true
+  /** Adds `--limit` and `--verbose`, for lists that may be long and have stack traces. */
+  readonly hasStacks?: true
+}
+
+interface ListFlags extends TargetFlags {
+  readonly limit?: string
+  readonly verbose?: boolean
+  readonly json?: boolean
+}
+
+interface HandleFlags extends TargetFlags {
+  readonly all?: boolean
+  readonly yes?: boolean
+  readonly timeout: string
+  readonly json?: boolean
+}
+
+const nouns = {
+  query: 'query',
+  consumer: 'consumer',
+  handler: 'handler or activity',
+  process: 'process manager',
+}
+const listedMax = 10_000
+
+/** Adds the three subcommands. `parent` must define `--json` and the options that select the node. */
+export const addDeadLetterCommands = (
+  parent: Command,
+  context: CommandContext,
+  spec: DeadLetterCommandSpec,
+): Command =>
+  parent
+    .addCommand(createListCommand(context, spec))
+    .addCommand(createHandleCommand(context, spec, 'retry'))
+    .addCommand(createHandleCommand(context, spec, 'drop'))
+
+/** Maps not-found errors to the name that the user typed, so that the message can suggest existing names. */
+const typedName = (name: string) => ({ UNKNOWN_QUERY: name, ENTITY_NOT_FOUND: name })
+
+function createListCommand({ io, setExitCode }: CommandContext, spec: DeadLetterCommandSpec): Command {
+  const { owner, listed, list, toJson, isBareJson, hasStacks } = spec
+  const { waiting } = deadLetterOwners[owner]
+  const lettersOf = (client: ControlClient): DeadLetters => deadLetterOwners[owner].deadLetters(client)
+  const command = new Command(listed)
+    .description(list.description)
+    .argument(`[${owner}]`, `the name of a ${nouns[owner]} (default: all of them)`)
+    .addHelpText('after', list.examples)
+  if (hasStacks === true)
+    command
+      .option('--limit <entries>', `the maximum number of entries per ${owner}`, '100')
+      .option('--verbose', 'print the stack trace of each error')
+  return command.action(async (name: string | undefined, _: object, own: Command) => {
+    const flags = own.optsWithGlobals<ListFlags>()
+    const options = flags.limit === undefined ? {} : { limit: parseCount('--limit', flags.limit, listedMax) }
+    await withControlClient(io, flags, async client => {
+      const asked: Awaited<ReturnType<DeadLetterOwner['waiting']>> =
+        name === undefined ? await waiting(client) : { names: [name] }
+      const { names, silent: unasked = [] } = asked
+      const lists: { readonly name: string; readonly list: List }[] = []
+      for (const one of names) {
+        try {
+          lists.push({
+            name: one,
+            list: await suggesting(typedName(one), lettersOf(client).list(one, options)),
+          })
+        } catch (error) {
+          // An owner that fails to load must not hide the others.
+          if (name !== undefined || !isGlynError(error)) throw error
+          setExitCode(1)
+          await writeLine(io.stderr, showText(error.message))
+        }
+      }
+      const silent = new Set([
+        ...unasked,
+        ...lists.flatMap(({ list }) => ('silent' in list ? list.silent : [])),
+      ])
+      if (silent.size > 0)
+        await writeLine(io.stderr, `${[...silent].join(', ')} did not answer, so this list may be incomplete`)
+      if (flags.json === true) {
+        const [only] = lists
+        const isOne = isBareJson === true && name !== undefined && only !== undefined
+        return await writeJson(io.stdout, isOne ? only.list : lists.map(each => toJson(each.name, each.list)))
+      }
+      const found = lists.map(each => ({ ...each, letters: deadLettersIn(each.list) }))
+      if (found.every(({ letters }) => letters.length === 0))
+        return await writeLine(io.stdout, `nothing is ${listed}`)
+      for (const each of found) await writeLetters(io, each, flags.verbose === true)
+    })
+  })
+}
+
+async function writeLetters(
+  io: Io,
+  {
+    name,
+    list,
+    letters,
+  }: { readonly name: string; readonly list: List; readonly letters: readonly DeadLetter[] },
+  isVerbose: boolean,
+): Promise<void> {
+  if (letters.length === 0) return
+  const paint = createPaint(io, io.stdout)
+  const counts = countBy('elsewhere' in list ? list.elsewhere : letters, ({ state }) => state)
+  if ('counts' in list)
+    for (const [state, count] of Object.entries(list.counts)) counts[state] = (counts[state] ?? 0) + count
+  const more = Object.values(counts).reduce((sum, count) => sum + count, 0) - letters.length
+  const remedy = letters.length < listedMax ? 'raise --limit' : 'retry or drop these'
+  const shown = more > 0 ? `; ${more} more, ${remedy} to see them` : ''
+  const states = Object.entries(counts).map(([state, count]) => `${count} ${state}`)
+  await writeLine(io.stdout, paint('bold', `${name}: ${states.join(', ')}${shown}`))
+  // Show the nodes only if several are involved.
+  const isSpread =
+    'elsewhere' in list &&
+    (list.elsewhere.length > 0 || new Set(letters.flatMap(({ nodes = [] }) => nodes)).size > 1)
+  const rows = letters.map(({ entry, aggregate, what, state, attempts, time, message, nodes = [] }) => [
+    showText(entry),
+    showText(aggregateName(aggregate)),
+    showText(what),
+    state === 'failed' ? paint('red', state) : state,
+    String(attempts ?? ''),
+    time,
+    ...(isSpread ? [nodes.join(', ')] : []),
+    showText(message ?? ''),
+  ])
+  const where = isSpread ? ['nodes'] : []
+  const head = ['entry', 'aggregate', 'what', 'state', 'attempts', 'since', ...where, 'reason']
+  await write(io.stdout, formatTable(io, head, rows))
+  if (!isVerbose) return
+  for (const { entry, stack } of letters) {
+    if (stack === null) continue
+    await writeLine(io.stdout, `\n${entry}`)
+    for (const line of stack.split('\n')) await writeLine(io.stdout, `  ${showText(line)}`)
+  }
+}
+
+const countBy = <Item>(items: readonly Item[], nameOf: (item: Item) => string): Record<string, number> =>
+  Object.fromEntries([...Map.groupBy(items, nameOf)].map(([name, found]) => [name, found.length]))
+
+function createHandleCommand(
+  context: CommandContext,
+  spec: DeadLetterCommandSpec,
+  action: 'retry' | 'drop',
+): Command {
+  const { io } = context
+  const { owner, chosenBy, timeout } = spec
+  const { description, examples } = spec[action]
+  const command = new Command(action)
+    .description(description)
+    .argument(`<${owner}>`, `the name of the ${nouns[owner]}`)
+    .argument('[what]', chosenBy)
+    .option('--all', `${action} everything that is ${spec.listed}`)
+    .option('--timeout <duration>', 'how long to wait', timeout)
+    .addHelpText('after', examples)
+  if (action === 'drop') command.option('--yes', 'skip the confirmation prompt')
+  return command.action(async (name: string, what: string | undefined, _: object, own: Command) => {
+    const flags = own.optsWithGlobals<HandleFlags>()
+    const selection = choose(action, what, { isAll: flags.all === true, chosenBy })
+    const timeoutMs = parseDuration('--timeout', flags.timeout)
+    if (action === 'drop' && flags.yes !== true)
+      await confirm(io, spec, `${what ?? 'all'} of ${owner} ${name}`, flags.json === true)
+    await withControlClient(io, flags, async client => {
+      const letters: DeadLetters = deadLetterOwners[owner].deadLetters(client)
+      const outcome = await suggesting(typedName(name), letters[action](name, selection, { timeoutMs }))
+      const handled = deadLettersHandled(action, outcome)
+      const { retried, dropped, failed, left, nodes = [], silent = [] } = handled
+      if (failed.length + silent.length > 0) context.setExitCode(1)
+      if (flags.json === true) return await writeJson(io.stdout, outcome)
+      const done = [
+        ...(dropped > 0 || action === 'drop' ? [`${dropped} dropped`] : []),
+        ...(retried > 0 || action === 'retry' ? [`${retried} ${spec.retried}`] : []),
+        ...(failed.length > 0 ? [`${failed.length} failed again`] : []),
+      ]
+      // Name the nodes only if there are several.
+      const where = nodes.length > 1 ? ` on ${nodes.join(', ')}` : ''
+      await writeLine(io.stdout, `${done.join(', ')}${where}${left === null ? '' : `; ${left} left`}`)
+      if (silent.length > 0)
+        await writeLine(io.stderr, `${silent.join(', ')} did not answer; run the command again`)
+      for (const { entry, aggregate, message } of failed)
+        await writeLine(io.stdout, `  ${entry} ${aggregateName(aggregate)}: ${showText(message ?? '')}`)
+    })
+  })
+}
+
+/** Throws INVALID_ARGUMENT unless exactly one of a selector and `--all` is passed. */
+function choose(
+  action: string,
+  what: string | undefined,
+  { isAll, chosenBy }: { readonly isAll: boolean; readonly chosenBy: string },
+): ParkedSelection {
+  if (isAll && what === undefined) return { all: true }
+  if (!isAll && what !== undefined) return { of: what }
+  const problem = what === undefined ? `name what to ${action}` : `${what} and --all cannot be combined`
+  throw new GlynError('INVALID_ARGUMENT', `${problem}; allowed: ${chosenBy}, or --all`)
+}
+
+async function confirm(
+  io: Io,
+  { listed, dropsUnasked }: DeadLetterCommandSpec,
+  what: string,
+  isJson: boolean,
+): Promise<void> {
+  const text = `This permanently drops what is ${listed} (${what})`
+  if (io.stdin.isTTY !== true && dropsUnasked !== true)
+    throw new GlynError('INVALID_ARGUMENT', `${text}; there is no terminal to confirm it on, so add --yes`)
+  if (!(await (dropsUnasked === true ? isNotStopped(io, text, { isJson }) : isWanted(io, text))))
+    throw new GlynError('INVALID_ARGUMENT', 'nothing was dropped, because you did not confirm')
+}

@@ -1,0 +1,113 @@
+// The subcommands `instances`, `end` and `wait` of `processes`.
+import { Command } from 'commander'
+import { suggesting } from '../../api/input/suggest.ts'
+import type { InstanceEnd, InstanceList, ListInstancesOptions } from '../../api/readers/processes-api.ts'
+import { aggregateName } from '../../core/aggregate/aggregate-name.ts'
+import { parseDelay } from '../../core/text/delay.ts'
+import { formatDuration } from '../../core/text/format.ts'
+import { parseCount, parseDuration } from '../arguments/parse-arguments.ts'
+import { type CommandContext, type Io, write, writeJson } from '../io.ts'
+import { confirm } from '../output/confirm.ts'
+import { quoted } from '../output/quoted.ts'
+import { formatLines } from '../output/show-value.ts'
+import { formatTable } from '../output/table.ts'
+import { type TargetFlags, withControlClient } from '../target.ts'
+
+type Flags = TargetFlags & Readonly<Record<'limit' | 'reason' | 'timeout', string>> & Optional
+type Optional = Pick<ListInstancesOptions, 'status' | 'after'> &
+  Partial<Record<'idle' | 'run' | 'fromSequence', number> & Record<'json' | 'yes', true>>
+
+const count = (option: string) => (text: string) => parseCount(option, text, Number.MAX_SAFE_INTEGER)
+const ending = { what: 'ending an instance', done: 'ended' }
+
+export function addInstanceCommands(parent: Command, { io }: CommandContext): void {
+  function add(name: string, description: string, example: string): Command {
+    const command = new Command(name).description(description)
+    parent.addCommand(command.addHelpText('after', `\nExamples:\n  $ ${example}`))
+    return command.argument('<process>', 'the name of the process manager')
+  }
+  add(
+    'instances',
+    'Lists the instances of a process manager by id.',
+    'glyn-node processes instances transfer --status running --idle 1h',
+  )
+    .option('--status <status>', 'running or ended')
+    .option('--idle <duration>', 'the minimum time since the last step, such as 90s, 2h or 7d', parseDelay)
+    .option('--limit <n>', 'the maximum number of instances, up to 1000', '100')
+    .option('--after <id>', 'continue after this id')
+    .action((name: string, _: object, command: Command) => listInstances(io, name, command.optsWithGlobals()))
+  add(
+    'end',
+    'Ends an instance and its timers, without compensation.',
+    'glyn-node processes end transfer ann/2 --reason "paid in cash"',
+  )
+    .argument('<id>', 'the id of the instance')
+    .requiredOption('--reason <text>', 'why it is ended, which its story shows')
+    .option('--run <n>', 'the run to end, which is required for a restarted instance', count('--run'))
+    .option('--yes', 'do not ask for confirmation')
+    .action(async (name: string, id: string, _: object, command: Command) => {
+      const { run = 1, reason, ...flags } = command.optsWithGlobals<Flags>()
+      if (!flags.yes)
+        await confirm(io, 'end', 'The instance loses its timers, and compensates nothing.', ending)
+      await withControlClient(io, flags, async ({ processes }) => {
+        const end = await suggesting(
+          { ENTITY_NOT_FOUND: name },
+          processes.endInstance(name, id, reason, { run }),
+        )
+        await (flags.json ? writeJson(io.stdout, end) : write(io.stdout, formatEnd(id, end)))
+      })
+    })
+  add(
+    'wait',
+    'Waits until an instance has ended, and prints its last state.',
+    'glyn-node processes wait transfer ann/2 --timeout 1m',
+  )
+    .argument('<id>', 'the id of the instance, which need not have begun')
+    .option('--timeout <duration>', 'how long to wait before exiting with 4', '10s')
+    .option('--from-sequence <n>', 'wait for the first end at this step or later', count('--from-sequence'))
+    .action(async (name: string, id: string, _: object, command: Command) => {
+      const { fromSequence, timeout, ...flags } = command.optsWithGlobals<Flags>()
+      const options = {
+        timeoutMs: parseDuration('--timeout', timeout),
+        ...(fromSequence && { fromSequence }),
+      }
+      await withControlClient(io, flags, async ({ processes }) => {
+        const end = await suggesting({ ENTITY_NOT_FOUND: name }, processes.waitForEnd(name, id, options))
+        if (!flags.json) await write(io.stdout, formatEnd(id, end))
+        await writeJson(io.stdout, flags.json ? end : end.state)
+      })
+    })
+}
+
+/** Follows the pages until it has enough instances, because a filter can leave many of them empty. */
+async function listInstances(io: Io, name: string, { status, idle, ...flags }: Flags): Promise<void> {
+  const limit = parseCount('--limit', flags.limit, 1000)
+  const filter = { ...(status && { status }), ...(idle && { idleMs: idle }) }
+  let list: InstanceList = { aggregateType: '', instances: [], next: flags.after ?? null }
+  await withControlClient(io, flags, async ({ processes }) => {
+    do {
+      const options = { ...filter, limit: limit - list.instances.length, after: list.next ?? '' }
+      const page = await suggesting({ ENTITY_NOT_FOUND: name }, processes.listInstances(name, options))
+      list = { ...page, instances: [...list.instances, ...page.instances] }
+    } while (list.next !== null && list.instances.length < limit)
+  })
+  if (flags.json) return await writeJson(io.stdout, list)
+  const rows = list.instances.map(one => [
+    one.id,
+    one.isParked ? `${one.status}, parked` : one.status,
+    formatDuration(Math.max(0, Date.now() - Date.parse(one.lastStepAt))),
+    ...[one.timers, one.version, one.run].map(value => String(value ?? '')),
+  ])
+  const head = ['instance', 'status', 'idle', 'timers', 'version', 'run']
+  await write(io.stdout, rows.length === 0 ? 'no instances\n' : formatTable(io, head, rows))
+  if (list.next !== null) await write(io.stdout, formatLines([`Continue with --after ${quoted(list.next)}`]))
+}
+
+function formatEnd(id: string, { endedBy, reason, endedAt, pendingCommands }: InstanceEnd): string {
+  if (endedBy === null) return formatLines([`${id} has ended, and its steps were removed.`])
+  return formatLines([
+    `${id} was ended at ${endedAt} by ${endedBy === 'code' ? 'its own code.' : `an operator: ${reason}`}`,
+    pendingCommands.length === 0 ? 'No command is under way.' : 'These commands are still under way:',
+    ...pendingCommands.map(({ command, aggregate }) => `  ${command} to ${aggregateName(aggregate)}`),
+  ])
+}

@@ -1,0 +1,79 @@
+// Reads glyn.yaml from the config directory. Every value is a string, as in an environment variable, so a zone named 01
+// does not become 1.
+import { existsSync, readdirSync, readFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { parseDocument, YAMLError } from 'yaml'
+import { decodeFile } from '../../api/input/decode-text.ts'
+import { findNearest } from '../../api/input/suggest.ts'
+
+/** An invalid setting. */
+export interface Complaint {
+  readonly key: string
+  readonly source: string
+  readonly value: unknown
+  readonly allowed: string
+}
+
+/** Matches file names that were probably meant to be glyn.yaml. */
+const otherFileName = /^glyn([-_]node)?\.(ya?ml|json)$/i
+/**
+ * Matches the space before a key or value. A no-break space there looks like whitespace, but YAML does not treat it as
+ * such.
+ */
+const besideValues = /^[^\S\n]*(?:-[^\S\n]+)?(?:\w+[^\S\n]*:[^\S\n]*)?/gm
+
+/** Returns strings and string lists by key. Appends any problems to `complaints`. */
+export function readGlynYaml(
+  directory: string | null,
+  options: { readonly fileSettings: readonly string[]; readonly complaints: Complaint[] },
+): Record<string, unknown> {
+  if (directory === null) return {}
+  const { fileSettings, complaints } = options
+  const path = join(directory, 'glyn.yaml')
+  const addProblem = (key: string, value: unknown, allowed: string): void => {
+    complaints.push({ key, source: path, value, allowed })
+  }
+  if (!existsSync(path)) {
+    const other = readdirSync(directory).find(name => otherFileName.test(name))
+    if (other !== undefined)
+      complaints.push({ key: 'the settings file', source: directory, value: other, allowed: 'glyn.yaml' })
+    return {}
+  }
+  let content: unknown
+  try {
+    const text = decodeFile(readFileSync(path), 'its text').replaceAll(/\r\n?/g, '\n')
+    const plain = text.replace(besideValues, blanks => blanks.replaceAll(/\p{Zs}/gu, ' '))
+    const document = parseDocument(plain, { schema: 'failsafe', logLevel: 'error' })
+    if (document.errors[0] !== undefined) throw document.errors[0]
+    for (const warning of document.warnings) process.emitWarning(`${path}: ${describe(warning)}`)
+    content = document.toJS() ?? {}
+  } catch (cause) {
+    addProblem('glyn.yaml', describe(cause as Error), 'a YAML file with one setting per line')
+    return {}
+  }
+  if (typeof content !== 'object' || Array.isArray(content)) {
+    addProblem('glyn.yaml', content, 'a YAML file with one setting per line')
+    return {}
+  }
+  const entries = Object.entries(content as object)
+  for (const [key, value] of entries) {
+    if (fileSettings.includes(key)) continue
+    const nearest = findNearest(key, fileSettings)
+    const allowed = nearest === null ? fileSettings.join(', ') : `${nearest} (did you mean that?)`
+    // The line may hold a token, or a URL that YAML has split within its password.
+    const isName = /^[\w .-]+$/.test(key)
+    const isHarmless = isName && !/token|secret|pass|key/i.test(key) && !String(value).includes(':')
+    addProblem(isName ? key : 'a line', isHarmless ? value : '…', allowed)
+  }
+  return Object.fromEntries(entries.filter(([, value]) => !isNothing(value)))
+}
+
+/** The parser's own messages quote the file, which may hold a password. */
+function describe(error: Error): string {
+  if (!(error instanceof YAMLError)) return error.message.replace(/(alias.*?):.*/is, '$1')
+  const [{ line, col }] = error.linePos ?? [{ line: 1, col: 1 }]
+  return `${error.code.toLowerCase().replaceAll('_', ' ')} at line ${line}, column ${col}`
+}
+
+const isNothing = (value: unknown): boolean =>
+  value === null || value === '' || value === '~' || value === 'null'
