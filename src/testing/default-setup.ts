@@ -7,7 +7,7 @@ import { defineHandler } from '../readers/handler/define-handler.ts'
 import { after, cancel, end, type ProcessAction, send } from '../readers/process/actions.ts'
 import { defineProcess } from '../readers/process/define-process.ts'
 import { defineQuery } from '../readers/query/define-query.ts'
-import type { SimulatedClient } from './simulator/client.ts'
+import type { SimulatedClient } from './simulator/clients/client.ts'
 
 interface CounterState {
   readonly total: number

@@ -9,7 +9,7 @@ import { defineHandler } from '../readers/handler/define-handler.ts'
 import { after, again, end, send } from '../readers/process/actions.ts'
 import { defineProcess } from '../readers/process/define-process.ts'
 import { defineQuery } from '../readers/query/define-query.ts'
-import type { SimulatedClient } from './simulator/client.ts'
+import type { SimulatedClient } from './simulator/clients/client.ts'
 
 /** A ticket ends when it is closed, unless it is reopened in time. */
 export const ticket = defineAggregate<

@@ -2,7 +2,7 @@
 import { defineAggregate } from '../core/aggregate/aggregate.ts'
 import type { Command } from '../core/aggregate/command.ts'
 import type { DomainEvent } from '../core/events/event.ts'
-import type { SimulatedClient } from './simulator/client.ts'
+import type { SimulatedClient } from './simulator/clients/client.ts'
 
 interface Secret {
   readonly secret: string | null

@@ -50,15 +50,15 @@ export type { SimulateOptions, SimulateReport } from './simulate.ts'
 export type { ActivityCounts } from './simulator/activities/activity-counts.ts'
 export type { ArchiveCounts } from './simulator/archive/archive-counts.ts'
 export type { ArchiveOptions, ArchivePlan, StorageFaultKind } from './simulator/archive/archive-plan.ts'
-export type { SimulatedClient, SimulatedExecuteOptions, SimulatedState } from './simulator/client.ts'
+export type { SimulatedClient, SimulatedExecuteOptions, SimulatedState } from './simulator/clients/client.ts'
 export {
   type DatabaseFaultKind,
   type DatabasePlan,
   databaseFaultKinds,
 } from './simulator/database/database-plan.ts'
-export type { GrowthStep } from './simulator/growth.ts'
+export { type FaultKind, faultKinds } from './simulator/faults/nemesis.ts'
 export type { Invariant, InvariantView } from './simulator/invariant.ts'
-export { type FaultKind, faultKinds } from './simulator/nemesis.ts'
-export type { Dice } from './simulator/seeded-random.ts'
-export type { SimulatedOutside } from './simulator/simulated-outside.ts'
+export type { GrowthStep } from './simulator/phases/growth.ts'
 export type { SimulationPlan, SimulationReport } from './simulator/simulation-plan.ts'
+export type { Dice } from './simulator/world/seeded-random.ts'
+export type { SimulatedOutside } from './simulator/world/simulated-outside.ts'

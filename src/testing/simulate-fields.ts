@@ -1,8 +1,8 @@
 // The known fields of the options of `simulate`.
 import type { FieldNames } from '../core/code/unknown-fields.ts'
 import type { ArchiveOptions } from './simulator/archive/archive-plan.ts'
-import type { GrowthStep } from './simulator/growth.ts'
 import type { Invariant } from './simulator/invariant.ts'
+import type { GrowthStep } from './simulator/phases/growth.ts'
 
 const archive: FieldNames<ArchiveOptions> = {
   keepLocal: true,

@@ -28,22 +28,22 @@ import { simulateFields } from './simulate-fields.ts'
 import { addActivityCounts } from './simulator/activities/activity-counts.ts'
 import { type ArchiveOptions, drawArchivePlan } from './simulator/archive/archive-plan.ts'
 import { customer, withCustomers } from './simulator/archive/customers.ts'
-import type { SimulatedClient } from './simulator/client.ts'
+import type { SimulatedClient } from './simulator/clients/client.ts'
 import {
   type DatabaseFaultKind,
   databaseFaultKinds,
   drawDatabasePlan,
 } from './simulator/database/database-plan.ts'
-import { hasForkedReaders, marker } from './simulator/forked-readers.ts'
-import type { GrowthStep } from './simulator/growth.ts'
+import { type FaultKind, faultKinds } from './simulator/faults/nemesis.ts'
 import type { Invariant } from './simulator/invariant.ts'
-import { type FaultKind, faultKinds } from './simulator/nemesis.ts'
+import { hasForkedReaders, marker } from './simulator/phases/forked-readers.ts'
+import type { GrowthStep } from './simulator/phases/growth.ts'
+import type { TakenBackup } from './simulator/phases/taken-backup.ts'
 import { checkReleases, type ProcessRelease } from './simulator/releases/releases.ts'
-import { createDice, type Dice } from './simulator/seeded-random.ts'
-import { createSimulatedOutside, type SimulatedOutside } from './simulator/simulated-outside.ts'
 import { runSimulation } from './simulator/simulation.ts'
 import type { SimulationInit, SimulationPlan, SimulationReport } from './simulator/simulation-plan.ts'
-import type { TakenBackup } from './simulator/taken-backup.ts'
+import { createDice, type Dice } from './simulator/world/seeded-random.ts'
+import { createSimulatedOutside, type SimulatedOutside } from './simulator/world/simulated-outside.ts'
 import { warnOfArgument, warnOfDefinition } from './test-warnings.ts'
 
 /** The options of {@link simulate}. Only the seed is required. */

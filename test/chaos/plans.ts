@@ -1,6 +1,6 @@
 // What is broken in which order: the short run, the long one, and two sides that are split.
 import { setTimeout as sleep } from 'node:timers/promises'
-import { seededRandom } from '../../src/testing/simulator/seeded-random.ts'
+import { seededRandom } from '../../src/testing/simulator/world/seeded-random.ts'
 import { combinable, type FaultKind, type FaultReport, faultKinds } from './nemesis.ts'
 import type { ChaosOptions, ChaosWorld } from './run-chaos.ts'
 import { toldMsMax } from './told.ts'

@@ -12,7 +12,7 @@ import { createGatherings } from '../../src/cluster/gathering.ts'
 import { type ErrorCode, GlynError } from '../../src/core/errors.ts'
 import type { Mesh } from '../../src/mesh/mesh.ts'
 import type { Rpc } from '../../src/mesh/rpc.ts'
-import { createDice, type Dice } from '../../src/testing/simulator/seeded-random.ts'
+import { createDice, type Dice } from '../../src/testing/simulator/world/seeded-random.ts'
 
 type Rule = (view: FormingView) => FormingStep
 

@@ -4,7 +4,7 @@ import { sampleIntervalMs } from '../../src/cluster/disk-pace.ts'
 import { createNodePace, type NodePace, outpacedBy, type Resource } from '../../src/cluster/node-pace.ts'
 import { readThreadTimes } from '../../src/machine/thread-times.ts'
 import { createSyncCounter } from '../../src/store/sync-times.ts'
-import { seededRandom } from '../../src/testing/simulator/seeded-random.ts'
+import { seededRandom } from '../../src/testing/simulator/world/seeded-random.ts'
 
 interface Sample {
   readonly ranMs?: number

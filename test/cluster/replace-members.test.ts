@@ -18,7 +18,7 @@ import { controllerPlacement, placementChanges } from '../../src/cluster/wanted-
 import { GlynError } from '../../src/core/errors.ts'
 import { silentLog } from '../../src/core/log.ts'
 import { peerIdOf } from '../../src/core/partitions/replica-id.ts'
-import { seededRandom } from '../../src/testing/simulator/seeded-random.ts'
+import { seededRandom } from '../../src/testing/simulator/world/seeded-random.ts'
 import { createManualClock } from '../mesh/manual-clock.ts'
 import { counter } from '../support/counter.ts'
 import { add, membersOf, required, settle, startCluster, startMember } from '../support/steering.ts'

@@ -1,6 +1,6 @@
 // The form of a sample application and of its workload.
 import type { AnyAggregate, AnyProcess, AnyQuery } from '../../src/testing/index.ts'
-import type { Dice } from '../../src/testing/simulator/seeded-random.ts'
+import type { Dice } from '../../src/testing/simulator/world/seeded-random.ts'
 
 export interface Call {
   readonly aggregate: { readonly type: string; readonly id: string }

@@ -2,7 +2,7 @@
 import { inspect, isDeepStrictEqual } from 'node:util'
 import type { GlynNode } from '../../src/index.ts'
 import { createTestCluster, type TestNodeName } from '../../src/testing/index.ts'
-import { createDice } from '../../src/testing/simulator/seeded-random.ts'
+import { createDice } from '../../src/testing/simulator/world/seeded-random.ts'
 import type { Application, Call, Step } from './application.ts'
 import { essenceOf, keyOf, type Observed, runPlainLog } from './plain-log.ts'
 

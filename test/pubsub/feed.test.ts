@@ -9,7 +9,7 @@ import { createFeed, type Feed } from '../../src/pubsub/feed.ts'
 import { decodeEntries, type TopicMessage } from '../../src/pubsub/topic-message.ts'
 import { createMemoryStore } from '../../src/store/memory/memory-store.ts'
 import type { LocalStore } from '../../src/store/store.ts'
-import { seededRandom } from '../../src/testing/simulator/seeded-random.ts'
+import { seededRandom } from '../../src/testing/simulator/world/seeded-random.ts'
 import { realClock, until } from '../mesh/real-clock.ts'
 import { entryAt } from './entries.ts'
 

@@ -1,6 +1,6 @@
 // Seeded runs of a whole group under faults. RAFT_SEEDS=5000 runs more, RAFT_SEED=17 runs one and prints its steps.
 import type { Test } from 'tap'
-import { seededRandom } from '../../src/testing/simulator/seeded-random.ts'
+import { seededRandom } from '../../src/testing/simulator/world/seeded-random.ts'
 import { type RandomClusterReport, runRandomCluster } from './random-cluster.ts'
 
 export function checkRandomClusters(t: Test, defaultCount: number): void {

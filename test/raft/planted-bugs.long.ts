@@ -1,7 +1,7 @@
 // Proof that the random cluster sees: each planted bug must be found.
 import t from 'tap'
 import { type RaftRules, raftRules } from '../../src/raft/rules.ts'
-import { seededRandom } from '../../src/testing/simulator/seeded-random.ts'
+import { seededRandom } from '../../src/testing/simulator/world/seeded-random.ts'
 import { type DriverBug, runRandomCluster } from './random-cluster.ts'
 
 interface PlantedBug {

@@ -27,7 +27,7 @@ import type {
   Raft,
   RaftOptions,
 } from '../../src/raft/raft.ts'
-import { seededRandom } from '../../src/testing/simulator/seeded-random.ts'
+import { seededRandom } from '../../src/testing/simulator/world/seeded-random.ts'
 import { createDisk, openRaft, type ReplicaDisk, writeToDisk } from './replica-disk.ts'
 
 interface ScriptNode {

@@ -6,7 +6,7 @@ import { bootstrapEntry } from '../../src/raft/create-raft.ts'
 import { type Entry, genesisHash } from '../../src/raft/entry.ts'
 import type { RaftMessage } from '../../src/raft/message.ts'
 import type { Raft, RaftOptions, Ready } from '../../src/raft/raft.ts'
-import { seededRandom } from '../../src/testing/simulator/seeded-random.ts'
+import { seededRandom } from '../../src/testing/simulator/world/seeded-random.ts'
 import { createDisk, hashEntry, openRaft, type ReplicaDisk, writeToDisk } from './replica-disk.ts'
 
 const options: RaftOptions = {

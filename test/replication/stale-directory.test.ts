@@ -8,7 +8,7 @@ import { createRpc } from '../../src/mesh/create-rpc.ts'
 import { createStaleDirectoryWatch, isStaleDirectory } from '../../src/replication/stale-directory.ts'
 import { createMemoryStore } from '../../src/store/memory/memory-store.ts'
 import type { LocalStore } from '../../src/store/store.ts'
-import { copyOf } from '../../src/testing/simulator/simulated-disk.ts'
+import { copyOf } from '../../src/testing/simulator/world/simulated-disk.ts'
 import { counter } from '../support/counter.ts'
 import {
   add,

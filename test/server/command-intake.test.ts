@@ -2,7 +2,7 @@
 import t from 'tap'
 import { isEarlyRefusal } from '../../src/core/errors.ts'
 import { createCommandIntake } from '../../src/server/command-intake.ts'
-import { createVirtualTime } from '../../src/testing/simulator/virtual-time.ts'
+import { createVirtualTime } from '../../src/testing/simulator/world/virtual-time.ts'
 
 const count = 100
 

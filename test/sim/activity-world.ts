@@ -14,8 +14,8 @@ import type {
   SimulatedOutside,
   SimulateOptions,
 } from '../../src/testing/index.ts'
-import { faultKinds } from '../../src/testing/simulator/nemesis.ts'
-import { createDice } from '../../src/testing/simulator/seeded-random.ts'
+import { faultKinds } from '../../src/testing/simulator/faults/nemesis.ts'
+import { createDice } from '../../src/testing/simulator/world/seeded-random.ts'
 import { createProvider } from './fake-provider.ts'
 
 /** Stores every command as an event, and detects no duplicate, so that the invariants can. */

@@ -1,7 +1,7 @@
 // The world `archive` of `npm run sim`: an archive, a key copy and `--keep-local`, under the usual faults and those of object stores.
 import type { SimulateOptions } from '../../src/testing/simulate.ts'
-import { faultKinds } from '../../src/testing/simulator/nemesis.ts'
-import { createDice } from '../../src/testing/simulator/seeded-random.ts'
+import { faultKinds } from '../../src/testing/simulator/faults/nemesis.ts'
+import { createDice } from '../../src/testing/simulator/world/seeded-random.ts'
 
 export function archiveWorld(seed: number): SimulateOptions {
   const dice = createDice(seed).apart('world')

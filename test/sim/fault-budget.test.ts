@@ -1,9 +1,9 @@
 // The simulator destroys no disk whose loss only `recover` could repair.
 import t from 'tap'
-import { createFleet } from '../../src/testing/simulator/fleet.ts'
-import { createNemesis } from '../../src/testing/simulator/nemesis.ts'
-import { createDice } from '../../src/testing/simulator/seeded-random.ts'
-import { createVirtualTime } from '../../src/testing/simulator/virtual-time.ts'
+import { createNemesis } from '../../src/testing/simulator/faults/nemesis.ts'
+import { createFleet } from '../../src/testing/simulator/world/fleet.ts'
+import { createDice } from '../../src/testing/simulator/world/seeded-random.ts'
+import { createVirtualTime } from '../../src/testing/simulator/world/virtual-time.ts'
 
 const two = ['a', 'b']
 const three = ['a', 'b', 'c']

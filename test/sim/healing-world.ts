@@ -2,7 +2,7 @@
 import { defineQuery } from '../../src/readers/query/define-query.ts'
 import { counter, totals } from '../../src/testing/default-setup.ts'
 import type { SimulateOptions } from '../../src/testing/simulate.ts'
-import { createDice } from '../../src/testing/simulator/seeded-random.ts'
+import { createDice } from '../../src/testing/simulator/world/seeded-random.ts'
 
 const lines = defineQuery({
   name: 'lines',

@@ -14,7 +14,7 @@ import {
 } from '../../src/index.ts'
 import { addLoadAndQuery, counter, tally, totals } from '../../src/testing/default-setup.ts'
 import type { SimulateOptions } from '../../src/testing/simulate.ts'
-import { createDice } from '../../src/testing/simulator/seeded-random.ts'
+import { createDice } from '../../src/testing/simulator/world/seeded-random.ts'
 
 type Added = DomainEvent<'Added', { readonly by: number }>
 

@@ -4,7 +4,7 @@ import t from 'tap'
 import { defineQuery } from '../../src/readers/query/define-query.ts'
 import { counter, totals } from '../../src/testing/default-setup.ts'
 import { simulate } from '../../src/testing/simulate.ts'
-import type { SimulatedClient } from '../../src/testing/simulator/client.ts'
+import type { SimulatedClient } from '../../src/testing/simulator/clients/client.ts'
 import { hangDeadlineMs } from '../support/hang-deadline.ts'
 import './port-rules.ts'
 

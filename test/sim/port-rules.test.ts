@@ -1,7 +1,7 @@
 // The port rules report each kind of violation, and nothing within their limits.
 import t from 'tap'
 import { GlynError } from '../../src/core/errors.ts'
-import { createVirtualTime } from '../../src/testing/simulator/virtual-time.ts'
+import { createVirtualTime } from '../../src/testing/simulator/world/virtual-time.ts'
 import { repeat } from '../../src/time/waiting.ts'
 import { createRules } from './port-rules.ts'
 

@@ -3,8 +3,8 @@ import type { Cadence, Clock } from '../../src/core/clock.ts'
 import { hasCode } from '../../src/core/errors.ts'
 import { HistoryOffloaded } from '../../src/core/history/history-offloaded.ts'
 import { startNode } from '../../src/node/start-node.ts'
-import { virtualNodes } from '../../src/testing/simulator/virtual-start.ts'
-import type { VirtualTime } from '../../src/testing/simulator/virtual-time.ts'
+import { virtualNodes } from '../../src/testing/simulator/world/virtual-start.ts'
+import type { VirtualTime } from '../../src/testing/simulator/world/virtual-time.ts'
 
 /** A short pause that began before the stop may run out, so that its caller gets an answer. */
 export const windDownMs = 1000

@@ -1,6 +1,6 @@
 // The simulator's check of timers that fire while their process manager is paused.
 import t from 'tap'
-import { createProcessPauses } from '../../src/testing/simulator/process-pauses.ts'
+import { createProcessPauses } from '../../src/testing/simulator/faults/process-pauses.ts'
 import { createManualClock } from '../mesh/manual-clock.ts'
 
 /** Pauses at 1 ms, and then fires a timer with this deadline. */

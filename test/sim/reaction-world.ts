@@ -3,8 +3,8 @@
 import type { EventFilter } from '../../src/core/events/event-filter.ts'
 import { defineHandler } from '../../src/readers/handler/define-handler.ts'
 import type { SimulateOptions } from '../../src/testing/simulate.ts'
-import { createDice } from '../../src/testing/simulator/seeded-random.ts'
-import type { SimulatedOutside } from '../../src/testing/simulator/simulated-outside.ts'
+import { createDice } from '../../src/testing/simulator/world/seeded-random.ts'
+import type { SimulatedOutside } from '../../src/testing/simulator/world/simulated-outside.ts'
 
 const handlerOf = (name: string, filter: EventFilter, options: object = {}) =>
   defineHandler({ name, filter, startFrom: 'beginning', handle() {}, ...options })

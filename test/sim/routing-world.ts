@@ -3,7 +3,7 @@
 import { type AnyQuery, defineQuery } from '../../src/readers/query/define-query.ts'
 import { totals } from '../../src/testing/default-setup.ts'
 import type { SimulateOptions } from '../../src/testing/simulate.ts'
-import { createDice } from '../../src/testing/simulator/seeded-random.ts'
+import { createDice } from '../../src/testing/simulator/world/seeded-random.ts'
 
 /** The simulator checks what a query receives, so the query need not store anything. */
 const reading = (name: string, fields: Partial<AnyQuery>): AnyQuery =>

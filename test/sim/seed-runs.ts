@@ -1,5 +1,5 @@
 // Chooses what `npm run sim` runs: the seeds, and a world and an engine for each.
-import { createDice } from '../../src/testing/simulator/seeded-random.ts'
+import { createDice } from '../../src/testing/simulator/world/seeded-random.ts'
 import { type Engine, raftWorlds, type WorldName, worlds } from './worlds.ts'
 
 export interface Setting {

@@ -2,7 +2,7 @@
 // `node seeds-until-found.ts <seeds> [<options of the simulation, as JSON> [true: purses [<world> [false: no port rules]]]]` prints one line of JSON.
 import { startNode } from '../../src/node/start-node.ts'
 import { type SimulateOptions, simulate } from '../../src/testing/index.ts'
-import { virtualNodes } from '../../src/testing/simulator/virtual-start.ts'
+import { virtualNodes } from '../../src/testing/simulator/world/virtual-start.ts'
 import { purses } from './purses.ts'
 import { optionsOf, type WorldName } from './worlds.ts'
 

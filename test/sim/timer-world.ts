@@ -2,7 +2,7 @@
 import { after, again, at, cancel, defineProcess, every, send } from '../../src/index.ts'
 import { addEverywhere, counter, tally, totals } from '../../src/testing/default-setup.ts'
 import type { SimulateOptions } from '../../src/testing/simulate.ts'
-import { createDice } from '../../src/testing/simulator/seeded-random.ts'
+import { createDice } from '../../src/testing/simulator/world/seeded-random.ts'
 
 const count = (id: string) => send('tally', id, { type: 'Count', data: { by: 1 } })
 const inMs = (event, ms: number) => new Date(Date.parse(event.time) + ms)

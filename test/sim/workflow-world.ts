@@ -2,7 +2,7 @@
 import { defineProcess, send } from '../../src/index.ts'
 import { counter, tally, totals } from '../../src/testing/default-setup.ts'
 import type { SimulateOptions } from '../../src/testing/simulate.ts'
-import { createDice } from '../../src/testing/simulator/seeded-random.ts'
+import { createDice } from '../../src/testing/simulator/world/seeded-random.ts'
 
 const common = { startFrom: 'beginning', emptyState: { events: 0 } } as const
 /** These ids cover all three partitions. */

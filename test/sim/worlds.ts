@@ -1,7 +1,7 @@
 // The worlds of `npm run sim -- --world <name>`. Each fixes some options that the seed would otherwise choose.
 
 import type { SimulateOptions } from '../../src/testing/simulate.ts'
-import { createDice } from '../../src/testing/simulator/seeded-random.ts'
+import { createDice } from '../../src/testing/simulator/world/seeded-random.ts'
 import { healingWorld } from './healing-world.ts'
 
 function smallCluster(seed: number): SimulateOptions {

@@ -6,7 +6,7 @@ import { cutsAggregate, cutsPartition, markEvery, newReaches } from '../../src/c
 import type { Positions } from '../../src/core/history/position.ts'
 import { findPassed } from '../../src/store/find-passed.ts'
 import { createOrderedReader, type OrderedReader } from '../../src/store/ordered-reader.ts'
-import { createDice, type Dice } from '../../src/testing/simulator/seeded-random.ts'
+import { createDice, type Dice } from '../../src/testing/simulator/world/seeded-random.ts'
 
 const partitions = [1, 2, 3, 4]
 

@@ -15,7 +15,7 @@ import { systemClock } from '../../src/platform/system-clock.ts'
 import { defineQuery } from '../../src/readers/query/define-query.ts'
 import { createMemoryKeyStore } from '../../src/store/memory/memory-key-store.ts'
 import { createMemoryStore } from '../../src/store/memory/memory-store.ts'
-import { seededRandom } from '../../src/testing/simulator/seeded-random.ts'
+import { seededRandom } from '../../src/testing/simulator/world/seeded-random.ts'
 import { eventually } from './eventually.ts'
 
 /** Rejects a command that would take the total above 1000. `AddTwice` emits two events in one entry. */

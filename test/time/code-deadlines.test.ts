@@ -1,6 +1,6 @@
 import t from 'tap'
-import { createSimulatedProcess } from '../../src/testing/simulator/simulated-process.ts'
-import { createVirtualTime } from '../../src/testing/simulator/virtual-time.ts'
+import { createSimulatedProcess } from '../../src/testing/simulator/world/simulated-process.ts'
+import { createVirtualTime } from '../../src/testing/simulator/world/virtual-time.ts'
 import { codeDeadlines } from '../../src/time/code-deadlines.ts'
 
 /** Returns when a deadline of 10 s expires, on a clock that is paused between these times. */

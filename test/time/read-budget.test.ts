@@ -1,7 +1,7 @@
 // The read budget, on a clock that pages and commands advance by the time that they take.
 import t from 'tap'
 import { budgetedFeed } from '../../src/pubsub/budgeted-feed.ts'
-import { createVirtualTime } from '../../src/testing/simulator/virtual-time.ts'
+import { createVirtualTime } from '../../src/testing/simulator/world/virtual-time.ts'
 import { createReadBudget } from '../../src/time/read-budget.ts'
 import { pause } from '../../src/time/waiting.ts'
 

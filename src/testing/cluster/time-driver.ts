@@ -3,7 +3,7 @@
 import { nextTick } from 'node:process'
 import type { Cancel } from '../../core/clock.ts'
 import { nativeImmediate, nativeMicrotask } from '../../time/native-timers.ts'
-import type { VirtualTime } from '../simulator/virtual-time.ts'
+import type { VirtualTime } from '../simulator/world/virtual-time.ts'
 
 export interface TimeDriver {
   /** Runs virtual time until the promise settles, and returns its result. */

@@ -1,5 +1,5 @@
 // The invariants that users define for their aggregates, and the view of the committed state on which they are checked.
-import type { CommitOracle } from './commit-oracle.ts'
+import type { CommitOracle } from './checks/commit-oracle.ts'
 
 /** A condition that must hold after every committed command. */
 export interface Invariant {

@@ -1,9 +1,9 @@
 // The state that all parts of one run share: virtual time, the trace, the network and the first violation.
 import type { Position } from '../../core/history/position.ts'
-import { createSimulatedNetwork, type SimulatedNetwork } from './simulated-network.ts'
 import type { SimulationInit } from './simulation-plan.ts'
 import { createTrace, type Trace, type TraceSubject } from './trace.ts'
-import { createVirtualTime, type VirtualTime } from './virtual-time.ts'
+import { createSimulatedNetwork, type SimulatedNetwork } from './world/simulated-network.ts'
+import { createVirtualTime, type VirtualTime } from './world/virtual-time.ts'
 
 export const scope = 'simulation'
 

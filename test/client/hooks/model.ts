@@ -2,7 +2,7 @@
 // "order" (edits take effect in order), "once" (a second click does not act twice) or "user" (users share nothing).
 import assert from 'node:assert/strict'
 import { randomUUID } from 'node:crypto'
-import { seededRandom } from '../../../src/testing/simulator/seeded-random.ts'
+import { seededRandom } from '../../../src/testing/simulator/world/seeded-random.ts'
 import { add } from '../users-node.ts'
 import { openPage } from './virtual-page.ts'
 

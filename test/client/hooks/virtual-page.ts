@@ -4,8 +4,8 @@ import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { build } from 'esbuild'
 import { readServerSentEvents } from '../../../src/client/server-sent-events.ts'
-import { seededRandom } from '../../../src/testing/simulator/seeded-random.ts'
-import { createVirtualTime } from '../../../src/testing/simulator/virtual-time.ts'
+import { seededRandom } from '../../../src/testing/simulator/world/seeded-random.ts'
+import { createVirtualTime } from '../../../src/testing/simulator/world/virtual-time.ts'
 import { checkout } from '../../support/test-files.ts'
 
 /** Bundles the code of a page. `bug` replaces a text in one file of src/client. */

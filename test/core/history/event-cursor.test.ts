@@ -3,7 +3,7 @@ import t from 'tap'
 import type { EventEnvelope } from '../../../src/core/events/event.ts'
 import { createEventCursor } from '../../../src/core/history/event-cursor.ts'
 import { parseToken } from '../../../src/core/history/token.ts'
-import { createDice } from '../../../src/testing/simulator/seeded-random.ts'
+import { createDice } from '../../../src/testing/simulator/world/seeded-random.ts'
 
 /** Partition → how many events its entries 1, 2, … have. */
 const histories = new Map([

@@ -10,7 +10,7 @@ import {
   stagesOf,
   toCut,
 } from '../../../src/core/history/event-order.ts'
-import { createDice, type Dice } from '../../../src/testing/simulator/seeded-random.ts'
+import { createDice, type Dice } from '../../../src/testing/simulator/world/seeded-random.ts'
 
 type Cut = { readonly index: number; readonly reaches: readonly Reach[] }
 

@@ -7,7 +7,7 @@ import {
   parseToken,
   tokenOf,
 } from '../../../src/core/history/token.ts'
-import { createDice } from '../../../src/testing/simulator/seeded-random.ts'
+import { createDice } from '../../../src/testing/simulator/world/seeded-random.ts'
 
 t.test('a token says partition and index, and positions come back from it', async t => {
   t.equal(tokenOf({ partition: 3, index: 17 }), '3:17')

@@ -5,7 +5,7 @@ import { dirname, join } from 'node:path'
 import { isDeepStrictEqual } from 'node:util'
 import t from 'tap'
 import { createControlClient } from '../../../src/client/control-client.ts'
-import { createDice } from '../../../src/testing/simulator/seeded-random.ts'
+import { createDice } from '../../../src/testing/simulator/world/seeded-random.ts'
 import { createWorkplace, eventually } from '../../e2e/real-node.ts'
 import { seed } from '../../support/seed.ts'
 import {

@@ -2,7 +2,7 @@
 import t from 'tap'
 import { compareWithArchive } from '../../../src/features/recovery/compare-archive.ts'
 import { planRecovery, recover } from '../../../src/features/recovery/index.ts'
-import { copyOf } from '../../../src/testing/simulator/simulated-disk.ts'
+import { copyOf } from '../../../src/testing/simulator/world/simulated-disk.ts'
 import { charge, ids, optionsOf, pay, payAll, record } from '../../readers/activity/orders.ts'
 import { settle, startMember } from '../../support/steering.ts'
 import { onVirtualTime, type World } from '../../support/virtual-cluster.ts'

@@ -10,7 +10,7 @@ import type { FollowInit } from '../../../src/features/subscriptions/follow-feed
 import { subscribeToFeed } from '../../../src/features/subscriptions/subscription.ts'
 import type { Feed } from '../../../src/pubsub/feed.ts'
 import { createLiveTail, type LiveTail } from '../../../src/pubsub/live-tail.ts'
-import { createDice } from '../../../src/testing/simulator/seeded-random.ts'
+import { createDice } from '../../../src/testing/simulator/world/seeded-random.ts'
 import { createTurns } from '../../../src/time/turns.ts'
 import { createManualClock } from '../../mesh/manual-clock.ts'
 

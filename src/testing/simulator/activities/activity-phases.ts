@@ -1,9 +1,9 @@
 // What the simulator does so that activities can finish: it resumes them after a restore, and skips to the end of
 // `giveUpAfter` if their calls keep failing.
-import { createOperator, type OperatorInit } from '../operator.ts'
-import { clocksApartMs, type Phases } from '../phases.ts'
-import { trueTimeMs } from '../simulated-outside.ts'
+import { createOperator, type OperatorInit } from '../clients/operator.ts'
+import { clocksApartMs, type Phases } from '../phases/phases.ts'
 import type { Trace } from '../trace.ts'
+import { trueTimeMs } from '../world/simulated-outside.ts'
 import type { ActivityWatch } from './activity-watch.ts'
 
 /** The workload runs for this long without faults. The activities of a restored cluster stay paused meanwhile. */

@@ -8,7 +8,7 @@ import type { RefusedCommand } from '../../../readers/dead-letters/refused-comma
 import { outputAgainId, outputId } from '../../../readers/process/derived-id.ts'
 import { processOf } from '../../../readers/process/process-aggregate.ts'
 import { targetFaults } from '../../../readers/process/process-sends.ts'
-import { type CommitOracle, hasEnded } from '../commit-oracle.ts'
+import { type CommitOracle, hasEnded } from '../checks/commit-oracle.ts'
 import type { TraceSubject } from '../trace.ts'
 
 export interface WatchedCommand {

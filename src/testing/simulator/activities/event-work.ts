@@ -4,7 +4,7 @@ import type { StoredEvent } from '../../../core/events/record.ts'
 import { durationMs } from '../../../core/text/delay.ts'
 import type { ActivityStep } from '../../../readers/activity/activity-steps.ts'
 import type { NormalHandler } from '../../../readers/handler/define-handler.ts'
-import type { SimulatedProcess } from '../simulated-process.ts'
+import type { SimulatedProcess } from '../world/simulated-process.ts'
 import type { WatchedCommand } from './command-watch.ts'
 
 /** A committed result or page. */

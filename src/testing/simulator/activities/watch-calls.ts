@@ -7,8 +7,8 @@ import type {
   ActivityResult,
   AnyActivity,
 } from '../../../readers/activity/define-activity.ts'
-import type { SimulatedProcess } from '../simulated-process.ts'
 import type { TraceSubject } from '../trace.ts'
+import type { SimulatedProcess } from '../world/simulated-process.ts'
 import type { ActivityCounts } from './activity-counts.ts'
 import { contentOf, deadlineOf, type EventWork } from './event-work.ts'
 

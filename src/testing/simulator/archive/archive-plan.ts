@@ -1,7 +1,7 @@
 // The archive options of a simulation, and how the seed chooses the omitted ones.
 import { GlynError } from '../../../core/errors.ts'
-import type { FaultKind } from '../nemesis.ts'
-import type { Dice } from '../seeded-random.ts'
+import type { FaultKind } from '../faults/nemesis.ts'
+import type { Dice } from '../world/seeded-random.ts'
 
 /** The faults of the archive and the key location. */
 export const storageFaultKinds = [

@@ -2,7 +2,7 @@
 import { defineAggregate } from '../../../core/aggregate/aggregate.ts'
 import type { Command } from '../../../core/aggregate/command.ts'
 import type { DomainEvent } from '../../../core/events/event.ts'
-import type { SimulatedClient } from '../client.ts'
+import type { SimulatedClient } from '../clients/client.ts'
 
 type Registered = DomainEvent<'Registered', { readonly name: string }>
 

@@ -4,7 +4,7 @@ import type { Clock } from '../../../core/clock.ts'
 import { GlynError } from '../../../core/errors.ts'
 import type { ObjectStore } from '../../../features/archive/index.ts'
 import { pause } from '../../../time/waiting.ts'
-import type { Dice } from '../seeded-random.ts'
+import type { Dice } from '../world/seeded-random.ts'
 import { createMemoryBucket } from './memory-bucket.ts'
 
 export interface BucketHealth {

@@ -1,7 +1,7 @@
 // What must hold with `--keep-local`: offloaded events stay readable, and a voter keeps a full copy of each partition or `status` says that none does.
 import { peerIdOf } from '../../../core/partitions/replica-id.ts'
-import type { CommitOracle } from '../commit-oracle.ts'
-import type { RunningNode, SimulatedNode } from '../simulated-node.ts'
+import type { CommitOracle } from '../checks/commit-oracle.ts'
+import type { RunningNode, SimulatedNode } from '../world/simulated-node.ts'
 import type { OffloadingDisk } from './offloading-disk.ts'
 
 const pageEvents = 50

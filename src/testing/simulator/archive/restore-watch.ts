@@ -5,10 +5,10 @@ import type { Positions } from '../../../core/history/position.ts'
 import type { Log } from '../../../core/log.ts'
 import { controllerPartition } from '../../../core/partitions/partition-of.ts'
 import { repeat } from '../../../time/waiting.ts'
-import type { CommitOracle } from '../commit-oracle.ts'
-import type { Ledger } from '../ledger.ts'
-import type { SimulatedNode } from '../simulated-node.ts'
+import type { CommitOracle } from '../checks/commit-oracle.ts'
+import type { Ledger } from '../checks/ledger.ts'
 import type { Trace } from '../trace.ts'
+import type { SimulatedNode } from '../world/simulated-node.ts'
 import type { FaultyBucket } from './faulty-bucket.ts'
 import {
   findLostEntry,

@@ -1,8 +1,8 @@
 // Breaks the archive and the key location, as the seed decides, and heals them.
 import { parseObject } from '../../../features/archive/index.ts'
-import type { Dice } from '../seeded-random.ts'
 import type { Trace } from '../trace.ts'
-import type { VirtualTime } from '../virtual-time.ts'
+import type { Dice } from '../world/seeded-random.ts'
+import type { VirtualTime } from '../world/virtual-time.ts'
 import type { StorageFaultKind } from './archive-plan.ts'
 import { type BucketHealth, type Damage, type FaultyBucket, healthyBucket } from './faulty-bucket.ts'
 

@@ -12,7 +12,7 @@ import type { KeyStore } from '../../../store/key-store.ts'
 import { createMemoryKeyStore } from '../../../store/memory/memory-key-store.ts'
 import { createMemoryStore } from '../../../store/memory/memory-store.ts'
 import type { LocalStore } from '../../../store/store.ts'
-import { type CommitOracle, sameBytes } from '../commit-oracle.ts'
+import { type CommitOracle, sameBytes } from '../checks/commit-oracle.ts'
 import { createMemoryBucket } from './memory-bucket.ts'
 
 /** Copies of the objects of both locations. */

@@ -1,8 +1,9 @@
 // Injects the faults of the database one after another, independently of those of the nodes and the mesh.
-import type { Fleet } from '../fleet.ts'
-import type { Dice } from '../seeded-random.ts'
+
 import type { Trace } from '../trace.ts'
-import type { VirtualTime } from '../virtual-time.ts'
+import type { Fleet } from '../world/fleet.ts'
+import type { Dice } from '../world/seeded-random.ts'
+import type { VirtualTime } from '../world/virtual-time.ts'
 import type { DatabaseFaultKind } from './database-plan.ts'
 import type { LinkFault } from './simulated-connections.ts'
 

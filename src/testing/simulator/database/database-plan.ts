@@ -1,6 +1,6 @@
 // The part of a plan that applies if a database commits the log, and how the seed chooses it.
 import { defaultLogTiming } from '../../../log-engine/log-timing.ts'
-import type { Dice } from '../seeded-random.ts'
+import type { Dice } from '../world/seeded-random.ts'
 
 /** The faults that the simulator can inject with `engine: 'database'`, in addition to those of nodes and of the mesh. */
 export const databaseFaultKinds = [

@@ -8,8 +8,8 @@ import type { MemoryLogTables } from '../../../log-engine/memory/memory-log-stor
 import { type Entry, isKnownHash } from '../../../raft/entry.ts'
 import { needsNext } from '../../../store/sent-entries.ts'
 import type { LocalStore } from '../../../store/store.ts'
-import { type CommitOracle, sameBytes } from '../commit-oracle.ts'
-import type { EngineWatch } from '../engine-watch.ts'
+import { type CommitOracle, sameBytes } from '../checks/commit-oracle.ts'
+import type { EngineWatch } from '../checks/engine-watch.ts'
 import type { Trace, TraceSubject } from '../trace.ts'
 import type { StatementObserver } from './simulated-connections.ts'
 

@@ -1,9 +1,9 @@
 // The connections between the nodes and their databases. A statement travels, takes effect at one instant, and its reply
 // travels back. Either trip can be slow or fail, and a statement that was sent outlives its deadline and its process.
 import { GlynError } from '../../../core/errors.ts'
-import type { Dice } from '../seeded-random.ts'
-import type { SimulatedProcess } from '../simulated-process.ts'
-import type { VirtualTime } from '../virtual-time.ts'
+import type { Dice } from '../world/seeded-random.ts'
+import type { SimulatedProcess } from '../world/simulated-process.ts'
+import type { VirtualTime } from '../world/virtual-time.ts'
 
 const lateMsMax = 6000
 

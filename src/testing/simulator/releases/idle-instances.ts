@@ -4,8 +4,8 @@ import type { GlynNode } from '../../../api/glyn-node.ts'
 import { versionOf } from '../../../readers/process/define-migrations.ts'
 import type { InstanceState } from '../../../readers/process/instance-state.ts'
 import { instanceType } from '../../../readers/process/process-aggregate.ts'
-import { type CommitOracle, hasEnded } from '../commit-oracle.ts'
-import { createOperator, type OperatorInit } from '../operator.ts'
+import { type CommitOracle, hasEnded } from '../checks/commit-oracle.ts'
+import { createOperator, type OperatorInit } from '../clients/operator.ts'
 import type { ProcessRelease } from './releases.ts'
 
 /** The pauses are long, so that most instances are still migrated by an event or a timer. */

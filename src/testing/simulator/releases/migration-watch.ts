@@ -14,7 +14,7 @@ import type { InstanceState, Reacted } from '../../../readers/process/instance-s
 import { type InstanceTimer, storedSend } from '../../../readers/process/instance-timers.ts'
 import { showTime, timeOf } from '../../../readers/process/move-timer.ts'
 import { processOf, reactedType } from '../../../readers/process/process-aggregate.ts'
-import type { AggregateHistory, CommitOracle } from '../commit-oracle.ts'
+import type { AggregateHistory, CommitOracle } from '../checks/commit-oracle.ts'
 import type { TraceSubject } from '../trace.ts'
 import type { ProcessRelease } from './releases.ts'
 import type { Rollouts } from './rollouts.ts'

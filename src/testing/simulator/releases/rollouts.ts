@@ -2,11 +2,11 @@
 // nodes or from all of them, so that a rollback also races with the activation.
 import { activeVersionOf, fullMembers } from '../../../cluster/process-versions.ts'
 import { versionOf } from '../../../readers/process/define-migrations.ts'
-import type { Fleet } from '../fleet.ts'
-import type { Dice } from '../seeded-random.ts'
-import type { SimulatedNode } from '../simulated-node.ts'
 import type { Trace } from '../trace.ts'
-import type { VirtualTime } from '../virtual-time.ts'
+import type { Fleet } from '../world/fleet.ts'
+import type { Dice } from '../world/seeded-random.ts'
+import type { SimulatedNode } from '../world/simulated-node.ts'
+import type { VirtualTime } from '../world/virtual-time.ts'
 import { type ProcessRelease, versionIn } from './releases.ts'
 
 const pollIntervalMs = 100

@@ -1,0 +1,85 @@
+// Checks that no answer is partial: a read model that answers has processed every entry that was committed before the
+// read model was created.
+import type { Database } from 'better-sqlite3'
+import { hasCode, isGlynError } from '../../../core/errors.ts'
+import type { AnyQuery } from '../../../readers/query/define-query.ts'
+import type { RunningNode, SimulatedNode } from '../world/simulated-node.ts'
+import type { VirtualTime } from '../world/virtual-time.ts'
+import type { CommitOracle } from './commit-oracle.ts'
+
+export interface AnswerWatchInit {
+  readonly time: VirtualTime
+  readonly nodes: () => readonly SimulatedNode[]
+  readonly violated: (text: string) => void
+  readonly isOver: () => boolean
+}
+
+interface Gap {
+  readonly partition: number
+  readonly reached: number
+  readonly committed: number
+}
+
+const question = 'simulatedGaps'
+const pollIntervalMs = 20
+const timeoutMs = 5000
+
+/** Wraps a query so that it records the heads when its read model is created, and can report those it has not reached. */
+export function withGapReport(query: AnyQuery, oracle: CommitOracle, partitions: number): AnyQuery {
+  const findGaps = (database: Database): unknown =>
+    database
+      .prepare(
+        `select partition, coalesce(position, 0) as reached, committed
+           from simulated_start left join glyn_checkpoint using (partition) where reached < committed`,
+      )
+      .all()
+  return {
+    ...query,
+    init(database: Database) {
+      const heads = Array.from({ length: partitions }, (_, at) => `(${at + 1}, ${oracle.log(at + 1).length})`)
+      database.exec(
+        `create table if not exists simulated_start (partition integer primary key, committed integer not null);
+         insert or ignore into simulated_start values ${heads.join(', ')}`,
+      )
+      query.init?.(database)
+    },
+    answer: { ...query.answer, [question]: findGaps },
+  }
+}
+
+/** Asks each query of each new process until it answers. The first answer is the one most likely to be partial. */
+export function startAnswerWatch(init: AnswerWatchInit): void {
+  /** The queries that have answered or are being asked. */
+  const asked = new WeakMap<RunningNode, Set<string>>()
+
+  async function ask(node: SimulatedNode, name: string, names: Set<string>): Promise<void> {
+    names.add(name)
+    try {
+      const answer = await node.call(({ api }) => api.query(name, question, {}, { timeoutMs }))
+      for (const { partition, reached, committed } of answer as readonly Gap[])
+        init.violated(
+          `query ${name} on ${node.peerId} gave a partial answer: it was at entry ${reached} of partition ${partition}, and ${committed} were committed before its read model was created`,
+        )
+    } catch (error) {
+      names.delete(name)
+      const isExpected =
+        isGlynError(error) &&
+        (error.retryable || hasCode(error, 'QUERY_FAILED', 'SHUTTING_DOWN', 'MEMBER_REMOVED'))
+      if (!isExpected) init.violated(`a question to query ${name} failed permanently: ${String(error)}`)
+    }
+  }
+
+  function poll(): void {
+    if (init.isOver()) return
+    init.time.after(pollIntervalMs, poll)
+    for (const node of init.nodes()) {
+      const { running } = node
+      if (running === undefined || node.state !== 'ready') continue
+      const names = asked.get(running) ?? new Set()
+      asked.set(running, names)
+      for (const { name } of running.queries.host.reads()) if (!names.has(name)) void ask(node, name, names)
+    }
+  }
+
+  poll()
+}

@@ -1,0 +1,57 @@
+// Tracks the holder of each claim (unique value) from the committed events. A claim has one holder at a time, and a
+// command may be rejected for a claim only if another aggregate held it.
+import type { AnyAggregate } from '../../../core/aggregate/aggregate.ts'
+import { aggregateName } from '../../../core/aggregate/aggregate-name.ts'
+import { claimsOf } from '../../../core/aggregate/claims.ts'
+import { type AggregateHistory, hasEnded } from './commit-oracle.ts'
+
+interface Holding {
+  readonly by: string
+  /** The interval in which the claim was held, counted in commits of aggregates that have claims. */
+  readonly from: number
+  to: number
+}
+
+export class ClaimWatch {
+  /** The holdings of each claim, oldest first. */
+  readonly #holdings = new Map<string, Holding[]>()
+  readonly #claims = new Map<string, readonly string[]>()
+  #commits = 0
+
+  /** The current logical time: the number of commits so far. */
+  get now(): number {
+    return this.#commits
+  }
+
+  /** Records a commit. Returns the violation, or null. */
+  committed(definition: AnyAggregate, history: AggregateHistory): string | null {
+    const { key, states } = history
+    if (definition.claims === undefined) return null
+    const by = aggregateName(key)
+    const before = this.#claims.get(by) ?? []
+    const after = hasEnded(history) ? [] : claimsOf(definition, states.at(-1), key.id)
+    this.#claims.set(by, after)
+    this.#commits += 1
+    for (const claim of before) {
+      const holding = this.#holdings.get(claim)?.at(-1)
+      if (holding !== undefined && !after.includes(claim)) holding.to = this.#commits
+    }
+    for (const claim of after) {
+      if (before.includes(claim)) continue
+      const holdings = this.#holdings.get(claim) ?? []
+      this.#holdings.set(claim, holdings)
+      const last = holdings.at(-1)
+      if (last?.to === Number.POSITIVE_INFINITY) return `${claim} has two holders: ${last.by} and ${by}`
+      holdings.push({ by, from: this.#commits, to: Number.POSITIVE_INFINITY })
+    }
+    return null
+  }
+
+  /** Whether any aggregate but `aggregate` has held the claim at any logical time after `since`. */
+  wasTaken(
+    claim: string,
+    { aggregate, since }: { readonly aggregate?: string; readonly since: number },
+  ): boolean {
+    return (this.#holdings.get(claim) ?? []).some(({ by, to }) => by !== aggregate && to > since)
+  }
+}

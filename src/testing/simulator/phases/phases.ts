@@ -1,0 +1,229 @@
+// The phases of a simulation before the faults and after healing. A phase that misses its deadline is a violation.
+
+import type { AnyActivity } from '../../../readers/activity/define-activity.ts'
+import type { AnyHandler } from '../../../readers/handler/define-handler.ts'
+import type { AnyProcess } from '../../../readers/process/define-process.ts'
+import type { AnyQuery } from '../../../readers/query/define-query.ts'
+import { type ConvergenceInit, findDifference, findMisplacement, findPending } from '../checks/convergence.ts'
+import type { HealthWatch } from '../checks/health-watch.ts'
+import type { ReactionWatch } from '../checks/reaction-watch.ts'
+import { createDeadLetterRetries } from '../clients/dead-letters.ts'
+import { retryParked } from '../clients/retry-parked.ts'
+import { createNemesis, type FaultKind, type NemesisInit } from '../faults/nemesis.ts'
+import {
+  chooseSlowDisk,
+  leadsAgainMsMax,
+  othersLeadMsMax,
+  placedMsMax,
+  staysMs,
+} from '../faults/slow-disk.ts'
+import type { SimulationPlan } from '../simulation-plan.ts'
+import type { Trace, TraceSubject } from '../trace.ts'
+import type { Fleet } from '../world/fleet.ts'
+import type { Dice } from '../world/seeded-random.ts'
+import { firstWallTimeMs } from '../world/simulated-node.ts'
+import type { VirtualTime } from '../world/virtual-time.ts'
+import { createGrowth } from './growth.ts'
+import { interruptReplacement } from './replacement.ts'
+
+/** Without faults, placement settles within this time after a few nodes join or leave. */
+const growthMsMax = 60_000
+/** This exceeds the largest difference between the clocks of two nodes. */
+export const clocksApartMs = 300_000
+/** A limit is needed because each timer that fires may set a new one. */
+const calendarTurnsMax = 20
+/**
+ * The faults that are injected while nodes form a cluster. No disk is lost, because enough new disks could form a
+ * second cluster.
+ */
+const formingKinds: readonly FaultKind[] = [
+  ...(['crash', 'power-failure', 'pause', 'partition', 'one-way', 'flapping', 'slow-link'] as const),
+  'slow-disk',
+]
+/** The cluster must recover within this much virtual time after healing. It covers two of the longest backoffs. */
+export const convergenceMsMax = 150_000
+const pollIntervalMs = 100
+/** More events than this at one instant indicate a livelock. */
+const eventsAtOnceMax = 100_000
+
+/** Returns null if there is no problem. */
+type ProblemFinder = (init: ConvergenceInit) => ReturnType<typeof findPending>
+
+export interface Phases {
+  /** Runs virtual time until the condition holds or a violation occurs. */
+  runUntil(isReached: () => boolean): Promise<void>
+  /** Runs virtual time until both checks return null. Missing the deadline is a violation. */
+  converge(
+    withinMs: number,
+    what: string,
+    isDone: () => string | null,
+    findProblem?: ProblemFinder,
+  ): Promise<void>
+  /** Starts the nodes with `--expect` in random order, while network, disk and process faults are injected. */
+  formTogether(expect: number): Promise<void>
+  changeSize(): Promise<void>
+  slowDown(): Promise<void>
+  replaceNode(): Promise<void>
+  /** Fires the timers that are due much later, by moving the wall clocks from one due date to the next. */
+  fireLateTimers(): Promise<void>
+  /** Checks that each event is handled or parked, retries the parked ones, and checks that none remains parked. */
+  handleParked(): Promise<void>
+}
+
+export function createPhases(init: {
+  readonly plan: SimulationPlan
+  readonly dice: Dice
+  readonly time: VirtualTime
+  readonly trace: Trace
+  readonly fleet: Fleet
+  readonly queries: readonly AnyQuery[]
+  readonly handlers: readonly AnyHandler[]
+  readonly activities: readonly AnyActivity[]
+  readonly processes: readonly AnyProcess[]
+  readonly reactions: ReactionWatch
+  readonly health: Pick<HealthWatch, 'findWrongReport' | 'reports'>
+  readonly victims: Omit<NemesisInit, 'dice' | 'kinds' | 'paceMs' | 'crashElected'>
+  readonly converging: () => ConvergenceInit
+  /** True while errors are injected into application code. */
+  readonly isCodeBroken: () => boolean
+  readonly violated: (text: string, about?: TraceSubject) => void
+  readonly isViolated: () => boolean
+}): Phases {
+  const { plan, dice, time, trace, fleet, reactions, health, converging, violated, isViolated } = init
+
+  async function runUntil(isReached: () => boolean): Promise<void> {
+    let atMs = time.now()
+    let eventsAtInstant = 0
+    await time.run(() => {
+      eventsAtInstant = time.now() === atMs ? eventsAtInstant + 1 : 0
+      atMs = time.now()
+      if (eventsAtInstant > eventsAtOnceMax)
+        violated(`virtual time is stalled: ${eventsAtInstant} events ran at one instant`)
+      return isViolated() || isReached()
+    })
+  }
+
+  const retryDeadLetters = createDeadLetterRetries(init)
+
+  const converge: Phases['converge'] = async (withinMs, what, isDone, findProblem = findPending) => {
+    const untilMs = time.now() + withinMs
+    let nextPollMs = 0
+    await runUntil(() => {
+      if (time.now() < nextPollMs) return false
+      nextPollMs = time.now() + pollIntervalMs
+      fleet.restartFailed()
+      if (!init.isCodeBroken()) retryDeadLetters()
+      const undone = isDone()
+      const missing = undone === null ? findProblem(converging()) : { text: undone, about: {} }
+      if (missing === null) return true
+      if (time.now() > untilMs)
+        violated(`${what}, not within ${withinMs / 1000} s: ${missing.text}`, missing.about)
+      return false
+    })
+  }
+
+  return {
+    runUntil,
+    converge,
+
+    async formTogether(expect) {
+      const chance = dice.apart('forming')
+      const disturber = createNemesis({
+        ...init.victims,
+        dice: chance,
+        kinds: formingKinds.filter(kind => plan.kinds.includes(kind)),
+        paceMs: chance.pick([50, 200, 1000]),
+        crashElected: 0,
+      })
+      for (const node of fleet.nodes) {
+        if (node.role === 'full') fleet.expectOthers(node, expect)
+        time.after(chance.between(0, chance.pick([10, 3000])), () => fleet.start(node))
+      }
+      disturber.start()
+      const endMs = time.now() + chance.between(1000, 10_000)
+      await runUntil(() => time.now() >= endMs)
+      disturber.heal()
+    },
+
+    async changeSize() {
+      const { addNode, start, present: nodes } = fleet
+      const growth = createGrowth({
+        time,
+        trace,
+        addNode,
+        start,
+        violated,
+        nodes,
+        dice: dice.apart('growth'),
+      })
+      for (const step of plan.growth) {
+        if (isViolated()) return
+        growth.begin(step)
+        const what = `the cluster reaches ${step.nodes} nodes`
+        await converge(growthMsMax, what, growth.findUnknownChange, findMisplacement)
+      }
+    },
+
+    async slowDown() {
+      const slow = chooseSlowDisk({
+        trace,
+        nodes: fleet.ready(),
+        dice: dice.apart('slow disk'),
+        reports: health.reports,
+        partitions: Array.from({ length: plan.partitions }, (_, index) => index + 1),
+      })
+      if (slow === undefined) return
+      const waitUntil = (withinMs: number, what: string, isDone: () => string | null): Promise<void> =>
+        converge(withinMs, what, isDone, () => null)
+      await waitUntil(placedMsMax, 'leaderships move to their preferred nodes', slow.findMissingLeadership)
+      slow.slowDown()
+      await waitUntil(othersLeadMsMax, 'others lead while a disk is slow', slow.findProblem)
+      for (const untilMs = time.now() + staysMs; time.now() < untilMs && !isViolated(); ) {
+        const nextPollMs = time.now() + pollIntervalMs
+        await runUntil(() => time.now() >= nextPollMs)
+        const wrong = slow.findProblem()
+        if (wrong !== null) violated(`${wrong}, though that is still so`)
+      }
+      slow.repair()
+      await waitUntil(
+        leadsAgainMsMax,
+        'a node whose disk has recovered leads again',
+        slow.findMissingLeadership,
+      )
+    },
+
+    async replaceNode() {
+      await converge(growthMsMax, 'the replicas are placed', () => null, findMisplacement)
+      await interruptReplacement({ plan, time, fleet, runUntil, violated, dice: dice.apart('replacement') })
+      await converge(growthMsMax, 'an interrupted replacement ends', () => null, findMisplacement)
+    },
+
+    async fireLateTimers() {
+      for (let turns = 0; turns < calendarTurnsMax && !isViolated(); turns += 1) {
+        const dueMs = reactions.nextDate()
+        if (dueMs === null) return
+        const todayMs = firstWallTimeMs + time.turnedMs() + time.now()
+        time.turnCalendar(Math.max(0, dueMs + clocksApartMs - todayMs))
+        reactions.turnedTo(dueMs)
+        trace.record(`it is ${new Date(dueMs).toISOString()}`)
+        await converge(convergenceMsMax, 'the timers of that day fire', () => null)
+      }
+    },
+
+    async handleParked() {
+      const differs = findDifference(converging())
+      if (differs !== null) return violated(differs.text, differs.about)
+      const { queries } = init
+      let isDone = !queries.some(({ onError }) => onError === 'park')
+      if (isDone) return
+      void retryParked({ nodes: fleet.ready(), queries, violated, record: trace.record }).then(() => {
+        isDone = true
+      })
+      await runUntil(() => isDone)
+      if (!isViolated())
+        await converge(convergenceMsMax, 'no node reports parked events', () =>
+          health.findWrongReport({ mayBeParked: false }),
+        )
+    },
+  }
+}

@@ -1,0 +1,70 @@
+// Puts the nodes of a simulation behind NAT routers, and checks that they work there. The first node stays public. The
+// routers are removed at the end, so that the usual checks cover the change to direct links.
+import type { MemoryNetwork } from '../../../mesh/memory/memory-mesh.ts'
+import { findPending } from '../checks/convergence.ts'
+import { convergenceMsMax, type Phases } from '../phases/phases.ts'
+import type { SimulationRun } from '../simulation-run.ts'
+import type { Fleet } from './fleet.ts'
+
+export interface NatLayout {
+  /** The network in which the nodes create their meshes. */
+  readonly network: MemoryNetwork
+  /** Call this when all other faults have ended. */
+  checkAndRemove(phases: Pick<Phases, 'converge'>, findBusyClients: () => string | null): Promise<void>
+}
+
+export function createNatLayout(run: SimulationRun, fleet: () => Fleet): NatLayout {
+  const { mesh } = run.network
+  const dice = run.init.dice.apart('nat')
+  const placed = new Set<string>()
+  let isRemoved = false
+  mesh.setRelays(true)
+
+  function place(peerId: string): void {
+    if (isRemoved || placed.has(peerId) || peerId === fleet().nodes[0]?.peerId) return
+    placed.add(peerId)
+    if (dice.chance(0.15)) return
+    const nat = { site: dice.pick(['office', 'home', 'lab']), isForwarded: dice.chance(0.1) }
+    mesh.hide(peerId, nat)
+    run.trace.record(
+      `${peerId} is behind the NAT of the ${nat.site}${nat.isForwarded ? ', with a forwarded port' : ''}`,
+    )
+  }
+
+  /** Without the public node, the sites may be separated for good. */
+  const hasPublicNode = (): boolean => fleet().present()[0] === fleet().nodes[0]
+
+  function findWrongLink(): string | null {
+    for (const { peerId: a, parts } of fleet().present())
+      for (const { peerId: b } of fleet().present()) {
+        if (a === b) continue
+        if (parts?.contacts.of(b).isConnected !== true) return `${a} is not connected to ${b}`
+        const isRelayed = parts.memberContacts
+          .relayedLinks()
+          .some(({ link }) => link.includes(a) && link.includes(b))
+        if (isRelayed && mesh.mayDial(a, b)) return `${a} could dial ${b}, but uses a relay`
+      }
+    return null
+  }
+
+  return {
+    network: {
+      ...mesh,
+      createMesh(init) {
+        if (init?.peerId !== undefined) place(init.peerId)
+        return mesh.createMesh(init)
+      },
+    },
+    async checkAndRemove(phases, findBusyClients) {
+      await phases.converge(
+        convergenceMsMax,
+        'the cluster converges behind NAT',
+        () => (hasPublicNode() ? (findWrongLink() ?? findBusyClients()) : null),
+        init => (hasPublicNode() ? findPending(init) : null),
+      )
+      isRemoved = true
+      for (const peerId of placed) mesh.hide(peerId, null)
+      run.trace.record('every node can be dialled')
+    },
+  }
+}
