@@ -11,11 +11,11 @@ import {
   Worker,
   workerData,
 } from 'node:worker_threads'
-import { createCheckpoints } from '../src/store/sqlite/checkpoints.ts'
-import { openReadConnection } from '../src/store/sqlite/sqlite-connection.ts'
-import { createSqliteReader } from '../src/store/sqlite/sqlite-reader.ts'
-import { openSqliteWriter } from '../src/store/sqlite/sqlite-writer.ts'
-import { unpackWrites, WritePacker } from '../src/store/sqlite/write-codec.ts'
+import { openReadConnection } from '../src/store/sqlite/reader/sqlite-connection.ts'
+import { createSqliteReader } from '../src/store/sqlite/reader/sqlite-reader.ts'
+import { createCheckpoints } from '../src/store/sqlite/writer/checkpoints.ts'
+import { openSqliteWriter } from '../src/store/sqlite/writer/sqlite-writer.ts'
+import { unpackWrites, WritePacker } from '../src/store/sqlite/writer/write-codec.ts'
 import type { LocalStore, PartitionWrite, Snapshot } from '../src/store/store.ts'
 
 interface Batch {

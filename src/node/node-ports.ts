@@ -18,7 +18,7 @@ import { systemClock } from '../platform/system-clock.ts'
 import { type StartThread, startThread } from '../plugin/start-thread.ts'
 import type { ConnectReadModel } from '../readers/query/thread/read-model/read-model.ts'
 import { type CreateSubjectKey, createSubjectKey } from '../store/event-cipher.ts'
-import type { PackingOptions } from '../store/sqlite/packer.ts'
+import type { PackingOptions } from '../store/sqlite/blocks/packer.ts'
 import { startWatchdog } from '../threads/watchdog.ts'
 import type { NodeParts, NodePartsInit } from './node-parts.ts'
 

@@ -17,7 +17,7 @@ t.test(
     const sharing = [...groupFiles(systemFiles).shared.values()].flat()
     t.ok(sharing.includes('test/sim/order.long.ts'))
     t.ok(sharing.includes('test/cli/commands/doctor.system.ts'))
-    t.ok(sharing.includes('test/store/sqlite-store.slow.ts'))
+    t.ok(sharing.includes('test/store/sqlite/sqlite-store.slow.ts'))
     t.strictSame(
       sharing.filter(file => /\.edge\.ts$|^test\/manual\/|second-engine/.test(file)),
       [],

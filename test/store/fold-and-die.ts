@@ -1,6 +1,6 @@
 // A process that writes two partitions, folds so many steps of the tail into the log, and kills itself.
 import { writeSync } from 'node:fs'
-import { openSqliteWriter } from '../../src/store/sqlite/sqlite-writer.ts'
+import { openSqliteWriter } from '../../src/store/sqlite/writer/sqlite-writer.ts'
 import { createChain } from './entries.ts'
 
 const [path = '', steps = '0'] = process.argv.slice(2)

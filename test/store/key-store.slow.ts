@@ -6,9 +6,9 @@ import Database from 'better-sqlite3'
 import t, { type Test } from 'tap'
 import { createSubjectKey } from '../../src/store/event-cipher.ts'
 import { createMemoryKeyStore } from '../../src/store/memory/memory-key-store.ts'
-import { keyBytesPath, keyDatabasePath } from '../../src/store/sqlite/key-files.ts'
-import { openSqliteKeyReader } from '../../src/store/sqlite/sqlite-key-reader.ts'
-import { openSqliteKeyStore } from '../../src/store/sqlite/sqlite-key-store.ts'
+import { keyBytesPath, keyDatabasePath } from '../../src/store/sqlite/keys/key-files.ts'
+import { openSqliteKeyReader } from '../../src/store/sqlite/keys/sqlite-key-reader.ts'
+import { openSqliteKeyStore } from '../../src/store/sqlite/keys/sqlite-key-store.ts'
 import { testKeyStore } from './key-store-conformance.ts'
 
 const newDirectory = (t: Test): string => {

@@ -1,6 +1,6 @@
 // A process that moves a history into blocks until it is killed. It prints `packed` after each transaction, and `done` at the end.
 import { writeSync } from 'node:fs'
-import { openSqliteWriter } from '../../src/store/sqlite/sqlite-writer.ts'
+import { openSqliteWriter } from '../../src/store/sqlite/writer/sqlite-writer.ts'
 
 /** After this many, it waits for the kill, so that a late kill still leaves work for the next rounds. */
 const transactionsMax = 40

@@ -5,15 +5,15 @@ import { GlynError } from '../../src/core/errors.ts'
 import { HistoryOffloaded } from '../../src/core/history/history-offloaded.ts'
 import type { ArchivableBlocks, BlockText } from '../../src/store/archivable.ts'
 import { levelSetting } from '../../src/store/check-write.ts'
-import { blocksLevel } from '../../src/store/sqlite/block-tables.ts'
-import { openReadConnection } from '../../src/store/sqlite/sqlite-connection.ts'
+import { blocksLevel } from '../../src/store/sqlite/blocks/block-tables.ts'
+import { openReadConnection } from '../../src/store/sqlite/reader/sqlite-connection.ts'
+import { createSqliteReader } from '../../src/store/sqlite/reader/sqlite-reader.ts'
 import { toStoreError } from '../../src/store/sqlite/sqlite-errors.ts'
-import { createSqliteReader } from '../../src/store/sqlite/sqlite-reader.ts'
 import {
   openSqliteWriter,
   type SqliteWriter,
   type SqliteWriterOptions,
-} from '../../src/store/sqlite/sqlite-writer.ts'
+} from '../../src/store/sqlite/writer/sqlite-writer.ts'
 import type { LocalStore } from '../../src/store/store.ts'
 
 /** What the cluster of this database has reached lets it have blocks. */

@@ -1,7 +1,7 @@
 // A process that removes the events of accounts, and gives back their room, until it is killed. It prints `removed <partition> <id>` after each account,
 // and `done` at the end. Arguments: the database, and JSON with the accounts and their last sequences.
 import { writeSync } from 'node:fs'
-import { openSqliteWriter } from '../../src/store/sqlite/sqlite-writer.ts'
+import { openSqliteWriter } from '../../src/store/sqlite/writer/sqlite-writer.ts'
 
 const [path = '', text = ''] = process.argv.slice(2)
 const accounts = JSON.parse(text) as { partition: number; id: string; throughSequence: number }[]

@@ -19,7 +19,7 @@ import type { Entry } from '../../raft/entry.ts'
 import { droppedPartitionsIn } from '../../replication/dropped-logs.ts'
 import { toStoredEvent } from '../../store/event-envelope.ts'
 import { decodeRecord } from '../../store/record-codec.ts'
-import { openStoreReader } from '../../store/sqlite/open-store-reader.ts'
+import { openStoreReader } from '../../store/sqlite/reader/open-store-reader.ts'
 import { finding, plural, type ReleaseFinding, wholeHistory } from './finding.ts'
 import type { ScratchHistory } from './scratch-history.ts'
 

@@ -20,7 +20,7 @@ import { controllerPartition, partitionOf } from '../../core/partitions/partitio
 import { copyState } from '../../core/state/own-state.ts'
 import { counted } from '../../core/text/counted.ts'
 import { hashEntry } from '../../store/hash-entry.ts'
-import type { StoreReader } from '../../store/sqlite/open-store-reader.ts'
+import type { StoreReader } from '../../store/sqlite/reader/open-store-reader.ts'
 import { verifyLog } from '../../store/verify-log.ts'
 import { coverageProblems, uncoveredKinds } from '../history-coverage.ts'
 import { differenceOf } from '../inspection/rebuild-snapshot.ts'

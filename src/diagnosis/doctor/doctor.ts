@@ -18,7 +18,7 @@ import { controllerPartition } from '../../core/partitions/partition-of.ts'
 import { counted } from '../../core/text/counted.ts'
 import { halfRestoredRemedy, isHalfRestored } from '../../platform/restoring.ts'
 import { packageVersion } from '../../platform/version.ts'
-import { openStoreReader, type StoreReader } from '../../store/sqlite/open-store-reader.ts'
+import { openStoreReader, type StoreReader } from '../../store/sqlite/reader/open-store-reader.ts'
 import { checkApplication } from './doctor-application.ts'
 import {
   type DoctorCheck,

@@ -3,7 +3,7 @@
 import Sqlite from 'better-sqlite3'
 import { hasCode } from '../../core/errors.ts'
 import { explainSqlError, limitMemory, prepareSelect, runSelect } from '../../readers/query/sql/sql-select.ts'
-import { createEventsTable } from '../../store/sqlite/events-table.ts'
+import { createEventsTable } from '../../store/sqlite/tables/events-table.ts'
 import { openScratchDatabase } from '../check/scratch-database.ts'
 import { createSpaceGuard } from '../check/scratch-space.ts'
 import { type FromChild, type ToChild, whyReadOnly } from './messages.ts'

@@ -1,6 +1,6 @@
 // The messages between `sql --events` and its child process. The child replies to each message exactly once.
 import type { SqlReply, SqlStatement } from '../../readers/query/sql/sql-limits.ts'
-import type { EventRow } from '../../store/sqlite/events-table.ts'
+import type { EventRow } from '../../store/sqlite/tables/events-table.ts'
 
 export type ToChild =
   /** Compiles the statement against the empty table, so that a typo is reported before the history is read. */

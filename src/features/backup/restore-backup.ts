@@ -27,7 +27,7 @@ import { type DirectoryLock, lockDirectory } from '../../store/directory-lock.ts
 import { hashEntry } from '../../store/hash-entry.ts'
 import type { KeyStore } from '../../store/key-store.ts'
 import { encodeRecord } from '../../store/record-codec.ts'
-import { openStoppedStore } from '../../store/sqlite/open-stopped-store.ts'
+import { openStoppedStore } from '../../store/sqlite/reader/open-stopped-store.ts'
 import type { LocalStore, PartitionWrite } from '../../store/store.ts'
 import { syncDirectory } from '../../store/sync-directory.ts'
 import { chainEntries, restoredPayload, tombstonePayload } from './appended-entries.ts'

@@ -2,7 +2,7 @@
 import { setImmediate as turn } from 'node:timers/promises'
 import type { EventEnvelope } from '../../core/events/event.ts'
 import { formatToken, orderOf, parseToken } from '../../core/history/token.ts'
-import { type EventRow, toEventRow } from '../../store/sqlite/events-table.ts'
+import { type EventRow, toEventRow } from '../../store/sqlite/tables/events-table.ts'
 import { createProgressMeter, type EventSource } from './event-source.ts'
 import { type ExportOptions, parseKnown } from './run-export.ts'
 

@@ -3,9 +3,9 @@ import { dirname } from 'node:path'
 import { isForReaders } from '../../core/aggregate/system-types.ts'
 import type { LogFileReader } from '../../readers/query/query.ts'
 import { openRow } from '../../store/event-cipher.ts'
-import { hasKeyFiles } from '../../store/sqlite/key-files.ts'
-import { openSqliteKeyReader, type SqliteKeyReader } from '../../store/sqlite/sqlite-key-reader.ts'
-import { openSqliteLogReader } from '../../store/sqlite/sqlite-log-reader.ts'
+import { hasKeyFiles } from '../../store/sqlite/keys/key-files.ts'
+import { openSqliteKeyReader, type SqliteKeyReader } from '../../store/sqlite/keys/sqlite-key-reader.ts'
+import { openSqliteLogReader } from '../../store/sqlite/reader/sqlite-log-reader.ts'
 import { uninterrupted } from '../../threads/guarded-worker.ts'
 
 /**

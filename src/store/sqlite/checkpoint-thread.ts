@@ -1,9 +1,9 @@
 // The thread that copies pages from the WAL into the database file while the writer commits.
 import { type MessagePort, workerData } from 'node:worker_threads'
 import Database from 'better-sqlite3'
-import { syncCommits } from './sqlite-connection.ts'
+import { syncCommits } from './reader/sqlite-connection.ts'
 import { type ErrorMessage, isLocked, toErrorMessage, toStoreError } from './sqlite-errors.ts'
-import { createWal, type Wal } from './wal.ts'
+import { createWal, type Wal } from './writer/wal.ts'
 
 export interface CheckpointInit {
   readonly path: string

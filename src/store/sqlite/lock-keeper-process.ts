@@ -2,10 +2,10 @@
 // does.
 import Database from 'better-sqlite3'
 import { messageOf } from '../../core/errors.ts'
-import { watchDescriptorLocks } from './descriptor-locks.ts'
-import { processesThatLock } from './lock-holders.ts'
-import type { FromKeeper, ToKeeper } from './lock-keeper.ts'
-import { createLockWatch } from './lock-watch.ts'
+import { watchDescriptorLocks } from './locks/descriptor-locks.ts'
+import { processesThatLock } from './locks/lock-holders.ts'
+import type { FromKeeper, ToKeeper } from './locks/lock-keeper.ts'
+import { createLockWatch } from './locks/lock-watch.ts'
 
 /** The interval for checking that the node still has its own locks. */
 const pollIntervalMs = 1000

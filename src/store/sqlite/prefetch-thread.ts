@@ -3,8 +3,8 @@ import { workerData } from 'node:worker_threads'
 import type { AggregateKey } from '../../core/aggregate/command.ts'
 import { parentChannel } from '../../threads/own-messages.ts'
 import type { PrefetchRequest } from '../store.ts'
-import type { ReadTime } from './prefetcher.ts'
-import { openReadConnection } from './sqlite-connection.ts'
+import type { ReadTime } from './reader/prefetcher.ts'
+import { openReadConnection } from './reader/sqlite-connection.ts'
 
 /** The pages are wanted in the cache of the OS, not in that of this connection. */
 const cacheBytes = 512 * 1024

@@ -5,7 +5,7 @@ import { type ErrorCode, GlynError, isGlynError, messageOf } from '../../core/er
 import { type Fault, faultOf } from '../../core/failures/faults.ts'
 import { diagnoseFile, withDiagnosis } from '../../machine/diagnose-file.ts'
 import type { LogReader } from '../../raft/raft.ts'
-import { lockHoldersOf } from './lock-holders.ts'
+import { lockHoldersOf } from './locks/lock-holders.ts'
 
 /** Converts an error to a GlynError or InvariantError. `location` is the path of the database. */
 export function toStoreError(error: unknown, location: string): Error {

@@ -2,14 +2,14 @@
 import { workerData } from 'node:worker_threads'
 import { parentChannel } from '../../threads/own-messages.ts'
 import type { KnownKeys } from '../key-store.ts'
-import { keyDatabasePath } from './key-files.ts'
-import { type ErrorMessage, toErrorMessage, toStoreError } from './sqlite-errors.ts'
+import { keyDatabasePath } from './keys/key-files.ts'
 import {
   type KeyChanges,
   noKeyChanges,
   openSqliteKeyWriter,
   type SqliteKeyWriter,
-} from './sqlite-key-writer.ts'
+} from './keys/sqlite-key-writer.ts'
+import { type ErrorMessage, toErrorMessage, toStoreError } from './sqlite-errors.ts'
 
 export type ToKeyThread =
   | { readonly type: 'join'; readonly id: number; readonly known: KnownKeys }

@@ -8,12 +8,12 @@ import type { ArchivableBlocks } from '../archivable.ts'
 import { archiveSetting } from '../check-write.ts'
 import { type DirectoryLock, lockDirectory } from '../directory-lock.ts'
 import type { LocalStore } from '../store.ts'
-import type { PackingOptions } from './packer.ts'
-import { createPrefetcher } from './prefetcher.ts'
-import { openReadConnection } from './sqlite-connection.ts'
+import type { PackingOptions } from './blocks/packer.ts'
+import { createPrefetcher } from './reader/prefetcher.ts'
+import { openReadConnection } from './reader/sqlite-connection.ts'
+import { createSqliteReader } from './reader/sqlite-reader.ts'
 import { guardedLog, toStoreError } from './sqlite-errors.ts'
-import { createSqliteReader } from './sqlite-reader.ts'
-import { startWriterClient } from './writer-client.ts'
+import { startWriterClient } from './writer/writer-client.ts'
 
 export interface SqliteStoreOptions {
   /** The database file. It is created with its directory if missing. */

@@ -5,14 +5,14 @@ import type { AggregateKey } from '../../core/aggregate/command.ts'
 import { hasCode } from '../../core/errors.ts'
 import { parentChannel } from '../../threads/own-messages.ts'
 import type { PartitionWrite, Snapshot } from '../store.ts'
-import { createCheckpoints } from './checkpoints.ts'
-import { lockHoldersOf } from './lock-holders.ts'
-import { watchOpenFiles } from './open-files.ts'
-import { isDamage } from './packer.ts'
+import { isDamage } from './blocks/packer.ts'
+import { lockHoldersOf } from './locks/lock-holders.ts'
+import { watchOpenFiles } from './locks/open-files.ts'
 import { isLocked, toErrorMessage, toStoreError } from './sqlite-errors.ts'
-import { busyMs, openSqliteWriter, type SqliteWriter } from './sqlite-writer.ts'
-import { unpackWrites } from './write-codec.ts'
-import type { LockWaiting } from './write-transaction.ts'
+import { createCheckpoints } from './writer/checkpoints.ts'
+import { busyMs, openSqliteWriter, type SqliteWriter } from './writer/sqlite-writer.ts'
+import { unpackWrites } from './writer/write-codec.ts'
+import type { LockWaiting } from './writer/write-transaction.ts'
 import type {
   FromWriter,
   RemoveMessage,
@@ -20,7 +20,7 @@ import type {
   ToWriter,
   WriteMessage,
   WriterInit,
-} from './writer-messages.ts'
+} from './writer/writer-messages.ts'
 
 /** A transaction accepts no more writes above this size, which bounds its latency and memory. */
 const groupBytesMax = 4 * 1024 * 1024

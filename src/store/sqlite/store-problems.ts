@@ -2,7 +2,7 @@
 // database. The writer thread detects them, but only an operator can fix them.
 import type { Log } from '../../core/log.ts'
 import type { StoreProblem } from '../store.ts'
-import type { PackingFault } from './packer.ts'
+import type { PackingFault } from './blocks/packer.ts'
 
 export type StoreTrouble =
   /** Another program holds the write lock. Repeated while it lasts. */

@@ -15,7 +15,7 @@ import {
   type SharedStatistics,
   type StoreBinding,
 } from '../../shared-store.ts'
-import { syncCommits } from '../sqlite-connection.ts'
+import { syncCommits } from '../reader/sqlite-connection.ts'
 import { prepareSharedFile } from './shared-file-schema.ts'
 
 /** How long a call waits for another process to commit. */
