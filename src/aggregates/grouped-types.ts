@@ -7,7 +7,7 @@
 // That does not cover the type's very first command, if former code decides it while the record is being replaced.
 
 import { type ClusterState, recordedGrouping } from '../cluster/cluster-state.ts'
-import type { ControllerLog } from '../cluster/controller-log.ts'
+import type { ControllerLog } from '../cluster/controller/controller-log.ts'
 import type { MemberCalls } from '../cluster/member-calls.ts'
 import type { AggregateKey } from '../core/aggregate/command.ts'
 import {

@@ -7,9 +7,9 @@ import type { Mesh } from '../mesh/mesh.ts'
 import type { LeaderTable } from '../registry/leader-table.ts'
 import type { PartitionEngine } from '../replication/partition-engine.ts'
 import { type ClusterState, checkMember, members, placeableNodes, replicaIdOfNode } from './cluster-state.ts'
-import type { Contacts } from './contacts.ts'
-import type { MemberContacts } from './member-contacts.ts'
-import { type MissingReplicas, missingReplicas } from './missing-replicas.ts'
+import type { MemberContacts } from './fitness/member-contacts.ts'
+import type { Contacts } from './reports/contacts.ts'
+import { type MissingReplicas, missingReplicas } from './reports/missing-replicas.ts'
 
 /** Peers are named by their peer ids. */
 export interface ClusterLookup {

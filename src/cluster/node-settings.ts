@@ -7,7 +7,7 @@ import { archiveSetting } from '../store/check-write.ts'
 import type { ReadEntry } from '../store/shared-log.ts'
 import type { LocalStore } from '../store/store.ts'
 import type { ClusterNode, ClusterSettings } from './cluster-state.ts'
-import { noPromise, type PromiseRecord } from './forming.ts'
+import { noPromise, type PromiseRecord } from './joining/forming.ts'
 
 const clusterSetting = 'cluster'
 const contactsSetting = 'contacts'
@@ -68,7 +68,7 @@ export async function writeClusterSettings(
   await store.write({ partitions: [], snapshots: [], settings: rows })
 }
 
-/** Returns this node's promise in cluster formation. See `cluster/forming.ts`. */
+/** Returns this node's promise in cluster formation. See `cluster/joining/forming.ts`. */
 export function readPromise(store: Pick<LocalStore, 'settings'>): PromiseRecord {
   const text = store.settings().get(promiseSetting)
   return text === undefined ? noPromise : (JSON.parse(text) as PromiseRecord)

@@ -1,12 +1,12 @@
 // The cluster level is the newest format that every member can read, like the cluster version in etcd and CockroachDB.
 // Releases mix during an upgrade, and a member may be downgraded, so nothing is written that the oldest release cannot
-// read. The controller's log holds the level, which only increases (see `cluster/raise-level.ts`).
+// read. The controller's log holds the level, which only increases (see `cluster/versions/raise-level.ts`).
 import { GlynError } from './errors.ts'
 
 /** The level of release 0.1.0, which predates levels. A member that reports no level has this one. */
 export const firstLevel = 1
 
-/** Members that understand this level record whether they offload old events, and place replicas accordingly (`cluster/full-copy.ts`). */
+/** Members that understand this level record whether they offload old events, and place replicas accordingly (`cluster/placement/full-copy.ts`). */
 export const levelForFullCopies = 5
 
 /** Returns the level of a message or record that may come from the first release. */

@@ -1,7 +1,7 @@
 // Gathers the samples that each member keeps in memory, for `activity`, `speed` and `flow`.
 import { type ClusterState, members } from '../cluster/cluster-state.ts'
+import type { MemberContacts } from '../cluster/fitness/member-contacts.ts'
 import { answersOf, type MemberCalls } from '../cluster/member-calls.ts'
-import type { MemberContacts } from '../cluster/member-contacts.ts'
 
 const timeoutMs = 1500
 

@@ -2,8 +2,8 @@
 
 import type { MemberStatus, NodeStatus, PartitionStatus, PlacementStatus } from '../api/node-api.ts'
 import { replaceAfterMsDefault } from '../cluster/cluster-state.ts'
-import { levelHolders } from '../cluster/level-holders.ts'
-import type { MissingReplicas } from '../cluster/missing-replicas.ts'
+import type { MissingReplicas } from '../cluster/reports/missing-replicas.ts'
+import { levelHolders } from '../cluster/versions/level-holders.ts'
 import { identifyHistory } from '../core/history/history-identity.ts'
 import { levelOf } from '../core/level.ts'
 import { controllerPartition } from '../core/partitions/partition-of.ts'

@@ -3,7 +3,7 @@
 
 import type { PlacementStatus } from '../api/node-api.ts'
 import type { ClusterSettings } from '../cluster/cluster-state.ts'
-import { countCopiesToSwitch, placementChanges } from '../cluster/wanted-placement.ts'
+import { countCopiesToSwitch, placementChanges } from '../cluster/placement/wanted-placement.ts'
 import { controllerPartition, partitionOfGroup } from '../core/partitions/partition-of.ts'
 import { peerIdOf } from '../core/partitions/replica-id.ts'
 import { movesOf, partitionStatuses } from './node-status.ts'

@@ -3,7 +3,7 @@
 import type { AggregateHost } from '../aggregates/aggregate-host.ts'
 import type { Quarantine } from '../aggregates/quarantine.ts'
 import type { NodeApi } from '../api/node-api.ts'
-import type { ControllerLog } from '../cluster/controller-log.ts'
+import type { ControllerLog } from '../cluster/controller/controller-log.ts'
 import type { AggregateKey } from '../core/aggregate/command.ts'
 import { checkAggregateKey } from '../core/aggregate/names.ts'
 import type { GroupStatus } from '../core/partitions/group-status.ts'

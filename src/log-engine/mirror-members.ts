@@ -6,7 +6,7 @@ import {
   members,
   replicaIdOfNode,
 } from '../cluster/cluster-state.ts'
-import { type ControllerLog, isTransientClusterError } from '../cluster/controller-log.ts'
+import { type ControllerLog, isTransientClusterError } from '../cluster/controller/controller-log.ts'
 import { lastNodeObstacle } from '../cluster/decommission/removal-obstacle.ts'
 import { faultOf } from '../core/failures/faults.ts'
 import { levelOf } from '../core/level.ts'

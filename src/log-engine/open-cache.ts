@@ -1,9 +1,9 @@
 // The start of a node, before its first heartbeat: it finds or forms the cluster, and makes its data directory a warm
 // cache of the database. Every member is therefore warm.
 import type { ClusterNode, ClusterSettings, ClusterState } from '../cluster/cluster-state.ts'
-import { uncheckedArchiveRow } from '../cluster/earlier-clusters.ts'
-import { joinOnlyError } from '../cluster/enter-cluster.ts'
-import { foldController } from '../cluster/fold-controller.ts'
+import { foldController } from '../cluster/controller/fold-controller.ts'
+import { uncheckedArchiveRow } from '../cluster/joining/earlier-clusters.ts'
+import { joinOnlyError } from '../cluster/joining/enter-cluster.ts'
 import { readClusterSettings, readRemoval, writeClusterSettings } from '../cluster/node-settings.ts'
 import { GlynError, messageOf } from '../core/errors.ts'
 import { releaseTooOld } from '../core/level.ts'

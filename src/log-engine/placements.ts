@@ -1,6 +1,6 @@
 // A partition's configuration is its placement. It decides nothing about safety, so `config` entries are ignored.
 import { type ClusterState, members, replicaIdOfNode } from '../cluster/cluster-state.ts'
-import { controllerPlacement } from '../cluster/wanted-placement.ts'
+import { controllerPlacement } from '../cluster/placement/wanted-placement.ts'
 import { controllerPartition } from '../core/partitions/partition-of.ts'
 import { type Configuration, emptyConfiguration } from '../raft/configuration.ts'
 

@@ -1,7 +1,7 @@
 // Dispatches the commits and role changes of each Raft group to the parts of the node, in a fixed order.
 
 import type { AggregateHost } from '../aggregates/aggregate-host.ts'
-import type { ControllerLog } from '../cluster/controller-log.ts'
+import type { ControllerLog } from '../cluster/controller/controller-log.ts'
 import { controllerPartition } from '../core/partitions/partition-of.ts'
 import type { Erasure } from '../features/erasure/index.ts'
 import type { NodePubsub } from '../pubsub/assemble-pubsub.ts'

@@ -1,7 +1,7 @@
 // Shuts a node down when it is closed, removed from its cluster or hit by a fatal error. Resources are closed in
 // reverse order of opening.
 
-import { waitUntil } from '../cluster/enter-cluster.ts'
+import { waitUntil } from '../cluster/joining/enter-cluster.ts'
 import { rememberCommitted } from '../cluster/node-settings.ts'
 import type { Clock } from '../core/clock.ts'
 import type { GlynError } from '../core/errors.ts'

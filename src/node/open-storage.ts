@@ -1,13 +1,13 @@
 // The first step of a start, which needs no other node.
 import type { ClusterSettings } from '../cluster/cluster-state.ts'
-import { waitsForOthers } from '../cluster/enter-cluster.ts'
+import { waitsForOthers } from '../cluster/joining/enter-cluster.ts'
+import { removedError } from '../cluster/members/removed-peers.ts'
 import {
   forgetRemoval,
   logRecoveryAudit,
   readClusterSettings,
   readRemoval,
 } from '../cluster/node-settings.ts'
-import { removedError } from '../cluster/removed-peers.ts'
 import { GlynError } from '../core/errors.ts'
 import {
   checkNothingOffloaded,

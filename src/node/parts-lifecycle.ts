@@ -1,11 +1,11 @@
 // Defines the order in which the parts of a node start and stop. Around that, `start-node.ts` opens and closes the data
 // directory, the shared store, the mesh and the queries.
 
-import type { ProcessActivator } from '../cluster/activate-processes.ts'
 import type { ClusterParts } from '../cluster/assemble-cluster.ts'
-import type { IsolationWarning } from '../cluster/isolation-warning.ts'
 import type { Poller } from '../cluster/poller.ts'
-import type { LevelRaiser } from '../cluster/raise-level.ts'
+import type { IsolationWarning } from '../cluster/reports/isolation-warning.ts'
+import type { ProcessActivator } from '../cluster/versions/activate-processes.ts'
+import type { LevelRaiser } from '../cluster/versions/raise-level.ts'
 import type { ClaimReservations } from '../features/claims/index.ts'
 import type { Mesh, RecordRules, TopicHandler } from '../mesh/mesh.ts'
 import type { ReactionLeadership } from '../readers/reaction-host/reaction-leadership.ts'

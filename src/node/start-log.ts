@@ -1,6 +1,6 @@
 // The extra steps of a start if a database commits the log: it checks the options, connects, and fills the cache.
 import type { ClusterSettings } from '../cluster/cluster-state.ts'
-import { removedError } from '../cluster/removed-peers.ts'
+import { removedError } from '../cluster/members/removed-peers.ts'
 import { GlynError } from '../core/errors.ts'
 import { thisRelease } from '../core/level.ts'
 import type { ExternalKeys } from '../features/erasure/index.ts'

@@ -4,7 +4,12 @@
 import { type GlynNode, withDefinitions } from '../api/glyn-node.ts'
 import { checkPositive, checkSharedSettings } from '../api/input/check-arguments.ts'
 import type { ClusterSettings } from '../cluster/cluster-state.ts'
-import { awaitClusterState, formCluster, joinCluster, waitsForOthers } from '../cluster/enter-cluster.ts'
+import {
+  awaitClusterState,
+  formCluster,
+  joinCluster,
+  waitsForOthers,
+} from '../cluster/joining/enter-cluster.ts'
 import { readContacts, readHistory } from '../cluster/node-settings.ts'
 import { checkName } from '../core/aggregate/names.ts'
 import { hasCode } from '../core/errors.ts'

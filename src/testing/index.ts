@@ -1,6 +1,6 @@
 // What `glyn-node/testing` exports: given/when/then, the test cluster and the simulator for applications, and the conformance
 // suite for shared stores.
-export type { CopyLimits } from '../cluster/copying.ts'
+export type { CopyLimits } from '../cluster/moves/copying.ts'
 export type { AnyAggregate } from '../core/aggregate/aggregate.ts'
 export type { AnyActivity } from '../readers/activity/define-activity.ts'
 export type { AnyHandler } from '../readers/handler/define-handler.ts'

@@ -1,6 +1,6 @@
 // The entry point of the simulator. It turns a seed and options into a plan, and runs that plan.
 
-import { copyLimits } from '../cluster/copying.ts'
+import { copyLimits } from '../cluster/moves/copying.ts'
 import type { AnyAggregate } from '../core/aggregate/aggregate.ts'
 import type { FieldNames } from '../core/code/unknown-fields.ts'
 import { GlynError } from '../core/errors.ts'

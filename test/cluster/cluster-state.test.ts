@@ -10,7 +10,7 @@ import {
   placeableNodes,
   recordedGrouping,
 } from '../../src/cluster/cluster-state.ts'
-import { controllerPlacement, placementChanges } from '../../src/cluster/wanted-placement.ts'
+import { controllerPlacement, placementChanges } from '../../src/cluster/placement/wanted-placement.ts'
 
 const settings = { clusterId: 'c1', topic: 't', scope: 's', partitions: 16, replicas: 3 }
 const nodeOf = (peerId: string, more: Partial<ClusterNode> = {}): ClusterNode => ({

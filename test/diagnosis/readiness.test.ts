@@ -3,7 +3,7 @@
 import t, { type Test } from 'tap'
 import type { ClusterNode, ClusterState } from '../../src/cluster/cluster-state.ts'
 import { emptyClusterState, replicaIdOfNode } from '../../src/cluster/cluster-state.ts'
-import { placementChanges } from '../../src/cluster/wanted-placement.ts'
+import { placementChanges } from '../../src/cluster/placement/wanted-placement.ts'
 import { silentLog } from '../../src/core/log.ts'
 import type { Placement } from '../../src/core/partitions/placement.ts'
 import { databaseHealth } from '../../src/diagnosis/health/database.ts'

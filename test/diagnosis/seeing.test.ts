@@ -1,7 +1,7 @@
 // What `status`, `placement` and `explain` say, from views made up: every degradation has its line and its next step.
 
 import t from 'tap'
-import { placementChanges } from '../../src/cluster/wanted-placement.ts'
+import { placementChanges } from '../../src/cluster/placement/wanted-placement.ts'
 import type { Placement } from '../../src/core/partitions/placement.ts'
 import { mergeProblems, toStatus } from '../../src/diagnosis/cluster-problems.ts'
 import { savedBytes } from '../../src/diagnosis/disk.ts'

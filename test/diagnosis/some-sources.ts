@@ -3,7 +3,7 @@
 import type { ArchiveState } from '../../src/api/history/archive-status.ts'
 import type { MemberWorkload } from '../../src/api/status/health-check.ts'
 import { type ClusterNode, type ClusterState, emptyClusterState } from '../../src/cluster/cluster-state.ts'
-import { missingReplicas } from '../../src/cluster/missing-replicas.ts'
+import { missingReplicas } from '../../src/cluster/reports/missing-replicas.ts'
 import { createCallCounts } from '../../src/diagnosis/call-counts.ts'
 import { databaseHealth } from '../../src/diagnosis/health/database.ts'
 import { raftHealth } from '../../src/diagnosis/health/raft.ts'

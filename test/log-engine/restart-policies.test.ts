@@ -3,7 +3,7 @@ import { readdirSync, readFileSync } from 'node:fs'
 import t from 'tap'
 import { parse, parseAllDocuments } from 'yaml'
 import { reportFailure } from '../../src/cli/output/report-failure.ts'
-import { removedError } from '../../src/cluster/removed-peers.ts'
+import { removedError } from '../../src/cluster/members/removed-peers.ts'
 import { createMemoryIo } from '../support/memory-io.ts'
 
 const folder = new URL('../../deploy/', import.meta.url)

@@ -5,19 +5,19 @@ export const excludedFiles: Readonly<Record<string, readonly string[]>> = {
   'They test Raft itself: its quorum, its copies and its stale disks. test/log-engine has their counterparts.':
     [
       'replication/',
-      'cluster/bulk-copy',
-      'cluster/choose-placement',
-      'cluster/damaged-leader',
+      'cluster/moves/bulk-copy',
+      'cluster/placement/choose-placement',
+      'cluster/fitness/damaged-leader',
       'cluster/lost-majority',
-      'cluster/moving',
+      'cluster/moves/moving',
     ],
   'They test forming, joining, replacing and removing over the mesh. Here the database does that (membership.long.ts).':
     [
       'node/forming',
-      'cluster/joining',
-      'cluster/other-clusters',
-      'cluster/removing',
-      'cluster/replace-members',
+      'cluster/joining/joining',
+      'cluster/members/other-clusters',
+      'cluster/decommission/removing',
+      'cluster/decommission/replace-members',
     ],
   'They test `recover`, which is refused, because one node suffices.': ['features/recovery/'],
   'They test --keep-local, which is refused, because every full node caches everything.': [
@@ -35,8 +35,8 @@ export const excludedTests: Readonly<Record<string, readonly (readonly [file: st
       ['cli/cluster/cluster-flags', '--zone keeps the voters'],
       ['cli/cluster/cluster-flags', '--replace-after sets when'],
       ['cli/cluster/cluster-flags', '--replicas limits'],
-      ['cluster/leaving', 'a leave reports the unreachable node'],
-      ['cluster/leaving', 'a leaving node reports how many copies'],
+      ['cluster/decommission/leaving', 'a leave reports the unreachable node'],
+      ['cluster/decommission/leaving', 'a leaving node reports how many copies'],
       ['features/placed-queries/placing', 'a leaving node keeps its copy'],
       ['features/process-instances/instances', 'pages hold each instance once'],
       ['features/queries/remote-token', 'a node asks the leader when a token is ahead'],
@@ -58,15 +58,15 @@ export const excludedTests: Readonly<Record<string, readonly (readonly [file: st
       ['parity/five-defects', 'defect 1'],
     ],
   'They expect a removed node to be refused, or to keep its name. Here it returns with a new identity.': [
-    ['cluster/leaving', 'replicas move away before the node leaves'],
-    ['cluster/leaving', 'a node that crashes while leaving'],
+    ['cluster/decommission/leaving', 'replicas move away before the node leaves'],
+    ['cluster/decommission/leaving', 'a node that crashes while leaving'],
     ['features/placed-queries/placing', 'a lost copy is reported and rebuilt'],
   ],
   'They expect a node to learn of its cluster over the mesh. Here it reads the members and the level from the database.':
     [
-      ['cluster/contacts', 'a node that restarts before it has received the log'],
-      ['cluster/isolation-warning', 'a node whose known members were all replaced'],
-      ['cluster/level', 'the level rises after the last member is upgraded'],
+      ['cluster/reports/contacts', 'a node that restarts before it has received the log'],
+      ['cluster/reports/isolation-warning', 'a node whose known members were all replaced'],
+      ['cluster/versions/level', 'the level rises after the last member is upgraded'],
     ],
   'They put keys on the disks of members, or expect a majority to hold them. Here the key database does.': [
     ['features/archive/key-copies', 'completeUntil waits for keys that only other members have'],

@@ -7,7 +7,7 @@ import { checkout, findTestFiles } from '../support/test-files.ts'
 /** For each folder of src/features, a test of that feature on a whole node. */
 const testOfFeature = {
   access: 'server/commands-route',
-  administration: 'cluster/replace-members',
+  administration: 'cluster/decommission/replace-members',
   archive: 'features/archive/keep-local-cluster',
   backup: 'features/backup/restore-points',
   claims: 'features/claims/claims',

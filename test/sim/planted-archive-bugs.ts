@@ -135,7 +135,7 @@ export const plantedArchiveBugs: readonly PlantedBug[] = [
     world: calmWorld({ keepLocal: true, ending: 'one-replica' }),
     changes: [
       {
-        file: 'src/cluster/full-copy.ts',
+        file: 'src/cluster/placement/full-copy.ts',
         find: 'if (keeper === undefined || voters.includes(keeper)) return ranked',
         replace: 'return ranked',
       },

@@ -61,11 +61,15 @@ export const migrationBugs: readonly PlantedBug[] = [
     'activates-early',
     'a version becomes active as soon as one member has loaded it',
     {
-      file: 'src/cluster/activate-processes.ts',
+      file: 'src/cluster/versions/activate-processes.ts',
       find: 'pendingActivations(state).filter(({ missing }) => missing.length === 0)',
       replace: 'pendingActivations(state)',
     },
-    { file: 'src/cluster/activate-processes.ts', find: 'nodes.every(node =>', replace: 'nodes.some(node =>' },
+    {
+      file: 'src/cluster/versions/activate-processes.ts',
+      find: 'nodes.every(node =>',
+      replace: 'nodes.some(node =>',
+    },
   ),
   bug(
     'leaves-idle-instances',

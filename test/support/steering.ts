@@ -1,7 +1,7 @@
 // Steers a cluster on virtual time: starts its nodes, waits for placement, finds leaders, isolates nodes and compares logs.
 import type { GlynNode } from '../../src/api/glyn-node.ts'
 import type { ClusterState } from '../../src/cluster/cluster-state.ts'
-import { controllerPlacement, placementChanges } from '../../src/cluster/wanted-placement.ts'
+import { controllerPlacement, placementChanges } from '../../src/cluster/placement/wanted-placement.ts'
 import { controllerPartition, partitionOf } from '../../src/core/partitions/partition-of.ts'
 import type { Placement } from '../../src/core/partitions/placement.ts'
 import type { NodeParts } from '../../src/node/node-parts.ts'

@@ -8,9 +8,9 @@ import { controllerPartition } from '../../core/partitions/partition-of.ts'
 import { peerIdOf } from '../../core/partitions/replica-id.ts'
 import { routine } from '../../core/text/terminal-hints.ts'
 import { type ClusterNode, type ClusterState, isLeaving, members, queriesPlacedOn } from '../cluster-state.ts'
-import type { ControllerLog } from '../controller-log.ts'
+import type { ControllerLog } from '../controller/controller-log.ts'
+import type { GroupConfigurations, ReplicaSurvey } from '../moves/replica-survey.ts'
 import { createPoller, type Poller, warnOfFailure } from '../poller.ts'
-import type { GroupConfigurations, ReplicaSurvey } from '../replica-survey.ts'
 
 /** The interval between surveys of the groups' configurations. */
 const pollIntervalMs = 200

@@ -7,8 +7,8 @@ import { oddAtMost } from '../../core/partitions/placement.ts'
 import { peerIdOf } from '../../core/partitions/replica-id.ts'
 import { pause } from '../../time/waiting.ts'
 import { type ClusterNode, type ClusterState, placeableNodes, queriesPlacedOn } from '../cluster-state.ts'
-import type { ControllerLog } from '../controller-log.ts'
-import type { GroupConfigurations, ReplicaSurvey } from '../replica-survey.ts'
+import type { ControllerLog } from '../controller/controller-log.ts'
+import type { GroupConfigurations, ReplicaSurvey } from '../moves/replica-survey.ts'
 
 const submitTimeoutMs = 10_000
 /** The interval between progress reports. */

@@ -12,8 +12,8 @@ import type { ReplicaId } from '../../core/partitions/replica-id.ts'
 import { routine } from '../../core/text/terminal-hints.ts'
 import type { RaftStatus } from '../../raft/raft.ts'
 import type { ClusterState } from '../cluster-state.ts'
+import type { GroupConfiguration, ReplicaSurvey } from '../moves/replica-survey.ts'
 import { createPoller, type Poller, warnOfFailure } from '../poller.ts'
-import type { GroupConfiguration, ReplicaSurvey } from '../replica-survey.ts'
 
 const pollIntervalMs = 1000
 /** The first release would vote without knowing that it once had a log (see `RaftInit.formerEnd`). */

@@ -4,8 +4,8 @@ import { controllerPartition } from '../../core/partitions/partition-of.ts'
 import { peerIdOf, type ReplicaId } from '../../core/partitions/replica-id.ts'
 import { majorityOf } from '../../raft/quorum.ts'
 import { type ClusterState, placeableNodes, replicaIdOfNode } from '../cluster-state.ts'
-import type { GroupConfigurations } from '../replica-survey.ts'
-import { controllerPlacement, placementChanges } from '../wanted-placement.ts'
+import type { GroupConfigurations } from '../moves/replica-survey.ts'
+import { controllerPlacement, placementChanges } from '../placement/wanted-placement.ts'
 
 /** The maximum number of partitions that a message lists. */
 const namedMax = 5

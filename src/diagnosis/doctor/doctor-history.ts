@@ -6,7 +6,7 @@ import { type MisfitDetails, misfitDetailsOf } from '../../aggregates/aggregate-
 import type { AggregateBinding } from '../../aggregates/aggregate-host.ts'
 import type { SnapshotDifference } from '../../api/status/inspection.ts'
 import { type ClusterSettings, recordedGrouping } from '../../cluster/cluster-state.ts'
-import { foldController } from '../../cluster/fold-controller.ts'
+import { foldController } from '../../cluster/controller/fold-controller.ts'
 import { readClusterSettings } from '../../cluster/node-settings.ts'
 import type { AnyAggregate } from '../../core/aggregate/aggregate.ts'
 import { aggregateName } from '../../core/aggregate/aggregate-name.ts'

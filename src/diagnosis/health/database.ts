@@ -1,7 +1,7 @@
 // Health checks for the database that commits the log. `status`, the dashboard and `doctor` show the same findings.
 import type { DatabaseStatus } from '../../api/status/cluster-status.ts'
 import { type Finding, type HealthCheck, healthCheckIntervalMs } from '../../api/status/health-check.ts'
-import { gracefulStopReason } from '../../cluster/goodbyes.ts'
+import { gracefulStopReason } from '../../cluster/members/goodbyes.ts'
 import { levelForLockingCommits } from '../../core/level.ts'
 import { formatDuration } from '../../core/text/format.ts'
 import type { DatabaseHealth } from '../../log-engine/database-health.ts'

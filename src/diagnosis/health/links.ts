@@ -1,6 +1,6 @@
 // Health checks for the network between the members: broken links, relayed links, and addresses that do not work.
 import { type Finding, type HealthCheck, healthCheckIntervalMs } from '../../api/status/health-check.ts'
-import { type LostLink, levelForRelays } from '../../cluster/member-contacts.ts'
+import { type LostLink, levelForRelays } from '../../cluster/fitness/member-contacts.ts'
 import { secretAdvice } from '../../mesh/dialling/secret-advice.ts'
 import { majorityOf } from '../../raft/quorum.ts'
 import { memberStatuses, partitionStatuses } from '../node-status.ts'

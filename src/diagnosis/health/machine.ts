@@ -1,6 +1,6 @@
 // The health check for the resources of the machine, and the advice for other problems that a lack of CPU time may have caused.
 import { type Finding, type HealthCheck, healthCheckIntervalMs } from '../../api/status/health-check.ts'
-import type { Outpaced } from '../../cluster/slow-disks.ts'
+import type { Outpaced } from '../../cluster/fitness/slow-disks.ts'
 import { machineFaults } from '../../machine/machine-faults.ts'
 import type { Shortage } from '../../machine/watch-machine.ts'
 import type { StatusSources } from '../status-sources.ts'

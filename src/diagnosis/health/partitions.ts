@@ -2,7 +2,7 @@
 
 import { entriesBehindMax } from '../../api/readers/reader-health.ts'
 import { type Finding, type HealthCheck, healthCheckIntervalMs } from '../../api/status/health-check.ts'
-import type { StalledMove } from '../../cluster/move-watch.ts'
+import type { StalledMove } from '../../cluster/moves/move-watch.ts'
 import { controllerPartition } from '../../core/partitions/partition-of.ts'
 import { peerIdOf } from '../../core/partitions/replica-id.ts'
 import { formatDuration, formatIds } from '../../core/text/format.ts'

@@ -1,8 +1,8 @@
 // The health check that process managers run at their active version, and that a new version becomes active.
 import { type Finding, type HealthCheck, healthCheckIntervalMs } from '../../api/status/health-check.ts'
 import { type ClusterNode, levelForProcessVersions } from '../../cluster/cluster-state.ts'
-import { levelHolders } from '../../cluster/level-holders.ts'
-import { type PendingActivation, pendingActivations } from '../../cluster/process-versions.ts'
+import { levelHolders } from '../../cluster/versions/level-holders.ts'
+import { type PendingActivation, pendingActivations } from '../../cluster/versions/process-versions.ts'
 import { counted } from '../../core/text/counted.ts'
 import type { StatusSources } from '../status-sources.ts'
 

@@ -2,7 +2,7 @@
 import type { Explanation } from '../../api/status/explanation.ts'
 import type { Finding } from '../../api/status/health-check.ts'
 import { type ClusterState, levelForReplacing, members, placeableNodes } from '../../cluster/cluster-state.ts'
-import { placesFullCopies } from '../../cluster/full-copy.ts'
+import { placesFullCopies } from '../../cluster/placement/full-copy.ts'
 import { oddAtMost } from '../../core/partitions/placement.ts'
 import { formatIds } from '../../core/text/format.ts'
 import { movesOf } from '../node-status.ts'

@@ -2,9 +2,9 @@
 
 import { checkPositive } from '../../api/input/check-arguments.ts'
 import type { NodeApi } from '../../api/node-api.ts'
-import type { CatchUp } from '../../cluster/catch-up.ts'
 import type { ClusterState } from '../../cluster/cluster-state.ts'
-import type { ControllerLog } from '../../cluster/controller-log.ts'
+import type { CatchUp } from '../../cluster/controller/catch-up.ts'
+import type { ControllerLog } from '../../cluster/controller/controller-log.ts'
 import type { Clock } from '../../core/clock.ts'
 import { createTokensApi } from './access-tokens.ts'
 

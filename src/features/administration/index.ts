@@ -2,17 +2,17 @@
 
 import { checkSharedSettings } from '../../api/input/check-arguments.ts'
 import type { NodeApi } from '../../api/node-api.ts'
-import type { CatchUp } from '../../cluster/catch-up.ts'
 import {
   type ClusterSettings,
   type ClusterState,
   replaceAfterMsDefault,
 } from '../../cluster/cluster-state.ts'
-import type { ControllerLog } from '../../cluster/controller-log.ts'
+import type { CatchUp } from '../../cluster/controller/catch-up.ts'
+import type { ControllerLog } from '../../cluster/controller/controller-log.ts'
 import type { Leaving } from '../../cluster/decommission/leaving.ts'
-import { forgetEarlierClusters, readEarlierClusters } from '../../cluster/earlier-clusters.ts'
-import type { Membership } from '../../cluster/membership.ts'
-import type { LevelRaiser } from '../../cluster/raise-level.ts'
+import { forgetEarlierClusters, readEarlierClusters } from '../../cluster/joining/earlier-clusters.ts'
+import type { Membership } from '../../cluster/members/membership.ts'
+import type { LevelRaiser } from '../../cluster/versions/raise-level.ts'
 import { GlynError } from '../../core/errors.ts'
 import { levelForRing } from '../../core/level.ts'
 import type { PlacementStrategy } from '../../core/partitions/placement.ts'

@@ -14,7 +14,7 @@ import type {
 } from '../../api/history/archive-repair.ts'
 import type { ArchiveState } from '../../api/history/archive-status.ts'
 import { checkPositive } from '../../api/input/check-arguments.ts'
-import type { ControllerLog } from '../../cluster/controller-log.ts'
+import type { ControllerLog } from '../../cluster/controller/controller-log.ts'
 import type { Clock } from '../../core/clock.ts'
 import { GlynError } from '../../core/errors.ts'
 import { within } from '../../time/waiting.ts'

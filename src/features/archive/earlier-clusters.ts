@@ -4,7 +4,7 @@ import {
   describeEarlierClusters,
   readEarlierClusters,
   rememberEarlierClusters,
-} from '../../cluster/earlier-clusters.ts'
+} from '../../cluster/joining/earlier-clusters.ts'
 import type { Clock } from '../../core/clock.ts'
 import type { Log } from '../../core/log.ts'
 import type { LocalStore } from '../../store/store.ts'

@@ -2,7 +2,7 @@
 // `--keys-to` would otherwise look healthy.
 import type { ConfirmedOff } from '../../api/history/archive-api.ts'
 import type { ClusterState, KnownLocations } from '../../cluster/cluster-state.ts'
-import type { ControllerLog } from '../../cluster/controller-log.ts'
+import type { ControllerLog } from '../../cluster/controller/controller-log.ts'
 import { readSeenArchive } from '../../cluster/node-settings.ts'
 import type { Clock } from '../../core/clock.ts'
 import type { Log } from '../../core/log.ts'

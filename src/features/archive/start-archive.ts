@@ -2,7 +2,7 @@
 
 import type { ArchiveApi } from '../../api/history/archive-api.ts'
 import type { ArchiveState } from '../../api/history/archive-status.ts'
-import { describeEarlierClusters } from '../../cluster/earlier-clusters.ts'
+import { describeEarlierClusters } from '../../cluster/joining/earlier-clusters.ts'
 import { GlynError } from '../../core/errors.ts'
 import type { KeyStore } from '../../store/key-store.ts'
 import { createArchiveApi, type RunningArchive } from './archive-api.ts'

@@ -2,7 +2,7 @@
 
 import type { NodeApi } from '../../api/node-api.ts'
 import type { ClusterSettings } from '../../cluster/cluster-state.ts'
-import type { ControllerLog } from '../../cluster/controller-log.ts'
+import type { ControllerLog } from '../../cluster/controller/controller-log.ts'
 import type { Clock } from '../../core/clock.ts'
 import { GlynError } from '../../core/errors.ts'
 import { checkMoment } from '../../time/moment.ts'

@@ -6,7 +6,7 @@ import type { AggregateBinding, AggregateHost } from '../../aggregates/aggregate
 import type { ClaimsInit } from '../../aggregates/claims.ts'
 import { type RemoteAggregates, sendCommand } from '../../aggregates/remote-aggregates.ts'
 import { levelForClaims } from '../../cluster/cluster-state.ts'
-import type { ControllerLog } from '../../cluster/controller-log.ts'
+import type { ControllerLog } from '../../cluster/controller/controller-log.ts'
 import type { AnyAggregate } from '../../core/aggregate/aggregate.ts'
 import { spellingsOf } from '../../core/aggregate/claims.ts'
 import type { AggregateKey, Command, CommandEnvelope } from '../../core/aggregate/command.ts'

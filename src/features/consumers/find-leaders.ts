@@ -1,7 +1,7 @@
 // Decides which members to ask in order to reach the leader of every partition.
 
 import type { ClusterState } from '../../cluster/cluster-state.ts'
-import type { MemberContacts } from '../../cluster/member-contacts.ts'
+import type { MemberContacts } from '../../cluster/fitness/member-contacts.ts'
 import type { Clock } from '../../core/clock.ts'
 import type { LeaderTable } from '../../registry/leader-table.ts'
 

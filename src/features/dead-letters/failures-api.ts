@@ -11,8 +11,8 @@ import type {
   FailuresApi,
 } from '../../api/readers/failures-api.ts'
 import { type ClusterState, members } from '../../cluster/cluster-state.ts'
+import type { MemberContacts } from '../../cluster/fitness/member-contacts.ts'
 import type { MemberCalls, MemberMethod } from '../../cluster/member-calls.ts'
-import type { MemberContacts } from '../../cluster/member-contacts.ts'
 import { GlynError, hasCode } from '../../core/errors.ts'
 import {
   asFailure,

@@ -1,7 +1,7 @@
 // Reads events from the data directory of a stopped node. The directory shows entries as committed only up to its
 // commit index; only the cluster knows about later ones.
 import { join } from 'node:path'
-import { foldController } from '../../cluster/fold-controller.ts'
+import { foldController } from '../../cluster/controller/fold-controller.ts'
 import { readClusterSettings } from '../../cluster/node-settings.ts'
 import { GlynError, hasCode } from '../../core/errors.ts'
 import { type StoredEvent, toStoredEvents } from '../../core/events/record.ts'

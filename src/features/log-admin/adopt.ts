@@ -1,7 +1,7 @@
 // Accepts a restored or cloned database as it is. As after `restore`, its history continues in a new cluster.
 
 import { type ClusterSettings, emptyClusterState } from '../../cluster/cluster-state.ts'
-import { foldEntries } from '../../cluster/fold-controller.ts'
+import { foldEntries } from '../../cluster/controller/fold-controller.ts'
 import { GlynError } from '../../core/errors.ts'
 import { clustersOf, identifyHistory } from '../../core/history/history-identity.ts'
 import type { Positions } from '../../core/history/position.ts'

@@ -1,6 +1,6 @@
 // Connects the parts of the global order on one node. See `event-order.ts` in the core for the rule itself. The order
 // costs nothing until a reader asks for it.
-import type { ControllerLog } from '../../cluster/controller-log.ts'
+import type { ControllerLog } from '../../cluster/controller/controller-log.ts'
 import type { MemberCalls } from '../../cluster/member-calls.ts'
 import { cutsPartition } from '../../core/history/event-order.ts'
 import { hash32 } from '../../core/partitions/hash.ts'

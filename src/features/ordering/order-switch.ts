@@ -1,7 +1,7 @@
 // Enables the global order. The first reader that asks for it enables it permanently, with an entry in the controller's
 // log that names the list of cuts.
 import { levelForCuts } from '../../cluster/cluster-state.ts'
-import type { ControllerLog } from '../../cluster/controller-log.ts'
+import type { ControllerLog } from '../../cluster/controller/controller-log.ts'
 import type { Clock } from '../../core/clock.ts'
 import { GlynError } from '../../core/errors.ts'
 import { pause } from '../../time/waiting.ts'

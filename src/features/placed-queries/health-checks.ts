@@ -6,8 +6,8 @@ import {
   healthCheckIntervalMs,
 } from '../../api/status/health-check.ts'
 import type { QueryPlacement } from '../../cluster/cluster-state.ts'
-import type { Contacts } from '../../cluster/contacts.ts'
-import type { LostLink } from '../../cluster/member-contacts.ts'
+import type { LostLink } from '../../cluster/fitness/member-contacts.ts'
+import type { Contacts } from '../../cluster/reports/contacts.ts'
 import { namesOf } from './list-queries.ts'
 
 export interface PlacedQueriesHealthSources extends Pick<ClusterSources, 'self' | 'state' | 'advice'> {

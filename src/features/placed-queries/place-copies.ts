@@ -1,7 +1,7 @@
 // On the controller's leader: surveys the members' copies, and records the placements that `plan-copies.ts` computes.
 // Nothing is sent in a cluster whose queries all run everywhere.
 import { levelForPlacedQueries, members, type QueryPlacement } from '../../cluster/cluster-state.ts'
-import type { ControllerLog } from '../../cluster/controller-log.ts'
+import type { ControllerLog } from '../../cluster/controller/controller-log.ts'
 import type { MemberCalls } from '../../cluster/member-calls.ts'
 import type { Clock } from '../../core/clock.ts'
 import type { Log } from '../../core/log.ts'

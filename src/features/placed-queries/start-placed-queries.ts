@@ -1,6 +1,6 @@
 // Connects the parts of placed queries to the query host of a node.
 
-import type { ControllerLog } from '../../cluster/controller-log.ts'
+import type { ControllerLog } from '../../cluster/controller/controller-log.ts'
 import { fromErrorBody, messageOf } from '../../core/errors.ts'
 import { faultOf } from '../../core/failures/faults.ts'
 import { decodeJson } from '../../core/json/json.ts'

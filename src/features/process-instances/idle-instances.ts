@@ -1,7 +1,7 @@
 // Finds running instances that still lack the timers of a migration. An idle instance is not migrated until an operator
 // asks for it, so its new timers would come late.
 import type { ClusterState } from '../../cluster/cluster-state.ts'
-import { activeVersionOf } from '../../cluster/process-versions.ts'
+import { activeVersionOf } from '../../cluster/versions/process-versions.ts'
 import type { Clock } from '../../core/clock.ts'
 import { messageOf } from '../../core/errors.ts'
 import type { Log } from '../../core/log.ts'

@@ -11,8 +11,8 @@ import type {
   ProcessesApi,
 } from '../../api/readers/processes-api.ts'
 import { membersLevel } from '../../cluster/cluster-state.ts'
-import { levelError } from '../../cluster/level-wait.ts'
-import { activeVersionOf, pendingActivations } from '../../cluster/process-versions.ts'
+import { levelError } from '../../cluster/versions/level-wait.ts'
+import { activeVersionOf, pendingActivations } from '../../cluster/versions/process-versions.ts'
 import { GlynError, hasCode } from '../../core/errors.ts'
 import { levelForInstanceCalls } from '../../core/level.ts'
 import { migrateCommand } from '../../readers/process/migrate-command.ts'

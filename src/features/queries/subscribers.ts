@@ -2,8 +2,8 @@
 // listed as unknown.
 import type { NodeSubscribers } from '../../api/node-api.ts'
 import { type ClusterNode, type ClusterState, members } from '../../cluster/cluster-state.ts'
+import type { MemberContacts } from '../../cluster/fitness/member-contacts.ts'
 import type { MemberCalls } from '../../cluster/member-calls.ts'
-import type { MemberContacts } from '../../cluster/member-contacts.ts'
 import type { ReaderView } from '../../readers/reader-view.ts'
 
 export const subscribersTimeoutMs = 2000

@@ -1,8 +1,8 @@
 // Asks every member which partitions it leads, and for the status of its reactions there.
 import type { MissingPartitions } from '../../api/readers/reaction-totals.ts'
 import { type ClusterState, members } from '../../cluster/cluster-state.ts'
+import type { MemberContacts } from '../../cluster/fitness/member-contacts.ts'
 import type { CallOptions, MemberCalls, MemberReply } from '../../cluster/member-calls.ts'
-import type { MemberContacts } from '../../cluster/member-contacts.ts'
 import { levelOf } from '../../core/level.ts'
 import type { OwnReactionStatus } from '../../readers/reaction-host/reaction-status.ts'
 import type { Reactions } from '../../readers/reaction-host/reactions.ts'

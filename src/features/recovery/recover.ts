@@ -1,5 +1,5 @@
 import type { ClusterSettings, ClusterState, ControllerCommand } from '../../cluster/cluster-state.ts'
-import { foldController } from '../../cluster/fold-controller.ts'
+import { foldController } from '../../cluster/controller/fold-controller.ts'
 import { readSeenArchive, recoveredHistoryRow } from '../../cluster/node-settings.ts'
 import { GlynError } from '../../core/errors.ts'
 import { forkHistory, identifyHistory } from '../../core/history/history-identity.ts'

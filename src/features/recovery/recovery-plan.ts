@@ -6,7 +6,7 @@
 // and the lost nodes are removed permanently. A survivor with a stale data directory does not count towards a quorum,
 // because it has forgotten votes and entries.
 import { type ClusterNode, type ClusterState, replicaIdOfNode } from '../../cluster/cluster-state.ts'
-import { foldController } from '../../cluster/fold-controller.ts'
+import { foldController } from '../../cluster/controller/fold-controller.ts'
 import { readClusterSettings, readCommitted, readSeenArchive } from '../../cluster/node-settings.ts'
 import { GlynError } from '../../core/errors.ts'
 import { controllerPartition } from '../../core/partitions/partition-of.ts'

@@ -1,5 +1,5 @@
 // Detects that a version of a process manager is about to become active, so that a test need not race with that.
-import { fullMembers } from '../../cluster/process-versions.ts'
+import { fullMembers } from '../../cluster/versions/process-versions.ts'
 import type { VirtualWorld } from './virtual-world.ts'
 
 /**

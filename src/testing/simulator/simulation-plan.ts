@@ -1,5 +1,5 @@
 // The input and the report of a simulation.
-import type { CopyLimits } from '../../cluster/copying.ts'
+import type { CopyLimits } from '../../cluster/moves/copying.ts'
 import type { AnyAggregate } from '../../core/aggregate/aggregate.ts'
 import type { AnyActivity } from '../../readers/activity/define-activity.ts'
 import type { AnyHandler } from '../../readers/handler/define-handler.ts'

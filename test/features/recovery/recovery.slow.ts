@@ -2,7 +2,7 @@
 // and nodes that return or join share one history again.
 import t from 'tap'
 import type { ClusterSettings } from '../../../src/cluster/cluster-state.ts'
-import { foldController } from '../../../src/cluster/fold-controller.ts'
+import { foldController } from '../../../src/cluster/controller/fold-controller.ts'
 import {
   clusterSettingsRow,
   logRecoveryAudit,

@@ -4,7 +4,7 @@
 // Each member with `--keys-to` reads the copy itself, and withholds encrypted data until then. The leader of the controller
 // ends that for the whole cluster once every member has its erasures.
 import type { ClusterState, PendingErasures } from '../../../cluster/cluster-state.ts'
-import type { ControllerLog } from '../../../cluster/controller-log.ts'
+import type { ControllerLog } from '../../../cluster/controller/controller-log.ts'
 import type { Clock } from '../../../core/clock.ts'
 import { GlynError, messageOf } from '../../../core/errors.ts'
 import type { Log } from '../../../core/log.ts'

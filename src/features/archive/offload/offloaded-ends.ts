@@ -1,8 +1,8 @@
 // Asks the members how far they have offloaded each partition. The writer needs that when the archive has lost entries, and may have no replica.
 
 import { type ClusterState, members as membersOf } from '../../../cluster/cluster-state.ts'
-import type { Contacts } from '../../../cluster/contacts.ts'
 import { answersOf, type MemberCalls } from '../../../cluster/member-calls.ts'
+import type { Contacts } from '../../../cluster/reports/contacts.ts'
 import type { LocalStore } from '../../../store/store.ts'
 import type { End, Ends } from '../format/increment.ts'
 

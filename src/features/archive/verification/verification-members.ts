@@ -2,7 +2,7 @@
 // there, and they send it the damage that they find. Members of 0.4.0 do not know these calls, and are left out.
 
 import { type ClusterState, members as membersOf } from '../../../cluster/cluster-state.ts'
-import type { ControllerLog } from '../../../cluster/controller-log.ts'
+import type { ControllerLog } from '../../../cluster/controller/controller-log.ts'
 import { answersOf, type MemberCalls } from '../../../cluster/member-calls.ts'
 import { readVerification, rememberVerification } from '../../../cluster/node-settings.ts'
 import type { LocalStore } from '../../../store/store.ts'

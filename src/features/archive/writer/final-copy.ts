@@ -3,7 +3,7 @@
 // A restore point needs a quorum in every partition, and a stopping node cannot know whether the others are about to stop, too. So every
 // member asks the writer for a final copy and stays until it is made, and the writer stays until it has answered them.
 
-import { waitUntil } from '../../../cluster/enter-cluster.ts'
+import { waitUntil } from '../../../cluster/joining/enter-cluster.ts'
 import { GlynError, messageOf } from '../../../core/errors.ts'
 import type { Positions } from '../../../core/history/position.ts'
 import { parseToken } from '../../../core/history/token.ts'

@@ -1,6 +1,6 @@
 // Runs the archiver of a node in periodic rounds.
 import type { ClusterSettings } from '../../../cluster/cluster-state.ts'
-import type { ControllerLog } from '../../../cluster/controller-log.ts'
+import type { ControllerLog } from '../../../cluster/controller/controller-log.ts'
 import { readSeenArchive, rememberArchive } from '../../../cluster/node-settings.ts'
 import type { Clock } from '../../../core/clock.ts'
 import type { Log } from '../../../core/log.ts'

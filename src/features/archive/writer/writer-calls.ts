@@ -1,6 +1,6 @@
 // Calls from any member to the member that writes the archive, which is the leader of the controller.
 import type { ClusterState } from '../../../cluster/cluster-state.ts'
-import type { ControllerLog } from '../../../cluster/controller-log.ts'
+import type { ControllerLog } from '../../../cluster/controller/controller-log.ts'
 import { isUnsupportedMethod, type MemberCalls } from '../../../cluster/member-calls.ts'
 import type { Clock, Random } from '../../../core/clock.ts'
 import { GlynError, hasCode } from '../../../core/errors.ts'

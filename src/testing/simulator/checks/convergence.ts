@@ -2,7 +2,7 @@
 // afterwards.
 import { isDeepStrictEqual } from 'node:util'
 import type { ClusterState } from '../../../cluster/cluster-state.ts'
-import { controllerPlacement, placementChanges } from '../../../cluster/wanted-placement.ts'
+import { controllerPlacement, placementChanges } from '../../../cluster/placement/wanted-placement.ts'
 import type { AnyAggregate } from '../../../core/aggregate/aggregate.ts'
 import { aggregateName } from '../../../core/aggregate/aggregate-name.ts'
 import type { GroupStatus } from '../../../core/partitions/group-status.ts'

@@ -2,7 +2,7 @@
 // problem once the cluster is healthy.
 
 import type { NodeStatus } from '../../../api/node-api.ts'
-import { gracefulStopReason } from '../../../cluster/goodbyes.ts'
+import { gracefulStopReason } from '../../../cluster/members/goodbyes.ts'
 import { isGlynError } from '../../../core/errors.ts'
 import { peerIdOf } from '../../../core/partitions/replica-id.ts'
 import type { SimulatedNetwork } from '../world/simulated-network.ts'

@@ -1,6 +1,6 @@
 // Deploys the later releases node by node during the faults. Some deployments are rolled back first, from a part of the
 // nodes or from all of them, so that a rollback also races with the activation.
-import { activeVersionOf, fullMembers } from '../../../cluster/process-versions.ts'
+import { activeVersionOf, fullMembers } from '../../../cluster/versions/process-versions.ts'
 import { versionOf } from '../../../readers/process/define-migrations.ts'
 import type { Trace } from '../trace.ts'
 import type { Fleet } from '../world/fleet.ts'

@@ -1,7 +1,7 @@
 // A disk on virtual time. Writes become durable in order after a delay, and several batches share one fsync. A crash
 // loses writes that were not durable. The disk can be slow, full or broken.
 
-import type { PaceLimits } from '../../../cluster/disk-pace.ts'
+import type { PaceLimits } from '../../../cluster/fitness/disk-pace.ts'
 import { removedEventType } from '../../../core/aggregate/system-types.ts'
 import { GlynError, hasCode } from '../../../core/errors.ts'
 import { closableKeyStore, closableStore } from '../../../store/closable-stores.ts'

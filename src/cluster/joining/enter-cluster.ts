@@ -1,0 +1,228 @@
+// Brings a starting node into its cluster: the node forms or joins one, and waits for its copy of the cluster state.
+
+import { invariant } from '../../core/assert.ts'
+import type { Clock } from '../../core/clock.ts'
+import { GlynError, messageOf } from '../../core/errors.ts'
+import { type ReleaseLevels, thisRelease } from '../../core/level.ts'
+import type { Log } from '../../core/log.ts'
+import { counted } from '../../core/text/counted.ts'
+import type { LeaderTable } from '../../registry/leader-table.ts'
+import type { PartitionEngine } from '../../replication/partition-engine.ts'
+import type { RaftEngine } from '../../replication/raft-engine.ts'
+import type { LocalStore } from '../../store/store.ts'
+import { pause } from '../../time/waiting.ts'
+import type { ClusterSettings, ClusterState } from '../cluster-state.ts'
+import { type ControllerLog, isTransientClusterError } from '../controller/controller-log.ts'
+import type { Membership } from '../members/membership.ts'
+import { removedError } from '../members/removed-peers.ts'
+import {
+  clusterSettingsRow,
+  formedAloneRow,
+  readPromise,
+  rememberPromise,
+  writeClusterSettings,
+} from '../node-settings.ts'
+import { uncheckedArchiveRow } from './earlier-clusters.ts'
+import type { PromiseRecord } from './forming.ts'
+
+/** How long startup waits for every partition to have a leader. After that, each command does its own waiting. */
+const settleTimeoutMs = 10_000
+
+/** The components of the starting node that forming and joining use. */
+export interface EntryNeeds {
+  readonly engine: Pick<PartitionEngine, 'id' | 'advice'>
+  readonly raft?: Pick<RaftEngine, 'bootstrap'> | undefined
+  readonly logEngine?: { isCurrent(): boolean } | undefined
+  readonly membership: Pick<Membership, 'join' | 'learn' | 'putSelf'>
+  readonly controller: Pick<ControllerLog, 'isLeader' | 'submit'>
+  readonly table: Pick<LeaderTable, 'leaderOf'>
+  state(): ClusterState
+  dataPartitions(): readonly number[]
+  isLocal(partition: number): boolean
+}
+
+/** The node options that affect forming and joining. `NodeOptions` documents them. */
+export interface EntryOptions {
+  readonly topic: string
+  readonly scope: string
+  readonly partitions: number
+  readonly replicas: number
+  readonly replaceAfterMs?: number
+  readonly role: 'full' | 'query'
+  readonly bootstrap: readonly string[]
+  readonly log: Log
+  readonly onProgress?: (text: string) => void
+  readonly signal?: AbortSignal
+  /** Omitted if the nodes store the events. */
+  readonly storeMode?: 'shared' | undefined
+  readonly expect?: number | undefined
+  readonly joinOnly?: boolean | undefined
+  readonly archive?: string | undefined
+}
+
+/** `why` says what the node has found instead of a cluster, and `check` what the operator should check first. */
+export const joinOnlyError = (why: string, check: string): GlynError =>
+  new GlynError(
+    'INVALID_CONFIGURATION',
+    `${why}, and --join-only forbids forming a cluster. ${check}. To form a new cluster, start once without --join-only`,
+  )
+
+export async function formCluster(
+  parts: EntryNeeds,
+  chooseId: () => Promise<string>,
+  options: EntryOptions,
+): Promise<ClusterSettings> {
+  const { topic, scope, partitions, replicas } = options
+  if (options.role === 'query') {
+    throw new GlynError(
+      'INVALID_ARGUMENT',
+      'role is query, but there is no bootstrap address. A query node cannot form a cluster, so start it with --bootstrap',
+    )
+  }
+  if (options.joinOnly === true)
+    throw joinOnlyError(
+      'the data directory belongs to no cluster',
+      'Check that its volume is mounted. If the data is lost, join a cluster with --bootstrap, or run glyn-node restore',
+    )
+  const { storeMode } = options
+  const clusterId = await chooseId()
+  const settings: ClusterSettings = {
+    clusterId,
+    topic,
+    scope,
+    partitions,
+    replicas,
+    ...(options.replaceAfterMs === undefined ? {} : { replaceAfterMs: options.replaceAfterMs }),
+    ...(storeMode === undefined ? {} : { store: storeMode }),
+  }
+  options.onProgress?.(`forming cluster ${settings.clusterId} with ${counted(partitions, 'partition')}`)
+  const configuration = { voters: [parts.engine.id], learners: [] }
+  const groups = Array.from({ length: partitions + 1 }, (_, partition) => ({ partition, configuration }))
+  const isAlone = options.expect === undefined
+  invariant(parts.raft !== undefined, 'a database gives a node its cluster before the node is assembled')
+  await parts.raft.bootstrap(groups, {
+    ...clusterSettingsRow(settings),
+    ...(isAlone ? formedAloneRow : {}),
+    ...(options.archive === undefined ? {} : uncheckedArchiveRow),
+  })
+  return settings
+}
+
+/** Whether a node without a cluster waits for other nodes instead of forming one immediately. */
+export const waitsForOthers = ({ bootstrap, expect, role }: EntryOptions): boolean =>
+  bootstrap.length > 0 || (expect !== undefined && role === 'full')
+
+/** Returns undefined if no cluster exists and this node must form it for all waiting nodes. */
+export async function joinCluster(
+  parts: EntryNeeds,
+  options: EntryOptions,
+  store: LocalStore,
+): Promise<ClusterSettings | undefined> {
+  const { topic, scope, storeMode, bootstrap, expect, role } = options
+  if (bootstrap.length > 0) options.onProgress?.(`joining through ${bootstrap.join(', ')}`)
+  const forming =
+    expect === undefined || role === 'query' || options.joinOnly === true
+      ? undefined
+      : {
+          expect,
+          record: readPromise(store),
+          write: (record: PromiseRecord) => rememberPromise(store, record),
+        }
+  const found = await parts.membership.join(
+    bootstrap,
+    { topic, scope, store: storeMode },
+    {
+      signal: options.signal ?? new AbortController().signal,
+      onProgress: text => options.onProgress?.(text),
+      forming,
+    },
+  )
+  if (found === undefined) return undefined
+  await writeClusterSettings(store, found.settings, found.nodes)
+  parts.membership.learn(found.nodes)
+  return found.settings
+}
+
+/**
+ * Waits until this node has its own copy of the cluster state. Completes cluster formation if a crash interrupted it.
+ */
+export async function awaitClusterState(
+  parts: EntryNeeds,
+  settings: ClusterSettings,
+  options: EntryOptions & { readonly clock: Clock; readonly release?: ReleaseLevels },
+): Promise<void> {
+  const self = parts.engine.id.slice(0, parts.engine.id.indexOf('/'))
+  const isListed = (): boolean =>
+    parts.logEngine?.isCurrent() !== false &&
+    parts.state().nodes.has(self) &&
+    parts.state().wanted.size === settings.partitions
+  const signal = options.signal
+  // With Raft, no other node lists the founder, so it continues even if it has lost the controller meanwhile.
+  let isFounder = false
+  const mustRegister = (): boolean =>
+    (isFounder || parts.controller.isLeader()) && !parts.state().nodes.has(self)
+  while (!isListed()) {
+    await waitUntil(() => isListed() || mustRegister(), {
+      clock: options.clock,
+      timeoutMs: Number.POSITIVE_INFINITY,
+      ...(signal === undefined ? {} : { signal }),
+    })
+    if (isListed()) break
+    isFounder = parts.raft !== undefined
+    try {
+      // With Raft, a joining node may be listed before the founder gets here.
+      if (parts.raft !== undefined || parts.state().nodes.size === 0)
+        await recordFormation(parts, settings, options.release ?? thisRelease, options.clock.wallTime())
+      // The node is registered last, because formation is not resumed once a node is listed.
+      await parts.membership.putSelf()
+    } catch (error) {
+      // A busy machine may stall. A database may fail for a while, or give the controller to another node, which then continues.
+      if (!isTransientClusterError(error)) throw error
+      options.onProgress?.(`waiting for the controller: ${messageOf(error)}`)
+    }
+    signal?.throwIfAborted()
+  }
+  if (parts.state().nodes.get(self)?.state === 'removed') {
+    throw removedError(self, settings.clusterId)
+  }
+  const isLed = (): boolean =>
+    parts
+      .dataPartitions()
+      .every(partition => parts.table.leaderOf(partition).leader !== null || !parts.isLocal(partition))
+  const { leaderNeeds } = parts.engine.advice
+  if (!isLed()) options.onProgress?.(`waiting for a leader of every partition: ${leaderNeeds}`)
+  const isServing = await waitUntil(isLed, {
+    clock: options.clock,
+    timeoutMs: settleTimeoutMs,
+    ...(signal === undefined ? {} : { signal }),
+  })
+  if (!isServing)
+    options.log.warn({}, `node: commands wait for each partition that has no leader yet: ${leaderNeeds}`)
+}
+
+async function recordFormation(
+  { controller, state }: EntryNeeds,
+  settings: ClusterSettings,
+  { needed: level }: ReleaseLevels,
+  timeMs: number,
+): Promise<void> {
+  await controller.submit({ type: 'form', settings }, { timeoutMs: settleTimeoutMs })
+  // No other member exists that would have to support this level.
+  if (level > state().level)
+    await controller.submit({ type: 'raise-level', level, timeMs }, { timeoutMs: settleTimeoutMs })
+}
+
+/** Returns true if the condition became true in time. Throws the signal's reason. */
+export async function waitUntil(
+  condition: () => boolean,
+  options: { readonly clock: Clock; readonly timeoutMs: number; readonly signal?: AbortSignal },
+): Promise<boolean> {
+  const { clock } = options
+  const deadline = clock.now() + options.timeoutMs
+  while (!condition()) {
+    options.signal?.throwIfAborted()
+    if (clock.now() >= deadline) return false
+    await pause(clock, 10, options.signal)
+  }
+  return true
+}

@@ -1,0 +1,86 @@
+// An operator switches a running cluster to the ring, and back.
+import t from 'tap'
+import { thisRelease } from '../../../src/core/level.ts'
+import { counter } from '../../support/counter.ts'
+import { createServedWorld } from '../../support/served-world.ts'
+import { add, settle, startCluster, startMember } from '../../support/steering.ts'
+import { onVirtualTime } from '../../support/virtual-cluster.ts'
+
+/** A cluster whose level has not risen since its upgrade. */
+const release = { ...thisRelease, needed: 6 }
+const onRaft = (t, test) => onVirtualTime(t, test, { engine: 'raft' })
+const levelOf = async node => (await node.status()).cluster.level
+const replicasOf = async (node): Promise<string[]> =>
+  (await node.placement()).partitions
+    .slice(1)
+    .flatMap(({ id, wanted }) => wanted.map(peer => `${id} on ${peer}`))
+
+t.test('a switch copies what it has announced, loses no command, and survives a restart', t =>
+  onRaft(t, async world => {
+    const [node] = await startCluster(world, 6, { partitions: 12 }, { release })
+    const addToAll = () =>
+      Promise.all(Array.from({ length: 24 }, (_, id) => node.execute(counter, `c-${id}`, add(1))))
+    const [byHash, { copiesToSwitch }] = [await replicasOf(node), await node.placement()]
+    await node.changeSettings({ placement: 'hash' })
+    t.equal(await levelOf(node), release.needed, 'the default keeps the rollback open')
+
+    t.match(await node.changeSettings({ placement: 'ring' }), { placement: 'ring', replicas: 3 })
+    for (let round = 0; round < 10; round += 1) await Promise.all([addToAll(), world.advance(200)])
+    await settle(world)
+    t.equal(await levelOf(node), 9)
+    const onRing = await replicasOf(node)
+    t.equal(onRing.filter(one => !byHash.includes(one)).length, copiesToSwitch)
+
+    world.kill('node-2')
+    const restarted = await startMember(world, 'node-2')
+    await settle(world)
+    t.match(await restarted.placement(), {
+      strategy: 'ring',
+      nodes: Array(6).fill({ wantedLeads: 2, wantedReplicas: 6 }),
+    })
+
+    await node.changeSettings({ placement: 'hash' })
+    await world.advance(1000)
+    await settle(world)
+    t.same(await replicasOf(node), byHash)
+    t.match(await addToAll(), Array(24).fill({ sequence: 11 }))
+  }),
+)
+
+t.test('a member that may need a rollback prevents the switch, and an upgrade moves nothing', t =>
+  onRaft(t, async world => {
+    const [node] = await startCluster(world, 3, { partitions: 4 }, { release })
+    const refuses = (code: string, message: RegExp) =>
+      t.rejects(node.changeSettings({ placement: 'ring', replicas: 1 }), { code, message })
+    await startMember(world, 'late', {}, { release: { ...release, understood: 8 } })
+    await settle(world)
+    const before = await replicasOf(node)
+    await refuses('INVALID_ARGUMENT', /late runs an older release/)
+    world.kill('late')
+    await refuses('UNAVAILABLE', /late does not answer/)
+    await startMember(world, 'late', { holdLevel: true })
+    await settle(world)
+    await refuses('INVALID_ARGUMENT', /late holds the level/)
+    t.same([await levelOf(node), await replicasOf(node)], [release.needed, before])
+  }),
+)
+
+t.test('the CLI says what a switch costs, and explains the result', async t => {
+  const { start, cli, advance } = await createServedWorld(t)
+  for (const name of ['data', 'b', 'c', 'd', 'e'])
+    await start(name, { aggregates: [counter], partitions: 10 }, { release })
+  await advance(10_000)
+  t.match((await cli('settings')).out, /^placement +hash$/m)
+  t.match((await cli('placement')).out, /A hash places.*\n.*placement=ring` would copy \d+ replicas/)
+  t.match(await cli('settings placement=even'), { code: 2, err: /placement is "even"; allowed: hash, ring/ })
+  t.match(await cli('settings placement=ring'), {
+    code: 0,
+    out: /^placement +ring$/m,
+    err: /^warning: this copies \d+ of 30 replicas to other nodes, about \d+ MiB.*no member can roll back/,
+  })
+  await advance(10_000)
+  t.match((await cli('placement')).out, 'neighbours on a ring')
+  t.match((await cli('explain counter a')).out, 'placement=ring')
+  t.match(await cli('settings placement=ring --json'), { code: 0, out: '"ring"', err: /^$/ })
+  t.match((await cli('settings placement=hash')).err, /this node's replicas\n$/, 'the level rises only once')
+})
