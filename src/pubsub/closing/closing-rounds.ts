@@ -16,6 +16,9 @@ const gapMsMax = 5 * retryMs
 /** A write and its read need up to three rounds. Under load, one question would otherwise cause hundreds. */
 const anticipatedRoundsMax = 8
 
+/** If a node that was cut off returns near the end of its wait, the other partitions still get this long after the first. */
+const returnMs = 1000
+
 type Heads = ReadonlyMap<number, number>
 
 /** The part of a round that concerns one stamp. */
@@ -32,6 +35,8 @@ interface Round {
   attempt: Attempt
   /** The partitions that an earlier attempt has closed. */
   readonly responsive: Set<number>
+  /** False until the first partition has answered. */
+  hasContact: boolean
   waitedMs: number
   retriedAtMs: number
 }
@@ -129,7 +134,13 @@ export function createClosingRounds(init: {
 
   function begin(): void {
     roundsSinceAnticipation += 1
-    round = { attempt: newAttempt(), responsive: new Set(), waitedMs: 0, retriedAtMs: clock.now() }
+    round = {
+      attempt: newAttempt(),
+      responsive: new Set(),
+      hasContact: false,
+      waitedMs: 0,
+      retriedAtMs: clock.now(),
+    }
     alarm.within(retryMs)
     review()
   }
@@ -147,6 +158,8 @@ export function createClosingRounds(init: {
     for (const partition of openIn(attempt)) {
       const end = reports.endOf(partition, attempt.stamp)
       if (end === undefined) continue
+      if (!round.hasContact) round.waitedMs = Math.min(round.waitedMs, unavailableWaitMs - returnMs)
+      round.hasContact = true
       if (Math.max(end, closed.get(partition) ?? 0) < (overdue.get(partition) ?? 0)) attempt.isShort = true
       else attempt.ends.set(partition, end)
     }
