@@ -16,7 +16,7 @@ export interface CodeVersionNeeds {
   readonly clock: Clock
   readonly aggregates: ReadonlyMap<string, AggregateBinding>
   readonly reactions: Pick<Reactions, 'code'>
-  readonly queries: { readonly host: Pick<QueryHost, 'code' | 'status'> }
+  readonly queries: { readonly host: Pick<QueryHost, 'code'> }
   readonly routes: Pick<RunningRoutes, 'code'> | undefined
 }
 
@@ -24,18 +24,20 @@ export interface CodeVersionNeeds {
  * Returns a function that describes the current code, or returns null until all files have loaded or failed once. It
  * notices a reload only when it is called, which the health checks do every few seconds.
  */
-export function trackCodeVersion(needs: CodeVersionNeeds): () => MemberCode | null {
-  const { clock, queries } = needs
+export function trackCodeVersion(
+  needs: CodeVersionNeeds,
+): (statuses: readonly QueryStatus[]) => MemberCode | null {
+  const { clock } = needs
   let current: Omit<MemberCode, 'settledForMs'> | null = null
   let routes = needs.routes?.code()
   let settledAtMs = clock.now()
 
-  return () => {
+  return statuses => {
     const next = describe(definitionsOf(needs)) ?? current
     const nextRoutes = needs.routes?.code()
     const hasChanged =
       next?.version !== current?.version || JSON.stringify(nextRoutes) !== JSON.stringify(routes)
-    if (hasChanged || queries.host.status().some(isBuilding)) settledAtMs = clock.now()
+    if (hasChanged || statuses.some(isBuilding)) settledAtMs = clock.now()
     current = next
     routes = nextRoutes
     return (

@@ -113,7 +113,7 @@ export interface SourceNeeds extends Pick<StatusSources, 'missingOf' | 'historyP
     StatusSources,
     'missingLocations' | 'earlierClusters' | 'unappliedErasures'
   >
-  readonly ownCode: () => MemberCode | null
+  readonly ownCode: (statuses: StatusSources['queries']) => MemberCode | null
   readonly ownCopy: () => CopyProgress | null
   /** Returns the errors of the files that the main thread loads. */
   readonly loadErrors: () => readonly ErrorText[]
@@ -162,6 +162,7 @@ export function createSourceCollector(
   const collect = (
     { refused, consumers = [], others }: RemoteData,
     ownReactions: readonly OwnReactionStatus[],
+    ownQueries: StatusSources['queries'],
   ): StatusSources => ({
     self,
     nowMs: clock.wallTime(),
@@ -194,7 +195,10 @@ export function createSourceCollector(
     secretRefusedBy: needs.membership.secretRefusedBy(),
     foreignNodes: needs.membership.foreignNodes(),
     silent: others?.silent ?? [],
-    running: [{ peerId: self, name, ...ownWorkload(needs, ownReactions) }, ...(others?.reports ?? [])],
+    running: [
+      { peerId: self, name, ...ownWorkload(needs, ownReactions, ownQueries) },
+      ...(others?.reports ?? []),
+    ],
 
     // This node and its storage.
     failure: needs.failure(),
@@ -251,7 +255,7 @@ export function createSourceCollector(
     ],
 
     // Features.
-    queries: queries.status(),
+    queries: ownQueries,
     scrubs: queries.host.scrubs(),
     consumers,
     unordered: needs.order?.unordered() ?? null,
@@ -268,20 +272,21 @@ export function createSourceCollector(
     ),
     blockedRemovals: needs.heldUp(),
   })
-  // The status of the reactions is the most expensive source, so it is read once.
-  return (remote = {}) => collect(remote, reactions.status())
+  // The statuses of the readers are the most expensive sources, so they are read once.
+  return (remote = {}) => collect(remote, reactions.status(), queries.status())
 }
 
 /** Describes the code, the reactions and the archive of this node, which members compare with their own. */
 export function ownWorkload(
-  { reactions, archive, ownCode, ownCopy }: SourceNeeds,
+  { reactions, queries, archive, ownCode, ownCopy }: SourceNeeds,
   all: readonly OwnReactionStatus[] = reactions.status(),
+  ownQueries: StatusSources['queries'] = queries.status(),
 ): Omit<MemberWorkload, 'peerId' | 'name'> {
   // The name in a file that has not loaded is unknown.
   const isIncomplete = all.some(({ state }) => state === 'loading' || state === 'failed')
   // During a rolling rename, members run the same reaction under both names, so the original name identifies it.
   const runs = isIncomplete ? null : all.map(({ kind, name, formerly = name }) => `${kind} ${formerly}`)
-  return { runs, archive: archive(), code: ownCode(), copying: ownCopy() }
+  return { runs, archive: archive(), code: ownCode(ownQueries), copying: ownCopy() }
 }
 
 /** Data also queues up if either end lacks the CPU time to process it, which is no fault of the link. */
