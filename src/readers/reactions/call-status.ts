@@ -98,12 +98,15 @@ function sumOrderStatus(all: readonly PartitionCallStatus[]): OrderStatus {
   const orderWait = waits.find(({ isFault }) => isFault) ?? waits[0]
   const continuesWithout = [...new Set(all.flatMap(one => one.continuesWithout ?? []))].sort((a, b) => a - b)
   const late = all.flatMap(one => one.lateInstances ?? [])
-  const instances = [...new Set(late.flatMap(one => one.instances))].slice(0, lateListedMax)
+  // After a change of leader, two nodes can report the same instance.
+  const listed = late.flatMap(one => one.instances)
+  const repeated = listed.length - new Set(listed).size
+  const instances = [...new Set(listed)].slice(0, lateListedMax)
   return {
     ...(orderWait && { orderWait }),
     ...(continuesWithout.length > 0 && { continuesWithout }),
     ...(late.length > 0 && {
-      lateInstances: { count: late.reduce((sum, one) => sum + one.count, 0), instances },
+      lateInstances: { count: late.reduce((sum, one) => sum + one.count, 0) - repeated, instances },
     }),
   }
 }

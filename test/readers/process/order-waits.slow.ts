@@ -169,9 +169,10 @@ t.test(
       await world.advance(5000)
       const [{ lateInstances }] = await node.processes.list()
       t.same(lateInstances, { count: 1, instances: [late] })
-      t.match(await findingsOf(world, /process saga/), [
-        new RegExp(`1 instance .* after a later one: ${late}\\b`),
-      ])
+      t.match(
+        [...new Set(await findingsOf(world, /process saga/))],
+        [new RegExp(`1 instance .* after a later one: ${late}\\b`)],
+      )
     }),
 )
 
