@@ -16,7 +16,8 @@ const gapMsMax = 5 * retryMs
 /** A write and its read need up to three rounds. Under load, one question would otherwise cause hundreds. */
 const anticipatedRoundsMax = 8
 
-/** If a node that was cut off returns near the end of its wait, the other partitions still get this long after the first. */
+/** After a silence of all partitions, the others get at least `returnMs` from the answer of the first. */
+const silenceMs = 250
 const returnMs = 1000
 
 type Heads = ReadonlyMap<number, number>
@@ -86,6 +87,8 @@ export function createClosingRounds(init: {
    * because readers would otherwise receive the backlog partition by partition. It stays `awaited` if that wait fails.
    */
   let contact: 'present' | 'cut-off' | 'awaited' = 'present'
+  /** Whether partitions have had a second wait since the last heads were published. */
+  let hasRenewed = false
   let isStopped = false
 
   const isOpen = (): boolean => stamps.reading() === 0
@@ -158,12 +161,23 @@ export function createClosingRounds(init: {
     for (const partition of openIn(attempt)) {
       const end = reports.endOf(partition, attempt.stamp)
       if (end === undefined) continue
-      if (!round.hasContact) round.waitedMs = Math.min(round.waitedMs, unavailableWaitMs - returnMs)
-      round.hasContact = true
+      if (!round.hasContact) regainContact(round)
       if (Math.max(end, closed.get(partition) ?? 0) < (overdue.get(partition) ?? 0)) attempt.isShort = true
       else attempt.ends.set(partition, end)
     }
     if (openIn(attempt).length === 0) finish(attempt)
+  }
+
+  /** If no partition has answered for a while, this node may have been cut off, also from those that it has left out. */
+  function regainContact(current: Round): void {
+    current.hasContact = true
+    if (current.waitedMs < silenceMs) return
+    const untilEndMs = unavailableWaitMs - returnMs
+    // Only once, because slow commits look the same, and the round must end.
+    const recent = hasRenewed ? [] : [...leftOut.keys()].filter(partition => !omitted.includes(partition))
+    hasRenewed ||= recent.length > 0
+    for (const partition of recent) leftOut.delete(partition)
+    current.waitedMs = recent.length > 0 ? untilEndMs : Math.min(current.waitedMs, untilEndMs)
   }
 
   const openIn = ({ known, ends }: Attempt): readonly number[] =>
@@ -172,6 +186,7 @@ export function createClosingRounds(init: {
   function finish({ known, ends }: Attempt): void {
     for (const partition of leftOut.keys()) ends.set(partition, known.get(partition) ?? 0)
     round = undefined
+    hasRenewed = false
     overdue = known
     if (omitted.length !== leftOut.size || !omitted.every(partition => leftOut.has(partition))) notifySoon()
     omitted = [...leftOut.keys()].sort((a, b) => a - b)
