@@ -55,6 +55,8 @@ function ratioRow(
 await runPart(async ({ folder, samples, cliRuns, otherPackage, otherCheckout }, cleanUp) => {
   const config = join(folder, 'config')
   cpSync(join(checkout, 'config'), config, { recursive: true })
+  // An older release may not know every setting.
+  cpSync(join(otherCheckout ?? checkout, 'config/glyn.yaml'), join(config, 'glyn.yaml'))
   symlinkSync(join(checkout, 'node_modules'), join(folder, 'node_modules'))
   writeFileSync(join(folder, 'minimal.mjs'), minimalProgram)
   const { http } = await startChildNode(folder, 'data', cleanUp, { config, flags: ['--http', '127.0.0.1:0'] })

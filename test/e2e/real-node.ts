@@ -39,7 +39,8 @@ export function run(
     const executable = executableOf(options.checkout ?? repository)
     const [program = '', ...words] = [...(options.through ?? []), process.execPath, executable, ...args]
     const child = spawn(...withoutTapHooks(program, words), {
-      cwd: options.cwd ?? repository,
+      // An older release may not know every setting of this checkout's glyn.yaml.
+      cwd: options.cwd ?? options.checkout ?? repository,
       stdio: 'pipe',
     })
     let stdout = ''

@@ -84,7 +84,7 @@ export default defineRoute({
   handle: async (_, { params, asApplication }) => Response.json(await asApplication.${call}),
 })`,
   )
-const args = ['--config', config, '--partitions', '1']
+const args = ['--config', config, '--partitions', '1', '--on-late-entries', 'report']
 const first = await workplace.start('node-1', [...args, '--http', `127.0.0.1:${port}`])
 const join1 = ['--config', config, '--bootstrap', first.ready.addresses[0] ?? '']
 const second = await workplace.start('node-2', [...join1, '--web', '127.0.0.1:0'])

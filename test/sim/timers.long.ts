@@ -29,7 +29,7 @@ for (const engine of ['raft', 'database'] as const)
     const onLine = line => {
       if (line.includes('the process managers are paused')) pauses += 1
     }
-    for (let seed = 1; seed <= 3; seed += 1) {
+    for (let seed = 1; seed <= 3 || (pauses < 2 && seed <= 10); seed += 1) {
       const report = await simulate({ ...optionsOf('pauses', seed, engine), ...options, onLine })
       t.equal(report.violation, null, `seed ${seed}`, { story: report.story })
     }
