@@ -48,12 +48,16 @@ export function createRollouts(init: {
       .ready()
       .flatMap(({ parts }) => parts?.state() ?? [])
 
+  /** A removed node takes its new identity after it has loaded its code. */
+  const lastLoadedBy = ({ formerPeerIds, peerId }: SimulatedNode): number | undefined =>
+    [...formerPeerIds, peerId].flatMap(id => loaded.get(id) ?? []).at(-1)
+
   /** Returns the started nodes whose last start loaded another release. */
   const nodesWithout = (release: number): readonly SimulatedNode[] =>
     init
       .fleet()
       .present()
-      .filter(({ peerId }) => (loaded.get(peerId)?.at(-1) ?? release) !== release)
+      .filter(node => (lastLoadedBy(node) ?? release) !== release)
 
   async function restartWith(node: SimulatedNode, release: number): Promise<void> {
     trace.record(`${node.peerId} gets release ${release + 1}`)
