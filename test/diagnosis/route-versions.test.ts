@@ -10,14 +10,14 @@ t.test('a reloaded route is reported, and the code then settles again', async t 
     clock,
     aggregates: new Map(),
     reactions: { code: () => [] },
-    queries: { host: { code: () => [], status: () => [] } },
+    queries: { host: { code: () => [] } },
     routes: { code: () => ({ hook }) },
   })
-  const { version } = describe()
+  const { version } = describe([])
   await clock.advance(1000)
-  t.has(describe(), { routes: { hook: 'first' }, settledForMs: 1000 })
+  t.has(describe([]), { routes: { hook: 'first' }, settledForMs: 1000 })
   hook = 'second'
-  t.has(describe(), { version, routes: { hook: 'second' }, settledForMs: 0 })
+  t.has(describe([]), { version, routes: { hook: 'second' }, settledForMs: 0 })
   await clock.advance(500)
-  t.has(describe(), { settledForMs: 500 })
+  t.has(describe([]), { settledForMs: 500 })
 })
