@@ -25,17 +25,16 @@ const settleTimeoutMs = 120_000
 const syncsMetric = 'glyn_store_sync_seconds_count'
 const accountType = 'bank_account'
 
-/** Creates a config directory with the bank account and no queries. */
-export function createConfig(folder: string): string {
+/** Creates a config directory with the bank account and no queries. With `group`, all accounts form that group. */
+export function createConfig(folder: string, group?: string): string {
   const config = join(folder, 'config')
   mkdirSync(config, { recursive: true })
   cpSync(aggregates, join(config, 'aggregates'), { recursive: true })
   // These fields hardly matter for a tiny state, and the older release of `--against` would report them as problems.
   const account = join(config, 'aggregates/bank-account.ts')
-  writeFileSync(
-    account,
-    readFileSync(account, 'utf8').replaceAll(/(typesFromSchemas|frozenState): true,/g, ''),
-  )
+  const source = readFileSync(account, 'utf8').replaceAll(/(typesFromSchemas|frozenState): true,/g, '')
+  const grouped = group === undefined ? '' : `grouped: '${group}',`
+  writeFileSync(account, source.replace('defineAggregate({', `$&${grouped}`))
   return config
 }
 

@@ -27,6 +27,7 @@ const peer = { page: 'readme', isPeer: true } as const
 export const parts: readonly Part[] = [
   { name: 'one-node', page: 'readme', summary: 'one node over HTTP, and one hot aggregate' },
   { name: 'three-nodes', page: 'readme', summary: 'three nodes over HTTP' },
+  { name: 'grouped-bank', page: 'readme', summary: 'three nodes whose accounts form one group' },
   { name: 'emmett', ...peer, obstacle: postgresIsMissing, summary: 'Emmett behind an HTTP server' },
   { name: 'restate', ...peer, summary: 'Restate with virtual objects' },
   { name: 'nats', ...peer, obstacle: natsIsMissing, summary: 'NATS JetStream on one node and on three' },
@@ -34,7 +35,7 @@ export const parts: readonly Part[] = [
     name: 'shop',
     page: 'readme',
     obstacle: linuxIsMissing,
-    summary: 'one node with a realistic application',
+    summary: 'the CPU time of a realistic application on one node',
   },
   { name: 'failover', page: 'readme', summary: 'the pause after a leader is killed, frozen or stopped' },
   {

@@ -15,8 +15,6 @@ await runPart(async ({ aged, shopEvents, folder }, cleanUp) => {
   const figures = await load(shop, {})
   const label = `glyn-node, one node, a shop with ${formatCount(steps * perStep.events)} events`
   const column = inFlightColumn(loadInFlight)
-  return [
-    row('throughput', label, { [column]: figures['per second'] }),
-    row('cpu-time', label, { [column]: figures['CPU time per command'] }),
-  ]
+  // The part `aged` publishes the rate.
+  return [row('cpu-time', label, { [column]: figures['CPU time per command'] })]
 })

@@ -1,4 +1,4 @@
-// Measures how long an event takes to reach a query on another node, with and without the global order. One of three
+// Measures how long an event takes to reach a query on another node, in each of the three orders. One of three
 // nodes receives 1,000 commands per second, and a second one is queried with the position tokens of some of them.
 // With `--against`, it compares the default order with that of another checkout, in alternating turns.
 
@@ -61,15 +61,15 @@ async function startCluster({ folder, accounts }: BenchSettings, cleanUp: CleanU
     await Promise.all(asked)
     return { ...summarize(0, latencies, seconds * 1000), perSecond: sent / seconds }
   }
-  async function useGlobalOrder(): Promise<void> {
-    query = 'ordered'
-    writeQuery(folder, 'ordered.ts', countingQuery(query, "order: 'cluster',"))
+  async function useOrder(order: 'cluster' | 'partition'): Promise<void> {
+    query = `by-${order}`
+    writeQuery(folder, `${query}.ts`, countingQuery(query, `order: '${order}',`))
     await eventually('the ordered query on the other node', async () => {
       const found = (await other.status()).queries.find(({ name }) => name === query)
       return found?.state === 'running' && found.progress === null ? null : JSON.stringify(found)
     })
   }
-  return { work, useGlobalOrder }
+  return { work, useOrder }
 }
 
 const rowOf = (label: string, goalMs: number, { perSecond, p50Ms, p99Ms }: Measurement): Row =>
@@ -105,10 +105,14 @@ async function compare(otherPackage: string, settings: BenchSettings, cleanUp: C
 await runPart(async (settings, cleanUp) => {
   const { otherPackage, compileMs, durationMs } = settings
   if (otherPackage !== null) return await compare(otherPackage, settings, cleanUp)
-  const { work, useGlobalOrder } = await startCluster(settings, cleanUp)
+  const { work, useOrder } = await startCluster(settings, cleanUp)
   await work(2 * compileMs)
-  const unordered = rowOf('with the default order', 10, await work(3 * durationMs))
-  await useGlobalOrder()
-  await work(compileMs / 2)
-  return [unordered, rowOf("with `order: 'cluster'`", 150, await work(3 * durationMs))]
+  const rows = [rowOf('with the default order', 10, await work(3 * durationMs))]
+  // The global order comes last, because its barriers would slow the others.
+  for (const order of ['partition', 'cluster'] as const) {
+    await useOrder(order)
+    await work(compileMs / 2)
+    rows.push(rowOf(`with \`order: '${order}'\``, order === 'cluster' ? 150 : 10, await work(3 * durationMs)))
+  }
+  return rows
 })

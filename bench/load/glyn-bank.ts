@@ -42,6 +42,8 @@ export interface ClusterOptions {
   readonly queries: readonly string[]
   readonly partitions?: number
   readonly onRing?: boolean
+  /** The name of a group for all accounts. Only `useClient` finds its leader. */
+  readonly group?: string
   readonly flags?: readonly string[]
   /** As for `startChildNode`. */
   readonly executable?: string
@@ -79,10 +81,11 @@ export async function startHttpCluster(
     partitions = defaultPartitions,
     flags = [],
     onRing = false,
+    group,
     ...launch
   }: ClusterOptions,
 ): Promise<HttpCluster> {
-  const config = createConfig(folder)
+  const config = createConfig(folder, group)
   for (const file of queries)
     cpSync(new URL(`../../config/queries/${file}`, import.meta.url), join(config, 'queries', file))
   const tokenFile = join(folder, 'admin.token')

@@ -5,6 +5,7 @@ export const labels = {
   threeNodes: 'glyn-node, three nodes',
   oneNodeClient: 'glyn-node, one node, through `connect`',
   threeNodesClient: 'glyn-node, three nodes, through `connect`',
+  threeNodesGroup: 'glyn-node, three nodes, one group, through `connect`',
   emmett: 'Emmett on PostgreSQL',
   restate: 'Restate, one node',
   nats: 'NATS JetStream, one node',

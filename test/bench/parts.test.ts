@@ -19,6 +19,7 @@ t.test('the flags select parts', async t => {
   t.same(selected({ readme: true }), [
     'one-node',
     'three-nodes',
+    'grouped-bank',
     'emmett',
     'restate',
     'nats',
