@@ -258,6 +258,20 @@ test(
 )
 
 test(
+  'a check that becomes due again starts without a further event',
+  { column: () => ++calls, limits: { intervalMs: 0 } },
+  async (t, world, scene) => {
+    await scene.makeLate()
+    await world.advance(20_000)
+    scene.isBroken = true
+    t.match(await scene.node.queries.verify('lines'), { result: 'failed' })
+    scene.isBroken = false
+    await world.advance(minute)
+    t.match(await scene.reports(), [/^action: .*not deterministic/])
+  },
+)
+
+test(
   'a verification that outlasts its estimate is ended for good',
   { limits: { intervalMs: 0, replayMsMax: 100 } },
   async (t, world, scene) => {

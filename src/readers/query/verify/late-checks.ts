@@ -82,6 +82,7 @@ export class LateChecks {
     else if (version.isOpen()) this.#attempts = 0
   }
 
+  /** A check can become due while the version does not change, as when a replica arrives, so `pending` also starts the poll. */
   state(): QueryStatus['lateEntriesCheck'] {
     const { version } = this.#init.serving()
     if (version.lateEntries === 0) return undefined
@@ -95,7 +96,9 @@ export class LateChecks {
     // A rebuild that did not happen needs a new verdict, because an obstacle may have arisen since.
     if (hasVerdict && !this.#mayRebuild(version, last)) return 'done'
     if (unsafeWrites.length > 0 || this.#attempts >= attemptsMax) return 'manual'
-    return this.#estimateMs(version) < this.#init.settings.replayMsMax ? 'pending' : 'manual'
+    if (this.#estimateMs(version) >= this.#init.settings.replayMsMax) return 'manual'
+    this.notice(version)
+    return 'pending'
   }
 
   /** Whether a rebuild from before a restart may be the node's own. Events may have been erased since its verdict. */
@@ -124,7 +127,6 @@ export class LateChecks {
     const { clock, settings } = this.#init
     const query = this.#init.serving()
     const isPending = !this.#isVerifying && this.state() === 'pending'
-    if (isPending) this.#alarm.within(pollIntervalMs)
     if (!isPending || !isCauseOver(query) || this.#sinceLastMs(query.version) < settings.intervalMs) {
       this.#dueMs = undefined
       return
