@@ -5,6 +5,7 @@ import t from 'tap'
 import { defineAggregate } from '../../../src/core/aggregate/aggregate.ts'
 import { thisRelease } from '../../../src/core/level.ts'
 import { defineQuery } from '../../../src/readers/query/define-query.ts'
+import { createMemorySharedStore, createSharedMemory } from '../../../src/store/memory/memory-shared-store.ts'
 import { add, atLevel, idIn, isolate, leaderOf, startCluster, startMember } from '../../support/steering.ts'
 import { onVirtualTime } from '../../support/virtual-cluster.ts'
 
@@ -153,6 +154,49 @@ for (const engine of ['raft', 'database']) {
         t.match(await notes(), [/Only then run `glyn-node queries verify`/])
         await world.until(() => world.partsOf('a').state().level >= 10, 'the level has risen')
         t.same(await notes(), [])
+      },
+      { engine },
+    ),
+  )
+}
+
+t.test('a shared store, which has no causal order, gets no such note', t =>
+  onVirtualTime(t, async world => {
+    const shared = () => ({ ...options, store: createMemorySharedStore({ memory }) })
+    const memory = createSharedMemory()
+    await world.start('a', shared(), atLevel(9))
+    await world.stop('a')
+    const node = await world.start('a', shared(), { release: { ...thisRelease, wayBackMs: 20_000 } })
+    await world.advance(2000)
+    const { cluster, notes } = await node.status()
+    t.equal(cluster.level, 9)
+    t.notMatch(notes.join(), 'not yet causal')
+  }),
+)
+
+for (const engine of ['raft', 'database']) {
+  t.test(`a leader that falls silent just after a commit causes no late entry (${engine})`, t =>
+    onVirtualTime(
+      t,
+      async world => {
+        const queries = [{ name: 'all', handle() {}, answer: { ready: () => true } }]
+        const nodes = await startCluster(world, 3, { queries, partitions: 6 })
+        await world.advance(5000)
+        const lost = leaderOf(world, 1)
+        const healthy = [2, 3, 4, 5, 6].find(partition => leaderOf(world, partition) !== lost)
+        await lost.execute('counter', idIn(1, 6), add(1))
+        isolate(world, lost)
+        if (engine === 'database')
+          world.database.intercept(({ node }) => (node === lost.name ? 'fail' : undefined))
+        const survivor = leaderOf(world, healthy)
+        const { token } = await survivor.execute('counter', idIn(healthy, 6), add(1))
+        await survivor.query('all', 'ready', {}, { after: token })
+        t.not(leaderOf(world, 1) ?? lost, lost, 'the query has waited for the new leader')
+        await world.advance(6000)
+        for (const node of nodes.filter(node => node !== lost)) {
+          const { lag, lateEntries } = await statusOn(node, 'all')
+          t.same({ lag, lateEntries }, { lag: 0, lateEntries: undefined })
+        }
       },
       { engine },
     ),
