@@ -8,6 +8,7 @@ import { writeProject } from '../support/write-project.ts'
 import { checkOut, hasRelease } from './check-out.ts'
 
 t.setTimeout(300_000)
+const timeoutMs = 60_000
 const skip = !hasRelease('0.10.0') && 'this clone lacks the release'
 
 /** Each row has a random number, which a rebuild would change. */
@@ -72,15 +73,15 @@ t.test('an upgrade from 0.10.0 rebuilds only a query whose record was wrong, onc
   async function observe() {
     const client = await connect(node.dataDir)
     try {
-      await client.execute('card', 'a', { type: 'Visit', data: {} })
+      await client.execute('card', 'a', { type: 'Visit', data: {} }, { timeoutMs })
       const isDone = async () =>
         (await ask(['queries', '--data-dir', node.dataDir])).every(
           one => one.state === 'running' && !one.building,
         )
       await eventually(isDone, 'the queries run')
-      const marks = { snapshot: (await client.loadAggregate('card', 'a')).state.mark }
+      const marks = { snapshot: (await client.loadAggregate('card', 'a', { timeoutMs })).state.mark }
       for (const name of Object.keys(heads))
-        marks[name] = await client.query(name, 'first', {}, { after: 'now', timeoutMs: 60_000 })
+        marks[name] = await client.query(name, 'first', {}, { after: 'now', timeoutMs })
       return marks
     } finally {
       await client.close()

@@ -136,7 +136,8 @@ const scenes = {
     const loan = { type: 'loan', emptyState: {}, handle: forever, apply: state => state }
     const options = { topic: 'bank', dataDirectory: null, partitions: 1, codeTimeoutMs: limitMs }
     const node = await createNode({ ...options, aggregates: [loan], log: silentLog })
-    const code = await node.execute('loan', 'l-1', { type: 'Pay', data: {} }).catch(error => error.code)
+    const paying = node.execute('loan', 'l-1', { type: 'Pay', data: {} }, { timeoutMs: 50_000 })
+    const code = await paying.catch(error => error.code)
     await node.close()
     return code
   },

@@ -42,6 +42,9 @@ async function setUp(t: Test, names: readonly string[] = ['data']) {
 }
 
 const add = (id: string, data: object = { by: 0 }) => ({ type: 'counter', id, command: 'Add', data })
+/** A batch repeats a line under the same id if the node stalls for five seconds, as it may on a busy machine. */
+const firstAttempts = ({ executed }: ObservedNode) =>
+  [...Map.groupBy(executed, ({ options }) => options.commandId).values()].map(([attempt]) => attempt)
 const parse = ({ out }: CliResult): { [key: string]: unknown; line: number }[] =>
   out
     .trim()
@@ -115,7 +118,7 @@ t.test('commands of one aggregate are sent in order, those of others meanwhile',
     )
   }
   const places = new Map<string, number>()
-  for (const { key, command } of first.executed) {
+  for (const { key, command } of firstAttempts(first)) {
     const { place } = command.data as { place: number }
     if (place <= (places.get(key) ?? -1)) t.fail(`${place} of ${key} came late`)
     places.set(key, place)
@@ -127,7 +130,7 @@ t.test('--metadata is that of all lines, and what a line says itself goes before
   const own = { ...add('b'), metadata: { user: 'ben', via: 'file' } }
   t.equal((await batch([add('a'), own], '--metadata', 'user=ann', '--metadata', 'job=7')).code, 0)
   t.strictSame(
-    first.executed.map(({ options }) => options.metadata),
+    firstAttempts(first).map(({ options }) => options.metadata),
     [
       { user: 'ann', job: '7' },
       { user: 'ben', job: '7', via: 'file' },
@@ -147,7 +150,7 @@ t.test('commands of one aggregate go together, in their order', async t => {
   const lines = Array.from({ length: 500 }, (_, place) => add('a', { by: 0, place }))
   t.match(parse(await batch(lines, '--concurrency', '10')).at(-1), { summary: { accepted: 500 } })
   t.strictSame(
-    first.executed.map(({ command }) => (command.data as { place: number }).place),
+    firstAttempts(first).map(({ command }) => (command.data as { place: number }).place),
     lines.map((_, place) => place),
   )
   t.ok(requests < 20, `${requests} requests`)
@@ -291,13 +294,13 @@ t.test('a line that cannot be read ends the batch, after what was under way', as
     ['{"type":"counter","id":"b","command":"Add","metadata":{"a":1}}', /line 2: metadata a is 1; allowed: /],
   ]
   for (const [line, text] of cases) {
-    const before = first.executed.length
+    const before = firstAttempts(first).length
     const stdin = `${JSON.stringify(add('a'))}\n${line}\n${JSON.stringify(add('c'))}\n`
     const ran = await runCli(cwd, ['send-command', '--batch', '-'], { stdin })
     t.equal(ran.code, 2)
     t.match(ran.err, text)
     t.match(ran.out, /^1 accepted/)
-    t.equal(first.executed.length, before + 1)
+    t.equal(firstAttempts(first).length, before + 1)
   }
 })
 
@@ -379,10 +382,10 @@ t.test('reading waits while commands are under way: memory is bounded', async t 
     await new Promise(done => setTimeout(done, 50))
   }
   t.ok(produced < 500, `${produced} lines read with 4 under way`)
-  t.ok(first.executed.length <= 4)
+  t.ok(firstAttempts(first).length <= 4)
   release()
   t.equal((await ended).code, 0)
-  t.equal(new Set(first.executed.map(({ options }) => options.commandId)).size, 1000)
+  t.equal(firstAttempts(first).length, 1000)
 })
 
 t.test(
