@@ -40,7 +40,7 @@ t.test(
 
         const [raft, all] = [frames.raft / commands, (frames.raft + frames.rpc) / commands]
         t.ok(raft >= 6 && raft <= 7, `${raft} Raft frames per command`)
-        t.ok(all <= 13, `${all} frames per command, with closing rounds`)
+        t.ok(all <= 12.6, `${all} frames per command, with closing rounds`)
         for (const node of world.nodes()) t.equal(await node.query('first', 'total', {}), commands)
       },
       { engine: 'raft' },
