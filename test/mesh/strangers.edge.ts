@@ -70,7 +70,8 @@ const strangers = [
     name: 'send slowly',
     on: ['tcp', 'ws'],
     bound: 'connections',
-    sends: ['G'],
+    // A WebSocket listener would close an invalid request before the bound applies.
+    sends: ['GET /'],
     drips: 'E',
   },
   { name: 'stall after the upgrade', on: ['ws', 'wss'], bound: 'connections', sends: [upgrade] },
