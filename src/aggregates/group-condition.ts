@@ -116,7 +116,10 @@ export function createGroupCondition({
     )
     if (afterIndex > lastIndex) {
       const text = `unless.after is ${partition}:${afterIndex}, but the partition ends at ${lastIndex}; allowed: a position that this cluster has returned`
-      throw new GlynError('INVALID_ARGUMENT', text)
+      // A newer leader may have returned the position, so only a leader that a quorum confirms may refuse it.
+      throw new TryAgain(text, async () => {
+        if (afterIndex > (await journal.head())) throw new GlynError('INVALID_ARGUMENT', text)
+      })
     }
     const found = events.find(counts)
     if (found !== undefined) {

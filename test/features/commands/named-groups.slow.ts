@@ -7,7 +7,15 @@ import { planRecovery } from '../../../src/features/recovery/recovery-plan.ts'
 import { defineActivity, defineAggregate, defineHandler } from '../../../src/index.ts'
 import { createTestCluster, given } from '../../../src/testing/index.ts'
 import { counter } from '../../support/counter.ts'
-import { add, leaderOf, startCluster, startMember } from '../../support/steering.ts'
+import {
+  add,
+  healAll,
+  isolate,
+  leaderOf,
+  nextLeader,
+  startCluster,
+  startMember,
+} from '../../support/steering.ts'
 import { onVirtualTime } from '../../support/virtual-cluster.ts'
 import { book, booksOf, join, lend, library, member } from './library.ts'
 
@@ -122,6 +130,25 @@ t.test('unless covers all types and ids of the group, and nothing else in its pa
       'a type without code',
     )
   }),
+)
+
+t.test('a leader without a quorum does not refuse a position that its successor commits', t =>
+  onVirtualTime(
+    t,
+    async world => {
+      await startCluster(world, 3, library)
+      const old = leaderOf(world, partition)
+      const { position } = await join(old, 'ann')
+      isolate(world, old)
+      const after = { partition, index: position.index + 2 }
+      const lending = lend(old, 'dune', 'ann', { unless: { after }, timeoutMs: 60_000 }).catch(error => error)
+      const next = await nextLeader(world, partition, old)
+      t.match(await join(next, 'bob'), { position: after })
+      healAll(world)
+      t.match(await lending, { type: 'accepted' })
+    },
+    { engine: 'raft' },
+  ),
 )
 
 t.test('a restored cluster finds the group, and 0.10.0 refuses the backup', t =>
