@@ -28,7 +28,10 @@ await runPart(async ({ aged, agedCases, folder, historyFolder, otherPackage }, c
   for (const name of agedCases)
     if (!names.includes(name))
       throw new Error(`--case ${name}: there is no such case; allowed: ${names.join(', ')}`)
-  const chosen = allCases.filter(({ name }) => agedCases.length === 0 || agedCases.includes(name))
+  // No page shows the verification, and it replays the whole history twelve times.
+  const chosen = allCases.filter(({ name, table }) =>
+    agedCases.length === 0 ? table !== 'aged-verification' : agedCases.includes(name),
+  )
   const other = otherPackage === null ? null : join(otherPackage, 'bin/glyn-node.js')
 
   const rows: Row[] = []

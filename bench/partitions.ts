@@ -37,14 +37,17 @@ await runPart(async (settings, cleanUp) => {
   )
 
   const loaded: Row[] = []
+  let firstRate: number | undefined
   for (const { label, bank, control } of clusters) {
     const driver = createDriver(bank, settings)
     await driver.warmUp(1.5 * settings.compileMs)
     for (const { perSecond } of await driver.measure({ loads: [inFlight] })) {
       const token = await control.heads()
+      firstRate ??= perSecond
       loaded.push(
         row('partitions', label, {
           'commands per second': plain(perSecond),
+          'rate ÷ one partition': plain(perSecond / firstRate),
           'characters of a token for all partitions': plain(token.length),
         }),
       )

@@ -48,6 +48,7 @@ export const parts: readonly Part[] = [
   },
   {
     name: 'one-group',
+    page: 'manual',
     isPeer: true,
     obstacle: natsIsMissing,
     summary: 'one group, a group for each tenant, and none, beside NATS JetStream (takes --against)',
@@ -76,11 +77,13 @@ export const parts: readonly Part[] = [
   { name: 'watch', summary: 'a thousand live queries' },
   {
     name: 'own-rows',
+    page: 'manual',
     obstacle: linuxIsMissing,
     summary: '1,000 users who watch their own 50 rows, beside their limit (takes --against)',
   },
   {
     name: 'visitors',
+    page: 'manual',
     obstacle: linuxIsMissing,
     summary: '5,000 visitors who watch one public answer, beside their limit (takes --against)',
   },
@@ -111,6 +114,7 @@ export const parts: readonly Part[] = [
   },
   {
     name: 'log-cache',
+    page: 'manual',
     obstacle: postgresIsMissing,
     summary: 'an empty node fills its cache, against restore',
   },
@@ -127,7 +131,7 @@ export const parts: readonly Part[] = [
   { name: 'slow-questions', summary: 'lookups beside a slow report, against Fastify and better-sqlite3' },
   { name: 'streams', summary: 'replays and followers of the event stream' },
   { name: 'stalled-watchers', summary: 'memory with stalled watchers and large answers' },
-  { name: 'timers', summary: 'start time and memory with many timers' },
+  { name: 'timers', page: 'manual', summary: 'start time and memory with many timers' },
   { name: 'timer-firing', summary: 'rate and delay of timers on three loaded nodes (takes --against)' },
   { name: 'joining', summary: 'latency and memory while two nodes join' },
   { name: 'restore-points', summary: 'latency while restore points are made' },
@@ -185,7 +189,12 @@ export const parts: readonly Part[] = [
     obstacle: linuxIsMissing,
     summary: 'a new query at 10 million events, also --against (15 minutes and 15 GB; takes --history)',
   },
-  { name: 'history', isOptIn: true, summary: 'a long history, with and without compression (20 minutes)' },
+  {
+    name: 'history',
+    page: 'manual',
+    isOptIn: true,
+    summary: 'a long history, with and without compression (20 minutes)',
+  },
 ]
 
 export function selectParts(flags: {

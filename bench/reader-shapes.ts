@@ -97,7 +97,7 @@ export async function measureReaders(
   const shapes: Record<ShapeName, Shape> = {
     // This one also fills the compile cache, so its start is not reported.
     oneQuery: { readers: { ...noReaders, queries: 1 }, steps: ['read'] },
-    alone: { readers, steps: ['rate', 'cpu', 'read'] },
+    alone: { readers, steps: ['restart', 'rate', 'cpu', 'read'] },
     none: { readers: noReaders, steps: ['restart', 'rate', 'cpu'] },
     shared: { readers, isShared: true, steps: ['restart', 'rate', 'cpu', 'read'] },
     baseline: { readers, isShared: true, steps: ['rate'] },

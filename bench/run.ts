@@ -26,7 +26,7 @@ const usage = `  npm run bench                       runs all parts except the p
   npm run bench -- --from <file>      continues a saved report, and measures only the parts that it lacks
   npm run bench -- --write            with --manual: updates the tables of the README and the manual
   npm run bench -- --dir <folder>     measures on the disk of this folder (default: bench/results)
-  npm run bench -- --events <count>   sets the size of history (default: 20,000,000, which take 8 GB), and one size for aged and large-build
+  npm run bench -- --events <count>   sets the size of history (default: 20,000,000, which take 8 GB, or 1,000,000 with --manual), and one size for aged and large-build
   npm run bench -- --history <folder> keeps the data of aged, large-build, history and sql-events there for later runs
   npm run bench -- --case <name>      limits aged to one row of its tables, such as join; can be repeated
   npm run bench -- --against <folder> compares this checkout with another one, in the part paired or that of --only
@@ -66,7 +66,7 @@ if (!Number.isInteger(rounds) || rounds < 1 || rounds > 99)
   exitWithUsageError(`--rounds ${flags.rounds}: not a number of rounds; allowed: 1 to 99`)
 /** A shorter history does not fill a compressed block. */
 const historyEventsMin = 100_000
-const historyEvents = Number(flags.events ?? 20_000_000)
+const historyEvents = Number(flags.events ?? (flags.manual ? 1_000_000 : 20_000_000))
 if (!Number.isInteger(historyEvents) || historyEvents < historyEventsMin)
   exitWithUsageError(`--events ${flags.events}: not a number of events; allowed: ${historyEventsMin} or more`)
 if (flags.write && (!flags.manual || flags.quick))

@@ -1,4 +1,5 @@
 // Formats a report as Markdown, for the terminal and for the pages of the manual.
+import { excerptOf } from './excerpts.ts'
 import { type Bound, type Figure, findFigure, type Row, type TableName, tableHeadings } from './figures.ts'
 import { labels } from './labels.ts'
 import { type Report, rowsOf } from './report.ts'
@@ -97,6 +98,8 @@ export function blocksOf(report: Report, showsGoals = false): Map<string, string
   for (const [name, heading] of Object.entries(tableHeadings) as [TableName, string][]) {
     const own = rows.filter(({ table }) => table === name)
     if (own.length > 0) blocks.set(name, formatTable(heading, own, showsGoals))
+    const excerpt = excerptOf(name, own)
+    if (excerpt.length > 0) blocks.set(`${name}/excerpt`, formatTable(heading, excerpt))
   }
   for (const result of report.results) {
     const { part, machine = report.machine } = result
@@ -111,9 +114,7 @@ export function blocksOf(report: Report, showsGoals = false): Map<string, string
 
 /** Formats everything for the terminal. The README's table comes last, ready to paste. */
 export function formatReport(report: Report): string {
-  const blocks = [...blocksOf(report, true)].filter(
-    ([name]) => name !== 'throughput' && !name.startsWith('machine/'),
-  )
+  const blocks = [...blocksOf(report, true)].filter(([name]) => name !== 'throughput' && !name.includes('/'))
   return [
     ...blocks.map(([name, text]) => `## ${name}\n\n${text}`),
     ...(report.problems.length === 0 ? [] : ['## problems', ...report.problems]),

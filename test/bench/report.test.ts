@@ -60,6 +60,19 @@ t.test('a part that was added later names its own machine', async t => {
   t.match(blocks.get('machine/later'), 'Other CPU')
 })
 
+t.test('an excerpt has only the chosen rows and columns', async t => {
+  const figures = { 'updates per change': plain(1), p99: inMs(9), p50: inMs(4) }
+  const report = reportOf([
+    row('visitors', '50 over HTTP/1.1, Fastify and better-sqlite3', figures),
+    row('visitors', '50 over HTTP/1.1, this checkout', figures),
+  ])
+  t.same(blocksOf(report).get('visitors/excerpt')?.split('\n'), [
+    '| visitors | p50 | p99 |',
+    '| --- | ---: | ---: |',
+    '| 50 over HTTP/1.1 | 4 ms | 9 ms |',
+  ])
+})
+
 t.test('there is no comparison without a peer', async t => {
   t.equal(
     blocksOf(reportOf([rates(labels.oneNode, 1, 2)]))
