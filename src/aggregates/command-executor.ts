@@ -251,8 +251,9 @@ export function createCommandExecutor(init: CommandExecutorInit): CommandExecuto
       // Events that together exceed the entry size are rejected like a single oversized event.
       const rejection = envelope.keepsOutcome === true ? refusalOf(error) : undefined
       if (rejection !== undefined) return { type: 'rejected', rejection }
-      // The other aggregate's end may only be proposed so far, so the reply must wait for its commit.
-      if (hasCode(error, 'AGGREGATE_ENDED')) return { type: 'failed', error }
+      // These errors are permanent, and follow from a state that may only be proposed so far.
+      if (hasCode(error, 'AGGREGATE_ENDED', 'MESSAGE_TOO_LARGE', 'SUBJECT_FORGOTTEN', 'INVALID_ARGUMENT'))
+        return { type: 'failed', error }
       throw error
     }
   }

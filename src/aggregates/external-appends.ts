@@ -127,7 +127,11 @@ export function createEventAppender(init: {
     const [left] = first
     if (left !== undefined && isRemovedOutcome(first, commandId)) acceptedOnce(append, { left, replicas: 0 })
     if (left !== undefined) return Promise.resolve(duplicateOf(first))
-    if (hasEnded(actor)) throw aggregateEnded(append.aggregate)
+    // The end may only be proposed so far.
+    if (hasEnded(actor))
+      return leadership.journal
+        .confirm(actor, commandId)
+        .then(() => Promise.reject(aggregateEnded(append.aggregate)))
     const { proposedSequence } = actor
     if (expectedSequence !== sequenceBefore(actor, append))
       return leadership.journal.resolveMismatch(actor, append)

@@ -128,6 +128,36 @@ t.test('nobody is told that another one of the group has ended before that is co
   t.same(told, ['AGGREGATE_ENDED'])
 })
 
+t.test('no append or command is refused permanently for a state that is only proposed', async t => {
+  const solo = await startSingleHost()
+  t.teardown(() => solo.stop())
+  await solo.add('a', 1)
+  await solo.add('b', 1)
+  solo.store.hold()
+  const removal = solo.execute(key.id, { type: 'Remove', data: {} }, { commandId: `${removeIdPrefix}1` })
+  const addition = solo.add('b', 1)
+  const events = [{ type: 'Added', version: 1, data: '{"by":1}' }]
+  const append = {
+    partition,
+    aggregate: key,
+    expectedSequence: 1,
+    commandId: 'x',
+    timeMs: 1,
+    metadata: '{}',
+    events,
+  }
+  const codes: string[] = []
+  const refusals = [
+    solo.host.append(partition, [append]).then(([answer]) => codes.push(answer.error.code)),
+    codeOf(solo.execute('b', { type: 'AddTooMuch', data: {} })).then(code => codes.push(code)),
+  ]
+  await new Promise(resolve => setImmediate(resolve))
+  t.same(codes, [])
+  solo.store.release()
+  await Promise.all([removal, addition, ...refusals])
+  t.same(codes.sort(), ['AGGREGATE_ENDED', 'MESSAGE_TOO_LARGE'])
+})
+
 t.test('what is left of one is not imported while a member would take it for damage', async t => {
   const solo = await startSingleHost()
   t.teardown(() => solo.stop())

@@ -7,6 +7,8 @@ import type { MemberCalls } from '../member-calls.ts'
 import { type ControllerLog, isTransientClusterError } from './controller-log.ts'
 
 const retryMs = 20
+/** A lost request must not use up the whole deadline. */
+const attemptMsMax = 2000
 /** A leader of an older release cannot report its index. Its followers learn of a commit within one heartbeat. */
 const olderLeaderMs = 200
 
@@ -41,7 +43,7 @@ export function createCatchUp(init: {
     while (clock.now() < deadline) {
       if (controller.isLeader()) return
       try {
-        through ??= await askLeader(deadline - clock.now())
+        through ??= await askLeader(Math.min(attemptMsMax, deadline - clock.now()))
       } catch (error) {
         if (hasCode(error, 'INVALID_ARGUMENT')) return await pause(clock, olderLeaderMs)
         if (!isTransientClusterError(error)) throw error

@@ -3,6 +3,7 @@ import { randomBytes } from 'node:crypto'
 import { hashOfToken, secretPrefix, type TokenStatus, type TokensApi } from '../../api/access/tokens-api.ts'
 import { checkPositive } from '../../api/input/check-arguments.ts'
 import type { ReadOptions } from '../../api/readers/queries-api.ts'
+import type { CatchUp } from '../../cluster/controller/catch-up.ts'
 import type { ControllerLog } from '../../cluster/controller/controller-log.ts'
 import { waitUntil } from '../../cluster/joining/enter-cluster.ts'
 import { type AccessToken, isExpired, parseRights } from '../../core/access/rights.ts'
@@ -32,10 +33,15 @@ const toStatus = ({ name, may, created, expires }: AccessToken): TokenStatus => 
 export function createTokensApi(init: {
   readonly tokens: () => ReadonlyMap<string, AccessToken>
   readonly controller: Pick<ControllerLog, 'submit'>
+  readonly catchUp: CatchUp
   readonly clock: Clock
 }): TokensApi {
   const { tokens, controller, clock } = init
   const now = (): string => new Date(clock.wallTime()).toISOString()
+
+  /** Another node may just have changed the token, so this node's copy is no reason to refuse a request. */
+  const catchUp = ({ timeoutMs = timeoutMsDefault }: ReadOptions): Promise<void> =>
+    init.catchUp({ timeoutMs: checkPositive('timeoutMs', timeoutMs) })
 
   function find(name: string): AccessToken {
     const found = tokens().get(name)
@@ -76,6 +82,7 @@ export function createTokensApi(init: {
           `the name of the token begins with ${userNamePrefix}, which marks users in \`glyn.by\`. Choose another name`,
         )
       checkRights(may)
+      if (tokens().has(name)) await catchUp(options)
       const created = now()
       const known = tokens().get(name)
       const taken = (): GlynError =>
@@ -111,6 +118,7 @@ export function createTokensApi(init: {
 
     async allow(name, may, options = {}) {
       checkRights(may)
+      if (!tokens().has(name)) await catchUp(options)
       const known = find(name)
       if (new Set([...known.may, ...may]).size > rightsMax)
         throw new GlynError(
@@ -126,6 +134,7 @@ export function createTokensApi(init: {
     },
 
     async revoke(name, options = {}) {
+      if (!tokens().has(name)) await catchUp(options)
       const { hash } = find(name)
       await change({ type: 'revoke-token', name }, () => tokens().get(name)?.hash !== hash, options)
     },

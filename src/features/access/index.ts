@@ -23,7 +23,7 @@ export function startAccess(
 ): Pick<NodeApi, 'tokens' | 'accessTokens' | 'learnAccessTokens'> {
   const { state, controller, catchUp, clock } = needs
   return {
-    tokens: createTokensApi({ tokens: () => state().tokens, controller, clock }),
+    tokens: createTokensApi({ tokens: () => state().tokens, controller, catchUp, clock }),
     accessTokens: () => state().tokens,
     async learnAccessTokens({ timeoutMs = learnTokensMs } = {}) {
       await catchUp({ timeoutMs: checkPositive('timeoutMs', timeoutMs) })

@@ -70,6 +70,7 @@ export function startAdministration(
       return { replicas, replaceAfterMs, placement: placement ?? state().strategy, ...changed }
     },
     async removeMember(peerId) {
+      if (!state().nodes.has(peerId)) await needs.catchUp({ timeoutMs: changeTimeoutMs })
       const { nodes } = state()
       if (!nodes.has(peerId)) {
         const allowed = [...nodes.keys()]

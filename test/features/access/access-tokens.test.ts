@@ -19,6 +19,7 @@ function form(members: number) {
           state = applyControllerCommand(state, command)
         },
       },
+      catchUp: async () => {},
       clock,
     })
   return { clock, apis: Array.from({ length: members }, api), one: api(), tokens: () => state.tokens }
