@@ -45,7 +45,7 @@ t.test('a token that was just created elsewhere can get a permission', t =>
     t,
     createNew,
     follower => follower.tokens.allow('new', ['status']),
-    async leader => t.match(await leader.tokens.list(), [{ name: 'new', may: ['metrics', 'status'] }]),
+    async leader => t.match((await leader.tokens.list())[0], { name: 'new', may: ['metrics', 'status'] }),
   ),
 )
 

@@ -6,24 +6,28 @@ export interface Order {
   readonly status: 'none' | 'placed' | 'paid' | 'confirmed' | 'cancelled'
 }
 
-export type OrderEvent =
-  | { type: 'OrderPlaced'; data: { sku: string; quantity: number } }
-  | { type: 'OrderPaid'; data: Record<string, never> }
-  | { type: 'OrderConfirmed'; data: Record<string, never> }
-  | { type: 'OrderCancelled'; data: { reason: string } }
-
 const nothing = z.strictObject({})
+const item = z.strictObject({ sku: z.string().min(1), quantity: z.int().positive() })
+const cancellation = z.strictObject({ reason: z.string() })
 
 export default defineAggregate({
   type: 'order',
   emptyState: { status: 'none' },
+  frozenState: true,
   events: ['OrderPlaced', 'OrderPaid', 'OrderConfirmed', 'OrderCancelled'],
-  // Without them an order with a misspelt field would be placed, and its process could do nothing with it.
+  eventSchemas: {
+    OrderPlaced: item,
+    OrderPaid: nothing,
+    OrderConfirmed: nothing,
+    OrderCancelled: cancellation,
+  },
+  typesFromSchemas: true,
+  // Without these schemas, an order with a misspelt field would be placed, and its process could do nothing with it.
   commands: {
-    PlaceOrder: z.strictObject({ sku: z.string().min(1), quantity: z.int().positive() }),
+    PlaceOrder: item,
     PayOrder: nothing,
     ConfirmOrder: nothing,
-    CancelOrder: z.strictObject({ reason: z.string() }),
+    CancelOrder: cancellation,
   },
   handle({ status }: Order, command) {
     switch (command.type) {
@@ -42,7 +46,7 @@ export default defineAggregate({
         return reject('not_open', `an order that is ${status} cannot be cancelled`)
     }
   },
-  apply(_order: Order, event: OrderEvent): Order {
+  apply(_order: Order, event): Order {
     switch (event.type) {
       case 'OrderPlaced':
         return { status: 'placed' }

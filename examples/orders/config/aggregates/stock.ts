@@ -10,22 +10,18 @@ export interface Stock {
 }
 
 const quantity = z.int().positive()
+const delivery = z.strictObject({ quantity })
 const forOrder = z.strictObject({ orderId: z.string().min(1), quantity })
-
-export interface Quantity {
-  readonly quantity: number
-}
-
-export interface ForOrder extends Quantity {
-  readonly orderId: string
-}
 
 export default defineAggregate({
   type: 'stock',
   emptyState: { available: 0, reserved: 0 },
+  frozenState: true,
   snapshotEvery: 100,
   events: ['Restocked', 'StockReserved', 'StockReleased'],
-  commands: { Restock: z.strictObject({ quantity }), Reserve: forOrder, Release: forOrder },
+  eventSchemas: { Restocked: delivery, StockReserved: forOrder, StockReleased: forOrder },
+  typesFromSchemas: true,
+  commands: { Restock: delivery, Reserve: forOrder, Release: forOrder },
   handle({ available, reserved }: Stock, command) {
     const { quantity } = command.data
     switch (command.type) {
@@ -39,12 +35,7 @@ export default defineAggregate({
         return reject('not_reserved', `${reserved} are set aside, to release ${quantity}`, { reserved })
     }
   },
-  apply(
-    { available, reserved }: Stock,
-    event:
-      | { readonly type: 'Restocked'; readonly data: Quantity }
-      | { readonly type: 'StockReserved' | 'StockReleased'; readonly data: ForOrder },
-  ): Stock {
+  apply({ available, reserved }: Stock, event): Stock {
     const { quantity } = event.data
     switch (event.type) {
       case 'Restocked':

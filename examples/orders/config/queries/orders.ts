@@ -2,10 +2,10 @@
 //
 //   glyn-node query orders get id=order-1
 //   glyn-node query orders count
-import { defineQuery } from 'glyn-node'
-import order, { type OrderEvent } from '../aggregates/order.ts'
+import { defineQuery, type EventOf } from 'glyn-node'
+import order from '../aggregates/order.ts'
 
-const statusOf: Readonly<Record<OrderEvent['type'], string>> = {
+const statusOf: Readonly<Record<EventOf<typeof order>['type'], string>> = {
   OrderPlaced: 'placed',
   OrderPaid: 'paid',
   OrderConfirmed: 'confirmed',

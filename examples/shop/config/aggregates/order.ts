@@ -13,16 +13,6 @@ const hold = z.strictObject({
 
 type Hold = z.infer<typeof hold>
 
-export type OrderEvent =
-  | { type: 'SeatsHeld'; data: Hold & { until: string } }
-  | { type: 'HoldExpired'; data: Record<string, never> }
-  | { type: 'PaymentRequested'; data: { payment: number; card: string; cents: number } }
-  | { type: 'PaymentRecorded'; data: { show: string; cents: number; chargeId: string } }
-  | { type: 'PaymentFailed'; data: { reason: string; until: string } }
-  | { type: 'PaymentOutcomeUnknown'; data: { payment: number } }
-  | { type: 'RefundRequested'; data: { chargeId: string } }
-  | { type: 'Refunded'; data: { show: string; cents: number; refundId: string } }
-
 /** The status of an order after each of its events. */
 export const statusAfter = {
   SeatsHeld: 'held',
@@ -35,7 +25,7 @@ export const statusAfter = {
   Refunded: 'refunded',
 } as const
 
-export type OrderStatus = (typeof statusAfter)[OrderEvent['type']]
+export type OrderStatus = (typeof statusAfter)[keyof typeof statusAfter]
 
 export interface Order extends Hold {
   readonly status: 'none' | OrderStatus
@@ -50,6 +40,8 @@ export const hasSeats = (status: Order['status']): boolean =>
   status === 'held' || status === 'paying' || status === 'unknown' || status === 'paid'
 
 const payment = z.int().positive()
+const text = z.string()
+const cents = z.int().positive()
 const nothing = z.strictObject({})
 
 export default defineAggregate({
@@ -75,6 +67,17 @@ export default defineAggregate({
     'RefundRequested',
     'Refunded',
   ],
+  eventSchemas: {
+    SeatsHeld: hold.extend({ until: text }),
+    HoldExpired: nothing,
+    PaymentRequested: z.strictObject({ payment, card: text, cents }),
+    PaymentRecorded: z.strictObject({ show: text, cents, chargeId: text }),
+    PaymentFailed: z.strictObject({ reason: text, until: text }),
+    PaymentOutcomeUnknown: z.strictObject({ payment }),
+    RefundRequested: z.strictObject({ chargeId: text }),
+    Refunded: z.strictObject({ show: text, cents, refundId: text }),
+  },
+  typesFromSchemas: true,
   commands: {
     HoldSeats: hold,
     ExpireHold: nothing,
@@ -133,7 +136,7 @@ export default defineAggregate({
         return reject('not_refunding', 'This order waits for no refund.')
     }
   },
-  apply(order: Order, event: OrderEvent): Order {
+  apply(order: Order, event): Order {
     const next = { ...order, status: statusAfter[event.type] }
     switch (event.type) {
       case 'SeatsHeld':

@@ -14,15 +14,13 @@ export interface Show extends Details {
   readonly status: 'none' | 'on-sale' | 'cancelled'
 }
 
-export type ShowEvent =
-  | { type: 'ShowScheduled'; data: Details }
-  | { type: 'ShowCancelled'; data: Record<string, never> }
-
 export default defineAggregate({
   type: 'show',
   emptyState: { status: 'none', title: '', seats: [], cents: 0 },
   frozenState: true,
   events: ['ShowScheduled', 'ShowCancelled'],
+  eventSchemas: { ShowScheduled: details, ShowCancelled: z.strictObject({}) },
+  typesFromSchemas: true,
   commands: { ScheduleShow: details, CancelShow: z.strictObject({}) },
   handle({ status }: Show, command) {
     switch (command.type) {
@@ -34,6 +32,6 @@ export default defineAggregate({
         return reject('not_on_sale', 'This show is not on sale.')
     }
   },
-  apply: (show: Show, event: ShowEvent): Show =>
+  apply: (show: Show, event): Show =>
     event.type === 'ShowScheduled' ? { ...event.data, status: 'on-sale' } : { ...show, status: 'cancelled' },
 })

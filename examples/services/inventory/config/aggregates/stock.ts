@@ -6,22 +6,20 @@ interface Stock {
   readonly available: number
 }
 
-type StockEvent =
-  | { type: 'Restocked'; data: { quantity: number } }
-  | { type: 'StockReserved' | 'ReservationRefused'; data: { orderId: string; quantity: number } }
-
 const quantity = z.int().positive()
+const delivery = z.strictObject({ quantity })
+const forOrder = z.strictObject({ orderId: z.string(), quantity })
 
 export default defineAggregate({
   type: 'stock',
   emptyState: { available: 0 },
+  frozenState: true,
   snapshotEvery: 100,
   events: ['Restocked', 'StockReserved', 'ReservationRefused'],
-  commands: {
-    Restock: z.strictObject({ quantity }),
-    Reserve: z.strictObject({ orderId: z.string(), quantity }),
-  },
-  handle({ available }: Stock, command): StockEvent {
+  eventSchemas: { Restocked: delivery, StockReserved: forOrder, ReservationRefused: forOrder },
+  typesFromSchemas: true,
+  commands: { Restock: delivery, Reserve: forOrder },
+  handle({ available }: Stock, command) {
     if (command.type === 'Restock') return { type: 'Restocked', data: command.data }
     // A refusal is an event, not a rejection, so that the order service can react to it.
     return {
@@ -29,7 +27,7 @@ export default defineAggregate({
       data: command.data,
     }
   },
-  apply({ available }: Stock, { type, data }: StockEvent): Stock {
+  apply({ available }: Stock, { type, data }): Stock {
     if (type === 'ReservationRefused') return { available }
     return { available: type === 'Restocked' ? available + data.quantity : available - data.quantity }
   },

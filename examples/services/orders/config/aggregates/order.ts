@@ -12,15 +12,17 @@ const statusAfter = {
   OrderCancelled: 'cancelled',
 } as const
 
+const item = z.strictObject({ sku: z.string().regex(/^[\w-]{1,64}$/), quantity: z.int().positive() })
+const nothing = z.strictObject({})
+
 export default defineAggregate({
   type: 'order',
   emptyState: { status: 'none' },
+  frozenState: true,
   events: ['OrderPlaced', 'OrderConfirmed', 'OrderCancelled'],
-  commands: {
-    PlaceOrder: z.strictObject({ sku: z.string().regex(/^[\w-]{1,64}$/), quantity: z.int().positive() }),
-    ConfirmOrder: z.strictObject({}),
-    CancelOrder: z.strictObject({}),
-  },
+  eventSchemas: { OrderPlaced: item, OrderConfirmed: nothing, OrderCancelled: nothing },
+  typesFromSchemas: true,
+  commands: { PlaceOrder: item, ConfirmOrder: nothing, CancelOrder: nothing },
   handle({ status }: Order, command) {
     if (command.type === 'PlaceOrder') {
       if (status !== 'none') return reject('already_placed', 'this order exists already')
@@ -29,7 +31,7 @@ export default defineAggregate({
     if (status !== 'placed') return reject('not_waiting', `the status of this order is ${status}`)
     return { type: command.type === 'ConfirmOrder' ? 'OrderConfirmed' : 'OrderCancelled', data: {} }
   },
-  apply: (_order: Order, event: { type: keyof typeof statusAfter; data: object }): Order => ({
+  apply: (_order: Order, event): Order => ({
     status: statusAfter[event.type],
   }),
 })
