@@ -1,5 +1,5 @@
 // `node test/released/record-archive.ts <release>` records a node with old history, using the code of that release (0.4.0 or later):
-// offloaded blocks, local blocks and plain rows, with the archive and the key copy. `released-archive.test.ts` opens all of it.
+// offloaded blocks, local blocks and plain rows, with the archive and the key copy. `released-archive.system.ts` opens all of it.
 // Run it after `record.ts`, which empties the folder of the release.
 import { cpSync, mkdirSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'

@@ -1,5 +1,5 @@
 // `node test/released/record.ts <revision>`: what users of a release have on their disks, made by the release itself, and what it says
-// of it. Run once for each release that changes what is stored; `released-data.test.ts` opens all of them for ever.
+// of it. Run once for each release that changes what is stored; `released-data.system.ts` opens all of them for ever.
 import { cpSync, mkdirSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { createWorkplace, eventually, repository, run } from '../e2e/real-node.ts'
