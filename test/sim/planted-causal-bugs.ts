@@ -52,8 +52,9 @@ export const causalBugs: readonly PlantedBug[] = [
   {
     name: 'late-entries-in-silence',
     what: 'a query handles entries late, and does not count them',
-    ...search,
-    world: { ...world, faults: ['plugin'] },
+    inWorld: 'healing',
+    world: {},
+    seedsMax: 3,
     changes: [
       {
         file: 'src/readers/query/thread/read-model/late-entries.ts',

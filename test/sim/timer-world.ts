@@ -22,9 +22,12 @@ export const kindsOfTimers = Object.keys(timerKinds)
 export function timerWorld(seed: number): SimulateOptions {
   const dice = createDice(seed).apart('world')
   const kind = kindsOfTimers[seed % kindsOfTimers.length]
+  // The causal order holds events back too, which could hide that a timer does not wait.
+  const order = Math.floor(seed / kindsOfTimers.length) % 2 === 1 ? { order: 'partition' } : {}
   const attempts = new Map<string, number>()
   const racing = defineProcess({
     name: 'racing',
+    ...order,
     filter: { aggregateTypes: ['counter'] },
     startFrom: 'beginning',
     onError: dice.pick(['retry', 'park']),
