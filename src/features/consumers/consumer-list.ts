@@ -23,8 +23,11 @@ const callTimeoutMs = 10_000
 const listAgeMsMax = 1000
 
 export interface ConsumerList {
-  /** Returns the local view, which may be slightly stale. It is empty if the list could never be read. */
-  known(): Promise<Consumers>
+  /**
+   * Returns the local view, which may be slightly stale. It is empty if the list could never be read. The list is loaded
+   * if that view lacks `generation`, or a generation that this node has seen.
+   */
+  known(generation?: number): Promise<Consumers>
   /** Loads the list with all earlier changes. */
   load(options: ReadOptions): Promise<Consumers>
   /** Throws ENTITY_NOT_FOUND with the names of the existing consumers. */
@@ -55,12 +58,14 @@ export function createConsumerList(needs: ConsumerListNeeds): ConsumerList {
     apply: applyToConsumers,
   })
   let loaded = { atMs: Number.NEGATIVE_INFINITY, consumers: noConsumers }
+  let seenGeneration = 0
 
   async function load(options: ReadOptions): Promise<Consumers> {
     try {
       const { type, id } = consumersKey
       const consumers = (await needs.loadAggregate(type, id, options)).state as Consumers
       loaded = { atMs: clock.now(), consumers }
+      seenGeneration = Math.max(seenGeneration, consumers.generation)
       return consumers
     } catch (error) {
       throw explain(error)
@@ -68,15 +73,20 @@ export function createConsumerList(needs: ConsumerListNeeds): ConsumerList {
   }
 
   return {
-    async known() {
-      if (!needs.isShared && needs.isLocal(partition))
-        return readLocal(engine.status(partition)?.commitIndex ?? 0)
-      if (clock.now() - loaded.atMs < listAgeMsMax) return loaded.consumers
+    async known(generation = 0) {
+      const wanted = Math.max(generation, seenGeneration)
+      const isLocal = !needs.isShared && needs.isLocal(partition)
+      const local = isLocal ? readLocal(engine.status(partition)?.commitIndex ?? 0) : undefined
+      if (local !== undefined && local.generation >= wanted) return local
+      const isFresh = clock.now() - loaded.atMs < listAgeMsMax
+      if (isFresh && loaded.consumers.generation >= wanted) return loaded.consumers
       try {
         return await load({ timeoutMs: listAgeMsMax })
       } catch (error) {
         log.debug({ error: String(error) }, 'consumers: their list cannot be read')
-        return loaded.consumers
+        return local !== undefined && local.generation >= loaded.consumers.generation
+          ? local
+          : loaded.consumers
       }
     },
     load,
@@ -98,6 +108,8 @@ export function createConsumerList(needs: ConsumerListNeeds): ConsumerList {
           signal,
         })
         if (outcome.type === 'rejected') throw new GlynError('INVALID_ARGUMENT', outcome.message)
+        for (const { data } of outcome.events)
+          seenGeneration = Math.max(seenGeneration, (data as Partial<StoredConsumer>).generation ?? 0)
       } catch (error) {
         throw explain(error)
       }

@@ -29,13 +29,13 @@ export async function listStatuses(
   timeoutMs: number,
 ): Promise<readonly ConsumerStatus[]> {
   const { log, list, leaders } = needs
-  const { byName } = await list.known()
+  const { byName, generation } = await list.known()
   const all = Object.values(byName)
   if (all.length === 0) return []
   const found = await Promise.all(
     leaders.peers().map(peerId =>
       leaders
-        .ask(peerId, 'report', {}, timeoutMs)
+        .ask(peerId, 'report', { generation }, timeoutMs)
         .then(reports =>
           levelOf(needs.state().nodes.get(peerId) ?? {}) < levelForFaults
             ? withOlderFaults(reports)

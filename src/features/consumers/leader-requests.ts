@@ -1,6 +1,7 @@
 // The requests that a node serves for the partitions that it leads. Their names and bodies are protocol.
 
 import { notLeader } from '../../aggregates/leaderships.ts'
+import { GlynError } from '../../core/errors.ts'
 import { parseToken } from '../../core/history/token.ts'
 import type { ConsumerReport } from '../../readers/consumer/consumer-host.ts'
 import type { Pulled, PullOptions, Settlement } from '../../readers/consumer/consumer-partition.ts'
@@ -27,8 +28,8 @@ export interface LeaderRequests extends ParkedRequests {
     readonly token: string
     readonly error?: string | undefined
   }): Promise<{ readonly partitions: readonly number[] }>
-  /** Returns the reports by consumer name. */
-  report(body: object): Promise<Readonly<Record<string, ConsumerReport>>>
+  /** Returns the reports by consumer name. `generation` is that of the caller's list, and earlier releases omit it. */
+  report(body: { readonly generation?: number }): Promise<Readonly<Record<string, ConsumerReport>>>
   /** Lists, drops or hands over the state of handlers and processes whose files were deleted. */
   leftBehind(body: LeftBehindRequest): Promise<LeftBehindAnswer>
 }
@@ -70,8 +71,11 @@ export function createLeaderRequests({
         }),
       }
     },
-    async report() {
-      const known = await list.known()
+    async report({ generation = 0 }) {
+      const known = await list.known(generation)
+      // The positions from before a reset would pass as current ones.
+      if (known.generation < generation)
+        throw new GlynError('UNAVAILABLE', 'the latest change of the consumers has not reached this node')
       reactions.consumers.forgetOthers(known)
       const reports = Object.values(known.byName).map(
         async one => [one.name, await reactions.consumers.report(one)] as const,

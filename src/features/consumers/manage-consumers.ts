@@ -142,6 +142,8 @@ export function createManagementApi(
           undefined,
           `${allowedFrom}; or only a filter, to continue from the current checkpoint`,
         )
+      // Another node may just have reset the consumer.
+      await list.load(options)
       const found = await list.find(name)
       refuseProjection(found)
       const { maxAttempts, ...known } = found

@@ -1,0 +1,35 @@
+// A leader that has not yet received a reset must not report the position from before it.
+import t from 'tap'
+import { partitionOf } from '../../../src/core/partitions/partition-of.ts'
+import { consumersKey } from '../../../src/readers/consumer/consumer.ts'
+import { add, healAll, leaderOf, startCluster } from '../../support/steering.ts'
+import { onVirtualTime } from '../../support/virtual-cluster.ts'
+
+const partitions = 3
+
+t.test('a new filter keeps the position of the reset before it', t =>
+  onVirtualTime(
+    t,
+    async world => {
+      const nodes = await startCluster(world, 3, { partitions })
+      const listLeader = leaderOf(world, partitionOf(consumersKey, partitions))
+      const id = [...'abcdefgh'].find(
+        id => leaderOf(world, partitionOf({ type: 'counter', id }, partitions)) !== listLeader,
+      )
+      const { position } = await listLeader.execute('counter', id, add(1))
+      const lagging = leaderOf(world, position.partition)
+      const third = nodes.find(node => node !== listLeader && node !== lagging)
+      await third.consumers.create('mail', { from: 'now' })
+      await world.advance(500)
+
+      world.network.mute(listLeader.peerId, lagging.peerId)
+      world.clock.after(300, () => healAll(world))
+      const first = await third.consumers.reset('mail', { from: 'start' })
+      await third.consumers.reset('mail', { filter: { aggregateTypes: ['counter'] } })
+      t.ok(first.lag > 0 || first.unknown.includes(position.partition), 'the reset reports no old position')
+      await world.advance(2000)
+      t.match((await third.consumers.pull('mail')).events, [{ position }])
+    },
+    { engine: 'raft' },
+  ),
+)
