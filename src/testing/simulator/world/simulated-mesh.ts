@@ -20,12 +20,12 @@ export interface SimulatedMeshInit {
 
 export function createSimulatedMesh(init: SimulatedMeshInit): Mesh {
   const { mesh, process } = init
-  /** Delays the settlement of a promise while the process is paused. */
-  const whenRunning = <T>(promise: Promise<T>): Promise<T> =>
+  /** Delays the settlement of a promise while the process is paused. Its own abort is no input, and reaches it even as it exits. */
+  const whenRunning = <T>(promise: Promise<T>, signal?: AbortSignal): Promise<T> =>
     new Promise<T>((resolve, reject) => {
       promise.then(
         value => process.deliver(() => resolve(value)),
-        (error: unknown) => process.deliver(() => reject(error)),
+        (error: unknown) => (signal?.aborted === true ? reject(error) : process.deliver(() => reject(error))),
       )
     })
 
@@ -38,7 +38,7 @@ export function createSimulatedMesh(init: SimulatedMeshInit): Mesh {
 
   return {
     ...mesh,
-    connect: (address, options) => whenRunning(mesh.connect(address, options)),
+    connect: (address, options) => whenRunning(mesh.connect(address, options), options.signal),
     resolve: address => whenRunning(mesh.resolve(address)),
     onPeerChange: listener =>
       mesh.onPeerChange((peerId, connected) => process.deliver(() => listener(peerId, connected))),
@@ -70,7 +70,7 @@ export function createSimulatedMesh(init: SimulatedMeshInit): Mesh {
             process.deliver(() => void rules.validate(key, value).then(resolve, reject))
           }),
       }),
-    putRecord: (key, value, options) => whenRunning(mesh.putRecord(key, value, options)),
-    getRecord: (key, options) => whenRunning(mesh.getRecord(key, options)),
+    putRecord: (key, value, options) => whenRunning(mesh.putRecord(key, value, options), options.signal),
+    getRecord: (key, options) => whenRunning(mesh.getRecord(key, options), options.signal),
   }
 }
