@@ -190,7 +190,9 @@ function progressOf(
   if (leaderless.length > 0) waitsFor.push(`partition ${leaderless.join(', ')} has no leader`)
   const queries = queriesPlacedOn(state, self)
   if (from.hasLasted('queries', replicas === 0 && queries.length > 0))
-    waitsFor.push(`query ${queries.join(', ')} must first catch up on another node (glyn-node queries)`)
+    waitsFor.push(
+      `query ${queries.join(', ')} must first catch up on another node, and park no more events there than here (glyn-node queries)`,
+    )
   const { controllerTrouble } = from
   if (from.hasLasted('controller', controllerTrouble !== null) && controllerTrouble !== null)
     waitsFor.push(controllerTrouble)

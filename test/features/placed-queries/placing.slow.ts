@@ -84,7 +84,9 @@ t.test('a leaving node keeps its copy, and stays, until the successor has caught
     let waitsFor = []
     const left = leaver.leave({ onProgress: progress => ({ waitsFor } = progress) })
     await world.advance(20_000)
-    t.same(waitsFor, ['query totals must first catch up on another node (glyn-node queries)'])
+    t.same(waitsFor, [
+      'query totals must first catch up on another node, and park no more events there than here (glyn-node queries)',
+    ])
     t.match((await other.status()).notes.join(), `it stays on ${leaver.peerId} until`)
     for (const name of others) t.equal(await cluster.node(name).query('totals', 'node', {}), leaver.peerId)
     cluster.broken.clear()

@@ -105,14 +105,30 @@ export function createPhases(init: {
 
   const retryDeadLetters = createDeadLetterRetries(init)
 
+  /** A retiring copy stays while its successor has parked more events, until an operator retries them. */
+  const hasRetiringCopy = (): boolean =>
+    fleet.ready().some(({ parts }) =>
+      parts
+        ?.state()
+        .queryPlacements.values()
+        .some(one => one.retiring.length > 0),
+    )
+  const retryQueries = (): Promise<void> =>
+    retryParked({ nodes: fleet.ready(), queries: init.queries, violated, record: trace.record })
+
   const converge: Phases['converge'] = async (withinMs, what, isDone, findProblem = findPending) => {
     const untilMs = time.now() + withinMs
     let nextPollMs = 0
+    let retryAtMs = time.now() + withinMs / 2
     await runUntil(() => {
       if (time.now() < nextPollMs) return false
       nextPollMs = time.now() + pollIntervalMs
       fleet.restartFailed()
       if (!init.isCodeBroken()) retryDeadLetters()
+      if (time.now() > retryAtMs && !init.isCodeBroken() && hasRetiringCopy()) {
+        retryAtMs = Number.POSITIVE_INFINITY
+        void retryQueries()
+      }
       const undone = isDone()
       const missing = undone === null ? findProblem(converging()) : { text: undone, about: {} }
       if (missing === null) return true
@@ -213,10 +229,9 @@ export function createPhases(init: {
     async handleParked() {
       const differs = findDifference(converging())
       if (differs !== null) return violated(differs.text, differs.about)
-      const { queries } = init
-      let isDone = !queries.some(({ onError }) => onError === 'park')
+      let isDone = !init.queries.some(({ onError }) => onError === 'park')
       if (isDone) return
-      void retryParked({ nodes: fleet.ready(), queries, violated, record: trace.record }).then(() => {
+      void retryQueries().then(() => {
         isDone = true
       })
       await runUntil(() => isDone)
