@@ -4,6 +4,7 @@ import { createNode, defineAggregate, defineQuery } from '../../../src/index.ts'
 import { counter } from '../../support/counter.ts'
 import { add, idIn } from '../../support/steering.ts'
 import { onVirtualTime } from '../../support/virtual-cluster.ts'
+import { readModelsOnDisk } from './read-models-on-disk.ts'
 
 const person = defineAggregate({
   type: 'person',
@@ -17,7 +18,7 @@ const minute = 60_000
 const unordered = { column: () => 0 }
 
 /** The query `lines` numbers its events, so its rows depend on their order, unless `column` gives another value. */
-async function startScene(world, { mode = 'rebuild', fields, limits, options, ...own } = {}) {
+async function startScene(world, { mode = 'rebuild', fields, limits, options, ports, ...own } = {}) {
   const scene = { isBroken: false, opened: 0, onOpen() {} }
   const fail = id => {
     if (scene.isBroken && id === first) throw new Error('a passing fault')
@@ -53,6 +54,7 @@ async function startScene(world, { mode = 'rebuild', fields, limits, options, ..
       ...options,
     },
     { lateChecks: { includesInline: true, ...limits } },
+    ports,
   )
   const status = async () => (await node.queries.list())[0]
   const ids = () => node.query('lines', 'ids', {}, { after: 'now' })
@@ -60,11 +62,14 @@ async function startScene(world, { mode = 'rebuild', fields, limits, options, ..
     node,
     status,
     ids,
-    async makeLate() {
+    async overtake() {
       scene.isBroken = true
       for (const id of [first, second]) await node.execute('counter', id, add(1))
       await world.advance(6000)
       scene.isBroken = false
+    },
+    async makeLate() {
+      await scene.overtake()
       await world.until(async () => (await status()).lag === 0, 'the event is handled')
     },
     async addAnn() {
@@ -124,6 +129,33 @@ test("an operator's verification does not keep the node from rebuilding", {}, as
   await scene.node.queries.verify('lines')
   await world.advance(20_000)
   t.same(await scene.ids(), [first, second])
+})
+
+t.test("an operator's rebuild of stale rows continues after a restart", t =>
+  onVirtualTime(t, async world => {
+    // The node starts no check of a query that is passed in code, so only the operator's rebuild can correct the rows.
+    const setup = { limits: { includesInline: false }, ports: readModelsOnDisk(t) }
+    const scene = await startScene(world, setup)
+    await scene.makeLate()
+    t.match(await scene.node.queries.verify('lines'), { isStale: true })
+    scene.isBroken = true
+    await scene.node.queries.rebuild('lines')
+    await world.until(async () => (await scene.status()).building?.state === 'retrying', 'the rebuild fails')
+    await world.stop('a')
+    const restarted = await startScene(world, setup)
+    await world.advance(5000)
+    t.same(await restarted.ids(), [first, second])
+  }),
+)
+
+test('a node that has stopped does not poll for a pending check', {}, async (t, world, scene) => {
+  await scene.overtake()
+  // The node stops before its first poll. A status would cache the counts that this poll reads from the store.
+  await world.until(async () => (await scene.node.query('lines', 'ids')).length === 2, 'the event is handled')
+  // `world.stop` would also discard the node's timers.
+  await scene.node.close()
+  await world.advance(2000)
+  t.notMatch(world.logs.join('\n'), /cannot be checked/)
 })
 
 test('no replay starts while the cause lasts', {}, async (t, world, scene) => {
@@ -243,6 +275,24 @@ test(
     t.match(await scene.reports(), [/^harmless: .*gave way/])
     await world.advance(20_000)
     t.same([await scene.ids(), await scene.reports()], [[first, second], []])
+  },
+)
+
+test(
+  "an operator's verification stays the only one after an automatic one has given way",
+  {},
+  async (t, world, scene) => {
+    await scene.makeLate()
+    await world.until(async () => (await scene.status()).verification?.result === 'running', 'it has begun')
+    // The failing event prolongs the operator's replay.
+    scene.isBroken = true
+    const verified = scene.node.queries.verify('lines')
+    await world.until(() => world.logs.some(line => line.includes('gave way')), 'it has given way', {
+      everyMs: 10,
+    })
+    t.match((await scene.status()).verification, { result: 'running', isAutomatic: undefined })
+    await t.rejects(scene.node.queries.verify('other'), { code: 'OVERLOADED' })
+    await verified
   },
 )
 

@@ -1,8 +1,10 @@
 // How the supervisor opens a read model, passes on requests, and reacts to the reports of its runner.
 import { getEventListeners } from 'node:events'
+import { join } from 'node:path'
 import t from 'tap'
 import { GlynError } from '../../../src/core/errors.ts'
 import { queryLimits } from '../../../src/readers/query/query-limits.ts'
+import { directoryOf } from '../../support/directory-of.ts'
 import { error, idleRunner, ScriptedRunner } from './scripted-runner.ts'
 import { track } from './steered-host.ts'
 
@@ -284,6 +286,20 @@ t.test('a query lets the next one start as soon as it is idle or held', async t 
     runner.open()
     runner.report(type)
     t.equal(endTurn.calls.length, 1)
+  }
+})
+
+t.test('a full read model is discarded only if it is a file that is built alongside', async t => {
+  const file = join(directoryOf(t), 'paid.db')
+  for (const [isServing, path, expected] of [
+    [false, file, { state: 'failed', reason: /the half-built read model was deleted/ }],
+    [false, ':memory:', { state: 'retrying', lastError: error }],
+    [true, file, { state: 'retrying', lastError: error }],
+  ]) {
+    const runner = idleRunner({}, { isServing, claim: () => ({ path, nextPath: null }) })
+    runner.report('failed', { partition: 1, by: 'read-model', error: { ...error, fault: 'space' } })
+    t.match(runner.status(), expected)
+    await runner.supervisor.close()
   }
 })
 

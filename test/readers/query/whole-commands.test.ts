@@ -103,6 +103,23 @@ for (const order of [undefined, 'partition'])
       t.match(reports('failed'), [{ by: 'handler', entryIndex: 5 }])
     })
 
+    t.test('a savepoint that the handler leaves open ends with its command', async t => {
+      const { send, commit, routed, checkpoints, reports, seen } = await open(t, {
+        order,
+        init: db => db.exec('create table if not exists ids (id text)'),
+        handle(id, _events, { db }) {
+          if (id === 'a') db.exec('savepoint mine')
+          if (id === 'c') db.exec('rollback to mine')
+          db.prepare('insert into ids values (?)').run(id)
+        },
+      })
+      commit(['a', 'b'])
+      await send(heads(routed(commit(['c', 'd']))))
+      t.strictSame(checkpoints(), [2])
+      t.strictSame(seen.databases[0].prepare('select id from ids').pluck().all(), ['a', 'b'])
+      t.match(reports('failed'), [{ error: { message: /no such savepoint/ } }])
+    })
+
     t.test('after a crash, each entry of a command is a call of its own, in one transaction', async t => {
       const { send, commit, routed, checkpoints, reports } = await open(t, { order }, { suspects: [[1, 2]] })
       await send(heads(routed(commit(['a', 'b']))))
@@ -116,6 +133,19 @@ for (const order of [undefined, 'partition'])
       )
       t.strictSame(checkpoints(), [2])
     })
+
+    t.test(
+      'a batch of several commands is one call, so that a crash blames none of their entries',
+      async t => {
+        const { send, commit, routed, reports } = await open(t, { order })
+        commit(['a', 'b'])
+        await send(heads(routed(commit(['c', 'd']))))
+        t.strictSame(
+          reports('begin').map(({ batch }) => batch),
+          [{ partition: 1, throughIndex: 4, isAlone: false }],
+        )
+      },
+    )
 
     t.test('if an entry cannot be parked, the earlier entries of its command stay hidden', async t => {
       const { send, commit, serveEntries, checkpoints, seen } = await open(t, {
