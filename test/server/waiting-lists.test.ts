@@ -6,6 +6,7 @@ import { countRefusals, earlyRefusal } from '../../src/core/failures/overload.ts
 import { silentLog } from '../../src/core/log.ts'
 import { setCaller, unnamed } from '../../src/server/callers.ts'
 import { addCommandsRoute } from '../../src/server/commands-route.ts'
+import { createMetrics } from '../../src/server/metrics.ts'
 import { startMemoryNode } from '../support/memory-node.ts'
 
 async function serve(t: Test, { waitedMs = 0, isRefused = false, stalledMs = 0 }) {
@@ -19,6 +20,8 @@ async function serve(t: Test, { waitedMs = 0, isRefused = false, stalledMs = 0 }
   function refuseLate(timeoutMs: number): void {
     if (stalledMs >= timeoutMs) throw new GlynError('TIMEOUT', 'stalled')
   }
+  const metrics = createMetrics(() => node)
+  t.teardown(() => metrics.close())
   const app = fastify({ forceCloseConnections: true })
   t.teardown(() => app.close())
   app.addHook('onRequest', async request => setCaller(request, unnamed('the test')))
@@ -26,7 +29,7 @@ async function serve(t: Test, { waitedMs = 0, isRefused = false, stalledMs = 0 }
     node: () => node,
     intake: { enter, refusals, noteConnection() {} },
     stallWatch: { refuseLate },
-    metrics: { countCommand() {} },
+    metrics,
     audit: { refused() {} },
     errorBodyFor: (_, error) => toErrorBody(error),
     log: silentLog,
@@ -51,7 +54,7 @@ async function serve(t: Test, { waitedMs = 0, isRefused = false, stalledMs = 0 }
       .sort()
       .map(line => JSON.parse(line))
   }
-  return { node, post, seen }
+  return { node, post, seen, metrics }
 }
 
 t.test('a refusal spares retries and much more patient commands, and status reports it', async t => {
@@ -65,6 +68,14 @@ t.test('a refusal spares retries and much more patient commands, and status repo
   t.match(await node.loadAggregate('counter', 'a'), { sequence: 2 })
   t.equal(seen.answers, 3)
   t.match(JSON.stringify((await node.status()).problems), /is overloaded, and has refused 1 command/)
+})
+
+t.test('the metrics count each refused command as failed, with its code', async t => {
+  const { post, metrics } = await serve(t, { waitedMs: 1000, isRefused: true })
+  await post({}, {})
+  const { text } = await metrics.expose()
+  t.match(text, 'glyn_commands_total{result="failed"} 2\n')
+  t.match(text, 'glyn_command_errors_total{code="OVERLOADED"} 2\n')
 })
 
 t.test('a retry whose time is up is not executed, and its outcome stays open', async t => {

@@ -127,6 +127,19 @@ t.test('a node that was removed while it was down exits on restart and disturbs 
   }),
 )
 
+t.test('a node that has learned of its removal refuses to start, even if no member is reachable', t =>
+  onVirtualTime(t, async world => {
+    const [first] = await startCluster(world, 4, { partitions: 1 })
+    // The node is down, so its own copy of the controller's log lacks the removal.
+    world.kill('node-4')
+    await remove(required(first), 'node-4')
+    await settle(world)
+    await startUntilExit(world, 'node-4')
+    for (const { peerId } of world.nodes()) world.kill(peerId)
+    t.match(await startUntilExit(world, 'node-4'), { code: 'MEMBER_REMOVED' })
+  }),
+)
+
 t.test('a Raft message from a non-member is ignored and raises no term', t =>
   onVirtualTime(t, async world => {
     await startCluster(world, 3, { partitions: 1 })

@@ -209,3 +209,19 @@ t.test('an imported member reserves its values with the command of `glyn-node cl
     t.equal(codeOf(await node.execute(club, 'x', assign({ cy: ['bob'] }))), 'claimed')
   }),
 )
+
+t.test('the command of `glyn-node claims` lists a taken value once, although it has two spellings', t =>
+  onVirtualTime(t, async world => {
+    const node = await world.start('a', options)
+    await node.execute(club, 'x', assign({ ann: ['jürg'] }))
+    const aggregate = { type: 'member', id: 'y/bob' }
+    const events = [{ type: 'WasSet', version: 1, data: JSON.stringify({ emails: ['jürg'] }) }]
+    await node.append([
+      { aggregate, expectedSequence: 0, commandId: 'imported', timeMs: 0, metadata: '{}', events },
+    ])
+
+    t.match(await node.execute('member', 'y/bob', { type: claimCommand, data: {} }), {
+      details: { taken: [{ claim: 'email:jürg', aggregate: { type: 'member', id: 'x/ann' } }] },
+    })
+  }),
+)

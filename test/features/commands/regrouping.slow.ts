@@ -168,6 +168,14 @@ t.test('a named group waits for level 11, and says so', t =>
   }),
 )
 
+t.test('a type with `grouped: true` is not reported as waiting for level 11', t =>
+  onVirtualTime(t, async world => {
+    const node = await startMember(world, 'a', codeWith(true), atLevel(10))
+    t.same((await node.status()).problems, [], 'before its first command')
+    t.match(await node.execute(counter, key.id, add(1)), { type: 'accepted' })
+  }),
+)
+
 t.test('the wait for level 11 is also reported if the leader of the group lacks the code', t =>
   onVirtualTime(t, async world => {
     const nodes = await startCluster(world, 3, { partitions }, atLevel(10))

@@ -2,7 +2,7 @@
 import t from 'tap'
 import { partitionOf, partitionOfGroup } from '../../../src/core/partitions/partition-of.ts'
 import { createTestCluster } from '../../../src/testing/index.ts'
-import { settle, startCluster, startMember } from '../../support/steering.ts'
+import { healAll, isolate, settle, startCluster, startMember } from '../../support/steering.ts'
 import { onVirtualTime } from '../../support/virtual-cluster.ts'
 import { bookAll, createApp, emit, inputsOf, partitions, sequencesOf, tripsOf } from './order-app.ts'
 
@@ -174,6 +174,25 @@ t.test(
         [new RegExp(`1 instance .* after a later one: ${late}\\b`)],
       )
     }),
+)
+
+t.test('nodes that were cut off for more than a minute keep the order when they reconnect', t =>
+  onVirtualTime(t, async world => {
+    const { options, code } = createApp({ onError: 'retry' })
+    const nodes = await startCluster(world, 3, options)
+    const [node] = nodes
+    const trips = tripsOf('trip', 6)
+    for (const trip of trips) {
+      await emit(node, 'trip', 'Poison', trip)
+      await emit(node, 'voucher', 'Redeemed', trip)
+    }
+    await world.advance(500)
+    for (const one of nodes) isolate(world, one)
+    await world.advance(70_000)
+    code.isBroken = false
+    healAll(world)
+    t.same(await sequencesOf(world, node, trips, 2), ['Poison Redeemed'])
+  }),
 )
 
 t.test('a process manager of one named group waits for no other partition', t =>

@@ -121,6 +121,24 @@ t.test('a starting event that was queued behind a parked event is reported', asy
   t.match(await notesAfter('b-1'), [ignored])
 })
 
+t.test('a queued event that restarts its instance is not reported', async t => {
+  let isBroken = true
+  const { cluster, node, notesAfter, stateOf } = await start(t, {
+    restartOn: ({ type }) => type === 'Rented',
+    react(state, event) {
+      if (event.type === 'Returned' && isBroken) throw new Error('no tariff')
+      return billing.react(state, event)
+    },
+  })
+  for (const type of ['Rented', 'Returned', 'Rented']) await node.execute('bike', 'b-1', { type, data: {} })
+  await cluster.advance('1m')
+  isBroken = false
+  await node.processes.retryRefused('rentals', { all: true })
+  await cluster.advance('1m')
+  t.same(await notesAfter('b-1'), [])
+  t.match(await stateOf('b-1'), { ended: false, restartedBy: Number })
+})
+
 t.test('harmlessAfterEnd silences the note, and ended instances are still removed', async t => {
   const fields = { ...billing, harmlessAfterEnd: { events: ['Rented'] }, keepFor: '1h' }
   const { cluster, node, notesAfter, warnings } = await start(t, fields)
