@@ -16,6 +16,8 @@ export interface Question {
   readonly place: Place
   readonly sinceMs: number
   readonly signal: AbortSignal
+  /** The place of a rejection is not in the partition of its row, so that partition may be given up. */
+  readonly isRejection?: true
 }
 
 /** How far the cursor of each partition had read. A partition is missing if no leader has answered for it. */
@@ -99,7 +101,8 @@ export function createEarlierRows(init: {
     for (const question of asked) {
       close(question, now)
       const { place, answer, closed } = question
-      if (question.signal.aborted || !isOn) question.resolve(null)
+      const isGivenUp = question.isRejection === true && init.isGivenUp(place[1])
+      if (question.signal.aborted || !isOn || isGivenUp) question.resolve(null)
       else if (answer === undefined || closed === undefined) continue
       else {
         if (horizon?.reading !== answer.reading || horizon.closed !== closed)

@@ -206,13 +206,13 @@ export function createLaneOrder(init: {
     }
   }
 
-  const findBefore = ({ process, lane }: OrderedLaneId, place: Place, signal: AbortSignal, sinceMs: number) =>
-    processOf(process).rows.find({ lane, place, signal, sinceMs })
+  const findBefore = ({ process, lane }: OrderedLaneId, question: Omit<Question, 'lane'>) =>
+    processOf(process).rows.find({ lane, ...question })
 
   return {
     ofEvent(id, place, signal) {
       if (!init.isOn() || init.onlyPartitionOf(id.aggregateTypes) !== undefined) return undefined
-      return search(id, signal, sinceMs => findBefore(id, place, signal, sinceMs))
+      return search(id, signal, sinceMs => findBefore(id, { place, signal, sinceMs }))
     },
     ofRejection(id, position, signal) {
       if (!init.isOn()) return undefined
@@ -232,7 +232,7 @@ export function createLaneOrder(init: {
         place ??= [init.stamps.reading(), partition, index, beyond]
         if (only !== undefined && !isUnanswered) return { place, commandId: '', count: 0 }
         init.feed.updateHead(partition, index)
-        return await findBefore(id, place, signal, sinceMs)
+        return await findBefore(id, { place, signal, sinceMs, isRejection: true })
       })
     },
     status: process => processes.get(process)?.notices.status(isGivenUp) ?? {},

@@ -2,7 +2,7 @@
 import t from 'tap'
 import { partitionOf, partitionOfGroup } from '../../../src/core/partitions/partition-of.ts'
 import { createTestCluster } from '../../../src/testing/index.ts'
-import { healAll, isolate, settle, startCluster, startMember } from '../../support/steering.ts'
+import { healAll, isolate, leaderOf, settle, startCluster, startMember } from '../../support/steering.ts'
 import { onVirtualTime } from '../../support/virtual-cluster.ts'
 import { bookAll, createApp, emit, inputsOf, partitions, sequencesOf, tripsOf } from './order-app.ts'
 
@@ -193,6 +193,33 @@ t.test('nodes that were cut off for more than a minute keep the order when they 
     healAll(world)
     t.same(await sequencesOf(world, node, trips, 2), ['Poison Redeemed'])
   }),
+)
+
+t.test('a rejection that is already waiting continues without the partition that it came from', t =>
+  onVirtualTime(
+    t,
+    async world => {
+      const { options, code } = createApp({ onError: 'retry' })
+      const nodes = await startCluster(world, 3, { ...options, replicas: 1 })
+      const node = leaderOf(world, 0)
+      const victim = nodes.find(one => one !== node)
+      const isLost = (type, id) => leaderOf(world, partitionOf({ type, id }, partitions)) === victim
+      const trip = tripsOf('trip', 200).find(
+        id => isLost('parcel', id) && !isLost('trip', id) && !isLost('glyn.process.saga', id),
+      )
+      await node.processes.pause('saga')
+      await emit(node, 'parcel', 'Ship', trip)
+      for (const event of ['StopRequested', 'Poison']) await emit(node, 'trip', event, trip)
+      await node.processes.resume('saga')
+      await world.advance(3000)
+      world.kill(victim.peerId)
+      await world.advance(5000)
+      code.isBroken = false
+      await world.advance(70_000)
+      t.same(await inputsOf(node, trip), ['Packed', 'Shipped', 'StopRequested', 'Poison', 'rejection'])
+    },
+    { engine: 'raft' },
+  ),
 )
 
 t.test('a process manager of one named group waits for no other partition', t =>
