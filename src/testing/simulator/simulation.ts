@@ -1,7 +1,6 @@
 import { orderOf } from '../../core/history/token.ts'
 import { startActivities, startSkippingToGiveUp } from './activities/activity-phases.ts'
 import { startAnswerWatch } from './checks/answer-watch.ts'
-import { findDifference } from './checks/convergence.ts'
 import { startCopyWatch } from './checks/copy-watch.ts'
 import { hashOrder } from './checks/order-watch.ts'
 import { startRoutingWatch } from './checks/routing-watch.ts'
@@ -257,10 +256,10 @@ async function checkHealedCluster(
   { run, checks, cluster, workload }: Simulation,
   watches: Watches,
 ): Promise<void> {
-  const { init, trace, stage, violated, isViolated } = run
+  const { init, trace, stage, isViolated } = run
   const { plan, dice } = init
   const { oracle, ledger, consumers, erasure, idleMigrations, ends, archive } = checks
-  const { fleet, phases, orderPhases, converging } = cluster
+  const { fleet, phases, orderPhases } = cluster
   const { converge } = phases
   await consumers.fixWorkers()
   await erasure.finish()
@@ -291,12 +290,8 @@ async function checkHealedCluster(
   if (!isViolated() && init.hasBuiltInQueries)
     await orderPhases.rebuildSequences(init.queries.map(({ name }) => name))
   if (!isViolated()) await orderPhases.rebuildRows(init.agreeing)
-  // Removals and the checkpoints of consumers may have been committed meanwhile.
-  if ((ends.hasRules || plan.consumers || plan.projections) && !isViolated())
-    await converge(convergenceMsMax, 'the cluster stays converged', () => null)
   if (!isViolated()) {
-    const differs = findDifference(converging())
-    if (differs !== null) violated(differs.text, differs.about)
+    await phases.compareCopies()
     stage.isOver = true
     checks.checkInvariants()
   }

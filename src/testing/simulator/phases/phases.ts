@@ -59,6 +59,8 @@ export interface Phases {
     isDone: () => string | null,
     findProblem?: ProblemFinder,
   ): Promise<void>
+  /** Compares all replicas and read models with the oracle. It converges first, because nodes also commit unasked. */
+  compareCopies(): Promise<void>
   /** Starts the nodes with `--expect` in random order, while network, disk and process faults are injected. */
   formTogether(expect: number): Promise<void>
   changeSize(): Promise<void>
@@ -138,9 +140,16 @@ export function createPhases(init: {
     })
   }
 
+  async function compareCopies(): Promise<void> {
+    await converge(convergenceMsMax, 'the cluster stays converged', () => null)
+    const differs = isViolated() ? null : findDifference(converging())
+    if (differs !== null) violated(differs.text, differs.about)
+  }
+
   return {
     runUntil,
     converge,
+    compareCopies,
 
     async formTogether(expect) {
       const chance = dice.apart('forming')
@@ -227,10 +236,9 @@ export function createPhases(init: {
     },
 
     async handleParked() {
-      const differs = findDifference(converging())
-      if (differs !== null) return violated(differs.text, differs.about)
+      await compareCopies()
       let isDone = !init.queries.some(({ onError }) => onError === 'park')
-      if (isDone) return
+      if (isDone || isViolated()) return
       void retryQueries().then(() => {
         isDone = true
       })
