@@ -18,6 +18,7 @@ export function tick(state: ReplicaState): void {
   } else if (state.ticksElapsed >= state.electionTimeout) {
     if (mayCampaign(state)) startCampaign(state, 'election timeout')
     else if (state.leader !== null) giveUpOn(state, state.leader)
+    else if (state.ticksElapsed % state.electionTimeout === 0) wakeVoters(state)
   }
 }
 
@@ -30,6 +31,17 @@ function giveUpOn(state: ReplicaState, leader: ReplicaId): void {
   if (options.quiesces)
     outbox.send({ type: 'heartbeat-response', from, to: leader, term, readRound: 0, quiescentAt: 0 })
   becomeFollower(state, { term, leader: null, reason: `${leader} is not heard` })
+}
+
+/**
+ * The message of `giveUpOn` can be lost, and a restarted replica knows no leader to send it to. Term 0 is stale
+ * everywhere, so this message only wakes its receiver, and no leader takes it for a response.
+ */
+function wakeVoters({ id: from, membership, options, outbox }: ReplicaState): void {
+  if (!options.quiesces || !membership.isMember(from)) return
+  for (const to of membership.voters)
+    if (to !== from)
+      outbox.send({ type: 'heartbeat-response', from, to, term: 0, readRound: 0, quiescentAt: 0 })
 }
 
 function tickLeader(state: ReplicaState, leadership: Leadership): void {
