@@ -32,6 +32,8 @@ export interface ConsumerList {
   load(options: ReadOptions): Promise<Consumers>
   /** Throws ENTITY_NOT_FOUND with the names of the existing consumers. */
   find(name: string): Promise<StoredConsumer>
+  /** Like `find`, but never uses a local copy of the list, which may lack a reset or a removal. */
+  findCurrent(name: string, options: ReadOptions): Promise<StoredConsumer>
   change(command: { readonly type: string; readonly data: unknown }, options: ReadOptions): Promise<void>
 }
 
@@ -94,7 +96,10 @@ export function createConsumerList(needs: ConsumerListNeeds): ConsumerList {
       const known = (await this.known()).byName
       if (Object.hasOwn(known, name) && known[name] !== undefined) return known[name]
       // The consumer may have just been created.
-      const { byName } = await load({})
+      return await this.findCurrent(name, {})
+    },
+    async findCurrent(name, options) {
+      const { byName } = await load(options)
       if (Object.hasOwn(byName, name) && byName[name] !== undefined) return byName[name]
       const allowed = Object.keys(byName).sort()
       const text = `no consumer ${JSON.stringify(name)}; existing consumers: ${allowed.join(', ') || 'none'}. Create it first`

@@ -142,9 +142,7 @@ export function createManagementApi(
           undefined,
           `${allowedFrom}; or only a filter, to continue from the current checkpoint`,
         )
-      // Another node may just have reset the consumer.
-      await list.load(options)
-      const found = await list.find(name)
+      const found = await list.findCurrent(name, options)
       refuseProjection(found)
       const { maxAttempts, ...known } = found
       const position = from ?? (await currentTokenOf(name))

@@ -33,3 +33,23 @@ t.test('a new filter keeps the position of the reset before it', t =>
     { engine: 'raft' },
   ),
 )
+
+t.test('a reset through a lagging node does not bring back a removed consumer', t =>
+  onVirtualTime(
+    t,
+    async world => {
+      const nodes = await startCluster(world, 3, { partitions })
+      const listLeader = leaderOf(world, partitionOf(consumersKey, partitions))
+      const [lagging, third] = nodes.filter(node => node !== listLeader)
+      await third.consumers.create('mail', { from: 'now' })
+      await world.advance(500)
+
+      world.network.mute(listLeader.peerId, lagging.peerId)
+      await third.consumers.remove('mail')
+      healAll(world)
+      await t.rejects(lagging.consumers.reset('mail', { from: 'start' }), { code: 'ENTITY_NOT_FOUND' })
+      t.same(await third.consumers.list(), [])
+    },
+    { engine: 'raft' },
+  ),
+)
