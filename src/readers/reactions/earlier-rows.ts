@@ -101,15 +101,14 @@ export function createEarlierRows(init: {
     for (const question of asked) {
       close(question, now)
       const { place, answer, closed } = question
-      const isGivenUp = question.isRejection === true && init.isGivenUp(place[1])
-      if (question.signal.aborted || !isOn || isGivenUp) question.resolve(null)
+      if (question.signal.aborted || !isOn) question.resolve(null)
       else if (answer === undefined || closed === undefined) continue
       else {
         if (horizon?.reading !== answer.reading || horizon.closed !== closed)
           horizon = horizonOf(answer.reading, closed)
         const { end, skipped } = horizon
         // If the row's own partition is left out too, it is this node that is cut off.
-        const isCutOff = skipped.length > 0 && now.leftOut.includes(place[1])
+        const isCutOff = question.isRejection !== true && skipped.length > 0 && now.leftOut.includes(place[1])
         if (isCutOff || comparePlaces(place, end) > 0) {
           if (++blocked === 1) init.onBlocked(question, isCutOff ? place[1] : end[1])
           question.answer = undefined

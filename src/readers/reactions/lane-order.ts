@@ -221,7 +221,7 @@ export function createLaneOrder(init: {
       let index = partition === position.partition ? position.index : undefined
       let place: Place | undefined
       return search(id, signal, async (sinceMs, isUnanswered) => {
-        if (isGivenUp(partition)) return null
+        if (only !== undefined && isGivenUp(only)) return null
         index ??= await askHead.onLeader(partition, partition, { timeoutMs, signal }).catch(error => {
           if (signal.aborted) return 0
           // A round notices the outage, from which the time until giving way is counted.

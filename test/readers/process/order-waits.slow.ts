@@ -195,31 +195,40 @@ t.test('nodes that were cut off for more than a minute keep the order when they 
   }),
 )
 
-t.test('a rejection that is already waiting continues without the partition that it came from', t =>
-  onVirtualTime(
-    t,
-    async world => {
-      const { options, code } = createApp({ onError: 'retry' })
-      const nodes = await startCluster(world, 3, { ...options, replicas: 1 })
-      const node = leaderOf(world, 0)
-      const victim = nodes.find(one => one !== node)
-      const isLost = (type, id) => leaderOf(world, partitionOf({ type, id }, partitions)) === victim
-      const trip = tripsOf('trip', 200).find(
-        id => isLost('parcel', id) && !isLost('trip', id) && !isLost('glyn.process.saga', id),
-      )
-      await node.processes.pause('saga')
-      await emit(node, 'parcel', 'Ship', trip)
-      for (const event of ['StopRequested', 'Poison']) await emit(node, 'trip', event, trip)
-      await node.processes.resume('saga')
-      await world.advance(3000)
-      world.kill(victim.peerId)
-      await world.advance(5000)
-      code.isBroken = false
-      await world.advance(70_000)
-      t.same(await inputsOf(node, trip), ['Packed', 'Shipped', 'StopRequested', 'Poison', 'rejection'])
-    },
-    { engine: 'raft' },
-  ),
+t.test(
+  'a waiting rejection continues without the lost partition that it came from, but awaits the others',
+  t =>
+    onVirtualTime(
+      t,
+      async world => {
+        const { options, code } = createApp({ onError: 'retry' })
+        const nodes = await startCluster(world, 3, { ...options, replicas: 1 })
+        const node = leaderOf(world, 0)
+        const victim = nodes.find(one => one !== node)
+        const isLost = (type, id) => leaderOf(world, partitionOf({ type, id }, partitions)) === victim
+        const trip = tripsOf('trip', 200).find(
+          id => isLost('parcel', id) && !isLost('trip', id) && !isLost('glyn.process.saga', id),
+        )
+        await node.processes.pause('saga')
+        await emit(node, 'parcel', 'Ship', trip)
+        for (const event of ['StopRequested', 'Poison']) await emit(node, 'trip', event, trip)
+        await node.processes.resume('saga')
+        await world.advance(3000)
+        world.kill(victim.peerId)
+        await world.advance(2000)
+        // A write makes the node notice the outage.
+        const other = tripsOf('other', 200).find(
+          id => !isLost('voucher', id) && !isLost('glyn.process.saga', id),
+        )
+        await emit(node, 'voucher', 'Redeemed', other)
+        await world.advance(75_000)
+        t.same(await inputsOf(node, trip), ['Packed', 'Shipped', 'StopRequested'])
+        code.isBroken = false
+        await world.advance(65_000)
+        t.same(await inputsOf(node, trip), ['Packed', 'Shipped', 'StopRequested', 'Poison', 'rejection'])
+      },
+      { engine: 'raft' },
+    ),
 )
 
 t.test('a process manager of one named group waits for no other partition', t =>
