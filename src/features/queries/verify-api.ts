@@ -17,6 +17,7 @@ export const createVerifyApi = (
     for (const [option, value] of Object.entries({ wait, accept }))
       if (typeof value !== 'boolean')
         throw new GlynError('INVALID_ARGUMENT', `${option} is ${showValue(value)}; allowed: true, false`)
+    if (accept) signal?.throwIfAborted()
     const { now, ended } = accept ? { now: undefined, ended: host.accept(name) } : host.verify(name)
     if (!wait && now !== undefined) return now
     const text = `query ${name} was not verified within ${timeoutMs} ms. The verification continues, and \`glyn-node queries\` shows it`

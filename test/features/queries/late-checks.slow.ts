@@ -256,10 +256,13 @@ test('accepted rows are not rebuilt after further late entries', {}, async (t, w
 test(
   'the note of a function query advises only what ends it',
   { isFunction: true },
-  async (t, _world, scene) => {
+  async (t, world, scene) => {
     await scene.makeLate()
     t.match(await scene.reports(), [/^action: [^`]*`glyn-node queries verify lines --accept`[^`]*$/])
     await t.rejects(scene.node.queries.verify('lines', { accept: 'yes' }), { code: 'INVALID_ARGUMENT' })
+    await t.rejects(scene.node.queries.verify('lines', { accept: true, signal: AbortSignal.abort() }))
+    await world.advance(1000)
+    t.equal((await scene.reports()).length, 1, 'an aborted call accepts nothing')
     await scene.node.queries.verify('lines', { accept: true })
     t.same(await scene.reports(), [])
   },
