@@ -110,12 +110,13 @@ export function createClaimReservations(needs: ClaimReservationsNeeds): ClaimRes
     const { promise, resolve } = Promise.withResolvers<void>()
     const check: ClaimCheck = { result: promise, retryAtMs: Number.POSITIVE_INFINITY, reserved: null }
     checks.set(definition, check)
-    const ensuring = ensureReserved(definition, check)
-    ensuring.catch(() => {
+    // No command may be waiting for the result. The next one starts another check.
+    promise.catch((error: unknown) => {
+      log.debug({ type: definition.type }, `claims: the check of the reservations failed: ${String(error)}`)
       const now = clock.now()
       check.retryAtMs = check.reserved === null ? now : now + Math.max(pauseMsMin, now - began)
     })
-    resolve(ensuring)
+    resolve(ensureReserved(definition, check))
     return check
   }
 
