@@ -169,7 +169,12 @@ function reportFailure(run: SeedRun, { violation, story }: Pick<SeedDone, 'viola
   print(`\nseed ${seed} failed: ${violation}`)
   for (const line of story) print(line)
   print(`replay it with: ${replayCommand(run)}\n`)
-  rememberFailedSeed({ seed, world, ...(engine === 'raft' ? {} : { engine }), violation: violation ?? '' })
+  rememberFailedSeed({
+    seed,
+    world,
+    ...(engine === 'raft' ? {} : { engine }),
+    violation: violation?.split('\n')[0] ?? '',
+  })
   process.exitCode = 1
 }
 

@@ -87,9 +87,13 @@ export function createErasureWatch(
       violated(`${eventIdOf(row)} is committed, but only ${holders.length} disks have its key`, row)
   }
 
-  /** A removed node is not a member, even if it does not know of its removal yet. */
-  const isMember = ({ peerId }: SimulatedNode): boolean =>
-    init.fleet().nodes.every(({ parts }) => parts?.state().nodes.get(peerId)?.state !== 'removed')
+  /** A removed node is not a member, even if it does not know of its removal yet, until it joins with a new identity. */
+  function isMember({ peerId, formerPeerIds }: SimulatedNode): boolean {
+    const records = init.fleet().nodes.flatMap(({ parts }) => parts?.state().nodes.get(peerId) ?? [])
+    return records.length === 0
+      ? formerPeerIds.length === 0
+      : records.every(({ state }) => state !== 'removed')
+  }
 
   function checkReport({ subject, reference, complete, members }: SubjectReport): void {
     const hasConfirmed = (node: SimulatedNode): boolean =>
