@@ -112,7 +112,11 @@ export function createConsumerList(needs: ConsumerListNeeds): ConsumerList {
           timeoutMs: checkPositive('timeoutMs', timeoutMs),
           signal,
         })
-        if (outcome.type === 'rejected') throw new GlynError('INVALID_ARGUMENT', outcome.message)
+        if (outcome.type === 'rejected')
+          throw new GlynError(
+            outcome.code === 'removed' ? 'ENTITY_NOT_FOUND' : 'INVALID_ARGUMENT',
+            outcome.message,
+          )
         for (const { data } of outcome.events)
           seenGeneration = Math.max(seenGeneration, (data as Partial<StoredConsumer>).generation ?? 0)
       } catch (error) {

@@ -119,7 +119,7 @@ export function isOutdatedKey(text: string, { generation, byName }: Consumers): 
 }
 
 type ListCommand =
-  /** An existing consumer with this name is replaced only if `replaces` is set. */
+  /** With `replaces`, the consumer must exist. Without it, an existing consumer stays as it is. */
   | Command<'Create', { readonly consumer: Omit<StoredConsumer, 'generation'>; readonly replaces: boolean }>
   | Command<'Remove', { readonly name: string }>
 type ListEvent =
@@ -136,8 +136,14 @@ export const consumersAggregate: AnyAggregate = {
     if (command.type === 'Remove')
       return Object.hasOwn(byName, command.data.name) ? { type: 'Removed', data: command.data } : []
     const { consumer, replaces } = command.data
-    if (!replaces && Object.hasOwn(byName, consumer.name)) return []
-    if (!Object.hasOwn(byName, consumer.name) && Object.keys(byName).length >= consumersMax)
+    const exists = Object.hasOwn(byName, consumer.name)
+    if (exists && !replaces) return []
+    if (!exists && replaces)
+      return reject(
+        'removed',
+        `consumer ${consumer.name} has just been removed. Create it again if you need it`,
+      )
+    if (!exists && Object.keys(byName).length >= consumersMax)
       return reject('too_many', `the limit of ${consumersMax} consumers is reached; remove some first`)
     return { type: 'Created', data: { ...consumer, generation: generation + 1 } }
   },

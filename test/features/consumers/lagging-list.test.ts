@@ -53,3 +53,22 @@ t.test('a reset through a lagging node does not bring back a removed consumer', 
     { engine: 'raft' },
   ),
 )
+
+t.test('a reset does not bring back a consumer that is removed during the call', t =>
+  onVirtualTime(
+    t,
+    async world => {
+      const [first, second, third] = await startCluster(world, 3, { partitions: 6 })
+      await first.consumers.create('mail', { from: 'now' })
+      await world.advance(500)
+
+      await Promise.all([
+        t.rejects(first.consumers.reset('mail', { from: 'now' }), { code: 'ENTITY_NOT_FOUND' }),
+        second.consumers.remove('mail'),
+      ])
+      await world.advance(2000)
+      t.same(await third.consumers.list(), [])
+    },
+    { engine: 'raft' },
+  ),
+)
