@@ -3,6 +3,7 @@ import { closeSync, openSync, readdirSync, readFileSync, renameSync, writeFileSy
 import { join } from 'node:path'
 import Database from 'better-sqlite3'
 import t, { type Test } from 'tap'
+import type { OffloadedBlock } from '../../../src/core/history/history-offloaded.ts'
 import { silentLog } from '../../../src/core/log.ts'
 import { createBlockFetch } from '../../../src/features/archive/offload/fetch-blocks.ts'
 import { systemClock } from '../../../src/platform/system-clock.ts'
@@ -157,6 +158,27 @@ t.test('a damaged object is read less and less often, however many want it', asy
   }
   t.same(pauses, [10, 20, 40, 80, 160, 300, 300])
   t.strictSame(await entriesOf(node.store), node.entries.get(1))
+})
+
+t.test('a damaged block is not read ahead before its next attempt is due', async t => {
+  const node = await nodeWithArchive(t, { events: 60 })
+  await node.leaving.work()
+  const folder = join(node.place, clusterId, '0001')
+  const object = join(folder, readdirSync(folder).sort().at(-1) ?? '')
+  writeFileSync(object, readFileSync(object).subarray(0, 100))
+  const { fetch } = fetchAnew(t, node, { clock: { ...systemClock, now: () => 0 } })
+  const blocks: OffloadedBlock[] = []
+  node.store.archivable.fetchWith(async wanted => {
+    blocks.push(...wanted)
+    await fetch(wanted)
+  })
+  await t.rejects(entriesOf(node.store), { message: /is truncated/ })
+  const [intact] = blocks
+  const damaged = blocks.slice(-1)
+  await t.rejects(fetch(damaged), { message: /is truncated/ })
+
+  await t.resolves(fetch([intact, ...damaged]), 'the intact block before it is read')
+  await t.rejects(fetch(damaged), { message: /retrying in 10 s/ }, 'the pause has not grown')
 })
 
 t.test('a deletion that overtakes a fetch is not undone in the cache', async t => {

@@ -19,7 +19,7 @@ const failingPauseMs = 50
 const fetchesMax = 100
 
 export interface BlockFetch {
-  /** Resolves when the blocks are available locally. Rejects with UNAVAILABLE, naming the archive and the cause. */
+  /** Resolves when the blocks are local, except later ones that are known to be damaged. Rejects with UNAVAILABLE, naming the archive and the cause. */
   fetch(blocks: readonly OffloadedBlock[]): Promise<void>
   /** Describes why the last fetch failed or is overdue. Returns null if it succeeded. */
   problem(): string | null
@@ -134,8 +134,10 @@ export function createBlockFetch(init: BlockFetchInit): BlockFetch {
         const left = formatDuration(Math.max(1000, damage.untilMs - clock.now()))
         throw archiveFailure(`${damage.why}; retrying in ${left}`, undefined, { isLost: damage.isLost })
       }
-      begin(blocks)
-      const all = Promise.all(new Set(blocks.flatMap(({ number }) => inFlight.get(number) ?? [])))
+      // Reading a damaged block ahead would bypass its backoff, and lengthen it with each failure.
+      const wanted = blocks.filter(block => damaged.among([block]) === undefined)
+      begin(wanted)
+      const all = Promise.all(new Set(wanted.flatMap(({ number }) => inFlight.get(number) ?? [])))
       const msMax = init.waitMsMax ?? waitMsMax
       await withHardDeadline(clock, msMax, () => all, { late: () => onTimeout(msMax), outer: closed })
     },
