@@ -50,6 +50,23 @@ t.test('objects that are joined while they are listed', async t => {
   t.match(await restored(place, { cluster: clusterId }), { token: tokenOf(log) })
 })
 
+t.test('a writer does not continue after its lost increment, which another writer has replaced', async t => {
+  const place = memoryPlace()
+  const log = growingLog()
+  const [old, next] = [startArchiver(place, log), startArchiver(place, log)]
+  for (let n = 0; n < 2; n += 1) {
+    log.grow(1, 2)
+    await old.work()
+  }
+  place.objects.delete(nameOf(2))
+  log.grow(1, 2)
+  await next.work()
+  t.ok(place.objects.has(nameOf(2)), 'the other writer has used the name again')
+  log.grow(1, 2)
+  await old.work()
+  t.match(await restored(place), { token: tokenOf(log) })
+})
+
 t.test('a writer that was held up while another one wrote and joined', async t => {
   const place = memoryPlace()
   const log = growingLog()

@@ -7,7 +7,7 @@ import { type ListingOptions, listUntilStable } from './list-archive.ts'
 import { SeriesObjects } from './series-objects.ts'
 
 /** This many bytes are enough for the first header of an object. */
-const firstHeaderBytes = 256 * 1024
+export const firstHeaderBytes = 256 * 1024
 
 export interface ArchiveReader {
   readonly cluster: string

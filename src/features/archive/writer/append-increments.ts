@@ -1,9 +1,12 @@
 // Copies the entries up to the next restore point into the archive, as one or more increments.
+import { isDeepStrictEqual } from 'node:util'
 import { GlynError, hasCode } from '../../../core/errors.ts'
 import { packageVersion } from '../../../platform/version.ts'
 import { findDeletionAfter } from '../../retention/index.ts'
 import { type ArchiveObject, nameBefore, objectName, seriesPrefix } from '../format/archive-names.ts'
+import { firstHeaderBytes, ignoreDamage } from '../format/archive-series.ts'
 import {
+  decodeObject,
   type Ends,
   encodeObject,
   frameOf,
@@ -14,7 +17,7 @@ import {
 import { listOnce } from '../format/list-archive.ts'
 import { removeIfAllowed } from '../locations/probe-location.ts'
 import type { Inventory } from './archive-inventory.ts'
-import { isCompletePoint, lagOf, staleTail, type Tail } from './archive-tail.ts'
+import { isCompletePoint, lagOf, positionsOf, staleTail, type Tail } from './archive-tail.ts'
 import { nextPoint } from './next-point.ts'
 import type { WriterContext } from './writer-context.ts'
 
@@ -129,16 +132,24 @@ async function leadersEndAt({ copy, partitions, closed }: WriterContext, ends: E
 async function findPrevious(
   { store, closed }: WriterContext,
   inventory: Inventory,
-  { series, number }: Tail,
+  { series, number, ends }: Tail,
 ): Promise<ArchiveObject> {
-  const object = inventory
-    .objects(series)
-    .holding(number)
-    .findLast(({ last }) => last === number)
+  const holders = inventory.objects(series).holding(number)
+  const object = holders.findLast(({ last }) => last === number)
   // A cold object cannot be read, but the listing after the upload shows whether it exists.
   if (object?.coldClass !== undefined) return object
-  if (object !== undefined && (await store.read(object.name, closed, { bytesMax: 1 })) !== null) return object
-  throw staleTail(`the object with increment ${number} of series ${series} is gone`)
+  const bytes = object && (await store.read(object.name, closed, { bytesMax: firstHeaderBytes }))
+  if (object === undefined || bytes == null)
+    throw staleTail(`the object with increment ${number} of series ${series} is gone`)
+  // If the object was lost, another writer may have used its name for more entries. After a repair, the tail may be from another holder.
+  if (object.first === number && holders.length === 1) {
+    const found = await decodeObject(bytes, object.name, { span: object, isBeginning: true }).catch(
+      ignoreDamage,
+    )
+    if (found?.[0] !== undefined && !isDeepStrictEqual(positionsOf(found[0].ends), positionsOf(ends)))
+      throw staleTail(`another node has replaced increment ${number} of series ${series}`)
+  }
+  return object
 }
 
 async function upload(context: WriterContext, tail: Tail, frames: readonly Buffer[]): Promise<ArchiveObject> {
