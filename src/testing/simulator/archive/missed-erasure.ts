@@ -50,6 +50,10 @@ export function missedErasure(init: {
 
   return {
     async prepare(stage) {
+      // A damaged object may hide an erasure, so a recovered node would rightly wait for an operator.
+      await stage.until('the writer replaces the altered objects of the key copy', async () =>
+        keys.hasAlteredObject() ? 'one is still there' : null,
+      )
       forgotten = await register(stage, 'forgotten-customer')
       kept = await register(stage, 'kept-customer')
     },

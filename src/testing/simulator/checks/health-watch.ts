@@ -38,7 +38,7 @@ export interface HealthWatch {
 
 export function createHealthWatch(init: {
   readonly time: VirtualTime
-  readonly network: Pick<SimulatedNetwork, 'isWhole'>
+  readonly network: Pick<SimulatedNetwork, 'isWhole' | 'resetAtMs'>
   /** Every node that has ever existed. */
   readonly nodes: () => readonly SimulatedNode[]
   /** The members of the cluster. */
@@ -131,7 +131,8 @@ export function createHealthWatch(init: {
         violated(
           `${node.peerId} does not report that ${other.peerId} is down, but: ${problems.map(({ what }) => what).join('; ')}`,
         )
-      const linkedMs = time.now() - (linked.get(`${node.peerId} ${other.peerId}`) ?? time.now())
+      const wholeAtMs = linked.get(`${node.peerId} ${other.peerId}`) ?? time.now()
+      const linkedMs = time.now() - Math.max(wholeAtMs, network.resetAtMs(node.peerId, other.peerId))
       if (linkedMs > quietMsMax && mentions(problems, ['members'], other.peerId))
         violated(`${node.peerId} reports that ${other.peerId} is gone, although it is reachable`)
     }

@@ -34,6 +34,8 @@ export interface SimulatedNetwork {
   /** Ends all faults between the two nodes. */
   heal(a: string, b: string): void
   isWhole(a: string, b: string): boolean
+  /** When the connection between the two nodes was last reset, which `isWhole` does not show. */
+  resetAtMs(a: string, b: string): number
   /** Whether transfers in this direction are direct, and neither lost nor delayed. */
   isFast(from: string, to: string): boolean
   gossipDelaysMs(): readonly number[]
@@ -56,6 +58,7 @@ export function createSimulatedNetwork(init: {
   const stalledRelays = new Map<string, number>()
   const swallowed = new Set<string>()
   const cuts = new Set<string>()
+  const resets = new Map<string, number>()
   const fate = (transfer: Transfer): number | 'lost' => {
     const way = `${transfer.from}>${transfer.to}`
     const { kind } = transfer
@@ -95,6 +98,7 @@ export function createSimulatedNetwork(init: {
     },
     reset(a, b) {
       if (cuts.has(pairOf(a, b))) return
+      resets.set(pairOf(a, b), time.now())
       mesh.cut(a, b)
       mesh.heal(a, b)
       // `mesh.heal` also unmutes the link, so it has to be muted again.
@@ -121,6 +125,7 @@ export function createSimulatedNetwork(init: {
       !cuts.has(pairOf(a, b)) &&
       !swallowed.has(`${a}>${b}`) &&
       !swallowed.has(`${b}>${a}`),
+    resetAtMs: (a, b) => resets.get(pairOf(a, b)) ?? Number.NEGATIVE_INFINITY,
     isFast: (from, to) =>
       network.isWhole(from, to) &&
       !network.isLimited &&
