@@ -85,7 +85,7 @@ t.test('a consumer cannot be reset in place while a leader does not know its pos
     state: () => ({ nodes: new Map() }),
     list: {
       find: async () => consumer,
-      load: async () => ({ byName: { mail: consumer } }),
+      findCurrent: async () => consumer,
       known: async () => ({ byName: { mail: consumer } }),
       change: async (change: unknown) => void changes.push(change),
     },

@@ -24,7 +24,7 @@ async function violationsOf({ reachesVoter }): Promise<string[]> {
   const violations = new Set<string>()
   createHealthWatch({
     time,
-    network: { isWhole: () => reachesVoter },
+    network: { isWhole: () => reachesVoter, resetAtMs: () => Number.NEGATIVE_INFINITY },
     nodes: () => nodes,
     present: () => [a],
     violated: text => violations.add(text),
