@@ -24,7 +24,7 @@ const excerpts: Partial<Record<TableName, Excerpt>> = {
   },
   timers: { columns: ['start', 'memory'] },
   'log-cache': { columns: ['until the node is ready', 'peak memory'] },
-  history: { columns: ['events', 'bytes per event'] },
+  history: { columns: ['bytes per event'] },
 }
 
 /** Returns no rows if the table has no excerpt. */

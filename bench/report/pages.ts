@@ -10,6 +10,10 @@ export const pages: readonly string[] = [
   'docs/operate/long-histories.md',
   'docs/operate/reader-performance.md',
   'docs/operate/large-clusters.md',
+  'docs/operate/stores.md',
+  'docs/operate/tiered-storage.md',
+  'docs/start/designing-an-application.md',
+  'docs/build/timers.md',
   'bench/README.md',
 ]
 
