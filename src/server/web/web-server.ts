@@ -64,12 +64,22 @@ function adapt(request: Http2ServerRequest): ServerHttp2Stream {
     headers['transfer-encoding'] = 'chunked'
   // Node would end the body of a reset stream as if it were complete. The reader of the body has a listener of its own.
   request.on('error', () => {}).once('aborted', () => request.destroy(aborted))
-  // As in `watchIdleSockets`, a call that awaits its response has a deadline of its own.
+  cutWhenIdle(stream)
+  return stream
+}
+
+/** As in `watchIdleSockets`, a call that awaits its response has a deadline of its own. */
+function cutWhenIdle(stream: ServerHttp2Stream): void {
   stream.setTimeout(idleMsMax)
   stream.on('timeout', () => {
     if (stream.headersSent || stream.state.remoteClose !== 1) stream.destroy(new Error('the stream is idle'))
   })
-  return stream
+  // Node cannot clear the timer once the stream is destroyed. It would keep the request in memory, where no share counts it.
+  const { destroy } = stream
+  stream.destroy = (...args) => {
+    stream.setTimeout(0)
+    return destroy.apply(stream, args)
+  }
 }
 
 class AdaptedResponse extends http2.Http2ServerResponse {

@@ -6,6 +6,7 @@ import { connect, createServer } from 'node:net'
 import { mock } from 'node:test'
 import t from 'tap'
 import { createWebServer } from '../../../src/server/web/web-server.ts'
+import { countRetained } from '../../support/count-retained.ts'
 import { eventually } from '../../support/eventually.ts'
 import { createVisitor, tls } from './visitor.ts'
 
@@ -86,6 +87,25 @@ t.test('a complete response that is cancelled with NO_ERROR before it was sent i
   await pass(checkIntervalMs)
   t.ok(ofServer.destroyed)
 })
+
+const cuts = {
+  stream: stream => stream.destroy(new Error('the response was cut')),
+  connection: stream => stream.session.destroy(),
+}
+for (const [what, cut] of Object.entries(cuts))
+  t.test(`a request leaves the memory as soon as its ${what} is cut`, async t => {
+    const { visitor, responses } = await serve(t)
+    const retained = await countRetained(5, async () => {
+      const session = visitor.session()
+      const stream = session.request({ ':path': '/1000' }).on('error', () => {})
+      await once(stream.resume(), 'response')
+      const ofServer = responses.pop().stream
+      cut(ofServer)
+      await new Promise(resolve => (what === 'stream' ? stream : session).once('close', resolve))
+      return ofServer
+    })
+    t.equal(retained, 0)
+  })
 
 const states = {
   open: () => {},
