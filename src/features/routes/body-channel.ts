@@ -1,9 +1,10 @@
 // Streams a body between threads. The sender stays at most one window ahead of what the receiver's reader has taken.
 import { releaseChunks } from '../../plugin/release-memory.ts'
-import type { BodyMessage } from './route-messages.ts'
+import type { BodyMessage, FromRoute } from './route-messages.ts'
 
 const windowBytes = 256 * 1024
 const chunkBytesMax = 64 * 1024
+const isLarge = (bytes: Uint8Array | undefined): boolean => (bytes?.length ?? 0) >= chunkBytesMax / 4
 /** A message costs memory too, and an endless stream of empty chunks must fill the window. */
 const costOf = (bytes: Uint8Array): number => bytes.length + 256
 
@@ -50,6 +51,10 @@ export class BodySender {
     this.#wake?.()
   }
 }
+
+/** The buffers to transfer with a batch. Posting would copy them twice, and a busy route sends many megabytes in one batch. */
+export const largeBuffersOf = (batch: readonly FromRoute[]): ArrayBuffer[] =>
+  batch.flatMap(one => (one.type === 'chunk' && isLarge(one.bytes) ? (one.bytes.buffer as ArrayBuffer) : []))
 
 export class BodyReceiver {
   readonly #id: number
@@ -100,8 +105,7 @@ export class BodyReceiver {
     if (this.#state instanceof Error) throw this.#state
     if (this.#chunks.length === 0) return { done: true, value: undefined }
     // Small chunks are joined, so that each line of a CSV file does not cost a write.
-    const isLarge = (this.#chunks[0]?.length ?? 0) >= chunkBytesMax / 4
-    const chunks = this.#chunks.splice(0, isLarge ? 1 : this.#chunks.length)
+    const chunks = this.#chunks.splice(0, isLarge(this.#chunks[0]) ? 1 : this.#chunks.length)
     const amount = chunks.reduce((sum, bytes) => sum + costOf(bytes), 0)
     if (this.#state === 'open') this.#post({ type: 'credit', id: this.#id, amount })
     return { done: false, value: join(chunks) }

@@ -3,6 +3,7 @@ import { toErrorText } from '../../plugin/error-text.ts'
 import { runPlugins } from '../../plugin/inside-thread.ts'
 import { releaseMemory } from '../../plugin/release-memory.ts'
 import { watchRejections } from '../../readers/handler/unhandled-rejections.ts'
+import { largeBuffersOf } from './body-channel.ts'
 import { normalizeRoute } from './define-route.ts'
 import { lateAdvice, noteUncaught, surviveLateWrites } from './late-writes.ts'
 import { adviseOnce, type FromRoute, type FromThread, inBatches, type ToThread } from './route-messages.ts'
@@ -19,7 +20,9 @@ runPlugins<ToThread, FromThread>(thread => {
           ? onLate(reason)
           : thread.post({ type: 'unhandled', error: toErrorText(reason) }),
       )
-      const post = inBatches<FromRoute>(setImmediate, messages => thread.post({ type: 'batch', messages }))
+      const post = inBatches<FromRoute>(setImmediate, messages =>
+        thread.post({ type: 'batch', messages }, largeBuffersOf(messages)),
+      )
       const receive = createRouteRunner(route, post, advise)
       thread.onMessage(batch => {
         for (const message of batch) receive(message)
