@@ -67,6 +67,53 @@ t.test('a writer does not continue after its lost increment, which another write
   t.match(await restored(place), { token: tokenOf(log) })
 })
 
+t.test(
+  'a writer does not continue after its lost merged object, which another writer has replaced',
+  async t => {
+    const place = memoryPlace()
+    const log = growingLog()
+    const [old, next] = [startArchiver(place, log), startArchiver(place, log)]
+    for (let n = 0; n < 16; n += 1) {
+      log.grow(1, 2)
+      await old.work()
+    }
+    place.objects.delete(nameOf(9, 16))
+    for (let n = 0; n < 8; n += 1) {
+      log.grow(1, 2)
+      await next.work()
+    }
+    t.ok(place.objects.has(nameOf(9, 16)), 'the other writer has used the name again')
+    log.grow(1, 2)
+    await old.work()
+    t.match(await restored(place), { token: tokenOf(log) })
+  },
+)
+
+for (const merge of ['complete', 'interrupted'])
+  t.test(`a writer does not continue after a replaced increment whose merge is ${merge}`, async t => {
+    const place = memoryPlace()
+    const log = growingLog()
+    const [old, next] = [startArchiver(place, log), startArchiver(place, log)]
+    for (let n = 0; n < 8; n += 1) {
+      log.grow(1, 2)
+      await old.flush(new AbortController().signal)
+    }
+    place.objects.delete(nameOf(8))
+    place.fault.call = call => {
+      if (merge === 'interrupted' && call === 'remove' && place.objects.has(nameOf(1, 8)))
+        throw new Error('the connection was lost')
+    }
+    log.grow(1, 2)
+    await next.work()
+    place.fault = {}
+    t.ok(place.objects.has(nameOf(1, 8)), 'the other writer has merged its own increment')
+    // A listing updates the inventory, but keeps the tail.
+    old.recheck()
+    log.grow(1, 2)
+    await old.work()
+    t.match(await restored(place), { token: tokenOf(log) })
+  })
+
 t.test('a writer that was held up while another one wrote and joined', async t => {
   const place = memoryPlace()
   const log = growingLog()

@@ -3,7 +3,13 @@ import { isDeepStrictEqual } from 'node:util'
 import { GlynError, hasCode } from '../../../core/errors.ts'
 import { packageVersion } from '../../../platform/version.ts'
 import { findDeletionAfter } from '../../retention/index.ts'
-import { type ArchiveObject, nameBefore, objectName, seriesPrefix } from '../format/archive-names.ts'
+import {
+  type ArchiveObject,
+  lastRepairMs,
+  nameBefore,
+  objectName,
+  seriesPrefix,
+} from '../format/archive-names.ts'
 import { firstHeaderBytes, ignoreDamage } from '../format/archive-series.ts'
 import {
   decodeObject,
@@ -135,18 +141,22 @@ async function findPrevious(
   { series, number, ends }: Tail,
 ): Promise<ArchiveObject> {
   const holders = inventory.objects(series).holding(number)
-  const object = holders.findLast(({ last }) => last === number)
+  // A search for the tail reads the largest holder. After a repair, the tail may be from any holder.
+  const isAmbiguous = holders.length > 1 && lastRepairMs(holders) > 0
+  const object = holders.filter(({ last }) => last === number).at(isAmbiguous ? -1 : 0)
   // A cold object cannot be read, but the listing after the upload shows whether it exists.
   if (object?.coldClass !== undefined) return object
-  const bytes = object && (await store.read(object.name, closed, { bytesMax: firstHeaderBytes }))
+  // The last header of a merged object has only the changes, so it needs the whole object.
+  const isBeginning = isAmbiguous || object?.first === number
+  const limit = isBeginning ? { bytesMax: firstHeaderBytes } : undefined
+  const bytes = object && (await store.read(object.name, closed, limit))
   if (object === undefined || bytes == null)
     throw staleTail(`the object with increment ${number} of series ${series} is gone`)
-  // If the object was lost, another writer may have used its name for more entries. After a repair, the tail may be from another holder.
-  if (object.first === number && holders.length === 1) {
-    const found = await decodeObject(bytes, object.name, { span: object, isBeginning: true }).catch(
-      ignoreDamage,
-    )
-    if (found?.[0] !== undefined && !isDeepStrictEqual(positionsOf(found[0].ends), positionsOf(ends)))
+  // If the object was lost, another writer may have used its name for more entries.
+  if (!isAmbiguous) {
+    const found = await decodeObject(bytes, object.name, { span: object, isBeginning }).catch(ignoreDamage)
+    const stored = found?.at(-1)
+    if (stored !== undefined && !isDeepStrictEqual(positionsOf(stored.ends), positionsOf(ends)))
       throw staleTail(`another node has replaced increment ${number} of series ${series}`)
   }
   return object
