@@ -181,6 +181,18 @@ t.test('a damaged block is not read ahead before its next attempt is due', async
   await t.rejects(fetch(damaged), { message: /retrying in 10 s/ }, 'the pause has not grown')
 })
 
+t.test('the first read that runs ahead into a damaged object still returns its intact entries', async t => {
+  const node = await nodeWithArchive(t, { events: 60 })
+  await node.leaving.work()
+  const folder = join(node.place, clusterId, '0001')
+  const object = join(folder, readdirSync(folder).sort().at(-1) ?? '')
+  writeFileSync(object, readFileSync(object).subarray(0, 100))
+  const { problem } = fetchAnew(t, node, { clock: { ...systemClock, now: () => 0 } })
+  t.strictSame(await entriesOf(node.store, 10), node.entries.get(1)?.slice(0, 10))
+  t.match(problem(), /is truncated/)
+  await t.rejects(entriesOf(node.store), { message: /is truncated/ })
+})
+
 t.test('a deletion that overtakes a fetch is not undone in the cache', async t => {
   const node = await nodeWithArchive(t, { events: 60 })
   const { store } = node

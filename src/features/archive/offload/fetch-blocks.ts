@@ -19,7 +19,7 @@ const failingPauseMs = 50
 const fetchesMax = 100
 
 export interface BlockFetch {
-  /** Resolves when the blocks are local, except later ones that are known to be damaged. Rejects with UNAVAILABLE, naming the archive and the cause. */
+  /** Resolves when the blocks are local, or one after the first has turned out to be damaged. Rejects with UNAVAILABLE, naming the archive and the cause. */
   fetch(blocks: readonly OffloadedBlock[]): Promise<void>
   /** Describes why the last fetch failed or is overdue. Returns null if it succeeded. */
   problem(): string | null
@@ -139,7 +139,11 @@ export function createBlockFetch(init: BlockFetchInit): BlockFetch {
       begin(wanted)
       const all = Promise.all(new Set(wanted.flatMap(({ number }) => inFlight.get(number) ?? [])))
       const msMax = init.waitMsMax ?? waitMsMax
-      await withHardDeadline(clock, msMax, () => all, { late: () => onTimeout(msMax), outer: closed })
+      const fetched = all.catch(error => {
+        // Damage in a later block is reported when a read needs that block.
+        if (damaged.among(needed) !== undefined || damaged.among(wanted) === undefined) throw error
+      })
+      await withHardDeadline(clock, msMax, () => fetched, { late: () => onTimeout(msMax), outer: closed })
     },
   }
 }
