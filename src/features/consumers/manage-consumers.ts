@@ -107,7 +107,7 @@ export function createManagementApi(
     const created = new Date(clock.wallTime()).toISOString()
     const inOrder = order === undefined ? {} : { order }
     const consumer = { name, from, start, filter, ...inOrder, maxAttempts, created, ...before }
-    await list.change({ type: 'Create', data: { consumer, replaces } }, options)
+    await list.change({ type: 'Create', data: { consumer, replaces, mustExist: replaces } }, options)
   }
 
   return {
@@ -182,7 +182,7 @@ export function createManagementApi(
         start,
         projection: { needsEnded: projection.needsEnded },
       }
-      await list.change({ type: 'Create', data: { consumer, replaces: true } }, options)
+      await list.change({ type: 'Create', data: { consumer, replaces: true, mustExist: true } }, options)
       return { ...(await statusOf(name)), projection: consumer.projection }
     },
     async remove(name, options = {}) {

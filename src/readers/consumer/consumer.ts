@@ -118,9 +118,10 @@ export function isOutdatedKey(text: string, { generation, byName }: Consumers): 
   )
 }
 
+/** An existing consumer is replaced only with `replaces`. With `mustExist`, a missing one is not created. */
+type Replacing = { readonly replaces: boolean; readonly mustExist?: boolean }
 type ListCommand =
-  /** With `replaces`, the consumer must exist. Without it, an existing consumer stays as it is. */
-  | Command<'Create', { readonly consumer: Omit<StoredConsumer, 'generation'>; readonly replaces: boolean }>
+  | Command<'Create', { readonly consumer: Omit<StoredConsumer, 'generation'> } & Replacing>
   | Command<'Remove', { readonly name: string }>
 type ListEvent =
   | { readonly type: 'Created'; readonly data: StoredConsumer }
@@ -135,10 +136,10 @@ export const consumersAggregate: AnyAggregate = {
   handle({ generation, byName }: Consumers, command: ListCommand) {
     if (command.type === 'Remove')
       return Object.hasOwn(byName, command.data.name) ? { type: 'Removed', data: command.data } : []
-    const { consumer, replaces } = command.data
+    const { consumer, replaces, mustExist = false } = command.data
     const exists = Object.hasOwn(byName, consumer.name)
     if (exists && !replaces) return []
-    if (!exists && replaces)
+    if (!exists && mustExist)
       return reject(
         'removed',
         `consumer ${consumer.name} has just been removed. Create it again if you need it`,

@@ -72,3 +72,27 @@ t.test('a reset does not bring back a consumer that is removed during the call',
     { engine: 'raft' },
   ),
 )
+
+t.test('a projection that is removed while it opens is not refused as missing', t =>
+  onVirtualTime(
+    t,
+    async world => {
+      const [first, second] = await startCluster(world, 3, { partitions: 6 })
+      const state = { filter: {}, progress: [] }
+      const results = new Set()
+      for (let delayMs = 0; delayMs < 50; delayMs += 2) {
+        await first.projections.open('revenue', state)
+        await world.advance(300)
+        const [opening] = await Promise.allSettled([
+          first.projections.open('revenue', state, { needsEnded: false }),
+          world.advance(delayMs).then(() => second.consumers.remove('revenue')),
+        ])
+        results.add(opening.reason?.code ?? 'opened')
+      }
+      // A removal can also fall into the check of its progress. The caller retries that.
+      results.delete('UNAVAILABLE')
+      t.same([...results], ['opened'])
+    },
+    { engine: 'raft' },
+  ),
+)
