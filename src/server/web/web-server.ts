@@ -53,7 +53,13 @@ export function createWebServer(
 function discardRest(request: IncomingMessage): void {
   if (request.complete) return
   request.unpipe().removeAllListeners('readable').removeAllListeners('data').resume()
-  setTimeout(() => request.complete || request.socket.destroy(), lingerMs).unref()
+  // A request whose client has left is no longer counted, so the timer must not keep it in memory.
+  setTimeout(cutUnlessComplete, lingerMs, new WeakRef(request)).unref()
+}
+
+function cutUnlessComplete(reference: WeakRef<IncomingMessage>): void {
+  const request = reference.deref()
+  if (request?.complete === false) request.socket.destroy()
 }
 
 function adapt(request: Http2ServerRequest): ServerHttp2Stream {
