@@ -1,7 +1,7 @@
 // The archive: a continuous copy of the history outside of the cluster, to which nodes can also offload old events.
 export { parseObject } from './format/archive-names.ts'
 export { readIncrementsBackward } from './format/archive-series.ts'
-export { framesOf } from './format/increment.ts'
+export { framesOf, packOnMainThread } from './format/increment.ts'
 export { oldEventsOf } from './health/full-copy.ts'
 export type { ArchiveHealthSources } from './health/health-sources.ts'
 export {

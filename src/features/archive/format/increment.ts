@@ -18,7 +18,12 @@ import type { Span } from './archive-names.ts'
  * Inputs up to this size take a few milliseconds at most, and are processed on the main thread. They then do not wait for the thread pool, where
  * a hung network file system can block threads, and tests on virtual time stay deterministic.
  */
-const inlineBytesMax = { deflate: 128 * 1024, inflate: 32 * 1024 }
+let inlineBytesMax = { deflate: 128 * 1024, inflate: 32 * 1024 }
+
+/** For the simulator, whose time would run on while the thread pool works. It applies to the whole process. */
+export function packOnMainThread(): void {
+  inlineBytesMax = { deflate: Number.POSITIVE_INFINITY, inflate: Number.POSITIVE_INFINITY }
+}
 
 async function deflate(bytes: Buffer): Promise<Buffer> {
   return bytes.length <= inlineBytesMax.deflate ? deflateRawSync(bytes) : await promisify(deflateRaw)(bytes)

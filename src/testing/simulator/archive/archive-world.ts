@@ -4,6 +4,7 @@ import type { AggregateKey } from '../../../core/aggregate/command.ts'
 import { invariant } from '../../../core/assert.ts'
 import type { Clock } from '../../../core/clock.ts'
 import type { Position } from '../../../core/history/position.ts'
+import { packOnMainThread } from '../../../features/archive/index.ts'
 import { closableStore } from '../../../store/closable-stores.ts'
 import type { CommitOracle } from '../checks/commit-oracle.ts'
 import type { Ledger } from '../checks/ledger.ts'
@@ -79,6 +80,7 @@ export interface ArchiveWorldInit extends Pick<ArchivePhasesInit, 'converge' | '
 }
 
 export function createArchiveWorld(archivePlan: ArchivePlan, init: ArchiveWorldInit): ArchiveWorld {
+  packOnMainThread()
   const { plan, time, dice, trace, oracle, fleet, violated } = init
   const clock = createServiceClock(init)
   const archive = createFaultyBucket({ location: locations.archive, clock, dice: dice.apart('archive') })

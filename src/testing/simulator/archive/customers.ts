@@ -14,10 +14,7 @@ export const customer = defineAggregate<Record<string, never>, Command, Register
   apply: state => state,
 })
 
-/**
- * Mixes new customers into a workload, and slows it down. A large increment would be compressed in the thread pool, which does not run on
- * virtual time.
- */
+/** Mixes new customers into a workload, and slows it down, because the archive is restored after every increment. */
 export function withCustomers(
   workload: (client: SimulatedClient) => Promise<void>,
 ): (client: SimulatedClient) => Promise<void> {
