@@ -114,6 +114,27 @@ for (const merge of ['complete', 'interrupted'])
     t.match(await restored(place), { token: tokenOf(log) })
   })
 
+t.test('a writer continues after a merged object that it cannot read whole', async t => {
+  const place = memoryPlace()
+  const log = growingLog()
+  const writer = startArchiver(place, log)
+  for (let n = 0; n < 8; n += 1) {
+    log.grow(1, 2)
+    await writer.work()
+  }
+  t.ok(place.objects.has(nameOf(1, 8)))
+  let reads = 0
+  // The first read takes only the beginning.
+  place.fault.call = (call, name) => {
+    if (call === 'read' && name === nameOf(1, 8) && ++reads > 1) throw new Error('input/output error')
+  }
+  log.grow(1, 2)
+  await writer.work()
+  place.fault = {}
+  t.ok(reads > 1, 'the read has failed')
+  t.match(await restored(place), { token: tokenOf(log) })
+})
+
 t.test('a writer that was held up while another one wrote and joined', async t => {
   const place = memoryPlace()
   const log = growingLog()

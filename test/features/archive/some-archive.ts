@@ -24,7 +24,7 @@ export interface MemoryPlace extends ObjectStore {
   /** What happens to the next calls: put in front of what the place does by itself. */
   fault: {
     create?: (name: string, bytes: Buffer) => Promise<boolean | Buffer> | boolean | Buffer
-    call?: (name: string) => Promise<void> | void
+    call?: (name: string, object?: string) => Promise<void> | void
   }
 }
 
@@ -49,7 +49,7 @@ export function memoryPlace(): MemoryPlace {
       return true
     },
     async read(name, _signal, { bytesMax } = {}) {
-      await place.fault.call?.('read')
+      await place.fault.call?.('read', name)
       return objects.get(name)?.subarray(0, bytesMax) ?? null
     },
     async remove(name) {

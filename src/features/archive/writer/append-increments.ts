@@ -141,24 +141,25 @@ async function findPrevious(
   { series, number, ends }: Tail,
 ): Promise<ArchiveObject> {
   const holders = inventory.objects(series).holding(number)
-  // A search for the tail reads the largest holder. After a repair, the tail may be from any holder.
-  const isAmbiguous = holders.length > 1 && lastRepairMs(holders) > 0
-  const object = holders.filter(({ last }) => last === number).at(isAmbiguous ? -1 : 0)
+  const ending = holders.filter(({ last }) => last === number)
+  const object = ending.at(-1)
   // A cold object cannot be read, but the listing after the upload shows whether it exists.
   if (object?.coldClass !== undefined) return object
-  // The last header of a merged object has only the changes, so it needs the whole object.
-  const isBeginning = isAmbiguous || object?.first === number
-  const limit = isBeginning ? { bytesMax: firstHeaderBytes } : undefined
-  const bytes = object && (await store.read(object.name, closed, limit))
-  if (object === undefined || bytes == null)
+  const beginning = object && (await store.read(object.name, closed, { bytesMax: firstHeaderBytes }))
+  if (object === undefined || beginning == null)
     throw staleTail(`the object with increment ${number} of series ${series} is gone`)
+  // A search for the tail reads the largest holder. After a repair, the tail may be from any holder.
+  if (holders.length > 1 && lastRepairMs(holders) > 0) return object
+  const [largest = object] = ending
+  const isBeginning = largest.first === number
+  // A merged object is needed whole. If it cannot be read, that must not keep new increments out; the health check reports it.
+  const bytes = isBeginning ? beginning : await store.read(largest.name, closed).catch(() => null)
+  const found =
+    bytes && (await decodeObject(bytes, largest.name, { span: largest, isBeginning }).catch(ignoreDamage))
+  const stored = found?.at(-1)
   // If the object was lost, another writer may have used its name for more entries.
-  if (!isAmbiguous) {
-    const found = await decodeObject(bytes, object.name, { span: object, isBeginning }).catch(ignoreDamage)
-    const stored = found?.at(-1)
-    if (stored !== undefined && !isDeepStrictEqual(positionsOf(stored.ends), positionsOf(ends)))
-      throw staleTail(`another node has replaced increment ${number} of series ${series}`)
-  }
+  if (stored !== undefined && !isDeepStrictEqual(positionsOf(stored.ends), positionsOf(ends)))
+    throw staleTail(`another node has replaced increment ${number} of series ${series}`)
   return object
 }
 
