@@ -10,6 +10,7 @@ import type {
 } from '../core/aggregate/aggregate-types.ts'
 import type { Command } from '../core/aggregate/command.ts'
 import type { Outcome } from '../core/aggregate/outcome.ts'
+import { refuseDryRun, refusePastTime } from '../core/code/unsupported-options.ts'
 import type { EnvelopeOf, EventEnvelope } from '../core/events/event.ts'
 import type {
   AggregatesFilter,
@@ -211,6 +212,7 @@ export function withDefinitions<Calls extends NamedCalls>(
   const typed = {
     execute: async (aggregate: Named, id: string, command: Command, options?: ExecuteOptions) => {
       checkOptionNames('execute', options, optionsOf.execute)
+      refuseDryRun('execute', command, options)
       return await calls.execute(typeOf(aggregate), id, command, options)
     },
     loadAggregate: async (aggregate: Named, id: string, options?: LoadOptions) => {
@@ -228,6 +230,7 @@ export function withDefinitions<Calls extends NamedCalls>(
       options?: QueryOptions,
     ) => {
       checkOptionNames('query', options, optionsOf.query)
+      refusePastTime('query', options)
       return await calls.query(nameOfQuery(query), question, parameters, options)
     },
     watch: (

@@ -1,5 +1,6 @@
 // Answers `load` and `query` from the events of a given/when/then test.
 import type { AnyAggregate } from '../core/aggregate/aggregate.ts'
+import { refusePastTime } from '../core/code/unsupported-options.ts'
 import { GlynError } from '../core/errors.ts'
 import type { ReadContext } from '../readers/handler/read-context.ts'
 import type { AnyQuery } from '../readers/query/define-query.ts'
@@ -24,7 +25,8 @@ export function givenReads(
   const { aggregates = [], queries = [] } = definitions
   const advice = (option: string): string => `pass its definition: ${caller}(…, events, { ${option}: […] })`
 
-  async function load(target: AnyAggregate | string, id: string): Promise<unknown> {
+  async function load(target: AnyAggregate | string, id: string, guessed?: unknown): Promise<unknown> {
+    refusePastTime('load', guessed)
     const definition = typeof target === 'string' ? aggregates.find(({ type }) => type === target) : target
     if (definition === undefined)
       throw new GlynError('INVALID_ARGUMENT', `load: aggregate ${target} is unknown; ${advice('aggregates')}`)
@@ -38,7 +40,13 @@ export function givenReads(
     return { aggregate: { type: definition.type, id }, sequence, state: throughJson(state), position }
   }
 
-  async function query(target: AnyQuery | string, question: string, parameters = {}): Promise<unknown> {
+  async function query(
+    target: AnyQuery | string,
+    question: string,
+    parameters = {},
+    guessed?: unknown,
+  ): Promise<unknown> {
+    refusePastTime('query', guessed)
     const definition = typeof target === 'string' ? queries.find(({ name }) => name === target) : target
     if (definition === undefined)
       throw new GlynError('INVALID_ARGUMENT', `query: query ${target} is unknown; ${advice('queries')}`)

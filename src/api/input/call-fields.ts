@@ -1,6 +1,6 @@
 // The known fields of every object that a call of a node or client takes, and a wrapper that reports all others. The
 // compiler asks for a row here when a call gains such a parameter, or a parameter gains a field. The wrapper also refuses
-// names and ids that are missing, so that the node and its clients do that alike.
+// missing names and ids, and harmful guesses, so that the node and its clients do that alike.
 import type { AggregateKey, Command } from '../../core/aggregate/command.ts'
 import { toText } from '../../core/aggregate/names.ts'
 import {
@@ -9,6 +9,7 @@ import {
   findUnknownFields,
   type UnknownField,
 } from '../../core/code/unknown-fields.ts'
+import { refuseDryRun, refusePastTime } from '../../core/code/unsupported-options.ts'
 import type { RecordedEvent } from '../../core/events/record.ts'
 import type { NodeApi, ReadOptions } from '../node-api.ts'
 import { findRefused } from './check-option-names.ts'
@@ -214,6 +215,15 @@ const refusingCalls = new Set([
   'project',
 ])
 
+/** The calls that change nothing, without their group. Ignoring `dryRun` is harmless only there. */
+const readingCalls = new Set([
+  ...['loadAggregate', 'loadEvents', 'query', 'queryJson', 'watch', 'watchJson', 'subscribe', 'subscribers'],
+  ...['heads', 'status', 'placement', 'activity', 'speed', 'flow', 'story', 'find', 'explain', 'backup'],
+  ...['latestSnapshot', 'aggregateStats', 'forgetStatus', 'lostKeys', 'learnAccessTokens', 'list', 'parked'],
+  ...['sql', 'verify', 'countInstances', 'listInstances', 'waitForEnd', 'refused', 'read'],
+])
+const questionCalls = new Set(['query', 'queryJson', 'watch', 'watchJson', 'queries.sql'])
+
 type AnyRow = readonly (AnyFieldNames | Label | 'refused' | null)[]
 interface AnyTable {
   readonly [name: string]: AnyRow | AnyTable
@@ -244,9 +254,13 @@ export function watchCallFields<Api extends object>(api: Api, report: Report, { 
     )
     const refusedIndex = isTyped && refusingCalls.has(name) ? row.length - 1 : -1
     const isUnrelated = (field: UnknownField): boolean => findRefused(name, field.name, field.known) === null
+    const changesData = !readingCalls.has(name.slice(name.indexOf('.') + 1))
+    const isQuestion = questionCalls.has(name)
     return (...parameters) => {
       try {
         checkTexts(row, parameters)
+        if (changesData) for (const { index } of checked) refuseDryRun(name, parameters[index])
+        if (isQuestion) refusePastTime(name, parameters[row.length - 1])
       } catch (error) {
         // A watch returns no promise.
         if (name.startsWith('watch')) throw error

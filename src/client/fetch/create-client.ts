@@ -7,6 +7,7 @@ import type { ExecuteOptions, LoadOptions, NodeApi, ReadOptions } from '../../ap
 import { callTimeoutMs, defaultEventsLimit, graceMs } from '../../api/timeouts.ts'
 import type { AnyAggregate } from '../../core/aggregate/aggregate.ts'
 import type { Command } from '../../core/aggregate/command.ts'
+import { refuseDryRun, refusePastTime } from '../../core/code/unsupported-options.ts'
 import { GlynError, hasCode } from '../../core/errors.ts'
 import type { SubscriptionFilter } from '../../core/events/event-filter.ts'
 import type { AnyQuery } from '../../readers/query/define-query.ts'
@@ -123,6 +124,7 @@ export function createClient(options: FetchClientOptions): WebClient {
     command: Command,
     { [senderOption]: sender, ...own }: ExecuteOptions & { readonly [senderOption]?: Credential } = {},
   ) {
+    refuseDryRun('execute', command, own)
     // All attempts have one credential, and therefore one user.
     const calls = nodes.with(sender ?? credentialFor())
     link.onExecute?.(typeOf(aggregate), id, own.commandId)
@@ -167,6 +169,7 @@ export function createClient(options: FetchClientOptions): WebClient {
     },
 
     async query(definition: Query, question: string, parameters: Parameters, own: QueryOptions = {}) {
+      refusePastTime('query', own)
       const query = nameOf(definition)
       const { partial = false, ...others } = own
       const headers = { 'glyn-failover': 'true', 'glyn-partial': String(partial) }

@@ -2,6 +2,7 @@
 import type { AnyAggregate } from '../../core/aggregate/aggregate.ts'
 import type { StateOf } from '../../core/aggregate/aggregate-types.ts'
 import type { AggregateKey } from '../../core/aggregate/command.ts'
+import { refusePastTime } from '../../core/code/unsupported-options.ts'
 import type { Position } from '../../core/history/position.ts'
 import type { AnyQuery } from '../query/define-query.ts'
 import type { AnswerOf, ParametersOf, QuestionOf } from '../query/query-types.ts'
@@ -57,18 +58,22 @@ export type Read = (request: ReadRequest) => Promise<unknown>
 /** Invalid arguments pass through, so that the node's own validation reports them. */
 export function readContextOf(read: Read): ReadContext {
   const context = {
-    load: async (aggregate: AnyAggregate | string, id: string) =>
-      await read({
+    load: async (aggregate: AnyAggregate | string, id: string, guessed?: unknown) => {
+      refusePastTime('load', guessed)
+      return await read({
         type: 'load',
         aggregate: { type: typeof aggregate === 'string' ? aggregate : aggregate?.type, id },
-      }),
-    query: async (query: AnyQuery | string, question: string, parameters = {}) =>
-      await read({
+      })
+    },
+    query: async (query: AnyQuery | string, question: string, parameters = {}, guessed?: unknown) => {
+      refusePastTime('query', guessed)
+      return await read({
         type: 'query',
         name: typeof query === 'string' ? query : query?.name,
         question,
         parameters,
-      }),
+      })
+    },
   }
   // The types of definitions exist only at compile time.
   return context as ReadContext

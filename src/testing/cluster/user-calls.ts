@@ -141,8 +141,8 @@ export function withWaitingReads<Context extends object>(context: Context, calls
   const { load, query, forget } = context as ActivityContext
   const waiting: Partial<ActivityContext> = {
     ...(forget && { forget: subject => calls.wait(forget(subject)) }),
-    load: (aggregate, id) => calls.wait(load(aggregate, id)),
-    query: (target, question, parameters) => calls.wait(query(target, question, parameters)),
+    load: (...input) => calls.wait(load(...input)),
+    query: (...input) => calls.wait(query(...input)),
   }
   return { ...context, ...waiting }
 }
