@@ -1,12 +1,10 @@
 // Measures `glyn-node check` with `examples/orders`: its time against an `export`, and its memory as aggregates grow.
 
-import { execFile } from 'node:child_process'
 import { appendFileSync, cpSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { promisify } from 'node:util'
 import { createControlClient } from '../src/client/control-client.ts'
-import { executable } from '../test/support/executable.ts'
+import { measureCommand } from './measure-command.ts'
 import { eventually, startChildNode } from './nodes.ts'
 import {
   atMost,
@@ -26,29 +24,6 @@ const articles = 200
 const longAggregates = 20
 const inFlight = 128
 const rounds = 3
-
-/** On Linux, `maxRSS` includes the peak of the parent process. */
-const printPeak = `data:text/javascript,${encodeURIComponent(`
-  import { existsSync, readFileSync, writeSync } from 'node:fs'
-  import { isMainThread } from 'node:worker_threads'
-  if (isMainThread) process.on('exit', () => {
-    const own = existsSync('/proc/self/status') && /VmHWM:\\s*(\\d+)/.exec(readFileSync('/proc/self/status', 'utf8'))
-    writeSync(2, '\\npeak ' + (own ? own[1] : process.resourceUsage().maxRSS))
-  })`)}`
-
-/** Runs the executable, and throws if it fails. */
-async function runCommand(...argv: readonly string[]) {
-  const beganAt = performance.now()
-  const { stdout, stderr } = await promisify(execFile)(process.execPath, [
-    '--import',
-    printPeak,
-    executable,
-    ...argv,
-  ])
-  const kibibytes = /peak (\d+)$/.exec(stderr)?.[1]
-  if (kibibytes === undefined) throw new Error(`${argv[0]} did not report its memory: ${stderr}`)
-  return { stdout, seconds: (performance.now() - beganAt) / 1000, bytes: Number(kibibytes) * 1024 }
-}
 
 async function repeat(count: number, work: (number: number) => Promise<void>): Promise<void> {
   let next = 0
@@ -78,7 +53,7 @@ async function startShop(folder: string, name: string, cleanUp: CleanUp) {
       const outcome = await client.execute(type, id, { type: command, data }, { timeoutMs: 30_000 })
       if (outcome.type === 'rejected') throw new Error(`${command} for ${id}: ${outcome.message}`)
     },
-    check: () => runCommand('check', '--config', next, '--against', old, '--json', ...source),
+    check: () => measureCommand('check', '--config', next, '--against', old, '--json', ...source),
   }
 }
 
@@ -103,7 +78,7 @@ async function measureTimes(shop: Shop, folder: string, orders: number) {
     const checks: number[] = []
     for (let round = 0; round < rounds; round += 1) {
       const file = join(folder, 'events.ndjson')
-      exports.push((await runCommand('export', file, ...shop.source)).seconds)
+      exports.push((await measureCommand('export', file, ...shop.source)).seconds)
       rmSync(file)
       const { seconds, stdout } = await shop.check()
       checks.push(seconds)

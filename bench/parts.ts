@@ -145,6 +145,7 @@ export const parts: readonly Part[] = [
   },
   { name: 'test-cluster', summary: 'a simulated day with a provider that never answers' },
   { name: 'check', summary: 'time and memory of glyn-node check' },
+  { name: 'past', summary: 'time and memory of query --at' },
   { name: 'sql-events', summary: 'time and memory of sql --events' },
   { name: 'cli', obstacle: linuxIsMissing, summary: 'CPU time of everyday commands (takes --against)' },
   {

@@ -41,6 +41,8 @@ export const fullSizes = {
   costsShare: 1,
   /** The history that `check` is timed on, and the shorter of the two aggregate lengths at which its memory is measured. */
   check: { orders: 10_000, eventsPerAggregate: 1000 },
+  /** The history on which `query --at` is measured. */
+  pastEvents: 1_000_000,
   /** The number of timed calls, how long the rate limit is observed, and the number of commands in the larger fan-out. */
   activities: { calls: 8000, limitMs: 20_000, fanOut: 100_000 },
   /** The cards in the short and in the long list of `large-states`, and the length of one turn. */
@@ -84,6 +86,7 @@ export const quickSizes: Sizes = {
   scaleOut: { sizes: [4], quotas: [0.25], warmUpRequests: 1, sampleMs: 500 },
   costsShare: 0.1,
   check: { orders: 500, eventsPerAggregate: 50 },
+  pastEvents: 20_000,
   activities: { calls: 400, limitMs: 11_000, fanOut: 2000 },
   largeStates: { few: 200, many: 400, turnMs: 100 },
   cliRuns: 1,

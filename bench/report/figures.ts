@@ -65,6 +65,7 @@ export const tableHeadings = {
   'test-cluster': 'a simulated day',
   check: 'check against export',
   'check-memory': 'memory of check',
+  past: 'query --at against check',
   'sql-events': 'sql --events against export',
   cli: 'CPU time of one call',
   history: 'history',

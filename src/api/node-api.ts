@@ -19,7 +19,7 @@ import type { Append, AppendResult } from '../store/shared-store.ts'
 import type { TokensApi } from './access/tokens-api.ts'
 import type { ArchiveApi } from './history/archive-api.ts'
 import type { Deletion } from './history/deletion.ts'
-import type { ForgetOptions, LostKeys, SubjectReport } from './history/erasure-reports.ts'
+import type { ForgetOptions, FoundSubject, LostKeys, SubjectReport } from './history/erasure-reports.ts'
 import type { ConsumeOptions, ConsumersApi } from './readers/consumers-api.ts'
 import type { FailuresApi } from './readers/failures-api.ts'
 import type { HandlersApi } from './readers/handlers-api.ts'
@@ -37,10 +37,12 @@ import type { WatchApi, WatchJsonApi } from './streams/watch-api.ts'
 export type { LeaveProgress } from '../cluster/decommission/leaving.ts'
 export type {
   ForgetOptions,
+  FoundSubject,
   KeyCopyReport,
   LostKeys,
   MemberMemory,
   NotReached,
+  SubjectAggregate,
   SubjectReport,
 } from './history/erasure-reports.ts'
 export type { ReadOptions } from './readers/queries-api.ts'
@@ -427,6 +429,11 @@ export interface NodeApi extends InspectionApi, MemberApi, WatchApi, WatchJsonAp
    * 2000 ms.
    */
   forgetStatus(subject: string, options?: ReadOptions): Promise<SubjectReport>
+  /**
+   * Lists the aggregates that hold a subject's events, for an access request. It covers every command that was acknowledged
+   * before the call, and does not read the history. Throws UNAVAILABLE or TIMEOUT if too few members answer.
+   */
+  findSubject(subject: string, options?: ReadOptions): Promise<FoundSubject>
   /**
    * Finds subject keys that events need but no member has. Reads the whole history and changes nothing. The timeout
    * defaults to 600,000 ms. Throws UNAVAILABLE if a partition cannot be read.

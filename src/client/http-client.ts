@@ -104,6 +104,8 @@ export function createHttpClient(target: HttpTarget, options: ControlOptions = {
       retryRead(systemClock, options, own => node.forget(subject, own), { mayRetry }),
     forgetStatus: (subject, { timeoutMs = forgetStatusMs, ...options } = {}) =>
       retryRead(systemClock, { ...options, timeoutMs }, own => node.forgetStatus(subject, own), { mayRetry }),
+    findSubject: (subject, options = {}) =>
+      retryRead(systemClock, options, own => node.findSubject(subject, own), { mayRetry }),
     deleteAggregate: (aggregate, id, options = {}) =>
       retryRead(systemClock, options, own => node.deleteAggregate(typeOf(aggregate), id, own), { mayRetry }),
     processes: { listInstances, endInstance, waitForEnd },

@@ -8,7 +8,7 @@ import { GlynError } from '../core/errors.ts'
 import type { TicketCalls } from './ticket-calls.ts'
 
 /** The calls of a {@link Client} that is connected over HTTP or a socket. With a member as target, they throw INVALID_ARGUMENT. */
-export interface HttpOnlyCalls extends TicketCalls, Pick<NodeApi, 'forget' | 'forgetStatus'> {
+export interface HttpOnlyCalls extends TicketCalls, Pick<NodeApi, 'forget' | 'forgetStatus' | 'findSubject'> {
   /** Permanently removes the events of an aggregate, as on a node. The access token needs the permission `delete`. */
   deleteAggregate(aggregate: AnyAggregate | string, id: string, options?: ReadOptions): Promise<Deletion>
   /** Lists, ends and awaits the instances of process managers, as on a node. They are not retried, but are safe to repeat. */
@@ -29,6 +29,7 @@ export const refusedOverMesh: HttpOnlyCalls = {
   createEventsTicket: refuse('createEventsTicket'),
   forget: refuse('forget'),
   forgetStatus: refuse('forgetStatus'),
+  findSubject: refuse('findSubject'),
   deleteAggregate: refuse('deleteAggregate'),
   processes: {
     listInstances: refuse('processes.listInstances'),

@@ -122,3 +122,12 @@ function findCollector(): Collect | undefined {
   hasWarned = true
   return undefined
 }
+
+/**
+ * V8 keeps doubling its young generation while pages of events pass through it, up to more than 100 MB, although a
+ * replay retains nothing. Returns a function that restores the default.
+ */
+export function keepYoungHeapSmall(): () => void {
+  setFlagsFromString('--semi-space-growth-factor=1')
+  return () => setFlagsFromString('--semi-space-growth-factor=2')
+}

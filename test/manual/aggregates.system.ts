@@ -47,6 +47,8 @@ t.test('the pages with aggregate types of their own, on one node', async t => {
   )
 })
 
+t.test('docs/build/the-past.md', async t => followGuide(t, await createGuideProject(t), stepsOf(t.name)))
+
 t.test('docs/build/event-versions.md', async t => {
   const page = t.name
   const project = await createGuideProject(t)

@@ -72,6 +72,21 @@ export interface KeysReport {
   readonly members: readonly MemberMemory[]
 }
 
+/** The aggregates in which events are encrypted for a subject. */
+export interface FoundSubject {
+  readonly isForgotten: boolean
+  /** Sorted by type and id. It is empty for an unknown or a forgotten subject. */
+  readonly aggregates: readonly SubjectAggregate[]
+}
+
+/** An aggregate that has keys of a subject. It may also have events of other subjects. */
+export interface SubjectAggregate {
+  readonly type: string
+  readonly id: string
+  /** An event belongs to the subject if its `key` is one of these ids. */
+  readonly keys: readonly string[]
+}
+
 /** The options for erasing a subject. */
 export interface ForgetOptions {
   /** How long to wait for members to confirm. Defaults to 10,000. */

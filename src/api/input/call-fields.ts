@@ -141,6 +141,7 @@ const callFields: Table<Omit<NodeApi, 'executeNext'>> = {
   noteBackup: [{ cluster: true, takenAt: true, isRepeated: true }],
   forget: ['subject', { force: true, ...read }],
   forgetStatus: ['subject', read],
+  findSubject: ['subject', read],
   lostKeys: [read],
   forgetLostKeys: [read],
   learnAccessTokens: [read],
@@ -220,7 +221,7 @@ const readingCalls = new Set([
   ...['loadAggregate', 'loadEvents', 'query', 'queryJson', 'watch', 'watchJson', 'subscribe', 'subscribers'],
   ...['heads', 'status', 'placement', 'activity', 'speed', 'flow', 'story', 'find', 'explain', 'backup'],
   ...['latestSnapshot', 'aggregateStats', 'forgetStatus', 'lostKeys', 'learnAccessTokens', 'list', 'parked'],
-  ...['sql', 'verify', 'countInstances', 'listInstances', 'waitForEnd', 'refused', 'read'],
+  ...['sql', 'verify', 'countInstances', 'listInstances', 'waitForEnd', 'refused', 'read', 'findSubject'],
 ])
 const questionCalls = new Set(['query', 'queryJson', 'watch', 'watchJson', 'queries.sql'])
 

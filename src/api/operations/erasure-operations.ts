@@ -26,6 +26,19 @@ export const erasureOperations = {
     answers: { 200: { json: 'SubjectReport' } },
     call: { method: 'forgetStatus', bodyArguments: ['subject'], timeoutMs: 2000 },
   },
+  'POST /v1/subjects/find': {
+    id: 'findSubject',
+    group: 'events',
+    right: 'events',
+    audited: [],
+    summary: 'Lists the aggregates that hold the events of a subject',
+    description: 'It needs the permission `events` for all aggregates.',
+    // A `type` or an `id` in the body would narrow the permission that is checked.
+    body: { json: named('SubjectToFind', z.strictObject(subject)) },
+    answers: { 200: { json: 'FoundSubject' } },
+    errors: ['TIMEOUT'],
+    call: { method: 'findSubject', bodyArguments: ['subject'] },
+  },
   'GET /v1/lost-keys': {
     id: 'getLostKeys',
     group: 'cluster',

@@ -11,7 +11,7 @@ import type { OwnAccess, TokenStatus } from '../access/tokens-api.ts'
 import type { SignedJwt } from '../access/users-api.ts'
 import type { ArchiveRepair, ArchiveSync, ConfirmedOff, SkippedErasures } from '../history/archive-api.ts'
 import type { Deletion } from '../history/deletion.ts'
-import type { LostKeys, SubjectReport } from '../history/erasure-reports.ts'
+import type { FoundSubject, LostKeys, SubjectReport } from '../history/erasure-reports.ts'
 import type { LeaveProgress, LoadedAggregate, NodeSubscribers, PublishedMessage } from '../node-api.ts'
 import type {
   ConsumerStatus,
@@ -84,6 +84,7 @@ export interface Responses {
   readonly LeaveProgress: { readonly event: 'leaving' } & LeaveProgress
   readonly LeftBehind: LeftBehind
   readonly LoadedAggregate: LoadedAggregate
+  readonly FoundSubject: FoundSubject
   readonly LostKeys: LostKeys
   readonly MigratedInstances: MigratedInstances
   readonly NodeStatus: NodeStatus

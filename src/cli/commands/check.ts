@@ -1,8 +1,7 @@
 // `check` tests new application code against a real history, before the code is deployed.
 
-import { createReadStream, existsSync, statSync } from 'node:fs'
+import { createReadStream, existsSync } from 'node:fs'
 import { dirname, join, resolve } from 'node:path'
-import { setFlagsFromString } from 'node:v8'
 import { Command } from 'commander'
 import { controlSocketName } from '../../api/http/control-socket.ts'
 import { describeKind } from '../../api/readers/describe-calls.ts'
@@ -13,6 +12,8 @@ import { keysOfCopy, keysOfDirectory } from '../../diagnosis/check/decrypt-histo
 import { acceptableChecks, plural, type ReleaseFinding } from '../../diagnosis/check/finding.ts'
 import { fromBackup, fromDataDirectory, fromNode } from '../../diagnosis/check/read-history.ts'
 import { toFileError } from '../../machine/file-error.ts'
+import { keepYoungHeapSmall } from '../../plugin/release-memory.ts'
+import { configOf, directoryOf } from '../arguments/config-directory.ts'
 import { collect } from '../arguments/parse-arguments.ts'
 import { untilStopped } from '../exit/stopping.ts'
 import { type ArchivedFlags, openArchived, openLocation } from '../history/archived.ts'
@@ -20,7 +21,6 @@ import { createReadProgress, type ReadProgress } from '../history/read-progress.
 import { type CommandContext, createPaint, type Io, writeJson, writeLine } from '../io.ts'
 import { asCalled } from '../output/as-called.ts'
 import { showText } from '../output/show-value.ts'
-import { findPath } from '../settings/clean-value.ts'
 import { addTargetOptions, openControlClient, type TargetFlags } from '../target.ts'
 
 const examples = `
@@ -78,7 +78,7 @@ export function createCheckCommand({ io, setExitCode }: CommandContext): Command
     .addHelpText('after', examples)
   return addTargetOptions(command).action(async (flags: CheckFlags) => {
     const options = {
-      config: directoryOf(io, '--config', flags.config ?? (io.env['GLYN_CONFIG'] || './config')),
+      config: configOf(io, flags),
       against: flags.against === undefined ? null : directoryOf(io, '--against', flags.against),
       samplePercent: parsePercent(flags.sample),
       accept: flags.accept?.map(checkAccepted),
@@ -114,24 +114,6 @@ export function createCheckCommand({ io, setExitCode }: CommandContext): Command
     if (flags.json === true) await writeJson(io.stdout, { ok, isComplete, ...report })
     else await writeLine(io.stdout, formatReport(io, report, ok, options.samplePercent))
   })
-}
-
-/**
- * V8 keeps doubling its young generation while pages of events pass through it, up to more than 100 MB, although the
- * check retains nothing. Returns a function that restores the default.
- */
-function keepYoungHeapSmall(): () => void {
-  setFlagsFromString('--semi-space-growth-factor=1')
-  return () => setFlagsFromString('--semi-space-growth-factor=2')
-}
-
-function directoryOf(io: Io, flag: string, input: string): string {
-  const path = resolve(io.cwd, findPath(input, io))
-  if (statSync(path, { throwIfNoEntry: false })?.isDirectory() === true) return path
-  throw new GlynError(
-    'INVALID_ARGUMENT',
-    `${flag}: ${path} is not a directory. Name the config directory of the application.`,
-  )
 }
 
 function parsePercent(input: string | undefined): number {

@@ -11,7 +11,13 @@ import type { SubscriptionFilter } from '../../core/events/event-filter.ts'
 import { addFlags, readFlags } from '../arguments/option-flags.ts'
 import { parseCount } from '../arguments/parse-arguments.ts'
 import { type CommandContext, createPaint, type Io, writeJson, writeLine } from '../io.ts'
-import { addPeerOptions, addTargetOptions, type TargetFlags, withEverydayClient } from '../target.ts'
+import {
+  addPeerOptions,
+  addTargetOptions,
+  type TargetFlags,
+  withControlClient,
+  withEverydayClient,
+} from '../target.ts'
 
 const examples = `
 Examples:
@@ -26,13 +32,19 @@ Examples:
   # Start after a position token
   $ glyn-node events --from 3:17,5:2
 
+  # Print the events of one person, for an access request
+  $ glyn-node events --subject customer-17 --json
+
 The events of one aggregate are printed in sequence, and those of one partition
-in log order. By default, causes are printed before their effects.`
+in log order. By default, causes are printed before their effects.
+
+Exit code: 5 if the aggregate has no events, or the subject is unknown or forgotten.`
 
 /** The number of events per request. */
 const pageEvents = 500
 
 interface EventsFlags extends TargetFlags {
+  readonly subject?: string
   readonly from?: string
   readonly follow?: boolean
   readonly json?: boolean
@@ -56,6 +68,7 @@ export function createEventsCommand({ io }: CommandContext): Command {
       '--from <position>',
       'where to start: start, now, a position token, or a sequence if you name an id (default: start)',
     )
+    .option('--subject <name>', 'print the events that are encrypted for this person, in all aggregates')
     .option('--follow', 'keep printing new events until stopped')
     .option('--json', 'print one JSON object per line')
     .addHelpText('after', examples)
@@ -65,6 +78,8 @@ export function createEventsCommand({ io }: CommandContext): Command {
       const stop = new AbortController()
       const unsubscribe = io.onStopSignal(() => stop.abort())
       try {
+        if (flags.subject !== undefined)
+          return await readSubject(io, flags.subject, { ...flags, type }, stop.signal)
         await withEverydayClient(io, flags, async client => {
           const options = readFlags(streamOptions, flags)
           const reading: Reading = { io, client, flags, options, signal: stop.signal }
@@ -79,6 +94,32 @@ export function createEventsCommand({ io }: CommandContext): Command {
         unsubscribe()
       }
     },
+  )
+}
+
+async function readSubject(
+  io: Io,
+  subject: string,
+  flags: EventsFlags & { readonly type: string | undefined },
+  signal: AbortSignal,
+): Promise<void> {
+  const { type, from, follow, peer } = flags
+  const [option] = Object.keys({
+    ...readFlags(streamOptions, flags),
+    ...(from && { from }),
+    ...(follow && { follow }),
+    ...(peer && { peer }),
+  })
+  const needless = type === undefined ? option && `--${option}` : 'the type and the id'
+  if (needless !== undefined)
+    throw new GlynError(
+      'INVALID_ARGUMENT',
+      `--subject prints all stored events of a person, from one node; leave out ${needless}`,
+    )
+  // Imported lazily, because tables load further packages.
+  const { printSubjectEvents } = await import('../history/subject-events.ts')
+  await withControlClient(io, flags, client =>
+    printSubjectEvents(io, client, subject, { isJson: flags.json === true, signal }),
   )
 }
 

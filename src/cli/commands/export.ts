@@ -60,6 +60,7 @@ const countMsMin = 5000
 
 interface ExportFlags extends HistoryFlags {
   readonly format: ExportFormatName | 'sqlite'
+  readonly subject?: string
   readonly json?: boolean
 }
 
@@ -72,6 +73,7 @@ export function createExportCommand({ io }: CommandContext): Command {
         .choices([...exportFormats, 'sqlite'])
         .default('ndjson'),
     )
+    .addOption(new Option('--subject <name>').hideHelp())
     .option('--json', 'print the summary as JSON (to stderr if the events go to stdout)')
     .addHelpText('after', examples)
   addHistoryOptions(command, ' (with --format sqlite)')
@@ -108,7 +110,12 @@ export function createExportCommand({ io }: CommandContext): Command {
   })
 }
 
-function checkFormat(file: string, { format, since, until }: ExportFlags): void {
+function checkFormat(file: string, { format, since, until, subject }: ExportFlags): void {
+  if (subject !== undefined)
+    throw new GlynError(
+      'INVALID_ARGUMENT',
+      'export has no --subject. For the events of one person, run: glyn-node events --subject <name> --json',
+    )
   if (format === 'sqlite' && file === '-')
     throw new GlynError('INVALID_ARGUMENT', 'A SQLite database cannot be written to stdout. Name a file.')
   if (format !== 'sqlite' && (since ?? until) !== undefined)

@@ -7,11 +7,12 @@ import type { WatchUpdate } from '../../api/streams/watch-api.ts'
 import { GlynError } from '../../core/errors.ts'
 import { tableOf } from '../../core/text/format.ts'
 import { parseDuration, parsePairs } from '../arguments/parse-arguments.ts'
+import type { PastFlags } from '../history/ask-past.ts'
 import { type CommandContext, createPaint, type Io, isGone, write, writeJson, writeLine } from '../io.ts'
 import { showText } from '../output/show-value.ts'
 import { findPositions } from '../output/source-excerpt.ts'
 import { formatTable } from '../output/table.ts'
-import { addPeerOptions, addTargetOptions, type TargetFlags, withEverydayClient } from '../target.ts'
+import { addPeerOptions, addTargetOptions, withEverydayClient } from '../target.ts'
 
 const warnAfterMs = 1000
 
@@ -27,15 +28,19 @@ Examples:
   $ glyn-node query balance get id=acc-1 --after now
 
   # Print the answer again whenever it changes
-  $ glyn-node query balance top limit:=10 --watch`
+  $ glyn-node query balance top limit:=10 --watch
+
+  # Answer as of a past time, and keep the tables for further questions
+  $ glyn-node query balance top limit:=10 --at 2026-03-01T12:00Z --save past.db
+
+--at replays the history on this machine, through the code in --config. It needs
+the permission \`events\` for all aggregates. See docs/build/the-past.md.`
 
 const resetNotice =
   'The cluster was restored or recovered, and has lost events that earlier answers included. The watch starts afresh.'
 
-interface QueryFlags extends TargetFlags {
-  readonly after?: string
-  readonly partial?: boolean
-  readonly watch?: boolean
+interface QueryFlags extends PastFlags {
+  readonly at?: string
   readonly timeout: string
   readonly json?: boolean
 }
@@ -50,7 +55,12 @@ export function createQueryCommand({ io }: CommandContext): Command {
       '--after <token>',
       'wait until the query has reached this position token, or "now" for all acknowledged commands',
     )
-    .option('--partial', 'answer even if the read model is still being built and lacks events')
+    .option('--at <time>', 'answer as of this past time (UTC), by replaying the history on this machine')
+    .option('--save <file>', 'with --at: keep the tables in this new SQLite file')
+    .option(
+      '--partial',
+      'answer even if the read model is still being built, or with --at, if events are missing',
+    )
     .option('--watch', 'print the answer again whenever it changes, until stopped')
     .option('--timeout <duration>', 'how long to wait; with --watch, for the first answer', '10s')
     .option(
@@ -62,6 +72,15 @@ export function createQueryCommand({ io }: CommandContext): Command {
     async (name: string, question: string, pairs: string[], flags: QueryFlags) => {
       const timeoutMs = parseDuration('--timeout', flags.timeout)
       const parameters = parsePairs(pairs)
+      const print = async (json: string): Promise<void> =>
+        flags.json === true ? await writeLine(io.stdout, json) : await printAnswer(io, JSON.parse(json))
+      if (flags.at !== undefined) {
+        // Imported lazily, because a replay loads SQLite and most of the node.
+        const { askPast } = await import('../history/ask-past.ts')
+        return await print(await askPast(io, { name, question, parameters, at: flags.at, timeoutMs }, flags))
+      }
+      if (flags.save !== undefined)
+        throw new GlynError('INVALID_ARGUMENT', '--save keeps the tables of a past time; add --at <time>')
       if (flags.watch === true && flags.partial === true)
         throw new GlynError('INVALID_ARGUMENT', '--watch needs a complete read model; leave out --partial')
       await withEverydayClient(io, flags, async client => {
@@ -83,8 +102,7 @@ export function createQueryCommand({ io }: CommandContext): Command {
             ? client.queryJson(...asked).then(bytes => new TextDecoder().decode(bytes))
             : client.query(...asked).then(answer => JSON.stringify(answer)),
         ).finally(stopChecking)
-        if (flags.json === true) await writeLine(io.stdout, json)
-        else await printAnswer(io, JSON.parse(json))
+        await print(json)
       })
     },
   )

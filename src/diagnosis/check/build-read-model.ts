@@ -38,6 +38,7 @@ export type Build =
       readonly failures: ReadonlyMap<string, unknown>
       /** It stays open until the caller closes its `openModels`. */
       readonly db: Database
+      readonly model: ReadModel
       /** The virtual tables from which erased values cannot be removed. */
       readonly unscrubbed: readonly string[]
       /** Returns the columns in which a whole number has become a text with a fraction. */
@@ -84,6 +85,7 @@ export async function buildReadModel(
     type: 'built',
     ...filled,
     db: model.own,
+    model,
     unscrubbed: unknownTables(model.own),
     findWholeNumbers,
     answers,

@@ -86,16 +86,7 @@ async function callAnswer(
     return result
   }
 
-  const guarded: ReadModel = {
-    ...model,
-    readOnly<Result>(action: () => Result): Result {
-      let result: Result | undefined
-      code.run(() => {
-        result = model.readOnly(action)
-      })
-      return result as Result
-    },
-  }
+  const guarded = withDeadline(code, model)
   /** Asks as a node does. Without a schema, the answer receives the parameters as they are. */
   const ask = (schema: object | undefined) => {
     const answers = { [question]: schema === undefined ? answer : { parameters: schema, answer } }
@@ -130,6 +121,18 @@ async function callAnswer(
     if (db.inTransaction) model.own.exec('rollback')
   }
 }
+
+/** Returns the read model with a deadline for each answer. */
+export const withDeadline = (code: CheckContext['code'], model: ReadModel): ReadModel => ({
+  ...model,
+  readOnly<Result>(action: () => Result): Result {
+    let result: Result | undefined
+    code.run(() => {
+      result = model.readOnly(action)
+    })
+    return result as Result
+  },
+})
 
 function watchReads(parameters: object, onRead: () => void): object {
   const traps = (['get', 'has', 'ownKeys', 'getOwnPropertyDescriptor'] as const).map(trap => [

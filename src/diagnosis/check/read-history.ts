@@ -34,6 +34,8 @@ export interface HistoryFacts {
   readonly activeVersion?: (storedName: string) => number | undefined
   /** One finding for each reason why events are missing. */
   readonly gaps: readonly ReleaseFinding[]
+  /** The error at which the reading stopped early. `gaps` reports it too. */
+  readonly failure?: GlynError
   /** Yields the events of these aggregate types again, decrypted. Only a running node can do that. */
   readonly decrypted?: (types: readonly string[], signal: AbortSignal) => AsyncIterable<EventEnvelope>
 }
@@ -93,7 +95,7 @@ export const fromBackup =
         text,
         'Run the check again, or use another source.',
       )
-      return { cluster, level: null, gaps: [failure] }
+      return { cluster, level: null, gaps: [failure], failure: error }
     }
   }
 

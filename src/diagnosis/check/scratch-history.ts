@@ -2,7 +2,12 @@
 // needs the events by aggregate and in the order of each query. SQLite sorts them on disk, so memory stays constant.
 
 import type { AggregateKey } from '../../core/aggregate/command.ts'
-import { isSystemType, processPrefix, removedEventType } from '../../core/aggregate/system-types.ts'
+import {
+  forgottenEventType,
+  isSystemType,
+  processPrefix,
+  removedEventType,
+} from '../../core/aggregate/system-types.ts'
 import { hasCode } from '../../core/errors.ts'
 import type { StoredEvent } from '../../core/events/record.ts'
 import { isLikeSealed, sealedField } from '../../core/events/sealed-data.ts'
@@ -224,6 +229,16 @@ export class ScratchHistory {
         where aggregate_type = later.aggregate_type and aggregate_id = later.aggregate_id and sequence = later.sequence - 1)
       group by aggregate_type, aggregate_id`)
     return this.#applyCutoffs()
+  }
+
+  drop({ type, id }: AggregateKey): void {
+    this.#db.prepare('delete from events where aggregate_type = ? and aggregate_id = ?').run(type, id)
+  }
+
+  /** Counts the events that a node has delivered without their data, because their subject is forgotten. */
+  countErased(): number {
+    const sql = `select count(*) from events where type = '${forgottenEventType}' and data ->> 'type' is not null`
+    return Number(this.#db.prepare(sql).pluck().get())
   }
 
   /** What remains of an aggregate is a valid earlier history of it. */

@@ -21,6 +21,8 @@ export interface HistoryOptions {
   readonly stallMs?: number | undefined
   /** Replaces the measurement of the scratch disk. */
   readonly diskOf?: DiskOf | undefined
+  /** What to do about a full scratch disk. */
+  readonly spaceAdvice?: string
   readonly signal: AbortSignal
   readonly onProgress?: ReportProgress | undefined
 }
@@ -33,8 +35,8 @@ export async function withHistory<Result>(
   options: HistoryOptions & Pick<CheckContext, 'next' | 'old'>,
   work: (context: CheckContext, gaps: readonly ReleaseFinding[]) => Promise<Result>,
 ): Promise<Result> {
-  const { next, old, signal, samplePercent = 100 } = options
-  const assertSpace = createSpaceGuard(options.diskOf)
+  const { next, old, signal, samplePercent = 100, spaceAdvice: advice = spaceAdvice } = options
+  const assertSpace = createSpaceGuard(options.diskOf, advice)
   const onProgress: ReportProgress = (phase, done, total) => {
     assertSpace()
     options.onProgress?.(phase, done, total)
@@ -78,7 +80,7 @@ export async function withHistory<Result>(
     return await work(context, gaps)
   } catch (error) {
     if (!isReadModelFailure(error)) throw error
-    const text = `A scratch database failed: ${(error as Error).message}. ${spaceAdvice}`
+    const text = `A scratch database failed: ${(error as Error).message}. ${advice}`
     throw new GlynError('EVENT_STORE_ERROR', text, { cause: error })
   } finally {
     history.close()

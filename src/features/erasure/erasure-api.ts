@@ -1,4 +1,4 @@
-// Implements `forget`, `forgetStatus` and the search for lost keys.
+// Implements `forget`, `forgetStatus`, `findSubject` and the search for lost keys.
 
 import type { AggregateBindings } from '../../aggregates/aggregate-code.ts'
 import type { AggregateHost } from '../../aggregates/aggregate-host.ts'
@@ -7,10 +7,12 @@ import { checkPositive } from '../../api/input/check-arguments.ts'
 import type { NodeApi } from '../../api/node-api.ts'
 import { timeoutMsMax } from '../../api/operations/operation.ts'
 import type { ReadOptions } from '../../api/readers/queries-api.ts'
+import { callTimeoutMs } from '../../api/timeouts.ts'
 import type { ClusterState } from '../../cluster/cluster-state.ts'
 import type { MemberContacts } from '../../cluster/fitness/member-contacts.ts'
 import type { MemberCalls } from '../../cluster/member-calls.ts'
 import type { AggregateKey } from '../../core/aggregate/command.ts'
+import { checkName } from '../../core/aggregate/names.ts'
 import type { Clock } from '../../core/clock.ts'
 import { GlynError } from '../../core/errors.ts'
 import type { ReaderView } from '../../readers/reader-view.ts'
@@ -49,7 +51,7 @@ export interface ErasureApiNeeds {
 
 export function createErasureApi(
   needs: ErasureApiNeeds,
-): Pick<NodeApi, 'forget' | 'forgetStatus' | 'lostKeys' | 'forgetLostKeys'> {
+): Pick<NodeApi, 'forget' | 'forgetStatus' | 'findSubject' | 'lostKeys' | 'forgetLostKeys'> {
   const { clock, erasure, claimsSubject } = needs
   const notReached = createRemainingCopies({
     ...needs,
@@ -64,6 +66,14 @@ export function createErasureApi(
       return lines.length === 0 ? [] : [...erasure.remainingCopies(), ...lines]
     },
   })
+
+  function refuseReserved(subject: string): void {
+    if (subject === claimsSubject)
+      throw new GlynError(
+        'INVALID_ARGUMENT',
+        `subject is ${subject}, which is reserved for unique values; allowed: a subject of your application`,
+      )
+  }
 
   /** Adds the key copy and the remaining copies of the data to the members' report on a subject. */
   async function reportOn(
@@ -93,11 +103,7 @@ export function createErasureApi(
 
   return {
     async forget(subject, { timeoutMs = forgetTimeoutMs, ...options } = {}) {
-      if (subject === claimsSubject)
-        throw new GlynError(
-          'INVALID_ARGUMENT',
-          `subject is ${subject}, which is reserved for unique values; allowed: a subject of your application`,
-        )
+      refuseReserved(subject)
       const bounded = { ...options, timeoutMs: checkPositive('timeoutMs', timeoutMs) }
       return await reportOn(erasure.forget(subject, bounded), bounded)
     },
@@ -107,6 +113,23 @@ export function createErasureApi(
         ...(signal === undefined ? {} : { signal }),
       }
       return await reportOn(erasure.status(subject, options), options)
+    },
+    async findSubject(subject, { timeoutMs = callTimeoutMs, signal } = {}) {
+      checkName('subject', subject)
+      refuseReserved(subject)
+      const late = () =>
+        new GlynError(
+          'TIMEOUT',
+          `the keys of the other members could not be collected within ${timeoutMs} ms`,
+        )
+      return await withLinkedSignal([needs.closed, signal], outer =>
+        withHardDeadline(
+          clock,
+          checkPositive('timeoutMs', timeoutMs),
+          ending => erasure.findSubject(subject, ending),
+          { late, outer },
+        ),
+      )
     },
     lostKeys: options => findLostKeys({ ...options, forget: false }),
     forgetLostKeys: options => findLostKeys({ ...options, forget: true }),

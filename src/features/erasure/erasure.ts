@@ -1,12 +1,14 @@
 // Wires together the parts that encrypt the data of subjects and erase it by destroying keys.
+import type { FoundSubject } from '../../api/history/erasure-reports.ts'
 import type { PendingErasures } from '../../cluster/cluster-state.ts'
 import type { AggregateKey, CommandEnvelope } from '../../core/aggregate/command.ts'
 import type { Clock } from '../../core/clock.ts'
 import type { Log } from '../../core/log.ts'
-import type { CreateSubjectKey } from '../../store/event-cipher.ts'
+import { type CreateSubjectKey, referenceOf } from '../../store/event-cipher.ts'
 import type { KeyStore, SubjectKey } from '../../store/key-store.ts'
 import type { SubjectCipher } from '../../store/subject-cipher.ts'
 import { createDatabaseExchange, type ExternalKeys } from './database/database-exchange.ts'
+import { findSubject } from './find-subject.ts'
 import { createForgetting, type Forgetting } from './forgetting.ts'
 import { type GatherKeysInit, gatherKeys } from './gather-keys.ts'
 import { createKeyExchange, type KeyExchange, type KeyExchangeInit } from './key-exchange.ts'
@@ -63,6 +65,8 @@ export interface Erasure extends Forgetting, Pick<KeyExchange, 'problem' | 'expo
   onNewKeys(listener: (keys: readonly SubjectKey[]) => void): void
   /** See {@link gatherKeys}. */
   gatherKeys(signal: AbortSignal): Promise<void>
+  /** Collects the keys of the other members first. */
+  findSubject(subject: string, signal: AbortSignal): Promise<FoundSubject>
   /** Resolves once this node knows the erasures that it missed while it was down, or after a timeout. */
   whenReady(): Promise<void>
   /** Loads the keys and erasures from the key database, if there is one. Throws if that cannot be read. */
@@ -119,6 +123,11 @@ export function createErasure(init: ErasureInit): Erasure {
     onForgotten: listener => void listeners.push(listener),
     onNewKeys: listener => void newKeyListeners.push(listener),
     gatherKeys: signal => gatherKeys({ ...init, exchange }, signal),
+    async findSubject(subject, signal) {
+      await gatherKeys({ ...init, exchange }, signal)
+      await recoveryGate.pass()
+      return findSubject(store, referenceOf(scope, subject))
+    },
     lostKeys: createLostKeySearch({ ...init, exchange }),
     whenReady: () => exchange.whenReady(),
     loadAll: exchange.loadAll,

@@ -1,5 +1,6 @@
 // Validates the parameters of a question and runs the plugin's answer function read-only.
 
+import type { StandardSchemaV1 } from '@standard-schema/spec'
 import { splitFixed } from '../../../../core/access/fixed-parameters.ts'
 import { GlynError } from '../../../../core/errors.ts'
 import { stringify } from '../../../../core/json/non-json-values.ts'
@@ -26,19 +27,10 @@ export async function answerQuestion(
   const found = query.definition?.answer?.[question]
   if (found === undefined) throw new Error('there is no such question')
   const { sent, check } = splitFixed(parameters)
-  let checked = sent
-  if (typeof found !== 'function') {
-    const result = await found.parameters['~standard'].validate(sent)
-    if (result.issues !== undefined) {
-      const { issues, text } = schemaIssues(result.issues)
-      throw new GlynError(
-        'INVALID_ARGUMENT',
-        `query ${query.name}: ${question} received invalid parameters: ${text}`,
-        { details: { issues } },
-      )
-    }
-    checked = result.value
-  }
+  const checked =
+    typeof found === 'function'
+      ? sent
+      : await validateParameters(`${query.name}: ${question}`, found.parameters, sent)
   check(checked)
   onChecked?.(checked)
   // Get the read model only now, because it may have been reopened during validation.
@@ -50,4 +42,18 @@ export async function answerQuestion(
   } catch (error) {
     throw explainMismatch(open.own, error)
   }
+}
+
+/** Returns the output of the schema. `asked` names the query and the question. */
+export async function validateParameters(
+  asked: string,
+  schema: StandardSchemaV1,
+  sent: unknown,
+): Promise<unknown> {
+  const result = await schema['~standard'].validate(sent)
+  if (result.issues === undefined) return result.value
+  const { issues, text } = schemaIssues(result.issues)
+  throw new GlynError('INVALID_ARGUMENT', `query ${asked} received invalid parameters: ${text}`, {
+    details: { issues },
+  })
 }
