@@ -123,7 +123,7 @@ export function openBatchConnection(calls: HttpCalls): BatchConnection {
     return { keys: [lastKey], line: `${JSON.stringify({ key: lastKey, ...request })}\n` }
   }
   const gather = (lines: Gathered): void => {
-    if (gathered.length === 0) setImmediate(flushSoon)
+    if (gathered.length === 0) systemClock.soon(flushSoon)
     gathered.push(lines)
   }
   const answerTo = (key: number, timeoutMs: number): Promise<Outcome> =>

@@ -13,7 +13,7 @@ import { GlynError, hasCode, messageOf } from '../core/errors.ts'
 import { type Log, silentLog } from '../core/log.ts'
 import { showValue } from '../core/text/format.ts'
 import { withoutLogin, withoutSecrets } from '../core/text/without-secrets.ts'
-import { systemClock } from '../platform/system-clock.ts'
+import { clearingRealTimers, fakeTimersHint, keepRealTime, systemClock } from '../platform/system-clock.ts'
 import { withLinkedSignal } from '../time/linked-signal.ts'
 import { withHardDeadline } from '../time/waiting.ts'
 import { consumeEvents } from './consume.ts'
@@ -105,6 +105,7 @@ export async function connect(
   checkOptionNames('connect', options, connectOptions)
   const { log } = options
   warnOfUnknownFields('connect()', findUnknownFields(options, connectOptions), log)
+  keepRealTime()
   return watchClient(await openClient(target, options), { log, isTyped: true })
 }
 
@@ -123,7 +124,8 @@ async function openClient(target: string | readonly string[], options: ConnectOp
   }
   const inTime = <Result>(work: () => Promise<Result>): Promise<Result> =>
     withHardDeadline(systemClock, timeoutMs + graceMs, work, {
-      late: () => new GlynError('TIMEOUT', `${name} did not answer within ${timeoutMs} ms`),
+      late: () =>
+        new GlynError('TIMEOUT', `${name} did not answer within ${timeoutMs} ms${fakeTimersHint()}`),
       outer: signal,
     }).catch((error: unknown) => {
       signal?.throwIfAborted()
@@ -183,7 +185,7 @@ function toClient(target: string, { close, ...calls }: PeerClient, { log }: Conn
     target,
     async close() {
       closed.abort()
-      await close()
+      await clearingRealTimers(close)
     },
   }
 }

@@ -4,7 +4,7 @@ import type { Dispatcher } from 'undici'
 import { toKeyPair } from '../api/access/key-pair.ts'
 import { clusterHeader } from '../api/http/media-types.ts'
 import { GlynError, hasCode, messageOf } from '../core/errors.ts'
-import { systemClock } from '../platform/system-clock.ts'
+import { fakeTimersHint, systemClock } from '../platform/system-clock.ts'
 import { withHardDeadline } from '../time/waiting.ts'
 import type { ClusterChoice } from './cluster-choice.ts'
 import { explainFailure, latePhaseOf } from './connection-failures.ts'
@@ -56,8 +56,12 @@ type PoolRequest = Pick<HttpStream, 'path' | 'headers' | 'body' | 'signal'> &
   Pick<Dispatcher.RequestOptions, 'method'> & { headersTimeout?: number; bodyTimeout?: number }
 type PoolBody = AsyncIterable<Uint8Array> & Pick<Dispatcher.ResponseData['body'], 'text' | 'bytes' | 'dump'>
 
-/** The part of undici's `Pool` that calls use. A pool that keeps no connections has nothing to close. */
-interface Pool extends Partial<Pick<Dispatcher, 'close' | 'destroy'>> {
+/** The part of undici's `Pool` that calls use. */
+interface Pool {
+  /** Resolves when the requests in flight have ended. */
+  close(): Promise<void>
+  /** Fails the requests in flight. */
+  destroy(): Promise<void>
   request(
     request: PoolRequest,
   ): Promise<{ statusCode: number; headers: NodeJS.Dict<unknown>; body: PoolBody }>
@@ -200,7 +204,7 @@ export function createHttpCalls(target: HttpRoute): HttpCalls {
   }
   const retire = async (old: Pool): Promise<void> => {
     retired.add(old)
-    await old.close?.()
+    await old.close()
     retired.delete(old)
   }
   const onSilence = (sinceMs: number): void => {
@@ -266,7 +270,10 @@ export function createHttpCalls(target: HttpRoute): HttpCalls {
     return {
       late(timeoutMs) {
         onSilence(sentMs)
-        return new GlynError('TIMEOUT', `${endpoint.name} did not answer within ${timeoutMs} ms`)
+        return new GlynError(
+          'TIMEOUT',
+          `${endpoint.name} did not answer within ${timeoutMs} ms${fakeTimersHint()}`,
+        )
       },
       failed: error => failed(error, endpoint),
     }
@@ -345,7 +352,7 @@ export function createHttpCalls(target: HttpRoute): HttpCalls {
     isClosed: () => isClosed,
     async close() {
       isClosed = true
-      await Promise.all([opened?.pool, ...retired].map(one => one?.destroy?.()))
+      await Promise.all([opened?.pool, ...retired].map(one => one?.destroy()))
     },
   }
   return target.socketPath === undefined ? guardPaths(calls, new Set()) : calls

@@ -19,6 +19,8 @@ type TimerFunctions = Pick<
 const probeMs = 1000
 
 let timers: TimerFunctions = globalThis
+/** True if a client needs real time, but the timers were faked before they could be kept. */
+let needsStandIns = false
 
 /** The shortest time over which the utilization is measured. */
 const sampleMs = 20
@@ -34,7 +36,9 @@ function utilization(): number {
 }
 
 const now = (): number => performance.now()
-const after = shareBeats({ now, after: (delayMs, action) => startTimer(delayMs, action, timers) }, noteActive)
+const startAny: Clock['after'] = (delayMs, action) =>
+  needsStandIns ? nativeTimeout(Math.max(1, delayMs), action) : startTimer(delayMs, action, timers)
+const after = shareBeats({ now, after: startAny }, noteActive)
 
 /** A timer keeps the process alive until it has fired or is cancelled. */
 export const systemClock: Clock = {
@@ -46,10 +50,24 @@ export const systemClock: Clock = {
   // A beat on a fake timer would stop the polls of the whole process.
   after: (delayMs, action, cadence) => after(delayMs, action, timers === globalThis ? undefined : cadence),
   soon(action) {
+    if (needsStandIns) return startAny(0, action)
     const { setImmediate, clearImmediate } = timers
     const immediate = setImmediate(action)
     return () => clearImmediate(immediate)
   },
+}
+
+/** Makes `systemClock` run in real time, whether a test has faked the timers already or does so later. */
+export function keepRealTime(): void {
+  pinNativeTimers()
+  needsStandIns = timers === globalThis
+}
+
+function pinNativeTimers(): void {
+  if (!areNative(timersModule)) return
+  const { setTimeout, clearTimeout, setImmediate, clearImmediate } = timersModule
+  timers = { setTimeout, clearTimeout, setImmediate, clearImmediate }
+  needsStandIns = false
 }
 
 /**
@@ -63,10 +81,21 @@ export async function pinRealTimers(): Promise<void> {
       'createNode needs real timers, but they are faked, for example by vi.useFakeTimers(), jest.useFakeTimers() or mock.timers.enable(). ' +
         'Use createTestCluster from glyn-node/testing, which has its own clock, or start the node before you fake the timers.',
     )
-  if (!areNative(timersModule)) return
-  const { setTimeout, clearTimeout, setImmediate, clearImmediate } = timersModule
-  timers = { setTimeout, clearTimeout, setImmediate, clearImmediate }
+  pinNativeTimers()
 }
+
+let lastCheck: (Partial<TimerFunctions> & { readonly areFaked: boolean }) | undefined
+
+/** Whether a test has replaced the global timers. It is cheap enough for every request. */
+export function areTimersFaked(): boolean {
+  if (lastCheck?.setTimeout !== setTimeout || lastCheck.setImmediate !== setImmediate)
+    lastCheck = { setTimeout, setImmediate, areFaked: !areNative(globalThis) }
+  return lastCheck.areFaked
+}
+
+/** Ends the message of a client's timeout. No socket works while `process.nextTick` is faked. */
+export const fakeTimersHint = (): string =>
+  areTimersFaked() ? '. The timers of this process are faked: a client needs the real process.nextTick' : ''
 
 /**
  * Runs `close`. A fake `clearTimeout` ignores real timers, so those of libp2p would keep the process alive after the node has closed.
