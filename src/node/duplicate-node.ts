@@ -52,12 +52,13 @@ export async function refuseDuplicate(
   )
 }
 
-/** Tries each bootstrap address until this node or another member has answered there. It never stops the node. */
+/** Tries each host of the bootstrap addresses until this node or another member has answered there. It never stops the node. */
 export function watchForDuplicate(mesh: Libp2pMesh, options: CompleteNodeOptions, clock: Clock): Mesh {
   const { log } = options
   const stopping = new AbortController()
   const { signal } = stopping
   const search = { ...searchOf(options, mesh.peerId), own: mesh, limits: runningLimits, clock, signal }
+  const cleared = new Set<string>()
   let found: string | undefined
 
   async function watch(): Promise<void> {
@@ -65,7 +66,12 @@ export function watchForDuplicate(mesh: Libp2pMesh, options: CompleteNodeOptions
       await pause(clock, backoffMs(round, backoff), signal)
       if (signal.aborted) return
       try {
-        const { duplicates, unanswered } = await findDuplicates({ ...search, addresses })
+        const { duplicates, unanswered, ...answered } = await findDuplicates({
+          ...search,
+          addresses,
+          cleared,
+        })
+        for (const host of answered.cleared) cleared.add(host)
         addresses = [...new Set([...duplicates, ...unanswered])]
         const [address] = duplicates
         if (address !== undefined && address !== found)

@@ -1,7 +1,9 @@
 // A copy of a data directory runs beside its original. Both use real sockets and files.
 import { createHash } from 'node:crypto'
+import dns from 'node:dns/promises'
 import { once } from 'node:events'
 import { cpSync, readdirSync, readFileSync } from 'node:fs'
+import { syncBuiltinESMExports } from 'node:module'
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net'
 import { join } from 'node:path'
 import t, { type Test } from 'tap'
@@ -10,6 +12,7 @@ import { createNode, type NodeOptions } from '../../src/index.ts'
 import { findDuplicates } from '../../src/mesh/libp2p/duplicate-identity.ts'
 import { createEphemeralIdentity, loadOrCreateIdentity } from '../../src/mesh/libp2p/identity.ts'
 import { createLibp2pMesh } from '../../src/mesh/libp2p/libp2p-mesh.ts'
+import { watchForDuplicate } from '../../src/node/duplicate-node.ts'
 import { systemClock } from '../../src/platform/system-clock.ts'
 import { lockDirectory } from '../../src/store/directory-lock.ts'
 import { closedPort } from '../support/closed-port.ts'
@@ -143,12 +146,67 @@ t.test('the probe tells a node from its copy', async t => {
   const search = { ...network, peerId, own: own.mesh, limits, signal: new AbortController().signal }
 
   const addresses = [at(own.port), at(own.port), at(await proxyTo(t, own.port))]
-  t.strictSame(await findDuplicates({ ...search, addresses }), { duplicates: [], unanswered: [] })
+  t.match(await findDuplicates({ ...search, addresses }), {
+    duplicates: [],
+    unanswered: [],
+    cleared: { length: 2 },
+  })
+
+  t.strictSame(
+    await findDuplicates({ ...search, addresses: [at(own.port), at(copy.port)] }),
+    { duplicates: [at(copy.port)], unanswered: [], cleared: [at(own.port)] },
+    'beside a copy, its own host is cleared',
+  )
 
   const rotating = { ...search, own: undefined, secret: secretOf('b'), nextSecret: secretOf('a') }
   t.strictSame(
     await findDuplicates({ ...rotating, addresses: [at(copy.port)] }),
-    { duplicates: [at(copy.port)], unanswered: [] },
+    { duplicates: [at(copy.port)], unanswered: [], cleared: [] },
     'also during a rotation of the secret',
   )
 })
+
+t.test(
+  'the search dials a host that has answered only once, and continues with the others of its name',
+  async t => {
+    const network = { scope: 'copies', secret: secretOf('a'), clock: systemClock }
+    async function listen(address: string, { privateKey }) {
+      const mesh = await createLibp2pMesh({ ...network, privateKey, listen: [address] })
+      await mesh.start()
+      t.teardown(() => mesh.stop())
+      return mesh
+    }
+    const identity = await createEphemeralIdentity()
+    const own = await listen(at(0), identity)
+    const port = await closedPort()
+    const member = await listen(at(port), await createEphemeralIdentity())
+    let probes = 0
+    member.libp2p.addEventListener('connection:open', () => (probes += 1))
+    let rounds = 0
+    const { lookup } = dns
+    dns.lookup = async () => {
+      rounds += 1
+      return ['127.0.0.1', '127.0.0.2'].map(address => ({ address, family: 4 }))
+    }
+    syncBuiltinESMExports()
+    t.teardown(() => {
+      dns.lookup = lookup
+      syncBuiltinESMExports()
+    })
+
+    // This shortens the pauses between the rounds. The probe's own limits are counted in ticks.
+    const clock = { ...systemClock, after: (ms, action) => systemClock.after(ms >= 3000 ? 10 : ms, action) }
+    const options = { ...network, bootstrap: [`/dns4/nodes.test/tcp/${port}`], log: silentLog }
+    const watched = watchForDuplicate(own, options, clock)
+    t.teardown(() => watched.stop())
+    await eventually(() => rounds > 3, 'several rounds have passed', 90_000)
+    t.equal(probes, 1)
+    await listen(`/ip4/127.0.0.2/tcp/${port}`, identity)
+    await eventually(
+      () => watched.duplicateAddress() !== undefined,
+      'a copy at the other host is found',
+      90_000,
+    )
+    t.equal(probes, 1)
+  },
+)

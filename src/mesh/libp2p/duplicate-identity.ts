@@ -16,6 +16,8 @@ const acceptMsMax = 5000
 export interface DuplicateSearch extends Pick<Libp2pMeshInit, 'scope' | 'secret' | 'nextSecret'> {
   readonly peerId: string
   readonly addresses: readonly string[]
+  /** The hosts that have answered as no copy before. They are not dialled again. */
+  readonly cleared?: ReadonlySet<string>
   /** The mesh of this node. Undefined before it listens. */
   readonly own: Libp2pMesh | undefined
   /** How long a host may take to accept the connection, and how long to complete the handshake as well. */
@@ -29,25 +31,41 @@ export interface SearchResult {
   readonly duplicates: readonly string[]
   /** The addresses with a host that did not complete a handshake. */
   readonly unanswered: readonly string[]
+  /** The hosts that have answered as this node or as another peer. */
+  readonly cleared: readonly string[]
+}
+
+interface Round extends Omit<SearchResult, 'duplicates'> {
+  /** The hosts of which at least one is a copy, each with the address that names it. */
+  readonly suspects: ReadonlyMap<string, string>
 }
 
 export async function findDuplicates(search: DuplicateSearch): Promise<SearchResult> {
-  const found = await probeAll(search)
-  if (search.own === undefined || found.duplicates.length <= 1) return found
-  // The count does not show which of the addresses lead to this node.
-  const duplicates: string[] = []
-  for (const address of found.duplicates)
-    duplicates.push(...(await probeAll({ ...search, addresses: [address] })).duplicates)
-  return { ...found, duplicates }
+  const { suspects, ...found } = await probeAll(search)
+  const cleared = [...found.cleared]
+  const duplicates = new Set<string>()
+  const unanswered = new Set(found.unanswered)
+  // The count does not show which of several hosts lead to this node.
+  const isCertain = search.own === undefined || suspects.size === 1
+  for (const [host, address] of suspects) {
+    const alone = isCertain ? undefined : await probeAll({ ...search, addresses: [host] })
+    if (alone === undefined || alone.suspects.size > 0) duplicates.add(address)
+    else if (alone.cleared.length > 0) cleared.push(host)
+    else unanswered.add(address)
+  }
+  return { duplicates: [...duplicates], unanswered: [...unanswered], cleared }
 }
 
-async function probeAll(search: DuplicateSearch): Promise<SearchResult> {
-  const { peerId, addresses, own, limits, clock, signal, ...network } = search
+async function probeAll(search: DuplicateSearch): Promise<Round> {
+  const { peerId, addresses, cleared, own, limits, clock, signal, ...network } = search
   const { privateKey } = await createEphemeralIdentity()
   const probe = await createLibp2pMesh({ ...network, privateKey, clock, listen: [], mode: 'client' })
   const unanswered = new Set(addresses)
-  /** The connections to a peer with this node's identity, and their addresses. Two addresses can share one. */
-  const matches = new Map<Connection, string>()
+  /** The connections to a peer with this node's identity. Two addresses can share one. */
+  const matches = new Set<Connection>()
+  /** The hosts of those connections, and their addresses. */
+  const matchingHosts = new Map<string, string>()
+  const answeredHosts = new Set<string>()
   let handshakes = 0
   let accepted = 0
 
@@ -75,8 +93,12 @@ async function probeAll(search: DuplicateSearch): Promise<SearchResult> {
   async function check(address: string): Promise<void> {
     const hosts = await probe.resolve(withoutPeerId(address))
     const checkHost = async (host: string): Promise<void> => {
+      if (cleared?.has(host) === true) return
       const connection = await open(host, network.nextSecret === undefined ? 1 : 2)
-      if (connection.remotePeer.toString() === peerId) matches.set(connection, address)
+      answeredHosts.add(host)
+      if (connection.remotePeer.toString() !== peerId) return
+      matches.add(connection)
+      matchingHosts.set(host, address)
     }
     const results = await Promise.allSettled(hosts.map(checkHost))
     if (results.every(({ status }) => status === 'fulfilled')) unanswered.delete(address)
@@ -96,9 +118,11 @@ async function probeAll(search: DuplicateSearch): Promise<SearchResult> {
     await waitWhile(ms => !isDone && ms < (handshakes > 0 ? limits.handshakeMs : limits.answerMs))
     if (own !== undefined) await waitWhile(ms => accepted < matches.size && ms < acceptMsMax)
     signal.throwIfAborted()
+    const suspects = new Map(accepted < matches.size ? matchingHosts : [])
     return {
-      duplicates: accepted < matches.size ? [...new Set(matches.values())] : [],
+      suspects,
       unanswered: [...unanswered],
+      cleared: [...answeredHosts].filter(host => !suspects.has(host)),
     }
   } finally {
     own?.libp2p.removeEventListener('connection:open', countAccepted)

@@ -3,7 +3,7 @@ import { lookup } from 'node:dns/promises'
 import type { PrivateKey } from '@libp2p/interface'
 import { peerIdFromPrivateKey, peerIdFromString } from '@libp2p/peer-id'
 import { multiaddr } from '@multiformats/multiaddr'
-import type { Clock, Random } from '../../core/clock.ts'
+import type { Cancel, Clock, Random } from '../../core/clock.ts'
 import { GlynError, messageOf } from '../../core/errors.ts'
 import { hasDependencyText, readDependencyText } from '../../core/foreign-texts/dependencies.ts'
 import { type Log, silentLog } from '../../core/log.ts'
@@ -17,6 +17,7 @@ import { checkFrameSize } from '../size-checks.ts'
 import { stoppableMesh } from '../stoppable-mesh.ts'
 import { createDhtRecords } from './dht-records.ts'
 import { explainDialFailure } from './dial-failure.ts'
+import { forgetStrangers } from './forget-strangers.ts'
 import { createGate } from './gate.ts'
 import { createGossip, createGossipWatchdog } from './gossip.ts'
 import { createHandshakes } from './handshakes.ts'
@@ -105,6 +106,7 @@ async function assembleMesh(init: Libp2pMeshInit): Promise<Libp2pMesh> {
   let phase: 'new' | 'running' | 'stopped' = 'new'
   let framesDropped = 0
   let hangUps = 0
+  let stopForgetting: Cancel | undefined
 
   const links = createLinks({
     libp2p,
@@ -225,11 +227,20 @@ async function assembleMesh(init: Libp2pMeshInit): Promise<Libp2pMesh> {
       gossip.start()
       dialling.start()
       watchdog.start()
+      // A client has no list of members here, and no stranger can dial it.
+      if (mode === 'node')
+        stopForgetting = forgetStrangers({
+          libp2p,
+          clock,
+          log,
+          isMember: peer => dialling.member(peer) !== undefined,
+        })
     },
     stop: async () => {
       if (phase === 'stopped') return
       phase = 'stopped'
       watchdog.stop()
+      stopForgetting?.()
       dialling.stop()
       links.stop()
       wiring.stop()
