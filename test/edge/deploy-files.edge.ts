@@ -116,27 +116,43 @@ for (const name of ['compose.yaml', 'compose-postgres.yaml'])
     await t.resolves(container.run(container.healthCheck))
   })
 
-t.test('the sample runs in glyn-node.service, and glyn-node-backup.service backs it up', async t => {
-  const [unit, backup] = ['glyn-node.service', 'glyn-node-backup.service'].map(readDeployed)
-  const commandOf = (text: string) => linesAfter('ExecStart=', text)[0].split(' ')
-  const machine = createMachine(
-    t,
-    variablesOf([...linesAfter('Environment=', unit), /echo '(.*)' > /.exec(unit)[1]]),
-  )
-  symlinkSync(executable, machine.local('/usr/local/bin/glyn-node'))
-  const [, key, settings] = /swarm\.key (\S+); cp -r config (\S+)/.exec(unit)
-  cpSync(swarmKey, machine.local(key))
-  cpSync(join(repository, 'config'), machine.local(join(settings, 'config')), { recursive: true })
-  await machine.start(commandOf(unit))
-  await checkSample(t, machine)
+t.test(
+  'the sample runs in glyn-node.service, and is restored from the file of glyn-node-backup.service',
+  async t => {
+    const [unit, backup] = ['glyn-node.service', 'glyn-node-backup.service'].map(readDeployed)
+    const commandOf = (text: string) => linesAfter('ExecStart=', text)[0].split(' ')
+    const machine = createMachine(
+      t,
+      variablesOf([...linesAfter('Environment=', unit), /echo '(.*)' > /.exec(unit)[1]]),
+    )
+    symlinkSync(executable, machine.local('/usr/local/bin/glyn-node'))
+    const [, key, settings] = /swarm\.key (\S+); cp -r config (\S+)/.exec(unit)
+    cpSync(swarmKey, machine.local(key))
+    cpSync(join(repository, 'config'), machine.local(join(settings, 'config')), { recursive: true })
+    await machine.start(commandOf(unit))
+    await checkSample(t, machine)
 
-  const { GLYN_DATA_DIR } = variablesOf(linesAfter('Environment=', backup))
-  t.equal(machine.local(GLYN_DATA_DIR), machine.dataDir)
-  const writable = machine.local(linesAfter('ReadWritePaths=', backup)[0])
-  mkdirSync(writable, { recursive: true })
-  await machine.run(commandOf(backup))
-  t.equal(readdirSync(writable).length, 1)
-})
+    const { GLYN_DATA_DIR } = variablesOf(linesAfter('Environment=', backup))
+    t.equal(machine.local(GLYN_DATA_DIR), machine.dataDir)
+    const writable = machine.local(linesAfter('ReadWritePaths=', backup)[0])
+    mkdirSync(writable, { recursive: true })
+    await machine.run(commandOf(backup))
+    t.equal(readdirSync(writable).length, 1)
+
+    const [, HOME] = /--home-dir (\S+)/.exec(unit)
+    const replacement = createMachine(t, { ...variablesOf(linesAfter('Environment=', unit)), HOME })
+    mkdirSync(replacement.dataDir, { recursive: true, mode: 0o700 })
+    const file = replacement.local('/var/bank.backup')
+    cpSync(join(writable, readdirSync(writable)[0]), file)
+    symlinkSync(executable, replacement.local('/usr/local/bin/glyn-node'))
+    const { stdout } = await replacement.run(['glyn-node', 'restore', file, '--data-dir', HOME])
+    t.match(stdout, '2 events')
+    t.ok(
+      readdirSync(replacement.dataDir).includes('.cache'),
+      'the data directory is also the home of its user',
+    )
+  },
+)
 
 t.test('systemd accepts the units and glyn-node-backup.timer', async t => {
   const cwd = join(repository, 'deploy')

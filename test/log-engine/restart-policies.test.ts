@@ -4,6 +4,7 @@ import t from 'tap'
 import { parse, parseAllDocuments } from 'yaml'
 import { reportFailure } from '../../src/cli/output/report-failure.ts'
 import { removedError } from '../../src/cluster/members/removed-peers.ts'
+import { GlynError } from '../../src/core/errors.ts'
 import { createMemoryIo } from '../support/memory-io.ts'
 
 const folder = new URL('../../deploy/', import.meta.url)
@@ -46,4 +47,17 @@ t.test('every file that runs nodes restarts one that was removed for its silence
 
 t.test('systemd does not restart a node that an operator has removed', async t => {
   t.strictSame(restarts('glyn-node.service', await exitCode(false)), [false])
+})
+
+t.test('systemd keeps restarting a node whose address is not available yet', async t => {
+  const taken = new GlynError('INVALID_CONFIGURATION', 'cannot listen for HTTP: EADDRNOTAVAIL')
+  const code = await reportFailure(createMemoryIo('.'), taken, { isJson: true, command: 'start' })
+  t.strictSame(restarts('glyn-node.service', code), [true])
+  t.match(read('glyn-node.service'), /^StartLimitIntervalSec=0$/m)
+})
+
+t.test('systemd repeats a backup that has started before its node', async t => {
+  const down = new GlynError('NODE_NOT_RUNNING', 'no node answers')
+  const code = await reportFailure(createMemoryIo('.'), down, { isJson: true, command: 'backup' })
+  t.strictSame(restarts('glyn-node-backup.service', code), [true])
 })

@@ -125,12 +125,16 @@ export async function restoreBackup(
 
 /** Whether a file belongs to the directory lock. */
 const isLockFile = (file: string): boolean => /^lock(-journal|-wal|-shm)?$/.test(file)
+/** The data directory may be the user's home, as under systemd. The executable then has its compile cache there. */
+const cacheFolder = '.cache'
 /** Whether a restore creates a file of this name. */
 const isRestoredFile = (file: string): boolean =>
   /^((glyn|keys)\.db(-wal|-shm|-journal)?|keys\.bin|identity\.key(\..*\.tmp)?)$/.test(file)
 
 async function begin(directory: string, name: string, lock: DirectoryLock): Promise<void> {
-  const found = (await readdir(directory)).filter(file => !isLockFile(file) && !isClutter(file))
+  const found = (await readdir(directory)).filter(
+    file => !isLockFile(file) && !isClutter(file) && file !== cacheFolder,
+  )
   if (found.length > 0 && !found.includes(restoringName) && !isUnused(directory, found, lock)) {
     const text = `${directory} is not empty: it contains ${found.slice(0, 3).join(', ')}. Restore into a new or empty directory`
     throw new GlynError('INVALID_ARGUMENT', text)
