@@ -114,3 +114,20 @@ t.test('a URL that connects without the variables connects in the same way with 
   t.equal(await open('encrypted', trusting, { ...billing, PGSSLKEY: file('stranger.key') }), 'connected')
   t.match(warnings.args(), [[/PGSSLCERT is ignored \(ENOENT/], [/no client certificate is sent/]])
 })
+
+t.test('the advice fits the cause of a refusal', async t => {
+  const trusting = `${verify}&sslrootcert=${ca}`
+  t.match(await open('encrypted', ''), /does not use TLS.*add sslmode=verify-full/)
+  t.match(await open('plain', trusting), /does not allow this user.*check the user and sslmode/)
+  t.match(await open('certified', trusting), /requires a client certificate for this user; check sslcert/)
+  // This spelling reaches the same server, but is not in its certificate.
+  const otherName = await open('encrypted', `${trusting}&host=127.1`)
+  t.match(otherName, /certificate is for another host name/)
+  t.notMatch(otherName, /sslrootcert/)
+
+  for (const ending of ['crt', 'key'])
+    writeFileSync(join(server.folder, 'data', `server.${ending}`), readFileSync(file(`expired.${ending}`)))
+  await server.shutDown()
+  await server.start()
+  t.match(await open('encrypted', trusting), /is not valid at this time; renew it/)
+})

@@ -78,3 +78,11 @@ t.test('the errors of the driver that have no code still have the texts that the
     t.match(toStoreError(new Error(text), 'db'), { code }, text)
   }
 })
+
+t.test('a pooler that requires TLS is not taken for a lost connection', async t => {
+  const refusal = Object.assign(new Error('SSL required'), { code: '08P01', severity: 'FATAL' })
+  t.match(toStoreError(refusal, 'postgres://pooler/bank'), {
+    code: 'INVALID_CONFIGURATION',
+    message: /add sslmode=/,
+  })
+})

@@ -30,6 +30,16 @@ const texts = {
     /^Connection terminated|^Client has encountered a connection error|^Client was closed|read ECONNRESET/,
   ],
   noTls: [/^The server does not support SSL/],
+  /** PostgreSQL uses one code for every refusal by pg_hba.conf, and PgBouncer one for nearly all of its errors. */
+  withoutTls: [
+    /, (?:no encryption|SSL off)$|^SSL (?:connection is )?required|^connection is insecure/,
+    '28000',
+    '08P01',
+  ],
+  withoutClientCertificate: [
+    /^connection requires a valid client certificate|^certificate authentication failed/,
+    '28000',
+  ],
   noPassword: [/^(?:SASL|password must be)|client password must be a string/],
   // libp2p
   dialledSelf: [/dial self/],

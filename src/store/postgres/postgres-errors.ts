@@ -87,6 +87,7 @@ export function toStoreError(error: unknown, location: string): Error {
   const code = codeOf(cause)
   const [, ours, explanation] =
     explainDeniedFunction(cause) ??
+    refusedLogins.find(([text]) => hasDependencyText(cause, text)) ??
     explanations.find(([pattern]) =>
       typeof pattern === 'string' ? code === '' && hasDependencyText(cause, pattern) : pattern.test(code),
     ) ??
@@ -121,6 +122,22 @@ function explainDeniedFunction(error: unknown): Explanation | undefined {
     `the role may not call a required function. Let an administrator run in this database: grant execute on function ${grant}`,
   ]
 }
+
+const clientCertificateAdvice = 'check sslcert and sslkey in the connection string, or PGSSLCERT and PGSSLKEY'
+
+/** These take precedence over the explanation of their code, which also has other causes. */
+const refusedLogins: readonly (readonly [DependencyText, ErrorCode, string])[] = [
+  [
+    'withoutTls',
+    'INVALID_CONFIGURATION',
+    'it refuses this connection, which does not use TLS. If the server requires TLS, add sslmode=verify-full to the connection string. Otherwise check the user, and pg_hba.conf',
+  ],
+  [
+    'withoutClientCertificate',
+    'INVALID_CONFIGURATION',
+    `it requires a client certificate for this user; ${clientCertificateAdvice}`,
+  ],
+]
 
 const unexplained: Explanation = [/^/, 'EVENT_STORE_ERROR', 'PostgreSQL returned an error']
 
@@ -169,14 +186,29 @@ const explanations: readonly Explanation[] = [
     'the server does not support TLS; enable it there, or remove sslmode from the connection string',
   ],
   [
-    /^(DEPTH_ZERO_SELF_SIGNED_CERT|SELF_SIGNED_CERT_IN_CHAIN|UNABLE_TO_|ERR_TLS_|CERT_|HOSTNAME_MISMATCH)/,
+    /^(ERR_TLS_CERT_ALTNAME_INVALID|HOSTNAME_MISMATCH)$/,
     'INVALID_CONFIGURATION',
-    'its certificate is not trusted; specify the certificate authority with sslrootcert=<file> in the connection string, or with PGSSLROOTCERT',
+    'its certificate is for another host name; use one of its names in the connection string, or issue a certificate for this host',
+  ],
+  [
+    /^CERT_(HAS_EXPIRED|NOT_YET_VALID)$/,
+    'INVALID_CONFIGURATION',
+    'its certificate, or that of its certificate authority, is not valid at this time; renew it, or correct the clock of this machine',
+  ],
+  [
+    /^(DEPTH_ZERO_SELF_SIGNED_CERT|SELF_SIGNED_CERT_IN_CHAIN|UNABLE_TO_|CERT_)/,
+    'INVALID_CONFIGURATION',
+    'its certificate is not trusted; sslrootcert=<file> in the connection string, or else PGSSLROOTCERT, must name the certificate authority that issued it',
   ],
   [
     /^ERR_SSL_.*ALERT_(UNKNOWN_CA|.*CERTIFICATE)/,
     'INVALID_CONFIGURATION',
-    'it does not accept the client certificate; check sslcert and sslkey in the connection string, or PGSSLCERT and PGSSLKEY',
+    `it does not accept the client certificate; ${clientCertificateAdvice}`,
+  ],
+  [
+    /^ERR_TLS_|^ERR_SSL_.*(PROTOCOL|ALERT_HANDSHAKE_FAILURE)/,
+    'INVALID_CONFIGURATION',
+    'the TLS handshake failed; check that the server and Node.js have a TLS version and a cipher in common',
   ],
   ['noPassword', 'INVALID_CONFIGURATION', 'it requires a password, and the connection string has none'],
   [
@@ -187,7 +219,7 @@ const explanations: readonly Explanation[] = [
   [
     /^28/,
     'INVALID_CONFIGURATION',
-    'it does not allow this user to connect from this host; check the user in the connection string, and pg_hba.conf',
+    'it does not allow this user to connect from this host; check the user and sslmode in the connection string, and pg_hba.conf',
   ],
   [/^3D000$/, 'INVALID_CONFIGURATION', 'the database does not exist; create it with createdb'],
   [/^53100$/, 'STORE_FULL', 'the disk of the database is full; free disk space there'],
