@@ -9,7 +9,8 @@ import {
   isPermanentFailure,
 } from '../../src/features/archive/locations/object-store.ts'
 import { openObjectStore } from '../../src/features/archive/locations/open-object-store.ts'
-import { growingLog, startArchiver } from '../features/archive/some-archive.ts'
+import { systemClock } from '../../src/platform/system-clock.ts'
+import { growingLog, restored, startArchiver } from '../features/archive/some-archive.ts'
 import { createFolder, runCli } from '../support/memory-io.ts'
 import { type BucketRequest, startFaultyBucket } from './faulty-bucket.ts'
 import { installS3Client } from './install-s3-client.ts'
@@ -69,6 +70,36 @@ t.test('errors name the operation, the object and the remedy', async t => {
   t.match(cold, { message: /cold storage class.*restore-object/ })
 })
 
+t.test('an endpoint that ends with the bucket is explained', async t => {
+  const { bucket, store } = await openBucket(t, '/glyn')
+  bucket.intercept = ({ path, fail }) => /^\/glyn\/./.test(path) && fail(404, 'NoSuchKey')
+  await t.rejects(store.list('', signal), {
+    message: /NoSuchKey.*endpoint must not end with the bucket's name/,
+  })
+})
+
+t.test('a node archives to a service that allows one write per second to a name', async t => {
+  const { bucket, store } = await openBucket(t)
+  let nowMs = 0
+  const writtenAtMs = new Map<string, number>()
+  bucket.intercept = ({ operation, path, fail }) => {
+    if (operation !== 'PUT' && operation !== 'DELETE') return
+    if (nowMs - (writtenAtMs.get(path) ?? -1000) < 1000) fail(429, 'TooManyRequests')
+    else writtenAtMs.set(path, nowMs)
+  }
+  // The service's time passes only while the node pauses, however slow this machine is.
+  const after = (delayMs: number, action: () => void) =>
+    systemClock.after(delayMs, () => {
+      nowMs += delayMs
+      action()
+    })
+  const log = growingLog()
+  log.grow(1, 5)
+  await startArchiver(store, log, { clock: { ...systemClock, after } }).work()
+  t.match(await restored(store), { events: 5 })
+  t.notMatch([...bucket.objects.keys()].join(), 'probe')
+})
+
 t.test('a forbidden deletion differs from a failed one', async t => {
   const { bucket, store } = await openBucket(t)
   const answers = [
@@ -77,6 +108,7 @@ t.test('a forbidden deletion differs from a failed one', async t => {
     [400, 'InvalidRequest', '<Message>Object is WORM protected and cannot be overwritten</Message>', true],
     [403, 'InvalidAccessKeyId', '', false],
     [503, 'SlowDown', '', false],
+    [403, 'RequestThrottled', '', false],
   ] as const
   for (const [status, code, more, expected] of answers) {
     bucket.intercept = ({ fail }) => fail(status, code, more)
@@ -206,6 +238,7 @@ t.test('restore outlasts the faults of a connection', async t => {
     restore('broken-body', 'GET', 1, breakOff),
     restore('broken-listing', 'LIST', 2, breakOff),
     restore('overloaded', 'GET', 4, ({ fail }) => fail(503, 'SlowDown')),
+    restore('throttled', 'GET', 4, ({ fail }) => fail(400, 'ThrottlingException')),
     restore('silent-body', 'GET', 1, sendPart),
     restore('silent-listing', 'LIST', 1, () => {}),
   ])

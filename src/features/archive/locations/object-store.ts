@@ -55,6 +55,7 @@ interface FailureDetails {
   readonly isPermanent?: boolean
   readonly isDeletionForbidden?: boolean
   readonly isCold?: boolean
+  readonly isThrottled?: boolean
 }
 
 const detailsOf = (error: unknown): FailureDetails =>
@@ -75,6 +76,10 @@ export const isDeletionForbidden = (error: unknown): boolean => detailsOf(error)
 /** The object exists, but its storage class does not allow reading it. */
 export const coldObject = failure({ isPermanent: true, isCold: true })
 export const isColdObject = (error: unknown): boolean => detailsOf(error).isCold === true
+
+/** The service refused the call because of its rate. The same call can succeed a moment later. */
+export const throttled = failure({ isThrottled: true })
+export const isThrottled = (error: unknown): boolean => detailsOf(error).isThrottled === true
 
 /** The part of a node's ports that opens locations. Tests replace it. */
 export interface ObjectStoreOpener {

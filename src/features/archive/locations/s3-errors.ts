@@ -2,7 +2,7 @@
 
 import { GlynError } from '../../../core/errors.ts'
 import { hasDependencyText } from '../../../core/foreign-texts/dependencies.ts'
-import { coldObject, deletionForbidden, permanentFailure } from './object-store.ts'
+import { coldObject, deletionForbidden, permanentFailure, throttled } from './object-store.ts'
 
 type Operation = 'ListObjectsV2' | 'PutObject' | 'GetObject' | 'DeleteObject'
 
@@ -30,7 +30,9 @@ const regionErrors = [
   'InvalidRegionName',
 ]
 /** These have a status of 4xx, but a retry can succeed. The SDK renews expired credentials and corrects for clock skew. */
-const transientErrors = ['RequestTimeout', 'ExpiredToken', 'RequestTimeTooSkewed', 'SlowDown', 'BadDigest']
+const transientErrors = ['RequestTimeout', 'ExpiredToken', 'RequestTimeTooSkewed', 'BadDigest']
+/** These come with a status of 400, 403 or 503. With server-side encryption, Amazon S3 passes on those of its key service. */
+const throttlingErrors = /Throttl|^SlowDown|^TooManyRequests|^(Request|Bandwidth)LimitExceeded$/
 
 export const statusOf = (error: unknown): number => (error as S3Error).$metadata?.httpStatusCode ?? 0
 
@@ -60,7 +62,7 @@ function forbidsDeletion(error: S3Error): boolean {
 
 function isPermanent(error: S3Error): boolean {
   const status = statusOf(error)
-  if (transientErrors.includes(error.name) || [408, 409, 429].includes(status)) return false
+  if (transientErrors.includes(error.name) || [408, 409].includes(status)) return false
   const isUntrusted = /CERT|UNABLE_TO_VERIFY/.test(error.code ?? '')
   return (
     (status >= 300 && status < 500) || status === 501 || isUntrusted || credentialErrors.includes(error.name)
@@ -74,6 +76,9 @@ function adviceFor(operation: Operation, error: S3Error): string | null {
   if (credentialErrors.includes(error.name))
     return 'Check the credentials: AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, the profile or the role.'
   if (error.name === 'NoSuchBucket') return 'Check the name of the bucket, or create it.'
+  // The service took the second bucket name in the path for a key.
+  if (operation === 'ListObjectsV2' && error.name === 'NoSuchKey')
+    return "The endpoint must not end with the bucket's name. Remove that from ?endpoint= or AWS_ENDPOINT_URL."
   if (isWrongRegion(error)) {
     const region = regionNamedBy(error)
     return `${region === undefined ? '' : `The bucket is in region ${region}. `}Check ?endpoint= and ?region= in the location.`
@@ -96,6 +101,7 @@ export function describeS3Error(operation: Operation, object: string, cause: unk
   const shown = reason.replace(/[\p{Cc}\s]+/gu, ' ')
   const message = `${operation} ${object}: ${shown}${status === 0 ? '' : `, status ${status}`}${advice === null ? '' : `. ${advice}`}`
   if (error.name === 'InvalidObjectState') return coldObject(message, cause)
+  if (status === 429 || throttlingErrors.test(error.name)) return throttled(message, cause)
   if (operation === 'DeleteObject' && forbidsDeletion(error)) return deletionForbidden(message, cause)
   return isPermanent(error)
     ? permanentFailure(message, cause)
