@@ -75,6 +75,8 @@ interface WireAnswer {
   readonly number: number
   readonly record: Uint8Array | undefined
   readonly error: string | undefined
+  /** The id of each event's key, or an empty string. Releases before 0.12.0 neither send nor read them. */
+  readonly keys?: readonly string[]
 }
 
 function toWire(answer: AppendAnswer): WireAnswer {
@@ -86,7 +88,14 @@ function toWire(answer: AppendAnswer): WireAnswer {
     case 'conflict':
       return { ...wire, number: answer.sequence }
     case 'duplicate':
-      return { ...wire, number: answer.events[0]?.index ?? 0, record: encodeEvents(answer.events) }
+      return {
+        ...wire,
+        number: answer.events[0]?.index ?? 0,
+        record: encodeEvents(answer.events),
+        keys: answer.events.some(({ key }) => key !== undefined)
+          ? answer.events.map(({ key = '' }) => key)
+          : [],
+      }
     case 'failed':
       return { ...wire, error: JSON.stringify(toPeerBody(answer.error)) }
   }
@@ -128,18 +137,19 @@ const overloaded: WireAnswer = toWire({
   error: new GlynError('OVERLOADED', 'the append results are too large for one frame'),
 })
 
-function writeAnswer({ kind, number, record, error }: WireAnswer, pbf: PbfWriter): void {
+function writeAnswer({ kind, number, record, error, keys = [] }: WireAnswer, pbf: PbfWriter): void {
   pbf.writeVarintField(1, kind)
   pbf.writeVarintField(2, number)
   if (record !== undefined) pbf.writeBytesField(3, record)
   if (error !== undefined) pbf.writeStringField(4, error)
+  for (const key of keys) pbf.writeStringField(5, key)
 }
 
 function readAnswer(pbf: PbfReader, partition: number): AppendAnswer {
   const end = pbf.readVarint() + pbf.pos
-  const draft = { kind: 0, number: 0, record: undefined as Uint8Array | undefined, error: '' }
+  const draft: AnswerDraft = { kind: 0, number: 0, record: undefined, error: '', keys: [] }
   pbf.readFields(readAnswerField, draft, end)
-  const { number, record, error } = draft
+  const { number, record, error, keys } = draft
   switch (kinds[draft.kind - 1]) {
     case 'appended':
       return { type: 'appended', index: number }
@@ -148,7 +158,10 @@ function readAnswer(pbf: PbfReader, partition: number): AppendAnswer {
     case 'duplicate': {
       const events =
         record === undefined ? [] : toStoredEvents(decodeRecord(record), { partition, index: number })
-      return { type: 'duplicate', events }
+      return {
+        type: 'duplicate',
+        events: events.map((event, at) => (keys[at] ? { ...event, key: keys[at] } : event)),
+      }
     }
     case 'failed':
       return { type: 'failed', error: fromErrorBody(fromPeerBody(JSON.parse(error) as PeerErrorBody)) }
@@ -165,6 +178,7 @@ interface AnswerDraft {
   number: number
   record: Uint8Array | undefined
   error: string
+  keys: string[]
 }
 
 function readAnswerField(tag: number, draft: AnswerDraft, pbf: PbfReader): void {
@@ -172,4 +186,5 @@ function readAnswerField(tag: number, draft: AnswerDraft, pbf: PbfReader): void 
   else if (tag === 2) draft.number = pbf.readVarint()
   else if (tag === 3) draft.record = pbf.readBytes()
   else if (tag === 4) draft.error = pbf.readString()
+  else if (tag === 5) draft.keys.push(pbf.readString())
 }

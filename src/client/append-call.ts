@@ -90,6 +90,12 @@ function toResult(body: ResultBody): GivenAppendResult {
     case 'conflict':
       return body
     case 'duplicate':
-      return { type: 'duplicate', events: body.events.map(toStoredEvent) }
+      return {
+        type: 'duplicate',
+        events: body.events.map((event, offset) => ({
+          ...toStoredEvent(event, offset),
+          ...(event.key !== undefined && { key: event.key }),
+        })),
+      }
   }
 }

@@ -25,6 +25,9 @@ Examples:
   $ glyn-node import events.ndjson
   $ gunzip < events.ndjson.gz | glyn-node import -
 
+  # Also forget and delete what the old cluster has since the previous export
+  $ glyn-node import later.ndjson --apply-erasures
+
   # Write to PostgreSQL directly, before nodes use it
   $ glyn-node import events.ndjson --store postgres://db/bank
 
@@ -59,6 +62,10 @@ export function createImportCommand({ io }: CommandContext): Command {
     .description('Imports an export, or your own records, into a running cluster.')
     .argument('<file>', 'the file to read, or - for stdin')
     .option('--check', 'only verify the file; with --records, fail if it does not match config/aggregates')
+    .option(
+      '--apply-erasures',
+      'permanently erase and delete the data from earlier imports that the file erases or deletes',
+    )
     .option('--records', 'read CSV or JSON records instead of an export; each row becomes one past event')
     .option('--type <type>', 'with --records: the aggregate type, if no column has it')
     .option('--event <event>', 'with --records: the event type, if no column has it')
@@ -115,6 +122,11 @@ export function createImportCommand({ io }: CommandContext): Command {
         'INVALID_ARGUMENT',
         `${flags.dialect === undefined ? '--no-quoting' : '--dialect'} needs --records, because only records are read from a table.`,
       )
+    if (flags.applyErasures === true && (flags.records ?? flags.check) === true)
+      throw new GlynError(
+        'INVALID_ARGUMENT',
+        `--apply-erasures has no effect with ${flags.records === true ? '--records' : '--check'}. Remove one of them.`,
+      )
     if (flags.records === true) return await importRecords(io, flags, input, timeoutMs)
     await untilStopped(io, resumeAdvice, async signal => {
       const types = new Set<string>()
@@ -131,7 +143,12 @@ export function createImportCommand({ io }: CommandContext): Command {
       }
       const fill = async (target: ImportTarget): Promise<void> => {
         const summary = await withBar(io, input, 'importing', onProgress =>
-          runImport(input.open(), input.name, target, { signal, timeoutMs, onProgress }),
+          runImport(input.open(), input.name, target, {
+            signal,
+            timeoutMs,
+            onProgress,
+            applyErasures: flags.applyErasures,
+          }),
         )
         await printSummary(io, flags, input.name, summary)
       }
@@ -177,10 +194,12 @@ async function printContents(
 
 async function printSummary(io: Io, flags: ImportFlags, name: string, summary: ImportSummary): Promise<void> {
   if (flags.json === true) return await writeJson(io.stdout, { file: name, ...summary })
-  const { events, commands, appended, there, hash } = summary
+  const { events, commands, appended, there, erased, deleted, hash } = summary
   const before = there === 0 ? '' : `; ${there} were already imported`
   const lines = [
     `${counted(events, 'event')} of ${counted(commands, 'command')} from ${name}: ${counted(appended, 'command')} written${before}`,
+    ...(erased === 0 ? [] : [`erased the personal data of ${counted(erased, 'aggregate')}`]),
+    ...(deleted === 0 ? [] : [`deleted ${counted(deleted, 'aggregate')}`]),
     `hash   ${hash}`,
   ]
   await writeLine(io.stdout, lines.join('\n'))

@@ -23,6 +23,7 @@ import { databaseOf, parseDialect } from './table-dialects.ts'
 
 export interface ImportFlags extends StoreFlags {
   readonly check?: boolean
+  readonly applyErasures?: boolean
   readonly records?: boolean
   readonly type?: string
   readonly event?: string

@@ -137,6 +137,9 @@ export const isOwnEvent = (type: string): boolean =>
 /** The id prefix of commands that notify an aggregate of a destroyed key. The key's id follows it. */
 export const forgetIdPrefix = `${ownIdPrefix}forget:`
 
+/** With the id of a key after it, this prefix stands for the subject of that key in `forget`. */
+export const keySubjectPrefix = `${ownIdPrefix}key/`
+
 /**
  * Returns true for commands that nodes derive from a log: those of process managers and timers, reservations of unique
  * values, and handler checkpoints. All other commands originate from users.

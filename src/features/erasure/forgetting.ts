@@ -3,6 +3,7 @@
 import type { ForgetOptions, KeysReport, MemberMemory } from '../../api/history/erasure-reports.ts'
 import type { CallOptions, MemberMethod } from '../../cluster/member-calls.ts'
 import { checkName } from '../../core/aggregate/names.ts'
+import { isSystemType, keySubjectPrefix } from '../../core/aggregate/system-types.ts'
 import type { Clock } from '../../core/clock.ts'
 import { GlynError, messageOf } from '../../core/errors.ts'
 import { referenceOf } from '../../store/event-cipher.ts'
@@ -63,6 +64,8 @@ function keepConfirmation(confirmed: Map<string, MemberMemory>, answer: MemberMe
 const isUnknownSubject = (known: readonly MemberMemory[]): boolean =>
   known.every(({ state, keys }) => state !== 'forgotten' && (keys ?? 0) === 0)
 
+const isByKey = (subject: string): boolean => subject.startsWith(keySubjectPrefix)
+
 const answerCount = (known: readonly MemberMemory[]): number =>
   known.filter(({ state }) => state !== 'unknown').length
 
@@ -115,6 +118,18 @@ export function createForgetting(
     }
   }
 
+  /** An import knows a subject only by one of its keys. */
+  async function referenceOfKey(subject: string): Promise<string> {
+    const id = subject.slice(keySubjectPrefix.length)
+    if (store.find(id) === undefined) await exchange.fetch(id)
+    const key = store.find(id)
+    if (key !== undefined && !isSystemType(key.aggregate.type)) return key.subject
+    throw new GlynError(
+      'ENTITY_NOT_FOUND',
+      `no member that answered has the key ${JSON.stringify(id)} of a subject. Check the id`,
+    )
+  }
+
   const report = (subject: string, reference: string, found: readonly MemberMemory[]): KeysReport => ({
     subject,
     reference,
@@ -134,12 +149,12 @@ export function createForgetting(
   return {
     async status(subject, options) {
       checkName('subject', subject)
-      const reference = referenceOf(scope, subject)
+      const reference = isByKey(subject) ? await referenceOfKey(subject) : referenceOf(scope, subject)
       return report(subject, reference, await askAll(statusMethod, reference, options))
     },
     async forget(subject, { timeoutMs, force = false, signal }) {
       checkName('subject', subject)
-      const reference = referenceOf(scope, subject)
+      const reference = isByKey(subject) ? await referenceOfKey(subject) : referenceOf(scope, subject)
       const deadline = clock.now() + timeoutMs
       const leftMs = (): number => Math.max(1, deadline - clock.now())
       if (!force) {

@@ -3,9 +3,9 @@
 
 import { aggregateName } from '../../core/aggregate/aggregate-name.ts'
 import type { Metadata } from '../../core/aggregate/command.ts'
-import type { EventEnvelope } from '../../core/events/event.ts'
 import { parseToken, tokenOf } from '../../core/history/token.ts'
 import { parseEnvelope } from '../../core/json/json.ts'
+import type { EventReference, ExportedEvent } from './erasure-notices.ts'
 import { type ControlName, controlNames, type ExportFormat, type Fields } from './export-format.ts'
 
 /** The `sequence` extension requires strings that sort in numeric order. */
@@ -33,6 +33,8 @@ interface CloudEvent {
   readonly logposition: string
   /** A JSON string, because attributes cannot hold objects. */
   readonly metadata: string
+  /** `firstErased`, as a JSON string. */
+  readonly firsterased?: string
   readonly data: unknown
 }
 
@@ -63,7 +65,7 @@ export function cloudEventsLines(source: string): ExportFormat {
 export const controlPrefix = (name: ControlName): string =>
   `{"specversion":"1.0","type":"${controlTypePrefix}${name}",`
 
-function toCloudEvent(event: EventEnvelope, source: string): CloudEvent {
+function toCloudEvent(event: ExportedEvent, source: string): CloudEvent {
   const { id, aggregate, sequence, position, type, version, data, metadata, commandId, time } = event
   return {
     specversion: '1.0',
@@ -80,6 +82,9 @@ function toCloudEvent(event: EventEnvelope, source: string): CloudEvent {
     commandid: commandId,
     logposition: tokenOf(position),
     metadata: withoutControls(JSON.stringify(metadata)),
+    ...(event.firstErased !== undefined && {
+      firsterased: withoutControls(JSON.stringify(event.firstErased)),
+    }),
     data,
   }
 }
@@ -91,7 +96,7 @@ const withoutControls = (json: string): string =>
     character => `\\u${character.charCodeAt(0).toString(16).padStart(4, '0')}`,
   )
 
-function fromCloudEvent(event: Partial<CloudEvent>): EventEnvelope {
+function fromCloudEvent(event: Partial<CloudEvent>): ExportedEvent {
   if (event.specversion !== '1.0')
     throw new Error(`specversion is ${String(event.specversion)}; allowed: 1.0`)
   const { id, aggregatetype = '', aggregateid = '', sequence, logposition = '', type = '' } = event
@@ -108,5 +113,8 @@ function fromCloudEvent(event: Partial<CloudEvent>): EventEnvelope {
     metadata: JSON.parse(metadata ?? '{}') as Metadata,
     commandId: commandid,
     time,
+    ...(event.firsterased !== undefined && {
+      firstErased: JSON.parse(event.firsterased) as EventReference | null,
+    }),
   }
 }

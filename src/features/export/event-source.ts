@@ -6,6 +6,7 @@ import type { EventEnvelope } from '../../core/events/event.ts'
 import type { Positions } from '../../core/history/position.ts'
 import { parseToken } from '../../core/history/token.ts'
 import { levelForStamps, levelOf } from '../../core/level.ts'
+import type { LoadEvents } from './erasure-notices.ts'
 
 export interface EventSource {
   /** Identifies the history that the positions refer to. */
@@ -33,6 +34,8 @@ export interface EventSource {
     readonly types: readonly string[] | null
     readonly signal: AbortSignal
   }): AsyncIterable<EventEnvelope> & { token?(): string }
+  /** A source without keys omits it. */
+  readonly loadEvents?: LoadEvents
   /** Describes what was left out and why. The list is complete only after all events were read. */
   remarks(): readonly string[]
 }
@@ -41,7 +44,7 @@ type ReadOptions = Parameters<EventSource['events']>[0]
 
 /** Reads from a running node, in this process or through its control server. */
 export async function runningSource(
-  node: Pick<NodeApi, 'status' | 'heads' | 'subscribe'>,
+  node: Pick<NodeApi, 'status' | 'heads' | 'subscribe' | 'loadEvents'>,
   { upcast = false, order }: Pick<SubscribeOptions, 'upcast' | 'order'> = {},
 ): Promise<EventSource> {
   const { cluster, members } = await node.status()
@@ -79,6 +82,7 @@ export async function runningSource(
     isCausal,
     ...(order === 'cluster' ? { order } : {}),
     events: isCausal && order === undefined ? readToClosedEnd : options => subscribe(options, after),
+    loadEvents: ({ aggregate: { type, id } }, range) => node.loadEvents(type, id, range),
     remarks: () => [],
   }
 }

@@ -7,10 +7,11 @@
 // to that sequence can only be duplicates or conflicts.
 import { LRUCache } from 'lru-cache'
 import type { GivenAppend, GivenAppendResult } from '../../api/node-api.ts'
-import { type Forgotten, forgottenEventType, withoutOwnMetadata } from '../../core/aggregate/system-types.ts'
+import { removedEventType, withoutOwnMetadata } from '../../core/aggregate/system-types.ts'
 import type { EventEnvelope } from '../../core/events/event.ts'
 import { hashOfEvent } from '../../store/content-hash.ts'
 import { toExactEnvelope } from '../../store/event-envelope.ts'
+import { forgottenIn } from './erasure-notices.ts'
 
 export interface ImportCommand {
   readonly events: readonly EventEnvelope[]
@@ -49,7 +50,7 @@ export interface ImportWriter {
 }
 
 /** No aggregate reaches this sequence. */
-const probeSequence = Number.MAX_SAFE_INTEGER - 1
+export const probeSequence = Number.MAX_SAFE_INTEGER - 1
 /** The number of aggregates whose last sequence is cached. Others are probed. */
 const cachedSequencesMax = 100_000
 
@@ -177,7 +178,10 @@ function conflictOf({ events, line }: ImportCommand, result: GivenAppendResult |
     stored.length === events.length &&
     events.every((event, index) => {
       const other = stored[index]
-      return other !== undefined && (isSameEvent(other, event) || isForgotten(other, event))
+      return (
+        other !== undefined &&
+        (isSameEvent(other, event) || isSameButErased(other, event) || isSameRemoval(other, event))
+      )
     })
   return isSame ? null : { ...conflict, found: null }
 }
@@ -192,8 +196,16 @@ function isSameEvent(stored: EventEnvelope, event: EventEnvelope): boolean {
   return hashOfEvent({ ...stored, metadata }) === hashOfEvent(event)
 }
 
-/** Whether the store has this event, but its subject has since been erased. It then counts as already imported. */
-const isForgotten = (stored: EventEnvelope, { sequence, type }: EventEnvelope): boolean =>
-  stored.type === forgottenEventType &&
-  stored.sequence === sequence &&
-  (stored.data as Forgotten).type === type
+/**
+ * Whether the store or the file has erased this event, or both have its notice. It then counts as already imported.
+ * `import-erasures.ts` deals with data that is readable only in the store.
+ */
+function isSameButErased(stored: EventEnvelope, event: EventEnvelope): boolean {
+  const [here, there] = [stored, event].map(forgottenIn)
+  if (here === undefined && there === undefined) return false
+  return stored.sequence === event.sequence && (here ?? stored).type === (there ?? event).type
+}
+
+/** The store's own retention may have ended the aggregate too, at another time. */
+const isSameRemoval = (stored: EventEnvelope, event: EventEnvelope): boolean =>
+  stored.type === removedEventType && hashOfEvent({ ...stored, time: event.time }) === hashOfEvent(event)

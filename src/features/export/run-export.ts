@@ -14,6 +14,7 @@ import { toFileError } from '../../machine/file-error.ts'
 import { refuseForeignPart } from '../../machine/partial-file.ts'
 import { type DirectoryLock, lockDirectory } from '../../store/directory-lock.ts'
 import { syncDirectory } from '../../store/sync-directory.ts'
+import { isNotice, withFirstErased } from './erasure-notices.ts'
 import { createProgressMeter, type EventSource } from './event-source.ts'
 import type { ExportFormat, ExportFormatName } from './export-format.ts'
 import { createExportFormat, exportPrefixes } from './export-formats.ts'
@@ -174,9 +175,11 @@ async function write(
   // The positions in the file have no global-order suffix, so a resumed export continues from the bare positions.
   const from = `${formatToken(progress.positions)}${found === null ? orderOf(options.from) : ''}`
   let count = 0
+  // An export of the whole history contains the erased events themselves.
+  const load = header.from === '' ? undefined : source.loadEvents
   const events = source.events({ from, types: options.types, signal })
   for await (const event of events) {
-    text += writer.add(event)
+    text += writer.add(load !== undefined && isNotice(event) ? await withFirstErased(load, event) : event)
     if (text.length >= writeCharacters) {
       await put(text)
       text = ''

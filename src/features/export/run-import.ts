@@ -14,7 +14,8 @@ import { retrying } from '../../time/waiting.ts'
 import type { ExportHeader } from './export-header.ts'
 import { type ExportPart, readExport } from './export-reader.ts'
 import type { ExportProgress } from './export-writer.ts'
-import { type Conflict, createImportWriter, type ImportCommand } from './import-batch.ts'
+import { type Conflict, createImportWriter, type ImportCommand, type SendAppends } from './import-batch.ts'
+import { createImportErasures, type ErasureCounts, type ErasureTarget } from './import-erasures.ts'
 import { sortByTime } from './sort-by-time.ts'
 
 const retryPolicy = {
@@ -31,12 +32,14 @@ const appendBytes = 4 * 1024 * 1024
 const listedConflictsMax = 10
 
 /** A node, or a store that is accessed directly. */
-export type ImportTarget = Pick<NodeApi, 'append'>
+export type ImportTarget = Pick<NodeApi, 'append'> & ErasureTarget
 
 export interface ImportOptions {
   readonly signal: AbortSignal
   /** How long a batch of events is retried, for example while the node is down. */
   readonly timeoutMs: number
+  /** Lets the erasures and deletions of the file destroy data that the target already has. */
+  readonly applyErasures?: boolean | undefined
   readonly onProgress?: (progress: { readonly events: number; readonly bytes: number }) => void
 }
 
@@ -48,7 +51,7 @@ export interface ExportContents {
   readonly token: string
 }
 
-export interface ImportSummary extends ExportContents {
+export interface ImportSummary extends ExportContents, ErasureCounts {
   /** The number of commands that were written. `there` counts those that already existed with the same events. */
   readonly appended: number
   readonly there: number
@@ -57,6 +60,7 @@ export interface ImportSummary extends ExportContents {
 /**
  * Throws FILE_DAMAGED, or SEQUENCE_CONFLICT with `{ conflicts }` as details if the store has different events. A
  * conflicting command is not written, but earlier commands of its aggregate and commands of other aggregates remain.
+ * Throws with `{ readable }` as details if the target can still read data that the file erases or deletes.
  * Rethrows the target's error if retries do not succeed in time. In every case, repeating the import resumes it.
  */
 export async function runImport(
@@ -82,10 +86,16 @@ export async function runImport(
     }
   }
   const commands = isCausal ? read() : sortByTime(read(), ({ position }) => position.partition)
-  const counts = await writeAll(commands, name, target, options, events => {
-    // A file that is sorted first has been read in full, so only the writes show progress.
-    if (!isCausal) options.onProgress?.({ events, bytes: (total.bytes * events) / total.events })
-  })
+  const counts = await writeAll(
+    commands,
+    name,
+    target,
+    { ...options, isPartial: file.header.from !== '' },
+    events => {
+      // A file that is sorted first has been read in full, so only the writes show progress.
+      if (!isCausal) options.onProgress?.({ events, bytes: (total.bytes * events) / total.events })
+    },
+  )
   return { ...file.contents(), ...counts }
 }
 
@@ -103,27 +113,45 @@ async function writeAll(
   commands: AsyncIterable<ImportCommand>,
   name: string,
   target: ImportTarget,
-  options: ImportOptions,
+  options: ImportOptions & { readonly isPartial?: boolean },
   onWritten?: (events: number) => void,
-): Promise<Pick<ImportSummary, 'events' | 'appended' | 'there'>> {
+): Promise<Pick<ImportSummary, 'events' | 'appended' | 'there' | keyof ErasureCounts>> {
   const counts = { events: 0, appended: 0, there: 0 }
-  const writer = createImportWriter((appends, isOrdered) =>
-    appendRetrying(target, appends, { ...options, isOrdered }),
-  )
+  const { signal, timeoutMs } = options
+  const send: SendAppends = (appends, isOrdered) => appendRetrying(target, appends, { ...options, isOrdered })
+  const writer = createImportWriter(send)
+  const erasures = createImportErasures({
+    name,
+    target,
+    isWhole: options.isPartial !== true,
+    mayApply: options.applyErasures === true,
+    send,
+    // A deletion waits for the readers, which may need the whole timeout to catch up with the import.
+    retry: call =>
+      retrying(attempt => call({ timeoutMs: attempt.timeoutMs, signal }), {
+        ...retryPolicy,
+        attemptMsMax: timeoutMs,
+        timeoutMs,
+        signal,
+      }),
+    async write(commands) {
+      const { appended, there, conflicts } = await writer.write(commands).catch(error => {
+        throw withLine(error, name, commands)
+      })
+      counts.appended += appended
+      counts.there += there
+      const [conflict, ...others] = conflicts
+      if (conflict !== undefined) throw conflictError(name, [conflict, ...others])
+    },
+  })
   let batch: ImportCommand[] = []
   let size = { events: 0, bytes: 0 }
   const flush = async (): Promise<void> => {
     options.signal.throwIfAborted()
-    const { appended, there, conflicts } = await writer.write(batch).catch(error => {
-      throw withLine(error, name, batch)
-    })
+    await erasures.write(batch)
     batch = []
     size = { events: 0, bytes: 0 }
-    counts.appended += appended
-    counts.there += there
     onWritten?.(counts.events)
-    const [conflict, ...others] = conflicts
-    if (conflict !== undefined) throw conflictError(name, [conflict, ...others])
   }
   for await (const command of commands) {
     batch.push(command)
@@ -133,7 +161,8 @@ async function writeAll(
     if (size.events >= appendEvents || size.bytes >= appendBytes) await flush()
   }
   if (batch.length > 0) await flush()
-  return counts
+  const { there, ...applied } = await erasures.finish()
+  return { ...counts, ...applied, there: counts.there + there }
 }
 
 /** Reads an export to its end. Throws FILE_DAMAGED. */

@@ -77,6 +77,14 @@ export function openStoppedSource(directory: string): EventSource & { store: Sto
         const rows = mergedRows({ heads, read: range => readVerified(store, range) }, options)
         for await (const row of rows) yield toExactEnvelope(open(row))
       },
+      async loadEvents({ aggregate, position: { partition } }, range) {
+        const rows = store.readAggregate(aggregate, {
+          ...range,
+          partition,
+          throughIndex: heads.get(partition) ?? 0,
+        })
+        return rows.map(row => toExactEnvelope(open(row)))
+      },
       remarks: () =>
         uncertain.length === 0
           ? []

@@ -1,0 +1,68 @@
+// `import --apply-erasures` on the command line, and the permissions that it needs.
+import t from 'tap'
+import { createNode } from '../../../src/index.ts'
+import { createFolder, runCli } from '../../support/memory-io.ts'
+
+const customer = {
+  type: 'customer',
+  emptyState: {},
+  subject: (_event, id) => `customer-${id}`,
+  handle: (_state, { data }) => ({ type: 'Registered', data }),
+  apply: state => state,
+}
+const cwd = await createFolder(t)
+async function start() {
+  const http = { port: 0, token: 'secret' }
+  const node = await createNode({
+    topic: 'a',
+    partitions: 1,
+    dataDirectory: null,
+    aggregates: [customer],
+    http,
+  })
+  t.teardown(() => node.close())
+  return node
+}
+const cli = (node, line: string, token = 'secret') =>
+  runCli(cwd, [...line.split(' '), '--url', node.http], { env: { GLYN_HTTP_TOKEN: token } })
+const [old, next] = [await start(), await start()]
+const typesOf = async id => (await next.loadEvents('customer', id)).map(({ type }) => type)
+const tokenFor = async (...may) => (await next.tokens.create(may.join('-'), { may })).token
+
+for (const id of ['ann', 'bob']) await old.execute('customer', id, { type: 'Register', data: { name: id } })
+const first = JSON.parse((await cli(old, 'export first.ndjson --json')).out)
+await cli(next, 'import first.ndjson')
+await old.forget('customer-ann')
+await old.deleteAggregate('customer', 'bob')
+await cli(old, `export last.ndjson --from ${first.token}`)
+
+t.test('without the flag, the import fails and lists what is still readable', async t => {
+  const { code, err } = await cli(next, 'import last.ndjson', await tokenFor('append'))
+  t.equal(code, 2)
+  t.match(
+    err,
+    /customer\/ann: its subject was forgotten.*\n.*customer\/bob: it was deleted.*--apply-erasures/,
+  )
+  t.match(await cli(next, 'import last.ndjson --check --apply-erasures'), { code: 2, err: /no effect/ })
+})
+
+t.test('the flag needs the permissions to delete and to forget', async t => {
+  const line = 'import last.ndjson --apply-erasures'
+  t.match(await cli(next, line, await tokenFor('append', 'forget')), { err: /bob: it could not be deleted/ })
+  t.same([await typesOf('ann'), await typesOf('bob')], [['Registered', 'glyn.Forgotten'], ['Registered']])
+  t.match(await cli(next, line, await tokenFor('append', 'delete')), {
+    err: /ann: .* could not be forgotten/,
+  })
+  t.match(await cli(next, line, await tokenFor('append', 'delete', 'forget')), {
+    code: 0,
+    out: /^erased the personal data of 1 aggregate$/m,
+  })
+  t.same(
+    [await typesOf('ann'), await typesOf('bob')],
+    [['glyn.Forgotten', 'glyn.Forgotten'], ['glyn.Removed']],
+  )
+})
+
+t.test('an unknown key is refused, even with force', t =>
+  t.rejects(next.forget('glyn:key/unknown', { force: true }), { code: 'ENTITY_NOT_FOUND' }),
+)
