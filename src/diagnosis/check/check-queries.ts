@@ -4,7 +4,7 @@ import { messageOf } from '../../core/errors.ts'
 import { passesSinceRenamed } from '../../core/events/event-filter.ts'
 import { capitalized } from '../../core/text/format.ts'
 import type { NormalQuery } from '../../readers/query/query-declaration.ts'
-import { fingerprintOf, whyRebuilt } from '../../readers/query/rebuild-rule.ts'
+import { fingerprintOf, isOfAnotherFile, ownerOf, whyRebuilt } from '../../readers/query/rebuild-rule.ts'
 import type { ReadModel } from '../../readers/query/thread/read-model/read-model.ts'
 import { describeUnscrubbed, unscrubbedAdvice } from '../../readers/query/thread/scrub/virtual-tables.ts'
 import { describeUnreadable } from '../../readers/query/verify/compare-tables.ts'
@@ -42,7 +42,10 @@ async function checkBuilds(
   const before = old?.queries.get(query.storedName)
   const previous = before && fingerprintOf(before.definition, before.parts)
   const fingerprint = fingerprintOf(query.definition, query.parts)
-  const why = previous && whyRebuilt(previous, fingerprint)
+  const names = { file: query.parts[0]?.file ?? null, name: query.name, formerly: query.storedName }
+  const isForeign = isOfAnotherFile(before && ownerOf(before.parts[0]?.file ?? null), names)
+  const why =
+    previous && whyRebuilt(previous, isForeign ? { ...fingerprint, rebuildOn: 'code' } : fingerprint)
   const isKept = why === null
   const rebuild =
     old === null || isKept || (before === undefined && hasUnloaded(old, 'query'))

@@ -30,7 +30,7 @@ import type { EventSource, QueryStatus, ScrubState } from './query.ts'
 import { createQueryCopies, type QueryCopies } from './query-copies.ts'
 import { normalizeQuery, type QueryDeclaration, type QueryNames } from './query-declaration.ts'
 import { type QueryLimits, queryLimits } from './query-limits.ts'
-import { hashFunctions } from './rebuild-rule.ts'
+import { hashFunctions, isOfAnotherFile } from './rebuild-rule.ts'
 import { startInProcess } from './slow-answers/start-in-process.ts'
 import { type ConnectReadModel, removeFiles } from './thread/read-model/read-model.ts'
 import {
@@ -83,7 +83,10 @@ export interface QueryHostInit {
   readonly lateChecks?: LateCheckSettings
 }
 
-/** A query on standby counts only for `names`, `code`, `reads` and `parts`. Calls that name it throw INVALID_ARGUMENT. */
+/**
+ * A query on standby counts only for `names`, `code`, `reads` and `parts`. Calls that name it throw INVALID_ARGUMENT.
+ * While a file is loading, calls throw UNAVAILABLE instead of UNKNOWN_QUERY.
+ */
 export interface QueryHost {
   readonly copies: QueryCopies
   /** Sorted. */
@@ -245,7 +248,12 @@ export function createQueryHost(init: QueryHostInit): QueryHost {
     sweeper.unretire(formerly)
     // Run the sweep that was postponed while this query's name was unknown.
     if (starting === null) sweeper.schedule(0)
-    return pathsOf({ name, formerly })
+    const isForeign = isOfAnotherFile(notes.originOf(formerly).owner, {
+      file: lifecycle.file,
+      name,
+      formerly,
+    })
+    return { ...pathsOf({ name, formerly }), ...(isForeign && { isOfAnotherFile: true }) }
   }
 
   const retire = (old: QueryNames): void => {
@@ -291,6 +299,7 @@ export function createQueryHost(init: QueryHostInit): QueryHost {
         retire(old)
       },
       isPaused: ({ formerly }) => notes.isPaused(formerly),
+      notes,
       verifier,
       lateChecks: init.lateChecks,
       pathOf: own => pathsOf(own).path,
@@ -415,6 +424,13 @@ export function createQueryHost(init: QueryHostInit): QueryHost {
       const nodes = init.holdersOf?.(standby.formerly) ?? []
       const text = `query ${name} has no copy on this node, and this call concerns a single copy. Send it to a node that runs the query: ${nodes.join(', ')}`
       throw new GlynError('INVALID_ARGUMENT', text, { details: { nodes } })
+    }
+    const loading = [...lifecycles].flatMap(one =>
+      one.file !== null && one.isLoading() ? basename(one.file) : [],
+    )
+    if (loading.length > 0) {
+      const text = `query ${JSON.stringify(name)} may be defined by a file that is still loading: ${loading.join(', ')}. Try again`
+      throw new GlynError('UNAVAILABLE', text)
     }
     const allowed = nearestFirst(name, [...new Set(all().map(lifecycle => lifecycle.name))])
     const text = allowed.length === 0 ? 'no query is loaded' : `allowed: ${allowed.join(', ')}`

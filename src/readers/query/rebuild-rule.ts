@@ -1,5 +1,6 @@
 // Decides whether a read model must be rebuilt for the code of a query. Nodes and `glyn-node check` share this rule.
 import { createHash } from 'node:crypto'
+import { parse } from 'node:path'
 import { withNamedFiles } from '../../plugin/named-files.ts'
 import { type CodePart, editOwnPart, hashParts } from '../../plugin/plugin-parts.ts'
 import {
@@ -9,7 +10,7 @@ import {
   releasedQueryHashes,
 } from '../../plugin/released-hashes.ts'
 import { type NeutralSettings, withoutOrder, withoutSettings } from './definition-lines.ts'
-import type { NormalQuery, QueryDeclaration } from './query-declaration.ts'
+import type { NormalQuery, QueryDeclaration, QueryNames } from './query-declaration.ts'
 
 export interface CodeHashes extends ReleasedHashes {
   /** The hash of the record of a query file. Releases up to 0.9.0 have none, and their hashes decide instead. */
@@ -36,6 +37,18 @@ export function whyRebuilt(built: QueryFingerprint, next: QueryFingerprint): str
     ? 'the filter or the order of the query has changed'
     : null
 }
+
+/** Identifies the file that a read model belongs to, wherever a release is unpacked. Queries passed in code have no file. */
+export const ownerOf = (file: string | null): string => (file === null ? '' : parse(file).name)
+
+/**
+ * `rebuildOn: 'version'` vouches only for the earlier code of the same file, or of the query that `formerly` names. Any
+ * other read model is kept only if the code is the same.
+ */
+export const isOfAnotherFile = (
+  owner: string | undefined,
+  { file, name, formerly }: QueryNames & { readonly file: string | null },
+): boolean => owner !== undefined && owner !== ownerOf(file) && name === formerly
 
 export const isSameCode = (built: CodeHashes, next: CodeHashes): boolean =>
   built.codeHash === undefined || next.codeHash === undefined

@@ -67,6 +67,8 @@ export type ToRunner =
       readonly path: string
       /** Where another version would be built. Null if this version is itself being built, or is in memory. */
       readonly nextPath: string | null
+      /** Set if the read model at `path` belongs to another query file. */
+      readonly isOfAnotherFile?: boolean
       readonly hashes: CodeHashes
       /** All upcasters that the query's events pass through, on its thread or on the host. */
       readonly upcasters: UpcasterHashes

@@ -34,6 +34,17 @@ t.test('it counts the changed rows of a query, and shows them only on request', 
   )
 })
 
+t.test('other code in another file is a rebuild, whatever rebuildOn says', async t => {
+  const { check } = await runShop(t)
+  const kept = edited(shop, doubled, ['queries', "'orders',", "'orders', rebuildOn: 'version',"])
+  const moved = Object.entries(kept).map(([path, text]) => [path.replace('queries/', 'queries/new-'), text])
+  const { findings } = await check(Object.fromEntries(moved))
+  t.same(
+    findings.flatMap(({ check, tables }) => (tables ? check : [])),
+    ['rebuild'],
+  )
+})
+
 t.test('a random column hides no change in another one', async t => {
   const noisy = edited(
     shop,

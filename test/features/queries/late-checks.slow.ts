@@ -242,6 +242,30 @@ test('a rebuild is discarded if events are erased meanwhile', {}, async (t, worl
   t.match(await scene.reports(), [/whether a rebuild is safe/])
 })
 
+for (const [title, mode, isRequested] of [
+  ["the node's own rebuild stays guarded after a restart with another setting", 'verify', false],
+  ['a rebuild that an operator has taken over loses its guard, also after a restart', 'rebuild', true],
+])
+  t.test(title, t =>
+    onVirtualTime(t, async world => {
+      const ports = readModelsOnDisk(t)
+      const scene = await startScene(world, { ports })
+      await scene.addAnn()
+      await scene.makeLate()
+      scene.onOpen = () => {
+        scene.isBroken = world.logs.some(line => line.includes('a rebuild replaces its stale rows'))
+      }
+      await world.until(() => scene.isBroken, 'the rebuild has begun')
+      await scene.node.forget('ann')
+      if (isRequested) await scene.node.queries.rebuild('lines')
+      await world.stop('a')
+      const restarted = await startScene(world, { ports, mode })
+      await world.advance(5000)
+      t.same((await restarted.ids()).slice(-2), isRequested ? [first, second] : [second, first])
+      t.equal((await restarted.status()).building, null)
+    }),
+  )
+
 test('accepted rows are not rebuilt after further late entries', {}, async (t, world, scene) => {
   await scene.makeLate()
   t.match(await scene.node.queries.verify('lines'), { isStale: true })

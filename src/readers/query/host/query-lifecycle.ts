@@ -1,6 +1,6 @@
 // One query as its host sees it. Each call goes to the version that it concerns: the serving one, the next one, or both.
 
-import { GlynError } from '../../../core/errors.ts'
+import { GlynError, messageOf } from '../../../core/errors.ts'
 import type { QueryMessage } from '../../../core/events/query-message.ts'
 import { within } from '../../../time/waiting.ts'
 import { WorkMeter } from '../../../time/work-meter.ts'
@@ -8,6 +8,7 @@ import type { CopyState } from '../copy-state.ts'
 import type { QueryPlugin } from '../load-queries.ts'
 import type { QueryStatus, ScrubState } from '../query.ts'
 import type { QueryDeclaration, QueryNames } from '../query-declaration.ts'
+import { ownerOf } from '../rebuild-rule.ts'
 import { LateChecks } from '../verify/late-checks.ts'
 import type { QueryVerification } from '../verify/verification.ts'
 import { withoutSamples } from '../verify/verification.ts'
@@ -15,6 +16,7 @@ import type { VerifiedQuery } from '../verify/verifier.ts'
 import { type AskOptions, isOperation } from './ask-queue.ts'
 import { FailedAnswers } from './failed-answers.ts'
 import { isChanging } from './lifecycle-state.ts'
+import type { ReadModelOrigin } from './query-notes.ts'
 import {
   buildStatus,
   type Disk,
@@ -45,6 +47,7 @@ export class QueryLifecycle implements QueryNames {
   readonly #hasLoadedBefore: boolean
   /** It never becomes false again, so that a burst of events does not take a copy out of service. */
   #hasCaughtUp = false
+  #wasRebuilding = false
 
   constructor(host: VersionHost) {
     this.file = host.file
@@ -55,7 +58,13 @@ export class QueryLifecycle implements QueryNames {
     this.#planner = new VersionPlanner(
       host,
       { meter: this.#meter, failedAnswers: this.#failedAnswers },
-      () => this.#lateChecks?.mayHaveRebuilt() !== true,
+      () => {
+        // Events may have been erased since the verdict that started the node's own rebuild.
+        const { rebuiltBy } = host.notes.originOf(this.formerly)
+        return rebuiltBy === undefined
+          ? this.#lateChecks?.mayHaveRebuilt() !== true
+          : rebuiltBy === 'operator'
+      },
     )
     this.#changes = this.#planner.changes
     this.#lateChecks =
@@ -73,6 +82,20 @@ export class QueryLifecycle implements QueryNames {
   /** Call this when a version has changed its state. */
   changed(): void {
     this.#lateChecks?.notice(this.#serving)
+    const { type, next } = this.#changes.state
+    if (type === 'closed') return
+    if (this.#serving.isOpen()) this.#setOrigin({ owner: ownerOf(this.file) })
+    if (this.#wasRebuilding && type === 'single') this.#setOrigin({ rebuiltBy: undefined })
+    this.#wasRebuilding = type !== 'single' && (this.#wasRebuilding || next?.isRebuild === true)
+  }
+
+  /** A full disk must not stop the query. */
+  #setOrigin(change: ReadModelOrigin): void {
+    try {
+      this.#host.notes.setOrigin(this.formerly, change)
+    } catch (error) {
+      this.#changes.log('warn', `the origin of its read model cannot be stored: ${messageOf(error)}`)
+    }
   }
 
   get #serving(): QuerySupervisor {
@@ -233,6 +256,12 @@ export class QueryLifecycle implements QueryNames {
     return this.#serving.isLoaded() || this.#serving.status().state === 'stopped'
   }
 
+  /** Whether its newest code is still loading, so that its name may differ from the current one. */
+  isLoading(): boolean {
+    const newest = this.#next ?? this.#serving
+    return newest.identity.declaration === null && newest.status().state === 'loading'
+  }
+
   fail(message: string): void {
     this.#serving.fail(message)
   }
@@ -256,6 +285,7 @@ export class QueryLifecycle implements QueryNames {
     if (next !== null) {
       // An operator's rebuild has no condition.
       next.isWanted = undefined
+      if (next.isRebuild) this.#setOrigin({ rebuiltBy: 'operator' })
       next.supervisor.retryNow()
       return
     }
@@ -272,6 +302,9 @@ export class QueryLifecycle implements QueryNames {
   }
 
   #rebuild(isWanted?: () => boolean): void {
+    // The node's own rebuild must not start without its note.
+    if (isWanted === undefined) this.#setOrigin({ rebuiltBy: 'operator' })
+    else this.#host.notes.setOrigin(this.formerly, { rebuiltBy: 'node' })
     this.#changes.log('info', 'rebuilding; the current read model answers until the new one is ready')
     this.#planner.rebuild(this.#changes.state.serving, isWanted)
   }

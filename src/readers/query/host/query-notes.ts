@@ -1,9 +1,21 @@
-// Persistent state about queries outside their read models: which are paused, and when the files of some were removed.
+// Persistent state about queries outside their read models: which are paused, when the files of some were removed, and where
+// each read model comes from.
 import { mkdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { GlynError, messageOf } from '../../../core/errors.ts'
 
+/** Releases before 0.12.0 record none of this, and discard it when they write the notes. */
+export interface ReadModelOrigin {
+  /** The owner of the serving read model. See `ownerOf`. */
+  readonly owner?: string | undefined
+  /** Who has started the rebuild that is in progress. */
+  readonly rebuiltBy?: 'node' | 'operator' | undefined
+}
+
 export interface QueryNotes {
+  originOf(name: string): ReadModelOrigin
+  /** Changes the fields of `change`. If the write fails, this throws, and the change lasts until a restart. */
+  setOrigin(name: string, change: ReadModelOrigin): void
   isPaused(name: string): boolean
   setPaused(name: string, isPaused: boolean): void
   /** The wall time in milliseconds at which each query's file was found missing, by query name. */
@@ -19,6 +31,7 @@ const fileName = 'notes.json'
 interface Content {
   readonly paused: readonly string[]
   readonly retired: Readonly<Record<string, string>>
+  readonly origins: Readonly<Record<string, ReadModelOrigin>>
 }
 
 /**
@@ -27,7 +40,8 @@ interface Content {
  */
 export function openQueryNotes(folder: string | null): QueryNotes {
   const path = folder === null ? null : join(folder, fileName)
-  const { paused: pausedNames, retired: retiredTimes } = read(path)
+  const { paused: pausedNames, retired: retiredTimes, origins: stored } = read(path)
+  const origins = new Map(Object.entries(stored))
   const paused = new Set(pausedNames)
   const retired = new Map(Object.entries(retiredTimes).map(([name, time]) => [name, Date.parse(time)]))
 
@@ -39,12 +53,23 @@ export function openQueryNotes(folder: string | null): QueryNotes {
       retired: Object.fromEntries(
         [...retired].map(([name, timeMs]) => [name, new Date(timeMs).toISOString()]),
       ),
+      origins: Object.fromEntries(
+        [...origins].filter(([, { owner, rebuiltBy }]) => (owner ?? rebuiltBy) !== undefined),
+      ),
     }
     writeFileSync(`${path}.new`, `${JSON.stringify(content, null, 2)}\n`, { flush: true })
     renameSync(`${path}.new`, path)
   }
 
   return {
+    originOf: name => origins.get(name) ?? {},
+    setOrigin(name, change) {
+      const before = origins.get(name) ?? {}
+      const after = { ...before, ...change }
+      if (after.owner === before.owner && after.rebuiltBy === before.rebuiltBy) return
+      origins.set(name, after)
+      write()
+    },
     isPaused: name => paused.has(name),
     setPaused(name, isPaused) {
       if (paused.has(name) === isPaused) return
@@ -70,7 +95,7 @@ export function openQueryNotes(folder: string | null): QueryNotes {
 }
 
 function read(path: string | null): Content {
-  const nothing: Content = { paused: [], retired: {} }
+  const nothing: Content = { paused: [], retired: {}, origins: {} }
   if (path === null) return nothing
   let text: string
   try {
@@ -80,11 +105,11 @@ function read(path: string | null): Content {
     throw error
   }
   try {
-    const { paused, retired } = JSON.parse(text) as Partial<Content>
+    const { paused, retired, origins } = JSON.parse(text) as Partial<Content>
     if (!Array.isArray(paused) || typeof retired !== 'object' || retired === null) {
       throw new Error('the fields paused and retired are missing')
     }
-    return { paused, retired }
+    return { paused, retired, origins: origins ?? {} }
   } catch (cause) {
     const why = messageOf(cause)
     const what = 'which queries are paused, and which no longer have a file'

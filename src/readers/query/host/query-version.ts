@@ -9,6 +9,7 @@ import type { QueryNames } from '../query-declaration.ts'
 import { whyRebuilt } from '../rebuild-rule.ts'
 import type { LateCheckSettings } from '../verify/late-checks.ts'
 import type { Verifier } from '../verify/verifier.ts'
+import type { QueryNotes } from './query-notes.ts'
 import type { CodeStore } from './stored-code.ts'
 import type { QuerySupervisor, SupervisorInit } from './supervisor-types.ts'
 
@@ -30,6 +31,7 @@ export interface VersionHost extends Pick<SupervisorInit, 'file' | 'claim' | 'cl
   /** Releases names that the query no longer has. */
   retire(names: QueryNames): void
   isPaused(names: QueryNames): boolean
+  readonly notes: Pick<QueryNotes, 'originOf' | 'setOrigin'>
   readonly verifier: Pick<Verifier, 'find' | 'startAutomatic'>
   /** Undefined if the host belongs to no node. */
   readonly lateChecks: LateCheckSettings | undefined

@@ -72,6 +72,7 @@ export function createReadModelSweeper(init: {
         )
         notes.unretire(name)
         notes.setPaused(name, false)
+        notes.setOrigin(name, { owner: undefined, rebuiltBy: undefined })
       })
     }
   }

@@ -30,6 +30,8 @@ export interface BatchTracing {
 }
 
 export interface ClaimedPaths {
+  /** Set if the read model at `path` belongs to another query file. */
+  readonly isOfAnotherFile?: boolean
   readonly path: string
   readonly nextPath: string | null
 }

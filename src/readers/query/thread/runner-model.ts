@@ -23,6 +23,7 @@ export interface RunnerModelInit {
     Extract<ToRunner, { type: 'open' }>,
     | 'path'
     | 'nextPath'
+    | 'isOfAnotherFile'
     | 'hashes'
     | 'upcasters'
     | 'history'
@@ -65,11 +66,11 @@ export interface RunnerModel {
 export function createRunnerModel(init: RunnerModelInit): RunnerModel {
   const { query, connect, post } = init
   const { nextPath, hashes, history, parkedAlongside, replay } = init.settings
-  const { name, version, rebuildOn } = query
+  const { name, version } = query
   const identity = {
     name,
     version,
-    rebuildOn,
+    rebuildOn: init.settings.isOfAnotherFile === true ? undefined : query.rebuildOn,
     selection: selectionOf(query),
     ...hashes,
     history,

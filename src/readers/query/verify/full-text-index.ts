@@ -21,12 +21,20 @@ export const termColumns = ['term', 'document', 'column', 'offset']
 
 const documentsMax = 100_000
 
+/** A comment, a quoted string or name, a word, or one other character. */
+const sqlToken = /--.*|\/\*[\s\S]*?\*\/|(['"`])(?:(?!\1)[\s\S]|\1\1)*\1|\[[^\]]*\]|[\w$\u0080-\uffff]+|\S/g
+
 function optionOf(sql: string, name: string): string | undefined {
-  const code = sql.replace(/--.*|\/\*[\s\S]*?\*\//g, ' ')
-  return new RegExp(`[(,]\\s*${name}\\s*=([^,)]*)`, 'i')
-    .exec(code)?.[1]
-    ?.trim()
-    .replace(/^['"`[](.*).$/, '$1')
+  const tokens = (sql.match(sqlToken) ?? []).filter(token => !/^(--|\/\*)/.test(token))
+  const at = tokens.findIndex(
+    (token, index) =>
+      token.toLowerCase() === name && tokens[index + 1] === '=' && /^[(,]$/.test(tokens[index - 1] ?? ''),
+  )
+  if (at === -1) return undefined
+  const value = tokens[at + 2] ?? ''
+  const [quote = ''] = value
+  if (/^[,)]$/.test(value)) return ''
+  return /['"`[]/.test(quote) ? value.slice(1, -1).replaceAll(quote + quote, quote) : value
 }
 
 function hasRowidAlias(db: Database, table = ''): boolean {

@@ -101,7 +101,7 @@ export class LateChecks {
     return 'pending'
   }
 
-  /** Whether a rebuild from before a restart may be the node's own. Events may have been erased since its verdict. */
+  /** Whether a rebuild that a release before 0.12.0 has started may be the node's own. */
   mayHaveRebuilt(): boolean {
     const { version } = this.#init.serving()
     return version.verification?.isAutomatic === true && this.#mayRebuild(version, version.verification)

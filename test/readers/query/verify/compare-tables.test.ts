@@ -105,6 +105,9 @@ for (const options of [
   '/* none */ content="", columnsize=0',
   "content='', contentless_delete=1",
   'content=people, detail=none',
+  `tokenize="unicode61 tokenchars '--'", content=people`,
+  `tokenize="unicode61 tokenchars '/*'", content=people /* text */`,
+  `tokenize="unicode61 tokenchars ',content=x,'", content=people`,
 ])
   t.test(`an FTS5 index with ${options} counts by what a search finds`, async t => {
     const index = (words: string): string => indexed(`fts5(name, ${options})`, words)
