@@ -179,7 +179,8 @@ export const consumerOperations = {
     group: 'consumers',
     right: 'operate',
     audited: [],
-    summary: 'Confirms that a projection which restarted without its checkpoint has a correct read model',
+    summary:
+      'Confirms that a projection which has lost its checkpoint, or returned with one, has a correct read model',
     description: 'It only ends the warning in `status`. A consumer without that warning is unchanged.',
     parameters: [timeoutMs],
     answers: { 200: { json: 'ConsumerStatus' } },

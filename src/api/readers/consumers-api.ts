@@ -135,12 +135,12 @@ export interface ConsumersApi extends ParkedEventsApi {
     options?: ReadOptions,
   ): Promise<ConsumerStatus>
   /**
-   * Ends the warning about a projection that restarted without its checkpoint (`projection.rebuiltAt`). Its read model
-   * and checkpoint are not affected, and neither is a consumer without that warning. Throws ENTITY_NOT_FOUND or
-   * UNAVAILABLE.
+   * Ends the warning about a projection that restarted without its checkpoint (`projection.rebuiltAt`), or returned
+   * with one after its removal (`projection.returnedAt`). Its read model and checkpoint are not affected, and neither is
+   * a consumer without that warning. Throws ENTITY_NOT_FOUND or UNAVAILABLE.
    */
   confirmRebuild(name: string, options?: ReadOptions): Promise<ConsumerStatus>
-  /** Removes the consumer and its checkpoint. Throws ENTITY_NOT_FOUND. */
+  /** Removes the consumer and its checkpoint. A projection's checkpoint stays in its own database. Throws ENTITY_NOT_FOUND. */
   remove(name: string, options?: ReadOptions): Promise<void>
   /**
    * Leases the next available events, or returns none after `timeoutMs` (default 10,000). Later events of the partition

@@ -3,7 +3,7 @@
 import { Command } from 'commander'
 import { suggesting } from '../../api/input/suggest.ts'
 import type { ConsumerStatus } from '../../api/readers/consumers-api.ts'
-import { GlynError } from '../../core/errors.ts'
+import { GlynError, hasCode } from '../../core/errors.ts'
 import { formatDuration } from '../../core/text/format.ts'
 import { collect, parseCount } from '../arguments/parse-arguments.ts'
 import { type CommandContext, isNotStopped, write, writeJson, writeLine } from '../io.ts'
@@ -237,7 +237,7 @@ function createResetCommand(context: CommandContext): Command {
 function createConfirmRebuildCommand({ io }: CommandContext): Command {
   return new Command('confirm-rebuild')
     .description(
-      'Ends the warning about an external projection that started without its checkpoint. Check first that its tables were empty.',
+      'Ends the warning about an external projection that started without its checkpoint, or returned with one. Check its tables first.',
     )
     .argument('<name>', 'the name of the external projection')
     .action(async (name: string, _: object, command: Command) => {
@@ -252,18 +252,30 @@ function createConfirmRebuildCommand({ io }: CommandContext): Command {
 
 function createRemoveCommand({ io }: CommandContext): Command {
   return new Command('remove')
-    .description('Removes a consumer and its checkpoint.')
+    .description(
+      'Removes a consumer and its checkpoint. That of an external projection stays in its database.',
+    )
     .argument('<name>', 'the name of the consumer')
     .option('--yes', 'skip the confirmation prompt')
     .action(async (name: string, _: object, command: Command) => {
       const flags = command.optsWithGlobals<Flags & AskFlags>()
-      const asked = `This removes consumer ${name} and its checkpoint`
-      if (flags.yes !== true && !(await isNotStopped(io, asked, { isJson: flags.json === true })))
-        throw new GlynError('INVALID_ARGUMENT', 'nothing was removed, because you did not confirm')
       await withControlClient(io, flags, async client => {
+        // The permission to remove a consumer does not include that to list them.
+        const isProjection = await client.consumers.list().then(
+          all => all.find(one => one.name === name)?.projection !== undefined,
+          (error: unknown) => (hasCode(error, 'FORBIDDEN') ? null : Promise.reject(error)),
+        )
+        const where = `${isProjection ? 'Its checkpoint' : 'The checkpoint of an external projection'} stays in your database, in the table glyn_checkpoints unless you wrote the store. Delete it there, or a projection of this name continues from it`
+        const asked = `This removes consumer ${name}${isProjection === false ? ' and its checkpoint' : ''}`
+        if (flags.yes !== true && !(await isNotStopped(io, asked, { isJson: flags.json === true })))
+          throw new GlynError('INVALID_ARGUMENT', 'nothing was removed, because you did not confirm')
         await suggesting({ ENTITY_NOT_FOUND: name }, client.consumers.remove(name))
-        if (flags.json === true) return await writeJson(io.stdout, { removed: name })
-        await writeLine(io.stdout, `consumer ${name} is removed`)
+        if (flags.json === true)
+          return await writeJson(io.stdout, {
+            removed: name,
+            ...(isProjection && { isCheckpointKept: true }),
+          })
+        await writeLine(io.stdout, `consumer ${name} is removed${isProjection === false ? '' : `. ${where}`}`)
       })
     })
 }

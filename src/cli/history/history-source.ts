@@ -10,17 +10,17 @@ import { parseToken } from '../../core/history/token.ts'
 import { partitionOf } from '../../core/partitions/partition-of.ts'
 import { type EventSource, runningSource } from '../../features/export/index.ts'
 import { openStoppedSource } from '../../features/export/stopped-source.ts'
-import { countStored, type RunningCounts } from '../../features/process-instances/count-stored.ts'
+import { countStored } from '../../features/process-instances/count-stored.ts'
 import { localSteps, sharedSteps } from '../../features/process-instances/local-instances.ts'
 import { readFlags } from '../arguments/option-flags.ts'
 import { withDirectStore } from '../direct-store.ts'
 import { type Io, writeLine } from '../io.ts'
 import { openControlClient } from '../target.ts'
-import { countOnNode } from './count-running.ts'
+import { type LeftOut, leftOutOfNode, leftOutOfStore } from './count-running.ts'
 import type { HistoryFlags } from './history-flags.ts'
 
-/** The instances of process managers are counted only if `running` is read. */
-type UseSource = (source: EventSource, running: RunningCounts) => Promise<void>
+/** What an export leaves out is listed only if `running` is read. */
+type UseSource = (source: EventSource, running: LeftOut) => Promise<void>
 
 /**
  * Reads from a shared store, from the selected node, or from its data directory if the node is not running. Throws
@@ -41,7 +41,7 @@ export async function withEventSource(io: Io, flags: HistoryFlags, use: UseSourc
     if (upcast) throw needsNode('a store without a node')
     if (order === 'cluster') throw new GlynError('INVALID_ARGUMENT', noOrder)
     const { sharedSource } = await import('../../features/export/shared-store.ts')
-    await call(await sharedSource(opened), countStored(sharedSteps(opened.store)))
+    await call(await sharedSource(opened), leftOutOfStore(countStored(sharedSteps(opened.store))))
   })
   if (isShared) return
   const client = await openControlClient(io, flags)
@@ -62,7 +62,7 @@ export async function withEventSource(io: Io, flags: HistoryFlags, use: UseSourc
       await callStopped(io, directory, call)
       return
     }
-    await call(source, countOnNode(client))
+    await call(source, leftOutOfNode(client))
   } finally {
     await client.close()
   }
@@ -80,7 +80,7 @@ async function callStopped(io: Io, directory: string, call: UseSource): Promise<
   try {
     await writeLine(io.stderr, `no node runs on ${directory}: reading its database`)
     const steps = localSteps(source.store, key => partitionOf(key, source.partitions), source.heads)
-    await call(source, countStored(steps))
+    await call(source, leftOutOfStore(countStored(steps)))
   } finally {
     source.close()
   }

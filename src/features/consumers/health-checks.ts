@@ -1,5 +1,5 @@
 // Checks that every named consumer is polled, keeps up with the log, and has no parked events, and that no projection
-// has restarted without its checkpoint.
+// has restarted without its checkpoint or returned with an old one.
 
 import type { ConsumerStatus } from '../../api/readers/consumers-api.ts'
 import { about, archiveWaitOf, describeReaderLag, secondsBehindMax } from '../../api/readers/reader-health.ts'
@@ -63,6 +63,13 @@ const checkConsumerHealth = ({ consumers, nowMs, running }: ConsumerHealthSource
         what: `projection ${name} has started without its checkpoint and rebuilds from the first event, so rows that its tables still had count twice`,
         todo: `if the tables were empty, run glyn-node consumers confirm-rebuild ${name}. Otherwise rebuild them under a new name`,
         sinceMs: Date.parse(projection.rebuiltAt),
+      })
+    if (projection?.returnedAt !== undefined)
+      ofConsumer.push({
+        id: `${name} returned`,
+        what: `projection ${name} was removed, but has returned with a checkpoint from its database, so it skips the events before that checkpoint`,
+        todo: `if its tables still have their rows, run glyn-node consumers confirm-rebuild ${name}. Otherwise stop it, empty its tables, delete its checkpoint (in glyn_checkpoints), and start it again`,
+        sinceMs: Date.parse(projection.returnedAt),
       })
     return ofConsumer
   })

@@ -172,7 +172,11 @@ export function createManagementApi(
       // The local list may not have the warning yet.
       const { byName } = await list.load(options)
       const found = Object.hasOwn(byName, name) ? byName[name] : undefined
-      if (found?.projection?.rebuiltAt === undefined) return await statusOf(name)
+      if (
+        found?.projection === undefined ||
+        (found.projection.rebuiltAt ?? found.projection.returnedAt) === undefined
+      )
+        return await statusOf(name)
       const { generation: _, projection, ...known } = found
       // A replaced consumer loses its positions, so it starts where it is now.
       const start = await currentTokenOf(name)

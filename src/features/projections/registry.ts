@@ -95,6 +95,7 @@ export function createRegistry({ clock, subscribe, state, list, listConsumers }:
       const now = new Date(clock.wallTime()).toISOString()
       const created = known?.created ?? now
       const rebuiltAt = isRebuild ? now : known?.projection?.rebuiltAt
+      const returnedAt = known === undefined && wanted.from.size > 0 ? now : known?.projection?.returnedAt
       // A projection parks nothing, so `maxAttempts` has no effect.
       const consumer = {
         name,
@@ -103,7 +104,11 @@ export function createRegistry({ clock, subscribe, state, list, listConsumers }:
         filter,
         maxAttempts: 1,
         created,
-        projection: { needsEnded, ...(rebuiltAt !== undefined && { rebuiltAt }) },
+        projection: {
+          needsEnded,
+          ...(rebuiltAt !== undefined && { rebuiltAt }),
+          ...(returnedAt !== undefined && !isRebuild && { returnedAt }),
+        },
       }
       // A replaced consumer gets a new generation, which discards its positions.
       await list.change({ type: 'Create', data: { consumer, replaces: known !== undefined } }, options)

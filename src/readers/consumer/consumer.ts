@@ -37,6 +37,11 @@ export interface ProjectionSettings {
    * count events twice. `confirmRebuild` removes this field. @format date-time
    */
   readonly rebuiltAt?: string
+  /**
+   * When it returned with a checkpoint although its consumer was removed, in ISO 8601. Its read model may then lack the
+   * events before that checkpoint. `confirmRebuild` removes this field. @format date-time
+   */
+  readonly returnedAt?: string
 }
 
 /**

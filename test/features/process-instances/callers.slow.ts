@@ -118,7 +118,7 @@ t.test('an export counts what an import would not bring back, from a running and
   await node.close()
   t.match(await runCli(cwd, ['export', 'stopped.ndjson']), { code: 0, err: remark })
   const { out } = await runCli(cwd, ['export', 'other.ndjson', '--json'])
-  t.same(JSON.parse(out).running, { instances: 2, timers: 2, incomplete: null })
+  t.has(JSON.parse(out).running, { instances: 2, timers: 2, incomplete: null })
 })
 
 t.test('a count that fails or takes too long gives a lower bound', async t => {

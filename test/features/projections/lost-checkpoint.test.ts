@@ -58,6 +58,30 @@ t.test('a start without the known checkpoint rebuilds, and warns until an operat
   }),
 )
 
+t.test('a removed projection that returns with its checkpoint is reported until an operator confirms it', t =>
+  onVirtualTime(t, async world => {
+    const node = await world.start('a', options)
+    const database = createMemoryDatabase()
+    await node.execute('till', 'ann', pay(100))
+    await catchUp(node, database)
+    await node.consumers.remove('revenue')
+    database.tables.batches = []
+    const warning =
+      /projection revenue was removed, but has returned with a checkpoint.*confirm-rebuild revenue/
+    for (const needsEnded of [true, false]) {
+      await catchUp(node, database, { needsEnded })
+      t.match(await problemsOf(node), warning)
+    }
+    await node.consumers.confirmRebuild('revenue')
+    await catchUp(node, database)
+    t.equal(await problemsOf(node), '')
+
+    await node.consumers.remove('revenue')
+    await catchUp(node, createMemoryDatabase())
+    t.equal(await problemsOf(node), '', 'without its checkpoint, it is a new projection')
+  }),
+)
+
 t.test('a projection that has never committed an event restarts without a warning', t =>
   onVirtualTime(t, async world => {
     const node = await world.start('a', options)

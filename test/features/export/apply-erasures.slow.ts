@@ -1,4 +1,6 @@
 // `import --apply-erasures` on the command line, and the permissions that it needs.
+import { readFileSync } from 'node:fs'
+import { join } from 'node:path'
 import t from 'tap'
 import { createNode } from '../../../src/index.ts'
 import { createFolder, runCli } from '../../support/memory-io.ts'
@@ -11,12 +13,12 @@ const customer = {
   apply: state => state,
 }
 const cwd = await createFolder(t)
-async function start() {
+async function start(dataDirectory: string | null) {
   const http = { port: 0, token: 'secret' }
   const node = await createNode({
     topic: 'a',
     partitions: 1,
-    dataDirectory: null,
+    dataDirectory,
     aggregates: [customer],
     http,
   })
@@ -25,7 +27,7 @@ async function start() {
 }
 const cli = (node, line: string, token = 'secret') =>
   runCli(cwd, [...line.split(' '), '--url', node.http], { env: { GLYN_HTTP_TOKEN: token } })
-const [old, next] = [await start(), await start()]
+const [old, next] = [await start(join(cwd, 'old')), await start(null)]
 const typesOf = async id => (await next.loadEvents('customer', id)).map(({ type }) => type)
 const tokenFor = async (...may) => (await next.tokens.create(may.join('-'), { may })).token
 
@@ -66,3 +68,9 @@ t.test('the flag needs the permissions to delete and to forget', async t => {
 t.test('an unknown key is refused, even with force', t =>
   t.rejects(next.forget('glyn:key/unknown', { force: true }), { code: 'ENTITY_NOT_FOUND' }),
 )
+
+t.test('the export of a stopped node names the first erased event too', async t => {
+  await old.close()
+  await runCli(cwd, ['export', 'stopped.ndjson', '--data-dir', 'old', '--from', first.token])
+  t.match(readFileSync(join(cwd, 'stopped.ndjson'), 'utf8'), /"firstErased":\{"sequence":1,"commandId":"/)
+})
