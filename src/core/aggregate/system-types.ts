@@ -138,7 +138,7 @@ export const isOwnEvent = (type: string): boolean =>
 export const forgetIdPrefix = `${ownIdPrefix}forget:`
 
 /** With the id of a key after it, this prefix stands for the subject of that key in `forget`. */
-export const keySubjectPrefix = `${ownIdPrefix}key/`
+export const keySubjectPrefix = 'glyn:key/'
 
 /**
  * Returns true for commands that nodes derive from a log: those of process managers and timers, reservations of unique
