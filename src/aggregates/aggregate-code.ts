@@ -34,6 +34,8 @@ export interface AggregateBinding {
   readonly definitionId: string
   /** Identifies the code among members, whereas `definitionId` may depend on the node. System aggregates have none. */
   readonly codeHash?: string
+  /** Covers every file of the code, and is the same on all members. Only aggregates from files have it. */
+  readonly recordHash?: string
   /** The work does not decide on the state, so it may use an aggregate that is quarantined because of lost events. */
   readonly allowsLoss?: true
 }

@@ -4,6 +4,7 @@ import { claimed, heldBy, wantedBy } from '../core/aggregate/claims.ts'
 import type { CommandEnvelope } from '../core/aggregate/command.ts'
 import type { Decided } from '../core/aggregate/decide.ts'
 import type { Outcome } from '../core/aggregate/outcome.ts'
+import { ownIdPrefix } from '../core/aggregate/system-types.ts'
 import { GlynError, hasCode } from '../core/errors.ts'
 import type { CodeGuard } from '../time/code-guard.ts'
 import type { AggregateActor } from './aggregate-actor.ts'
@@ -71,14 +72,15 @@ export function createClaimDecisions({ aggregates, calls, actors, claims, codeGu
   }
 
   /** Decides the command that registers the claims which an aggregate already holds. */
-  function claimHeld(leadership: Leadership, actor: AggregateActor, claimAttempt: ClaimAttempt): Decided {
+  function claimHeld({ leadership, actor, envelope, claimAttempt }: ClaimingAttempt): Decided {
     const { definition, key, proposedState: state } = actor
     if (definition.claims === undefined) {
       const text = `${key.type} has no claims. Add \`claims\` to its definition, and restart the nodes`
       throw new GlynError('UNKNOWN_COMMAND', text)
     }
     const held = codeGuard.call(nameHeld(actor), () => heldBy(definition, holderOf(actor)))
-    const wanted = { claims: held.map(claim => ({ claim, by: key })), isHeld: true }
+    const isReported = !envelope.commandId.startsWith(ownIdPrefix)
+    const wanted = { claims: held.map(claim => ({ claim, by: key })), isHeld: true, isReported }
     const rejection = claims.check(leadership, wanted, claimAttempt)
     return rejection === undefined ? { type: 'accepted', events: [], state } : { type: 'rejected', rejection }
   }

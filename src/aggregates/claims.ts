@@ -18,6 +18,9 @@
 // 4. No command moves a claim between members (`wantedBy`). The register would have to name the new member before the
 //    old one has let go, and if the command were then lost, a third aggregate could take the claim.
 //
+// Aggregates can also come to share a value without a command, through a change of their code or an import. A pass then
+// adds each of them to the register (`claim-holders.ts`), and 2 applies to every aggregate that the entry names.
+//
 // Commands cannot deadlock, because a command waits for another only at a mark, and:
 // 1. It reserves the claims of all its members in one sorted order, and removes its marks before it starts over. So
 //    while it waits at a claim, it has marks only on smaller ones, and the owner of a mark waits only at a greater one.
@@ -40,19 +43,30 @@ import { invariant } from '../core/assert.ts'
 import { hasCode } from '../core/errors.ts'
 import type { DomainEvent } from '../core/events/event.ts'
 import { type AggregateActor, actorName, hasEnded } from './aggregate-actor.ts'
+import { holdersIn, indexIn, isFull, type RegisterEntry, remainingHolders } from './claim-holders.ts'
 import { TryAgain } from './journal.ts'
 import type { Leadership } from './leaderships.ts'
 
-type Reserve = Command<'Reserve', { readonly by: AggregateKey; readonly after: number }>
+/** `isTwice` writes two equal events in one entry. Releases before 0.12.0 ignore it. See `pass-marker.ts`. */
+type Reserve = Command<
+  'Reserve',
+  { readonly by: RegisterEntry; readonly after: number; readonly isTwice?: boolean }
+>
 
-/** The register of one claim. Its state is the last aggregate that reserved the claim. */
+/** The details of a rejected `Reserve`. */
+interface Current {
+  readonly last: RegisterEntry
+  readonly sequence: number
+}
+
+/** The register of one claim. Its state names the last aggregate that reserved the claim. */
 export const claimAggregate: AnyAggregate = {
   type: `${systemPrefix}claim`,
   emptyState: null,
   snapshotEvery: 100,
-  handle: (last: AggregateKey | null, { data: { by, after } }: Reserve, context) =>
+  handle: (last: AggregateKey | null, { data: { by, after, isTwice } }: Reserve, context) =>
     context?.sequence === after
-      ? { type: 'Reserved', data: by }
+      ? Array.from({ length: isTwice ? 2 : 1 }, () => ({ type: 'Reserved', data: by }))
       : reject('reserved', 'another aggregate was faster', { last, sequence: context?.sequence }),
   apply: (_last: AggregateKey | null, { data }: DomainEvent<'Reserved', AggregateKey>) => data,
 }
@@ -70,6 +84,8 @@ export interface ClaimsInit {
    * If omitted, they are assumed to be.
    */
   readonly ready?: (type: string) => Promise<void>
+  /** Records that an aggregate shares values with these others. */
+  readonly reportDuplicates?: (aggregate: AggregateKey, others: readonly AggregateKey[]) => Promise<void>
   /** Sends a command to the aggregate's leader. */
   readonly send: (command: CommandEnvelope) => Promise<Outcome>
 }
@@ -82,6 +98,8 @@ export interface WantedClaims {
    * reported, not only the first.
    */
   readonly isHeld: boolean
+  /** True if no pass of a node collects the conflicts, because a client has sent the command. */
+  readonly isReported?: boolean
 }
 
 interface Taken extends WantedClaim {
@@ -153,7 +171,10 @@ export function createClaims(init: ClaimsInit | undefined, wallTime: () => numbe
     }
   }
 
-  /** Enters the aggregate in the register. If another aggregate holds the claim, returns that one instead. */
+  /**
+   * Enters the aggregate in the register, and returns another aggregate that holds the claim, if there is one. In that case,
+   * only an aggregate that holds the claim already is entered.
+   */
   async function reserve(
     { registerOf, send }: ClaimsInit,
     { by, claim }: WantedClaim,
@@ -164,18 +185,55 @@ export function createClaims(init: ClaimsInit | undefined, wallTime: () => numbe
       commandId,
     }: NonNullable<ClaimAttempt['reserved']> & { readonly commandId: string },
   ): Promise<AggregateKey | undefined> {
-    const register = { type: claimAggregate.type, id: await registerOf(claim) }
+    const register = await registerOf(claim)
+    /** Returns undefined if the entry was written. */
+    async function write(
+      id: string,
+      entry: RegisterEntry,
+      after: number,
+      writeId = commandId,
+    ): Promise<Current | undefined> {
+      const command = { type: 'Reserve', data: { by: entry, after } }
+      const outcome = await send({
+        aggregate: { type: claimAggregate.type, id },
+        command,
+        commandId: writeId,
+        metadata: {},
+      })
+      return outcome.type === 'accepted' ? undefined : (outcome.details as Current)
+    }
+    const ask = {
+      holds: async (other: AggregateKey) =>
+        actorName(other) !== actorName(by) && (await isHeldBy(send, other, claim)),
+      // No register has this sequence, so the command only reads.
+      entryOf: async (id: string) => (await write(id, by, -1, `${commandId}/read`))?.last ?? null,
+    }
+    let entry: RegisterEntry = by
+    let holder: AggregateKey | undefined
     for (let after = 0; ; ) {
       own.push(mark(leadership, nameOf({ by, claim })))
-      const command = { type: 'Reserve', data: { by, after } }
-      const outcome = await send({ aggregate: register, command, commandId, metadata: {} })
-      if (outcome.type === 'accepted') return undefined
+      const current = await write(register, entry, after)
+      if (current === undefined) return holder
       own.pop()?.()
-      const { last, sequence } = outcome.details as { readonly last: AggregateKey; readonly sequence: number }
-      const isOwn = actorName(last) === actorName(by)
-      if (isOwn && isHeld) return undefined
-      if (!isOwn && (await isHeldBy(send, last, claim))) return last
+      const { last, sequence } = current
+      const index = isHeld ? indexIn(last, by) : -1
+      if (index >= 0) {
+        // Only the later of two holders reports their conflict, so that a pass counts it once.
+        for (const earlier of holdersIn(last).slice(0, index)) if (await ask.holds(earlier)) return earlier
+        return undefined
+      }
+      const rest = await remainingHolders(last, ask)
+      holder = rest && { type: rest.type, id: rest.id }
       after = sequence
+      if (rest === undefined) entry = by
+      else if (!isHeld) return holder
+      else if (!isFull(rest)) entry = { ...rest, others: [...(rest.others ?? []), by] }
+      else {
+        // The id determines the content, so it does not matter which of several contenders writes it.
+        const overflow = `${register}.${sequence}`
+        await write(overflow, last, 0)
+        entry = { type: rest.type, id: rest.id, others: [by], overflow }
+      }
     }
   }
 
@@ -198,6 +256,12 @@ export function createClaims(init: ClaimsInit | undefined, wallTime: () => numbe
       taken.push({ by, claim, holder })
       if (!isHeld) return
     }
+    const [first] = taken
+    if (first !== undefined && reserved.isReported === true)
+      await sending.reportDuplicates?.(
+        first.by,
+        taken.map(({ holder }) => holder),
+      )
   }
 
   return {

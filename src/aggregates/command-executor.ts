@@ -200,7 +200,7 @@ export function createCommandExecutor(init: CommandExecutorInit): CommandExecuto
       case 'accept-loss':
         return acceptLoss(actor)
       case 'claim':
-        return claimHeld(leadership, actor, claimAttempt)
+        return claimHeld({ leadership, actor, envelope, claimAttempt })
       default:
         return codeGuard.call(
           () => commandCall(actor, envelope, others),

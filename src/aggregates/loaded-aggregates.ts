@@ -10,7 +10,7 @@ import type { AggregateFile } from '../plugin/aggregate-files.ts'
 import { hashOfDefinition } from '../plugin/code-hash.ts'
 import type { ErrorText } from '../plugin/error-text.ts'
 import { loadAggregates } from '../plugin/load-aggregates.ts'
-import type { CodePart, FileHash } from '../plugin/plugin-parts.ts'
+import { type CodePart, type FileHash, hashParts } from '../plugin/plugin-parts.ts'
 import { hashForMembers, releasedHashes } from '../plugin/released-hashes.ts'
 import type { AggregateBinding } from './aggregate-host.ts'
 
@@ -71,7 +71,8 @@ export async function gatherAggregates(init: {
       continue
     }
     const definitionId = `file:${releasedHashes(parts).contentHash}`
-    bindings.set(definition.type, { definition, definitionId, codeHash: hashForMembers(parts) })
+    const hashes = { codeHash: hashForMembers(parts), recordHash: hashParts(parts) }
+    bindings.set(definition.type, { definition, definitionId, ...hashes })
     files.push({ ...partsOf(file), aggregateType: definition.type, hasUpcasters: hasUpcasters(definition) })
     records.set(definition.type, parts)
   }

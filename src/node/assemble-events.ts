@@ -58,7 +58,8 @@ export function assembleEvents(init: NodePartsInit, kernel: Kernel, later: () =>
   const quarantine = createQuarantine(common)
   const registers = createClaimRegisters(common)
   const claimReservations = createClaimReservations({ ...common, ...registers })
-  const claims = { ...registers, ready: claimReservations.ready }
+  const { ready, reportDuplicates } = claimReservations
+  const claims = { ...registers, ready, reportDuplicates }
   const host: AggregateHost = guardHost(
     assembleHost({ ...common, cipher, quarantine, reactions, pubsub, claims, groupedTypes }),
     () => later().cluster.membership.refusal(),

@@ -56,6 +56,7 @@ export function lifecycleOf(parts: ManagedParts): Pick<NodeParts, 'start' | 'sta
       parts.levelRaiser.start()
       parts.processActivator.start()
       parts.groupedTypes.start()
+      if (parts.sharedFeed === undefined) parts.claimReservations.start()
       parts.leadershipDecliner.start()
     },
 

@@ -1,10 +1,12 @@
 // Finds out which values aggregates hold and whether they are reserved. It only reads, and asks the aggregates' leaders.
 
+import { indexIn, type RegisterEntry } from '../../aggregates/claim-holders.ts'
 import { claimAggregate } from '../../aggregates/claims.ts'
 import { definitionName } from '../../aggregates/code-calls.ts'
+import type { LoadedState } from '../../aggregates/journal.ts'
 import { createLeaderReads, type LeaderReadNeeds } from '../../aggregates/leader-reads.ts'
 import type { AnyAggregate } from '../../core/aggregate/aggregate.ts'
-import { heldBy } from '../../core/aggregate/claims.ts'
+import { heldBy, isAmong } from '../../core/aggregate/claims.ts'
 import type { AggregateKey } from '../../core/aggregate/command.ts'
 import { GlynError, hasCode } from '../../core/errors.ts'
 import type { Feed } from '../../pubsub/feed.ts'
@@ -28,19 +30,26 @@ export interface ClaimLookupNeeds extends LeaderReadNeeds {
 }
 
 export interface ClaimLookup {
-  stateOf(key: AggregateKey): Promise<unknown>
-  sequenceOf(key: AggregateKey): Promise<number>
+  load(key: AggregateKey): Promise<Pick<LoadedState, 'sequence' | 'state'>>
   /** Returns the aggregate's claims as its leader sees them. An ended aggregate holds none. */
   heldNow(definition: AnyAggregate, key: AggregateKey): Promise<readonly string[]>
-  /** Samples aggregates of the type, and returns one that holds an unreserved value, if any does. */
-  findUnreserved(definition: AnyAggregate): Promise<AggregateKey | undefined>
+  /** Returns some aggregates of the type. */
+  sample(type: string): Promise<readonly AggregateKey[]>
+  /**
+   * Returns one of the aggregates that holds an unreserved value, if any does. With `mustBeNamed`, a register that names
+   * only other aggregates does not count.
+   */
+  findUnreserved(
+    definition: AnyAggregate,
+    keys: readonly AggregateKey[],
+    options: { readonly mustBeNamed: boolean },
+  ): Promise<AggregateKey | undefined>
 }
 
 export function createClaimLookup(needs: ClaimLookupNeeds, signal: AbortSignal): ClaimLookup {
   const { feed, codeGuard = unguarded } = needs
   const reads = createLeaderReads(needs)
   const load = (key: AggregateKey) => reads.load(key, { timeoutMs: askTimeoutMs, signal })
-  const sequenceOf = (key: AggregateKey) => reads.sequenceOf(key, { timeoutMs: askTimeoutMs, signal })
 
   /** Samples the first aggregates by id, and others from the start, the middle and the end of each partition. */
   async function sample(type: string): Promise<readonly AggregateKey[]> {
@@ -78,28 +87,35 @@ export function createClaimLookup(needs: ClaimLookupNeeds, signal: AbortSignal):
         )
   }
 
-  async function isReserved(definition: AnyAggregate, key: AggregateKey): Promise<boolean> {
-    let held: readonly string[]
+  async function isReserved(
+    definition: AnyAggregate,
+    key: AggregateKey,
+    mustBeNamed: boolean,
+  ): Promise<boolean> {
+    const covers = (entry: RegisterEntry | null): boolean =>
+      entry !== null && (!mustBeNamed || entry.overflow !== undefined || indexIn(entry, key) >= 0)
     try {
-      held = await heldNow(definition, key)
+      for (const claim of await heldNow(definition, key)) {
+        const registers = await needs.registersOf(claim)
+        const entries = await Promise.all(registers.map(id => load({ type: claimAggregate.type, id })))
+        if (entries.some(({ state }) => covers(state as RegisterEntry | null))) continue
+        // The value may have changed hands since the first read.
+        if (isAmong(await heldNow(definition, key), claim)) return false
+      }
     } catch (error) {
       // A broken aggregate is no evidence either way, and its error is reported when it is loaded.
-      if (hasCode(error, 'AGGREGATE_FAILED', 'AGGREGATE_QUARANTINED')) return true
-      throw error
-    }
-    for (const claim of held) {
-      const registers = await needs.registersOf(claim)
-      const sequences = await Promise.all(registers.map(id => sequenceOf({ type: claimAggregate.type, id })))
-      if (sequences.every(sequence => sequence === 0)) return false
+      if (!hasCode(error, 'AGGREGATE_FAILED', 'AGGREGATE_QUARANTINED')) throw error
     }
     return true
   }
 
-  async function findUnreserved(definition: AnyAggregate): Promise<AggregateKey | undefined> {
-    const keys = await sample(definition.type)
-    const answers = await Promise.all(keys.map(key => isReserved(definition, key)))
-    return keys[answers.indexOf(false)]
+  return {
+    load,
+    heldNow,
+    sample,
+    async findUnreserved(definition, keys, { mustBeNamed }) {
+      const answers = await Promise.all(keys.map(key => isReserved(definition, key, mustBeNamed)))
+      return keys[answers.indexOf(false)]
+    },
   }
-
-  return { stateOf: async key => (await load(key)).state, sequenceOf, heldNow, findUnreserved }
 }

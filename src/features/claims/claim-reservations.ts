@@ -3,36 +3,39 @@
 //
 // Before this node takes a claim with new code, it therefore samples aggregates of the type. If one holds an unreserved
 // value, all are reserved again, and commands that take a claim wait. A sample would miss a nearly finished pass, so a
-// marker records the pass in case the node exits.
-import { createHash } from 'node:crypto'
+// marker records the pass in case the node exits. `background-passes.ts` finds what a sample misses.
+import type { AggregateBinding } from '../../aggregates/aggregate-code.ts'
 import type { AnyAggregate } from '../../core/aggregate/aggregate.ts'
-import { aggregateName } from '../../core/aggregate/aggregate-name.ts'
 import { GlynError, hasCode, messageOf } from '../../core/errors.ts'
 import { withHardDeadline } from '../../time/waiting.ts'
+import { type BackgroundPassNeeds, startBackgroundPasses } from './background-passes.ts'
 import { type ClaimLookupNeeds, createClaimLookup } from './claim-lookup.ts'
 import { type ClaimReserverNeeds, createClaimReserver } from './claim-reserver.ts'
-import { type DuplicateClaims, type DuplicateClaimsNeeds, trackDuplicateClaims } from './duplicate-claims.ts'
-import { isPassUnfinished, markerCommand, markerOf, type Pair, type PassResult } from './pass-marker.ts'
+import { codeOf, createRolloutSurvey, type RolloutSurveyNeeds } from './claims-code.ts'
+import { type DuplicateClaimsNeeds, type DuplicateTracker, trackDuplicateClaims } from './duplicate-claims.ts'
+import { createMarkers, isPassUnfinished } from './pass-marker.ts'
 
 /** How long a command waits per attempt. */
 const waitMs = 4000
 /** The minimum pause after a failure. The pause is also at least as long as the failed attempt. */
 const pauseMsMin = 5000
-/** The number of conflicting pairs that the log names. */
-const namedMax = 10
 /**
  * A type with at most this many aggregates is reserved again whenever the source of `claims` changes. That takes
  * seconds.
  */
 const fewMax = 5000
 
-export type ClaimReservationsNeeds = ClaimLookupNeeds & ClaimReserverNeeds & DuplicateClaimsNeeds
+export type ClaimReservationsNeeds = ClaimLookupNeeds &
+  ClaimReserverNeeds &
+  DuplicateClaimsNeeds &
+  RolloutSurveyNeeds &
+  BackgroundPassNeeds
 
-export interface ClaimReservations {
-  /** Returns the latest known conflicts of the types whose marker this node leads. */
-  duplicateClaims(): readonly DuplicateClaims[]
+export interface ClaimReservations extends DuplicateTracker {
   /** Resolves when the claims of this type are reliable. Throws UNAVAILABLE with the reason for the wait. */
   ready(type: string): Promise<void>
+  /** Starts the background passes. */
+  start(): void
   stop(): void
 }
 
@@ -45,9 +48,6 @@ interface ClaimCheck {
   reserved: number | null
 }
 
-const codeOf = ({ claims }: AnyAggregate): string =>
-  createHash('sha256').update(String(claims)).digest('base64url').slice(0, 22)
-
 export function createClaimReservations(needs: ClaimReservationsNeeds): ClaimReservations {
   const { clock, log } = needs
   const checks = new WeakMap<AnyAggregate, ClaimCheck>()
@@ -55,57 +55,62 @@ export function createClaimReservations(needs: ClaimReservationsNeeds): ClaimRes
   const { signal } = stopped
   const lookup = createClaimLookup(needs, signal)
   const reserver = createClaimReserver(needs, signal)
+  const markers = createMarkers({ registersOf: needs.registersOf, load: lookup.load, send: reserver.send })
+  const isRolledOut = createRolloutSurvey(needs, signal)
 
-  async function ensureReserved(definition: AnyAggregate, check: ClaimCheck): Promise<void> {
+  async function ensureReserved(binding: AggregateBinding, check: ClaimCheck): Promise<void> {
+    const { definition } = binding
     const { type } = definition
-    const marker = await markerOf(needs.registersOf, type)
-    const advanceMarker = (after: number, result?: PassResult): Promise<unknown> =>
-      reserver.send(marker, markerCommand(marker, after, result))
-    const lastResult = async (): Promise<PassResult> => (await lookup.stateOf(marker)) as PassResult
-    const before = await lookup.sequenceOf(marker)
-    const isUnderWay = isPassUnfinished(before)
-    const code = codeOf(definition)
-    const recordedCode = isUnderWay || before === 0 ? undefined : (await lastResult()).code
+    const own = codeOf(binding)
+    const marker = await markers.read(type)
+    const isUnderWay = isPassUnfinished(marker)
+    const keys = await lookup.sample(type)
+    const isEverywhere = await isRolledOut(binding)
     const isFew = needs.store.aggregates({ type, limit: fewMax + 1 }).length <= fewMax
-    const hasCodeChanged = recordedCode !== undefined && recordedCode !== code && isFew
-    const unreserved = isUnderWay || hasCodeChanged ? undefined : await lookup.findUnreserved(definition)
+    const { code: recordedCode = own.code } = marker.result
+    const hasCodeChanged = recordedCode !== own.code && isFew && keys.length > 0
+    // A leader of an earlier release does not enter a second holder, so a pass could not repair such a register.
+    const unreserved =
+      isUnderWay || hasCodeChanged
+        ? undefined
+        : await lookup.findUnreserved(definition, keys, { mustBeNamed: isEverywhere })
     if (!isUnderWay && !hasCodeChanged && unreserved === undefined) {
-      if (recordedCode === code) return
-      // Record the hash, so that the next code change is detected.
-      const { count, pairs } = before === 0 ? {} : await lastResult()
-      await advanceMarker(before)
-      await advanceMarker(before + 1, { code, ...(count === undefined ? {} : { count, pairs }) })
+      const isNewType = keys.length === 0 && isEverywhere
+      await markers.update(type, ({ sequence, result: { code } }) => {
+        if (code === own.code) return undefined
+        // An early release has recorded no hash, which is no sign of a change.
+        if (code === undefined) return { code: own.code }
+        return { ...own, dueAt: isNewType && sequence === 0 ? undefined : sequence }
+      })
       return
     }
-    if (!isUnderWay) await advanceMarker(before)
-    const why = hasCodeChanged
-      ? 'its `claims` function has changed'
+    if (!isUnderWay && !(await markers.advance(marker))) return await ensureReserved(binding, check)
+    const why = isUnderWay
+      ? 'an earlier rebuild of its reservations has not finished'
       : unreserved === undefined
-        ? 'an earlier rebuild of its reservations has not finished'
+        ? 'its `claims` function is new or has changed'
         : `${type}/${unreserved.id} holds a unique value that is not reserved under the current \`claims\``
     log.warn(
       { type },
       `${type}: ${why}. The reservations of this type are being rebuilt; until then, commands that claim a value wait`,
     )
-    const { count, pairs } = await reserver.reserveAll(type, reserved => {
+    const conflicts = await reserver.reserveAll(type, 'awaited', reserved => {
       check.reserved = reserved
     })
-    const stillUnreserved = await lookup.findUnreserved(definition)
+    const stillUnreserved = await lookup.findUnreserved(definition, keys, { mustBeNamed: false })
     if (stillUnreserved !== undefined) {
       const text = `${type}/${stillUnreserved.id} is led by a node with a different \`claims\` function; start all nodes with the same file`
       throw new GlynError('UNAVAILABLE', text)
     }
+    const sequence = marker.sequence + (isUnderWay ? 0 : 1)
+    // During a rollout, leaders with the other code have reserved other values, so the pass is repeated afterwards.
+    const dueAt = isEverywhere && (await isRolledOut(binding)) ? undefined : sequence
     // This is rejected if another node finished first.
-    await advanceMarker(isUnderWay ? before : before + 1, { code, count, pairs })
-    log.info({ type }, `${type}: reserved the unique values of ${check.reserved} aggregates`)
-    if (count > 0)
-      log.error(
-        { type, conflicts: count },
-        `${type}: ${count} unique values have two holders: ${pairs.slice(0, namedMax).map(nameOf).join(', ')}${count > namedMax ? ', …' : ''}. Change one of them with a command; \`glyn-node claims ${type}\` lists them`,
-      )
+    await markers.advance({ ...marker, sequence }, { ...own, ...conflicts, dueAt })
   }
 
-  function begin(definition: AnyAggregate): ClaimCheck {
+  function begin(binding: AggregateBinding): ClaimCheck {
+    const { definition } = binding
     const began = clock.now()
     const { promise, resolve } = Promise.withResolvers<void>()
     const check: ClaimCheck = { result: promise, retryAtMs: Number.POSITIVE_INFINITY, reserved: null }
@@ -116,22 +121,18 @@ export function createClaimReservations(needs: ClaimReservationsNeeds): ClaimRes
       const now = clock.now()
       check.retryAtMs = check.reserved === null ? now : now + Math.max(pauseMsMin, now - began)
     })
-    resolve(ensureReserved(definition, check))
+    resolve(ensureReserved(binding, check))
     return check
   }
 
   return {
-    duplicateClaims: trackDuplicateClaims(needs, {
-      lookup,
-      send: reserver.send,
-      restartCheck: begin,
-      signal,
-    }),
+    ...trackDuplicateClaims(needs, { lookup, markers, signal }),
+    start: () => startBackgroundPasses(needs, { reserver, markers, isRolledOut, signal }),
     async ready(type) {
-      const definition = needs.aggregates.get(type)?.definition
-      if (definition?.claims === undefined) return
-      const known = checks.get(definition)
-      const check = known === undefined || clock.now() >= known.retryAtMs ? begin(definition) : known
+      const binding = needs.aggregates.get(type)
+      if (binding?.definition.claims === undefined) return
+      const known = checks.get(binding.definition)
+      const check = known === undefined || clock.now() >= known.retryAtMs ? begin(binding) : known
       const why = (): string =>
         check.reserved === null
           ? `the reservations of ${type} aggregates are being checked`
@@ -152,5 +153,3 @@ export function createClaimReservations(needs: ClaimReservationsNeeds): ClaimRes
     },
   }
 }
-
-const nameOf = (pair: Pair): string => pair.map(aggregateName).join(' and ')

@@ -1,13 +1,12 @@
 // Tracks the unique values that a reservation pass found with two holders, until commands have resolved them.
 import type { AggregateBinding } from '../../aggregates/aggregate-host.ts'
-import type { AnyAggregate } from '../../core/aggregate/aggregate.ts'
-import { isAmong } from '../../core/aggregate/claims.ts'
+import { aggregateName } from '../../core/aggregate/aggregate-name.ts'
+import type { AggregateKey } from '../../core/aggregate/command.ts'
 import type { Clock } from '../../core/clock.ts'
 import type { Log } from '../../core/log.ts'
 import type { PartitionEngine } from '../../replication/partition-engine.ts'
 import type { ClaimLookup, ClaimLookupNeeds } from './claim-lookup.ts'
-import type { ClaimReserver } from './claim-reserver.ts'
-import { isPassUnfinished, markerCommand, markerOf, type Pair, type PassResult } from './pass-marker.ts'
+import { type Marker, type Markers, type Pair, type PassResult, pairsMax } from './pass-marker.ts'
 
 /** The interval between checks of the known conflicts. */
 const recheckIntervalMs = 5000
@@ -20,56 +19,60 @@ export interface DuplicateClaims {
   readonly holders: readonly Pair[]
 }
 
-export interface DuplicateClaimsNeeds extends Pick<ClaimLookupNeeds, 'partitionOf' | 'host' | 'registersOf'> {
+export interface DuplicateClaimsNeeds extends Pick<ClaimLookupNeeds, 'partitionOf'> {
   readonly clock: Clock
   readonly log: Log
   readonly aggregates: ReadonlyMap<string, AggregateBinding>
   readonly engine: Pick<PartitionEngine, 'status'>
 }
 
-/** Returns a function that reports the latest known conflicts, and refreshes them in the background. */
+export interface DuplicateTracker {
+  /** Returns the latest known conflicts of the types whose marker this node leads, and refreshes them in the background. */
+  duplicateClaims(): readonly DuplicateClaims[]
+  /** Adds conflicts that `glyn-node claims` has found to the marker. */
+  reportDuplicates(aggregate: AggregateKey, others: readonly AggregateKey[]): Promise<void>
+}
+
 export function trackDuplicateClaims(
   needs: DuplicateClaimsNeeds,
   parts: {
-    readonly lookup: Pick<ClaimLookup, 'sequenceOf' | 'heldNow'>
-    readonly send: ClaimReserver['send']
-    /** Starts a new check of the type, which finishes the pass that its marker shows. */
-    readonly restartCheck: (definition: AnyAggregate) => void
+    readonly lookup: Pick<ClaimLookup, 'heldNow'>
+    readonly markers: Markers
     readonly signal: AbortSignal
   },
-): () => readonly DuplicateClaims[] {
+): DuplicateTracker {
   const { clock, log, partitionOf } = needs
-  const { lookup, send, signal } = parts
+  const { lookup, markers, signal } = parts
 
   /** Returns the conflicts of the last pass that are still unresolved. */
-  async function findConflicts(definition: AnyAggregate): Promise<readonly DuplicateClaims[]> {
-    const { type } = definition
-    const marker = await markerOf(needs.registersOf, type)
-    const partition = partitionOf(marker)
-    if (needs.engine.status(partition)?.role !== 'leader') return []
-    const { state } = await needs.host().load(partition, marker)
-    const { count = 0, pairs = [] } = (state ?? {}) as PassResult
-    const isUnresolved = await Promise.all(pairs.map(holdSameValue))
-    const holders = pairs.filter((_, at) => isUnresolved[at])
-    const solved = pairs.length - holders.length
-    if (count - solved === 0) return []
-    // The remaining conflicts were not recorded, so run another pass.
-    if (holders.length === 0) {
-      const after = await lookup.sequenceOf(marker)
-      if (!isPassUnfinished(after)) await send(marker, markerCommand(marker, after))
-      parts.restartCheck(definition)
-    }
-    return [{ type, count: count - solved, holders }]
+  async function findConflicts(type: string): Promise<readonly DuplicateClaims[]> {
+    if (needs.engine.status(partitionOf(await markers.keyOf(type)))?.role !== 'leader') return []
+    const marker = await markers.read(type)
+    const { count = 0, pairs = [], dueAt } = marker.result
+    const holders = await pairsAmong(pairs.flat())
+    const unrecorded = count - pairs.length
+    if (holders.length === 0 && count > 0 && (unrecorded === 0 || dueAt === undefined))
+      // Only another pass can name the conflicts that were not recorded.
+      await markers.update(type, ({ sequence }) => {
+        if (sequence !== marker.sequence) return undefined
+        return unrecorded === 0 ? { count: 0, pairs: [] } : { dueAt: sequence }
+      })
+    return holders.length + unrecorded === 0 ? [] : [{ type, count: holders.length + unrecorded, holders }]
   }
 
-  async function holdSameValue(pair: Pair): Promise<boolean> {
-    const [one = [], other = []] = await Promise.all(
-      pair.map(async key => {
+  /** Pairs the aggregates anew, because two of three holders still conflict when their common partner has let go. */
+  async function pairsAmong(keys: readonly AggregateKey[]): Promise<readonly Pair[]> {
+    const distinct = [...new Map(keys.map(key => [aggregateName(key), key])).values()]
+    const held = await Promise.all(
+      distinct.map(async key => {
         const definition = needs.aggregates.get(key.type)?.definition
-        return definition === undefined ? [] : await lookup.heldNow(definition, key)
+        const claims = definition === undefined ? [] : await lookup.heldNow(definition, key)
+        return claims.map(claim => ({ key, claim: claim.normalize() }))
       }),
     )
-    return one.some(claim => isAmong(other, claim))
+    return [...Map.groupBy(held.flat(), ({ claim }) => claim).values()].flatMap(([first, ...others]) =>
+      first === undefined ? [] : others.map(({ key }): Pair => [first.key, key]),
+    )
   }
 
   let conflicts: readonly DuplicateClaims[] = []
@@ -78,10 +81,10 @@ export function trackDuplicateClaims(
   function refreshConflicts(): void {
     if (clock.now() < nextCheckAtMs || signal.aborted) return
     nextCheckAtMs = Number.POSITIVE_INFINITY
-    const definitions = [...needs.aggregates.values()].flatMap(({ definition }) =>
-      definition.claims === undefined ? [] : [definition],
+    const types = [...needs.aggregates.values()].flatMap(({ definition }) =>
+      definition.claims === undefined ? [] : [definition.type],
     )
-    Promise.all(definitions.map(findConflicts))
+    Promise.all(types.map(findConflicts))
       .then(
         found => {
           conflicts = found.flat()
@@ -94,8 +97,34 @@ export function trackDuplicateClaims(
       })
   }
 
-  return () => {
-    refreshConflicts()
-    return conflicts
+  /** Reports take turns, because only one of several concurrent changes of a marker succeeds. */
+  let reporting: Promise<unknown> = Promise.resolve()
+
+  return {
+    duplicateClaims() {
+      refreshConflicts()
+      return conflicts
+    },
+    async reportDuplicates(aggregate, others) {
+      const found = others.map((other): Pair => [aggregate, other])
+      // An unfinished pass refuses the change, and finds the same conflicts itself.
+      const reported = reporting.then(() =>
+        markers.update(aggregate.type, marker => withPairs(marker, found)),
+      )
+      reporting = Promise.allSettled([reported])
+      await reported
+    },
   }
+}
+
+function withPairs({ sequence, result }: Marker, found: readonly Pair[]): PassResult | undefined {
+  const { count = 0, pairs = [], dueAt } = result
+  const nameOf = (pair: Pair): string => pair.map(aggregateName).sort().join(' ')
+  const known = new Set(pairs.map(nameOf))
+  const added = found.filter(pair => !known.has(nameOf(pair)))
+  if (added.length === 0) return undefined
+  if (pairs.length + added.length <= pairsMax)
+    return { count: count + added.length, pairs: [...pairs, ...added] }
+  // A pass counts the conflicts that the marker has no room for.
+  return dueAt === undefined ? { dueAt: sequence } : undefined
 }

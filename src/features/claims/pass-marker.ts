@@ -1,7 +1,12 @@
-// The marker that records the reservation passes of an aggregate type. It is a register that no claim maps to. It gets
-// one event when a pass starts and one when it ends, so its sequence is odd while a pass is unfinished.
+// The marker that records the reservation passes of an aggregate type. It is a register that no claim maps to. A pass that
+// commands wait for writes one event when it starts and one when it ends, so the sequence is odd while it is unfinished.
+// Every other change writes two events at once.
 import { claimAggregate } from '../../aggregates/claims.ts'
-import type { AggregateKey, Command } from '../../core/aggregate/command.ts'
+import type { AggregateKey } from '../../core/aggregate/command.ts'
+import type { Outcome } from '../../core/aggregate/outcome.ts'
+import type { ClaimLookup } from './claim-lookup.ts'
+import type { ClaimReserver } from './claim-reserver.ts'
+import { type ClaimsCode, noClaims } from './claims-code.ts'
 
 /** Two aggregates that hold the same unique value. */
 export type Pair = readonly [AggregateKey, AggregateKey]
@@ -11,24 +16,78 @@ export interface Conflicts {
   readonly pairs: readonly Pair[]
 }
 
-/** The state of a type's marker after a complete pass. Earlier releases wrote none of these fields. */
-export interface PassResult extends Partial<Conflicts> {
-  /** A hash of the source of `claims`. */
-  readonly code?: string
+/** The number of conflicting pairs that a marker keeps. */
+export const pairsMax = 100
+
+/** The state of a type's marker while no pass is unfinished. Earlier releases wrote only some of these fields, or none. */
+export interface PassResult extends Partial<Conflicts>, Partial<ClaimsCode> {
+  /** Present while a background pass is due: the marker's sequence at the latest change that asked for one. */
+  readonly dueAt?: number | undefined
 }
 
-export async function markerOf(
-  registersOf: (claim: string) => Promise<readonly string[]>,
-  type: string,
-): Promise<AggregateKey> {
-  const [id = ''] = await registersOf(`\u0000${type}`)
-  return { type: claimAggregate.type, id }
+export interface Marker {
+  readonly key: AggregateKey
+  /** 0 if the type has never been checked. */
+  readonly sequence: number
+  readonly result: PassResult
 }
 
-export const isPassUnfinished = (markerSequence: number): boolean => markerSequence % 2 === 1
+export const isPassUnfinished = ({ sequence }: Marker): boolean => sequence % 2 === 1
 
-/** Returns the command that starts or ends a pass. It is rejected unless the marker's sequence is still `after`. */
-export const markerCommand = (marker: AggregateKey, after: number, result: PassResult = {}): Command => ({
-  type: 'Reserve',
-  data: { by: { ...marker, ...result }, after },
-})
+export interface Markers {
+  keyOf(type: string): Promise<AggregateKey>
+  read(type: string): Promise<Marker>
+  /** Starts or ends a pass that commands wait for. Returns false if the marker has changed since it was read. */
+  advance(marker: Marker, result?: PassResult): Promise<boolean>
+  /**
+   * Merges the fields that `change` returns into the result, and starts over if the marker changes meanwhile. Returns false
+   * without a change while a pass is unfinished.
+   */
+  update(type: string, change: (marker: Marker) => PassResult | undefined): Promise<boolean>
+}
+
+export function createMarkers(parts: {
+  readonly registersOf: (claim: string) => Promise<readonly string[]>
+  readonly load: ClaimLookup['load']
+  readonly send: ClaimReserver['send']
+}): Markers {
+  async function keyOf(type: string): Promise<AggregateKey> {
+    const [id = ''] = await parts.registersOf(`\u0000${type}`)
+    return { type: claimAggregate.type, id }
+  }
+
+  async function read(type: string): Promise<Marker> {
+    const key = await keyOf(type)
+    const { sequence, state } = await parts.load(key)
+    return { key, sequence, result: sequence === 0 ? { code: noClaims, dueAt: 0 } : (state as PassResult) }
+  }
+
+  function write(
+    { key, sequence }: Marker,
+    { dueAt, ...result }: PassResult,
+    isTwice: boolean,
+  ): Promise<Outcome> {
+    const by = { ...key, ...result, ...(dueAt !== undefined && { dueAt }) }
+    return parts.send(key, { type: 'Reserve', data: { by, after: sequence, isTwice } })
+  }
+
+  return {
+    keyOf,
+    read,
+    advance: async (marker, result = {}) => (await write(marker, result, false)).type === 'accepted',
+    async update(type, change) {
+      for (;;) {
+        const marker = await read(type)
+        if (isPassUnfinished(marker)) return false
+        const fields = change(marker)
+        if (fields === undefined) return true
+        const result = { ...marker.result, ...fields }
+        const outcome = await write(marker, result, true)
+        if (outcome.type === 'rejected') continue
+        // A leader of an earlier release writes only one event.
+        if (outcome.events.length === 1) await write({ ...marker, sequence: outcome.sequence }, result, false)
+        return true
+      }
+    },
+  }
+}

@@ -20,7 +20,11 @@ const isRegister = ({ type }: AggregateKey): boolean => type === 'glyn.claim'
 function cluster(readers: number, { from = 0, entries = readers }: { from?: number; entries?: number } = {}) {
   const ids = Array.from({ length: readers }, (_, place) => `${place}`.padStart(5, '0'))
   const registers = new Map<string, number>()
-  const sequenceOf = async (_: number, { id }: AggregateKey): Promise<number> => registers.get(id) ?? 0
+  const states = new Map<string, unknown>()
+  const load = async (_: number, key: AggregateKey) =>
+    isRegister(key)
+      ? { state: states.get(key.id) ?? null, sequence: registers.get(key.id) ?? 0 }
+      : { state: {}, sequence: 1 }
   const events = ids.map((aggregateId, place) => ({
     aggregateType: 'reader',
     aggregateId,
@@ -60,14 +64,19 @@ function cluster(readers: number, { from = 0, entries = readers }: { from?: numb
         partitionOf: () => 1,
         router: { route: ({ here }: { here: () => unknown }) => here() } as never,
         remote: {} as never,
-        host: () => ({ load: async () => ({ state: {}, sequence: 1, index: 1 }), sequenceOf }),
+        host: () => ({ load }) as never,
+        logCopy: () => ({ head: async () => entries }),
+        readBudget: { nextPage: async () => {} },
+        members: { method: () => ({ onAll: async () => [] }) } as never,
+        state: () => ({ nodes: new Map() }) as never,
         engine: { status: () => undefined },
         registersOf: async claim => [claim],
-        async send({ aggregate }: CommandEnvelope) {
+        async send({ aggregate, command }: CommandEnvelope) {
           left -= 1
           if (left < 0) return await new Promise(() => {})
           const id = isRegister(aggregate) ? aggregate.id : `email:${aggregate.id}`
           registers.set(id, (registers.get(id) ?? 0) + 1)
+          states.set(id, command.data.by ?? aggregate)
           return { type: 'accepted', events: [] } as never
         },
       })

@@ -41,6 +41,7 @@ t.test(
       clock: systemClock,
       log: { debug: (_, text) => logged.resolve(text) },
       aggregates: new Map([['member', { definition: { type: 'member', claims: () => [] } }]]),
+      members: { method() {} },
       registersOf: () => Promise.reject(new Error('no leader')),
     } as never)
     reservations.stop()

@@ -1,0 +1,95 @@
+// A value that several aggregates hold stays taken until the last of them has let go.
+import t from 'tap'
+import { claimCommand } from '../../../src/core/aggregate/claims.ts'
+import { onVirtualTime, type World } from '../../support/virtual-cluster.ts'
+import { deploy, duplicatesIn, setEmail, withClaims, withoutClaims } from './accounts.ts'
+
+async function withHolders(world: World, holders: readonly string[]) {
+  const before = await deploy(world, 'a', withoutClaims)
+  for (const id of holders) await setEmail(before, id, 'shared')
+  const node = await deploy(world, 'a', withClaims)
+  await setEmail(node, 'someone', 'someone')
+  return node
+}
+
+type Node = Awaited<ReturnType<typeof withHolders>>
+const waysToLeave = {
+  'changes its value': (node: Node, id: string) => setEmail(node, id, `own-${id}`),
+  'is forgotten': (node: Node, id: string) => node.forget(`person-${id}`),
+  'is deleted': (node: Node, id: string) => node.deleteAggregate('account', id),
+}
+
+for (const [way, leave] of Object.entries(waysToLeave))
+  for (const order of ['abc', 'cab', 'bca'])
+    t.test(`of three holders, each ${way} in the order ${order}`, t =>
+      onVirtualTime(t, async world => {
+        const node = await withHolders(world, ['a', 'b', 'c'])
+        const answers = []
+        for (const id of order) {
+          await leave(node, id)
+          answers.push(await setEmail(node, 'newcomer', 'shared'))
+        }
+        t.same(answers, ['claimed', 'claimed', 'accepted'])
+        t.equal(await setEmail(node, 'late', 'shared'), 'claimed')
+      }),
+    )
+
+t.test('a holder that has let go cannot return while another one remains', t =>
+  onVirtualTime(t, async world => {
+    const node = await withHolders(world, ['a', 'b'])
+    await setEmail(node, 'a', 'own')
+    t.equal(await setEmail(node, 'a', 'shared'), 'claimed')
+  }),
+)
+
+for (const leaving of ['a', 'b', 'c'])
+  t.test(`status names the two holders that remain when ${leaving} has let go`, t =>
+    onVirtualTime(t, async world => {
+      const node = await withHolders(world, ['a', 'b', 'c'])
+      await world.until(async () => (await duplicatesIn(node)).startsWith('2 unique'), 'status names all')
+      await setEmail(node, leaving, 'own')
+      await world.until(async () => !(await duplicatesIn(node)).startsWith('2 unique'), 'status changes')
+      const remaining = ['a', 'b', 'c'].filter(id => id !== leaving)
+      t.same((await duplicatesIn(node)).match(/(?<=account\/)\w/g)?.sort(), remaining)
+      await setEmail(node, remaining[0], 'other')
+      await world.until(async () => (await duplicatesIn(node)) === '', 'status is clean')
+    }),
+  )
+
+for (const last of [0, 20, 39])
+  t.test(`more holders than one entry names keep a value, until number ${last} lets go`, t =>
+    onVirtualTime(t, async world => {
+      const holders = Array.from({ length: 40 }, (_, at) => `h-${at}`)
+      const node = await withHolders(world, holders)
+      await Promise.all(holders.map((id, at) => at !== last && setEmail(node, id, '')))
+      t.equal(await setEmail(node, 'newcomer', 'shared'), 'claimed')
+      await setEmail(node, `h-${last}`, '')
+      t.equal(await setEmail(node, 'newcomer', 'shared'), 'accepted')
+    }),
+  )
+
+t.test('duplicates that a client finds after an import reach status, and stay taken', t =>
+  onVirtualTime(t, async world => {
+    const node = await deploy(world, 'a', withClaims)
+    await setEmail(node, 'ann', 'shared')
+    await world.advance(10_000)
+    const events = [{ type: 'EmailSet', version: 1, data: '{"email":"shared"}' }]
+    await node.append([
+      {
+        aggregate: { type: 'account', id: 'bob' },
+        commandId: 'imported',
+        timeMs: 1,
+        metadata: '{}',
+        expectedSequence: 0,
+        events,
+      },
+    ])
+    // `glyn-node claims` sends this command to every aggregate, and may be repeated.
+    for (const id of ['ann', 'bob', 'ann', 'bob'])
+      await node.execute('account', id, { type: claimCommand, data: {} })
+    await world.until(async () => (await duplicatesIn(node)) !== '', 'status names them')
+    t.equal(await duplicatesIn(node), 'a unique value has two holders: account/bob and account/ann')
+    await setEmail(node, 'ann', 'own')
+    t.equal(await setEmail(node, 'newcomer', 'shared'), 'claimed')
+  }),
+)
