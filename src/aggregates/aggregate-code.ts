@@ -112,7 +112,7 @@ export function decideOrFail(
       contextOf: (member, group) => contextOf(envelope, { ...member, timeMs }, group),
     })
   } catch (error) {
-    if (hasCode(error, 'AGGREGATE_FAILED')) return { type: 'failed', error }
+    if (hasCode(error, 'AGGREGATE_FAILED', 'INVALID_ARGUMENT')) return { type: 'failed', error }
     const rejection = envelope.keepsOutcome === true ? refusalOf(error) : undefined
     if (rejection !== undefined) return { type: 'rejected', rejection }
     throw error

@@ -54,10 +54,13 @@ interface Attempt {
   readonly kind: CommandKind
   /** Shared by all attempts of the command. */
   readonly claimAttempt: ClaimAttempt
+  /** Shared by all attempts too. `types` are those of the other members that the decision has used, if that is known. */
+  readonly used: { types: Iterable<string> | undefined }
 }
 
 /** Shared by all commands of ungrouped types. */
 const noOthers: GroupMembers = new Map()
+const noTypes: readonly string[] = []
 
 interface CommandExecutorInit extends CommandAnswersInit, ClaimDecisionsInit, OtherMembersInit {
   readonly log: Log
@@ -92,6 +95,7 @@ export function createCommandExecutor(init: CommandExecutorInit): CommandExecuto
     const find = kind.needsCode ? findBinding : findBindingOrOpaque
     find(aggregates, aggregate.type)
     const claimAttempt: ClaimAttempt = {}
+    const used: Attempt['used'] = { types: noTypes }
     const startedMs = clock.now()
     const time = (end: 'done' | 'rejected' | 'failed'): void => {
       if (isSystemType(aggregate.type)) return
@@ -103,19 +107,19 @@ export function createCommandExecutor(init: CommandExecutorInit): CommandExecuto
       // 1. Load the aggregate. Its code may be reloaded between attempts.
       const outcome = await calls.run(partition, leadership =>
         actors.use(leadership, aggregate, find(aggregates, aggregate.type), actor => {
-          const attempt = { leadership, actor, envelope, kind, claimAttempt }
+          const attempt = { leadership, actor, envelope, kind, claimAttempt, used }
           return isGrouped(actor.definition)
             ? group.holdMembers(leadership, others => executeOn(attempt, others))
             : executeOn(attempt, noOthers)
         }),
       )
-      if (outcome.type === 'rejected') refusals.note(envelope, outcome)
+      if (outcome.type === 'rejected') refusals.note(envelope, outcome, used.types)
       time(outcome.type === 'rejected' ? 'rejected' : 'done')
       countTraffic(init.traffic, envelope, outcome)
       return outcome
     } catch (error) {
       if (error instanceof NotNext || isHandedBack(error)) throw error
-      refusals.note(envelope, { error })
+      refusals.note(envelope, { error }, used.types)
       time('failed')
       if (hasCode(error, 'AGGREGATE_FAILED') && wasStopped(error)) throw orUnknown(error, envelope)
       if (!hasCode(error, 'AGGREGATE_QUARANTINED', 'QUERY_LAGGING')) throw error
@@ -135,6 +139,9 @@ export function createCommandExecutor(init: CommandExecutorInit): CommandExecuto
     if (actor.isStale) throw new TryAgain('the state was discarded while the command waited', async () => {})
     actor.skipsCache = envelope.skipsCache === true
     if (behind !== undefined && actor.lastDecided !== behind) throw new NotNext(envelope.retry === true)
+
+    // A replayed outcome comes from another decision.
+    attempt.used.types = undefined
 
     // 2. A command id that is proposed or committed gets its first outcome again.
     const same = proposals.find(leadership, actor, envelope)
@@ -182,10 +189,12 @@ export function createCommandExecutor(init: CommandExecutorInit): CommandExecuto
   }
 
   function decide(
-    { leadership, actor, envelope, kind, claimAttempt }: Attempt,
+    { leadership, actor, envelope, kind, claimAttempt, used }: Attempt,
     others: GroupMembers,
     timeMs: number,
   ): ReturnType<typeof decideOrFail> {
+    const types = others === noOthers ? undefined : new Set<string>()
+    used.types = types
     if (hasEnded(actor) && !kind.reachesEnded) return refuseEnded(actor, envelope)
     const refused = kind.checksConditions
       ? (refuseOtherSequence(actor.proposedSequence, envelope) ??
@@ -211,7 +220,10 @@ export function createCommandExecutor(init: CommandExecutorInit): CommandExecuto
               find:
                 others === noOthers
                   ? undefined
-                  : key => group.findOther(leadership, others, key, actor.definition),
+                  : key => {
+                      types?.add(key.type)
+                      return group.findOther(leadership, others, key, actor.definition)
+                    },
             }),
           envelope.longTimeoutMs,
         )

@@ -1,5 +1,6 @@
 // Checks a command's `unless` condition. The leader scans the group for events after the position that the caller has
 // read.
+import { LRUCache } from 'lru-cache'
 import { reject } from '../core/aggregate/aggregate.ts'
 import { aggregateName } from '../core/aggregate/aggregate-name.ts'
 import type { CommandEnvelope, Unless } from '../core/aggregate/command.ts'
@@ -21,6 +22,10 @@ import { type AggregateBindings, findBinding } from './aggregate-code.ts'
 import { TryAgain } from './journal.ts'
 import type { Leadership } from './leaderships.ts'
 import { conflictCode } from './outcomes.ts'
+
+/** An attempt reports its progress after this time, which is before the router abandons it. */
+const attemptMsMax = 2000
+const unfinishedScansMax = 1000
 
 interface Found {
   readonly aggregateType: string
@@ -51,9 +56,11 @@ export function createGroupCondition({
   readonly recordedTypesOf: (name: string) => readonly string[]
 }): CheckGroupCondition {
   /**
-   * The index up to which each command's scan has got. Committed entries never change, so the scan can resume there.
+   * The index up to which each long scan has got. Committed entries never change, so the scan can resume there, also in
+   * a retry of the command.
    */
-  const scannedThrough = new WeakMap<CommandEnvelope, number>()
+  const scannedThrough = new LRUCache<string, number>({ max: unfinishedScansMax })
+  const deadlines = new WeakMap<CommandEnvelope, number>()
 
   const declaredOf = (type: string): Grouping => groupingOf(findBinding(aggregates, type).definition)
   const currentNames = (aggregateType: string, type: string): readonly string[] => {
@@ -110,9 +117,11 @@ export function createGroupCondition({
       isWanted(aggregateType, type)
 
     const afterIndex = indexAfter(unless, partition)
+    const scan = JSON.stringify([partition, leadership.term, key, envelope.commandId, unless, types])
     const { events, throughIndex, isAll, lastIndex } = journal.scan(
-      scannedThrough.get(envelope) ?? afterIndex,
+      scannedThrough.get(scan) ?? afterIndex,
       types,
+      aggregateIds,
     )
     if (afterIndex > lastIndex) {
       const text = `unless.after is ${partition}:${afterIndex}, but the partition ends at ${lastIndex}; allowed: a position that this cluster has returned`
@@ -132,8 +141,14 @@ export function createGroupCondition({
       }
     }
     if (!isAll) {
-      scannedThrough.set(envelope, throughIndex)
-      const why = `the scan of partition ${partition} from ${afterIndex} to ${lastIndex} has only reached ${throughIndex}`
+      scannedThrough.set(scan, throughIndex)
+      const deadline =
+        deadlines.get(envelope) ??
+        clock.now() + Math.min(attemptMsMax, 0.8 * (envelope.leftMs ?? attemptMsMax))
+      deadlines.set(envelope, deadline)
+      const why = `unless.after is too old to be checked in time: the scan of partition ${partition} from ${afterIndex} to ${lastIndex} has only reached ${throughIndex}. Retry with the same command id to continue it, read the group again, or name the aggregates in unless.aggregateIds`
+      if (clock.now() >= deadline)
+        throw new GlynError('UNAVAILABLE', why, { details: { scannedIndex: throughIndex } })
       throw new TryAgain(why, () => pause(clock, 0))
     }
     for (const { kind, index, record, answer } of pendingProposals.values()) {

@@ -61,7 +61,14 @@ export interface GroupedTypes {
   admit(partition: number, aggregate: AggregateKey): Promise<void> | undefined
   /** Returns the types that are recorded in a named group, whether or not this node has their code. */
   typesOf(name: string): readonly string[]
-  /** Records named groups before their first command. Call it when the code or the cluster's state has changed. */
+  /** Returns the grouping under which the type's events are, or will be, stored. */
+  groupingOf(type: string): Grouping
+  /**
+   * Returns the types whose commands fail because their events do not fit their `grouped`, and those for which that is not
+   * known yet. Neither has a type that only waits for a level, or for the other members to get the same code.
+   */
+  obstacles(): { readonly refused: readonly string[]; readonly unchecked: readonly string[] }
+  /** Checks new declarations, and records named groups before their first command. Call it when the code or the cluster's state has changed. */
   review(): void
   problems(): readonly GroupingProblem[]
   start(): void
@@ -92,7 +99,9 @@ export function createGroupedTypes(init: {
   const recording = new Map<string, Promise<void>>()
   /** The record under which each type was found to have events. */
   const withEvents = new Map<string, Grouping>()
-  const alarm = new Alarm(clock, recordNames)
+  /** The declaration of each type that a check has found no reason to refuse. */
+  const admitted = new Map<string, Grouping>()
+  const alarm = new Alarm(clock, reviewTypes)
   let isRunning = false
 
   function declaredOf(type: string): Grouping | undefined {
@@ -177,6 +186,7 @@ export function createGroupedTypes(init: {
     if (state().level < levelForNamedGroups && recordedOf(type) === undefined)
       if ((await partitionsWith(type)).some(id => id !== locate({ type, id: '' })))
         return await recordFirst(type, false)
+    if (state().level < levelForNamedGroups) admitted.set(type, to)
     await init.controller().requireLevel(levelForNamedGroups, `${showGrouping(to)} of ${type}`, 'UNAVAILABLE')
     const from = recordedOf(type)
     const views = await viewsOf(type)
@@ -189,6 +199,7 @@ export function createGroupedTypes(init: {
       withEvents.set(type, from)
       return
     }
+    admitted.set(type, to)
     if (views.some(({ declared = to }) => declared !== to)) {
       const text = `the members disagree about \`grouped\` of ${type}. Its commands wait until all of them run the same code`
       throw new GlynError('UNAVAILABLE', text)
@@ -233,14 +244,20 @@ export function createGroupedTypes(init: {
     return promise
   }
 
-  const unrecordedNames = (): readonly string[] =>
-    [...aggregates.keys()].filter(
-      type => involvesName(type) && !fits(type) && contradictionOf(type) === undefined,
-    )
+  const isUndecided = (type: string): boolean => !fits(type) && contradictionOf(type) === undefined
+  const isAdmitted = (type: string): boolean => admitted.get(type) === declaredOf(type)
+  const typesToReview = (): readonly string[] =>
+    [...aggregates.keys()].filter(type => isUndecided(type) && (involvesName(type) || !isAdmitted(type)))
 
-  function recordNames(): void {
-    for (const type of unrecordedNames())
-      record(type)?.catch((error: unknown) => {
+  /** `grouped: true` is recorded with the first command, unless events already rule it out. */
+  async function reviewType(type: string): Promise<void> {
+    if (involvesName(type) || (await partitionsWith(type)).length > 0) await record(type)
+    else admitted.set(type, true)
+  }
+
+  function reviewTypes(): void {
+    for (const type of typesToReview())
+      reviewType(type).catch((error: unknown) => {
         if (!isRunning) return
         if (contradictionOf(type) !== undefined) return log.error({}, messageOf(error))
         log.debug({ type, error: messageOf(error) }, 'groups: a type is not recorded yet; retrying')
@@ -249,7 +266,7 @@ export function createGroupedTypes(init: {
   }
 
   function review(): void {
-    if (isRunning && unrecordedNames().length > 0) alarm.within(0)
+    if (isRunning && typesToReview().length > 0) alarm.within(0)
   }
 
   function problemsOf(type: string): readonly GroupingProblem[] {
@@ -296,6 +313,11 @@ export function createGroupedTypes(init: {
       Object.entries(state().settings?.groupNames ?? {}).flatMap(([type, own]) =>
         own === name ? [type] : [],
       ),
+    groupingOf: type => recordedOf(type) ?? declaredOf(type) ?? false,
+    obstacles: () => ({
+      refused: [...aggregates.keys()].filter(type => contradictionOf(type) !== undefined),
+      unchecked: [...aggregates.keys()].filter(type => isUndecided(type) && !isAdmitted(type)),
+    }),
     review,
     problems: () => [...aggregates.keys()].flatMap(problemsOf),
     start() {

@@ -70,11 +70,13 @@ export interface PartitionJournal {
   resolveMismatch(actor: AggregateActor, append: Append): Promise<AppendResult>
   /**
    * Scans committed events of these types after an index, up to `throughIndex`, which is as far as one turn allows.
-   * `isAll` means that the scan reached the commit index. Omitted on a shared store.
+   * `isAll` means that the scan reached the commit index. With `aggregateIds`, other aggregates may be left out. Omitted on a
+   * shared store.
    */
   scan?(
     afterIndex: number,
     aggregateTypes: readonly string[],
+    aggregateIds?: readonly string[],
   ): {
     readonly events: readonly StoredEvent[]
     readonly throughIndex: number

@@ -215,16 +215,31 @@ function leadPartition(
       await barrier.pass(underWay(actor))
       return { type: 'conflict', sequence }
     },
-    scan(afterIndex, aggregateTypes) {
-      const through = Math.max(afterIndex, Math.min(commitIndex, afterIndex + entriesPerScan))
-      const range = { throughIndex: through, limit: Number.MAX_SAFE_INTEGER, filter: { aggregateTypes } }
-      const { events, throughIndex } =
-        through > afterIndex
-          ? requireProgress(history.readPartition(partition, { ...range, afterIndex }), {
-              partition,
-              afterIndex,
-            })
-          : { events: [], throughIndex: through }
+    scan(afterIndex, aggregateTypes, aggregateIds) {
+      const lookups = aggregateTypes.length * (aggregateIds?.length ?? Number.POSITIVE_INFINITY)
+      // Looking the aggregates up costs the same for any distance, but a short range is cheaper to scan.
+      const isLookup = aggregateIds !== undefined && lookups < Math.min(lookupsMax, commitIndex - afterIndex)
+      const filters = isLookup
+        ? aggregateTypes.flatMap(type =>
+            aggregateIds.map(aggregateId => ({ aggregateTypes: [type], aggregateId })),
+          )
+        : [{ aggregateTypes }]
+      const through = Math.max(
+        afterIndex,
+        Math.min(commitIndex, isLookup ? commitIndex : afterIndex + entriesPerScan),
+      )
+      const limit = isLookup ? Math.ceil(lookupsMax / lookups) : Number.MAX_SAFE_INTEGER
+      const pages = (through > afterIndex ? filters : []).map(filter =>
+        requireProgress(
+          history.readPartition(partition, { afterIndex, throughIndex: through, limit, filter }),
+          { partition, afterIndex },
+        ),
+      )
+      const throughIndex = Math.min(through, ...pages.map(page => page.throughIndex))
+      const events = pages
+        .flatMap(page => page.events)
+        .filter(({ index }) => index <= throughIndex)
+        .sort((a, b) => a.index - b.index)
       return {
         events,
         throughIndex,
@@ -306,6 +321,8 @@ function stamped(record: CommandRecord, stamp: number | undefined): CommandRecor
 const noBytes = new Uint8Array(0)
 /** A scan is synchronous, so it must be short. */
 const entriesPerScan = 500
+/** Bounds both the aggregates that one scan looks up, and the events that it reads of them. */
+const lookupsMax = 2000
 
 function refusal(
   partition: number,

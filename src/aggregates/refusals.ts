@@ -27,8 +27,17 @@ export interface Refusal {
 }
 
 export interface Refusals {
-  /** Records the reason if the command was refused. Retryable errors are not refusals. */
-  note(envelope: CommandEnvelope, result: Outcome | { readonly error: unknown }): void
+  /**
+   * Records the reason if the command was refused. Retryable errors are not refusals. `otherTypes` are the types of the group
+   * members that the decision has used. Without them, as for a replayed outcome, it may have used any.
+   */
+  note(
+    envelope: CommandEnvelope,
+    result: Outcome | { readonly error: unknown },
+    otherTypes?: Iterable<string>,
+  ): void
+  /** Returns the time since which this node has dropped none of the aggregate's refusals, in ISO 8601. */
+  since(aggregate: AggregateKey): string
   /** Returns the aggregate's refusals, newest first. */
   of(aggregate: AggregateKey): readonly Refusal[]
   /** Drops the refusals after an erasure, because even command ids may reveal personal data. */
@@ -62,23 +71,40 @@ export function createRefusals(init: {
 }): Refusals {
   const { clock } = init
   const isPersonalType = createIsPersonal(init.aggregates)
-  const known = new LRUCache<string, Remembered>({ max: aggregatesMax })
+  /** Only some refusals survive a restart. */
+  let sinceMs = clock.wallTime()
+  const known = new LRUCache<string, Remembered>({
+    max: aggregatesMax,
+    dispose({ refusals: [newest] }, _name, reason) {
+      if (reason === 'evict' && newest !== undefined) sinceMs = Math.max(sinceMs, Date.parse(newest.time))
+    },
+  })
   let hasChanged = false
   return {
-    note({ aggregate, commandId, command }, result) {
+    note({ aggregate, commandId, command }, result, otherTypes) {
       const why = reasonOf(result)
       if (why === null || isSystemType(aggregate.type)) return
       const time = new Date(clock.wallTime()).toISOString()
-      const isPersonal = isPersonalType(aggregate.type, { withGroup: true })
+      const isPersonal =
+        isPersonalType(aggregate.type, { withGroup: otherTypes === undefined }) ||
+        [...(otherTypes ?? [])].some(type => isPersonalType(type))
       const message = isPersonal ? reasonNotKept : why.message.slice(0, messageCharactersMax)
       const name = actorName(aggregate)
       // A caller may send the same command several times.
-      const others = (known.get(name)?.refusals ?? []).filter(refusal => refusal.commandId !== commandId)
+      const before = known.get(name)
+      const others = (before?.refusals ?? []).filter(refusal => refusal.commandId !== commandId)
       const refusal = { time, commandId, command: command.type, code: why.code, message }
-      known.set(name, { refusals: [refusal, ...others].slice(0, keptMax), isPersonal })
+      known.set(name, {
+        refusals: [refusal, ...others].slice(0, keptMax),
+        isPersonal: isPersonal || before?.isPersonal === true,
+      })
       hasChanged ||= !isPersonal
     },
     of: aggregate => known.get(actorName(aggregate))?.refusals ?? [],
+    since(aggregate) {
+      const oldest = known.peek(actorName(aggregate))?.refusals[keptMax - 1]
+      return new Date(Math.max(sinceMs, oldest === undefined ? 0 : Date.parse(oldest.time))).toISOString()
+    },
     forget(aggregates) {
       // This also removes refusals that were persisted before the type had a `subject`.
       for (const aggregate of aggregates) hasChanged = known.delete(actorName(aggregate)) || hasChanged

@@ -3,6 +3,7 @@
 // from the whole cluster (G6), so the gate stays closed only while enough other members are ready: half of the voting
 // members, or one if a database commits the log.
 
+import type { GroupedTypes } from '../aggregates/grouped-types.ts'
 import { type ClusterNode, type ClusterState, members } from '../cluster/cluster-state.ts'
 import type { MemberCalls, MemberReply } from '../cluster/member-calls.ts'
 import type { Clock } from '../core/clock.ts'
@@ -30,6 +31,7 @@ export interface RolloutGateNeeds {
   readonly unloadedFiles: () => number
   /** The names of the processes that are older than their active version. A newer one only waits for its activation. */
   readonly outdatedProcesses: () => readonly string[]
+  readonly groupedTypes: Pick<GroupedTypes, 'obstacles'>
 }
 
 export interface RolloutGate {
@@ -126,6 +128,17 @@ function findObstacle(needs: RolloutGateNeeds): Obstacle | null {
     const advice =
       'if `glyn-node status` shows an error, correct the file or its environment, and restart the node. See docs/operate/deploying.md#a-node-that-cannot-load-its-code'
     return { what, advice, fields: { files } }
+  }
+  const { refused, unchecked } = needs.groupedTypes.obstacles()
+  if (refused.length > 0) {
+    const what = `the stored events contradict \`grouped\` in ${refused.length} of its aggregate types`
+    const advice =
+      'undo the change that `glyn-node status` names. See docs/build/groups.md#change-the-group-of-a-type'
+    return { what, advice, fields: { types: refused } }
+  }
+  if (unchecked.length > 0) {
+    const what = `\`grouped\` is not checked yet in ${unchecked.length} of its aggregate types`
+    return { what, advice: 'the check needs a leader for every partition', fields: { types: unchecked } }
   }
   const processes = needs.outdatedProcesses()
   if (processes.length > 0) {

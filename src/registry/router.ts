@@ -359,6 +359,8 @@ function unavailable(
   missing: { readonly text: string; readonly details: object } | null,
 ): GlynError {
   if (last?.code === 'OVERLOADED' || last?.code === 'QUERY_LAGGING') return last
+  // The leader was reached, and reports how far it got.
+  if (last !== undefined && 'scannedIndex' in Object(last.details)) return last
   const why = missing === null ? (last?.message ?? 'no response arrived') : missing.text
   return new GlynError(
     'UNAVAILABLE',

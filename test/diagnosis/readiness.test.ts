@@ -91,6 +91,7 @@ function watch(t: Test, store = createMemoryStore()) {
     undeployedQueries: () => [],
     unloadedFiles: () => 0,
     outdatedProcesses: () => [],
+    groupedTypes: { obstacles: () => ({ refused: [], unchecked: [] }) },
   })
   t.teardown(stop)
   facts.isServing = true

@@ -210,6 +210,7 @@ t.test('of an event that led to thousands, only what is told is read', async t =
     resultOf: async () => ({ type: 'unknown' }),
     instancesOf: () => [],
     nameOf: process => process,
+    commandOf: async () => [],
     refusalsOf: async () => [],
     finder: {
       effects: async () => ({ of: id => (id === 'campaign/a/1' ? effects : []), lookedBackTo: null }),
@@ -265,6 +266,7 @@ t.test('where nobody leads, the rest is told, and who could not be read', async 
         resultOf: aggregate => answer(aggregate, { type: 'unknown' }),
         instancesOf: () => [],
         nameOf: process => process,
+        commandOf: async () => [],
         refusalsOf: aggregate => answer(aggregate, []),
         finder: {
           effects: async () => ({ of: () => ['stock/gadget/8', 'stock/other/1'], lookedBackTo: null }),

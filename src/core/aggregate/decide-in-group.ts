@@ -1,7 +1,7 @@
 // Decides a command that spans several aggregates of a group. The addressed aggregate may read the others and run
 // commands on them. The combined result is atomic.
 
-import { GlynError } from '../errors.ts'
+import { GlynError, messageOf } from '../errors.ts'
 import type { RecordedEvent } from '../events/record.ts'
 import { limits } from '../limits.ts'
 import { groupOf } from '../partitions/partition-of.ts'
@@ -11,7 +11,7 @@ import { aggregateName } from './aggregate-name.ts'
 import { type AggregateGroup, type AggregateKey, type CommandContext, toJsonCommand } from './command.ts'
 import { checkCarried, type Decided, decide } from './decide.ts'
 import { groupingOf, showGrouping } from './grouping.ts'
-import { checkAggregateKey } from './names.ts'
+import { checkName } from './names.ts'
 
 /** An aggregate as it is before the command. */
 export interface Member {
@@ -35,7 +35,8 @@ export const noGroup: AggregateGroup = {
 /**
  * Like `decide`, with a group in the context. `find` returns another aggregate, or undefined if it is not loaded. It
  * receives the definition if `handle` passed one. `contextOf` builds the context of each deciding aggregate. Throws the
- * errors of `decide`, and AGGREGATE_FAILED for an operation that a group does not allow.
+ * errors of `decide`, INVALID_ARGUMENT for an id that the command cannot use, and AGGREGATE_FAILED for any other operation
+ * that a group does not allow.
  */
 export function decideInGroup(
   addressed: Member & { readonly id: string },
@@ -61,13 +62,28 @@ export function decideInGroup(
   >()
   let missing: AggregateKey | undefined
   let rejection: Rejection | undefined
+  let invalidId: GlynError | undefined
+
+  /** Ids usually come from the command's data, so a wrong one is the caller's error. */
+  function refuseId(why: string): never {
+    invalidId = new GlynError(
+      'INVALID_ARGUMENT',
+      `${definition.type}: ${command.type} names a wrong member: ${why}`,
+    )
+    throw invalidId
+  }
 
   function take(target: Parameters<AggregateGroup['state']>[0], otherId: string) {
     const aggregate = { type: typeof target === 'string' ? target : target.type, id: otherId }
-    checkAggregateKey(aggregate)
+    checkName('aggregate type', aggregate.type)
+    try {
+      checkName(`the id of the ${aggregate.type}`, otherId)
+    } catch (error) {
+      refuseId(messageOf(error))
+    }
     const name = `${aggregate.type}/${otherId}`
     if (groupingOf(definition) === true && groupOf(otherId) !== groupOf(id))
-      refuse(
+      refuseId(
         `${name} is not in the group of ${definition.type}/${id}; allowed: the id ${groupOf(id)}, and those that begin with ${groupOf(id)}/`,
       )
     const known = others.get(name)
@@ -102,7 +118,7 @@ export function decideInGroup(
     ...readOnlyGroup,
     execute(target, otherId, innerCommand) {
       if (isAddressed(target, otherId))
-        refuse(
+        refuseId(
           `${definition.type}/${id} is the aggregate that handles this command; allowed: other aggregates of its group`,
         )
       const other = take(target, otherId)
@@ -132,7 +148,9 @@ export function decideInGroup(
   // These checks also apply if `handle` caught the exception that was meant to abort it.
   if (missing !== undefined) return { type: 'missing', aggregate: missing }
   if (rejection !== undefined) return { type: 'rejected', rejection }
-  if (decided === undefined) throw failure
+  // `handle` may catch the error about an id, and reject the command or fail for another reason.
+  if (decided === undefined)
+    throw invalidId !== undefined && isCausedBy(failure, invalidId) ? invalidId : failure
   if (decided.type === 'rejected') return decided
   const changed = [...others.values()].filter(({ events }) => events.length > 0)
   if (changed.length > 0 && decided.events.length === 0) {
@@ -155,6 +173,9 @@ export function checkSameGrouping(addressed: AnyAggregate, other: AnyAggregate):
     `${other.type} is ${is}; allowed: types that are declared with ${showGrouping(wanted)}, like ${addressed.type}`,
   )
 }
+
+const isCausedBy = (error: unknown, cause: Error, depthMax = 8): boolean =>
+  error === cause || (depthMax > 0 && error instanceof Error && isCausedBy(error.cause, cause, depthMax - 1))
 
 function refuse(text: string): never {
   throw new GlynError('AGGREGATE_FAILED', text)

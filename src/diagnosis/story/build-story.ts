@@ -49,6 +49,8 @@ export interface StorySources {
   nameOf(process: string): string
   /** Returns the client commands that the aggregate refused. */
   refusalsOf(aggregate: AggregateKey): Promise<readonly Refusal[]>
+  /** Returns the ids of all events of the event's command if its type is grouped, or null if the log cannot be read. */
+  commandOf(event: EventEnvelope): Promise<readonly string[] | null>
   readonly finder: EventFinder
   /** The aggregates whose partition has no reachable leader, by display name. */
   readonly unreachable: Map<string, AggregateKey>
@@ -93,6 +95,8 @@ async function findStart(sources: StorySources, of: string, isQuick: boolean): P
     if (events.length > 0) sources.unreachable.clear()
     if (events.length > 0) return { about: { kind: 'event', id: of }, events, notes: [] }
     checkAllReachable(sources)
+    if ((await orNothing(sources.refusalsOf(aggregate), [])).length > 0)
+      return { about: { kind: 'aggregate', id: of }, events, notes: [`${of} has no events.`], aggregate }
   }
   const { ids, lookedBackTo } = await sources.finder.byId(of, { isQuick })
   const events = (await Promise.all(ids.slice(0, eventsMax).map(id => loadEvent(sources, id)))).flat()
@@ -185,7 +189,8 @@ export async function buildStory(
   const notes = new Set(beginning.notes)
   const instances = new Map<string, Promise<readonly EventEnvelope[]>>()
   const firstMs = Math.min(...beginning.events.map(({ time }) => Date.parse(time)))
-  const effects = linkedOnly ? undefined : await sources.finder.effects(firstMs)
+  const effects =
+    linkedOnly || beginning.events.length === 0 ? undefined : await sources.finder.effects(firstMs)
   if (effects !== undefined && effects.lookedBackTo !== null)
     notes.add(
       `Commands that handlers sent before ${effects.lookedBackTo} may be missing. Repeat the request to continue the search.`,
@@ -238,7 +243,19 @@ export async function buildStory(
       await Promise.all(found.map(one => visitStep(instance, one)))
     })
     const before = step === null ? causeOf(cause) : visitStepAt(step)
-    await Promise.all([...led, ...reactions, before])
+    await Promise.all([...led, ...reactions, before, visitRestOfCommand(event)])
+  }
+
+  /** The events whose command has been looked up. */
+  const inKnownCommand = new Set<string>()
+
+  async function visitRestOfCommand(event: EventEnvelope): Promise<void> {
+    if (inKnownCommand.has(event.id)) return
+    const ids = await sources.commandOf(event)
+    if (ids === null)
+      notes.add('Events that its commands wrote for other members of the group may be missing.')
+    for (const id of ids ?? []) inKnownCommand.add(id)
+    for (const id of ids ?? []) if (!boxes.has(id) && !isFull()) await visitAll(await loadEvent(sources, id))
   }
 
   const visitAll = async (events: readonly EventEnvelope[]): Promise<void> =>

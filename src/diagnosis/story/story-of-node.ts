@@ -1,6 +1,7 @@
 // Implements `story` and `find` on a node, by asking the leaders of the aggregates involved.
 
 import type { CommandPath } from '../../aggregates/command-path.ts'
+import type { GroupedTypes } from '../../aggregates/grouped-types.ts'
 import { createLeaderReads } from '../../aggregates/leader-reads.ts'
 import { keptOutcomeKey } from '../../aggregates/outcomes.ts'
 import { checkPositive } from '../../api/input/check-arguments.ts'
@@ -22,6 +23,7 @@ import { buildStory, orNothing, type StorySources, skippingLeaderless } from './
 import { createEventFinder, type EventFinder } from './find-events.ts'
 import { findText } from './find-text.ts'
 import type { CommandResult } from './story-boxes.ts'
+import { eventIdsOfCommand } from './whole-command.ts'
 
 const timeoutMsDefault = 10_000
 /** Elections finish sooner. A partition that still has no leader after this time is left out of the story. */
@@ -38,6 +40,7 @@ export interface StoryNeeds extends CommandPath {
   readonly loadEvents: NodeApi['loadEvents']
   readonly explain: NodeApi['explain']
   readonly store: Pick<LocalStore, 'aggregates' | 'eventKinds' | 'indexesOfCommand'>
+  readonly groupedTypes: Pick<GroupedTypes, 'groupingOf'>
   /** The loaded aggregate types. */
   readonly types: () => readonly string[]
   /** Aborted when the node closes. */
@@ -92,9 +95,12 @@ export function createStoryApi(needs: StoryNeeds): Pick<NodeApi, 'story' | 'find
         outer: signal,
       })
       if (story !== null) return story
+      const advice = of.includes('/')
+        ? 'check the type and the id'
+        : 'name an aggregate with its type, such as order/o-300'
       throw new GlynError(
         'ENTITY_NOT_FOUND',
-        `no aggregate, event, command or correlation has the id ${JSON.stringify(of)}; name an aggregate with its type, such as order/o-300`,
+        `no aggregate, event, command or correlation has the id ${JSON.stringify(of)}; ${advice}`,
       )
     },
   }
@@ -110,6 +116,10 @@ function leaderSources(
   const reads = createLeaderReads({ router, host: () => host, remote, partitionOf })
   return {
     finder,
+    commandOf: async event =>
+      needs.groupedTypes.groupingOf(event.aggregate.type) === false
+        ? []
+        : await eventIdsOfCommand(needs, event),
     async events({ type, id }, { from, limit }) {
       const range = { ...options, fromSequence: from, limit }
       const stored = await orNothing(needs.loadEvents(type, id, range), [])
