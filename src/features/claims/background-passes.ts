@@ -23,7 +23,7 @@ const restMsMin = 50
 export interface BackgroundPassNeeds extends RolloutSurveyNeeds {
   readonly clock: Clock
   readonly log: Log
-  readonly store: Pick<LocalStore, 'aggregates'>
+  readonly store: Pick<LocalStore, 'aggregates' | 'settings' | 'write'>
   readonly engine: Pick<PartitionEngine, 'status'>
   readonly partitionOf: (aggregate: AggregateKey) => number
 }
@@ -46,12 +46,33 @@ export function startBackgroundPasses(
   const leads = (marker: AggregateKey): boolean =>
     needs.engine.status(needs.partitionOf(marker))?.role === 'leader'
 
+  /**
+   * A node can decide commands and exit before it reaches the marker. Its own settings therefore keep the code until that is
+   * noted, so that the next start makes up for it.
+   */
+  async function note(binding: AggregateBinding): Promise<void> {
+    const { type } = binding.definition
+    const setting = `unnotedCode/${type}`
+    const keep = (code: string) =>
+      needs.store.write({ partitions: [], snapshots: [], settings: { [setting]: code } })
+    const { aggregateCode } = codeOf(binding)
+    const unnoted = needs.store.settings().get(setting) ?? ''
+    const hasRunOther = unnoted !== '' && unnoted !== aggregateCode
+    const code = hasRunOther ? 'several' : aggregateCode
+    if (code !== unnoted) await keep(code)
+    const isNoted = await markers.update(type, marker =>
+      hasRunOther && hasClaims(binding) ? { aggregateCode, dueAt: marker.sequence } : noteOf(binding, marker),
+    )
+    if (!isNoted) return
+    await keep('')
+    noted.add(binding)
+  }
+
   async function review(binding: AggregateBinding): Promise<void> {
     const { type, claims } = binding.definition
     // A node that cannot lead decides no command.
-    if (needs.state().nodes.get(needs.members.self)?.role !== 'full') return
-    if (!noted.has(binding) && (await markers.update(type, marker => noteOf(binding, marker))))
-      noted.add(binding)
+    if (needs.state().nodes.get(needs.members.self)?.role === 'query') return
+    if (!noted.has(binding)) await note(binding)
     if (claims === undefined || !noted.has(binding) || !leads(await markers.keyOf(type))) return
     const marker = await markers.read(type)
     if (marker.result.dueAt !== undefined && (await isRolledOut(binding))) await runPass(binding, marker)

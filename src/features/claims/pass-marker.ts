@@ -2,10 +2,9 @@
 // commands wait for writes one event when it starts and one when it ends, so the sequence is odd while it is unfinished.
 // Every other change writes two events at once.
 import { claimAggregate } from '../../aggregates/claims.ts'
-import type { AggregateKey } from '../../core/aggregate/command.ts'
+import type { AggregateKey, Command } from '../../core/aggregate/command.ts'
 import type { Outcome } from '../../core/aggregate/outcome.ts'
 import type { ClaimLookup } from './claim-lookup.ts'
-import type { ClaimReserver } from './claim-reserver.ts'
 import { type ClaimsCode, noClaims } from './claims-code.ts'
 
 /** Two aggregates that hold the same unique value. */
@@ -49,7 +48,7 @@ export interface Markers {
 export function createMarkers(parts: {
   readonly registersOf: (claim: string) => Promise<readonly string[]>
   readonly load: ClaimLookup['load']
-  readonly send: ClaimReserver['send']
+  readonly send: (aggregate: AggregateKey, command: Command) => Promise<Outcome>
 }): Markers {
   async function keyOf(type: string): Promise<AggregateKey> {
     const [id = ''] = await parts.registersOf(`\u0000${type}`)
