@@ -32,6 +32,7 @@ export const simulateFields = {
   seconds: true,
   reacts: true,
   claims: true,
+  claimReleases: true,
   expect: true,
   growth,
   slowDisk: true,

@@ -94,6 +94,12 @@ export interface SimulateOptions {
   /** Clients also claim member names, which must be unique in the cluster. If omitted, the seed decides. */
   readonly claims?: boolean
   /**
+   * Starts without `claims`, and deploys it during the faults, with rollbacks and an edit outside that function. Once the
+   * last pass has ended, no command may take a value that is held, and `status` must name all that are shared. It excludes
+   * `restores`. Defaults to false.
+   */
+  readonly claimReleases?: boolean
+  /**
    * The number of initial nodes that form the cluster together under faults, as with `glyn-node start --expect`. Use
    * more than half of the nodes. With null, the first node forms the cluster alone. If omitted, the seed decides.
    */
@@ -392,6 +398,8 @@ function checkOptions(options: SimulateOptions): void {
       refuse(name, true, 'false, together with archive')
   if (options.switchesPlacement === true && options.upgrades === true)
     refuse('upgrades', true, 'false, together with switchesPlacement')
+  if (options.claimReleases === true && options.restores !== false)
+    refuse('restores', options.restores, 'false, together with claimReleases')
   checkEngine(options, refuse)
   if (options.releases !== undefined) checkReleases(options.processes, options.releases)
   if (options.aggregates !== undefined && options.workload === undefined)
@@ -466,6 +474,7 @@ function drawPlan(options: SimulateOptions, dice: Dice): SimulationPlan {
           : null
         : options.expect,
     claims: options.claims ?? (options.aggregates === undefined && dice.chance(0.2)),
+    ...(options.claimReleases === true && { claimReleases: true }),
     growth: options.growth ?? (isFree ? drawGrowth({ nodes: founders, replicas }, dice.apart('growth')) : []),
     caughtUpEntriesMax: dice.apart('catching up').pick([1000, 30, 3]),
     copyLimits: dice

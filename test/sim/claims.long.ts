@@ -2,6 +2,7 @@
 import t from 'tap'
 import { simulate } from '../../src/testing/index.ts'
 import { hangDeadlineMs } from '../support/hang-deadline.ts'
+import { claimWorld } from './claim-world.ts'
 import './port-rules.ts'
 
 t.setTimeout(hangDeadlineMs)
@@ -18,4 +19,11 @@ t.test('names have one holder, while members take them from each other', async t
     if (!report.ok) t.fail(`seed ${seed}: ${report.violation}`, { story: report.story })
   }
   t.ok(taken > 20 && refused > 20, `${taken} commands took names, ${refused} were refused`)
+})
+
+t.test('after releases that change the rule, a name that is held is given to no other member', async t => {
+  for (const seed of [1, 2]) {
+    const { violation, story } = await simulate(claimWorld(seed))
+    t.equal(violation, null, `seed ${seed}`, { story })
+  }
 })

@@ -1,9 +1,31 @@
-// Planted bugs in the unique values of commands that change several members of a group.
+// Planted bugs in the unique values of groups, and of releases that change them.
 import type { PlantedBug } from './planted-bugs.ts'
 
 const common = { seedsMax: 20, inWorld: 'groups' } as const
 
 export const claimBugs: readonly PlantedBug[] = [
+  {
+    name: 'second-holder-not-entered',
+    what: 'a pass reports a second holder, but does not enter it in the register',
+    seedsMax: 20,
+    inWorld: 'claims',
+    changes: [
+      {
+        file: 'src/aggregates/claims.ts',
+        find: 'else if (!isHeld) return holder',
+        replace: 'else if (holder) return holder',
+      },
+    ],
+  },
+  {
+    name: 'edit-outside-claims-ignored',
+    what: 'only the source of `claims` counts as its code',
+    seedsMax: 20,
+    inWorld: 'claims',
+    changes: [
+      { file: 'src/features/claims/claims-code.ts', find: 'recordHash ?? definitionId', replace: 'code' },
+    ],
+  },
   {
     ...common,
     name: 'claims-of-members-ignored',

@@ -21,6 +21,7 @@ function smallCluster(seed: number): SimulateOptions {
 import { activityWorld } from './activity-world.ts'
 import { archiveWorld } from './archive-world.ts'
 import { bandwidthWorld } from './bandwidth-world.ts'
+import { claimWorld } from './claim-world.ts'
 import { commandWorld } from './command-world.ts'
 import { copiesWorld } from './copies-world.ts'
 import { groupWorld } from './group-world.ts'
@@ -48,6 +49,7 @@ export const worlds = {
   commands: commandWorld,
   placing: placingWorld,
   groups: groupWorld,
+  claims: claimWorld,
   copies: copiesWorld,
   bandwidth: bandwidthWorld,
   /** Most nodes are behind NAT. They form or join through the public one, which relays for them and fails like any other. */

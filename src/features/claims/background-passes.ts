@@ -16,6 +16,9 @@ import type { ClaimReserver } from './claim-reserver.ts'
 import { codeOf, type IsRolledOut, noClaims, type RolloutSurveyNeeds } from './claims-code.ts'
 import type { Marker, Markers, PassResult } from './pass-marker.ts'
 
+/** Begins the name of the setting that keeps a type's code until the marker knows of it. */
+export const unnotedPrefix = 'unnotedCode/'
+
 const pollIntervalMs = 5000
 /** After each batch, a pass rests for as long as the batch took, and at least this long. */
 const restMsMin = 50
@@ -52,7 +55,7 @@ export function startBackgroundPasses(
    */
   async function note(binding: AggregateBinding): Promise<void> {
     const { type } = binding.definition
-    const setting = `unnotedCode/${type}`
+    const setting = unnotedPrefix + type
     const keep = (code: string) =>
       needs.store.write({ partitions: [], snapshots: [], settings: { [setting]: code } })
     const { aggregateCode } = codeOf(binding)

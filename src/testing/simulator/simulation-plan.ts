@@ -49,6 +49,8 @@ export interface SimulationPlan {
   readonly expect: number | null
   /** Whether the built-in members claim names that are unique in the cluster. */
   readonly claims: boolean
+  /** Whether the claims of the aggregates come into force in several releases. */
+  readonly claimReleases?: boolean
   /** The sizes that the cluster takes in turn before the fault phase. */
   readonly growth: readonly GrowthStep[]
   /** The limits on concurrent replica copies per node. */

@@ -225,6 +225,7 @@ async function injectFaults(
   nemesis.start()
   checks.database?.start()
   rollouts.start(plan.faultsMs)
+  checks.claimReleases.start()
   idleMigrations.start(() => stage.isEnding)
   erasure.start(() => stage.isEnding)
   if (plan.pauses) void checks.pauses.run(plan.faultsMs, () => stage.isEnding)
@@ -246,7 +247,7 @@ async function injectFaults(
   await phases.converge(
     convergenceMsMax,
     'the healed cluster converges',
-    () => findBusyClients() ?? rollouts.findUnfinished(),
+    () => findBusyClients() ?? rollouts.findUnfinished() ?? checks.claimReleases.findUnfinished(),
     findUnhealthy,
   )
   return backups
@@ -309,7 +310,7 @@ async function loseQuorum({ run, checks, cluster, workload }: Simulation): Promi
   await runRecovery({
     world: {
       ...world,
-      aggregates: init.aggregates,
+      aggregatesOf: () => init.aggregates,
       queriesOf: () => [...init.queries, ...ownQueriesOf(plan)],
       handlersOf: () => [],
       activitiesOf: () => [],

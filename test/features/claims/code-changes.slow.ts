@@ -79,21 +79,25 @@ t.test('a background pass is repeated if its node dies', t =>
 )
 
 t.test('a node that ran other code, and died before it could note that, makes up for it', t =>
-  onVirtualTime(t, async world => {
-    for (const name of ['a', 'b', 'c']) await deploy(world, name, withClaims)
-    const [first] = world.nodes()
-    await world.untilVoters(first, 3)
-    await addOrdinary(first, 0, 5)
-    await world.advance(20_000)
-    const before = passesIn(world)
-    for (const name of ['a', 'b']) await world.stop(name)
-    await deploy(world, 'c', ignoringCase)
-    await world.advance(1000)
-    world.kill('c')
-    await Promise.all(['a', 'b', 'c'].map(name => deploy(world, name, withClaims)))
-    await world.advance(30_000)
-    t.equal(passesIn(world) - before, 1)
-  }),
+  onVirtualTime(
+    t,
+    async world => {
+      for (const name of ['a', 'b', 'c']) await deploy(world, name, withClaims)
+      const [first] = world.nodes()
+      await world.untilVoters(first, 3)
+      await addOrdinary(first, 0, 5)
+      await world.advance(20_000)
+      const before = passesIn(world)
+      for (const name of ['a', 'b']) await world.stop(name)
+      await deploy(world, 'c', ignoringCase)
+      await world.advance(1000)
+      world.kill('c')
+      await Promise.all(['a', 'b', 'c'].map(name => deploy(world, name, withClaims)))
+      await world.advance(30_000)
+      t.equal(passesIn(world) - before, 1)
+    },
+    { engine: 'raft' },
+  ),
 )
 
 t.test('a value that was taken under a release without claims is reserved before the next claim', t =>

@@ -88,20 +88,24 @@ async function rollOutTo(world: World, grouped: boolean | string, { hasEvents = 
 
 for (const grouped of [true, 'shop']) {
   t.test(`a node with a refused \`grouped: ${grouped}\` is never ready while the others are`, t =>
-    onVirtualTime(t, async world => {
-      const { node, seen } = await rollOutTo(world, grouped)
-      t.notOk(seen.includes(true))
-      t.match(
-        node.readiness().reason,
-        /^the stored events contradict `grouped` in 1 of its aggregate types; undo/,
-      )
-      t.match(
-        (await node.status()).problems.join(),
-        /counter is declared with .*, but already has ungrouped events/,
-      )
-      await world.stop('b')
-      await world.until(() => node.readiness().isReady, 'it is ready when too few others are')
-    }),
+    onVirtualTime(
+      t,
+      async world => {
+        const { node, seen } = await rollOutTo(world, grouped)
+        t.notOk(seen.includes(true))
+        t.match(
+          node.readiness().reason,
+          /^the stored events contradict `grouped` in 1 of its aggregate types; undo/,
+        )
+        t.match(
+          (await node.status()).problems.join(),
+          /counter is declared with .*, but already has ungrouped events/,
+        )
+        await world.stop('b')
+        await world.until(() => node.readiness().isReady, 'it is ready when too few others are')
+      },
+      { engine: 'raft' },
+    ),
   )
 
   t.test(`a type without events gets \`grouped: ${grouped}\` in an ordinary rollout`, t =>

@@ -12,6 +12,8 @@ interface Holding {
   to: number
 }
 
+const isCurrent = ({ to }: Holding): boolean => to === Number.POSITIVE_INFINITY
+
 export class ClaimWatch {
   /** The holdings of each claim, oldest first. */
   readonly #holdings = new Map<string, Holding[]>()
@@ -23,8 +25,13 @@ export class ClaimWatch {
     return this.#commits
   }
 
-  /** Records a commit. Returns the violation, or null. */
-  committed(definition: AnyAggregate, history: AggregateHistory): string | null {
+  /** Whether several aggregates hold one claim now. */
+  get hasDuplicates(): boolean {
+    return [...this.#holdings.values()].some(holdings => holdings.filter(isCurrent).length > 1)
+  }
+
+  /** Records a commit. Returns the violation, or null. `mayShare` is true while a new rule is not in force yet. */
+  committed(definition: AnyAggregate, history: AggregateHistory, mayShare: () => boolean): string | null {
     const { key, states } = history
     if (definition.claims === undefined) return null
     const by = aggregateName(key)
@@ -33,15 +40,15 @@ export class ClaimWatch {
     this.#claims.set(by, after)
     this.#commits += 1
     for (const claim of before) {
-      const holding = this.#holdings.get(claim)?.at(-1)
+      const holding = this.#holdings.get(claim)?.findLast(one => one.by === by)
       if (holding !== undefined && !after.includes(claim)) holding.to = this.#commits
     }
     for (const claim of after) {
       if (before.includes(claim)) continue
       const holdings = this.#holdings.get(claim) ?? []
       this.#holdings.set(claim, holdings)
-      const last = holdings.at(-1)
-      if (last?.to === Number.POSITIVE_INFINITY) return `${claim} has two holders: ${last.by} and ${by}`
+      const last = holdings.findLast(isCurrent)
+      if (last !== undefined && !mayShare()) return `${claim} has two holders: ${last.by} and ${by}`
       holdings.push({ by, from: this.#commits, to: Number.POSITIVE_INFINITY })
     }
     return null

@@ -34,6 +34,7 @@ export interface LedgerInit {
   readonly aggregates: ReadonlyMap<string, AnyAggregate>
   readonly engine: Pick<EngineWatch, 'findNotDurable'>
   readonly stamps: CommandWatch
+  readonly mayShareClaims: () => boolean
   readonly violated: (text: string, about: TraceSubject) => void
 }
 
@@ -83,6 +84,10 @@ export class Ledger {
 
   constructor(init: LedgerInit) {
     this.#init = init
+  }
+
+  get hasDuplicateClaims(): boolean {
+    return this.#claims.hasDuplicates
   }
 
   get acceptedCount(): number {
@@ -145,7 +150,8 @@ export class Ledger {
     if (row === undefined) return
     const { key } = history
     const definition = this.#init.aggregates.get(key.type)
-    const wrong = definition === undefined ? null : this.#claims.committed(definition, history)
+    const wrong =
+      definition === undefined ? null : this.#claims.committed(definition, history, this.#init.mayShareClaims)
     if (wrong !== null) this.#violated(key, wrong)
     const { commandId, index } = row
     const retried = this.#retried.get(aggregateName(key))

@@ -23,6 +23,7 @@ import { createProcessPauses, type ProcessPauses } from '../faults/process-pause
 import { statesOf } from '../invariant.ts'
 import type { Phases } from '../phases/phases.ts'
 import { clocksApartMs } from '../phases/phases.ts'
+import { type ClaimReleases, createClaimReleases } from '../releases/claim-releases.ts'
 import { createIdleMigrations } from '../releases/idle-instances.ts'
 import { createMigrationWatch } from '../releases/migration-watch.ts'
 import { createRollouts } from '../releases/rollouts.ts'
@@ -58,6 +59,7 @@ export interface Checks {
   readonly reactions: ReactionWatch
   readonly causes: ReturnType<typeof createCauseWatch>
   readonly rollouts: ReturnType<typeof createRollouts>
+  readonly claimReleases: ClaimReleases
   readonly migrations: ReturnType<typeof createMigrationWatch>
   readonly idleMigrations: ReturnType<typeof createIdleMigrations>
   readonly pauses: ProcessPauses
@@ -107,6 +109,7 @@ export function createChecks(run: SimulationRun, cluster: () => CheckedCluster):
       reactions.committed(rows)
       pauses.committed(rows)
       migrations.committed(history, rows)
+      claimReleases.committed(history)
       ledger.committed(history, rows)
       stamps.committed(rows, isWhole)
       cuts.committed(rows)
@@ -123,7 +126,9 @@ export function createChecks(run: SimulationRun, cluster: () => CheckedCluster):
     plan.database && createDatabaseWorld(plan.database, run, { oracle, fleet, converge, elected })
   const disks = (): readonly SimulatedDisk[] => fleet().nodes.map(({ disk }) => disk)
   const watch = database?.watch ?? new RaftWatch({ oracle, trace, violated, elected, disks })
-  const ledger: Ledger = new Ledger({ oracle, aggregates, engine: watch, stamps, violated })
+  const claimReleases = createClaimReleases(run, fleet)
+  const mayShareClaims = (): boolean => claimReleases.findUnfinished() !== null
+  const ledger: Ledger = new Ledger({ oracle, aggregates, engine: watch, stamps, mayShareClaims, violated })
   const olderMember = (): string | undefined =>
     fleet()
       .present()
@@ -280,6 +285,7 @@ export function createChecks(run: SimulationRun, cluster: () => CheckedCluster):
     reactions,
     causes,
     rollouts,
+    claimReleases,
     migrations,
     idleMigrations,
     pauses,

@@ -79,7 +79,10 @@ export function assembleCluster(run: SimulationRun, checks: Checks): SimulatedCl
     nodes: () => [...fleet.nodes, ...fleet.copies],
     isRemovalDisabled: ends.isRemovalDisabled,
     hasRefusedCommands: () => refusedCommandsOf(oracle).length > 0,
-    failedChecks: () => archive?.failedChecks() ?? [],
+    failedChecks: () => [
+      ...(archive?.failedChecks() ?? []),
+      ...(checks.ledger.hasDuplicateClaims ? ['claimed-once'] : []),
+    ],
     replicas: () =>
       plan.database === null ? (ready()[0]?.running?.parts.state().settings?.replicas ?? plan.replicas) : 1,
   })
@@ -170,12 +173,13 @@ function createWorld(
     database: checks.database?.forNodes,
     watch,
     violated,
-    aggregates: init.aggregates.map(definition =>
-      flaky(definition, context => {
-        ledger.decides(definition.type, context)
-        return mayThrow()
-      }),
-    ),
+    aggregatesOf: peerId =>
+      checks.claimReleases.load(peerId).map(definition =>
+        flaky(definition, context => {
+          ledger.decides(definition.type, context)
+          return mayThrow()
+        }),
+      ),
     queriesOf: peerId => [
       ...init.queries
         .map(query => withGapReport(query, oracle, plan.partitions))

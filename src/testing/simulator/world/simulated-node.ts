@@ -71,7 +71,7 @@ export interface SimulatedWorld {
   /** Omitted if Raft commits the log. */
   readonly database?: SimulatedDatabase | undefined
   readonly violated: (text: string) => void
-  readonly aggregates: readonly AnyAggregate[]
+  readonly aggregatesOf: (peerId: string) => readonly AnyAggregate[]
   readonly queriesOf: (peerId: string) => readonly AnyQuery[]
   /** The queries without the checks, as replays run them. Present if the nodes verify and rebuild after late entries. */
   readonly replayed?: readonly AnyQuery[] | undefined
@@ -391,7 +391,7 @@ export function createSimulatedNode(
       role,
       dataDirectory: `/${storageId}`,
       timing: world.timing,
-      aggregates: world.aggregates,
+      aggregates: world.aggregatesOf(peerId),
       queries: world.queriesOf(peerId).filter(isSupported).map(withRecordedDatabase),
       handlers: [...world.handlersOf(peerId), ...activities],
       processes: world.processesOf(peerId),
