@@ -60,6 +60,9 @@ export const levelForAddedTimers = 11
 /** Members that understand this level order the inputs of process managers. Nothing is stored, so the cluster's own level may be lower. */
 export const levelForProcessOrder = 11
 
+/** From this level on, reactions mark the entries that they have finished beyond their positions. Earlier releases would repeat them. */
+export const levelForMarks = 12
+
 /** Returns the error for a member whose release is too old for the cluster's data. */
 export function releaseTooOld(
   who: string,

@@ -7,6 +7,7 @@ import type { GroupedTypes } from '../aggregates/grouped-types.ts'
 import type { Quarantine } from '../aggregates/quarantine.ts'
 import type { ArchiveState } from '../api/history/archive-status.ts'
 import type { ConsumerStatus } from '../api/readers/consumers-api.ts'
+import { countPaused } from '../api/readers/describe-calls.ts'
 import type { MemberCode, MemberWorkload } from '../api/status/health-check.ts'
 import type { ClusterState } from '../cluster/cluster-state.ts'
 import type { MemberContacts } from '../cluster/fitness/member-contacts.ts'
@@ -286,7 +287,15 @@ export function ownWorkload(
   const isIncomplete = all.some(({ state }) => state === 'loading' || state === 'failed')
   // During a rolling rename, members run the same reaction under both names, so the original name identifies it.
   const runs = isIncomplete ? null : all.map(({ kind, name, formerly = name }) => `${kind} ${formerly}`)
-  return { runs, archive: archive(), code: ownCode(ownQueries), copying: ownCopy() }
+  const pauses = Object.fromEntries(
+    all.flatMap(one => {
+      const { kind, name, formerly = name, state, partitions: led } = one
+      return state === 'loading' || state === 'failed'
+        ? []
+        : [[`${kind} ${formerly}`, { led, paused: countPaused(one) }]]
+    }),
+  )
+  return { runs, pauses, archive: archive(), code: ownCode(ownQueries), copying: ownCopy() }
 }
 
 /** Data also queues up if either end lacks the CPU time to process it, which is no fault of the link. */

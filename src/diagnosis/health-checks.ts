@@ -37,6 +37,7 @@ import {
   releasesCheck,
 } from './health/nodes.ts'
 import { commandsCheck, copiesCheck, placementCheck, replicasCheck } from './health/partitions.ts'
+import { pausesCheck } from './health/pauses.ts'
 import { processVersionsCheck } from './health/process-versions.ts'
 import { definitionsCheck, reactionsCheck, timersCheck } from './health/reactions.ts'
 import { schemasCheck } from './health/schemas.ts'
@@ -75,6 +76,7 @@ export const healthChecks: readonly HealthCheck<StatusSources>[] = [
   timersCheck,
   processVersionsCheck,
   definitionsCheck,
+  pausesCheck,
   sameCodeCheck,
   processCommandsCheck,
   consumersCheck,

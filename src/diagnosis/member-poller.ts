@@ -44,7 +44,7 @@ export interface MemberReport extends MemberWorkload {
   readonly problems: readonly ReportedProblem[]
 }
 
-type Answer = Pick<MemberReport, 'problems' | 'runs' | 'archive' | 'code' | 'copying'>
+type Answer = Pick<MemberReport, 'problems' | 'runs' | 'pauses' | 'archive' | 'code' | 'copying'>
 
 export interface MemberReports {
   readonly reports: readonly MemberReport[]
@@ -69,7 +69,7 @@ export interface MemberPollerInit {
   /** Returns this node's own report. */
   readonly here: () => { readonly problems: readonly TrackedProblem[] } & Pick<
     MemberWorkload,
-    'runs' | 'archive' | 'code' | 'copying'
+    'runs' | 'pauses' | 'archive' | 'code' | 'copying'
   >
 }
 

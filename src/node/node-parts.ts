@@ -49,6 +49,7 @@ import type { LogCopy } from '../readers/log-copy.ts'
 import type { HostedHandler, HostedProcess } from '../readers/reaction-host/hosted-reactions.ts'
 import type { ReactionLeadership } from '../readers/reaction-host/reaction-leadership.ts'
 import type { Reactions } from '../readers/reaction-host/reactions.ts'
+import type { BacklogLimits } from '../readers/reactions/backlogs/backlog-limits.ts'
 import type { CheckpointNotes } from '../readers/reactions/checkpoint-notes.ts'
 import type { EventUpcaster } from '../readers/upcast-events.ts'
 import type { Announcer } from '../registry/announcer.ts'
@@ -140,6 +141,8 @@ export interface NodePartsInit {
   readonly actorsMax?: number
   /** The maximum number of entries in one part of the reactions' checkpoints. */
   readonly checkpointsPerPartMax?: number
+  /** The shares of instances and tenants in the read windows of reactions. */
+  readonly backlogLimits?: BacklogLimits
   /** Wraps each Raft listener, so that the simulator sees commits before any part acts on them. */
   readonly watch?: (partition: number, listener: GroupListener) => GroupListener
 }

@@ -29,5 +29,6 @@ export interface NodeTuning {
     | 'caughtUpEntriesMax'
     | 'actorsMax'
     | 'checkpointsPerPartMax'
+    | 'backlogLimits'
   >
 }

@@ -80,6 +80,10 @@ const losses: Readonly<Record<string, Parameters<typeof sources>[0]>> = {
       { peerId: 'peer-b', name: 'b', runs: [] },
     ],
   },
+  pauses: {
+    reactions: [reaction({ kind: 'handler', name: 'mails' })],
+    running: [{ peerId: 'peer-a', name: 'a', runs: [], pauses: { 'handler mails': { led: 2, paused: 1 } } }],
+  },
   'same-code': {
     running: ['a', 'b'].map(name => ({
       peerId: `peer-${name}`,

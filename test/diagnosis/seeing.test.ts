@@ -174,7 +174,7 @@ const cases: readonly (readonly [
       ],
     },
     /^consumer invoices is 7 entries behind, and no worker has polled it for 2 h: start a worker\. .* glyn-node consumers remove invoices$/,
-    /^consumer failing is retrying a failed event: no such table\. Fix the worker; later events of that partition wait$/,
+    /^consumer failing is retrying a failed event: no such table\. Fix the worker\. Later events wait until this one is parked, after 10 attempts; a consumer that is created with a lower maxAttempts lets them pass sooner$/,
     /^consumer parking has parked a failed event: glyn-node consumers parked parking; then retry or drop them$/,
     /^consumer held is 45 min.* behind in at least one partition, 1 entry in total/,
   ],

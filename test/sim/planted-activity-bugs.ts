@@ -73,7 +73,10 @@ export const activityBugs: readonly PlantedBug[] = [
     'checkpoint-passes-call',
     'the checkpoint passes an event whose call is still running',
     20,
-    inTable('window.open(row)\n', 'window.open(row)\n    this.#parts.window.close(row)\n'),
+    inTable(
+      'window.open(row, tenantOf(row.aggregateId))\n',
+      'window.open(row, tenantOf(row.aggregateId))\n    this.#parts.window.close(row)\n',
+    ),
   ),
   bug(
     'checkpoint-passes-commands',

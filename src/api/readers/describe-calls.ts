@@ -29,6 +29,8 @@ export function describeState(reaction: Reaction): string {
   if (state === 'failed' || state === 'stopped') return state
   if (version !== activeVersion) return `held: version ${version} is not active`
   if (reaction.waitsForServer) return 'paused: the database server has changed'
+  if (reaction.pausedPartitions !== undefined)
+    return `paused in ${reaction.pausedPartitions} of ${reaction.partitions} partitions`
   if (pausedBy !== undefined) return pausedBy === 'restore' ? 'paused since the restore' : 'paused'
   return waitsFor === undefined ? state : blockedStates[waitsFor]
 }
@@ -60,6 +62,11 @@ export function describeWait(
       return {
         what: 'space on the list of waiting retries',
         todo: 'fix what it calls, and the list empties automatically',
+      }
+    case 'parked-event':
+      return {
+        what: 'space in the queue behind a parked event',
+        todo: `glyn-node processes refused ${name} shows the event; then retry or drop it`,
       }
     case 'backoff':
       return {
@@ -102,9 +109,9 @@ export const routineAttemptsMax = 4
 export const isRoutineRetry = ({ state, failedAttempts = Number.POSITIVE_INFINITY }: Reaction): boolean =>
   state === 'retrying' && failedAttempts <= routineAttemptsMax
 
-/** Returns one line for the calls in progress, one for each other reason to wait, and one for each fan-out. */
+/** Returns one line for the calls in progress, and one for each other reason to wait, each backlog and each fan-out. */
 export function describeWork(reaction: Reaction, nowMs: number): readonly string[] {
-  const { calls, waits, fanOuts = [] } = reaction
+  const { calls, waits, backlogs = [], fanOuts = [] } = reaction
   const { running = waits?.call ?? 0, deferred = 0 } = calls ?? {}
   const waiting = waitsOf(reaction).flatMap(reason => {
     const count = waits?.[reason] ?? 0
@@ -119,9 +126,21 @@ export function describeWork(reaction: Reaction, nowMs: number): readonly string
   return [
     ...(running + deferred > 0 ? [counts.join(', ')] : []),
     ...waiting,
+    ...backlogs.map(
+      ({ kind, id, event, events }) =>
+        `${kind} ${id}: ${formatCount(events, 'unfinished event')}, beginning with ${event}`,
+    ),
     ...fanOuts.map(({ event, pages, commands, startedAt }) => {
       const elapsed = formatDuration(Math.max(0, nowMs - Date.parse(startedAt)))
       return `fan-out of ${event}: ${formatCount(commands, 'command')} in ${formatCount(pages, 'page')} done, running for ${elapsed}`
     }),
   ]
 }
+
+/** Returns the number of partitions in which it is paused, among those that its figures cover. */
+export const countPaused = ({
+  pausedBy,
+  partitions,
+  pausedPartitions = partitions,
+}: Pick<Reaction, 'pausedBy' | 'partitions' | 'pausedPartitions'>): number =>
+  pausedBy === undefined ? 0 : pausedPartitions

@@ -16,6 +16,7 @@ import {
   requireSyncResult,
   upcastEvent,
 } from '../events/upcast.ts'
+import { faultOf } from '../failures/faults.ts'
 import { carriedIn, differenceOf } from '../history/retention.ts'
 import { toJson } from '../json/json.ts'
 import { eventIssues, schemaIssues, validateSync } from '../json/schema-issues.ts'
@@ -274,6 +275,8 @@ function callHandle(
       ),
     )
   } catch (cause) {
+    // No code of the application has run.
+    if (faultOf(cause) === 'queue') throw new GlynError('AGGREGATE_FAILED', fullMessage(cause), { cause })
     const text = `${aggregate.type}: handle(${command.type}) threw: ${fullMessage(cause)}${errorLocationOf(cause)}`
     throw new GlynError('AGGREGATE_FAILED', text, { cause })
   }

@@ -22,6 +22,7 @@ export type MachineFaultName =
  * - `database`: PostgreSQL needs an operator, and the message says what to do.
  * - `version`, `level`: a process manager waits for another version of its code, or for the cluster's level.
  * - `misfit`: a stored instance does not fit the code of its process manager.
+ * - `queue`: the queue behind the parked event of an instance is full.
  */
 export type Fault =
   | MachineFaultName
@@ -32,6 +33,7 @@ export type Fault =
   | 'version'
   | 'level'
   | 'misfit'
+  | 'queue'
 
 /** An application's error may have any field, but not this one. Other copies of this package share the symbol. */
 const faultKey = Symbol.for('glyn-node.fault')

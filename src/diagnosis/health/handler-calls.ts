@@ -6,6 +6,7 @@ import { counted } from '../../core/text/counted.ts'
 import { activityProcess } from '../../readers/activity/activity-steps.ts'
 import { parkedCommand } from '../../readers/dead-letters/parked-command.ts'
 import type { ReactionStatus } from '../../readers/reaction-host/reaction-status.ts'
+import { findBacklog } from './backlogs.ts'
 
 /** Returns undefined if the general checks of reactions apply. */
 export function findCallProblem(reaction: ReactionStatus): Finding | undefined {
@@ -14,10 +15,15 @@ export function findCallProblem(reaction: ReactionStatus): Finding | undefined {
   const id = `handler ${name}`
   const who = `${describeKind(reaction)} ${name}`
   const resume = describeResume(reaction)
+  const { pausedPartitions, partitions } = reaction
+  const where =
+    pausedPartitions === undefined
+      ? ''
+      : ` in ${pausedPartitions} of the ${partitions} partitions that this node leads`
   if (pausedBy === 'operator')
     return {
       id: `${reaction.kind} ${name}`,
-      what: `${who} is paused, ${counted(lag, 'entry', 'entries')} behind`,
+      what: `${who} is paused${where}, ${counted(lag, 'entry', 'entries')} behind`,
       todo: resume,
     }
   if (pausedBy === 'restore')
@@ -40,10 +46,12 @@ export function findCallProblem(reaction: ReactionStatus): Finding | undefined {
     }
   const { message: because, fault } = lastError ?? {}
   const list = parkedCommand('handler', name)
+  const [first] = reaction.backlogs ?? []
+  const oldest = first === undefined ? '' : `. The oldest event is ${first.event}`
   if (waitsFor === 'retry-list')
     return {
       id,
-      what: `${who} reads no further events in some partitions, because their lists of waiting retries are full`,
+      what: `${who} reads no further events in some partitions, because their lists of waiting retries are full${oldest}`,
       because,
       fault,
       todo: `fix what it calls, and it continues automatically; ${list} shows the events`,
@@ -56,7 +64,8 @@ export function findCallProblem(reaction: ReactionStatus): Finding | undefined {
       todo: 'this needs no action unless the failure lasts',
       tone: 'harmless-note',
     }
-  if (calls === undefined || state !== 'retrying') return undefined
+  const backlog = findBacklog(reaction)
+  if (backlog !== undefined || calls === undefined || state !== 'retrying') return backlog
   return {
     id,
     what: `${who} is retrying failed events; only later events of the same aggregates wait`,

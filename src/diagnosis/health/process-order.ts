@@ -21,7 +21,7 @@ export function findOrderWait({
     : 'has waited for more than 10 s'
   return {
     id: `process ${name}`,
-    what: `process ${name} ${how} for earlier events`,
+    what: `process ${name} ${how} for earlier events${orderWait.instance === undefined ? ', and all its instances wait' : ''}`,
     because: orderWait.cause,
     ...(orderWait.isFault || isFarBehind
       ? { todo: 'fix the cause; the process then continues automatically' }

@@ -14,13 +14,14 @@ import { remedyOr } from '../../machine/machine-faults.ts'
 import { describeLosses } from '../../readers/process/silent-losses.ts'
 import { abbreviationText } from '../../readers/process/time-zone.ts'
 import type { StatusSources } from '../status-sources.ts'
+import { describeBlocker } from './backlogs.ts'
 import { findCallProblem, findUnhandledRejections } from './handler-calls.ts'
 import { findOrderExceptions, findOrderWait } from './process-order.ts'
 
 /** The lag includes the entry of the failing event. */
-function describeFailingHandler(lag: number): string {
-  if (lag <= 1) return 'is failing on an event'
-  return `is failing on an event, and ${lag === 2 ? 'an entry waits' : `${lag - 1} entries wait`} behind it`
+function describeFailingHandler(lag: number, event: string): string {
+  if (lag <= 1) return `is failing on ${event}`
+  return `is failing on ${event}, and ${lag === 2 ? 'an entry waits' : `${lag - 1} entries wait`} behind it`
 }
 
 function checkReactionHealth(sources: StatusSources): Finding[] {
@@ -33,7 +34,12 @@ function checkReactionHealth(sources: StatusSources): Finding[] {
     if (waiting !== null) return [{ id: `${kind} ${name}`, ...waiting }]
     // The check of the database reports this pause, which `resume` cannot end.
     if (reaction.waitsForServer && !['failed', 'stopped'].includes(state)) return []
-    const ofCalls = findCallProblem(reaction) ?? findOrderWait(reaction)
+    // A fault that stops all instances matters more than the backlog of one.
+    const { orderWait, pausedBy } = reaction
+    const isAllWaiting =
+      orderWait?.isFault === true && orderWait.instance === undefined && pausedBy === undefined
+    const ofCalls =
+      (isAllWaiting && findOrderWait(reaction)) || (findCallProblem(reaction) ?? findOrderWait(reaction))
     if (ofCalls !== undefined) return [ofCalls]
     if (state === 'running' && lost.length === 0 && lagSeconds > secondsBehindMax) {
       const [reason = 'call'] = waitsOf(reaction)
@@ -50,6 +56,7 @@ function checkReactionHealth(sources: StatusSources): Finding[] {
     }
     if (state === 'running' || state === 'loading' || lost.length > 0) return []
     const fault = lastError?.fault
+    const blocker = describeBlocker(reaction)
     const [what, todo] =
       state === 'stopped'
         ? [
@@ -60,9 +67,9 @@ function checkReactionHealth(sources: StatusSources): Finding[] {
           ? ['does not load', `${remedyOr(fault, 'fix its file')} and restart the node`]
           : [
               kind === 'handler'
-                ? describeFailingHandler(lag)
+                ? describeFailingHandler(lag, blocker.event)
                 : `is stalled, ${counted(lag, 'entry', 'entries')} behind`,
-              `${remedyOr(fault, 'fix the cause')}; it is retried automatically`,
+              `${remedyOr(fault, 'fix the cause')}; it is retried automatically${blocker.todo}`,
             ]
     return [{ id: `${kind} ${name}`, what: `${who} ${what}`, because: lastError?.message, fault, todo }]
   }
@@ -126,15 +133,29 @@ function checkSameDefinitions({ running, state }: StatusSources): Finding[] {
   })
 }
 
+const instancesListedMax = 5
+
+/** Up to a thousand instances of a partition can have waiting timers. Those that are stuck come first. */
+const firstOfEachProcess = (all: StatusSources['stuckTimers']): StatusSources['stuckTimers'] =>
+  [...Map.groupBy(all, ({ process, instance }) => `${process} ${instance === undefined}`).values()].flatMap(
+    some =>
+      some
+        .toSorted((a, b) => Number(b.wait?.isFault ?? true) - Number(a.wait?.isFault ?? true))
+        .slice(0, instancesListedMax),
+  )
+
 const checkStuckTimers = ({ stuckTimers }: StatusSources): Finding[] =>
-  stuckTimers.map(({ process, timers, error, wait }): Finding => {
+  firstOfEachProcess(stuckTimers).map(({ process, instance, timers, error, wait }): Finding => {
     // A process without a definition is no reader, so its finding has no subject.
     const subject = { kind: 'process', name: process, hasFailures: false }
     if (wait !== undefined)
       return {
-        id: `${process} waits`,
+        id: `${process} waits${instance === undefined ? '' : ` ${instance}`}`,
         subject,
-        what: `timers of process ${process} have been due for more than 10 s, and wait for earlier events that may cancel them`,
+        what:
+          instance === undefined
+            ? `timers of process ${process} have been due for more than 10 s, and wait for earlier events that may cancel them`
+            : `instance ${instance} of process ${process} has ${counted(timers, 'timer')} waiting for its earlier events, for more than 10 s; the timers of other instances fire`,
         because: error ?? undefined,
         ...(wait.isFault
           ? { todo: 'fix the cause; the timers then fire automatically' }

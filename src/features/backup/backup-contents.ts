@@ -11,6 +11,8 @@ export const backupVersion = 1
 export const stampedBackupVersion = 2
 /** The same format, with named groups. 0.10.0 must refuse it, because it would not find their aggregates. */
 export const groupedBackupVersion = 3
+/** The same format, which may have marks of finished entries. 0.11.0 must refuse it, because it would repeat their calls. */
+export const markedBackupVersion = 4
 
 export interface BackupHeader {
   readonly version: number

@@ -18,6 +18,7 @@ import {
   backupVersion,
   type Gap,
   groupedBackupVersion,
+  markedBackupVersion,
   stampedBackupVersion,
 } from './backup-contents.ts'
 import { backupMagic, type Frame, type FramingError, readFrames } from './backup-frames.ts'
@@ -206,8 +207,12 @@ class BackupParser {
 
   #takeHeader(frame: Frame): BackupPart {
     const found = this.#parse<BackupHeader>(frame)
-    if (![backupVersion, stampedBackupVersion, groupedBackupVersion].includes(found.version)) {
-      const text = `${this.#name} is a backup of version ${String(found.version)}; this glyn-node reads ${backupVersion} to ${groupedBackupVersion}`
+    if (
+      ![backupVersion, stampedBackupVersion, groupedBackupVersion, markedBackupVersion].includes(
+        found.version,
+      )
+    ) {
+      const text = `${this.#name} is a backup of version ${String(found.version)}; this glyn-node reads ${backupVersion} to ${markedBackupVersion}`
       throw new GlynError('STORE_FORMAT', text)
     }
     this.#state = { type: 'body', header: found, heads: parseToken(found.token) }

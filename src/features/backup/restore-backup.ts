@@ -13,6 +13,7 @@ import { GlynError, isGlynError } from '../../core/errors.ts'
 import { faultOf } from '../../core/failures/faults.ts'
 import { levelForLosses } from '../../core/history/lost-events.ts'
 import { parseToken } from '../../core/history/token.ts'
+import { levelForMarks } from '../../core/level.ts'
 import type { Log } from '../../core/log.ts'
 import { controllerPartition, partitionOf } from '../../core/partitions/partition-of.ts'
 import { replicaId } from '../../core/partitions/replica-id.ts'
@@ -22,6 +23,7 @@ import { bootstrapEntry } from '../../raft/bootstrap-entry.ts'
 import { encodeConfiguration } from '../../raft/configuration.ts'
 import type { Entry } from '../../raft/entry.ts'
 import { entryBytes } from '../../raft/entry-bytes.ts'
+import { hasMarks } from '../../readers/reactions/backlogs/done-records.ts'
 import { levelSetting } from '../../store/check-write.ts'
 import { type DirectoryLock, lockDirectory } from '../../store/directory-lock.ts'
 import { hashEntry } from '../../store/hash-entry.ts'
@@ -291,6 +293,8 @@ export async function fillStore(
         settings: {
           ...clusterSettingsRow(cluster),
           ...(summary.lostRanges === undefined ? {} : { [levelSetting]: String(levelForLosses) }),
+          // An archive has no version, so the entries decide.
+          ...(hasMarks(store) && { [levelSetting]: String(levelForMarks) }),
         },
       })
       await reapplyRemovals(

@@ -11,6 +11,7 @@ import {
   type Gap,
   groupedBackupVersion,
   type HistoryPart,
+  markedBackupVersion,
   stampedBackupVersion,
 } from './backup-contents.ts'
 import { encodeBackup, jsonFrame } from './encode-backup.ts'
@@ -42,6 +43,8 @@ export async function* writeBackup(init: {
   readonly settings: () => ClusterSettings
   /** Whether the cluster stamps its entries. It too is called after the positions are known. */
   readonly hasStamps?: () => boolean
+  /** Whether any leader may have written marks. It too is called after the positions are known. */
+  readonly mayHaveMarks?: () => Promise<boolean>
   readonly timeMs: number
   readonly signal: AbortSignal
 }): AsyncGenerator<Uint8Array, void, undefined> {
@@ -57,8 +60,10 @@ export async function* writeBackup(init: {
   const heads = point.type === 'made' ? point.positions : await readHeads(copy, partitions, signal)
   const cluster = init.settings()
   const plainVersion = init.hasStamps?.() === true ? stampedBackupVersion : backupVersion
+  const unmarkedVersion =
+    Object.keys(cluster.groupNames ?? {}).length > 0 ? groupedBackupVersion : plainVersion
   const header: BackupHeader = {
-    version: Object.keys(cluster.groupNames ?? {}).length > 0 ? groupedBackupVersion : plainVersion,
+    version: (await init.mayHaveMarks?.()) === true ? markedBackupVersion : unmarkedVersion,
     cluster,
     token: formatToken(heads),
     restorePoint:

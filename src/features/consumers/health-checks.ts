@@ -20,7 +20,8 @@ export interface ConsumerHealthSources extends Pick<ClusterSources, 'nowMs' | 'r
 const silentSecondsMax = 300
 
 const checkConsumerHealth = ({ consumers, nowMs, running }: ConsumerHealthSources): Finding[] =>
-  consumers.flatMap(({ name, state, lag, lagSeconds, parked, silentSeconds, lastError, projection }) => {
+  consumers.flatMap(consumer => {
+    const { name, state, lag, lagSeconds, parked, silentSeconds, lastError, projection } = consumer
     const problems: Finding[] = []
     const waiting = archiveWaitOf({ state, lag, lastError }, `consumer ${name}`, { running, nowMs })
     if (waiting !== null) problems.push({ id: name, ...waiting })
@@ -39,7 +40,7 @@ const checkConsumerHealth = ({ consumers, nowMs, running }: ConsumerHealthSource
         fault: lastError?.fault,
         todo:
           projection === undefined
-            ? 'fix the worker; later events of that partition wait'
+            ? `fix the worker. Later events wait until this one is parked, after ${counted(consumer.maxAttempts, 'attempt')}; a consumer that is created with a lower maxAttempts lets them pass sooner`
             : 'fix the projection or its database; later events wait',
       })
     else if (lagSeconds > secondsBehindMax)

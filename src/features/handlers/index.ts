@@ -8,8 +8,9 @@ import { members as membersOf } from '../../cluster/cluster-state.ts'
 import type { ControllerLog } from '../../cluster/controller/controller-log.ts'
 import { isUnsupportedMethod, type MemberCalls } from '../../cluster/member-calls.ts'
 import { levelError } from '../../cluster/versions/level-wait.ts'
-import { GlynError } from '../../core/errors.ts'
+import { GlynError, isGlynError } from '../../core/errors.ts'
 import { levelForProcessPauses, levelOf } from '../../core/level.ts'
+import { formatIds } from '../../core/text/format.ts'
 import { levelForActivities } from '../../readers/activity/activity-steps.ts'
 import type { Reactions } from '../../readers/reaction-host/reactions.ts'
 import type { PauseChange } from '../../readers/reactions/pauses.ts'
@@ -66,21 +67,30 @@ function createPausing(
     }
     const formerly = reactions.originalName(kind, name)
     await requireSupport(isPaused)
-    const changes = dataPartitions().map(partition =>
+    const partitions = dataPartitions()
+    const changes = partitions.map(partition =>
       setPaused.onLeader(partition, { partition, name: formerly, isPaused }, call),
     )
     // All requests end before a failure is reported, so that none of them overtakes the operator's next one.
-    await Promise.allSettled(changes)
-    await Promise.all(changes).catch((error: unknown) => {
-      if (!isUnsupportedMethod(error, methods[kind])) throw error
-      const text = `the leader of a partition is starting, or runs a release that ignores the pause of a ${kind}: repeat this when all members run the new release`
-      throw new GlynError('UNAVAILABLE', text, { cause: error })
-    })
-    return { name, isPaused }
+    const results = await Promise.allSettled(changes)
+    const failure = results.find(result => result.status === 'rejected')
+    if (failure === undefined) return { name, isPaused }
+    const error = explainFailure(failure.reason, kind)
+    const unconfirmed = partitions.filter((_, at) => results[at]?.status === 'rejected')
+    if (unconfirmed.length === partitions.length || !isGlynError(error)) throw error
+    const done = `${name} is ${isPaused ? 'paused' : 'resumed'} in only ${partitions.length - unconfirmed.length} of ${partitions.length} partitions`
+    const text = `${done}, so repeat this command. Partition ${formatIds(unconfirmed)} did not confirm it: ${error.message}`
+    throw new GlynError(error.code, text, { cause: error, details: { unconfirmed } })
   }
 
   return {
     pause: (name, options) => change(name, true, options),
     resume: (name, options) => change(name, false, options),
   }
+}
+
+function explainFailure(error: unknown, kind: PauseChange['kind']): unknown {
+  if (!isUnsupportedMethod(error, methods[kind])) return error
+  const text = `the leader of a partition is starting, or runs a release that ignores the pause of a ${kind}: repeat this when all members run the new release`
+  return new GlynError('UNAVAILABLE', text, { cause: error })
 }

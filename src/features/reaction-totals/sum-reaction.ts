@@ -1,4 +1,5 @@
 // Combines the members' parts of one reaction, and finds the partitions that none of them covers.
+import { countPaused } from '../../api/readers/describe-calls.ts'
 import type { MissingPartitions, ReactionTotal } from '../../api/readers/reaction-totals.ts'
 import { invariant } from '../../core/assert.ts'
 import { newestError } from '../../plugin/error-text.ts'
@@ -25,6 +26,9 @@ export function sumReaction(
     newestError(statuses.filter(status => status.state === state).map(status => status.lastError)) ??
     newestError(statuses.map(status => status.lastError))
   const missing = findMissing(shares, leaders)
+  const paused = sum(all(countPaused))
+  const isPartlyPaused =
+    paused > 0 && statuses.some(one => one.state !== 'loading' && countPaused(one) < one.partitions)
   return {
     name,
     ...(formerly === undefined ? {} : { formerly }),
@@ -41,6 +45,7 @@ export function sumReaction(
     passedOver: sum(all(status => status.passedOver)),
     lost: statuses.flatMap(({ lost }) => lost).sort((a, b) => a - b),
     ...sumCallStatus(statuses),
+    ...(isPartlyPaused && { pausedPartitions: paused }),
     eventsPerSecond: sum(all(status => status.eventsPerSecond)),
     busyShare: Math.max(...all(status => status.busyShare)),
     busyMs: sum(all(status => status.busyMs)),

@@ -69,7 +69,9 @@ export function handlerReaction(
       return others
     },
     lanesMax: 1,
-    ...(concurrency === undefined ? {} : { isConcurrent: true }),
+    ...(concurrency === undefined
+      ? {}
+      : { isConcurrent: true, owners: { kind: 'tenant', needsMarks: true } }),
     // All versions share one list of parked events, so a new version inherits it.
     parkedBy: handlerKey({ formerly, version: 1 }),
     filter: () => settings().filter,
@@ -84,6 +86,7 @@ export function handlerReaction(
         ? undefined
         : gate.enter(signal, { isRetry }).then(release => release?.()),
     limitReached: gate.limitReached,
+    slotHolder: gate.slotHolder,
     perform: (row, context) =>
       context.turn === undefined ? callFor(row, context) : callInTurn(row, context, context.turn),
     afterFailure(attempts, _, isParkRequested) {

@@ -7,19 +7,22 @@ import { Halted } from '../reactions/lane-turn.ts'
 import type { Earlier } from '../reactions/open-rows.ts'
 import type { PerformContext, ReactionEnvironment } from '../reactions/reaction.ts'
 import type { AnyProcess } from './define-process.ts'
-import { type InstanceState, waitingMax } from './process-aggregate.ts'
+import type { InstanceState } from './process-aggregate.ts'
 
 const pollIntervalMs = 1000
+/** Two full read windows may wait for each other. A rejection gives way after this time. */
+const deadlockMs = 60_000
 
 /**
  * `step` decided the command. Returns false if the instance's queue is full: the earlier events then wait for the queue,
- * which only the lane of this rejection can empty. Throws `Halted` after a pause.
+ * which only the lane of this rejection can empty. The same holds for the queues of other instances while the windows of both
+ * `in` and `out` are full. Throws `Halted` after a pause.
  */
 export async function awaitEarlierEvents(
   { process, environment }: { readonly process: AnyProcess; readonly environment: ReactionEnvironment },
   step: StoredEvent,
   rejection: { readonly aggregate: AggregateKey; readonly position: Position | undefined },
-  { halt, withoutSlot }: Pick<PerformContext, 'halt' | 'withoutSlot'>,
+  { halt, withoutSlot, isWindowFull }: Pick<PerformContext, 'halt' | 'withoutSlot' | 'isWindowFull'>,
 ): Promise<boolean> {
   const { laneOrder, all } = environment
   if (
@@ -34,6 +37,11 @@ export async function awaitEarlierEvents(
   const position = rejection.position ?? { partition: all.partitionOf(rejection.aggregate) }
   const search = laneOrder.ofRejection(id, position, halt)
   if (search === undefined) return true
+  const sinceMs = environment.clock.now()
+  const isDeadlocked = (): boolean =>
+    environment.clock.now() - sinceMs >= deadlockMs &&
+    isWindowFull?.() === true &&
+    laneOrder.status(process.name).orderWait?.isFull === true
   let earlier = await withoutSlot('other-partitions', unlessQueueIsFull(search.first))
   while (earlier !== null && earlier !== 'full')
     earlier = await withoutSlot('earlier-event', unlessQueueIsFull(search.next(earlier)))
@@ -46,8 +54,10 @@ export async function awaitEarlierEvents(
       if (halt.aborted) throw new Halted()
       if (found === null) return null
       const instance = await environment.load(partition, { type, id: lane })
-      if (((instance?.state as InstanceState | undefined)?.waiting?.length ?? 0) >= waitingMax) return 'full'
+      const queued = (instance?.state as InstanceState | undefined)?.waiting?.length ?? 0
+      if (queued >= environment.backlogs.limits.queuedInputs) return 'full'
       if (found !== undefined) return found
+      if (isDeadlocked()) return 'full'
     }
   }
 }

@@ -1,11 +1,14 @@
 // Each process instance is an aggregate, in the partition of its correlation id. Each input becomes one event, a step,
 // that holds the new state and the actions, so no decision is ever made twice.
 import type { AnyAggregate } from '../../core/aggregate/aggregate.ts'
+import { aggregateName } from '../../core/aggregate/aggregate-name.ts'
 import type { Command, CommandContext } from '../../core/aggregate/command.ts'
 import { forgottenEventType, processPrefix } from '../../core/aggregate/system-types.ts'
 import { isPromise } from '../../core/code/check-definition.ts'
 import type { DomainEvent, EventEnvelope } from '../../core/events/event.ts'
 import { type EventLocator, partIn } from '../../core/events/record.ts'
+import { faultOf, withFault } from '../../core/failures/faults.ts'
+import { backlogLimits } from '../reactions/backlogs/backlog-limits.ts'
 import { requireLevel, requireLevelToMove } from './action-level.ts'
 import { type Actions, type Firing, noActions, type ProcessAction, sortActions } from './actions.ts'
 import { versionOf } from './define-migrations.ts'
@@ -115,8 +118,6 @@ export const processOf = (aggregateType: string): string | undefined =>
 
 /** States are small, and most instances have few steps. */
 const snapshotEvery = 50
-/** Beyond this limit, further inputs fail and are retried at their source. */
-export const waitingMax = 1000
 /** A partition redelivers about this many events at most; see `checkpointer.ts`. */
 const splitEventsMax = 1000
 
@@ -163,6 +164,8 @@ export interface InstanceCluster {
   /** Returns this node's definition of an aggregate, whose upcasters the process is written for. */
   readonly definitionOf?: (aggregateType: string) => AnyAggregate | undefined
   readonly observer?: InstanceObserver
+  /** The length of the queue behind a parked input. */
+  readonly queuedInputs?: number
 }
 
 export function processAggregate(
@@ -174,6 +177,7 @@ export function processAggregate(
     onNewerInstance,
     definitionOf,
     observer,
+    queuedInputs = backlogLimits.queuedInputs,
   }: InstanceCluster = {},
 ): AnyAggregate {
   return {
@@ -247,7 +251,7 @@ export function processAggregate(
       if (first === undefined && command.type !== 'PutAside') return decide(instance, command, turn)
       // A queued part is read again by its number, which must mean the same to this node.
       if (command.type === 'React') ownEvent(command.data)
-      return wait(instance, command)
+      return wait(instance, command, queuedInputs)
     }
     if (first?.step !== waited) return []
     // The sender notices an ignored event by its missing step, but a queued one always has a step.
@@ -443,9 +447,20 @@ const inputOf = ({ id, type }: Pick<EventEnvelope, 'id' | 'type'>): Reacted['inp
   event: type,
 })
 
-function wait({ waiting = [], timers }: InstanceState, command: InstanceCommand): Step | readonly [] {
-  if (waiting.length >= waitingMax)
-    throw new Error(`${waitingMax} events and timers are waiting behind a parked event: retry or drop it`)
+/** Whether an instance has refused an input because its queue is full. */
+export const isQueueFull = (error: unknown): error is Error => faultOf(error) === 'queue'
+
+function wait(
+  { waiting = [], timers }: InstanceState,
+  command: InstanceCommand,
+  waitingMax: number,
+): Step | readonly [] {
+  const [first] = waiting
+  if (first !== undefined && waiting.length >= waitingMax) {
+    const which = first.type === 'event' ? ` (${aggregateName(first.aggregate)}/${first.sequence})` : ''
+    const text = `${waitingMax} events and timers are waiting behind a parked event${which}: retry or drop it`
+    throw withFault(new Error(text), 'queue')
+  }
   const data = waitingStep(timers, command)
   return data === undefined ? [] : { type: reactedType, data }
 }

@@ -3,6 +3,7 @@ import { isUnsupportedMethod, type MemberCalls } from '../../cluster/member-call
 import type { Clock } from '../../core/clock.ts'
 import { messageOf } from '../../core/errors.ts'
 import { pause, within } from '../../time/waiting.ts'
+import type { OwnerPositions } from '../reactions/read-window.ts'
 
 /** The method for one partition. It is the only one that releases up to 0.6.0 serve. */
 const partitionMethod = 'reactions.told'
@@ -21,6 +22,8 @@ export interface Obstacle {
   readonly isFault: boolean
   /** Set if a leader lacks the active version of the process. */
   readonly isVersion?: true
+  /** Set if the partition has too many unfinished events to read further ones. */
+  readonly isFull?: true
 }
 
 export const catchingUp = (partition: number): Obstacle => ({
@@ -35,6 +38,13 @@ export interface ProcessProgress {
   readonly commitIndex: number
   /** Omitted if the process only lags, and by earlier releases. */
   readonly obstacle?: Obstacle | undefined
+  /** Set if only some instances hold the position back. Earlier releases omit and ignore it. */
+  readonly instances?: InstanceProgress | undefined
+}
+
+export interface InstanceProgress extends OwnerPositions {
+  /** The obstacles of a few instances that are stuck. */
+  readonly obstacles: readonly (readonly [instance: string, obstacle: Obstacle])[]
 }
 
 /** The answer of a partition's leader, or the reason why there is none. */
@@ -50,7 +60,12 @@ export type ReadProgress = (process: string, signal: AbortSignal) => Promise<rea
 export interface LocalProgress {
   /** Returns undefined unless the process runs in the partition. A timer waits until it is at `awaitedIndex`. */
   positionOf(process: string, partition: number, awaitedIndex: number): number | undefined
-  obstacleOf(process: string, partition: number): Obstacle | undefined
+  /** With `instance`, it ignores what blocks only other instances. */
+  obstacleOf(process: string, partition: number, instance?: string): Obstacle | undefined
+  /** Returns undefined while all instances wait. */
+  instancesOf(process: string, partition: number): InstanceProgress | undefined
+  /** Whether the process has read up to the index, but has an event that is too old to be worth waiting for. */
+  hasOldEvent(process: string, partition: number, index: number): boolean
 }
 
 interface PartitionRequest {
@@ -81,8 +96,11 @@ export function createProgressReader(init: {
     for (;;) {
       const position = local().positionOf(process, partition, commitIndex)
       if (position !== undefined && position >= commitIndex) return { position, commitIndex }
-      if (clock.now() >= untilMs)
-        return { position: position ?? 0, commitIndex, obstacle: local().obstacleOf(process, partition) }
+      if (clock.now() >= untilMs || local().hasOldEvent(process, partition, commitIndex)) {
+        const obstacle = local().obstacleOf(process, partition)
+        const instances = local().instancesOf(process, partition)
+        return { position: position ?? 0, commitIndex, obstacle, ...(instances && { instances }) }
+      }
       await pause(clock, holdIntervalMs)
     }
   }

@@ -19,6 +19,7 @@ import { toEventEnvelope } from '../../store/event-envelope.ts'
 import { type CodeGuard, unguarded } from '../../time/code-guard.ts'
 import type { WorkMeter } from '../../time/work-meter.ts'
 import type { LeadershipContext } from '../reaction-host/partition-reactions.ts'
+import { Postponed } from '../reactions/lane-turn.ts'
 import { processKeys } from '../reactions/names.ts'
 import {
   canPark,
@@ -33,7 +34,14 @@ import type { AnyProcess } from './define-process.ts'
 import { inputId } from './derived-id.ts'
 import { eventInputOf } from './event-input.ts'
 import { createOwnChains, type OwnChains } from './own-chains.ts'
-import { instanceType, processOf, type Reacted, reactedType, unlistedType } from './process-aggregate.ts'
+import {
+  instanceType,
+  isQueueFull,
+  processOf,
+  type Reacted,
+  reactedType,
+  unlistedType,
+} from './process-aggregate.ts'
 import {
   hasExhaustedAttempts,
   isFailure,
@@ -55,6 +63,8 @@ import { trackTimers } from './track-timers.ts'
 
 /** The number of instances per partition that receive inputs or send commands concurrently. */
 const lanesMax = 32
+/** How often an event checks whether the queue of its instance has room again. */
+const fullQueueMs = 1000
 
 export function processReactions(
   /** `process` carries the original name. `name` is the current one, if it differs. */
@@ -107,8 +117,9 @@ export function processReactions(
     (row, context) =>
       meter.time(events, () => perform(row, context))
   const sentAhead: SentAhead = new WeakMap()
-  // In the causal order, a cursor that stops behind one failing event, or behind its rejection, stalls other instances.
-  const ifOrdered = process.order !== 'partition' && ({ readsPastWaits: true } as const)
+  const isOrdered = process.order !== 'partition'
+  // In the causal order, a cursor that stops stalls all instances, which is worse than resending inputs after a failover.
+  const owners = { kind: 'instance', needsMarks: !isOrdered } as const
   const order: ReactionOrder = {
     id: { process: process.name, aggregateTypes: process.filter?.aggregateTypes },
     commandIdOf: (row, restore) => inputId(process.name, eventIdOf(row), restore),
@@ -118,7 +129,8 @@ export function processReactions(
   return [
     {
       ...common,
-      ...(ifOrdered && { ...ifOrdered, order }),
+      ...(isOrdered && { order }),
+      owners,
       key: keys.in,
       pausedWith: process.name,
       names: { kind: 'process', name: init.name ?? process.name, stored: process.name },
@@ -161,7 +173,7 @@ export function processReactions(
     },
     {
       ...common,
-      ...ifOrdered,
+      owners,
       key: keys.out,
       pausedWith: process.name,
       isAwaited: true,
@@ -282,6 +294,9 @@ async function deliver(
   const sent = sentAhead.get(row) ?? environment.send(envelope, options)
   sentAhead.delete(row)
   const outcome = await sent.catch((error: unknown) => {
+    // The event has not reached the code, so it uses up no attempt.
+    if (isQueueFull(error))
+      throw new Postponed(error.message, { delayMs: fullQueueMs, waitsFor: 'parked-event' })
     // Further attempts at an endless loop could reach other leaders, and stall those too.
     const attempts = wasStopped(error) ? Number.POSITIVE_INFINITY : attempt
     const isOver = isParkRequested === true || hasExhaustedAttempts(process, attempts)

@@ -4,6 +4,9 @@
 // While a timer waits, the barrier polls the leaders. Each poll sets a mark: its start time, and the commit indexes that
 // the leaders then report. Once the process has passed a mark, the timers that were due at its time may fire. Several
 // marks can be open, so a process that always lags by a second delays its timers by about a second.
+//
+// An instance with a backlog does not keep the process from passing a mark. The mark records what that instance still has
+// to receive, and only its timers wait for that.
 import { type Cancel, type Clock, runningTime } from '../../core/clock.ts'
 import type { Log } from '../../core/log.ts'
 import { Alarm } from '../../time/alarm.ts'
@@ -15,16 +18,29 @@ import type { Instant } from './timer-queue.ts'
 const intervalMsPerPartition = 3
 const intervalMsMax = 1000
 /** A longer wait is logged, and appears in `status`. */
-const stalledAfterMs = 10_000
+export const stalledAfterMs = 10_000
 const marksMax = 100
 /** The wall clock counts whole milliseconds, so it never agrees exactly with the monotonic clock. */
 const roundingMs = 2
 
+/** The index that an instance has yet to reach in each partition. */
+export type Targets = ReadonlyMap<number, number>
+
 export interface TimerBarrier {
-  /** Returns the latest moment whose events the process is known to have received, or undefined if there is none. */
+  /**
+   * Returns the latest moment whose events the process is known to have received, or undefined if there is none. It
+   * disregards the instances that have targets.
+   */
   passedAt(now: Instant): Instant | undefined
-  /** Calls the listener whenever that moment advances. The barrier polls only while it has a listener. */
-  wait(listener: () => void): void
+  /** Returns what the instance lacked when the process passed that moment, or undefined if it lacked nothing. */
+  targetsOf(instance: string): Targets | undefined
+  /** Returns why the instance has not reached its targets, or undefined if it has. */
+  obstacleOf(instance: string, targets: Targets): Obstacle | undefined
+  /**
+   * Calls the listener whenever that moment advances. The barrier polls only while it has a listener. `heldSinceMs` is set
+   * if the listener only waits for targets, and is the start of its latest such wait.
+   */
+  wait(listener: () => void, heldSinceMs?: number): void
   stopWaiting(listener: () => void): void
   /** Returns the cause of a wait that has lasted for more than ten seconds. */
   stall(): Obstacle | undefined
@@ -34,6 +50,15 @@ interface Mark {
   readonly at: Instant
   /** The index that the process has yet to reach in each partition. It is undefined until the leader has answered. */
   readonly targets: Map<number, number | undefined>
+  /** The instances that had not reached the index of a partition when all others had. */
+  readonly behind: Map<string, Targets>
+}
+
+/** The last answer of a partition's leader. */
+interface Progress {
+  readonly positions: ReadonlyMap<string, number>
+  readonly others: number
+  readonly obstacleOf: (instance: string) => Obstacle
 }
 
 /** Exists while the barrier has listeners. */
@@ -55,11 +80,12 @@ export function createTimerBarrier(init: {
   readonly readProgress: ReadProgress
 }): TimerBarrier {
   const { process, clock, log } = init
-  const listeners = new Set<() => void>()
+  const listeners = new Map<() => void, number | undefined>()
+  const progress = new Map<number, Progress>()
   const alarm = new Alarm(clock, pollNow)
-  let passed: Instant | undefined
+  let passed: Mark | undefined
   let wait: Wait | undefined
-  let nextPollMs = 0
+  let lastPoll = { startMs: Number.NEGATIVE_INFINITY, intervalMs: 0 }
 
   const waitedMs = (): number => clock.now() - (wait?.marks[0]?.at.ms ?? clock.now())
   const stall = (): Obstacle | undefined => (waitedMs() > stalledAfterMs ? wait?.obstacle : undefined)
@@ -70,7 +96,11 @@ export function createTimerBarrier(init: {
   }
 
   function schedulePoll(): void {
-    if (wait !== undefined) alarm.within(Math.max(0, nextPollMs - runningTime(clock)))
+    if (wait === undefined || wait.isPolling) return
+    // A long wait is polled less often.
+    const heldMs = Math.min(...[...listeners.values()].map(sinceMs => clock.now() - (sinceMs ?? clock.now())))
+    const intervalMs = Math.min(intervalMsMax, Math.max(lastPoll.intervalMs, heldMs / 10))
+    alarm.within(Math.max(0, lastPoll.startMs + intervalMs - runningTime(clock)))
   }
 
   async function poll(current: Wait): Promise<void> {
@@ -84,18 +114,23 @@ export function createTimerBarrier(init: {
     if (marks.length === marksMax) marks.pop()
     // A node that has just started may not know the partitions yet.
     if (reports.length > 0)
-      marks.push({ at, targets: new Map(reports.map(({ partition }) => [partition, undefined])) })
+      marks.push({
+        at,
+        targets: new Map(reports.map(({ partition }) => [partition, undefined])),
+        behind: new Map(),
+      })
+    for (const report of reports) progress.set(report.partition, toProgress(report))
     for (const mark of marks) applyReports(mark, reports)
     const reached = marks.splice(0, marks.findLastIndex(({ targets }) => targets.size === 0) + 1).at(-1)
     current.obstacle = marks[0] && findObstacle(marks[0], reports)
-    // A long wait is polled less often.
-    const intervalMs = Math.max((reports.length || 1) * intervalMsPerPartition, waitedMs() / 10)
-    nextPollMs = startMs + Math.min(intervalMsMax, intervalMs)
+    lastPoll = {
+      startMs,
+      intervalMs: Math.max((reports.length || 1) * intervalMsPerPartition, waitedMs() / 10),
+    }
     logStall()
+    passed = reached ?? passed
+    if (reached !== undefined) for (const listener of [...listeners.keys()]) listener()
     schedulePoll()
-    if (reached === undefined) return
-    passed = reached.at
-    for (const listener of [...listeners]) listener()
   }
 
   function logStall(): void {
@@ -110,12 +145,23 @@ export function createTimerBarrier(init: {
     // If the wall clock has been set back since, the old reading would release timers that are not even due.
     passedAt: now =>
       passed && {
-        ms: passed.ms,
-        wallMs: Math.min(passed.wallMs, now.wallMs - (now.ms - passed.ms) + roundingMs),
+        ms: passed.at.ms,
+        wallMs: Math.min(passed.at.wallMs, now.wallMs - (now.ms - passed.at.ms) + roundingMs),
       },
-    wait(listener) {
-      listeners.add(listener)
-      if (wait !== undefined) return
+    targetsOf: instance => passed?.behind.get(instance),
+    obstacleOf(instance, targets) {
+      const obstacles = [...targets].flatMap(([partition, index]) => {
+        const { positions, others, obstacleOf } = progress.get(partition) as Progress
+        return Math.min(positions.get(instance) ?? others, others) >= index ? [] : obstacleOf(instance)
+      })
+      return obstacles.find(({ isFault }) => isFault) ?? obstacles[0]
+    },
+    wait(listener, heldSinceMs) {
+      const isSooner =
+        (heldSinceMs ?? Number.POSITIVE_INFINITY) > (listeners.get(listener) ?? Number.POSITIVE_INFINITY)
+      const isNew = !listeners.has(listener)
+      listeners.set(listener, heldSinceMs)
+      if (wait !== undefined) return isNew || isSooner ? schedulePoll() : undefined
       // A test cluster skips time during a stall, and must learn at once when the stall is over.
       const unregister = clock.skips?.register({
         isBusy: () => false,
@@ -135,12 +181,27 @@ export function createTimerBarrier(init: {
   }
 }
 
-function applyReports({ targets }: Mark, reports: readonly ProgressReport[]): void {
+function toProgress(report: ProgressReport): Progress {
+  const { instances, position = 0 } = 'position' in report ? report : {}
+  const own = new Map(instances?.obstacles)
+  const common = (instances === undefined && report.obstacle) || catchingUp(report.partition)
+  return {
+    positions: new Map(instances?.owners),
+    others: instances?.others ?? position,
+    obstacleOf: instance => own.get(instance) ?? common,
+  }
+}
+
+function applyReports({ targets, behind }: Mark, reports: readonly ProgressReport[]): void {
   for (const report of reports) {
     if (!('position' in report) || !targets.has(report.partition)) continue
-    const target = targets.get(report.partition) ?? report.commitIndex
-    if (report.position >= target) targets.delete(report.partition)
-    else targets.set(report.partition, target)
+    const { partition, instances } = report
+    const target = targets.get(partition) ?? report.commitIndex
+    targets.set(partition, target)
+    if ((instances?.others ?? report.position) < target) continue
+    targets.delete(partition)
+    for (const [instance, position] of instances?.owners ?? [])
+      if (position < target) behind.set(instance, new Map(behind.get(instance)).set(partition, target))
   }
 }
 

@@ -1,5 +1,6 @@
 import { createPriorityQueue, type PriorityQueue } from '../../core/priority-queue.ts'
 import type { PendingTimer } from '../reactions/checkpoint-aggregate.ts'
+import type { Targets, TimerBarrier } from './timer-barrier.ts'
 import type { TimerFiring } from './timer-firing.ts'
 
 /** Removed timers leave the queues when they reach the head, or when they outnumber the live ones by this many. */
@@ -11,7 +12,7 @@ export interface QueuedTimer {
   readonly order: number
   /** The end of the delay by this leader's clock, counted from when it learned of the timer. */
   readonly delayedUntilMs: number
-  /** False once the timer has fired, been removed or been replaced. */
+  /** False once the timer has fired, or has been held, removed or replaced. */
   isWaiting: boolean
 }
 
@@ -21,11 +22,21 @@ export interface Instant {
   readonly ms: number
 }
 
+/** A due timer whose instance has not received all earlier events. */
+export interface HeldTimer {
+  readonly targets: Targets
+  readonly sinceMs: number
+}
+
 type Slots = Pick<TimerFiring, 'requestSlot' | 'fire'>
+type Barrier = Pick<TimerBarrier, 'targetsOf' | 'obstacleOf'>
 
 export class TimerQueue {
   readonly #byWallTime = queueBy(({ timer }) => timer.dueMs)
   readonly #byDelay = queueBy(({ delayedUntilMs }) => delayedUntilMs)
+  /** By instance, in the order in which they became due. */
+  readonly #held = new Map<string, Map<QueuedTimer, HeldTimer>>()
+  #lastHeldMs = 0
   #added = 0
   /** The number of timers that have not fired. */
   #waiting = 0
@@ -34,6 +45,15 @@ export class TimerQueue {
   /** The number of timers that have not been removed, including fired ones. */
   get pending(): number {
     return this.#pending
+  }
+
+  get held(): ReadonlyMap<string, ReadonlyMap<QueuedTimer, HeldTimer>> {
+    return this.#held
+  }
+
+  /** When a timer was last held, or undefined if none is. */
+  get lastHeldMs(): number | undefined {
+    return this.#held.size === 0 ? undefined : this.#lastHeldMs
   }
 
   add(timer: PendingTimer, nowMs: number): QueuedTimer {
@@ -49,9 +69,10 @@ export class TimerQueue {
   remove(queued: QueuedTimer): void {
     this.#pending -= 1
     this.#endWait(queued)
+    this.#endHold(queued)
   }
 
-  /** Returns the time until the first timer that has neither fired nor been removed. */
+  /** Returns the time until the first timer that has not fired, been held or been removed. */
   leftMs({ wallMs, ms }: Instant): number {
     return Math.min(
       (firstWaiting(this.#byWallTime)?.timer.dueMs ?? Number.POSITIVE_INFINITY) - wallMs,
@@ -59,18 +80,36 @@ export class TimerQueue {
     )
   }
 
-  /** Fires the timers that were due at this moment, as long as slots are free. */
-  fireDue({ wallMs, ms }: Instant, slots: Slots): void {
-    this.#fireFrom(this.#byWallTime, ({ timer }) => timer.dueMs <= wallMs, slots)
-    this.#fireFrom(this.#byDelay, ({ delayedUntilMs }) => delayedUntilMs <= ms, slots)
+  /** Fires the timers that were due at this moment, as long as slots are free, and holds those of instances that are behind. */
+  fireDue({ wallMs, ms }: Instant, slots: Slots, barrier: Barrier): void {
+    const fireFrom = (queue: PriorityQueue<QueuedTimer>, isDue: (queued: QueuedTimer) => boolean): void => {
+      for (let next = firstWaiting(queue); next !== undefined; next = firstWaiting(queue)) {
+        if (!isDue(next) || !slots.requestSlot()) return
+        this.#endWait(next)
+        const targets = barrier.targetsOf(next.timer.instance)
+        if (targets === undefined) void slots.fire(next.timer)
+        else this.#hold(next, { targets, sinceMs: ms })
+      }
+    }
+    for (const [instance, timers] of this.#held)
+      for (const [queued, { targets }] of timers) {
+        if (barrier.obstacleOf(instance, targets) !== undefined || !slots.requestSlot()) break
+        this.#endHold(queued)
+        void slots.fire(queued.timer)
+      }
+    fireFrom(this.#byWallTime, ({ timer }) => timer.dueMs <= wallMs)
+    fireFrom(this.#byDelay, ({ delayedUntilMs }) => delayedUntilMs <= ms)
   }
 
-  #fireFrom(queue: PriorityQueue<QueuedTimer>, isDue: (queued: QueuedTimer) => boolean, slots: Slots): void {
-    for (let next = firstWaiting(queue); next !== undefined; next = firstWaiting(queue)) {
-      if (!isDue(next) || !slots.requestSlot()) return
-      this.#endWait(next)
-      void slots.fire(next.timer)
-    }
+  #hold(queued: QueuedTimer, held: HeldTimer): void {
+    const { instance } = queued.timer
+    this.#held.set(instance, (this.#held.get(instance) ?? new Map()).set(queued, held))
+    this.#lastHeldMs = held.sinceMs
+  }
+
+  #endHold(queued: QueuedTimer): void {
+    const timers = this.#held.get(queued.timer.instance)
+    if (timers?.delete(queued) === true && timers.size === 0) this.#held.delete(queued.timer.instance)
   }
 
   #endWait(queued: QueuedTimer): void {

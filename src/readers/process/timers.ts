@@ -5,9 +5,9 @@ import { Alarm } from '../../time/alarm.ts'
 import type { WorkMeter } from '../../time/work-meter.ts'
 import { type PendingTimer, timerKey } from '../reactions/checkpoint-aggregate.ts'
 import type { ReactionEnvironment } from '../reactions/reaction.ts'
-import type { TimerBarrier } from './timer-barrier.ts'
+import { stalledAfterMs, type TimerBarrier } from './timer-barrier.ts'
 import { createTimerFiring, type TimerFailure } from './timer-firing.ts'
-import { type QueuedTimer, TimerQueue } from './timer-queue.ts'
+import { type HeldTimer, type QueuedTimer, TimerQueue } from './timer-queue.ts'
 
 /** The wall clock is polled at this interval, because it may be adjusted. */
 const pollIntervalMs = 1000
@@ -32,6 +32,8 @@ export interface StuckTimers {
   readonly error: string | null
   /** Set if the timers wait for earlier events. `error` is then the cause. */
   readonly wait?: { readonly isFault: boolean }
+  /** Set if only the timers of this instance wait. */
+  readonly instance?: string
 }
 
 export function createTimers(init: {
@@ -74,9 +76,11 @@ export function createTimers(init: {
   /** The time until the next timer of each process whose timers can fire. */
   function delaysMs(): readonly number[] {
     const now = { wallMs: clock.wallTime(), ms: clock.now() }
-    return [...queues].flatMap(([process, queue]) =>
-      isRunning(process) && barrierOf(process).stall() === undefined ? queue.leftMs(now) : [],
-    )
+    return [...queues].flatMap(([process, queue]) => {
+      if (!isRunning(process) || barrierOf(process).stall() !== undefined) return []
+      const isHeldBriefly = now.ms - (queue.lastHeldMs ?? Number.NEGATIVE_INFINITY) <= stalledAfterMs
+      return isHeldBriefly ? 0 : queue.leftMs(now)
+    })
   }
 
   function stop(): void {
@@ -100,11 +104,12 @@ export function createTimers(init: {
       const barrier = barrierOf(process)
       const mayFire = isRunning(process) && !firing.isSaturated(process)
       const passedAt = barrier.passedAt(now)
-      if (mayFire && passedAt !== undefined) queue.fireDue(passedAt, firing)
+      if (mayFire && passedAt !== undefined) queue.fireDue(passedAt, firing, barrier)
       const leftMs = mayFire ? queue.leftMs(now) : pollIntervalMs
       if (leftMs <= 0) barrier.wait(check)
       else {
-        barrier.stopWaiting(check)
+        if (mayFire && queue.lastHeldMs !== undefined) barrier.wait(check, queue.lastHeldMs)
+        else barrier.stopWaiting(check)
         waitMs = Math.min(waitMs, leftMs)
       }
     }
@@ -117,13 +122,25 @@ export function createTimers(init: {
     return queue
   }
 
-  function findBlocked(process: string, timers: number): readonly StuckTimers[] {
+  function findBlocked(process: string, { pending: timers, held }: TimerQueue): readonly StuckTimers[] {
     if (timers === 0) return []
     if (!init.isKnown(process)) return [{ process, timers, error: null }]
-    const stall = init.isPaused(process) ? undefined : barrierOf(process).stall()
-    return stall === undefined
-      ? []
-      : [{ process, timers, error: stall.text, wait: { isFault: stall.isFault } }]
+    if (init.isPaused(process)) return []
+    const stall = barrierOf(process).stall()
+    if (stall !== undefined) return [{ process, timers, error: stall.text, wait: { isFault: stall.isFault } }]
+    return [...held].flatMap(([instance, own]) => {
+      const [{ targets, sinceMs }] = [...own.values()] as [HeldTimer]
+      const obstacle =
+        clock.now() - sinceMs > stalledAfterMs && barrierOf(process).obstacleOf(instance, targets)
+      if (!obstacle) return []
+      return {
+        process,
+        instance,
+        timers: own.size,
+        error: obstacle.text,
+        wait: { isFault: obstacle.isFault },
+      }
+    })
   }
 
   function gone(key: string): void {
@@ -143,7 +160,7 @@ export function createTimers(init: {
     count: process => queues.get(process)?.pending ?? 0,
     of: process => [...pending.values()].flatMap(({ timer }) => (timer.process === process ? [timer] : [])),
     stuck: () => [
-      ...[...queues].flatMap(([process, queue]) => findBlocked(process, queue.pending)),
+      ...[...queues].flatMap(([process, queue]) => findBlocked(process, queue)),
       ...[...Map.groupBy(failing.values(), ({ process }) => process)].map(([process, all]) => ({
         process,
         timers: all.length,

@@ -39,6 +39,7 @@ import { processOf } from '../process/process-aggregate.ts'
 import { catchingUp, createProgressReader } from '../process/process-progress.ts'
 import type { AllEvents } from '../reactions/all-events.ts'
 import { createBacklogCommands } from '../reactions/backlog-commands.ts'
+import { type BacklogLimits, backlogLimits } from '../reactions/backlogs/backlog-limits.ts'
 import { type CheckpointNotes, createCheckpointNotes, storeInNotes } from '../reactions/checkpoint-notes.ts'
 import { createLaneOrder, type LaneOrder } from '../reactions/lane-order.ts'
 import type { ReactionEnvironment, ReactionLog } from '../reactions/reaction.ts'
@@ -64,6 +65,7 @@ export function assembleReactions(init: {
   readonly handlers?: readonly HostedHandler[]
   readonly processes?: readonly HostedProcess[]
   readonly checkpointsPerPartMax?: number
+  readonly backlogLimits?: BacklogLimits
   readonly codeMayChange?: boolean
   readonly startThread?: StartThread
   readonly cipher: SubjectCipher
@@ -117,8 +119,9 @@ export function assembleReactions(init: {
       onlyPartitionOf: types => namedGroupPartition(init.state().settings, types),
       confirmedHead: partition => host().head(partition),
       local: process => reactions.localRowsOf(process),
-      causeOf(process, partition) {
-        const { text, ...kind } = reactions.progress.obstacleOf(process, partition) ?? catchingUp(partition)
+      causeOf(process, partition, instance) {
+        const { text, ...kind } =
+          reactions.progress.obstacleOf(process, partition, instance) ?? catchingUp(partition)
         return { cause: text, ...kind }
       },
     })
@@ -149,6 +152,7 @@ export function assembleReactions(init: {
       budget: init.readBudget,
       codeGuard: init.codeGuard,
       backlogCommands: createBacklogCommands(clock, init.eventRouter),
+      backlogs: { limits: init.backlogLimits ?? backlogLimits, tailRows: 0 },
       router: init.eventRouter,
       ...(shared === undefined
         ? { all: readAll({ ...init, mayGainRestores: logEngine !== undefined }), laneOrder: orderLanes() }

@@ -35,6 +35,7 @@ import { processAggregate } from '../process/process-aggregate.ts'
 import { instanceOf, processReactions } from '../process/process-reactions.ts'
 import { createSilentLosses, type SilentLosses } from '../process/silent-losses.ts'
 import { createTimerNotices, type TimerNotices } from '../process/timer-notices.ts'
+import { doneAggregate } from '../reactions/backlogs/done-records.ts'
 import { checkpointAggregate, resumedAggregate } from '../reactions/checkpoint-aggregate.ts'
 import { Halted } from '../reactions/lane-turn.ts'
 import { processKeys } from '../reactions/names.ts'
@@ -184,9 +185,14 @@ export function createHostedReactions(init: {
   const deletedProcesses: typeof processes = new Map()
   // Any node may lead a process's list of refused commands, even one without its file.
   const aggregates = new Map<string, AnyAggregate>(
-    [refusedAggregate, resumedAggregate, checkpointAggregate, consumersAggregate, parkedAggregate].map(
-      one => [one.type, one],
-    ),
+    [
+      refusedAggregate,
+      resumedAggregate,
+      checkpointAggregate,
+      consumersAggregate,
+      parkedAggregate,
+      doneAggregate,
+    ].map(one => [one.type, one]),
   )
   const names = new Map<string, string>()
   /** The loaded definitions by kind and name, under their current and their original names. */
@@ -330,6 +336,7 @@ export function createHostedReactions(init: {
       activeVersion: () => activeVersions.of(formerly),
       onNewerInstance: version => activeVersions.foundStored(formerly, version),
       observer: losses,
+      queuedInputs: environment.backlogs.limits.queuedInputs,
     })
     aggregates.set(aggregate.type, aggregate)
     loadedVersions = { ...loadedVersions, [formerly]: versionOf(hosted.definition) }

@@ -142,11 +142,12 @@ async function forgetTimer({ timers, checkpointer }: LeftBehindInit, timer: Pend
 
 async function dropCheckpoints(checkpointer: Checkpointer, owners: readonly ReactionOwner[]): Promise<void> {
   const keys = new Set(owners.flatMap(owner => leftCheckpointKeys(checkpointer, owner)))
-  const isOwner = (kind: ReactionOwner['kind'], name: string): boolean =>
+  const isOwner = (kind: string, name: string): boolean =>
     owners.some(owner => owner.kind === kind && owner.name === name)
   await checkpointer.drop(text => {
     const key = parseCheckpointKey(text)
     if (key.type === 'reading' || key.type === 'backfill') return keys.has(key.reaction)
+    if (key.type === 'marks') return isOwner(readerOfKey(key.reaction).kind, readerOfKey(key.reaction).name)
     if (key.type === 'pause') return isOwner(key.part === 'process' ? 'process' : 'handler', key.name)
     if (key.type === 'rename') return isOwner(key.kind, key.formerly)
     if (key.type !== 'stand-in') return keys.has(text)
@@ -189,6 +190,7 @@ export async function handOverHandler(
   }
   await checkpointer.drop(text => {
     const key = parseCheckpointKey(text)
+    if (key.type === 'marks') return outdated.has(key.reaction)
     return outdated.has(text) || (key.type === 'stand-in' && key.by === owner.name)
   })
   return left

@@ -30,6 +30,7 @@ import {
 import { createPartitionRoutes, type PartitionRoutes } from '../reactions/partition-routes.ts'
 import { isProcessPausedIn, type PauseChange } from '../reactions/pauses.ts'
 import { type Reaction, type ReactionEnvironment, retryDelayMs } from '../reactions/reaction.ts'
+import type { OwnerPositions } from '../reactions/read-window.ts'
 import type { Restores } from '../reactions/restores.ts'
 import { sharePages } from '../reactions/share-pages.ts'
 import type { LeftBehindInit } from './left-behind.ts'
@@ -100,6 +101,7 @@ export interface PartitionReactions {
   /** Returns the index up to which all entries are done or unwanted, or undefined until that is known. */
   positionOf(reaction: string): number | undefined
   localRowsOf(reaction: string): LocalRows | undefined
+  instancePositionsOf(reaction: string): OwnerPositions | undefined
   lag(reaction: string): number
   /** Returns the shared store's unresolved loss of events. Nothing runs until an operator resumes the reactions. */
   loss(): Loss | undefined
@@ -261,6 +263,10 @@ class LedPartition implements PartitionReactions {
     return this.#running?.cursors.localRowsOf(key)
   }
 
+  instancePositionsOf(key: string): OwnerPositions | undefined {
+    return this.#running?.cursors.instancePositionsOf(key)
+  }
+
   lastReader(): LastReader | undefined {
     return this.#running?.cursors.lastReader()
   }
@@ -285,7 +291,7 @@ class LedPartition implements PartitionReactions {
   async logPositions(): Promise<void> {
     await this.#loaded.promise
     this.#running?.cursors.recordSkipped()
-    await this.#running?.checkpointer.log()
+    await Promise.all([this.#running?.cursors.mark(), this.#running?.checkpointer.log()])
   }
 
   async setPaused(change: PauseChange): Promise<boolean> {

@@ -160,6 +160,7 @@ export function createStatusReader({
     const { state, lag, lastError, cursors } = workOf(reaction)
     const here = [...led.values()]
     const isProcess = info.kind === 'process'
+    const paused = here.filter(one => one.cursor(keys[0] ?? '')?.isPaused() === true).length
     const waits = state === 'loading' && own.state === 'running' ? { checkpoint: 0 } : undefined
     return {
       ...info,
@@ -177,6 +178,7 @@ export function createStatusReader({
         ...cursors,
         { waits, waitsForServer: (!isProcess && isServerUnconfirmed?.()) || undefined },
       ]),
+      ...(state !== 'loading' && paused > 0 && paused < here.length && { pausedPartitions: paused }),
       lastError,
       ...meter.read(),
     }

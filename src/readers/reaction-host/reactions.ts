@@ -337,7 +337,7 @@ export function createReactions(init: ReactionsInit): Reactions {
     committed: leaderships.committed,
     hold: leaderships.hold,
     logPositions: async partition => await led.get(partition)?.logPositions(),
-    progress: createLocalProgress(led, hosted),
+    progress: createLocalProgress(led, hosted, clock),
     localRowsOf(process) {
       const key = processKeys(process).in
       const unread = { readIndex: -1, rows: undefined }
@@ -392,7 +392,8 @@ export function createReactions(init: ReactionsInit): Reactions {
     stuckTimers() {
       const all = Map.groupBy(
         [...led.values()].flatMap(partition => partition.stuckTimers()).filter(isMissed),
-        ({ process, error, wait }) => `${process} ${error === null} ${wait === undefined}`,
+        ({ process, error, wait, instance }) =>
+          `${process} ${error === null} ${wait === undefined} ${instance}`,
       )
       return [...all.values()].flatMap(([first, ...others]) =>
         first === undefined

@@ -1,13 +1,16 @@
-// Admits the calls of one handler on one node, within its concurrency and its share of the rate limit. Retries and first
-// attempts take turns, so that neither can starve the other. Each kind is admitted in order of arrival.
+// Admits the calls of one handler on one node, within its concurrency and its share of the rate limit. `tenant-turns.ts`
+// decides which call is next.
 import type { Clock } from '../../core/clock.ts'
 import { Alarm } from '../../time/alarm.ts'
 import { skippingClock } from '../../time/skipping-clock.ts'
+import { TenantTurns } from './backlogs/tenant-turns.ts'
 
 /** Frees the slot of a call. Call it exactly once. */
 export type Release = () => void
 
 export interface GateRequest {
+  /** All calls without a tenant share one turn. */
+  readonly tenant?: string | undefined
   readonly isRetry: boolean
   /** The wall-clock time after which the call must not start. */
   readonly deadlineMs?: number | undefined
@@ -27,6 +30,8 @@ export interface CallGate {
   review(): void
   /** Returns the limit for which the next call waits, if one waits. */
   limitReached(): 'rate-limit' | 'concurrency'
+  /** Returns the tenant whose calls occupy all slots while another tenant waits. */
+  slotHolder(): string | undefined
 }
 
 interface Waiter extends GateRequest {
@@ -50,19 +55,15 @@ export function createCallGate(init: {
   readonly perSecond: () => number
 }): CallGate {
   const clock = skippingClock(init.clock)
-  const retries = new Set<Waiter>()
-  const firstAttempts = new Set<Waiter>()
+  const turns = new TenantTurns<Waiter>()
   const repeats = new Set<Waiter>()
-  const queueOf = ({ isRetry, hasSlot }: GateRequest): Set<Waiter> =>
-    hasSlot === true ? repeats : isRetry ? retries : firstAttempts
   /** A signal gets one listener for all its waiters, because removing a listener takes linear time. */
   const watched = new WeakSet<AbortSignal>()
   const alarm = new Alarm(clock, admit)
   const recheck = new Alarm(init.clock, admit)
   const search = new Alarm(clock, dismissUnwanted)
   const bucket = { tokens: 1, atMs: clock.now() }
-  let running = 0
-  let isRetryDue = true
+  let last: GateRequest | undefined
 
   /** Takes a token and returns 0, or returns the time until there is one. */
   function takeToken(): number {
@@ -76,17 +77,27 @@ export function createCallGate(init: {
     return 0
   }
 
-  function release(): void {
-    running -= 1
+  const freeSlots = (): number => init.concurrency() - turns.running
+
+  function release(waiter: Waiter): void {
+    turns.ended(waiter)
     admit()
   }
 
+  /** Repeated calls take the turns of retries. */
   function nextWaiter(): Waiter | undefined {
     const [repeat] = repeats
-    if (repeat !== undefined && running >= init.concurrency()) return repeat
-    const [retry] = repeat === undefined ? retries : repeats
-    const [first] = firstAttempts
-    return isRetryDue ? (retry ?? first) : (first ?? retry)
+    if (repeat !== undefined && (last?.isRetry !== true || freeSlots() <= 0)) return repeat
+    return (
+      turns.next({
+        isLastSlot: freeSlots() === 1,
+        isFirstDue: repeat !== undefined || last?.hasSlot === true,
+      }) ?? repeat
+    )
+  }
+
+  function remove(waiter: Waiter): void {
+    if (!repeats.delete(waiter)) turns.remove(waiter)
   }
 
   const isUnwanted = ({ signal, deadlineMs, isDropped }: Waiter): boolean =>
@@ -102,18 +113,18 @@ export function createCallGate(init: {
       const isDismissed = isUnwanted(waiter)
       const needsSlot = waiter.hasSlot !== true
       if (!isDismissed) {
-        if (needsSlot && running >= init.concurrency()) return
+        if (needsSlot && freeSlots() <= 0) return
         const waitMs = takeToken()
         if (waitMs > 0) {
           alarm.within(waitMs)
           if (waitMs > recheckMs) recheck.within(recheckMs)
           return
         }
-        if (needsSlot) running += 1
-        isRetryDue = !waiter.isRetry
+        if (needsSlot) turns.started(waiter)
+        last = waiter
       }
-      queueOf(waiter).delete(waiter)
-      waiter.resolve(isDismissed || !needsSlot ? undefined : release)
+      remove(waiter)
+      waiter.resolve(isDismissed || !needsSlot ? undefined : release.bind(undefined, waiter))
     }
     alarm.cancel()
     recheck.cancel()
@@ -122,9 +133,9 @@ export function createCallGate(init: {
 
   function dismissUnwanted(): void {
     let nextDeadlineMs = Number.POSITIVE_INFINITY
-    for (const waiter of [...repeats, ...retries, ...firstAttempts]) {
+    for (const waiter of [...repeats, ...turns.waiting]) {
       if (isUnwanted(waiter)) {
-        queueOf(waiter).delete(waiter)
+        remove(waiter)
         waiter.resolve(undefined)
       } else nextDeadlineMs = Math.min(nextDeadlineMs, waiter.deadlineMs ?? nextDeadlineMs)
     }
@@ -139,12 +150,13 @@ export function createCallGate(init: {
       watched.add(signal)
       return new Promise(resolve => {
         const waiter = { ...request, signal, resolve }
-        queueOf(waiter).add(waiter)
+        const queue = request.hasSlot === true ? repeats.add(waiter) : turns.add(waiter)
         admit()
-        if (waiter.deadlineMs !== undefined && queueOf(waiter).has(waiter)) searchAfter(waiter.deadlineMs)
+        if (waiter.deadlineMs !== undefined && queue.has(waiter)) searchAfter(waiter.deadlineMs)
       })
     },
     review: () => search.within(0),
-    limitReached: () => (running >= init.concurrency() ? 'concurrency' : 'rate-limit'),
+    limitReached: () => (freeSlots() <= 0 ? 'concurrency' : 'rate-limit'),
+    slotHolder: () => (freeSlots() <= 0 ? turns.onlyRunning : undefined),
   }
 }

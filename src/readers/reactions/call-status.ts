@@ -1,5 +1,6 @@
 // The part of a handler's status that describes its calls, its pause and its fan-outs.
-import { lateListedMax, type OrderStatus } from './order-notices.ts'
+import { type Backlog, sumBacklogs } from './backlogs/backlog-status.ts'
+import { lateListedMax, type OrderStatus, weightOf } from './order-notices.ts'
 import type { PausedBy } from './pauses.ts'
 import { sumWaits, type Waits } from './waits.ts'
 
@@ -31,6 +32,8 @@ export interface UnhandledRejections {
 export interface CallStatus extends OrderStatus {
   /** Set if it is paused. The activities of a restored cluster start paused. */
   readonly pausedBy?: PausedBy
+  /** Set with `pausedBy` if it is paused in only some of the partitions: their number. @count */
+  readonly pausedPartitions?: number
   /** Set with `pausedBy` while the database's server is unconfirmed. Until then, `resume` is refused. */
   readonly waitsForServer?: true
   /** The events of an activity, or of a handler with `concurrency`, that are in progress. */
@@ -61,6 +64,11 @@ export interface CallStatus extends OrderStatus {
    * @count
    */
   readonly failedAttempts?: number
+  /**
+   * The instances, tenants or aggregates whose events fail, exceed their share of the memory, or block others. It lists at
+   * most five, and is omitted if there are none.
+   */
+  readonly backlogs?: readonly Backlog[]
   /** The oldest fan-outs in progress, at most 20. It is omitted if there are none. */
   readonly fanOuts?: readonly FanOutProgress[]
 }
@@ -79,8 +87,10 @@ export function sumCallStatus(all: readonly PartitionCallStatus[]): CallStatus {
   const sum = (field: keyof (typeof counts)[number]): number =>
     counts.reduce((total, one) => total + one[field], 0)
   const fanOuts = all.flatMap(one => one.fanOuts ?? []).sort((a, b) => a.startedAt.localeCompare(b.startedAt))
+  const backlogs = sumBacklogs(all.flatMap(one => one.backlogs ?? []))
   return {
     ...sumOrderStatus(all),
+    ...(backlogs.length > 0 && { backlogs }),
     ...(pausedBy === undefined ? {} : { pausedBy }),
     ...(pausedBy !== undefined && all.some(one => one.waitsForServer) && { waitsForServer: true }),
     ...(counts.length === 0
@@ -95,7 +105,7 @@ export function sumCallStatus(all: readonly PartitionCallStatus[]): CallStatus {
 
 function sumOrderStatus(all: readonly PartitionCallStatus[]): OrderStatus {
   const waits = all.flatMap(one => one.orderWait ?? [])
-  const orderWait = waits.find(({ isFault }) => isFault) ?? waits[0]
+  const [orderWait] = waits.toSorted((a, b) => weightOf(b) - weightOf(a))
   const continuesWithout = [...new Set(all.flatMap(one => one.continuesWithout ?? []))].sort((a, b) => a - b)
   const late = all.flatMap(one => one.lateInstances ?? [])
   // After a change of leader, two nodes can report the same instance.

@@ -84,6 +84,13 @@ export interface PauseKey {
   readonly part: 'state' | 'restore' | 'process'
 }
 
+/** `done/handler/mail`. The value is the sequence of the last record of marks that no longer counts. See `done-records.ts`. */
+export interface MarksKey {
+  readonly type: 'marks'
+  /** The formatted key of the reaction's position. */
+  readonly reaction: string
+}
+
 /** A key of another release. It must be written back unchanged. */
 export interface UnknownKey {
   readonly type: 'unknown'
@@ -99,6 +106,7 @@ type KnownKey =
   | ReadingKey
   | BackfillKey
   | PauseKey
+  | MarksKey
 
 export type CheckpointKey = KnownKey | UnknownKey
 
@@ -113,6 +121,7 @@ const prefixes = {
   reading: 'reads/',
   backfill: 'filled/',
   pause: 'pause/',
+  marks: 'done/',
 } as const satisfies Record<KnownKey['type'], string>
 
 const knownTypes = Object.keys(prefixes) as readonly KnownKey['type'][]
@@ -173,6 +182,8 @@ function formatBody(key: KnownKey): string {
       return `${key.kind}/${key.name}/${key.formerly}`
     case 'stand-in':
       return `${prefixes.handler}${key.by}#${formatCheckpointKey(key.of)}`
+    case 'marks':
+      return key.reaction
     case 'reading':
       return `${key.reaction}#${key.number}#${formatFilter(key.filter)}`
     case 'backfill':
@@ -211,6 +222,8 @@ function parseBody(type: KnownKey['type'], body: string): KnownKey | undefined {
       const of = parseCheckpointKey(other)
       return of.type === 'handler' ? { type, by, of } : undefined
     }
+    case 'marks':
+      return { type, reaction: body }
     case 'reading': {
       const [, reaction = '', number, json] = /^([^#]+)#(\d+)#(.*)$/s.exec(body) ?? []
       const filter = toFilter(parseJson(json))

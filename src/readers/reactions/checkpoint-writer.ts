@@ -48,9 +48,28 @@ export interface CheckpointWriter {
   needsNewPart(): boolean
 }
 
+/** Repeats a write or a read of a checkpoint until it succeeds. Returns undefined if the leadership ends first. */
+export async function retryCheckpoint<Result>(
+  { environment: { clock, log }, partition, signal }: Omit<CheckpointWriterInit, 'term' | 'known'>,
+  step: () => Promise<Result>,
+  verb: 'written' | 'read' = 'written',
+): Promise<Result | undefined> {
+  for (let attempt = 1; !signal.aborted; attempt += 1) {
+    try {
+      return await step()
+    } catch (error) {
+      if (signal.aborted) break
+      const text = `reactions: a checkpoint of partition ${partition} was not ${verb}: ${String(error)}`
+      if (attempt > 3)
+        throttledLog(log, clock, `checkpoint: ${String(error)}`).warn({ partition, attempt }, text)
+      await pause(clock, retryDelayMs(attempt), signal)
+    }
+  }
+  return undefined
+}
+
 export function createCheckpointWriter(init: CheckpointWriterInit): CheckpointWriter {
-  const { environment, partition, signal } = init
-  const { clock, log } = environment
+  const { environment, partition } = init
   const { state } = init.known
   const scope = environment.checkpointScope?.() ?? ''
   /** The epoch exceeds the previous writer's too, because terms may restart in a recovered or new cluster. */
@@ -70,18 +89,7 @@ export function createCheckpointWriter(init: CheckpointWriterInit): CheckpointWr
       commandId: `${ownIdPrefix}checkpoint/${scope}${partition}/${leadership}.${written}`,
       metadata: {},
     }
-    for (let attempt = 1; !signal.aborted; attempt += 1) {
-      try {
-        await environment.execute(partition, envelope)
-        return
-      } catch (error) {
-        if (signal.aborted) return
-        const text = `reactions: a checkpoint of partition ${partition} was not written: ${String(error)}`
-        if (attempt > 3)
-          throttledLog(log, clock, `checkpoint: ${String(error)}`).warn({ partition, attempt }, text)
-        await pause(clock, retryDelayMs(attempt), signal)
-      }
-    }
+    await retryCheckpoint(init, () => environment.execute(partition, envelope))
   }
 
   return {

@@ -5,19 +5,24 @@
 import type { StoredEvent } from '../../core/events/record.ts'
 import { Alarm } from '../../time/alarm.ts'
 import type { ParkedListId } from '../dead-letters/parked-events.ts'
+import type { AggregateLane } from './aggregate-lane.ts'
+import { listBacklogs } from './backlogs/backlog-status.ts'
+import { tenantOf } from './backlogs/owner-shares.ts'
+import type { RereadRow } from './backlogs/tail.ts'
 import { ConcurrentState } from './concurrent-state.ts'
-import { type Cursor, type CursorInit, type CursorStatus, laneOf, reportProgress } from './cursor.ts'
+import { type Cursor, type CursorInit, type CursorStatus, laneOf } from './cursor.ts'
+import { createCursorProgress } from './cursor-progress.ts'
 import { CursorReader } from './cursor-reader.ts'
 import { createDeferredList, type DeferredEvent } from './deferred-list.ts'
 import { createFailurePolicy } from './failure-policy.ts'
 import { countWaits, mostFailures } from './lane.ts'
 import { laneRequests } from './lane-requests.ts'
 import { createLaneRunner } from './lane-runner.ts'
+import { waitOf } from './lane-state.ts'
 import { LaneTable } from './lane-table.ts'
-import { ReadWindow } from './read-window.ts'
 import { checkMs, watchSlowLanes } from './slow-lanes.ts'
 
-/** The delay before a failed read is retried, and between checks of the cluster's level. */
+/** The delay before a failed read is retried, and between checks of the cluster's level and the space for tails. */
 const retryMs = 1000
 
 export interface ConcurrentCursorInit extends Omit<CursorInit, 'parked'> {
@@ -31,10 +36,13 @@ export function createConcurrentCursor(init: ConcurrentCursorInit): Cursor {
   /** Aborted while no call may start. A resume replaces it. */
   let halt = new AbortController()
   const state = new ConcurrentState(init)
-  const window = new ReadWindow(init.position, reaction)
-  const canRead = (): boolean =>
-    window.readIndex < init.commitIndex() && window.hasRoom && state.list.type !== 'full' && !state.isOver
-  const reader = new CursorReader(init, { window, canRead, take })
+  const progress = createCursorProgress(init)
+  const { window } = progress
+  /** With tails, the lanes that find no space on the list wait in the window, so they stop only their own tenant. */
+  const hasRoom = (): boolean => window.hasRoom && (state.list.type !== 'full' || window.mayHaveTails)
+  const canRead = (): boolean => window.readIndex < init.commitIndex() && hasRoom() && !state.isOver
+  const canRefill = (): boolean => window.canRefill && !state.isOver
+  const reader = new CursorReader(init, { window, canRead, take, canRefill, retake })
   const retry = new Alarm(clock, advance)
   const policy = createFailurePolicy(init)
   const list = createDeferredList({ environment, listId, term, signal, onError: policy.reportError })
@@ -55,8 +63,9 @@ export function createConcurrentCursor(init: ConcurrentCursorInit): Cursor {
   signal.addEventListener('abort', endWaits)
 
   function advance(): void {
-    const needsList = state.list.type === 'unloaded' || state.list.type === 'loading'
-    if (state.phase === 'reading' || state.isOver || !(needsList || canRead())) return
+    if (state.phase === 'reading' || state.isOver) return
+    if (window.lacksSpace) retry.within(retryMs)
+    if (state.isListLoaded && !canRead() && !canRefill()) return
     if (!state.hasLevel) {
       retry.within(retryMs)
       return
@@ -65,7 +74,7 @@ export function createConcurrentCursor(init: ConcurrentCursorInit): Cursor {
     read().then(
       () => {
         state.endReading()
-        if (canRead()) clock.soon(advance)
+        if (canRead() || canRefill() || window.lacksSpace) clock.soon(advance)
       },
       (error: unknown) => {
         state.endReading()
@@ -78,7 +87,10 @@ export function createConcurrentCursor(init: ConcurrentCursorInit): Cursor {
 
   async function read(): Promise<void> {
     await load()
-    while (canRead()) await reader.readPage()
+    while (canRead() || canRefill()) {
+      if (canRead()) await reader.readPage()
+      if (canRefill()) await reader.refill()
+    }
   }
 
   async function load(): Promise<void> {
@@ -103,14 +115,27 @@ export function createConcurrentCursor(init: ConcurrentCursorInit): Cursor {
   }
 
   function take(rows: readonly StoredEvent[]): void {
-    const taken = rows.flatMap(row => (laneOf(init, row) === null ? [] : (lanes.add(row) ?? [])))
+    const wanted = rows.filter(row => laneOf(init, row) !== null)
+    const taken = wanted.flatMap(row =>
+      window.leave(row, tenantOf(row.aggregateId)) ? [] : (lanes.add(row) ?? []),
+    )
     window.countPassed(rows.length - taken.length)
     for (const lane of taken) runner.start(lane)
-    reportProgress(init, window)
+    progress.report()
+  }
+
+  function retake(tenant: string, rows: readonly RereadRow[]): void {
+    const taken: AggregateLane[] = []
+    window.refill(tenant, rows, ({ row }) => {
+      const lane = row === undefined || laneOf(init, row) === null ? undefined : lanes.add(row)
+      if (lane !== undefined) taken.push(lane)
+    })
+    for (const lane of taken) runner.start(lane)
+    progress.report()
   }
 
   function onClosed(): void {
-    reportProgress(init, window)
+    progress.report()
     advance()
   }
 
@@ -118,6 +143,7 @@ export function createConcurrentCursor(init: ConcurrentCursorInit): Cursor {
     halt.abort()
     slowCheck.cancel()
     retry.cancel()
+    progress.end()
     for (const lane of lanes.all) lane.cancelTimer()
   }
 
@@ -131,7 +157,8 @@ export function createConcurrentCursor(init: ConcurrentCursorInit): Cursor {
     const blockers = active.map(({ attempts }) => attempts.blocker)
     const blocker = state.hasLevel ? blockers.find(one => one === 'level' || one === 'refused-list') : 'level'
     const haltedBy = state.isPaused ? 'paused' : state.hasLevel ? undefined : 'level'
-    const isListFull = state.list.type === 'full'
+    const isListFull = state.list.type === 'full' && !hasRoom()
+    const limit = reaction.limitReached?.() ?? 'concurrency'
     return {
       position: window.position,
       state: state.hasStopped ? 'stopped' : isFailing ? 'retrying' : 'running',
@@ -143,6 +170,17 @@ export function createConcurrentCursor(init: ConcurrentCursorInit): Cursor {
       waitsFor: blocker ?? (isListFull ? 'retry-list' : undefined),
       waits: { ...countWaits(all, reaction, haltedBy), ...(isListFull && { 'retry-list': 0 }) },
       failedAttempts: mostFailures(active),
+      backlogs:
+        haltedBy === undefined
+          ? listBacklogs({
+              window,
+              lanes: lanes.inWindow,
+              kind: 'tenant',
+              isFull: window.readIndex < init.commitIndex() && !hasRoom(),
+              slotHolder: reaction.slotHolder?.(),
+              waitOf: lane => waitOf(lane.state, limit),
+            })
+          : undefined,
       fanOuts: all.flatMap(({ attempts: { event, progress } }) => {
         if (event === undefined || progress === undefined) return []
         const { pages, commands, startedMs } = progress
@@ -157,11 +195,14 @@ export function createConcurrentCursor(init: ConcurrentCursorInit): Cursor {
     status,
     receive(range) {
       // A read that is in progress relies on the read index.
-      const isReceptive = state.phase === 'idle' && state.list.type === 'open' && state.hasLevel
+      const isReceptive = state.phase === 'idle' && state.isListLoaded && hasRoom() && state.hasLevel
       if (isReceptive && !state.isOver && window.canReceive(range)) take(window.receive(range))
       advance()
     },
     position: () => window.position,
+    waitingSinceMs: () => window.waitingSinceMs,
+    isPaused: () => state.isPaused,
+    mark: progress.mark,
     awaitedThrough: index => reader.awaitedThrough(index),
     pauseChanged() {
       if (state.isPaused) halt.abort()
@@ -173,8 +214,10 @@ export function createConcurrentCursor(init: ConcurrentCursorInit): Cursor {
     async drain() {
       state.drain()
       endWaits()
-      await Promise.all(runner.runs)
+      // A call may outlast the time for the drain, so the work that is already finished is marked first.
+      await Promise.all([progress.mark(), ...runner.runs])
       await list.whenSaved()
+      await progress.mark()
     },
   }
 }

@@ -39,6 +39,10 @@ export class ConcurrentState {
     return this.#list
   }
 
+  get isListLoaded(): boolean {
+    return this.#list.type === 'open' || this.#list.type === 'full'
+  }
+
   get hasStopped(): boolean {
     return this.#phase.type === 'draining' ? this.#phase.hasStopped : this.phase === 'stopped'
   }

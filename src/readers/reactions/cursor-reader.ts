@@ -8,6 +8,7 @@ import { KeepPace } from '../../time/keep-pace.ts'
 import { liveEntriesMax } from '../../time/read-budget.ts'
 import type { Urgency } from '../../time/urgency-queue.ts'
 import { nextTurn } from '../../time/waiting.ts'
+import { type RereadRow, reread } from './backlogs/tail.ts'
 import type { Reaction, ReactionEnvironment } from './reaction.ts'
 import { readFilter } from './read-filter.ts'
 import { pageRows, type ReadWindow } from './read-window.ts'
@@ -30,6 +31,9 @@ interface PageTaker {
   readonly canRead: () => boolean
   /** Receives the rows that the window has accepted. */
   readonly take: (rows: readonly StoredEvent[]) => void
+  readonly canRefill: () => boolean
+  /** Receives the first rows of an owner's tail, and passes them to the window's `refill`. */
+  readonly retake: (owner: string, rows: readonly RereadRow[]) => void
 }
 
 export class CursorReader {
@@ -73,6 +77,17 @@ export class CursorReader {
     take(window.accept(requireProgress(page, { partition, afterIndex })))
     this.#pace.didRead(isBudgeted ? 0 : window.readIndex - afterIndex)
     if (!isBudgeted && canRead()) await nextTurn(clock)
+  }
+
+  /** Passes the start of one tail to the cursor again. The progress of its owner paces that, so it costs no budget. */
+  async refill(): Promise<void> {
+    const { partition, environment } = this.#init
+    const { window, canRefill, retake } = this.#cursor
+    const due = canRefill() ? window.nextRefill() : undefined
+    if (due === undefined) return
+    const rows = await reread(environment.store, partition, due.rows)
+    if (canRefill()) retake(due.owner, rows)
+    await nextTurn(environment.clock)
   }
 
   /** Records new events that the cursor could not take, and will find in the log. */

@@ -12,23 +12,29 @@ import {
   type ParkedEvents,
   type ParkedOwner,
 } from '../dead-letters/parked-events.ts'
+import { listBacklogs } from './backlogs/backlog-status.ts'
+import type { KnownMarks } from './backlogs/known-marks.ts'
+import type { MarkWriterInit } from './backlogs/mark-writer.ts'
+import type { RereadRow } from './backlogs/tail.ts'
 import type { PartitionCallStatus } from './call-status.ts'
+import { createCursorProgress } from './cursor-progress.ts'
 import { CursorReader } from './cursor-reader.ts'
 import { createFailurePolicy } from './failure-policy.ts'
 import { countWaits, mostFailures } from './lane.ts'
 import type { LocalRows } from './lane-order.ts'
+import { waitOf } from './lane-state.ts'
 import { Lanes, type OrderedLane } from './lanes.ts'
 import type { BackfillRange } from './missed-events.ts'
 import { OrderedRows } from './ordered-rows.ts'
 import type { RoutedRange } from './partition-routes.ts'
 import type { PausedBy } from './pauses.ts'
 import { mayReactTo, type Reaction, type ReactionEnvironment } from './reaction.ts'
-import { pageRows, ReadWindow, type RowCounts } from './read-window.ts'
+import { type OwnerPositions, pageRows, type RowCounts } from './read-window.ts'
 import type { Restores } from './restores.ts'
 import { createRowPerformer, type RowResult } from './row-performer.ts'
 import { sumWaits } from './waits.ts'
 
-/** The delay before a failed read is retried. */
+/** The delay before a failed read is retried, and between checks of the node's space for tails. */
 const readRetryMs = 1000
 
 export interface CursorInit {
@@ -42,6 +48,8 @@ export interface CursorInit {
   readonly isNew?: boolean
   /** The index up to which everything is done. */
   readonly position: number
+  /** The marks of earlier cursors, if there are any, and what this one needs to write its own. */
+  readonly marks?: { readonly known: KnownMarks | undefined; readonly writing: MarkWriterInit }
   /** The backfill range. Within it, only missed events are performed. */
   readonly fill?: Pick<BackfillRange, 'through' | 'isMissed'> | undefined
   /** Returns the committed index up to which the log may hold events for the reaction. The cursor reads no further. */
@@ -71,10 +79,16 @@ export interface Cursor extends ParkedOwner {
   advance(): void
   /** Takes the range without a read if it can, and otherwise advances. */
   receive(range: RoutedRange): void
-  /** Like the position in `status`, but it inspects no lane. */
+  /** These three are like the fields of `status`, but inspect no lane. */
   position(): number
+  waitingSinceMs(): number | null
+  isPaused(): boolean
   /** The concurrent cursor orders no lanes across partitions. */
   localRows?(): LocalRows
+  /** Returns undefined unless its rows belong to instances, and those without unfinished rows can advance. */
+  instancePositions?(): OwnerPositions | undefined
+  /** Resolves when the finished work beyond the position is marked, or the leadership has ended. */
+  mark(): Promise<void>
   /** Lets the cursor go before other readers that catch up, until its position has reached the index. */
   awaitedThrough(index: number): void
   /** Called when `pausedBy`, or `isHeld` of the reaction, may have changed. Running calls finish. */
@@ -91,15 +105,11 @@ export const isLate = ({ fill }: CursorInit, { index }: StoredEvent): boolean =>
 export const laneOf = (init: CursorInit, row: StoredEvent): string | null | undefined =>
   isLate(init, row) && init.fill?.isMissed(row) === false ? null : init.reaction.laneOf(row)
 
-export function reportProgress({ signal, onProgress }: CursorInit, window: ReadWindow, force = false): void {
-  const counts = signal.aborted ? undefined : window.advance(force)
-  if (counts !== undefined) onProgress(window.position, counts)
-}
-
 export function createCursor(init: CursorInit): Cursor {
   const { reaction, environment, signal, parked } = init
   const { clock } = environment
-  const window = new ReadWindow(init.position, reaction)
+  const progress = createCursorProgress(init)
+  const { window } = progress
   const backoffClock = clock.skips?.hasExactRetries === true ? skippingClock(clock) : clock
   const lanes = new Lanes(reaction.lanesMax)
   const [order, laneOrder] = [reaction.order, environment.laneOrder]
@@ -109,6 +119,8 @@ export function createCursor(init: CursorInit): Cursor {
     new OrderedRows({
       order,
       laneOrder,
+      partition: init.partition,
+      tails: window.tails,
       restores: init.restores,
       isLate: row => isLate(init, row),
       halt: () => halt.signal,
@@ -124,6 +136,7 @@ export function createCursor(init: CursorInit): Cursor {
     onHeldBack: close,
     policy,
     halt: () => halt.signal,
+    isWindowFull: () => isFull(),
     lendSlot(waiting) {
       const lent = lanes.lendSlot(waiting)
       startLanes()
@@ -145,19 +158,33 @@ export function createCursor(init: CursorInit): Cursor {
   const isHeld = (): boolean => reaction.isHeld?.() === true
   const mayPerform = (): boolean => !isOver() && init.pausedBy?.() === undefined && !isHeld()
   const canRead = (): boolean => window.readIndex < init.commitIndex() && window.hasRoom && !isHeld()
-  const canRelease = (): boolean => lanes.released === undefined && parked?.hasReleased === true && !isHeld()
+  const isFull = (): boolean => window.readIndex < init.commitIndex() && !window.hasRoom
+  const canRefill = (): boolean => window.canRefill && !isHeld()
+  /** Marks cover the events behind a parked one, so its aggregate stays on the list until the cursor has passed them. */
+  const isPastMarks = (): boolean => window.readIndex >= (init.marks?.known?.all.through ?? 0)
+  const canRelease = (): boolean =>
+    lanes.released === undefined && parked?.hasReleased === true && !isHeld() && isPastMarks()
+  const hasWork = (): boolean => !isOver() && (canRead() || canRefill() || canRelease())
   // Rows that are read during a pause must not start to wait for their turns.
   if (ordered !== undefined && !mayPerform()) halt.abort()
-  const reader = new CursorReader(init, { window, canRead: () => !isOver() && canRead(), take: takeAll })
+  const reader = new CursorReader(init, {
+    window,
+    canRead: () => !isOver() && canRead(),
+    take: takeAll,
+    canRefill: () => !isOver() && canRefill(),
+    retake,
+  })
 
   function advance(): void {
-    if (isPumping || isOver() || !(canRead() || canRelease() || !isParkedOpen)) return
+    if (isPumping || isOver()) return
+    if (window.lacksSpace) retry.within(readRetryMs)
+    if (isParkedOpen && !hasWork()) return
     isPumping = true
     pump().then(
       () => {
         isPumping = false
         // Entries may have been committed or finished while the last page ended.
-        if (!isOver() && (canRead() || canRelease())) clock.soon(advance)
+        if (hasWork() || window.lacksSpace) clock.soon(advance)
       },
       (error: unknown) => {
         isPumping = false
@@ -178,8 +205,9 @@ export function createCursor(init: CursorInit): Cursor {
     while (!isOver()) {
       // Nothing is read meanwhile, or events of an aggregate that leaves the parked list would be missed.
       if (canRelease()) await release()
-      if (isOver() || !canRead()) return
-      await reader.readPage()
+      if (isOver() || !(canRead() || canRefill())) return
+      if (canRead()) await reader.readPage()
+      if (canRefill()) await reader.refill()
     }
   }
 
@@ -193,19 +221,39 @@ export function createCursor(init: CursorInit): Cursor {
 
   function takeAll(rows: readonly StoredEvent[]): void {
     for (const row of rows) take(row)
-    reportProgress(init, window)
+    progress.report()
     startLanes()
   }
 
   function take(row: StoredEvent): void {
     const name = laneOf(init, row)
     ordered?.rows.read(row)
-    if (name === null || parked?.holds(row) === true) window.countPassed()
-    else {
-      window.open(row)
-      if (name !== undefined) ordered?.open(row, name)
-      lanes.add(row, name)
+    if (name === null || parked?.holds(row) === true) {
+      window.countPassed()
+      return
     }
+    const lane = lanes.nameOf(row, name)
+    const owner = reaction.owners?.kind === 'instance' && lane === name ? name : undefined
+    const rank = name === undefined ? undefined : ordered?.rows.rank(row, name)
+    if (window.leave(row, owner, rank)) return
+    window.open(row, owner)
+    if (name !== undefined && rank !== undefined) ordered?.open(row, name, rank)
+    lanes.add(row, lane)
+  }
+
+  /** A row stays in its lane even if `correlate` has changed, like one that was in memory all the time. */
+  function retake(lane: string, rows: readonly RereadRow[]): void {
+    window.refill(lane, rows, one => {
+      const { row } = one
+      if (row !== undefined && laneOf(init, row) !== null && parked?.holds(row) !== true) {
+        window.open(row, lane)
+        ordered?.open(row, lane, one)
+        lanes.add(row, lane)
+      }
+      ordered?.rows.leftTail(lane, one)
+    })
+    progress.report()
+    startLanes()
   }
 
   /** Queues the next page of a released aggregate's events. */
@@ -261,7 +309,8 @@ export function createCursor(init: CursorInit): Cursor {
       window.countPerformed()
       close(row)
       // Held-back events lie before the position, and are redelivered unless the position is stored.
-      reportProgress(init, window, lane.released !== undefined)
+      progress.report(lane.released !== undefined)
+      if (window.tails.has(lane.name)) advance()
       const backpressure = init.whenRoom?.()
       if (backpressure !== undefined) await lane.waitFor('checkpoint', backpressure)
       if (lanes.mustYield || (mayPerform() && ordered?.isDue(lane.rows) === false)) break
@@ -283,14 +332,28 @@ export function createCursor(init: CursorInit): Cursor {
   function endWaits(): void {
     halt.abort()
     retry.cancel()
+    progress.end()
     for (const lane of lanes.all) lane.cancelTimer()
   }
+
+  const backlogs = (): CursorStatus['backlogs'] =>
+    listBacklogs({
+      window,
+      lanes: lanes.all,
+      kind: 'instance',
+      isFull: isFull(),
+      waitOf: ({ state, rows }) => waitOf(state, 'rate-limit') ?? ordered?.waitOf(rows[0]),
+    })
 
   return {
     advance,
     receive,
     position: () => window.position,
+    waitingSinceMs: () => window.waitingSinceMs,
+    isPaused: () => init.pausedBy?.() !== undefined,
     localRows: () => ({ rows: ordered?.rows, readIndex: window.readIndex }),
+    instancePositions: () => (mayPerform() && window.hasRoom ? window.ownerPositions() : undefined),
+    mark: progress.mark,
     awaitedThrough: index => reader.awaitedThrough(index),
     pauseChanged() {
       if (!mayPerform()) halt.abort()
@@ -309,6 +372,7 @@ export function createCursor(init: CursorInit): Cursor {
         mayPerform() ? ordered?.waits : undefined,
       ]),
       failedAttempts: mostFailures(lanes.all),
+      backlogs: mayPerform() ? backlogs() : undefined,
     }),
     async parked() {
       await parked?.open()
@@ -329,11 +393,13 @@ export function createCursor(init: CursorInit): Cursor {
       startLanes()
       return count
     },
-    drain() {
+    async drain() {
       isDraining = true
       signal.removeEventListener('abort', endWaits)
       endWaits()
-      return performer.whenIdle()
+      // A call may outlast the time for the drain, so the work that is already finished is marked first.
+      await Promise.all([progress.mark(), performer.whenIdle()])
+      await progress.mark()
     },
   }
 }

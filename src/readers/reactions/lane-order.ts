@@ -85,7 +85,7 @@ export function createLaneOrder(init: {
   readonly confirmedHead: (partition: number) => Promise<number>
   /** Has all partitions that this node leads. One without the file has read nothing, because it may yet start from the beginning. */
   readonly local: (process: string) => ReadonlyMap<number, LocalRows>
-  readonly causeOf: (process: string, partition: number) => OrderWait
+  readonly causeOf: (process: string, partition: number, instance?: string) => OrderWait
 }): LaneOrder {
   const { members, clock, closedHeads } = init
   const processes = new Map<string, { readonly rows: EarlierRows; readonly notices: OrderNotices }>()
@@ -131,7 +131,7 @@ export function createLaneOrder(init: {
       if (cursor === undefined) return null
       const finished = cursor.readIndex >= index && (cursor.rows?.whenFinished(lane, place) ?? true)
       const isFinished = finished instanceof Promise ? await within(clock, holdMs, finished) : finished
-      return isFinished === true || init.causeOf(process, partition)
+      return isFinished === true || init.causeOf(process, partition, lane)
     },
   )
 

@@ -3,6 +3,7 @@ import { InvariantError } from '../../core/assert.ts'
 import type { StoredEvent } from '../../core/events/record.ts'
 import { skippingClock } from '../../time/skipping-clock.ts'
 import type { AggregateLane } from './aggregate-lane.ts'
+import { tenantOf } from './backlogs/owner-shares.ts'
 import type { ConcurrentState } from './concurrent-state.ts'
 import { type CursorInit, isLate } from './cursor.ts'
 import type { FailedAttempt, FailurePolicy } from './failure-policy.ts'
@@ -76,7 +77,9 @@ export function createLaneRunner(init: CursorInit, parts: RunnerParts): LaneRunn
           if (lane.entry !== undefined) lane.rows = []
           return lane.send({ type: 'yield' })
         }
-        const step = row === undefined ? refillLane(init, lanes, lane, window.readIndex) : perform(lane, row)
+        // A deferred lane must not read into its tenant's tail, whose rows would then be performed twice.
+        const readIndex = window.readIndexOf(tenantOf(lane.aggregate.id))
+        const step = row === undefined ? refillLane(init, lanes, lane, readIndex) : perform(lane, row)
         if (!(await step)) return
       }
     } catch (error) {
@@ -124,7 +127,13 @@ export function createLaneRunner(init: CursorInit, parts: RunnerParts): LaneRunn
     const retryBy = (wallTimeMs: number): void => {
       retryByMs = wallTimeMs
     }
-    const turn = createLaneTurn(lane, { clock, halt, lastRestore, retryBy })
+    const turn = createLaneTurn(lane, {
+      clock,
+      halt,
+      lastRestore,
+      retryBy,
+      tenant: tenantOf(row.aggregateId),
+    })
     try {
       const reached = environment.whenReached(row, signal)
       if (reached !== undefined) await lane.waitFor('global-order', reached)

@@ -27,7 +27,7 @@ export interface PageProgress {
 }
 
 /** Why a lane backs off, if a further attempt is not what it waits for. */
-export type Blocker = Extract<WaitReason, 'refused-list' | 'level' | 'version' | 'giving-up'>
+export type Blocker = Extract<WaitReason, 'refused-list' | 'level' | 'version' | 'giving-up' | 'parked-event'>
 
 /** The attempts at the lane's first event. */
 export interface Attempts {
@@ -41,6 +41,8 @@ export interface Attempts {
   /** The message of the last failed call. */
   readonly callMessage?: string
   readonly blocker?: Blocker | undefined
+  /** Describes the parked event, if that is the blocker. */
+  readonly waitMessage?: string | undefined
   readonly progress?: PageProgress
   /** The `runningTime` at which the work on this event started. */
   readonly startedMs?: number
@@ -160,8 +162,10 @@ function withProgress(attempts: Attempts, progress: PageProgress): Attempts {
 }
 
 function withFailure(attempts: Attempts, { kind, message, error, blocker }: LaneFailure): Attempts {
-  if (kind === 'planned') return { ...attempts, blocker }
-  const failed = { ...attempts, blocker, failure: error }
+  const { waitMessage: _, ...rest } = attempts
+  if (kind === 'planned')
+    return { ...rest, blocker, ...(blocker === 'parked-event' && { waitMessage: message }) }
+  const failed = { ...rest, blocker, failure: error }
   return kind === 'call'
     ? { ...failed, count: attempts.count + 1, callMessage: message }
     : { ...failed, postponed: attempts.postponed + 1 }

@@ -3,6 +3,7 @@ import { aggregateNameOfRow } from '../../core/aggregate/aggregate-name.ts'
 import { eventIdOf, isBefore, type StoredEvent } from '../../core/events/record.ts'
 import { keyOf, nextOf, parkedMax } from '../dead-letters/parked-events.ts'
 import { AggregateLane } from './aggregate-lane.ts'
+import { tenantOf } from './backlogs/owner-shares.ts'
 import type { ConcurrentState } from './concurrent-state.ts'
 import type { CursorInit } from './cursor.ts'
 import type { DeferredEvent, DeferredList } from './deferred-list.ts'
@@ -67,7 +68,7 @@ export class LaneTable {
     const lane = this.#inWindow.get(name) ?? new AggregateLane(this.#init.environment, keyOf(row))
     this.#inWindow.set(name, lane)
     lane.rows.push(row)
-    this.#parts.window.open(row)
+    this.#parts.window.open(row, tenantOf(row.aggregateId))
     return lane
   }
 

@@ -30,9 +30,13 @@ export interface LaneTurn {
 /** Creates the turn for one attempt at the lane's first event. `halt` is aborted while no call may start. */
 export function createLaneTurn(
   lane: Lane,
-  init: Pick<LaneTurn, 'lastRestore' | 'retryBy'> & { readonly clock: Clock; readonly halt: AbortSignal },
+  init: Pick<LaneTurn, 'lastRestore' | 'retryBy'> & {
+    readonly clock: Clock
+    readonly halt: AbortSignal
+    readonly tenant: string | undefined
+  },
 ): LaneTurn {
-  const { clock, halt } = init
+  const { clock, halt, tenant } = init
   const throwIfHalted = (): void => {
     if (halt.aborted) throw new Halted()
   }
@@ -49,7 +53,7 @@ export function createLaneTurn(
       const isRetry = lane.attempts.count > 0
       const release = await lane.waitFor(
         'limit',
-        gate.enter(halt, { deadlineMs, isDropped, isRetry }),
+        gate.enter(halt, { deadlineMs, isDropped, isRetry, tenant }),
         gate.review,
       )
       if (halt.aborted) release?.()
@@ -82,7 +86,7 @@ export class Halted extends Error {}
 export class Postponed extends Error {
   /** Replaces the backoff. Such a wait is planned, so it is not reported as an error. */
   readonly delayMs: number | undefined
-  readonly waitsFor: 'refused-list' | 'giving-up' | undefined
+  readonly waitsFor: 'refused-list' | 'giving-up' | 'parked-event' | undefined
 
   constructor(message: string, { delayMs, waitsFor }: Partial<Pick<Postponed, 'delayMs' | 'waitsFor'>> = {}) {
     super(message)

@@ -41,14 +41,19 @@ export class Lanes {
     return [...this.#byName.values()]
   }
 
-  /** Whether the running lane must give up the only slot after each row, to preserve the log order. */
+  /** Whether a running lane must give up its slot after each row. With one slot, that preserves the log order. */
   get mustYield(): boolean {
-    return this.#runningMax === 1 && this.#ready.length > 0
+    return this.#ready.length > 0
   }
 
   /** A row whose lane is unknown gets a separate lane, together with the later rows of its aggregate. */
-  add(row: StoredEvent, laneName: string | undefined): void {
-    const name = this.#nameOf(row, laneName)
+  nameOf(row: StoredEvent, name: string | undefined): string {
+    if (name !== undefined && this.#byName.size === 0) return name
+    const unclear = `?${aggregateNameOfRow(row)}`
+    return name === undefined || this.#byName.has(unclear) ? unclear : name
+  }
+
+  add(row: StoredEvent, name: string): void {
     const lane = this.#byName.get(name)
     if (lane === undefined) this.#create(new OrderedLane(name, [row]))
     else lane.rows.push(row)
@@ -107,12 +112,6 @@ export class Lanes {
       if (lane.wake()) this.requeue(lane)
     }
     return chosen.length
-  }
-
-  #nameOf(row: StoredEvent, name: string | undefined): string {
-    if (name !== undefined && this.#byName.size === 0) return name
-    const unclear = `?${aggregateNameOfRow(row)}`
-    return name === undefined || this.#byName.has(unclear) ? unclear : name
   }
 
   #create(lane: OrderedLane): void {

@@ -2,6 +2,7 @@
 
 import type { StoredEvent } from '../../core/events/record.ts'
 import { mergeKeyOf } from '../../core/history/causal-order.ts'
+import { countWhile, type Rank, type Tail, type TailRow } from './backlogs/tail.ts'
 
 /** A point in the causal order. `rank` counts the rows of one lane within an entry. */
 export type Place = readonly [key: number, partition: number, index: number, rank: number]
@@ -16,9 +17,12 @@ export interface Earlier {
   readonly place: Place
   /** The id of the command that delivers it. */
   readonly commandId: string
-  /** The number of unfinished rows up to this one. */
+  /** The number of unfinished rows up to this one. It is negative if a tail has one of them. */
   readonly count: number
 }
+
+/** The command id of a row in a tail is unknown. This count also keeps release 0.11.0 from sending a row ahead behind it. */
+const inTail = { commandId: '', count: -(2 ** 40) } as const
 
 /** Combines what two partitions know about one lane. */
 export function lastOf(one: Earlier | null, other: Earlier | null | undefined): Earlier | null {
@@ -33,14 +37,27 @@ export interface OpenRow {
   finished?: PromiseWithResolvers<true>
 }
 
+export interface OpenRowsInit {
+  readonly partition: number
+  /** The unfinished rows that are not in memory, by lane. */
+  readonly tails: ReadonlyMap<string, Tail>
+  readonly commandIdOf: (row: StoredEvent) => string
+}
+
+const waitName = (lane: string, { index, rank }: TailRow): string => `${index}.${rank}.${lane}`
+
 export class OpenRows {
   /** No unread row has a lower key. It is a running maximum, because the times of unstamped rows can decrease. */
   readKey = -beyond
   readonly #byLane = new Map<string, OpenRow[]>()
-  readonly #commandIdOf: (row: StoredEvent) => string
+  readonly #init: OpenRowsInit
+  /** The number of rows that each lane has in the entry that is being read. */
+  readonly #entry = { index: 0, ranks: new Map<string, number>() }
+  /** The waits for rows that are still in a tail. */
+  readonly #awaited = new Map<string, PromiseWithResolvers<void>>()
 
-  constructor(commandIdOf: (row: StoredEvent) => string) {
-    this.#commandIdOf = commandIdOf
+  constructor(init: OpenRowsInit) {
+    this.#init = init
   }
 
   /** Must be called for each row that is read, in log order. */
@@ -48,12 +65,28 @@ export class OpenRows {
     this.readKey = Math.max(this.readKey, mergeKeyOf(row))
   }
 
-  open(row: StoredEvent, lane: string): OpenRow {
+  /** Must be called once for each wanted row, after `read`. */
+  rank({ index }: StoredEvent, lane: string): Rank {
+    if (this.#entry.index !== index) this.#entry.ranks.clear()
+    this.#entry.index = index
+    const rank = this.#entry.ranks.get(lane) ?? 0
+    this.#entry.ranks.set(lane, rank + 1)
+    return { key: this.readKey, rank }
+  }
+
+  /** Must be called for each row that leaves a tail, after `open` if it is still wanted. */
+  leftTail(lane: string, row: TailRow): void {
+    if (this.#awaited.size === 0) return
+    this.#awaited.get(waitName(lane, row))?.resolve()
+    this.#awaited.delete(waitName(lane, row))
+  }
+
+  open(row: StoredEvent, lane: string, { key, rank }: Rank): OpenRow {
     const rows = this.#byLane.get(lane) ?? []
-    const [, , index, rank = 0] = rows.at(-1)?.place ?? []
-    const place = [this.readKey, row.partition, row.index, index === row.index ? rank + 1 : 0] as const
+    const place = [key, row.partition, row.index, rank] as const
     const open = { row, lane, place }
-    rows.push(open)
+    // A row behind an event without an instance has bypassed the tail.
+    rows.splice(rows.findLastIndex(one => comparePlaces(one.place, place) < 0) + 1, 0, open)
     this.#byLane.set(lane, rows)
     return open
   }
@@ -66,23 +99,34 @@ export class OpenRows {
   }
 
   lastBefore(lane: string, place: Place): Earlier | null {
-    const rows = this.#byLane.get(lane)
-    if (rows === undefined) return null
-    let count = 0
-    for (let high = rows.length; count < high; ) {
-      const middle = (count + high) >> 1
-      if (comparePlaces((rows[middle] as OpenRow).place, place) < 0) count = middle + 1
-      else high = middle
-    }
+    const { partition, tails, commandIdOf } = this.#init
+    const rows = this.#byLane.get(lane) ?? []
+    const count = countWhile(rows.length, at => comparePlaces((rows[at] as OpenRow).place, place) < 0)
     const last = rows[count - 1]
-    return last === undefined ? null : { place: last.place, commandId: this.#commandIdOf(last.row), count }
+    const inMemory =
+      last === undefined ? null : { place: last.place, commandId: commandIdOf(last.row), count }
+    const placeOf = ({ key, index, rank }: TailRow): Place => [key, partition, index, rank]
+    const left = lastWhile(tails.get(lane), row => comparePlaces(placeOf(row), place) < 0)
+    return lastOf(inMemory, left && { place: placeOf(left), ...inTail })
   }
 
   /** Returns undefined if the lane has no unfinished row up to this one. Its key does not count, because leaders can disagree on that. */
-  whenFinished(lane: string, [, , index, rank]: Place): Promise<true> | undefined {
+  whenFinished(lane: string, wanted: Place): Promise<true> | undefined {
+    const [, , index, rank] = wanted
+    const left = lastWhile(this.#init.tails.get(lane), row => (row.index - index || row.rank - rank) <= 0)
+    if (left !== undefined) {
+      const awaited = this.#awaited.get(waitName(lane, left)) ?? Promise.withResolvers<void>()
+      this.#awaited.set(waitName(lane, left), awaited)
+      return awaited.promise.then(() => this.whenFinished(lane, wanted) ?? true)
+    }
     const open = this.#byLane.get(lane)?.findLast(({ place }) => (place[2] - index || place[3] - rank) <= 0)
     if (open === undefined) return undefined
     open.finished ??= Promise.withResolvers()
     return open.finished.promise
   }
+}
+
+function lastWhile(tail: Tail | undefined, holds: (row: TailRow) => boolean): TailRow | undefined {
+  const count = tail === undefined ? 0 : countWhile(tail.length, at => holds(tail.at(at)))
+  return count === 0 ? undefined : tail?.at(count - 1)
 }

@@ -11,6 +11,10 @@ export interface OrderWait {
   readonly isFault: boolean
   /** Set if a leader lacks the active version of the process manager. */
   readonly isVersion?: true
+  /** Set if a partition has too many unfinished events to read further ones. */
+  readonly isFull?: true
+  /** Set if only this instance waits. Otherwise all instances do. */
+  readonly instance?: string
 }
 
 /** The causal order of a process manager's inputs. Earlier releases omit these fields. */
@@ -36,6 +40,10 @@ const lateReportedMs = 86_400_000
 /** Beyond this many instances, every instance counts as overtaken, and late ones are only logged. */
 const instancesMax = 10_000
 
+/** A fault matters more than a normal wait, and a wait of all instances more than that of one. */
+export const weightOf = ({ isFault, instance }: OrderWait): number =>
+  2 * Number(isFault) + Number(instance === undefined)
+
 export class OrderNotices {
   readonly #process: string
   readonly #init: { readonly clock: Clock; readonly log: Log }
@@ -56,8 +64,12 @@ export class OrderNotices {
     const nowMs = this.#init.clock.now()
     if (nowMs - sinceMs < stalledAfterMs) return
     const { cause, ...kind } = found ?? { cause: `partition ${partition} is unavailable`, isFault: true }
-    if (!kind.isFault && this.#wait?.wait.isFault === true && nowMs < this.#wait.untilMs) return
-    const wait = { cause: instance === undefined ? cause : `instance ${instance} waits: ${cause}`, ...kind }
+    const wait: OrderWait =
+      instance === undefined
+        ? { cause, ...kind }
+        : { cause: `instance ${instance} waits: ${cause}`, ...kind, instance }
+    if (this.#wait !== undefined && nowMs < this.#wait.untilMs && weightOf(wait) < weightOf(this.#wait.wait))
+      return
     this.#wait = { wait, untilMs: nowMs + waitReportedMs }
     if (kind.isFault) this.#warn('inputs wait for earlier events', wait.cause)
   }

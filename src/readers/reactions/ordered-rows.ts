@@ -4,11 +4,12 @@
 // Waiting for the earlier row costs a commit for each event. The rows of a busy instance are therefore sent ahead, and each
 // waits on the instance's leader for its predecessor. If that fails, the row still takes the ordinary path.
 import type { StoredEvent } from '../../core/events/record.ts'
+import type { Rank } from './backlogs/tail.ts'
 import type { LaneOrder, Search } from './lane-order.ts'
-import { type Earlier, type OpenRow, OpenRows } from './open-rows.ts'
+import { type Earlier, type OpenRow, OpenRows, type OpenRowsInit } from './open-rows.ts'
 import type { ReactionOrder } from './reaction.ts'
 import type { Restores } from './restores.ts'
-import { sumWaits, type Waits } from './waits.ts'
+import { sumWaits, type WaitReason, type Waits } from './waits.ts'
 
 /** An instance is busy if a row has this many unfinished rows before it. */
 const busyRows = 8
@@ -33,15 +34,22 @@ export class OrderedRows {
 
   constructor(init: OrderedRowsInit) {
     this.#init = init
-    this.rows = new OpenRows(row => init.order.commandIdOf(row, init.restores.before(row.index)))
+    const { partition, tails, order, restores } = init
+    const commandIdOf = (row: StoredEvent): string => order.commandIdOf(row, restores.before(row.index))
+    this.rows = new OpenRows({ partition, tails, commandIdOf })
   }
 
   get waits(): Waits {
     return sumWaits(this.#waiting.values().map(reason => ({ [reason]: 1 })))
   }
 
-  open(row: StoredEvent, lane: string): void {
-    const turn = { open: this.rows.open(row, lane), isDue: false }
+  waitOf(row: StoredEvent | undefined): WaitReason | undefined {
+    const turn = row && this.#turns.get(row)
+    return turn && this.#waiting.get(turn)
+  }
+
+  open(row: StoredEvent, lane: string, rank: Rank): void {
+    const turn = { open: this.rows.open(row, lane, rank), isDue: false }
     this.#turns.set(row, turn)
     if (!this.#init.halt().aborted) this.#search(turn)
   }
@@ -93,11 +101,20 @@ export class OrderedRows {
     return turn.search
   }
 
-  async #sendAhead(turn: Turn, earlier: Earlier | null, signal: AbortSignal): Promise<void> {
-    if (earlier === null || earlier.count < busyRows) return
-    const { row } = turn.open
-    if (this.#aheadCount < aheadMax.cursor && !signal.aborted) {
-      const { order, restores, isLate } = this.#init
+  async #sendAhead(turn: Turn, found: Earlier | null, signal: AbortSignal): Promise<void> {
+    if (found === null || (found.count >= 0 && found.count < busyRows)) return
+    const { row, lane, place } = turn.open
+    const { order, laneOrder, restores, isLate } = this.#init
+    // The predecessor may have been in a tail when this row was read, and has probably left it since.
+    const earlier =
+      found.count > 0 ? found : await laneOrder.ofEvent({ ...order.id, lane }, place, signal)?.first
+    if (earlier === null) turn.isDue ||= !signal.aborted
+    else if (
+      earlier !== undefined &&
+      earlier.count > 0 &&
+      this.#aheadCount < aheadMax.cursor &&
+      !signal.aborted
+    ) {
       const context = { signal, restore: restores.before(row.index), isLate: isLate(row) }
       this.#aheadCount += 1
       const isDelivered = await order.sendAhead(row, earlier.commandId, context)
@@ -109,7 +126,7 @@ export class OrderedRows {
   }
 }
 
-interface OrderedRowsInit {
+interface OrderedRowsInit extends Omit<OpenRowsInit, 'commandIdOf'> {
   readonly order: ReactionOrder
   readonly laneOrder: LaneOrder
   readonly restores: Restores

@@ -3,6 +3,7 @@ import { Alarm } from '../../time/alarm.ts'
 import { linkSignal } from '../../time/linked-signal.ts'
 import { nextTurn } from '../../time/waiting.ts'
 import { createParkedEvents } from '../dead-letters/parked-events.ts'
+import { loadMarks } from './backlogs/known-marks.ts'
 import { firstPosition } from './checkpoint-aggregate.ts'
 import { type CheckpointPositions, readerOfKey, standInsOf } from './checkpoint-keys.ts'
 import type { Checkpointer } from './checkpointer.ts'
@@ -14,6 +15,7 @@ import type { PartitionRoutes } from './partition-routes.ts'
 import { createPauses, type PauseChange } from './pauses.ts'
 import { planStart } from './plan-start.ts'
 import { type Reaction, type ReactionEnvironment, waitingForFiles } from './reaction.ts'
+import type { OwnerPositions } from './read-window.ts'
 import type { Restores } from './restores.ts'
 import { RoutedCursor } from './routed-cursor.ts'
 
@@ -63,6 +65,7 @@ export interface PartitionCursors {
   /** Returns the index up to which all entries are done or unwanted, or undefined until that is known. */
   positionOf(reaction: string): number | undefined
   localRowsOf(reaction: string): LocalRows | undefined
+  instancePositionsOf(reaction: string): OwnerPositions | undefined
   standIns(reaction: string): readonly Cursor[]
   /** Returns undefined until all positions are known. */
   lastReader(): LastReader | undefined
@@ -76,6 +79,8 @@ export interface PartitionCursors {
   committed(): void
   /** Passes the entries that the reactions have skipped to the checkpointer now. */
   recordSkipped(): void
+  /** Marks the work that the reactions have finished beyond their positions. */
+  mark(): Promise<unknown>
   drain(): Promise<unknown>
 }
 
@@ -151,7 +156,11 @@ export function createPartitionCursors(init: PartitionCursorsInit): PartitionCur
     const isRestored =
       reaction.isActivity === true && handler !== undefined && pauses.applyRestore(handler, stored)
     const missed = await missedBy(init, reaction, positions, checkpoint)
+    const scope = { filter: reaction.filter(), backfill: missed?.fill?.key }
+    const known = await loadMarks(init, { ...scope, reaction: key, positions, checkpoint })
     if (isEnding()) return
+    const isCurrent = (): boolean => cursors.get(key) === routed
+    const writer = { environment, reaction, partition, term, checkpointer, signal: signalOf(key), isCurrent }
     // These entries are persisted in the same way as the reaction's position.
     const noteCounts = reaction.isRepeatable === true ? { passed: 0 } : { performed: 0, passed: 0 }
     if (missed !== undefined) {
@@ -175,6 +184,7 @@ export function createPartitionCursors(init: PartitionCursorsInit): PartitionCur
       environment,
       position,
       fill,
+      marks: { known, writing: { ...scope, ...writer, records: known?.records } },
       signal: signalOf(key),
       onProgress(index, { performed, passed }) {
         const counts = reaction.isRepeatable === true ? { repeatable: performed } : { performed }
@@ -202,14 +212,15 @@ export function createPartitionCursors(init: PartitionCursorsInit): PartitionCur
     // A newer version of the reaction has replaced this one meanwhile.
     if (opened.get(key) !== wantsOf(reaction)) return
     // If the filter was changed and changed back during the wait, an equal cursor has started already.
-    void cursors.get(key)?.drain()
-    const routed = new RoutedCursor({
+    const replaced = cursors.get(key)
+    const routed: RoutedCursor = new RoutedCursor({
       routes,
       wants: cursorInit.reaction.wantsKind,
       lastIndex: through,
       create,
     })
     cursors.set(key, routed)
+    void replaced?.drain()
     routed.cursor.advance()
   }
 
@@ -237,6 +248,7 @@ export function createPartitionCursors(init: PartitionCursorsInit): PartitionCur
     get: key => cursors.get(key)?.cursor,
     positionOf: key => cursors.get(key)?.position,
     localRowsOf: key => cursors.get(key)?.localRows,
+    instancePositionsOf: key => cursors.get(key)?.instancePositions,
     standIns: reaction =>
       standInsOf(checkpointer.standIns(), reaction).flatMap(({ key }) => cursors.get(key)?.cursor ?? []),
     lastReader() {
@@ -260,6 +272,7 @@ export function createPartitionCursors(init: PartitionCursorsInit): PartitionCur
       if (cursors.size > 0 && !isEnding()) skippedAlarm.within(recordSkippedMs)
     },
     recordSkipped,
+    mark: () => Promise.all([...cursors.values()].map(({ cursor }) => cursor.mark())),
     drain: () => Promise.all([...cursors.values()].map(routed => routed.drain())),
   }
 }

@@ -22,6 +22,7 @@ import type { Verdict } from '../blame.ts'
 import type { Reasons } from '../dead-letters/reasons.ts'
 import type { AllEvents } from './all-events.ts'
 import type { BacklogCommands } from './backlog-commands.ts'
+import type { BacklogSpace } from './backlogs/backlog-limits.ts'
 import type { CheckpointPositions, HandlerKey } from './checkpoint-keys.ts'
 import type { LaneOrder, OrderedLaneId } from './lane-order.ts'
 import type { Blocker, RunStep } from './lane-state.ts'
@@ -58,12 +59,17 @@ export interface Reaction {
   readonly isHeld?: () => boolean
   /** Returns the limit that holds its calls back at the moment. */
   limitReached?(): 'rate-limit' | 'concurrency'
+  /** Returns the tenant whose calls occupy all slots while another tenant waits. */
+  slotHolder?(): string | undefined
   /** Returns what blocks the row, if the error is no fault of the row or the code. */
   blockerOf?(error: unknown): Blocker | undefined
   /** Set if its lanes of the same name run in the causal order across partitions. */
   readonly order?: ReactionOrder
-  /** Set if an unfinished row must not stop the reading, however many later rows have finished. */
-  readonly readsPastWaits?: true
+  /**
+   * Set if its rows have owners, whose backlogs must not stop the reading. The owner is the row's lane, or the tenant of
+   * its aggregate. With `needsMarks`, that waits for the level at which a failover does not repeat the later rows.
+   */
+  readonly owners?: { readonly kind: 'instance' | 'tenant'; readonly needsMarks: boolean }
   /** The number of lanes that run concurrently in one partition. */
   readonly lanesMax: number
   /** Set if its rows become commands. The ordered cursor then limits how many rows of a backlog run at once. */
@@ -137,6 +143,8 @@ export interface PerformContext {
   readonly isLate?: boolean
   /** Set by the ordered cursor. Another lane may use the slot during this wait. */
   readonly withoutSlot?: <Result>(step: RunStep, waiting: Promise<Result>) => Promise<Result>
+  /** Set by the ordered cursor. Whether its read window has no room for committed rows. */
+  readonly isWindowFull?: () => boolean
   /** Set by the concurrent cursor. */
   readonly turn?: LaneTurn
 }
@@ -189,6 +197,7 @@ export interface ReactionEnvironment {
   readonly budget: ReadBudget
   readonly codeGuard: CodeGuard
   readonly backlogCommands: BacklogCommands
+  readonly backlogs: BacklogSpace
   /** Delivers new events. Everything else is read from `store`. */
   readonly router: Pick<EventRouter, 'subscribe' | 'endOf'>
   /** Omitted on a shared store, which has no global order. */

@@ -30,9 +30,13 @@ export async function refillLane(
   // checkpoint has passed, so a resumed lane must find all of those in the log.
   const isResumed = lane.resumedEvent !== undefined
   const throughIndex = Math.max(readIndex, entry.index ?? 0, isResumed ? (fill?.through ?? 0) : 0)
-  const range = { partition, fromSequence: next.sequence, throughIndex, limit: refillRows }
+  // The reader skips marked entries, which include the events that an earlier leader had left to this lane.
+  const marked = isResumed ? init.marks?.known?.all : undefined
+  const end = Math.max(throughIndex, marked?.through ?? 0)
+  const range = { partition, fromSequence: next.sequence, throughIndex: end, limit: refillRows }
   const found = await environment.store.readAggregate(lane.aggregate, range)
-  const rows = found.filter(({ index }) => index <= throughIndex)
+  const unread = found.findIndex(({ index }) => index > throughIndex && marked?.has(index) !== true)
+  const rows = unread === -1 ? found : found.slice(0, unread)
   if (parkIfForgotten(entry, rows[0])) return false
   const isWanted = (row: StoredEvent): boolean =>
     (isResumed ? reaction.laneOf(row) : laneOf(init, row)) !== null

@@ -5,6 +5,7 @@ import type { Cursor } from './cursor.ts'
 import type { LocalRows } from './lane-order.ts'
 import type { PartitionRoute, PartitionRoutes } from './partition-routes.ts'
 import type { Reaction } from './reaction.ts'
+import type { OwnerPositions } from './read-window.ts'
 
 export class RoutedCursor {
   readonly cursor: Cursor
@@ -40,6 +41,11 @@ export class RoutedCursor {
     return (
       local && { ...local, readIndex: local.rows ? this.#skip(local.readIndex) : Number.MAX_SAFE_INTEGER }
     )
+  }
+
+  get instancePositions(): OwnerPositions | undefined {
+    const positions = this.cursor.instancePositions?.()
+    return positions && { ...positions, others: this.#skip(positions.others) }
   }
 
   /** Lets the cursor report the entries that it was not woken for as its progress. */

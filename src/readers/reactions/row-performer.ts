@@ -35,6 +35,7 @@ export interface RowPerformerInit {
   readonly policy: FailurePolicy
   /** Returns a signal that is aborted while no call may start. */
   readonly halt: () => AbortSignal
+  readonly isWindowFull: () => boolean
   readonly lendSlot: <Result>(waiting: Promise<Result>) => Promise<Result>
 }
 
@@ -55,6 +56,7 @@ export function createRowPerformer(init: RowPerformerInit): RowPerformer {
       restore: restores.before(row.index),
       isParkRequested: lane.attempts.request === 'park',
       isLate: isLate(row),
+      isWindowFull: init.isWindowFull,
       withoutSlot: <Result>(step: RunStep, waiting: Promise<Result>) =>
         lane.waitFor(step, init.lendSlot(waiting)),
     }

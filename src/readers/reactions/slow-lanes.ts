@@ -1,6 +1,7 @@
 // Decides when a lane of the concurrent cursor has blocked the checkpoint for long enough to be deferred.
 import { runningTime } from '../../core/clock.ts'
 import { Alarm } from '../../time/alarm.ts'
+import { tenantOf } from './backlogs/owner-shares.ts'
 import type { CursorInit } from './cursor.ts'
 import type { RunnerParts } from './lane-runner.ts'
 
@@ -10,6 +11,8 @@ export const checkMs = { usual: 250, stalled: 1000 } as const
 const slowMs = { blocking: 1000, any: 10_000 } as const
 /** A lane with this many rows is deferred if it keeps free slots from being used. */
 const backlogRows = 16
+/** A lane with this many rows is deferred whenever rows wait behind it, or a few lanes would get the whole rate. */
+const longRows = 50
 
 /** Returns the alarm of the check. Once it is set, it repeats for as long as a lane may become slow. */
 export function watchSlowLanes(
@@ -21,17 +24,22 @@ export function watchSlowLanes(
   function check(): void {
     const nowMs = runningTime(clock)
     const { inWindow } = lanes
+    const isFull = window.readIndex < commitIndex() && !window.hasRoom
+    const isStalled = isFull || (window.mayHaveTails && window.isFarAhead)
     // While lanes wait for a limit, there is enough work for every slot.
-    const isBlocking =
-      window.readIndex < commitIndex() && !window.hasRoom && !inWindow.some(one => one.isAtLimit)
-    const limitMs = isBlocking ? slowMs.blocking : slowMs.any
+    const atLimit = new Set(inWindow.flatMap(one => (one.isAtLimit ? [tenantOf(one.aggregate.id)] : [])))
     state.moveList({ type: 'open' })
     for (const lane of inWindow) {
+      const tenant = tenantOf(lane.aggregate.id)
+      const hasTail = tenant !== undefined && window.tails.has(tenant)
+      const isBlocking = (isStalled && atLimit.size === 0) || (hasTail && !atLimit.has(tenant))
+      const limitMs = isBlocking ? slowMs.blocking : slowMs.any
       const { startedMs, progress } = lane.attempts
       // The next leader would not notice a paused fan-out that is not on the list.
       const isPausedFanOut = progress !== undefined && state.isPaused
       const isSlow = isPausedFanOut || nowMs - (startedMs ?? nowMs) >= limitMs
-      const hasBacklog = lane.rows.length >= backlogRows && lane.phase === 'running' && isBlocking
+      const rowsMax = isBlocking ? backlogRows : isFull || hasTail ? longRows : Number.POSITIVE_INFINITY
+      const hasBacklog = lane.rows.length >= rowsMax && lane.phase === 'running'
       if (lane.phase === 'parked' || isSlow || hasBacklog) lanes.store(lane)
     }
     if (inWindow.some(({ phase, attempts }) => phase !== 'ready' || attempts.startedMs !== undefined))

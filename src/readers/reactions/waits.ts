@@ -3,6 +3,7 @@
 /**
  * - `call`: a call of the user's code is in progress, or its result is being stored or sent.
  * - `backoff`: an event has failed, and waits for its next attempt.
+ * - `parked-event`: the queue behind an instance's parked event is full, so its further events wait in the log.
  * - `giving-up`: an event's `giveUpAfter` has passed, and a last call may still be running on another node.
  * - `rate-limit`, `concurrency`: a call waits because of the option of that name.
  * - `paused`: an operator or a restore has paused the reaction.
@@ -23,6 +24,7 @@ export const waitReasons = [
   'version',
   'refused-list',
   'retry-list',
+  'parked-event',
   'backoff',
   'giving-up',
   'checkpoint',

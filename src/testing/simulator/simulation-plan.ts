@@ -15,6 +15,7 @@ import type { FaultKind } from './faults/nemesis.ts'
 import type { Invariant } from './invariant.ts'
 import type { GrowthStep } from './phases/growth.ts'
 import type { TakenBackup } from './phases/taken-backup.ts'
+import type { Scenario } from './scenario.ts'
 import type { Dice } from './world/seeded-random.ts'
 import type { OutsideRun } from './world/simulated-outside.ts'
 
@@ -126,6 +127,7 @@ export interface SimulationInit {
   /** The invariants are checked after every committed command, and at the end of the run. */
   readonly invariants: readonly Invariant[]
   readonly onLine?: ((line: string) => void) | undefined
+  readonly scenario?: Scenario | undefined
   /** The backup that the cluster starts from. If omitted, the cluster starts empty. */
   readonly restored?: TakenBackup | undefined
 }

@@ -38,7 +38,7 @@ const application = ({ isBroken = () => false, onError = 'retry' } = {}) => ({
         if (timer !== undefined) return [expire(event)]
         if (event.type === 'Placed') return [kinds[event.aggregate.id.split('-')[0]](event)]
         if (isBroken()) throw new Error('no such currency')
-        return [cancel(name)]
+        return event.type === 'Paid' ? [cancel(name)] : []
       },
     }),
   ],
@@ -47,7 +47,7 @@ const application = ({ isBroken = () => false, onError = 'retry' } = {}) => ({
 const idsOf = suffix => Object.keys(kinds).map(kind => `${kind}-${suffix}`)
 const [paid, unpaid] = [[1, 2, 3, 4].flatMap(idsOf), idsOf('unpaid')]
 const sendAll = (node, ids, type) => Promise.all(ids.map(id => node.execute('order', id, { type, data: {} })))
-const waitsIn = texts => texts.filter(text => text.includes('wait for earlier events'))
+const waitsIn = texts => texts.filter(text => /wait(ing)? for (its )?earlier events/.test(text))
 
 async function expiredOf(node, ids = [...paid, ...unpaid]) {
   const loaded = await Promise.all(ids.map(id => node.loadAggregate('order', id)))
@@ -88,7 +88,7 @@ t.test('a node that stops while it holds an answer about its progress starts no 
   }),
 )
 
-t.test('a failing event delays all timers of its process, and status names it after ten seconds', t =>
+t.test('a failing event delays only the timers of its instance, and status names it after ten seconds', t =>
   onVirtualTime(t, async world => {
     let isBroken = true
     const nodes = await startCluster(world, 3, application({ isBroken: () => isBroken }))
@@ -99,10 +99,11 @@ t.test('a failing event delays all timers of its process, and status names it af
     await world.advance(24_000)
     t.same(await waits(), [])
     await world.advance(3000)
-    t.match(await waits(), [
-      /timers of process deadline .*order\/\S+ of partition 1 fails: .*no such currency/,
-    ])
-    t.same(await expiredOf(node), [])
+    t.match(
+      (await waits())[0],
+      /instance (\S+) of process deadline has 1 timer waiting .*order\/\1\/2 of partition \d fails: .*no such currency/,
+    )
+    t.same(await expiredOf(node), unpaid)
     isBroken = false
     await world.advance(35_000)
     t.same(await expiredOf(node), unpaid)
@@ -163,6 +164,7 @@ t.test('a test cluster skips time while timers are blocked, and fires them after
   const [node] = cluster.nodes
   await sendAll(node, ['after-1', 'after-2'], 'Placed')
   await sendAll(node, ['after-1'], 'Paid')
+  await sendAll(node, ['after-2'], 'Viewed')
   await cluster.advance('1h')
   t.same(await expiredOf(node, ['after-1', 'after-2']), [])
   isBroken = false

@@ -226,7 +226,12 @@ t.test('a leader holds its answer briefly, and only a missing answer is requeste
     dataPartitions: () => [1, 2, 3, 4, 5],
     leaderOf: partition => (partition === 5 ? null : 'a'),
     confirmedHead: partition => step(`head ${partition}`).then(() => 5),
-    local: () => ({ positionOf: (_process, partition) => positions[partition], obstacleOf: () => obstacle }),
+    local: () => ({
+      positionOf: (_process, partition) => positions[partition],
+      obstacleOf: () => obstacle,
+      instancesOf() {},
+      hasOldEvent: () => false,
+    }),
   })
   fail('head 4')
   const reports = watch(read('p', new AbortController().signal))

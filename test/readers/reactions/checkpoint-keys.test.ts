@@ -20,6 +20,7 @@ const stored: Readonly<Record<string, CheckpointKey>> = {
   'process/pay/timers': { type: 'process', name: 'pay', part: 'timers' },
   'process/pay/out': { type: 'process', name: 'pay', part: 'out' },
   'process/pay/unlisted': { type: 'process', name: 'pay', part: 'unlisted' },
+  'done/handler/mail@2': { type: 'marks', reaction: 'handler/mail@2' },
   'pause/mail/state': { type: 'pause', name: 'mail', part: 'state' },
   'pause/mail/process': { type: 'pause', name: 'mail', part: 'process' },
   'pause/mail/restore': { type: 'pause', name: 'mail', part: 'restore' },

@@ -9,11 +9,11 @@ const ordered = options => scriptedCursor({ create: createCursor, ...options })
 const released = (history, options) =>
   ordered({ history, position: history.split(' ').length, list: [entryOf('a')], ...options })
 
-t.test('one slot keeps the log order, and with several a lane keeps its slot', async t => {
+t.test('one slot keeps the log order, and with several the lanes take turns', async t => {
   t.equal((await ordered({ history: 'a a b c a b', concurrency: 1 }).start()).calls(), 'a1 a2 b1 c1 a3 b2')
   const world = ordered({ history: 'a b c b', concurrency: 2 })
   world.hold('a1')
-  t.equal((await world.start()).calls(), 'a1 b1 b2 c1')
+  t.equal((await world.start()).calls(), 'a1 b1 c1 b2')
 })
 
 t.test('an event whose lane is unknown blocks only the later events of its aggregate', async t => {

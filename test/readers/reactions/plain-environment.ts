@@ -1,5 +1,8 @@
 // The services of a single up-to-date node without personal data, tracing or a global order, for tests that stub the rest.
+import { backlogLimits } from '../../../src/readers/reactions/backlogs/backlog-limits.ts'
+
 export const plainEnvironment = {
+  backlogs: { limits: backlogLimits, tailRows: 0 },
   level: () => Number.POSITIVE_INFINITY,
   leadingNodes: () => 1,
   upcastRevisionOf: () => 0,

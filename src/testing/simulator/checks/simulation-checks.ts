@@ -11,6 +11,7 @@ import { consumersAggregate } from '../../../readers/consumer/consumer.ts'
 import { parkedAggregate } from '../../../readers/dead-letters/parked-events.ts'
 import { refusedAggregate } from '../../../readers/dead-letters/refused-commands.ts'
 import { instanceType, processAggregate } from '../../../readers/process/process-aggregate.ts'
+import { doneAggregate } from '../../../readers/reactions/backlogs/done-records.ts'
 import { checkpointAggregate } from '../../../readers/reactions/checkpoint-aggregate.ts'
 import { restoredAggregate } from '../../../readers/reactions/restores.ts'
 import { ActivityWatch } from '../activities/activity-watch.ts'
@@ -117,6 +118,7 @@ export function createChecks(run: SimulationRun, cluster: () => CheckedCluster):
       ends.committed(history, rows)
       consumers.committed(rows)
       erasure.committed(rows)
+      init.scenario?.committed(rows)
       if (isWhole) checkInvariants()
     },
   })
@@ -305,6 +307,7 @@ const ownAggregates = ({ processes, activities }: SimulationInit): readonly AnyA
   consumersAggregate,
   refusedAggregate,
   parkedAggregate,
+  doneAggregate,
   keptOutcomeAggregate,
   claimAggregate,
   secretAggregate,

@@ -1,0 +1,111 @@
+// Loads the marks that earlier cursors of a reaction have written, and says which events they cover.
+import { type EventFilter, passesSinceRenamed, type RenamedTypes } from '../../../core/events/event-filter.ts'
+import type { StoredEvent } from '../../../core/events/record.ts'
+import { nextTurn } from '../../../time/waiting.ts'
+import { type CheckpointPositions, isSameFilter } from '../checkpoint-keys.ts'
+import { type CheckpointWriterInit, retryCheckpoint } from '../checkpoint-writer.ts'
+import type { ReactionEnvironment } from '../reaction.ts'
+import { type DoneRecord, doneKey, type MarkScope, markedType, marksKey, runsOf } from './done-records.ts'
+import { IndexRuns, type Run } from './index-runs.ts'
+
+const pageRecords = 5
+
+/** A stored record, which is obsolete once the position has reached `through`. */
+export interface LiveRecord {
+  readonly sequence: number
+  readonly through: number
+}
+
+interface Marked {
+  readonly filter: EventFilter
+  readonly runs: IndexRuns
+}
+
+export class KnownMarks {
+  readonly records: readonly LiveRecord[]
+  /** The entries that any record names. A lane on the list of parked events must read its events among them. */
+  readonly all: IndexRuns
+  readonly #own: IndexRuns
+  /** The marks that were written under other filters. */
+  readonly #others: readonly Marked[]
+  readonly #renamed: RenamedTypes
+
+  /** `checkpoint` is the reaction's stored position. A cursor reads up to there only for a backfill. */
+  constructor(
+    stored: readonly (readonly [sequence: number, record: DoneRecord])[],
+    init: MarkScope & { readonly checkpoint: number; readonly renamed: RenamedTypes },
+  ) {
+    const records = stored.map(([sequence, record]) => ({ ...record, sequence, runs: runsOf(record) }))
+    const applying = ({ runs, backfill }: (typeof records)[number]): readonly Run[] => {
+      const first = backfill === init.backfill ? 0 : init.checkpoint + 1
+      return runs.flatMap(([from, through]): Run[] =>
+        through < first ? [] : [[Math.max(from, first), through]],
+      )
+    }
+    const byFilter = Map.groupBy(records, ({ filter }) =>
+      isSameFilter(filter, init.filter) ? null : JSON.stringify(filter),
+    )
+    this.records = records.map(({ sequence, runs }) => ({ sequence, through: runs.at(-1)?.[1] ?? 0 }))
+    this.all = new IndexRuns(records.flatMap(({ runs }) => runs))
+    this.#own = new IndexRuns(byFilter.get(null)?.flatMap(applying) ?? [])
+    this.#others = [...byFilter].flatMap(([name, some]) =>
+      name === null ? [] : { filter: some[0]?.filter ?? {}, runs: new IndexRuns(some.flatMap(applying)) },
+    )
+    this.#renamed = init.renamed
+  }
+
+  isDone(row: StoredEvent): boolean {
+    const covers = ({ filter, runs }: Marked): boolean =>
+      runs.has(row.index) && passesSinceRenamed(filter, row, this.#renamed)
+    return this.#own.has(row.index) || this.#others.some(covers)
+  }
+
+  /** Returns how far a cursor that has read up to this index may jump. */
+  skip(index: number): number {
+    return this.#own.skip(index)
+  }
+}
+
+/** Returns undefined if the checkpoint names no marks, or the leadership has ended. It reads nothing then. */
+export async function loadMarks(
+  init: Omit<CheckpointWriterInit, 'term' | 'known'>,
+  wanted: MarkScope & {
+    readonly reaction: string
+    readonly positions: CheckpointPositions
+    readonly checkpoint: number
+  },
+): Promise<KnownMarks | undefined> {
+  const { environment, partition } = init
+  const { reaction, positions } = wanted
+  const after = positions[marksKey(reaction)]
+  if (after === undefined) return undefined
+  const read = () => readDoneRecords(environment, { reaction, partition, after })
+  const stored = await retryCheckpoint(init, read, 'read')
+  return stored && new KnownMarks(stored, { ...wanted, renamed: environment.renamed })
+}
+
+/** Returns the records after a sequence. Throws like any call to a leader. */
+async function readDoneRecords(
+  environment: ReactionEnvironment,
+  {
+    reaction,
+    partition,
+    after,
+  }: { readonly reaction: string; readonly partition: number; readonly after: number },
+): Promise<readonly (readonly [sequence: number, record: DoneRecord])[]> {
+  const key = doneKey(reaction, partition)
+  // No record may be missed, even during a restore point. The lanes on the list would end before their marked events.
+  const { sequence: last } = await environment.load(partition, key)
+  const range = { partition, throughIndex: Number.MAX_SAFE_INTEGER, limit: pageRecords }
+  const records: [number, DoneRecord][] = []
+  for (let fromSequence = after + 1; fromSequence <= last; fromSequence += pageRecords) {
+    // A restore from a damaged archive replaces lost records with placeholders.
+    for (const { sequence, type, data } of await environment.store.readAggregate(key, {
+      ...range,
+      fromSequence,
+    }))
+      if (type === markedType) records.push([sequence, JSON.parse(data) as DoneRecord])
+    await nextTurn(environment.clock)
+  }
+  return records
+}

@@ -1,0 +1,44 @@
+// Creates the read window of a cursor, and reports its progress: as a position, and as marks beyond that position.
+import { MarkWriter } from './backlogs/mark-writer.ts'
+import { OwnerShares } from './backlogs/owner-shares.ts'
+import type { CursorInit } from './cursor.ts'
+import { ReadWindow } from './read-window.ts'
+
+export interface CursorProgress {
+  readonly window: ReadWindow
+  /** With `force`, it reports the counts even if the position has not moved. */
+  report(force?: boolean): void
+  /** Resolves when the finished work beyond the position is marked, or the leadership has ended. */
+  mark(): Promise<void>
+  /** Called when the cursor starts no further work. */
+  end(): void
+}
+
+export function createCursorProgress(init: Omit<CursorInit, 'parked'>): CursorProgress {
+  const { reaction, environment, signal, marks } = init
+  const { owners } = reaction
+  const shares = owners && new OwnerShares(environment.backlogs, owners.kind)
+  const window: ReadWindow = new ReadWindow(init.position, reaction, {
+    shares,
+    // Without marks, the next leader repeats all that has overtaken a tail.
+    mayHaveTails: () => owners !== undefined && (!owners.needsMarks || writer?.isOn === true),
+    marks: marks?.known,
+    onFinished: index => (owners === undefined ? undefined : writer?.finished(index)),
+  })
+  const writer = marks && new MarkWriter(marks.writing, window)
+
+  return {
+    window,
+    report(force = false) {
+      if (signal.aborted) return
+      const counts = window.advance(force)
+      if (counts !== undefined) init.onProgress(window.position, counts)
+      writer?.review()
+    },
+    mark: async () => await writer?.flush(),
+    end() {
+      shares?.release()
+      writer?.stop()
+    },
+  }
+}

@@ -1,0 +1,20 @@
+// Lets this project's own worlds add limits, checks and a phase to a run. It is no option of `simulate`, because every
+// option becomes a released name.
+import type { StoredEvent } from '../../core/events/record.ts'
+import type { NodeTuning } from '../../node/node-tuning.ts'
+import type { Checks } from './checks/simulation-checks.ts'
+import type { SimulationRun } from './simulation-run.ts'
+import type { SimulatedCluster } from './world/simulated-cluster.ts'
+
+/** The key of a {@link Scenario} among the options of `simulate`. */
+export const scenarioKey = Symbol('scenario')
+
+export interface Scenario {
+  readonly limits: NodeTuning['limits']
+  /** Called for each cluster, before its nodes start. */
+  begin(run: SimulationRun, checks: Checks, cluster: SimulatedCluster): void
+  /** Called with the rows of each committed command. */
+  committed(rows: readonly StoredEvent[]): void
+  /** Runs when the faults have ended, before the cluster must converge. */
+  afterFaults(): Promise<void>
+}
