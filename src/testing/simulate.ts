@@ -40,6 +40,7 @@ import { hasForkedReaders, marker } from './simulator/phases/forked-readers.ts'
 import type { GrowthStep } from './simulator/phases/growth.ts'
 import type { TakenBackup } from './simulator/phases/taken-backup.ts'
 import { checkReleases, type ProcessRelease } from './simulator/releases/releases.ts'
+import { type Scenario, scenarioKey } from './simulator/scenario.ts'
 import { runSimulation } from './simulator/simulation.ts'
 import type { SimulationInit, SimulationPlan, SimulationReport } from './simulator/simulation-plan.ts'
 import { createDice, type Dice } from './simulator/world/seeded-random.ts'
@@ -288,6 +289,7 @@ export async function simulate(options: SimulateOptions): Promise<SimulateReport
     workload: options.workload ?? workloadOf(plan),
     invariants: options.invariants ?? [],
     onLine: options.onLine,
+    scenario: (options as { readonly [scenarioKey]?: Scenario })[scenarioKey],
   }
   const { backup, ...report } = await runSimulation(plan.archive === null ? init : withArchive(init))
   if (!report.ok || backup === null) return { seed, plan, ...report, restored: 0 }

@@ -26,6 +26,7 @@ import { commandWorld } from './command-world.ts'
 import { copiesWorld } from './copies-world.ts'
 import { groupWorld } from './group-world.ts'
 import { migrationWorld } from './migration-world.ts'
+import { ownerWorld } from './owner-world.ts'
 import { placingWorld } from './placing-world.ts'
 import { backlogWorld, reactionWorld } from './reaction-world.ts'
 import { routingWorld } from './routing-world.ts'
@@ -39,6 +40,7 @@ export const worlds = {
   activities: activityWorld,
   reactions: reactionWorld,
   backlogs: backlogWorld,
+  owners: ownerWorld,
   migrations: migrationWorld,
   timers: timerWorld,
   workflows: workflowWorld,

@@ -44,6 +44,7 @@ export async function runSimulation(init: SimulationInit): Promise<Report> {
   const { fleet } = cluster
   const simulation = { run, checks, cluster, workload: createWorkload(run, checks.ledger, fleet) }
   let backups: Backups | undefined
+  init.scenario?.begin(run, checks, cluster)
   try {
     await formCluster(simulation)
     const { watches, setClocksRight } = await startLoad(simulation)
@@ -243,6 +244,7 @@ async function injectFaults(
   const findBusyClients = (): string | null =>
     workload.working() === 0 ? null : `${workload.working()} clients wait for an answer`
   if (plan.pauses) await checks.pauses.finish()
+  await init.scenario?.afterFaults()
   await cluster.nat?.checkAndRemove(phases, findBusyClients)
   await phases.converge(
     convergenceMsMax,

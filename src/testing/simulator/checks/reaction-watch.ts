@@ -186,6 +186,11 @@ export class ReactionWatch {
     if (decided !== undefined && decided.outcome !== 'executed') this.#ends(decided, 'executed', first)
   }
 
+  /** Records that an operator is dropping a parked event, which its instance then need not receive. */
+  dropped(process: string, eventId: string): void {
+    this.#undelivered.delete(`${process} ${eventId}`)
+  }
+
   /** Returns the number of handled events, by handler and partition. */
   handledCounts(): ReadonlyMap<string, number> {
     return new Map([...this.#handled].flatMap(([key, { count }]) => (count === null ? [] : [[key, count]])))

@@ -167,6 +167,7 @@ function createWorld(
   const hasGroups = init.aggregates.some(({ grouped }) => grouped)
   return {
     ...archive?.nodeSetup,
+    limits: init.scenario?.limits,
     time,
     dice: dice.apart('nodes'),
     trace,

@@ -103,6 +103,7 @@ export interface SimulatedWorld {
   /** Additional options of a node. Called at each of its starts. */
   readonly optionsOf?: (peerId: string) => Partial<NodeOptions>
   /** Additional tuning of a node. Called at each of its starts. */
+  readonly limits?: NodeTuning['limits']
   readonly tuningOf?: (peerId: string) => NodeTuning
   /** Replaces some ports of one process of a node. */
   readonly portsOf?: (ports: NodePorts, disk: SimulatedDisk) => Partial<NodePorts>
@@ -416,6 +417,7 @@ export function createSimulatedNode(
         paceLimits: simulatedPace,
         caughtUpEntriesMax,
         checkpointsPerPartMax,
+        ...world.limits,
       },
       ...world.tuningOf?.(peerId),
     }
