@@ -218,13 +218,13 @@ export async function eventually(
 }
 
 /** Waits until every partition has `voters` voters and a leader and nothing is amiss, as this node sees it. */
-export async function settled(node: RealNode, voters: number): Promise<void> {
+export async function settled(node: RealNode, voters: number, expectedProblems?: RegExp): Promise<void> {
   const client = createControlClient({ socketPath: node.ready.control })
   try {
     await eventually(async () => {
       const { partitions, problems } = await client.status()
       return (
-        problems.length === 0 &&
+        problems.every(problem => expectedProblems?.test(problem)) &&
         partitions.every(partition => partition.leader !== null && partition.voters.length === voters)
       )
     }, `${voters} voters of every partition`)

@@ -20,6 +20,7 @@ import {
 import { createSteadyClient } from '../e2e/steady-client.ts'
 import { parseFlags } from '../support/parse-flags.ts'
 import { checkOut, lastRelease } from './check-out.ts'
+import { addBacklog } from './upgrade-backlog.ts'
 import { addReactions } from './upgrade-reactions.ts'
 import { addWorkflows } from './upgrade-workflows.ts'
 
@@ -51,6 +52,8 @@ const released = checkOut(from)
 const place = createWorkplace()
 const checkReactions = addReactions(released.folder, join(place.folder, 'calls.ndjson'))
 const workflows = addWorkflows(released.folder)
+const backlog = addBacklog(released.folder, place.folder)
+const ofBacklog = /process jobs|handler carrier/
 
 /** A copy of this checkout that does not wait for an hour before it raises the level. */
 function makeLater(folder: string): string {
@@ -104,6 +107,7 @@ async function upgrade(): Promise<number> {
   try {
     await client.afterMore(writesPerStep)
     await workflows?.begin(a)
+    await backlog?.begin(a)
     tell(`three nodes of ${from}`)
     const hadStamps = highestStampOf(a) > 0
     for (const [name, release] of steps) {
@@ -112,7 +116,7 @@ async function upgrade(): Promise<number> {
       if (code !== 0) throw new Error(`node ${name} ended with ${code}:\n${node.log()}`)
       await client.afterMore(writesPerStep)
       await node.restart(checkouts[release])
-      await settled(node, 3)
+      await settled(node, 3, ofBacklog)
       if (release === 'released') older.add(name)
       else older.delete(name)
       const upgraded = Object.entries(nodes).filter(([other]) => !older.has(other))
@@ -123,6 +127,7 @@ async function upgrade(): Promise<number> {
       await client.afterMore(writesPerStep)
       // The order needs stamps, which a cluster of an earlier release gets only when its level rises.
       await workflows?.step(node, { isOrdered: older.size === 0 && hadStamps })
+      await backlog?.step(node, { isUpgraded: older.size === 0 })
       tell(`${name} runs the ${release} one`)
       if (release !== 'later' && !hadStamps && Object.values(nodes).some(one => highestStampOf(one) > 0))
         throw new Error('an entry has a stamp, although the members can still be rolled back')
@@ -132,11 +137,13 @@ async function upgrade(): Promise<number> {
         (await askInWords(['status', '--data-dir', a.dataDir])).includes(`level ${thisRelease.understood}\n`),
       'the level rises',
     )
+    await refusesBackup(a)
+    backlog?.repair()
     await nodes.c.kill('SIGTERM')
     await isRefused('c', () => nodes.c.restart(released.folder))
     await isRefused('d', () => startReleased('d', ...bootstrap))
     await nodes.c.restart(checkouts.new)
-    await settled(nodes.c, 3)
+    await settled(nodes.c, 3, ofBacklog)
     for (const node of Object.values(nodes)) await stampsEntries(node)
     tell(`the level is ${thisRelease.understood}, and entries have stamps`)
   } finally {
@@ -147,6 +154,7 @@ async function upgrade(): Promise<number> {
   for (const { dataDir } of Object.values(nodes)) await hasAll(dataDir, accepted)
   const { amount } = await ask(['query', 'balance', 'total', '--data-dir', a.dataDir])
   if (checkReactions !== undefined) print(await checkReactions(a.dataDir, amount))
+  if (backlog !== undefined) print(await backlog.end(a))
   if (workflows !== undefined) print(await workflows.end(a, amount))
   print(await askInWords(['status', '--data-dir', a.dataDir]))
   return failed
@@ -181,6 +189,17 @@ async function isRefused(name: string, start: () => Promise<unknown>): Promise<v
   )
   if (advice === null) throw error
   print(`${name} is refused with the released one after ${seconds} s: ${advice[0]}`)
+}
+
+/** The release would ignore the marks of finished entries, and repeat their calls. */
+async function refusesBackup({ dataDir }: RealNode): Promise<void> {
+  const file = join(place.folder, 'upgraded.backup')
+  await ask(['backup', file, '--data-dir', dataDir])
+  const restore = ['restore', file, '--data-dir', join(place.folder, 'restored')]
+  const { code, stderr } = await run(restore, { checkout: released.folder })
+  if (code === 0 || !/is a backup of version/.test(stderr))
+    throw new Error(`the release ${from} has not refused a backup of this one: ${stderr}`)
+  print(`the released one refuses a backup: ${stderr.trim()}`)
 }
 
 /** A node that runs this checkout knows who does not. */
