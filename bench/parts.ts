@@ -169,6 +169,11 @@ export const parts: readonly Part[] = [
     isOptIn: true,
     summary: 'latency, CPU time and backlogs of process managers on three nodes (--against)',
   },
+  {
+    name: 'backlogs',
+    summary:
+      'other instances and tenants beside a long backlog, in one partition (5 minutes; takes --against)',
+  },
   { name: 'code-guard', summary: 'the command rate with the time limit for application code, and without' },
   {
     name: 'scale-out',

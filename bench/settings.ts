@@ -45,6 +45,8 @@ export const fullSizes = {
   pastEvents: 1_000_000,
   /** The number of timed calls, how long the rate limit is observed, and the number of commands in the larger fan-out. */
   activities: { calls: 8000, limitMs: 20_000, fanOut: 100_000 },
+  /** The waiting events of one instance or tenant, those for the figure of memory, and the calls before a leader is killed. */
+  backlogs: { events: 100_000, memoryEvents: 1_000_000, finishedCalls: 5000 },
   /** The cards in the short and in the long list of `large-states`, and the length of one turn. */
   largeStates: { few: 200, many: 2000, turnMs: 700 },
   /** How often each CLI command runs for one sample. */
@@ -88,6 +90,7 @@ export const quickSizes: Sizes = {
   check: { orders: 500, eventsPerAggregate: 50 },
   pastEvents: 20_000,
   activities: { calls: 400, limitMs: 11_000, fanOut: 2000 },
+  backlogs: { events: 3000, memoryEvents: 20_000, finishedCalls: 500 },
   largeStates: { few: 200, many: 400, turnMs: 100 },
   cliRuns: 1,
   aged: { events: [3000], commands: 480 },

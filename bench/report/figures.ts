@@ -53,6 +53,7 @@ export const tableHeadings = {
   timers: 'waiting timers in a partition',
   'timer-firing': 'timers on three loaded nodes',
   workflows: 'process managers on three nodes',
+  backlogs: 'one partition, three nodes',
   joining: 'two nodes join a third',
   'restore-points': 'restore points',
   'cluster-size': 'CPU time per command and node',
