@@ -12,7 +12,7 @@ import type { Log } from '../../core/log.ts'
 import { Alarm } from '../../time/alarm.ts'
 import { throttledLog } from '../../time/throttled-log.ts'
 import { catchingUp, type Obstacle, type ProgressReport, type ReadProgress } from './process-progress.ts'
-import type { Instant } from './timer-queue.ts'
+import type { InstanceBarrier, Instant, Targets } from './timer-queue.ts'
 
 /** A poll costs each partition a round of heartbeats, so the interval grows with their number. */
 const intervalMsPerPartition = 3
@@ -23,19 +23,12 @@ const marksMax = 100
 /** The wall clock counts whole milliseconds, so it never agrees exactly with the monotonic clock. */
 const roundingMs = 2
 
-/** The index that an instance has yet to reach in each partition. */
-export type Targets = ReadonlyMap<number, number>
-
-export interface TimerBarrier {
+export interface TimerBarrier extends InstanceBarrier {
   /**
    * Returns the latest moment whose events the process is known to have received, or undefined if there is none. It
    * disregards the instances that have targets.
    */
   passedAt(now: Instant): Instant | undefined
-  /** Returns what the instance lacked when the process passed that moment, or undefined if it lacked nothing. */
-  targetsOf(instance: string): Targets | undefined
-  /** Returns why the instance has not reached its targets, or undefined if it has. */
-  obstacleOf(instance: string, targets: Targets): Obstacle | undefined
   /**
    * Calls the listener whenever that moment advances. The barrier polls only while it has a listener. `heldSinceMs` is set
    * if the listener only waits for targets, and is the start of its latest such wait.

@@ -1,6 +1,6 @@
 import { createPriorityQueue, type PriorityQueue } from '../../core/priority-queue.ts'
 import type { PendingTimer } from '../reactions/checkpoint-aggregate.ts'
-import type { Targets, TimerBarrier } from './timer-barrier.ts'
+import type { Obstacle } from './process-progress.ts'
 import type { TimerFiring } from './timer-firing.ts'
 
 /** Removed timers leave the queues when they reach the head, or when they outnumber the live ones by this many. */
@@ -22,6 +22,9 @@ export interface Instant {
   readonly ms: number
 }
 
+/** The index that an instance has yet to reach in each partition. */
+export type Targets = ReadonlyMap<number, number>
+
 /** A due timer whose instance has not received all earlier events. */
 export interface HeldTimer {
   readonly targets: Targets
@@ -29,7 +32,14 @@ export interface HeldTimer {
 }
 
 type Slots = Pick<TimerFiring, 'requestSlot' | 'fire'>
-type Barrier = Pick<TimerBarrier, 'targetsOf' | 'obstacleOf'>
+
+/** What the barrier knows about single instances. */
+export interface InstanceBarrier {
+  /** Returns what the instance lacked when its process passed the barrier, or undefined if it lacked nothing. */
+  targetsOf(instance: string): Targets | undefined
+  /** Returns why the instance has not reached its targets, or undefined if it has. */
+  obstacleOf(instance: string, targets: Targets): Obstacle | undefined
+}
 
 export class TimerQueue {
   readonly #byWallTime = queueBy(({ timer }) => timer.dueMs)
@@ -81,7 +91,7 @@ export class TimerQueue {
   }
 
   /** Fires the timers that were due at this moment, as long as slots are free, and holds those of instances that are behind. */
-  fireDue({ wallMs, ms }: Instant, slots: Slots, barrier: Barrier): void {
+  fireDue({ wallMs, ms }: Instant, slots: Slots, barrier: InstanceBarrier): void {
     const fireFrom = (queue: PriorityQueue<QueuedTimer>, isDue: (queued: QueuedTimer) => boolean): void => {
       for (let next = firstWaiting(queue); next !== undefined; next = firstWaiting(queue)) {
         if (!isDue(next) || !slots.requestSlot()) return

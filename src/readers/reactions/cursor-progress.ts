@@ -1,8 +1,21 @@
 // Creates the read window of a cursor, and reports its progress: as a position, and as marks beyond that position.
-import { MarkWriter } from './backlogs/mark-writer.ts'
+import type { KnownMarks } from './backlogs/known-marks.ts'
+import { MarkWriter, type MarkWriterInit } from './backlogs/mark-writer.ts'
 import { OwnerShares } from './backlogs/owner-shares.ts'
-import type { CursorInit } from './cursor.ts'
-import { ReadWindow } from './read-window.ts'
+import type { Reaction, ReactionEnvironment } from './reaction.ts'
+import { ReadWindow, type RowCounts } from './read-window.ts'
+
+export interface CursorProgressInit {
+  readonly reaction: Reaction
+  readonly environment: ReactionEnvironment
+  /** The index up to which everything is done. */
+  readonly position: number
+  /** The marks of earlier cursors, if there are any, and what this one needs to write its own. */
+  readonly marks?: { readonly known: KnownMarks | undefined; readonly writing: MarkWriterInit }
+  readonly signal: AbortSignal
+  /** Reports that everything up to the position is done. `performed` counts the rows performed since the last call. */
+  readonly onProgress: (position: number, counts: RowCounts) => void
+}
 
 export interface CursorProgress {
   readonly window: ReadWindow
@@ -14,7 +27,7 @@ export interface CursorProgress {
   end(): void
 }
 
-export function createCursorProgress(init: Omit<CursorInit, 'parked'>): CursorProgress {
+export function createCursorProgress(init: CursorProgressInit): CursorProgress {
   const { reaction, environment, signal, marks } = init
   const { owners } = reaction
   const shares = owners && new OwnerShares(environment.backlogs, owners.kind)

@@ -85,7 +85,7 @@ export class CursorReader {
     const { window, canRefill, retake } = this.#cursor
     const due = canRefill() ? window.nextRefill() : undefined
     if (due === undefined) return
-    const rows = await reread(environment.store, partition, due.rows)
+    const rows = await reread(range => environment.store.readPartition(partition, range), partition, due.rows)
     if (canRefill()) retake(due.owner, rows)
     await nextTurn(environment.clock)
   }

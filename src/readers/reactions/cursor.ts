@@ -13,11 +13,9 @@ import {
   type ParkedOwner,
 } from '../dead-letters/parked-events.ts'
 import { listBacklogs } from './backlogs/backlog-status.ts'
-import type { KnownMarks } from './backlogs/known-marks.ts'
-import type { MarkWriterInit } from './backlogs/mark-writer.ts'
 import type { RereadRow } from './backlogs/tail.ts'
 import type { PartitionCallStatus } from './call-status.ts'
-import { createCursorProgress } from './cursor-progress.ts'
+import { type CursorProgressInit, createCursorProgress } from './cursor-progress.ts'
 import { CursorReader } from './cursor-reader.ts'
 import { createFailurePolicy } from './failure-policy.ts'
 import { countWaits, mostFailures } from './lane.ts'
@@ -28,8 +26,8 @@ import type { BackfillRange } from './missed-events.ts'
 import { OrderedRows } from './ordered-rows.ts'
 import type { RoutedRange } from './partition-routes.ts'
 import type { PausedBy } from './pauses.ts'
-import { mayReactTo, type Reaction, type ReactionEnvironment } from './reaction.ts'
-import { type OwnerPositions, pageRows, type RowCounts } from './read-window.ts'
+import { mayReactTo } from './reaction.ts'
+import { type OwnerPositions, pageRows } from './read-window.ts'
 import type { Restores } from './restores.ts'
 import { createRowPerformer, type RowResult } from './row-performer.ts'
 import { sumWaits } from './waits.ts'
@@ -37,26 +35,17 @@ import { sumWaits } from './waits.ts'
 /** The delay before a failed read is retried, and between checks of the node's space for tails. */
 const readRetryMs = 1000
 
-export interface CursorInit {
-  readonly reaction: Reaction
+export interface CursorInit extends CursorProgressInit {
   readonly partition: number
   readonly restores: Restores
-  readonly environment: ReactionEnvironment
   /** Omitted if events are never parked. If set, a lane holds the events of at most one aggregate. */
   readonly parked?: ParkedEvents
   /** True if the reaction has no position here yet. Events that an earlier version parked are then retried. */
   readonly isNew?: boolean
-  /** The index up to which everything is done. */
-  readonly position: number
-  /** The marks of earlier cursors, if there are any, and what this one needs to write its own. */
-  readonly marks?: { readonly known: KnownMarks | undefined; readonly writing: MarkWriterInit }
   /** The backfill range. Within it, only missed events are performed. */
   readonly fill?: Pick<BackfillRange, 'through' | 'isMissed'> | undefined
   /** Returns the committed index up to which the log may hold events for the reaction. The cursor reads no further. */
   readonly commitIndex: () => number
-  readonly signal: AbortSignal
-  /** Reports that everything up to the position is done. `performed` counts the rows performed since the last call. */
-  readonly onProgress: (position: number, counts: RowCounts) => void
   /** Returns what has paused the reaction, if it is paused. */
   readonly pausedBy?: () => PausedBy | undefined
   /** Awaited before the next row, so that the checkpoint keeps up. */

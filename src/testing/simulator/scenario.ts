@@ -2,17 +2,14 @@
 // option becomes a released name.
 import type { StoredEvent } from '../../core/events/record.ts'
 import type { NodeTuning } from '../../node/node-tuning.ts'
-import type { Checks } from './checks/simulation-checks.ts'
-import type { SimulationRun } from './simulation-run.ts'
-import type { SimulatedCluster } from './world/simulated-cluster.ts'
 
 /** The key of a {@link Scenario} among the options of `simulate`. */
 export const scenarioKey = Symbol('scenario')
 
 export interface Scenario {
   readonly limits: NodeTuning['limits']
-  /** Called for each cluster, before its nodes start. */
-  begin(run: SimulationRun, checks: Checks, cluster: SimulatedCluster): void
+  /** Receives the run, the checks and the cluster, before the nodes start. Their types would make an import cycle. */
+  begin(...parts: readonly object[]): void
   /** Called with the rows of each committed command. */
   committed(rows: readonly StoredEvent[]): void
   /** Runs when the faults have ended, before the cluster must converge. */

@@ -1,8 +1,7 @@
 // The rows that a cursor has read but left in the log, because their owner has its share of the read window. They are
 // named by position. User code must never find them again, because `correlate` may change meanwhile.
 import type { StoredEvent } from '../../../core/events/record.ts'
-import { charactersOf, requireProgress } from '../../../store/event-page.ts'
-import type { ReactionLog } from '../reaction.ts'
+import { charactersOf, type EventPage, requireProgress } from '../../../store/event-page.ts'
 
 /** A row's place in the causal order, apart from its position. See `Place`. */
 export interface Rank {
@@ -88,7 +87,7 @@ const charactersMax = 256 * 1024
 
 /** Reads the first of these rows again: whole entries, and at least one. */
 export async function reread(
-  store: Pick<ReactionLog, 'readPartition'>,
+  read: (range: Record<'afterIndex' | 'throughIndex' | 'limit', number>) => EventPage | Promise<EventPage>,
   partition: number,
   wanted: readonly TailRow[],
 ): Promise<readonly RereadRow[]> {
@@ -98,8 +97,10 @@ export async function reread(
     const afterIndex = (rest[0] as TailRow).index - 1
     let throughIndex = afterIndex + 1
     for (const { index } of rest) if (index <= throughIndex + gapMax) throughIndex = index
-    const read = await store.readPartition(partition, { afterIndex, throughIndex, limit: pageRows })
-    const page = requireProgress(read, { partition, afterIndex })
+    const page = requireProgress(await read({ afterIndex, throughIndex, limit: pageRows }), {
+      partition,
+      afterIndex,
+    })
     const rows = new Map(page.events.map(row => [`${row.index}.${slotOf(row)}`, row]))
     for (const one of rest) {
       if (one.index > page.throughIndex) break
