@@ -54,7 +54,7 @@ function ratioRow(
 
 await runPart(async ({ folder, samples, cliRuns, otherPackage, otherCheckout }, cleanUp) => {
   const config = join(folder, 'config')
-  cpSync(join(checkout, 'config'), config, { recursive: true })
+  cpSync(join(checkout, 'bench/sample'), config, { recursive: true })
   // An older release may not know every setting.
   cpSync(join(otherCheckout ?? checkout, 'config/glyn.yaml'), join(config, 'glyn.yaml'))
   symlinkSync(join(checkout, 'node_modules'), join(folder, 'node_modules'))

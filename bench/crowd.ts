@@ -48,7 +48,7 @@ function request(to: NetConnectOpts, line: string, cleanUp: CleanUp, body = ''):
 
 await runPart(async ({ folder, compileMs, warmUpMs, durationMs }, cleanUp) => {
   const [config, balance] = [createConfig(folder), 'queries/balance.ts']
-  cpSync(new URL(`../config/${balance}`, import.meta.url), join(config, balance))
+  cpSync(new URL(`sample/${balance}`, import.meta.url), join(config, balance))
   writeFileSync(join(config, 'users.ts'), rules)
   const [cert, key] = [join(folder, 'cert.pem'), join(folder, 'key.pem')]
   const subject = '-subj /CN=localhost -addext subjectAltName=IP:127.0.0.1'

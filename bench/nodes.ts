@@ -16,7 +16,7 @@ import { executable } from '../test/support/executable.ts'
 import { endProcess } from './server.ts'
 import { accountId, type CleanUp } from './settings.ts'
 
-const aggregates = fileURLToPath(new URL('../config/aggregates', import.meta.url))
+const aggregates = fileURLToPath(new URL('sample/aggregates', import.meta.url))
 const names = { topic: 'bench_events', scope: 'bench' }
 export const partitions = 32
 /** The first start of a node with 800 new files takes minutes. */
@@ -30,9 +30,8 @@ export function createConfig(folder: string, group?: string): string {
   const config = join(folder, 'config')
   mkdirSync(config, { recursive: true })
   cpSync(aggregates, join(config, 'aggregates'), { recursive: true })
-  // These fields hardly matter for a tiny state, and the older release of `--against` would report them as problems.
   const account = join(config, 'aggregates/bank-account.ts')
-  const source = readFileSync(account, 'utf8').replaceAll(/(typesFromSchemas|frozenState): true,/g, '')
+  const source = readFileSync(account, 'utf8')
   const grouped = group === undefined ? '' : `grouped: '${group}',`
   writeFileSync(account, source.replace('defineAggregate({', `$&${grouped}`))
   return config

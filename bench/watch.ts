@@ -16,7 +16,7 @@ const commandsPerSecond = 100
 
 await runPart(async ({ folder, compileMs, warmUpMs, durationMs }, cleanUp) => {
   const balance = 'queries/balance.ts'
-  cpSync(new URL(`../config/${balance}`, import.meta.url), join(createConfig(folder), balance))
+  cpSync(new URL(`sample/${balance}`, import.meta.url), join(createConfig(folder), balance))
   const node = await startChildNode(folder, 'a', cleanUp)
   const client = createControlClient({ socketPath: node.control })
   cleanUp(() => client.close())

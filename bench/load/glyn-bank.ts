@@ -38,7 +38,7 @@ export interface HttpCluster {
 
 export interface ClusterOptions {
   readonly nodes: number
-  /** File names in `config/queries`. */
+  /** File names in `bench/sample/queries`. */
   readonly queries: readonly string[]
   readonly partitions?: number
   readonly onRing?: boolean
@@ -87,7 +87,7 @@ export async function startHttpCluster(
 ): Promise<HttpCluster> {
   const config = createConfig(folder, group)
   for (const file of queries)
-    cpSync(new URL(`../../config/queries/${file}`, import.meta.url), join(config, 'queries', file))
+    cpSync(new URL(`../sample/queries/${file}`, import.meta.url), join(config, 'queries', file))
   const tokenFile = join(folder, 'admin.token')
   writeFileSync(tokenFile, crypto.randomUUID(), { mode: 0o600 })
   const options = {

@@ -14,7 +14,7 @@ import '../${bank}'
 export default define${kind}({ ${fields} })`
 
 export const manyFiles: Readonly<Record<string, string>> = Object.fromEntries([
-  [bank, readFileSync(join(import.meta.dirname, '../../config', bank), 'utf8')],
+  [bank, readFileSync(join(import.meta.dirname, '../sample', bank), 'utf8')],
   ...queries.map(name => [`queries/${name}.ts`, define('Query', `...orders, name: '${name}'`)]),
   ...handlers.map(name => [
     `handlers/${name}.ts`,
