@@ -28,7 +28,6 @@ const movement = z.object({ amount: z.number(), balance: z.number() })
 const bankAccount = defineAggregate({
   type: 'bank_account',
   emptyState: { status: 'unopened', balance: 0 },
-  frozenState: true,
   snapshotEvery: 100,
   commands: {
     OpenAccount: account,
@@ -36,14 +35,12 @@ const bankAccount = defineAggregate({
     WithDrawMoney: amount,
     CloseAccount: account,
   },
-  events: ['AccountOpened', 'CustomerDepositedCash', 'CustomerWithdrewCash', 'AccountClosed'],
-  eventSchemas: {
+  events: {
     AccountOpened: ofAccount,
     CustomerDepositedCash: movement,
     CustomerWithdrewCash: movement,
     AccountClosed: ofAccount,
   },
-  typesFromSchemas: true,
 
   handle({ status, balance }: BankAccount, command) {
     // As in the original, every command in the wrong status gets the same code. The message names the status.

@@ -8,10 +8,7 @@ export default defineAggregate({
   type: 'account',
   grouped: true,
   emptyState: { balance: 0 },
-  frozenState: true,
-  events: ['Deposited', 'Withdrawn'],
-  eventSchemas: { Deposited: z.object({ amount }), Withdrawn: z.object({ amount }) },
-  typesFromSchemas: true,
+  events: { Deposited: z.object({ amount }), Withdrawn: z.object({ amount }) },
   commands: { Deposit: z.object({ amount }), Transfer: z.object({ amount, to: z.string() }) },
   handle({ balance }, command, { group }) {
     const { amount } = command.data

@@ -139,7 +139,7 @@ function checkSchemas(
     if (typeof issues === 'string')
       throw new GlynError(
         'INVALID_ARGUMENT',
-        `${where}: event ${index + 1}: the data of ${type} does not match the eventSchemas of ${aggregateType}: ${issues}`,
+        `${where}: event ${index + 1}: the data of ${type} does not match its schema in ${aggregateType}: ${issues}`,
       )
   }
 }

@@ -65,7 +65,7 @@ t.test('each line has its answer; the events are as given', async t => {
   t.match(refused, {
     error: {
       code: 'INVALID_ARGUMENT',
-      message: /^line 1: event 1: the data of Added does not match the eventSchemas of counter: by: /,
+      message: /^line 1: event 1: the data of Added does not match its schema in counter: by: /,
     },
   })
   t.match(moved, { result: { type: 'appended' } }, 'what is moved is never refused')

@@ -62,7 +62,7 @@ Each definition is the default export of one ES module. A node strips TypeScript
 | \`config/handlers\` | \`defineHandler\`, \`defineActivity\` | side effects, such as emails and payments |
 | \`config/routes\` | \`defineRoute\` | HTTP handlers, such as webhooks and downloads |
 
-Give an aggregate \`frozenState: true\`, \`commands\` schemas, \`events\`, \`eventSchemas\` and \`typesFromSchemas: true\`. Filter a reader with \`aggregates: [definition]\`.
+Give an aggregate a schema for each type in \`commands\` and in \`events\`. Filter a reader with \`aggregates: [definition]\`.
 Settings are in \`config/glyn.yaml\`. Start the name of a shared module in these folders with \`_\`.
 
 ## Commands

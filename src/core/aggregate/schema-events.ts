@@ -1,4 +1,4 @@
-// Derives an aggregate's events from `eventSchemas`, for definitions that set `typesFromSchemas`.
+// Derives an aggregate's events from the schemas in `events`, or in `eventSchemas` with `typesFromSchemas`.
 import type { StandardSchemaV1 } from '@standard-schema/spec'
 import type { DomainEvent } from '../events/event.ts'
 import type { JsonForm } from '../json/json-form.ts'

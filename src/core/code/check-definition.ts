@@ -1,5 +1,6 @@
 // Validation helpers shared by all kinds of user-written definitions.
 import type { StandardSchemaV1 } from '@standard-schema/spec'
+import { schemaFieldOf } from '../aggregate/short-form.ts'
 import { showValue } from '../text/format.ts'
 
 /** Describes a field's value for an error message. */
@@ -49,7 +50,7 @@ export function checkEventSchemas(
   for (const [type, schema] of Object.entries(eventSchemas as object)) {
     const standard = (schema as Partial<StandardSchemaV1> | null | undefined)?.['~standard']
     if (typeof standard?.validate !== 'function')
-      refuse(`eventSchemas.${type}`, schema, 'a schema, such as z.object({ … })')
+      refuse(`${schemaFieldOf(definition)}.${type}`, schema, 'a schema, such as z.object({ … })')
     if (Array.isArray(events) && !events.includes(type))
       refuse('eventSchemas, a key', type, `one of events: ${events.join(', ')}`)
   }

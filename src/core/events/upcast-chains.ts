@@ -1,6 +1,7 @@
 // Types and validation for an aggregate's `upcast` field. Chains are validated on loading, so that a missing step is
 // found before an event needs it.
 
+import { isSchemaMap } from '../aggregate/short-form.ts'
 import { checkSynchronous } from '../code/check-definition.ts'
 import type { DomainEvent } from './event.ts'
 
@@ -53,7 +54,14 @@ export function checkChains(
 ): void {
   const { events, upcast } = definition
   if (events !== undefined) {
-    if (!Array.isArray(events)) refuse('events', events, 'a list of event types')
+    if (isSchemaMap(events))
+      refuse(
+        'events',
+        events,
+        'a list of event types, or schemas inside defineAggregate({ … }), which expands them',
+      )
+    if (!Array.isArray(events))
+      refuse('events', events, 'a list of event types, or an object of schemas by event type')
     for (const [index, type] of [...(events as unknown[])].entries())
       if (typeof type !== 'string' || type === '') refuse(`events[${index}]`, type, 'the type of an event')
   }

@@ -1,6 +1,8 @@
 // Finds the parts of zod schemas that no value can satisfy, such as `z.date()`, because schemas validate JSON. Standard
 // Schema does not expose a schema's structure, so schemas of other libraries are not inspected.
+
 import type { AnyAggregate } from '../aggregate/aggregate.ts'
+import { schemaFieldOf } from '../aggregate/short-form.ts'
 
 /** A part of a schema that refuses every JSON value. */
 export interface NonJsonSchema {
@@ -143,7 +145,10 @@ export function nonJsonSchemasOfAggregate(aggregate: AnyAggregate): readonly Non
     describe(
       `aggregate ${aggregate.type}`,
       (['commands', 'eventSchemas'] as const).flatMap(field =>
-        Object.entries(aggregate[field] ?? {}).map(([type, schema]) => [`${field}.${type}`, schema] as const),
+        Object.entries(aggregate[field] ?? {}).map(
+          ([type, schema]) =>
+            [`${field === 'commands' ? field : schemaFieldOf(aggregate)}.${type}`, schema] as const,
+        ),
       ),
     )
   ofAggregates.set(aggregate, found)

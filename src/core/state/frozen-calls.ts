@@ -68,7 +68,7 @@ function findWrite(state: unknown, code: (state: unknown) => unknown): TypeError
 
   function refuse(_: object, key: string | symbol): never {
     const error = new TypeError(
-      `the code changes ${JSON.stringify(String(key))} in the state, which frozenState forbids. Build a new object or array instead`,
+      `the code changes ${JSON.stringify(String(key))} in the state, which frozenState forbids. Build a new object or array instead, or set frozenState: false`,
     )
     Error.captureStackTrace(error, refuse)
     write ??= error

@@ -21,7 +21,7 @@ function freezeNew(value: object, before: unknown, field: string | null): void {
   else {
     // The content of a Map, a Date or a private member would stay mutable.
     throw new TypeError(
-      `the state has an instance of ${value.constructor?.name || 'a class'}${field === null ? '' : ` in ${JSON.stringify(field)}`}, which cannot be frozen. Use plain objects and arrays, or remove frozenState`,
+      `the state has an instance of ${value.constructor?.name || 'a class'}${field === null ? '' : ` in ${JSON.stringify(field)}`}, which cannot be frozen. Use plain objects and arrays, or set frozenState: false`,
     )
   }
   Object.freeze(value)

@@ -196,7 +196,7 @@ export async function checkAggregate(
   const replayText = (tally: Tally): string =>
     `${ofAll(tally, counts.aggregates)} aggregates cannot be replayed, for example at ${tally.example}`
   const schemaText = (tally: Tally): string =>
-    `${ofAll(tally, counts.events)} events do not match eventSchemas, for example ${tally.example}`
+    `${ofAll(tally, counts.events)} events do not match their schemas, for example ${tally.example}`
   const findings: ReleaseFinding[] = []
   if (throws.count > 0)
     findings.push(

@@ -153,7 +153,7 @@ export const changes: Readonly<Record<string, Change>> = {
     ],
     right: [fromBooked('price', "price: old, currency: 'EUR'")],
     accept: ['rollback:booking'],
-    stop: /3 of \d+ events do not match eventSchemas, .* in the field currency/,
+    stop: /3 of \d+ events do not match their schemas, .* in the field currency/,
   },
   'add an optional field to an event': {
     both: [aggregate('fee: z.int() })', 'fee: z.int(), note: z.string().optional() })')],

@@ -9,17 +9,14 @@ export interface Customer {
 export default defineAggregate({
   type: 'customer',
   emptyState: { name: null, orders: 0 } as Customer,
-  frozenState: true,
   commands: {
     Register: z.object({ name: z.string(), email: z.string().default('') }),
     Order: z.object({ article: z.string() }),
   },
-  events: ['Registered', 'Ordered'],
-  eventSchemas: {
+  events: {
     Registered: z.object({ name: z.string(), email: z.string() }),
     Ordered: z.object({ article: z.string() }),
   },
-  typesFromSchemas: true,
   handle: (_state, { type, data }) =>
     type === 'Register' ? { type: 'Registered', data } : { type: 'Ordered', data },
   apply(state, event) {

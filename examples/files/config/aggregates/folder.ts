@@ -15,11 +15,8 @@ const nothing = z.strictObject({})
 export default defineAggregate({
   type: 'folder',
   emptyState: { files: [] as readonly z.infer<typeof file>[] },
-  frozenState: true,
   commands: { GrantUpload: file, Sweep: nothing },
-  events: ['UploadGranted', 'SweepRequested'],
-  eventSchemas: { UploadGranted: file, SweepRequested: nothing },
-  typesFromSchemas: true,
+  events: { UploadGranted: file, SweepRequested: nothing },
   handle({ files }, { type, data }) {
     if (type === 'Sweep') return { type: 'SweepRequested', data }
     if (files.length >= filesMax) return reject('full', `a folder holds at most ${filesMax} files`)

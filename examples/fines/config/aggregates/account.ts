@@ -8,10 +8,7 @@ const correction = z.object({ cents: z.int(), reason: z.string().min(1) })
 export default defineAggregate({
   type: 'account',
   emptyState: { owes: 0 },
-  frozenState: true,
-  events: ['Charged', 'Paid', 'Corrected', 'Reminded'],
-  eventSchemas: { Charged: money, Paid: money, Corrected: correction, Reminded: z.object({ owes: z.int() }) },
-  typesFromSchemas: true,
+  events: { Charged: money, Paid: money, Corrected: correction, Reminded: z.object({ owes: z.int() }) },
   upcast: {
     // Its name in the first year.
     Fined: { to: 'Charged' },

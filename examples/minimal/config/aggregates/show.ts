@@ -8,11 +8,8 @@ export const reservation = z.object({ seat: z.int().min(1).max(seatCount) })
 export default defineAggregate({
   type: 'show',
   emptyState: { taken: [] as number[] },
-  frozenState: true,
   commands: { Reserve: reservation },
-  events: ['Reserved'],
-  eventSchemas: { Reserved: z.object({ seat: z.int() }) },
-  typesFromSchemas: true,
+  events: { Reserved: z.object({ seat: z.int() }) },
   // Decides whether a command becomes an event.
   handle({ taken }, { data: { seat } }) {
     if (taken.includes(seat)) return reject('taken', `Seat ${seat} is already taken.`)

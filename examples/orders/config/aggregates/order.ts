@@ -13,15 +13,12 @@ const cancellation = z.strictObject({ reason: z.string() })
 export default defineAggregate({
   type: 'order',
   emptyState: { status: 'none' },
-  frozenState: true,
-  events: ['OrderPlaced', 'OrderPaid', 'OrderConfirmed', 'OrderCancelled'],
-  eventSchemas: {
+  events: {
     OrderPlaced: item,
     OrderPaid: nothing,
     OrderConfirmed: nothing,
     OrderCancelled: cancellation,
   },
-  typesFromSchemas: true,
   // Without these schemas, an order with a misspelt field would be placed, and its process could do nothing with it.
   commands: {
     PlaceOrder: item,

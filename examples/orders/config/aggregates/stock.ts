@@ -16,11 +16,8 @@ const forOrder = z.strictObject({ orderId: z.string().min(1), quantity })
 export default defineAggregate({
   type: 'stock',
   emptyState: { available: 0, reserved: 0 },
-  frozenState: true,
   snapshotEvery: 100,
-  events: ['Restocked', 'StockReserved', 'StockReleased'],
-  eventSchemas: { Restocked: delivery, StockReserved: forOrder, StockReleased: forOrder },
-  typesFromSchemas: true,
+  events: { Restocked: delivery, StockReserved: forOrder, StockReleased: forOrder },
   commands: { Restock: delivery, Reserve: forOrder, Release: forOrder },
   handle({ available, reserved }: Stock, command) {
     const { quantity } = command.data

@@ -5,11 +5,8 @@ import { z } from 'glyn-node/zod'
 export default defineAggregate({
   type: 'customer',
   emptyState: {},
-  frozenState: true,
   commands: { Buy: z.object({ prices: z.array(z.int().positive()).min(1) }) },
-  events: ['Charged'],
-  eventSchemas: { Charged: z.object({ cents: z.int() }) },
-  typesFromSchemas: true,
+  events: { Charged: z.object({ cents: z.int() }) },
   handle: (_state, command) => command.data.prices.map(cents => ({ type: 'Charged', data: { cents } })),
   apply: state => state,
 })

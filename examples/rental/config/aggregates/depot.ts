@@ -15,17 +15,14 @@ type Items = Readonly<Record<string, { readonly name: string; readonly rentedTo:
 export default defineAggregate({
   type: 'depot',
   emptyState: { items: {} as Items, isClosed: false },
-  frozenState: true,
   commands: { Add: named, Rent: rented, Return: item, Split: nothing },
-  events: ['Added', 'Rented', 'Returned', 'Closed', 'HandedOver'],
-  eventSchemas: {
+  events: {
     Added: named,
     Rented: rented,
     Returned: item,
     Closed: nothing,
     HandedOver: named.extend({ rentedTo: z.string().nullable() }),
   },
-  typesFromSchemas: true,
   handle({ items, isClosed }, { type, data }) {
     if (type === 'Split') {
       const handovers = Object.entries(items)

@@ -10,12 +10,9 @@ const nothing = z.strictObject({})
 export default defineAggregate({
   type: 'item',
   emptyState: { name: '', rentedTo: null as string | null },
-  frozenState: true,
   commands: { Add: named, Adopt: wholeState, Rename: named, Rent: customer, Return: nothing },
   // `Adopted` differs from `Added`, so that a reader does not take a moved item for a new one.
-  events: ['Added', 'Adopted', 'Renamed', 'Rented', 'Returned'],
-  eventSchemas: { Added: named, Adopted: wholeState, Renamed: named, Rented: customer, Returned: nothing },
-  typesFromSchemas: true,
+  events: { Added: named, Adopted: wholeState, Renamed: named, Rented: customer, Returned: nothing },
   handle({ rentedTo }, command, { id, sequence }) {
     const isCreation = command.type === 'Add' || command.type === 'Adopt'
     if (isCreation && sequence > 0) return reject('exists', `${id} exists already`)

@@ -11,11 +11,8 @@ type Items = Readonly<Record<string, { readonly name: string; readonly rentedTo:
 export default defineAggregate({
   type: 'depot',
   emptyState: { items: {} as Items },
-  frozenState: true,
   commands: { Add: named, Rent: rented, Return: item },
-  events: ['Added', 'Rented', 'Returned'],
-  eventSchemas: { Added: named, Rented: rented, Returned: item },
-  typesFromSchemas: true,
+  events: { Added: named, Rented: rented, Returned: item },
   handle({ items }, { type, data }) {
     const found = items[data.item]
     if (type === 'Add')

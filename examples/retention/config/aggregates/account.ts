@@ -6,11 +6,8 @@ const money = z.object({ amount: z.int() })
 export default defineAggregate({
   type: 'account',
   emptyState: { balance: 0, isClosed: false },
-  frozenState: true,
   commands: { Book: money, CloseYear: z.object({}), Close: z.object({}) },
-  events: ['Booked', 'BalanceCarried', 'Closed'],
-  eventSchemas: { Booked: money, BalanceCarried: money, Closed: money },
-  typesFromSchemas: true,
+  events: { Booked: money, BalanceCarried: money, Closed: money },
   // Each year begins with what the one before has left. Its bookings are kept for two more.
   carry: { events: ['BalanceCarried'], keepFor: '730d' },
   // Nothing is left of an account 90 days after it was closed.

@@ -13,11 +13,8 @@ export default defineAggregate({
   type: 'course',
   grouped: 'school',
   emptyState: { seats: 0, enrolled: [] as readonly string[], waiting: [] as readonly string[] },
-  frozenState: true,
   commands: { Offer: offer, Enrol: who, Wait: who, Withdraw: who },
-  events: ['Offered', 'Enrolled', 'Waitlisted', 'Withdrawn'],
-  eventSchemas: { Offered: offer, Enrolled: who, Waitlisted: who, Withdrawn: who },
-  typesFromSchemas: true,
+  events: { Offered: offer, Enrolled: who, Waitlisted: who, Withdrawn: who },
   handle({ seats, enrolled, waiting }, { type, data }, { id, group }) {
     if (type === 'Offer')
       return seats === 0 ? { type: 'Offered', data } : reject('offered_before', `${id} exists`)

@@ -11,11 +11,8 @@ export default defineAggregate({
   type: 'student',
   grouped: 'school',
   emptyState: { email: '', courses: [] as readonly string[] },
-  frozenState: true,
   commands: { Register: address, TakeCourse: choice, DropCourse: choice },
-  events: ['Registered', 'CourseTaken', 'CourseDropped'],
-  eventSchemas: { Registered: address, CourseTaken: choice, CourseDropped: choice },
-  typesFromSchemas: true,
+  events: { Registered: address, CourseTaken: choice, CourseDropped: choice },
   handle({ email, courses }, { type, data }, { id }) {
     if (type === 'Register')
       return email === '' ? { type: 'Registered', data } : reject('registered_before', `${id} is registered`)

@@ -56,18 +56,7 @@ export default defineAggregate({
     payment: 0,
     chargeId: '',
   },
-  frozenState: true,
-  events: [
-    'SeatsHeld',
-    'HoldExpired',
-    'PaymentRequested',
-    'PaymentRecorded',
-    'PaymentFailed',
-    'PaymentOutcomeUnknown',
-    'RefundRequested',
-    'Refunded',
-  ],
-  eventSchemas: {
+  events: {
     SeatsHeld: hold.extend({ until: text }),
     HoldExpired: nothing,
     PaymentRequested: z.strictObject({ payment, card: text, cents }),
@@ -77,7 +66,6 @@ export default defineAggregate({
     RefundRequested: z.strictObject({ chargeId: text }),
     Refunded: z.strictObject({ show: text, cents, refundId: text }),
   },
-  typesFromSchemas: true,
   commands: {
     HoldSeats: hold,
     ExpireHold: nothing,

@@ -17,10 +17,7 @@ export interface Show extends Details {
 export default defineAggregate({
   type: 'show',
   emptyState: { status: 'none', title: '', seats: [], cents: 0 },
-  frozenState: true,
-  events: ['ShowScheduled', 'ShowCancelled'],
-  eventSchemas: { ShowScheduled: details, ShowCancelled: z.strictObject({}) },
-  typesFromSchemas: true,
+  events: { ShowScheduled: details, ShowCancelled: z.strictObject({}) },
   commands: { ScheduleShow: details, CancelShow: z.strictObject({}) },
   handle({ status }: Show, command) {
     switch (command.type) {

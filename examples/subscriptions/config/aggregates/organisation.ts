@@ -22,7 +22,6 @@ const closed = ({ hash }: Invitation) => ({ type: 'InvitationClosed' as const, d
 export default defineAggregate({
   type: 'organisation',
   emptyState: { members: {} as Readonly<Record<string, Role>>, invitations: [] as readonly Invitation[] },
-  frozenState: true,
   commands: {
     Create: z.strictObject({}),
     // The page makes a secret for the link, and sends only its hash. Commands are not stored.
@@ -33,14 +32,12 @@ export default defineAggregate({
     // Only operators may add a user without an invitation.
     Add: z.strictObject({ user: userId, role }),
   },
-  events: ['MemberAdded', 'MemberRemoved', 'InvitationCreated', 'InvitationClosed'],
-  eventSchemas: {
+  events: {
     MemberAdded: z.object({ user: userId, role }),
     MemberRemoved: z.object({ user: userId }),
     InvitationCreated: invitation,
     InvitationClosed: z.object({ hash }),
   },
-  typesFromSchemas: true,
   handle({ members, invitations }, command, { id, sequence, time, user }) {
     const refuseToAdd = (candidate: string) => {
       if (Object.hasOwn(members, candidate)) return reject('already_member', 'This user is already a member.')

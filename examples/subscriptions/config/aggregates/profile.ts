@@ -7,11 +7,8 @@ const named = z.strictObject({ name: z.string().trim().min(1).max(80) })
 export default defineAggregate({
   type: 'profile',
   emptyState: { name: '', isErased: false },
-  frozenState: true,
   commands: { SetName: named, Erase: z.strictObject({}) },
-  events: ['NameSet', 'ErasureRequested'],
-  eventSchemas: { NameSet: named, ErasureRequested: z.object({}) },
-  typesFromSchemas: true,
+  events: { NameSet: named, ErasureRequested: z.object({}) },
   handle({ name, isErased }, command) {
     if (command.type === 'Erase') return { type: 'ErasureRequested', data: {} }
     // The page sends the provider's name at every visit.

@@ -13,7 +13,6 @@ const payment = z.strictObject({ invoice: z.int().positive(), cents: z.int().pos
 export default defineAggregate({
   type: 'subscription',
   emptyState: { isActive: false, invoices: 0, centsDue: {} as Readonly<Record<number, number>> },
-  frozenState: true,
   commands: {
     Subscribe: z.strictObject({ plan }),
     ChangePlan: z.strictObject({ plan }),
@@ -21,15 +20,13 @@ export default defineAggregate({
     Bill: bill,
     Pay: payment,
   },
-  events: ['Subscribed', 'PlanChanged', 'Cancelled', 'Billed', 'Paid'],
-  eventSchemas: {
+  events: {
     Subscribed: z.object({ plan }),
     PlanChanged: z.object({ plan }),
     Cancelled: z.object({}),
     Billed: bill.extend({ invoice: z.int() }),
     Paid: payment,
   },
-  typesFromSchemas: true,
   handle({ isActive, invoices, centsDue }, command) {
     const inactive = reject('not_subscribed', 'this customer has no subscription')
     switch (command.type) {

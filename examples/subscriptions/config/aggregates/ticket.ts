@@ -12,19 +12,16 @@ export interface Ticket {
 export default defineAggregate({
   type: 'ticket',
   emptyState: { status: 'none', org: '', title: '', author: '' } as Ticket,
-  frozenState: true,
   commands: {
     Open: z.strictObject({ title: z.string().trim().min(1).max(80) }),
     Close: z.strictObject({}),
     // Closes the ticket of any author. Only administrators may send it.
     Resolve: z.strictObject({}),
   },
-  events: ['Opened', 'Closed'],
-  eventSchemas: {
+  events: {
     Opened: z.object({ org: z.string(), title: z.string(), author: z.string() }),
     Closed: z.object({}),
   },
-  typesFromSchemas: true,
   // `user` is undefined for a command of an operator or a server.
   handle({ status, author }, command, { id, user }) {
     if (command.type === 'Open') {

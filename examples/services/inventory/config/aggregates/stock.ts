@@ -13,11 +13,8 @@ const forOrder = z.strictObject({ orderId: z.string(), quantity })
 export default defineAggregate({
   type: 'stock',
   emptyState: { available: 0 },
-  frozenState: true,
   snapshotEvery: 100,
-  events: ['Restocked', 'StockReserved', 'ReservationRefused'],
-  eventSchemas: { Restocked: delivery, StockReserved: forOrder, ReservationRefused: forOrder },
-  typesFromSchemas: true,
+  events: { Restocked: delivery, StockReserved: forOrder, ReservationRefused: forOrder },
   commands: { Restock: delivery, Reserve: forOrder },
   handle({ available }: Stock, command) {
     if (command.type === 'Restock') return { type: 'Restocked', data: command.data }

@@ -18,10 +18,7 @@ const nothing = z.strictObject({})
 export default defineAggregate({
   type: 'order',
   emptyState: { status: 'none' },
-  frozenState: true,
-  events: ['OrderPlaced', 'OrderConfirmed', 'OrderCancelled'],
-  eventSchemas: { OrderPlaced: item, OrderConfirmed: nothing, OrderCancelled: nothing },
-  typesFromSchemas: true,
+  events: { OrderPlaced: item, OrderConfirmed: nothing, OrderCancelled: nothing },
   commands: { PlaceOrder: item, ConfirmOrder: nothing, CancelOrder: nothing },
   handle({ status }: Order, command) {
     if (command.type === 'PlaceOrder') {
