@@ -1,4 +1,4 @@
-// The README's example and its cluster. install-from-git.edge.ts and tutorial.edge.ts run the installation commands.
+// The README's example and its cluster. new-project.edge.ts runs the installation commands.
 import { join } from 'node:path'
 import t from 'tap'
 import { checkout } from '../support/test-files.ts'
@@ -36,7 +36,9 @@ t.test('README.md', async t => {
     'unused-accounts.ts': { after: () => follow(t, project, stepsIn(starts)) },
     'glyn-node story': { masks: [/\+[\d.]+ s/g] },
   })
-  await check(t, project, 'npx glyn-node init my-bank && ls my-bank', { output: /^AGENTS\.md\nconfig$/m })
+  await check(t, project, 'npx glyn-node init my-bank && ls my-bank', {
+    output: /^AGENTS\.md\nconfig\npackage\.json\ntest$/m,
+  })
 })
 
 t.test('a project from init compiles, and passes the check for deployments', async t => {

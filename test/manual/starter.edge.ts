@@ -1,5 +1,5 @@
 // Creates the project of `init --web` from the tarball, and uses it in a real Chromium as its README.md describes.
-import { existsSync, readdirSync, readFileSync, renameSync, rmSync } from 'node:fs'
+import { existsSync, readdirSync, readFileSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import type { Page } from 'playwright-core'
 import t from 'tap'
@@ -10,8 +10,9 @@ import { eventually } from '../support/eventually.ts'
 import { matches } from './support/compare.ts'
 import { check, follow } from './support/follow.ts'
 import { sharedInstallation } from './support/installation.ts'
+import { redirectNpx, takeDependencies } from './support/npx.ts'
 import { stepsOf } from './support/page.ts'
-import { createProject, type Project } from './support/project.ts'
+import { createProject } from './support/project.ts'
 
 t.setTimeout(1_800_000)
 const timeoutMs = 400_000
@@ -23,29 +24,6 @@ const readme = 'examples/subscriptions/project/README.md'
 // Every test file runs. examples.system.ts has the two slow tests about a rolling deployment.
 const npmTest = "NODE_OPTIONS='--test-skip-pattern=node.by.node|rolled.back' npm test"
 let token = ''
-
-/** Makes npx install beside the project, and returns that folder. Downloads still use npm's own cache. */
-async function redirectNpx(project: Project): Promise<string> {
-  const cache = join(project.folder, '../npm-cache')
-  await project.succeed(
-    `downloads="$(npm config get cache)/_cacache" && mkdir -p "$downloads" ${cache} &&
-     ln -s "$downloads" ${cache} && export npm_config_cache=${cache} npm_config_update_notifier=false`,
-  )
-  return join(cache, '_npx')
-}
-
-/**
- * Moves the dependencies that npx has just installed into the project, so that npm does not unpack them twice. The copy of
- * glyn-node itself is deleted, because the project must get it from the source that its package.json names.
- */
-function takeDependencies(project: Project, npxFolder: string): void {
-  const [installation] = readdirSync(npxFolder)
-  const modules = join(project.folder, 'node_modules')
-  renameSync(join(npxFolder, installation, 'node_modules'), modules)
-  for (const name of ['.bin/glyn-node', 'glyn-node', '.package-lock.json'])
-    rmSync(join(modules, name), { recursive: true })
-  rmSync(npxFolder, { recursive: true })
-}
 
 const button = (page: Page, name: string) => page.getByRole('button', { name })
 

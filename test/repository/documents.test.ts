@@ -144,7 +144,7 @@ t.test('npm scripts that documents name are there', async t => {
   // The scripts of the tutorial are those of its own project.
   for (const document of documents.filter(name => !name.endsWith('tutorial.md'))) {
     for (const [, script = ''] of read(document).matchAll(/npm run ([a-z:-]+)/g)) {
-      const isOfWebProject = read(document).includes('init --web') && script in web.scripts
+      const isOfWebProject = /init --web|glyn-node init$/m.test(read(document)) && script in web.scripts
       t.ok(script in scripts || isOfWebProject, `${document}: npm run ${script}`)
     }
   }

@@ -13,9 +13,9 @@ const prose =
   'by can cannot could deletes does for from itself keeps needs of reads runs sends stores takes'.split(' ')
 /** Verbs that follow a command in a sentence, as in "glyn-node queries shows its speed". */
 const verbs = ['hands', 'lists', 'names', 'says', 'shows']
-/** Flags of Node.js, systemd-notify, createdb and an example program, and CSS variables. */
+/** Flags of Node.js, npm, systemd-notify, createdb and an example program, and CSS variables. */
 const foreignFlags = new Set(
-  '--eval --experimental-vm-modules --experimental-transform-types --no-warnings --expose-gc --no-expose-gc --semi-space-growth-factor --heap-growing-percent --disable-warning --ready --encoding --template --now --columns --lanes'.split(
+  '--test --save-dev --eval --experimental-vm-modules --experimental-transform-types --no-warnings --expose-gc --no-expose-gc --semi-space-growth-factor --heap-growing-percent --disable-warning --ready --encoding --template --now --columns --lanes'.split(
     ' ',
   ),
 )

@@ -7,8 +7,9 @@ import { makeDirectory } from '../../platform/make-directory.ts'
 import { writeNewFile } from '../../platform/write-new-file.ts'
 import { agentsFileName, writeAgentsGuide } from '../init/agents-guide.ts'
 import { copyTemplate, templateFiles } from '../init/config-template.ts'
+import { ignoresData, isNewProject, listAdditions, writeProjectFiles } from '../init/project-files.ts'
 import { type WebTemplate, webTemplate } from '../init/web-template.ts'
-import { type CommandContext, writeData, writeJson } from '../io.ts'
+import { type CommandContext, createPaint, writeData, writeJson, writeLine } from '../io.ts'
 import { asCalled } from '../output/as-called.ts'
 import { quoted } from '../output/quoted.ts'
 
@@ -27,18 +28,28 @@ Examples:
   $ glyn-node init --web portal
 
 \`init\` also writes tsconfig.json, AGENTS.md (a guide for coding assistants) and,
-except with --minimal, .vscode/launch.json, unless they exist. It never
-overwrites your files. A tsconfig.json of your own needs
+except with --minimal, .vscode/launch.json, unless they exist. A folder without
+a package.json or code also gets a package.json, a test and a .gitignore. It
+never overwrites your files. A tsconfig.json of your own needs
 allowImportingTsExtensions.`
 
+const firstCommands = (enter: string, program: string): string => `and in another terminal:
+  ${enter}${program} send-command bank_account acc-1 OpenAccount
+  ${program} send-command bank_account acc-1 DepositMoney amount:=100
+  ${program} query balance get id=acc-1`
+
+const runWeb = (enter: string): string => `${enter}npm install && npm run dev`
+
 const nextSteps = {
-  bank: (enter: string) => `${enter}glyn-node dev
-and in another terminal:
-  ${enter}glyn-node send-command bank_account acc-1 OpenAccount
-  glyn-node send-command bank_account acc-1 DepositMoney amount:=100
-  glyn-node query balance get id=acc-1`,
-  web: (enter: string) => `${enter}npm install && npm run dev`,
+  bank: (enter: string) => `${enter}glyn-node dev\n${firstCommands(enter, 'glyn-node')}`,
+  newBank: (enter: string) =>
+    `${enter}npm install && npm run check && npm test\n  npm run dev\n${firstCommands(enter, 'npx glyn-node')}`,
+  web: runWeb,
+  minimal: runWeb,
 }
+
+const dataWarning =
+  'data/ is not in .gitignore. Add it, because that folder will hold the events and the keys'
 
 type InitFlags = Readonly<Partial<Record<'web' | 'minimal' | 'json', boolean>>>
 
@@ -60,30 +71,43 @@ export function createInitCommand({ io }: CommandContext): Command {
       const project = resolve(io.cwd, dir)
       const config = join(project, 'config')
       const template = flags.minimal === true ? 'minimal' : flags.web === true ? 'web' : 'bank'
+      const isNew = isNewProject(project)
+      const kind = template === 'bank' && isNew ? 'newBank' : template
       const paths =
-        template === 'bank' ? await writeBank(io.cwd, config) : await writeWeb(io.cwd, project, template)
-      if (await writeAgentsGuide(project, template)) paths.push(join(project, agentsFileName))
+        template === 'bank'
+          ? await writeBank(io.cwd, config, isNew)
+          : await writeWeb(io.cwd, project, template)
+      if (await writeAgentsGuide(project, kind)) paths.push(join(project, agentsFileName))
       if (template !== 'minimal') {
         const launch = join(project, '.vscode', 'launch.json')
         makeDirectory(dirname(launch), { what: 'the folder' })
         if (await writeNewFile(launch, launchConfiguration(devCommands[template]))) paths.push(launch)
       }
       const files = paths.map(path => relative(io.cwd, path))
-      if (flags.json === true) return await writeJson(io.stdout, { config, files })
+      const additions = kind === 'bank' ? listAdditions(project) : []
+      const warnings = ignoresData(project) ? [] : [dataWarning]
+      if (flags.json === true) return await writeJson(io.stdout, { config, files, additions, warnings })
       const enter = project === io.cwd ? '' : `cd ${quoted(dir.startsWith('-') ? `./${dir}` : dir)} && `
-      const next = asCalled(io, nextSteps[template === 'bank' ? 'bank' : 'web'](enter), project)
+      const next = asCalled(io, nextSteps[kind](enter), project)
+      const advice =
+        additions.length === 0
+          ? ''
+          : `\n\nFor scripts and type checks, run this in the project:\n  ${additions.join('\n  ')}`
       // The advice is already spelt for the new folder.
-      await writeData(io.stdout, `wrote ${files.join('\n      ')}\n\nNext:\n  ${next}\n`)
+      await writeData(io.stdout, `wrote ${files.join('\n      ')}${advice}\n\nNext:\n  ${next}\n`)
+      for (const warning of warnings)
+        await writeLine(io.stderr, `${createPaint(io, io.stderr)('yellow', 'warning:')} ${warning}`)
     })
 }
 
 /** Returns the paths of the new files. */
-async function writeBank(cwd: string, config: string): Promise<string[]> {
+async function writeBank(cwd: string, config: string, isNew: boolean): Promise<string[]> {
   // `check --strict` cannot check a query that is only a function, so a new project starts without one.
   const files = (await templateFiles()).filter(file => file !== join('queries', 'last-seen.ts'))
   const paths = files.map(file => join(config, file))
   await refuseExisting(cwd, paths)
   await copyTemplate(config, files)
+  if (isNew) paths.push(...(await writeProjectFiles(dirname(config))))
   const manifest = join(config, 'package.json')
   if (!(await isModule(config)) && (await writeNewFile(manifest, moduleMark))) paths.push(manifest)
   const tsconfig = join(config, '../tsconfig.json')

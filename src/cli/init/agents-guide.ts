@@ -7,11 +7,17 @@ export const agentsFileName = 'AGENTS.md'
 
 const installedPath = join('node_modules', 'glyn-node')
 
+const bankCommands = `npx glyn-node send-command bank_account acc-1 DepositMoney amount:=100   # key=string, key:=JSON
+npx glyn-node events bank_account acc-1
+npx glyn-node query balance get id=acc-1`
+
+/** `bank` is the example in an existing project, and `newBank` in one whose scripts `init` has written. */
 const commands = {
   bank: `npx glyn-node dev                     # runs a node, and reloads files when they are saved
-npx glyn-node send-command bank_account acc-1 DepositMoney amount:=100   # key=string, key:=JSON
-npx glyn-node events bank_account acc-1
-npx glyn-node query balance get id=acc-1`,
+${bankCommands}`,
+  newBank: `npm run dev                           # runs a node, and reloads files when they are saved
+npm run check && npm test
+${bankCommands}`,
   web: `npm run dev                           # runs a node and the page in web/, and reloads files when they are saved
 npm run check && npm test
 npx glyn-node send-command organisation acme Add user=ann role=admin   # key=string, key:=JSON
@@ -29,7 +35,7 @@ type Template = keyof typeof commands
 /** Writes the guide into a project. Returns false, and changes nothing, if the project already has such a file. */
 export async function writeAgentsGuide(project: string, template: Template): Promise<boolean> {
   // A web project installs a copy of its own.
-  const found = template === 'bank' ? findPackage(project) : null
+  const found = template === 'bank' || template === 'newBank' ? findPackage(project) : null
   const packagePath = relative(project, found ?? join(project, installedPath))
   return await writeNewFile(join(project, agentsFileName), guide(packagePath.replaceAll(sep, '/'), template))
 }

@@ -12,7 +12,7 @@ interface Manifest {
   readonly devDependencies?: Readonly<Record<string, string>>
 }
 
-const ownPackage = dirname(fileURLToPath(ownFileUrl('../package.json')))
+export const ownPackage = dirname(fileURLToPath(ownFileUrl('../package.json')))
 
 /** For each project, the folders in `examples` that it consists of, and the folder that each is copied to. */
 const folders = {

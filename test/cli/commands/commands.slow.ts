@@ -836,13 +836,13 @@ t.test('init makes a config folder once', async t => {
   const first = await runCli(cwd, ['init', 'bank'])
   t.equal(first.code, 0)
   t.match(first.out, 'bank/config/aggregates/bank-account.ts')
-  t.match(first.out, '\n  cd bank && glyn-node dev\n')
+  t.match(first.out, '\n  cd bank && npm install && npm run check && npm test\n  npm run dev\n')
   t.match(await readFile(join(cwd, 'bank', 'config', 'glyn.yaml'), 'utf8'), 'topic: bank_events')
   const second = await runCli(cwd, ['init', 'bank'])
   t.equal(second.code, 2)
   t.match(second.err, /nothing was written.*bank\/config\/glyn\.yaml/)
   const ofProject = await runCli(cwd, ['init', 'other'], { env: { npm_command: 'exec' } })
-  t.match(ofProject.out, '\n  cd other && npx glyn-node dev\n')
+  t.match(ofProject.out, '\n  cd other && npx glyn-node send-command')
 })
 
 t.test('init says that its files are ES modules where the project says otherwise', async t => {

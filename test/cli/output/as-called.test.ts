@@ -27,6 +27,9 @@ t.test('init spells its advice for the folder that it has created', async t => {
   ] as const
   for (const [folder, executable, env, dir, advice] of cases) {
     const io = createMemoryIo(join(root, folder), { env })
+    // A new project installs the package itself, so only the advice for an existing one varies.
+    mkdirSync(join(root, folder, dir), { recursive: true })
+    writeFileSync(join(root, folder, dir, 'package.json'), '{}')
     await run(['init', dir], { ...io, executable })
     t.match(
       io.out(),

@@ -1,0 +1,106 @@
+// The files around the config folder. A new project gets them, and an existing one gets advice instead.
+import { existsSync, readdirSync, readFileSync, statSync } from 'node:fs'
+import { dirname, join, relative, sep } from 'node:path'
+import { makeDirectory } from '../../platform/make-directory.ts'
+import { writeNewFile } from '../../platform/write-new-file.ts'
+import { dependencyOn, ownPackage } from './web-template.ts'
+
+const scripts = { dev: 'glyn-node dev', test: 'node --test', check: 'tsc' }
+const tools = ['@types/node', 'typescript']
+
+const firstTest = `import test from 'node:test'
+import { given } from 'glyn-node/testing'
+import bankAccount from '../config/aggregates/bank-account.ts'
+
+const opened = { type: 'AccountOpened', data: {} } as const
+
+test('money is taken from an open account', () => {
+  given(bankAccount, [opened, { type: 'CustomerDepositedCash', data: { amount: 100, balance: 100 } }])
+    .when({ type: 'WithDrawMoney', data: { amount: 30 } })
+    .then({ type: 'CustomerWithdrewCash', data: { amount: 30, balance: 70 } })
+    .thenState({ status: 'open', balance: 70 })
+    // The next command continues from that state.
+    .when({ type: 'WithDrawMoney', data: { amount: 71 } })
+    .thenRejected('cant_withdraw_more_than_current_balance')
+})
+`
+
+const ignored = `node_modules/
+# It holds the events and the keys.
+data/
+`
+
+type Manifest = Readonly<
+  Partial<Record<'scripts' | 'dependencies' | 'devDependencies', Record<string, string>>>
+>
+
+/** A folder with code of its own is an existing project too, because a new package.json would change how that code loads. */
+export const isNewProject = (project: string): boolean =>
+  statSync(project, { throwIfNoEntry: false })?.isDirectory() !== true ||
+  !readdirSync(project).some(name => /^(package\.json|jsconfig\.json|src)$|\.[cm]?[jt]sx?$/.test(name))
+
+/** Returns the paths of the new files. It skips those that exist. */
+export async function writeProjectFiles(project: string): Promise<string[]> {
+  // All starters use the same versions of the tools.
+  const starter: Manifest = JSON.parse(
+    readFileSync(join(ownPackage, 'examples/minimal/package.json'), 'utf8'),
+  )
+  const manifest = {
+    private: true,
+    type: 'module',
+    scripts,
+    dependencies: { 'glyn-node': await dependencyOn(ownPackage, project) },
+    devDependencies: Object.fromEntries(tools.map(name => [name, starter.devDependencies?.[name]])),
+  }
+  const files = {
+    'package.json': `${JSON.stringify(manifest, null, 2)}\n`,
+    '.gitignore': ignored,
+    'test/bank-account.test.mts': firstTest,
+  }
+  const paths: string[] = []
+  for (const [file, text] of Object.entries(files)) {
+    const path = join(project, file)
+    makeDirectory(dirname(path), { what: 'the folder' })
+    if (await writeNewFile(path, text)) paths.push(path)
+  }
+  return paths
+}
+
+/** Returns the commands that add what the package.json of an existing project lacks. They replace no script. */
+export function listAdditions(project: string): readonly string[] {
+  let manifest: Manifest
+  try {
+    manifest = { ...JSON.parse(readText(join(project, 'package.json')).trim()) }
+  } catch {
+    // npm cannot add anything to a missing or invalid file, and reports that itself.
+    return []
+  }
+  const isChecked = existsSync(join(project, 'tsconfig.json'))
+  const settings = Object.entries(scripts)
+    .filter(([name]) => manifest.scripts?.[name] === undefined && (isChecked || name !== 'check'))
+    .map(([name, command]) => `scripts.${name}="${command}"`)
+  const installed = { ...manifest.dependencies, ...manifest.devDependencies }
+  const missing = tools.filter(name => isChecked && installed[name] === undefined)
+  return [
+    ...(settings.length === 0 ? [] : [`npm pkg set ${settings.join(' ')}`]),
+    ...(missing.length === 0 ? [] : [`npm install --save-dev ${missing.join(' ')}`]),
+  ]
+}
+
+/** Looks for a rule that names `data`, in the nearest .gitignore that has one, up to the root of the repository. */
+export function ignoresData(project: string, folder = project): boolean {
+  const path = relative(folder, join(project, 'data')).replaceAll(sep, '/')
+  const prefixes = ['**/data', path, `/${path}`]
+  const names = ['data', 'data/', ...prefixes.flatMap(one => ['', '/', '/*', '/**'].map(end => one + end))]
+  const rule = readText(join(folder, '.gitignore'))
+    .split(/\r?\n/)
+    .map(line => line.trim())
+    .findLast(line => names.includes(line.replace(/^!/, '')))
+  if (rule !== undefined) return !rule.startsWith('!')
+  return (
+    !existsSync(join(folder, '.git')) && dirname(folder) !== folder && ignoresData(project, dirname(folder))
+  )
+}
+
+const readText = (path: string): string =>
+  statSync(path, { throwIfNoEntry: false })?.isFile() === true ? readFileSync(path, 'utf8') : ''

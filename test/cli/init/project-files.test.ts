@@ -1,0 +1,79 @@
+// What `init` writes around the config folder. test/manual/new-project.edge.ts installs such a project, and runs its scripts.
+import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
+import { dirname, join, resolve } from 'node:path'
+import t, { type Test } from 'tap'
+import { createFolder, runCli } from '../../support/memory-io.ts'
+import { checkout } from '../../support/test-files.ts'
+
+async function initWith(t: Test, files: Record<string, string>, ...args: string[]) {
+  const cwd = await createFolder(t)
+  for (const [file, text] of Object.entries({ '.git/HEAD': '', ...files })) {
+    mkdirSync(dirname(join(cwd, file)), { recursive: true })
+    writeFileSync(join(cwd, file), text)
+  }
+  const read = (file: string): string => readFileSync(join(cwd, file), 'utf8')
+  return { cwd, read, ...(await runCli(cwd, ['init', ...args])) }
+}
+
+const warning = /data\/ is not in \.gitignore/
+
+t.test('a new project gets scripts, a test and a .gitignore', async t => {
+  const { cwd, read, out, err } = await initWith(t, { 'README.md': '' })
+  const manifest = JSON.parse(read('package.json'))
+  t.match(manifest, {
+    type: 'module',
+    scripts: { dev: 'glyn-node dev', test: 'node --test', check: 'tsc' },
+    devDependencies: { '@types/node': /^\^\d/, typescript: /^\^\d/ },
+  })
+  t.equal(resolve(cwd, manifest.dependencies['glyn-node'].replace('file:', '')), resolve(checkout))
+  t.match(read('.gitignore'), /^data\/$/m)
+  t.match(read('test/bank-account.test.mts'), 'given(bankAccount')
+  t.match(read('AGENTS.md'), 'npm run check && npm test')
+  t.match(out, 'npm install && npm run check && npm test')
+  t.notMatch(out, 'config/package.json')
+  t.equal(err, '')
+})
+
+t.test('existing copies of these files stay, and are no error', async t => {
+  const own = { '.gitignore': 'dist\n', 'test/bank-account.test.mts': '// mine\n' }
+  const { code, read, err } = await initWith(t, own)
+  t.equal(code, 0)
+  for (const [file, text] of Object.entries(own)) t.equal(read(file), text)
+  t.match(err, warning)
+})
+
+t.test('an existing project gets advice for what it lacks, instead of files', async t => {
+  const manifest = '\uFEFF{ "scripts": { "test": "vitest" }, "devDependencies": { "typescript": "5" } }'
+  const { cwd, read, out, err } = await initWith(t, { 'package.json': manifest })
+  t.equal(read('package.json'), manifest)
+  t.strictSame(readdirSync(cwd).sort(), [
+    '.git',
+    '.vscode',
+    'AGENTS.md',
+    'config',
+    'package.json',
+    'tsconfig.json',
+  ])
+  t.match(
+    out,
+    'npm pkg set scripts.dev="glyn-node dev" scripts.check="tsc"\n  npm install --save-dev @types/node\n',
+  )
+  t.match(err, warning)
+  t.notMatch(read('AGENTS.md'), 'npm run check')
+  t.match(JSON.parse((await initWith(t, { 'package.json': '{}' }, '--json')).out), { warnings: [warning] })
+  for (const text of ['', 'null', '{ broken']) t.equal((await initWith(t, { 'package.json': text })).code, 0)
+  t.notOk(
+    readdirSync((await initWith(t, { 'server.js': '' })).cwd).includes('package.json'),
+    'code is a project too',
+  )
+})
+
+t.test('the warning follows the rules of the repository', async t => {
+  const warns = async (file: string, text: string) =>
+    warning.test((await initWith(t, { 'app/package.json': '{}', [file]: text }, 'app')).err)
+  for (const rule of ['data', '/data/', 'data/*', '\uFEFFdata/\r\ndist\r\n'])
+    t.notOk(await warns('app/.gitignore', rule), rule)
+  for (const rule of ['data/', 'app/data', '**/data/**']) t.notOk(await warns('.gitignore', rule), rule)
+  for (const rule of ['/data', 'data/*', '# data', 'database', 'data\n!data'])
+    t.ok(await warns('.gitignore', rule), rule)
+})
