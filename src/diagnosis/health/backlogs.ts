@@ -75,5 +75,5 @@ export function describeBlocker({ kind, calls, backlogs }: ReactionStatus): { ev
   if (kind !== 'handler' || calls !== undefined || blocker === undefined)
     return { event: 'an event', todo: '' }
   const todo = ". To let other aggregates pass a failing event, set concurrency, or onError: 'park'"
-  return { event: `event ${blocker.event}`, todo }
+  return { event: `an event (${blocker.event})`, todo }
 }

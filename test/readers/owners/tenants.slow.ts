@@ -199,7 +199,7 @@ t.test('a handler without concurrency keeps its order, and status names the opti
     t.same(calls, [])
     t.match(
       await problemsOf(node),
-      /failing on event job\/broken\/o\/1, and .* set concurrency, or onError: 'park'/,
+      /failing on an event \(job\/broken\/o\/1\), and .* set concurrency, or onError: 'park'/,
     )
   }),
 )
