@@ -36,11 +36,10 @@ export interface GossipInit {
 
 /** Per-peer members of the gossipsub class that its public interface omits. */
 interface Internals {
-  readonly streamsInbound: ReadonlyMap<string, { readonly rawStream: Stream; readonly source: unknown }>
+  readonly streamsInbound: ReadonlyMap<string, { readonly rawStream: Stream }>
   readonly streamsOutbound: Map<string, { readonly rawStream: Stream }>
   onPeerConnected(peerId: PeerId, connection: Connection): void
   onPeerDisconnected(peerId: PeerId): void
-  pipePeerReadStream(peerId: PeerId, source: AsyncIterable<unknown>): Promise<void>
   sendRpc(
     peerId: string,
     rpc: { readonly subscriptions: readonly unknown[]; readonly messages?: unknown },
@@ -72,7 +71,6 @@ export function createGossip({ libp2p, scope, mode, isAllowed }: GossipInit): Go
     streamsOutbound: 'object',
     onPeerConnected: 'function',
     onPeerDisconnected: 'function',
-    pipePeerReadStream: 'function',
     sendRpc: 'function',
     sendRpcInBatch: 'function',
     forwardMessage: 'function',
@@ -80,7 +78,6 @@ export function createGossip({ libp2p, scope, mode, isAllowed }: GossipInit): Go
   /** gossipsub opens one stream at a time, so repeated attempts for a frozen listener would delay the members. */
   const reopening = new WeakSet<Stream>()
   skipSlowPeers(internals)
-  ignoreErrorsOfReplacedStreams(internals)
   forwardSparingly(internals, ({ topic, data }) =>
     planForwarding(
       libp2p.peerId.toString(),
@@ -167,20 +164,6 @@ function skipSlowPeers(internals: Internals): void {
     for (const peerId of peerIds) if (!hasRoom(peerId)) peerIds.delete(peerId)
     sendRpcInBatch.call(internals, peerIds, rpc)
   }
-}
-
-/** When the old connection of a restarted peer fails, gossipsub would forget the subscriptions from its new one. */
-function ignoreErrorsOfReplacedStreams(internals: Internals): void {
-  const { pipePeerReadStream } = internals
-  async function* read(peerId: PeerId, source: AsyncIterable<unknown>): AsyncIterable<unknown> {
-    try {
-      yield* source
-    } catch (error) {
-      if (internals.streamsInbound.get(peerId.toString())?.source === source) throw error
-    }
-  }
-  internals.pipePeerReadStream = (peerId, source) =>
-    pipePeerReadStream.call(internals, peerId, read(peerId, source))
 }
 
 /** gossipsub would forward a message to its whole mesh, although the author has flooded it already. */

@@ -41,7 +41,7 @@ const patched = new WeakSet<object>()
 /**
  * Patches all streams of one copy of `@libp2p/utils` to buffer only if data is already waiting.
  *
- * A frame passes through four streams on each side: its channel's, yamux, noise and TCP. In each, version 7.4.6
+ * A frame passes through four streams on each side: its channel's, yamux, noise and TCP. In each, version 7.4.9
  * buffers it, takes it out as a list of chunks, copies that list, and dispatches events that have no listener. Together
  * with the small-message path of noise-cipher.ts, the patch saves a measured 10 % of the CPU time of three nodes.
  */

@@ -7,7 +7,7 @@ type Clocked = ReturnType<AdaptiveTimeout['getTimeoutSignal']>
 const patched = new WeakSet<object>()
 
 /**
- * `@libp2p/utils` 7.4.6 measures with the wall clock. If that clock is set back, the moving average becomes NaN
+ * `@libp2p/utils` 7.4.9 measures with the wall clock. If that clock is set back, the moving average becomes NaN
  * permanently. The connection monitor then keeps closing every connection, and the DHT answers nothing. This patch
  * applies to all users of one copy of the package.
  */
