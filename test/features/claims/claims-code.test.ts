@@ -1,0 +1,30 @@
+// The hash that starts a background pass covers the helpers of an aggregate, and not the directory of a release.
+import { join } from 'node:path'
+import t from 'tap'
+import { gatherAggregates } from '../../../src/aggregates/loaded-aggregates.ts'
+import { codeOf } from '../../../src/features/claims/claims-code.ts'
+
+const account = `import { keyOf } from '../key-of.mjs'
+export default { type: 'account', emptyState: {}, handle: () => [], apply: state => state, claims: state => [keyOf(state)] }`
+
+const releaseWith = (rule: string) => ({
+  aggregates: { 'account.mjs': account },
+  'key-of.mjs': `export const keyOf = ({ email }) => ${rule}`,
+})
+
+t.test('an edit of a helper changes only the hash that earlier releases do not read', async t => {
+  const folder = t.testdir({
+    a: releaseWith('email'),
+    b: releaseWith('email'),
+    c: releaseWith('email.toLowerCase()'),
+  })
+  const hashes = []
+  for (const name of ['a', 'b', 'c']) {
+    const { bindings } = await gatherAggregates({ configDirectory: join(folder, name), aggregates: [] })
+    hashes.push(codeOf(bindings.get('account')))
+  }
+  const [first, moved, edited] = hashes
+  t.same(moved, first)
+  t.equal(edited.code, first.code)
+  t.not(edited.aggregateCode, first.aggregateCode)
+})
