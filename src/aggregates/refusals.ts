@@ -20,8 +20,8 @@ export interface Refusal {
   /** A domain rejection code, or an error code from docs/reference/errors.md. */
   readonly code: string
   /**
-   * The reason. For an aggregate with a `subject` it is a placeholder, because the text could not be erased with the
-   * person's data.
+   * The reason. If the command has used an aggregate with a `subject`, it is a placeholder, because the text could not be
+   * erased with the person's data.
    */
   readonly message: string
 }

@@ -37,6 +37,8 @@ export interface PartitionView {
   readonly quarantined?: QuarantinedAggregate | null
   /** Older releases omit this field. */
   readonly refusals?: readonly Refusal[]
+  /** Releases before 0.12.0 omit this field. */
+  readonly refusalsSince?: string
 }
 
 export interface ExplainerInit {
@@ -120,6 +122,12 @@ export function explanationOf(init: ExplanationInput): Explanation {
     name: nameOf(peerId),
     isChosen: chosen.has(peerId),
   }))
+  const refusals = views.flatMap(view => view.refusals ?? []).sort((a, b) => b.time.localeCompare(a.time))
+  const refusalsSince = views
+    .flatMap(view => (view.status === null ? [] : (view.refusalsSince ?? [])))
+    .concat(refusals[refusalsMax]?.time ?? [])
+    .sort()
+    .at(-1)
   return {
     aggregate,
     partition,
@@ -141,10 +149,8 @@ export function explanationOf(init: ExplanationInput): Explanation {
       oldest: leaderView?.pending.oldest ?? [],
       reads: leaderView?.pending.reads ?? 0,
     },
-    refusals: views
-      .flatMap(view => view.refusals ?? [])
-      .sort((a, b) => b.time.localeCompare(a.time))
-      .slice(0, refusalsMax),
+    refusals: refusals.slice(0, refusalsMax),
+    ...(refusalsSince !== undefined && { refusalsSince }),
     queries: views.flatMap(view =>
       view.queries.map(({ name, state: queryState, reason, positions }) => {
         const position = positions[String(partition)] ?? 0

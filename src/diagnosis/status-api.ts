@@ -1,12 +1,14 @@
 // Serves `status`, `stats`, `placement` and `explain` from the components of a running node.
 
 import type { AggregateHost } from '../aggregates/aggregate-host.ts'
+import type { GroupedTypes } from '../aggregates/grouped-types.ts'
 import type { Quarantine } from '../aggregates/quarantine.ts'
 import type { NodeApi } from '../api/node-api.ts'
 import type { ControllerLog } from '../cluster/controller/controller-log.ts'
 import type { AggregateKey } from '../core/aggregate/command.ts'
 import { checkAggregateKey } from '../core/aggregate/names.ts'
 import type { GroupStatus } from '../core/partitions/group-status.ts'
+import { groupOf } from '../core/partitions/partition-of.ts'
 import type { Mesh } from '../mesh/mesh.ts'
 import { packageVersion } from '../platform/version.ts'
 import type { PluginThreads } from '../plugin/sharing/plugin-threads.ts'
@@ -25,7 +27,8 @@ export type StatusNeeds = HealthNeeds & {
   readonly mesh: Pick<Mesh, 'addresses'>
   readonly engine: Pick<PartitionEngine, 'history'>
   readonly controller: Pick<ControllerLog, 'levelLeftMs'>
-  readonly host: Pick<AggregateHost, 'pendingOf' | 'refusalsOf'>
+  readonly host: Pick<AggregateHost, 'pendingOf' | 'refusalsOf' | 'refusals'>
+  readonly groupedTypes: Pick<GroupedTypes, 'groupingOf'>
   readonly quarantine: Pick<Quarantine, 'of'>
   readonly partitionOf: (aggregate: AggregateKey) => number
   readonly isLocal: (partition: number) => boolean
@@ -51,6 +54,7 @@ export function createStatusApi(needs: StatusNeeds): StatusApi {
       queries: needs.queries.status(),
       quarantined: aggregate === undefined ? null : (needs.quarantine.of(aggregate) ?? null),
       refusals: aggregate === undefined ? [] : host.refusalsOf(aggregate),
+      ...(aggregate !== undefined && { refusalsSince: host.refusals.since(aggregate) }),
     }),
     problemsOf: partition => problemsOf(health.localSources(), partition).map(({ text }) => text),
   })
@@ -99,7 +103,11 @@ export function createStatusApi(needs: StatusNeeds): StatusApi {
     async explain(type, id) {
       const aggregate = { type, id }
       checkAggregateKey(aggregate)
-      return await explainer.explain(aggregate, needs.partitionOf(aggregate))
+      const explanation = await explainer.explain(aggregate, needs.partitionOf(aggregate))
+      const grouping = needs.groupedTypes.groupingOf(type)
+      return grouping === false
+        ? explanation
+        : { ...explanation, group: grouping === true ? groupOf(id) : grouping }
     },
   }
 }

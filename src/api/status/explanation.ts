@@ -8,6 +8,8 @@ import type { Role } from '../../raft/raft.ts'
 /** The result of `explain`: which nodes hold an aggregate, and why. */
 export interface Explanation {
   readonly aggregate: AggregateKey
+  /** The group that determines the partition: its name, or the start of the id for `grouped: true`. Absent without a group. */
+  readonly group?: string
   /** @count */
   readonly partition: number
   /** The total number of partitions. @count */
@@ -46,6 +48,8 @@ export interface Explanation {
   }
   /** Recent refusals of its commands, newest first, as far as its current and former leaders remember. */
   readonly refusals: readonly Refusal[]
+  /** The replicas that responded have dropped no refusal since this time. Earlier ones may be missing. @format date-time */
+  readonly refusalsSince?: string
   /** Every query on every node that answered. */
   readonly queries: readonly {
     readonly peerId: string

@@ -20,8 +20,8 @@ Examples:
   # Reserve the unique values of all aggregates of the type "member"
   $ glyn-node claims member
 
-Run this after an import, and after you have deployed a changed \`claims\`
-function on all nodes. It reads the history of the type, and is safe to repeat.
+Run this after an import or a recovery. It reads the history of the type, and is
+safe to repeat. Duplicates also appear in \`status\`.
 See docs/build/unique-values.md.
 
 Exit code: 1 if two aggregates have the same value, or if the values of an

@@ -43,13 +43,15 @@ function formatExplanation(io: Io, explanation: Explanation): string {
   const paint = createPaint(io, io.stdout)
   const { aggregate, partition, partitions, leader, term, commitIndex, pending, queries, problems } =
     explanation
+  const { group, refusalsSince } = explanation
   const elected = explanation.changes.find(
     change => change.type === 'elected' && change.peerId === leader?.peerId && change.term === term,
   )
   const since = elected === undefined ? '' : `, since ${elected.time}`
   const lines = [
     paint('bold', aggregateName(aggregate)),
-    `partition  ${partition} of ${partitions}, by its hash`,
+    ...(group === undefined ? [] : [`group      ${showText(group)}`]),
+    `partition  ${partition} of ${partitions}, by ${group === undefined ? 'its hash' : 'the hash of its group'}`,
     leader === null
       ? `leader     ${paint('red', 'none')}, term ${term}`
       : `leader     ${paint('bold', leader.name)} ${leader.peerId}, term ${term}${since}`,
@@ -86,6 +88,12 @@ function formatExplanation(io: Io, explanation: Explanation): string {
         ['refused', 'command', 'code', 'reason'],
         refusals.map(({ time, command, code, message }) => [time, command, code, message]),
       ),
+    )
+  if (refusalsSince !== undefined)
+    parts.push(
+      refusals.length === 0
+        ? `No command was refused since ${refusalsSince}. The nodes may not remember earlier refusals.\n`
+        : `The nodes may not remember refusals from before ${refusalsSince}.\n`,
     )
   if (explanation.quarantined !== null) parts.push(formatQuarantined(io, explanation.quarantined))
   parts.push(
