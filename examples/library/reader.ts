@@ -4,11 +4,8 @@ import { z } from 'glyn-node/zod'
 export default defineAggregate({
   type: 'reader',
   emptyState: { email: '' },
-  frozenState: true,
   commands: { SetEmail: z.object({ email: z.email().toLowerCase() }), Leave: z.object({}) },
-  events: ['EmailSet', 'Left'],
-  eventSchemas: { EmailSet: z.object({ email: z.string() }), Left: z.object({}) },
-  typesFromSchemas: true,
+  events: { EmailSet: z.object({ email: z.string() }), Left: z.object({}) },
   handle: (_state, command) =>
     command.type === 'Leave' ? { type: 'Left', data: {} } : { type: 'EmailSet', data: command.data },
   apply: (_state, event) => (event.type === 'Left' ? { email: '' } : { email: event.data.email }),
