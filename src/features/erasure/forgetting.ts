@@ -64,7 +64,19 @@ function keepConfirmation(confirmed: Map<string, MemberMemory>, answer: MemberMe
 const isUnknownSubject = (known: readonly MemberMemory[]): boolean =>
   known.every(({ state, keys }) => state !== 'forgotten' && (keys ?? 0) === 0)
 
-const isByKey = (subject: string): boolean => subject.startsWith(keySubjectPrefix)
+const keyIdIn = (subject: string): string | undefined =>
+  subject.startsWith(keySubjectPrefix) ? subject.slice(keySubjectPrefix.length) : undefined
+
+/**
+ * Returns a subject's reference. An import knows a subject only by a key, as `glyn:key/<id>`. Such a name is literal if it
+ * has keys of its own, or if it names no key.
+ */
+export function resolveSubject(store: KeyStore, scope: string, subject: string): string {
+  const literal = referenceOf(scope, subject)
+  const id = keyIdIn(subject)
+  const key = id === undefined || store.keysOf(literal).length > 0 ? undefined : store.find(id)
+  return key === undefined || isSystemType(key.aggregate.type) ? literal : key.subject
+}
 
 const answerCount = (known: readonly MemberMemory[]): number =>
   known.filter(({ state }) => state !== 'unknown').length
@@ -118,16 +130,10 @@ export function createForgetting(
     }
   }
 
-  /** An import knows a subject only by one of its keys. */
-  async function referenceOfKey(subject: string): Promise<string> {
-    const id = subject.slice(keySubjectPrefix.length)
-    if (store.find(id) === undefined) await exchange.fetch(id)
-    const key = store.find(id)
-    if (key !== undefined && !isSystemType(key.aggregate.type)) return key.subject
-    throw new GlynError(
-      'ENTITY_NOT_FOUND',
-      `no member that answered has the key ${JSON.stringify(id)} of a subject. Check the id`,
-    )
+  async function resolve(subject: string): Promise<string> {
+    const id = keyIdIn(subject)
+    if (id !== undefined && store.find(id) === undefined) await exchange.fetch(id)
+    return resolveSubject(store, scope, subject)
   }
 
   const report = (subject: string, reference: string, found: readonly MemberMemory[]): KeysReport => ({
@@ -149,12 +155,12 @@ export function createForgetting(
   return {
     async status(subject, options) {
       checkName('subject', subject)
-      const reference = isByKey(subject) ? await referenceOfKey(subject) : referenceOf(scope, subject)
+      const reference = await resolve(subject)
       return report(subject, reference, await askAll(statusMethod, reference, options))
     },
     async forget(subject, { timeoutMs, force = false, signal }) {
       checkName('subject', subject)
-      const reference = isByKey(subject) ? await referenceOfKey(subject) : referenceOf(scope, subject)
+      const reference = await resolve(subject)
       const deadline = clock.now() + timeoutMs
       const leftMs = (): number => Math.max(1, deadline - clock.now())
       if (!force) {

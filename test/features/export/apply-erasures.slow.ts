@@ -65,9 +65,26 @@ t.test('the flag needs the permissions to delete and to forget', async t => {
   )
 })
 
-t.test('an unknown key is refused, even with force', t =>
-  t.rejects(next.forget('glyn:key/unknown', { force: true }), { code: 'ENTITY_NOT_FOUND' }),
-)
+t.test('a subject may have the name of a key', async t => {
+  await t.rejects(next.forget('glyn:key/unknown'), { code: 'ENTITY_NOT_FOUND' })
+  const note = { ...customer, subject: ({ data }) => data.by }
+  const node = await createNode({ topic: 'b', partitions: 1, dataDirectory: null, aggregates: [note] })
+  t.teardown(() => node.close())
+  const write = async (id, by) => {
+    await node.execute('customer', id, { type: 'Register', data: { by } })
+    return (await node.loadEvents('customer', id))[0]
+  }
+  const { key } = await write('a', 'ann')
+  for (const [id, by] of [
+    ['b', 'glyn:key/7'],
+    ['c', `glyn:key/${key}`],
+  ]) {
+    await write(id, by)
+    t.match(await node.forget(by), { complete: true })
+    t.match(await node.loadEvents('customer', id), { 0: { type: 'glyn.Forgotten' } })
+  }
+  t.match(await node.loadEvents('customer', 'a'), [{ data: { by: 'ann' } }])
+})
 
 t.test('the export of a stopped node names the first erased event too', async t => {
   await old.close()
