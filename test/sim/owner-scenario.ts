@@ -13,6 +13,7 @@ const backlogLimits = {
   shareRows: { instance: 3, tenant: 4 },
   queuedInputs: 4,
   unmarkedRows: { handled: 3, repeatable: 5 },
+  markRecords: 4,
   nodeTailRows: 100_000,
 }
 const keys = { process: 'process/work/in', handler: 'handler/carrier', activity: 'handler/biller' }

@@ -3,6 +3,7 @@ import { access, readFile, writeFile } from 'node:fs/promises'
 import { dirname, join, relative, resolve } from 'node:path'
 import { Command } from 'commander'
 import { GlynError } from '../../core/errors.ts'
+import { quoted } from '../../core/text/quoted.ts'
 import { makeDirectory } from '../../platform/make-directory.ts'
 import { writeNewFile } from '../../platform/write-new-file.ts'
 import { agentsFileName, writeAgentsGuide } from '../init/agents-guide.ts'
@@ -11,7 +12,6 @@ import { ignoresData, isNewProject, listAdditions, writeProjectFiles } from '../
 import { type WebTemplate, webTemplate } from '../init/web-template.ts'
 import { type CommandContext, createPaint, writeData, writeJson, writeLine } from '../io.ts'
 import { asCalled } from '../output/as-called.ts'
-import { quoted } from '../output/quoted.ts'
 
 const examples = `
 Examples:

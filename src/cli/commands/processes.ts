@@ -1,7 +1,7 @@
 // `processes` shows the status of process managers, pauses them, and manages their instances and refused commands.
 
 import { Command } from 'commander'
-import { describeState } from '../../api/readers/describe-calls.ts'
+import { describeState, describeWork } from '../../api/readers/describe-calls.ts'
 import { GlynError } from '../../core/errors.ts'
 import { parseDuration } from '../arguments/parse-arguments.ts'
 import { type CommandContext, type Io, write, writeJson } from '../io.ts'
@@ -112,6 +112,7 @@ function formatProcesses(io: Io, list: ReactionList, counts: ReadonlyMap<string,
   ])
   const lines = [
     ...list.notes,
+    ...list.rows.flatMap(each => describeWork(each, Date.now()).map(line => `${each.name}: ${line}`)),
     ...[...counts].map(([name, counted]) => `${name}: ${asCalled(io, describeInstances(name, counted))}`),
   ]
   return `${formatTable(io, head, rows)}${lines.length === 0 ? '' : `\n${formatLines(lines)}`}`

@@ -7,6 +7,7 @@ import { Command } from 'commander'
 import type { AggregateKey } from '../../core/aggregate/command.ts'
 import { GlynError, hasCode } from '../../core/errors.ts'
 import { counted } from '../../core/text/counted.ts'
+import { quoted } from '../../core/text/quoted.ts'
 import { KeyAudit, type KeyAuditReport } from '../../features/archive/keys/key-audit.ts'
 import { type OtherClusterReport, openOtherRemovals } from '../../features/archive/restore/other-removals.ts'
 import type { ArchivedPoint } from '../../features/archive/restore/read-archive.ts'
@@ -27,7 +28,6 @@ import { createReadProgress, type ReadProgress } from '../history/read-progress.
 import { describeDeletions, describeTime, headerWarnings, lossWarnings } from '../history/restore-report.ts'
 import { type CommandContext, createPaint, type Io, writeJson, writeLine } from '../io.ts'
 import { asCalled } from '../output/as-called.ts'
-import { quoted } from '../output/quoted.ts'
 import { createStderrLog } from '../output/stderr-log.ts'
 
 const examples = `

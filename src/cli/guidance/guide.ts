@@ -1,10 +1,10 @@
 // Finds what to print after the error of a wrong or incomplete call: the corrected call, the names to choose from, or the usage.
 import { type Command, CommanderError } from 'commander'
 import { GlynError, hasCode } from '../../core/errors.ts'
+import { quoted } from '../../core/text/quoted.ts'
 import { withoutSecrets } from '../../core/text/without-secrets.ts'
 import { createPaint, type Io } from '../io.ts'
 import { asCalled } from '../output/as-called.ts'
-import { quoted } from '../output/quoted.ts'
 import { showText } from '../output/show-value.ts'
 import { type Lesson, teachApplicationCall } from './application-calls.ts'
 import { correctData } from './correct-data.ts'

@@ -2,8 +2,8 @@
 // PATH.
 import { existsSync, realpathSync } from 'node:fs'
 import { delimiter, dirname, join } from 'node:path'
+import { quoted } from '../../core/text/quoted.ts'
 import type { Io } from '../io.ts'
-import { quoted } from './quoted.ts'
 
 /** The commands import this file, so it cannot import their list. A test compares the two. */
 const commands =

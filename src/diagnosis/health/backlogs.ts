@@ -3,6 +3,7 @@ import { describeKind, describeWait } from '../../api/readers/describe-calls.ts'
 import { describeReaderLag, secondsBehindMax } from '../../api/readers/reader-health.ts'
 import type { Finding } from '../../api/status/health-check.ts'
 import { counted } from '../../core/text/counted.ts'
+import { quoted } from '../../core/text/quoted.ts'
 import { remedyOr } from '../../machine/machine-faults.ts'
 import { parkedCommand } from '../../readers/dead-letters/parked-command.ts'
 import type { ReactionStatus } from '../../readers/reaction-host/reaction-status.ts'
@@ -53,8 +54,8 @@ function describeOthers({ kind }: ReactionStatus, backlog: Backlog): string {
     return backlog.kind === 'aggregate' && kind === 'process'
       ? 'its instance is unknown, so all timers wait'
       : `other ${backlog.kind}s continue`
-  const all = kind === 'process' ? 'all instances wait' : 'all later events of its partition wait'
-  return `${all}, because too many events are unfinished`
+  const instances = kind === 'process' ? '. In the causal order, all instances wait' : ''
+  return `all later events of its partition wait, because too many events are unfinished${instances}`
 }
 
 function describeRepair(
@@ -64,7 +65,7 @@ function describeRepair(
 ): string {
   const list = parkedCommand(kind, name)
   if (waitsFor === 'parked-event')
-    return `fix the cause and run glyn-node processes retry ${name} ${id}, or skip the event with glyn-node processes drop ${name} ${id}; ${list} shows the reason`
+    return `fix the cause and run glyn-node processes retry ${name} ${quoted(id)}, or skip the event with glyn-node processes drop ${name} ${quoted(id)}; ${list} shows the reason`
   if (kind === 'process') return `${remedyOr(fault, 'fix the cause')}; it is retried automatically`
   return `fix what it calls, and it continues automatically; ${list} shows the events that keep failing`
 }

@@ -65,7 +65,8 @@ export function findCallProblem(reaction: ReactionStatus): Finding | undefined {
       tone: 'harmless-note',
     }
   const backlog = findBacklog(reaction)
-  if (backlog !== undefined || calls === undefined || state !== 'retrying') return backlog
+  const isProblem = backlog !== undefined && backlog.tone !== 'harmless-note'
+  if (isProblem || calls === undefined || state !== 'retrying') return backlog
   return {
     id,
     what: `${who} is retrying failed events; only later events of the same aggregates wait`,

@@ -1,5 +1,7 @@
 // Finds the blockers in the members' reports: queries, running copies and archives. A member that did not answer blocks, too.
+
 import type { EventFilter } from '../../core/events/event-filter.ts'
+import { quoted } from '../../core/text/quoted.ts'
 import { isSameAggregateKey } from '../../readers/dead-letters/parked-events.ts'
 import { type LastEvent, readsType } from '../../readers/reader.ts'
 import { type Blocker, groupByText, type NodeReason, type Purpose, type Reason } from './blocker.ts'
@@ -72,7 +74,7 @@ function reasonsOfQuery(
   if (!parked.some(one => isSameAggregateKey(one, aggregate))) return []
   return [
     {
-      text: `query ${name} has parked events of this aggregate: glyn-node queries retry ${name} ${aggregate.id}, or drop`,
+      text: `query ${name} has parked events of this aggregate: glyn-node queries retry ${name} ${quoted(aggregate.id)}, or drop`,
     },
   ]
 }

@@ -18,6 +18,7 @@ import {
 } from '../../core/aggregate/system-types.ts'
 import type { StoredEvent } from '../../core/events/record.ts'
 import { currentTypes, upcastEvent } from '../../core/events/upcast.ts'
+import { quoted } from '../../core/text/quoted.ts'
 import { keyOf } from '../../readers/dead-letters/parked-events.ts'
 import type { InstanceState } from '../../readers/process/process-aggregate.ts'
 import type { Reactions } from '../../readers/reaction-host/reactions.ts'
@@ -215,7 +216,7 @@ export const reportFormerEnds =
         { fromSequence: sequence - 1, limit: 1 },
       )
       if (before === undefined || before.sequence >= sequence) continue
-      const text = `it has ended and accepts no commands, but its type no longer declares ends. Declare it again, or run glyn-node delete ${type} ${id}`
+      const text = `it has ended and accepts no commands, but its type no longer declares ends. Declare it again, or run glyn-node delete ${type} ${quoted(id)}`
       blocked.push({ event, by: [{ text, nodes: [blockerFinder.ownName()] }] })
     }
     return blocked

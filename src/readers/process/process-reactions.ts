@@ -65,6 +65,7 @@ import { trackTimers } from './track-timers.ts'
 const lanesMax = 32
 /** How often an event checks whether the queue of its instance has room again. */
 const fullQueueMs = 1000
+const foundQueueFull = new WeakSet<object>()
 
 export function processReactions(
   /** `process` carries the original name. `name` is the current one, if it differs. */
@@ -295,8 +296,12 @@ async function deliver(
   sentAhead.delete(row)
   const outcome = await sent.catch((error: unknown) => {
     // The event has not reached the code, so it uses up no attempt.
-    if (isQueueFull(error))
-      throw new Postponed(error.message, { delayMs: fullQueueMs, waitsFor: 'parked-event' })
+    if (isQueueFull(error)) {
+      // A queue that is being worked off has space at the next attempt.
+      const waitsFor = foundQueueFull.has(row) ? 'parked-event' : 'earlier-event'
+      foundQueueFull.add(row)
+      throw new Postponed(error.message, { delayMs: fullQueueMs, waitsFor })
+    }
     // Further attempts at an endless loop could reach other leaders, and stall those too.
     const attempts = wasStopped(error) ? Number.POSITIVE_INFINITY : attempt
     const isOver = isParkRequested === true || hasExhaustedAttempts(process, attempts)

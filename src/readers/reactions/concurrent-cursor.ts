@@ -116,9 +116,12 @@ export function createConcurrentCursor(init: ConcurrentCursorInit): Cursor {
 
   function take(rows: readonly StoredEvent[]): void {
     const wanted = rows.filter(row => laneOf(init, row) !== null)
-    const taken = wanted.flatMap(row =>
-      window.leave(row, tenantOf(row.aggregateId)) ? [] : (lanes.add(row) ?? []),
-    )
+    const taken = wanted.flatMap(row => {
+      if (window.leave(row, tenantOf(row.aggregateId))) return []
+      const lane = lanes.add(row)
+      if (lane === undefined) window.handOver(row)
+      return lane ?? []
+    })
     window.countPassed(rows.length - taken.length)
     for (const lane of taken) runner.start(lane)
     progress.report()

@@ -27,7 +27,10 @@ export interface PageProgress {
 }
 
 /** Why a lane backs off, if a further attempt is not what it waits for. */
-export type Blocker = Extract<WaitReason, 'refused-list' | 'level' | 'version' | 'giving-up' | 'parked-event'>
+export type Blocker = Extract<
+  WaitReason,
+  'refused-list' | 'level' | 'version' | 'giving-up' | 'earlier-event' | 'parked-event'
+>
 
 /** The attempts at the lane's first event. */
 export interface Attempts {

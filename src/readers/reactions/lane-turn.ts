@@ -86,7 +86,7 @@ export class Halted extends Error {}
 export class Postponed extends Error {
   /** Replaces the backoff. Such a wait is planned, so it is not reported as an error. */
   readonly delayMs: number | undefined
-  readonly waitsFor: 'refused-list' | 'giving-up' | 'parked-event' | undefined
+  readonly waitsFor: 'refused-list' | 'giving-up' | 'earlier-event' | 'parked-event' | undefined
 
   constructor(message: string, { delayMs, waitsFor }: Partial<Pick<Postponed, 'delayMs' | 'waitsFor'>> = {}) {
     super(message)

@@ -43,6 +43,8 @@ export interface Missed {
   readonly notes: Readonly<Record<string, number>>
   /** The keys of surplus readings, which must not be written again. */
   readonly outdated: ReadonlySet<string>
+  /** The index after which the current filter applies to all entries. */
+  readonly filterFrom: number
   /** Undefined if nothing was missed or no backfill is requested. */
   readonly fill: BackfillRange | undefined
 }
@@ -69,13 +71,14 @@ export const isStartUnrecorded = (positions: CheckpointPositions, reaction: stri
 
 /**
  * Everything up to `position` was read, or is skipped by a reaction that starts there. `began` is the start of a
- * reaction that has a checkpoint but no recorded filter.
+ * reaction that has a checkpoint but no recorded filter. `marked` is the last entry that was finished beyond the position.
  */
 export function findMissed({
   reaction,
   reads,
   positions,
   position,
+  marked = 0,
   began = 0,
   renamed,
 }: {
@@ -83,6 +86,7 @@ export function findMissed({
   readonly reads: Reads
   readonly positions: CheckpointPositions
   readonly position: number
+  readonly marked?: number
   readonly began?: number
   readonly renamed: RenamedTypes
 }): Missed {
@@ -105,7 +109,11 @@ export function findMissed({
   }
   const latest = readings.at(-1)
   if (latest === undefined || !isSameFilter(latest.filter, filter)) {
-    const from = isKnown && readings.length === 0 ? began : position
+    // A backlog may have held the position for months. What was finished since is the past, unless a backfill asks for it.
+    const isBackfilled =
+      backfill === true || backfill.some(type => !latest?.filter.eventTypes?.includes(type))
+    const now = latest === undefined || isBackfilled ? position : Math.max(position, marked)
+    const from = isKnown && readings.length === 0 ? began : now
     readings.push({ number: (latest?.number ?? 0) + 1, from, filter })
   }
   const outdated = new Set<string>()
@@ -116,7 +124,7 @@ export function findMissed({
   const notes = Object.fromEntries(added.map(one => [readingKey(reaction, one), one.from]))
 
   const fill = backfill === true || backfill.length > 0 ? findFill(backfill) : undefined
-  return { notes, outdated, fill }
+  return { notes, outdated, filterFrom: readings.at(-1)?.from ?? 0, fill }
 
   function findFill(wanted: Backfill): BackfillRange | undefined {
     const key = formatCheckpointKey({ type: 'backfill', reaction, backfill: wanted })

@@ -3,7 +3,7 @@ import { Alarm } from '../../time/alarm.ts'
 import { linkSignal } from '../../time/linked-signal.ts'
 import { nextTurn } from '../../time/waiting.ts'
 import { createParkedEvents } from '../dead-letters/parked-events.ts'
-import { loadMarks } from './backlogs/known-marks.ts'
+import { KnownMarks, loadMarks, markedThrough } from './backlogs/known-marks.ts'
 import { firstPosition } from './checkpoint-aggregate.ts'
 import { type CheckpointPositions, readerOfKey, standInsOf } from './checkpoint-keys.ts'
 import type { Checkpointer } from './checkpointer.ts'
@@ -155,9 +155,13 @@ export function createPartitionCursors(init: PartitionCursorsInit): PartitionCur
     const handler = by.names?.kind === 'handler' ? by.names.stored : undefined
     const isRestored =
       reaction.isActivity === true && handler !== undefined && pauses.applyRestore(handler, stored)
-    const missed = await missedBy(init, reaction, positions, checkpoint)
+    const marks = await loadMarks(init, key, positions)
+    const marked = markedThrough(marks)
+    const missed = await missedBy(init, reaction, positions, { position: checkpoint, marked })
     const scope = { filter: reaction.filter(), backfill: missed?.fill?.key }
-    const known = await loadMarks(init, { ...scope, reaction: key, positions, checkpoint })
+    const filterFrom = missed?.filterFrom ?? 0
+    const known =
+      marks && new KnownMarks(marks, { ...scope, checkpoint, filterFrom, renamed: environment.renamed })
     if (isEnding()) return
     const isCurrent = (): boolean => cursors.get(key) === routed
     const writer = { environment, reaction, partition, term, checkpointer, signal: signalOf(key), isCurrent }
@@ -281,7 +285,7 @@ async function missedBy(
   { environment, partition, firstIndex }: PartitionCursorsInit,
   { key, reads, startFrom }: Reaction,
   positions: CheckpointPositions,
-  checkpoint: number,
+  progress: { readonly position: number; readonly marked: number },
 ): Promise<Missed | undefined> {
   if (reads === undefined) return undefined
   const { store, clock } = environment
@@ -292,7 +296,7 @@ async function missedBy(
     reaction: key,
     reads,
     positions,
-    position: checkpoint,
+    ...progress,
     began,
     renamed: environment.renamed,
   })

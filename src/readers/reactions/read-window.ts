@@ -139,7 +139,7 @@ export class ReadWindow {
     return this.oldest?.timeMs ?? null
   }
 
-  /** While it is true, only an owner without rows gets more. */
+  /** While it is true, only an owner with little in memory gets more. */
   get #isCrowded(): boolean {
     return (
       this.#open.size >= 2 * (this.#parts.shares?.windowRows ?? openRowsMax) ||
@@ -270,6 +270,11 @@ export class ReadWindow {
     this.#count(row, owner, -1)
     if (owner !== undefined) this.#parts.shares?.remove(row, owner)
     this.#parts.onFinished?.(row.index)
+  }
+
+  /** Notes a row that a deferred lane will read from the log. A mark keeps the next leader from reading it as new. */
+  handOver({ index }: StoredEvent): void {
+    this.#parts.onFinished?.(index)
   }
 
   countPassed(rows = 1): void {

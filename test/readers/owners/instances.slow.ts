@@ -93,6 +93,24 @@ for (const partitions of [1, 32]) {
   )
 }
 
+t.test('status quotes the id of a parked instance, and calls nothing parked while its queue empties', t =>
+  onVirtualTime(t, async world => {
+    const { node } = await start(world, 1, {}, withLimits({ queuedInputs: 20 }))
+    await emit(node, 'my job', 'Poison')
+    await emit(node, 'my job', 'Done', 600)
+    await world.advance(12_000)
+    t.match(await problemsOf(node), /processes drop work 'my job';/)
+    await node.processes.dropRefused('work', { all: true })
+    await world.advance(1100)
+    const seen = new Set()
+    while ((await countsOf(node, ['my job']))[0] < 600) {
+      for (const { waitsFor } of (await node.processes.list())[0].backlogs ?? []) seen.add(waitsFor)
+      await world.advance(100)
+    }
+    t.notOk(seen.has('parked-event'), `it has waited for ${[...seen]}`)
+  }),
+)
+
 for (const partitions of [1, 4])
   t.test(`a stuck and a busy instance keep their order across failovers, with ${partitions} partitions`, t =>
     onVirtualTime(t, async world => {
@@ -150,7 +168,7 @@ t.test('status says that all instances wait if stuck ones fill the window', t =>
     t.same(await countsOf(node, healthy), [0])
     t.match(
       await problemsOf(node),
-      /instance stuck-0 is failing on event job\/stuck-0\/1; all instances wait/,
+      /instance stuck-0 is failing on event job\/stuck-0\/1; all later events .* all instances wait/,
     )
     code.isBroken = false
     await untilCount(world, node, 'healthy-19', 1)

@@ -8,7 +8,7 @@ import { entryOf, scriptedCursor } from '../reactions/scripted-cursor.ts'
 
 function knownMarks(runs, written = {}, reading = {}) {
   const records = [...toRecords({ filter: {}, ...written }, runs)].map((record, at) => [at + 1, record])
-  return new KnownMarks(records, { filter: {}, checkpoint: 0, renamed: new Map(), ...reading })
+  return new KnownMarks(records, { filter: {}, checkpoint: 0, filterFrom: 0, renamed: new Map(), ...reading })
 }
 
 /** The cursor honours these marks. It is below the level at which it would write any. */

@@ -1,6 +1,8 @@
 // Tenants take turns in activities and concurrent handlers, and a failover does not repeat what has overtaken a backlog.
 import t from 'tap'
 import { defineActivity, defineHandler } from '../../../src/index.ts'
+import { doneKey } from '../../../src/readers/reactions/backlogs/done-records.ts'
+import { checkpointPartKey } from '../../../src/readers/reactions/checkpoint-aggregate.ts'
 import { atLevel, leaderOf, required, startCluster, startMember } from '../../support/steering.ts'
 import { onVirtualTime } from '../../support/virtual-cluster.ts'
 import { aggregates, emit, emitAll, named, problemsOf, withLimits } from './jobs.ts'
@@ -161,10 +163,110 @@ t.test('a handler that loses its concurrency still honours the marks', t =>
   }),
 )
 
-t.test('marks hold only for the events of their filter', t =>
+const onlyDone = { filter: { aggregateTypes: ['job'], eventTypes: ['Done'] } }
+
+t.test('a widened filter does not reach back to a backlog, and a later backfill does', t =>
   onVirtualTime(t, async world => {
-    await stopWithMarks(world, { filter: { aggregateTypes: ['job'], eventTypes: ['Done'] } })
-    t.same((await restart(world)).repeated, ['small/o 1'])
+    await stopWithMarks(world, onlyDone)
+    t.same((await restart(world)).repeated, [])
+    await world.stop('a')
+    const { calls, options } = createCarrier(defineHandler, { backfill: ['Viewed'] })
+    await startMember(world, 'a', options, small)
+    await world.advance(3000)
+    t.same(calls, ['small/o 1'])
+  }),
+)
+
+t.test('a filter that is widened with a backfill gets the new events among the marks once', t =>
+  onVirtualTime(t, async world => {
+    await stopWithMarks(world, onlyDone)
+    t.same((await restart(world, { backfill: ['Viewed'] })).repeated, ['small/o 1'])
+    await world.stop('a')
+    const { calls, options } = createCarrier(defineHandler, { backfill: ['Viewed'] })
+    await startMember(world, 'a', options, small)
+    await world.advance(3000)
+    t.same(calls, [])
+  }),
+)
+
+t.test('the calls of a deferred lane are marked too', t =>
+  onVirtualTime(t, async world => {
+    let callMs = 40_000
+    const fields = { startFrom: 'beginning', timeoutMs: 600_000 }
+    const { calls, options } = createCarrier(defineHandler, fields, () => callMs && world.advance(callMs))
+    const node = await startMember(world, 'a', { ...options, partitions: 1 }, small)
+    await emit(node, 'small/o')
+    await world.advance(12_000)
+    await emitAll(node, named(600, 'broken/o'))
+    await world.advance(20_000)
+    await emit(node, 'small/o', 'Done', 500)
+    callMs = 0
+    await untilCalled(world, calls, 'small/o 501')
+    await world.advance(16_000)
+    world.kill('a')
+    t.same((await restart(world)).repeated, [])
+  }),
+)
+
+const range = { partition: 1, fromSequence: 1, throughIndex: Number.MAX_SAFE_INTEGER, limit: 1000 }
+const rowsOf = (node, key) => node.store.readAggregate(key, range)
+const recordsOf = async node => (await rowsOf(node, doneKey('handler/carrier', 1))).length
+
+t.test('a summary replaces many records of marks', t =>
+  onVirtualTime(t, async world => {
+    const { options } = createCarrier(defineHandler, { startFrom: 'beginning' })
+    const limits = withLimits({ shareRows: { instance: 100, tenant: 50 }, markRecords: 3 })
+    const node = await startMember(world, 'a', { ...options, partitions: 1 }, limits)
+    await emitAll(node, named(600, 'broken/o'))
+    for (const id of named(10, 'small/o')) {
+      await emit(node, id, 'Done', 200)
+      await world.advance(1000)
+    }
+    await world.stop('a')
+    const idle = await startMember(world, 'a', { aggregates })
+    const changes = (await rowsOf(idle, checkpointPartKey(1, 1))).map(({ data }) => JSON.parse(data))
+    const positions = Object.assign({}, ...changes.map(change => change.positions))
+    t.ok((await recordsOf(idle)) >= 10)
+    t.ok((await recordsOf(idle)) - positions['done/handler/carrier'] <= 4)
+    await world.stop('a')
+    t.same((await restart(world)).repeated, [])
+  }),
+)
+
+t.test('calls that overtake each other briefly write no marks', t =>
+  onVirtualTime(t, async world => {
+    const { options } = createCarrier(defineHandler, {}, id => world.advance(id.endsWith('0') ? 6000 : 100))
+    const node = await startMember(world, 'a', { ...options, partitions: 1 })
+    for (const id of named(120, 'o')) {
+      await emit(node, id)
+      await world.advance(500)
+    }
+    t.equal(await recordsOf(node), 0)
+  }),
+)
+
+t.test('in a window full of large events, a failing aggregate does not stop its tenant', t =>
+  onVirtualTime(t, async world => {
+    const { calls, options } = createCarrier(defineHandler)
+    const node = await startMember(world, 'a', { ...options, partitions: 1 })
+    await Promise.all(named(800, 'broken/o').map(id => emit(node, id, 'Done', 1, { text: 'x'.repeat(8000) })))
+    await world.advance(20_000)
+    await emit(node, 'small/broken')
+    await emitAll(node, named(100, 'small/o'))
+    await world.advance(3000)
+    t.equal(calls.length, 100)
+  }),
+)
+
+t.test('a tenant with all slots does not hide a failing aggregate from status', t =>
+  onVirtualTime(t, async world => {
+    const { options } = createCarrier(defineHandler, { concurrency: 1 }, () => world.advance(700))
+    const node = await startMember(world, 'a', { ...options, partitions: 1 })
+    await emit(node, 'acme/broken')
+    await world.advance(120_000)
+    await emitAll(node, [...named(10, 'a/o'), ...named(10, 'b/o')])
+    await world.advance(7000)
+    t.match(await problemsOf(node), /carrier is retrying failed events/)
   }),
 )
 

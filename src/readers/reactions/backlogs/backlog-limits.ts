@@ -9,6 +9,8 @@ export interface BacklogLimits {
   readonly queuedInputs: number
   /** Marks are written after this many rows have finished beyond the position. See `isRepeatable` of a reaction. */
   readonly unmarkedRows: { readonly handled: number; readonly repeatable: number }
+  /** After this many further records, a cursor repeats all its marks, so that the next leader loads fewer records. */
+  readonly markRecords: number
   /** A cursor that has a tail reads no further while the tails of its node hold this many rows. */
   readonly nodeTailRows: number
 }
@@ -18,6 +20,7 @@ export const backlogLimits: BacklogLimits = {
   shareRows: { instance: 100, tenant: 1000 },
   queuedInputs: 1000,
   unmarkedRows: { handled: 200, repeatable: 1000 },
+  markRecords: 1000,
   nodeTailRows: 4_000_000,
 }
 

@@ -62,6 +62,9 @@ export function* toRecords(
   }
 }
 
+/** Returns the last index that a record names. */
+export const throughOf = ({ runs }: DoneRecord): number => runs.reduce((sum, distance) => sum + distance, 0)
+
 export function runsOf({ runs }: DoneRecord): readonly Run[] {
   const found: Run[] = []
   for (let at = 0, end = 0; at < runs.length; at += 2) {

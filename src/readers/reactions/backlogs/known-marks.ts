@@ -5,7 +5,15 @@ import { nextTurn } from '../../../time/waiting.ts'
 import { type CheckpointPositions, isSameFilter } from '../checkpoint-keys.ts'
 import { type CheckpointWriterInit, retryCheckpoint } from '../checkpoint-writer.ts'
 import type { ReactionEnvironment } from '../reaction.ts'
-import { type DoneRecord, doneKey, type MarkScope, markedType, marksKey, runsOf } from './done-records.ts'
+import {
+  type DoneRecord,
+  doneKey,
+  type MarkScope,
+  markedType,
+  marksKey,
+  runsOf,
+  throughOf,
+} from './done-records.ts'
 import { IndexRuns, type Run } from './index-runs.ts'
 
 const pageRecords = 5
@@ -15,6 +23,8 @@ export interface LiveRecord {
   readonly sequence: number
   readonly through: number
 }
+
+export type StoredMarks = readonly (readonly [sequence: number, record: DoneRecord])[]
 
 interface Marked {
   readonly filter: EventFilter
@@ -29,11 +39,17 @@ export class KnownMarks {
   /** The marks that were written under other filters. */
   readonly #others: readonly Marked[]
   readonly #renamed: RenamedTypes
+  readonly #isPast: (index: number) => boolean
 
   /** `checkpoint` is the reaction's stored position. A cursor reads up to there only for a backfill. */
   constructor(
-    stored: readonly (readonly [sequence: number, record: DoneRecord])[],
-    init: MarkScope & { readonly checkpoint: number; readonly renamed: RenamedTypes },
+    stored: StoredMarks,
+    init: MarkScope & {
+      readonly checkpoint: number
+      /** Up to this index, an entry that was marked under an earlier filter has no wanted events left. */
+      readonly filterFrom: number
+      readonly renamed: RenamedTypes
+    },
   ) {
     const records = stored.map(([sequence, record]) => ({ ...record, sequence, runs: runsOf(record) }))
     const applying = ({ runs, backfill }: (typeof records)[number]): readonly Run[] => {
@@ -52,11 +68,12 @@ export class KnownMarks {
       name === null ? [] : { filter: some[0]?.filter ?? {}, runs: new IndexRuns(some.flatMap(applying)) },
     )
     this.#renamed = init.renamed
+    this.#isPast = index => index > init.checkpoint && index <= init.filterFrom
   }
 
   isDone(row: StoredEvent): boolean {
     const covers = ({ filter, runs }: Marked): boolean =>
-      runs.has(row.index) && passesSinceRenamed(filter, row, this.#renamed)
+      runs.has(row.index) && (this.#isPast(row.index) || passesSinceRenamed(filter, row, this.#renamed))
     return this.#own.has(row.index) || this.#others.some(covers)
   }
 
@@ -69,20 +86,18 @@ export class KnownMarks {
 /** Returns undefined if the checkpoint names no marks, or the leadership has ended. It reads nothing then. */
 export async function loadMarks(
   init: Omit<CheckpointWriterInit, 'term' | 'known'>,
-  wanted: MarkScope & {
-    readonly reaction: string
-    readonly positions: CheckpointPositions
-    readonly checkpoint: number
-  },
-): Promise<KnownMarks | undefined> {
+  reaction: string,
+  positions: CheckpointPositions,
+): Promise<StoredMarks | undefined> {
   const { environment, partition } = init
-  const { reaction, positions } = wanted
   const after = positions[marksKey(reaction)]
   if (after === undefined) return undefined
   const read = () => readDoneRecords(environment, { reaction, partition, after })
-  const stored = await retryCheckpoint(init, read, 'read')
-  return stored && new KnownMarks(stored, { ...wanted, renamed: environment.renamed })
+  return await retryCheckpoint(init, read, 'read')
 }
+
+export const markedThrough = (stored: StoredMarks = []): number =>
+  stored.reduce((last, [, record]) => Math.max(last, throughOf(record)), 0)
 
 /** Returns the records after a sequence. Throws like any call to a leader. */
 async function readDoneRecords(
@@ -92,7 +107,7 @@ async function readDoneRecords(
     partition,
     after,
   }: { readonly reaction: string; readonly partition: number; readonly after: number },
-): Promise<readonly (readonly [sequence: number, record: DoneRecord])[]> {
+): Promise<StoredMarks> {
   const key = doneKey(reaction, partition)
   // No record may be missed, even during a restore point. The lanes on the list would end before their marked events.
   const { sequence: last } = await environment.load(partition, key)

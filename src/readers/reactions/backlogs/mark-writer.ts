@@ -6,7 +6,7 @@ import { retryCheckpoint } from '../checkpoint-writer.ts'
 import type { Checkpointer } from '../checkpointer.ts'
 import type { Reaction, ReactionEnvironment } from '../reaction.ts'
 import type { ReadWindow } from '../read-window.ts'
-import { doneKey, type MarkScope, marksKey, toRecords } from './done-records.ts'
+import { doneKey, type MarkScope, marksKey, throughOf, toRecords } from './done-records.ts'
 import { IndexRuns, type Run } from './index-runs.ts'
 import type { LiveRecord } from './known-marks.ts'
 
@@ -36,6 +36,10 @@ export class MarkWriter {
   #finished: number[] = []
   /** Each entry up to here is marked, is in `#finished`, or is unfinished. */
   #markedIndex = 0
+  /** How far the cursor had read when the alarm was set. */
+  #alarmIndex: number | undefined
+  /** The number of records that the last summary took. */
+  #summaryRecords = 0
   #writing: Promise<void> | undefined
   #isStopped = false
 
@@ -45,7 +49,12 @@ export class MarkWriter {
     this.#window = window
     this.#records = init.records && [...init.records]
     this.#rowsMax = backlogs.limits.unmarkedRows[init.reaction.isRepeatable ? 'repeatable' : 'handled']
-    this.#alarm = new Alarm(clock, () => void this.flush())
+    this.#alarm = new Alarm(clock, () => {
+      const isHeld = window.position < (this.#alarmIndex ?? 0)
+      this.#alarmIndex = undefined
+      if (isHeld) void this.flush()
+      else this.review()
+    })
   }
 
   /** Older leaders would ignore marks. A shared store may be used by older clusters, whatever the level. */
@@ -73,7 +82,10 @@ export class MarkWriter {
     }
     if (position === this.#window.readIndex) this.#finished.length = 0
     if (this.#finished.length === 0 || this.#writing !== undefined) return
-    if (reaction.isRepeatable !== true && !this.#isStopped) this.#alarm.within(unmarkedMsMax)
+    if (reaction.isRepeatable !== true && !this.#isStopped) {
+      this.#alarmIndex ??= this.#window.readIndex
+      this.#alarm.within(unmarkedMsMax)
+    }
     if (this.#finished.length < this.#rowsMax) return
     this.#finished = this.#finished.filter(index => index > position)
     if (this.#finished.length >= this.#rowsMax) this.#write()
@@ -92,13 +104,23 @@ export class MarkWriter {
   }
 
   #write(): void {
+    const isSummary = this.#isSummaryDue()
+    if (isSummary) this.#markedIndex = 0
     const runs = this.#init.isCurrent() && !this.#init.signal.aborted ? this.#takeRuns() : []
     this.#alarm.cancel()
+    this.#alarmIndex = undefined
     if (runs.length === 0) return
-    this.#writing = this.#append(runs).then(() => {
+    this.#writing = this.#append(runs, isSummary).then(() => {
       this.#writing = undefined
       if (!this.#init.signal.aborted) this.review()
     })
+  }
+
+  /** A summary repeats all marks, and replaces the earlier records. The cursor must have read as far as they reach. */
+  #isSummaryDue(): boolean {
+    const records = this.#records ?? []
+    const isMany = records.length >= this.#summaryRecords + this.#init.environment.backlogs.limits.markRecords
+    return isMany && records.every(({ through }) => through <= this.#window.readIndex)
   }
 
   #takeRuns(): readonly Run[] {
@@ -117,7 +139,7 @@ export class MarkWriter {
     return new IndexRuns(runs).all
   }
 
-  async #append(runs: readonly Run[]): Promise<void> {
+  async #append(runs: readonly Run[], isSummary: boolean): Promise<void> {
     const { environment, reaction, partition, term, checkpointer } = this.#init
     const aggregate = doneKey(reaction.key, partition)
     let sequence = (await retryCheckpoint(this.#init, () => environment.load(partition, aggregate)))?.sequence
@@ -128,12 +150,19 @@ export class MarkWriter {
       await checkpointer.flush()
       this.#records = []
     }
+    const before = sequence
     for (const data of toRecords(this.#init, runs)) {
       sequence += 1
       const commandId = `${ownIdPrefix}done/${term}.${sequence}`
       const envelope = { aggregate, command: { type: 'Mark', data }, commandId, metadata: {} }
       await retryCheckpoint(this.#init, () => environment.execute(partition, envelope))
-      this.#records.push({ sequence, through: data.runs.reduce((sum, distance) => sum + distance, 0) })
+      this.#records.push({ sequence, through: throughOf(data) })
     }
+    if (!isSummary || this.#init.signal.aborted) return
+    this.#records = this.#records.filter(record => record.sequence > before)
+    this.#summaryRecords = sequence - before
+    // The key may have advanced further during the write, and never moves back.
+    if (this.#records.length === this.#summaryRecords)
+      checkpointer.note(marksKey(reaction.key), before, { passed: 0 })
   }
 }

@@ -1,6 +1,7 @@
 // Divides a read window among the owners of its rows, which are instances or tenants. An owner keeps its share in memory
 // and the rest in a tail, so that the cursor can read on for the others.
 import type { StoredEvent } from '../../../core/events/record.ts'
+import { charactersOf } from '../../../store/event-page.ts'
 import type { BacklogSpace } from './backlog-limits.ts'
 import { type Rank, slotOf, Tail, type TailRow } from './tail.ts'
 
@@ -8,6 +9,8 @@ import { type Rank, slotOf, Tail, type TailRow } from './tail.ts'
 const shareRowsMin = 8
 /** The number of rows read again at a time. New events wait meanwhile. */
 const refillRowsMax = 100
+/** A tenant may always have this much in memory, so that one failing aggregate does not stop its others. */
+const tenantFloor = { rows: 32, characters: 32 * 1024 } as const
 
 /** Returns the tenant of an aggregate, which is the start of its id up to the first slash. */
 export function tenantOf(aggregateId: string): string | undefined {
@@ -24,12 +27,14 @@ export interface Refill {
 /** An owner's rows in memory. They are in log order, and precede its tail. */
 interface Share {
   readonly rows: Set<StoredEvent>
+  characters: number
   lastIndex: number
 }
 
 export class OwnerShares {
   readonly #space: BacklogSpace
   readonly #shareMax: number
+  readonly #kind: 'instance' | 'tenant'
   readonly #shares = new Map<string, Share>()
   /** In the order of their turns. A tail is never empty. */
   readonly #tails = new Map<string, Tail>()
@@ -39,6 +44,7 @@ export class OwnerShares {
 
   constructor(space: BacklogSpace, kind: 'instance' | 'tenant') {
     this.#space = space
+    this.#kind = kind
     this.#shareMax = space.limits.shareRows[kind]
   }
 
@@ -90,22 +96,24 @@ export class OwnerShares {
   }
 
   add(row: StoredEvent, owner: string): void {
-    const share = this.#shares.get(owner) ?? { rows: new Set(), lastIndex: 0 }
+    const share = this.#shares.get(owner) ?? { rows: new Set(), characters: 0, lastIndex: 0 }
     share.rows.add(row)
+    share.characters += charactersOf(row)
     share.lastIndex = row.index
     this.#shares.set(owner, share)
   }
 
   remove(row: StoredEvent, owner: string): void {
-    const { rows } = this.#shares.get(owner) as Share
-    rows.delete(row)
-    if (rows.size > 0) return
+    const share = this.#shares.get(owner) as Share
+    share.rows.delete(row)
+    share.characters -= charactersOf(row)
+    if (share.rows.size > 0) return
     this.#shares.delete(owner)
     this.review(owner)
   }
 
   /**
-   * Returns true if the row has joined its owner's tail. In a crowded window, only an owner without rows gets more. An
+   * Returns true if the row has joined its owner's tail. In a crowded window, only an owner below its floor gets more. An
    * entry is never divided between memory and the tail.
    */
   leave(row: StoredEvent, owner: string, { key, rank }: Rank, isCrowded: boolean): boolean {
@@ -113,7 +121,7 @@ export class OwnerShares {
     if (tail === undefined) {
       const share = this.#shares.get(owner)
       if (share === undefined || share.lastIndex === row.index) return false
-      if (share.rows.size < this.#share && !isCrowded) return false
+      if (share.rows.size < this.#share && (!isCrowded || this.#isBelowFloor(share))) return false
       tail = new Tail()
       this.#tails.set(owner, tail)
       this.#backlogged.add(owner)
@@ -125,10 +133,15 @@ export class OwnerShares {
 
   /** An owner without rows is always due. Otherwise the lowest row in the causal order might never run. */
   nextDue(isCrowded: boolean): string | undefined {
-    const lowRows = isCrowded ? 0 : this.#share / 2
-    for (const owner of this.#tails.keys())
-      if ((this.#shares.get(owner)?.rows.size ?? 0) <= lowRows) return owner
+    const isDue = (share: Share | undefined): boolean =>
+      share === undefined || (share.rows.size <= this.#share / 2 && (!isCrowded || this.#isBelowFloor(share)))
+    for (const owner of this.#tails.keys()) if (isDue(this.#shares.get(owner))) return owner
     return undefined
+  }
+
+  /** An instance has no floor, because its rows run in order. */
+  #isBelowFloor({ rows, characters }: Share): boolean {
+    return this.#kind === 'tenant' && rows.size < tenantFloor.rows && characters < tenantFloor.characters
   }
 
   refillOf(owner: string): Refill {
