@@ -99,16 +99,18 @@ export function decideOrFail(
     readonly sequence: number
     readonly timeMs: number
     readonly find: ((aggregate: AggregateKey) => Member | undefined) | undefined
+    readonly onNamed?: (type: string) => void
   },
 ): DecidedInGroup | Failed {
   const { aggregate, command } = envelope
   const { id } = aggregate
-  const { sequence, timeMs, find } = decidedAt
+  const { sequence, timeMs, find, onNamed } = decidedAt
   try {
     if (find === undefined)
       return decide(definition, state, command, contextOf(envelope, { id, sequence, timeMs }, noGroup))
     return decideInGroup({ definition, state, sequence, id }, command, {
       find,
+      onNamed,
       contextOf: (member, group) => contextOf(envelope, { ...member, timeMs }, group),
     })
   } catch (error) {

@@ -217,13 +217,11 @@ export function createCommandExecutor(init: CommandExecutorInit): CommandExecuto
             decideOrFail(actor.definition, actor.proposedState, envelope, {
               sequence: actor.proposedSequence,
               timeMs,
+              onNamed: type => types?.add(type),
               find:
                 others === noOthers
                   ? undefined
-                  : key => {
-                      types?.add(key.type)
-                      return group.findOther(leadership, others, key, actor.definition)
-                    },
+                  : key => group.findOther(leadership, others, key, actor.definition),
             }),
           envelope.longTimeoutMs,
         )

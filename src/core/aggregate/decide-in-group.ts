@@ -43,10 +43,13 @@ export function decideInGroup(
   command: Parameters<typeof decide>[2],
   {
     find,
+    onNamed,
     contextOf,
     access = onCopies,
   }: {
     readonly find: (aggregate: AggregateKey, definition: AnyAggregate | undefined) => Member | undefined
+    /** Called with the type of each other aggregate that the command names, even if its id is wrong. */
+    readonly onNamed?: ((type: string) => void) | undefined
     readonly contextOf: (
       member: { readonly id: string; readonly sequence: number },
       group: AggregateGroup,
@@ -76,6 +79,7 @@ export function decideInGroup(
   function take(target: Parameters<AggregateGroup['state']>[0], otherId: string) {
     const aggregate = { type: typeof target === 'string' ? target : target.type, id: otherId }
     checkName('aggregate type', aggregate.type)
+    onNamed?.(aggregate.type)
     try {
       checkName(`the id of the ${aggregate.type}`, otherId)
     } catch (error) {

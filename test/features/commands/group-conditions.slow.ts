@@ -2,6 +2,7 @@
 import t from 'tap'
 import { defineAggregate } from '../../../src/index.ts'
 import { onVirtualTime, type World } from '../../support/virtual-cluster.ts'
+import { account, archive, offloading, pay, smallBlocks, untilOffloaded } from '../archive/damaged-archive.ts'
 
 const order = defineAggregate({
   type: 'order',
@@ -67,4 +68,28 @@ t.test('a scan that runs out of time says so, and a retry continues it', t =>
     t.match(await send('other', 'Added', options), { type: 'accepted' })
     t.equal(reads.events, 1800, 'no event was read twice')
   }),
+)
+
+t.test('a recent position needs no offloaded event of a named aggregate', t =>
+  onVirtualTime(
+    t,
+    async world => {
+      const aggregates = [defineAggregate({ ...account, grouped: 'bank' })]
+      const options = { ...offloading, archiveAlone: true, aggregates }
+      const first = await world.start('a', options, smallBlocks)
+      for (const id of ['early', 'quiet', 'early'])
+        await pay(world, first, { count: id === 'quiet' ? 1 : 20, id })
+      await untilOffloaded(world, first, 400)
+      await world.stop('a')
+      const node = await world.start('a', options, smallBlocks)
+      const send = (options = {}) =>
+        node.execute('account', 'busy', { type: 'Pay', data: { text: 'x' } }, options)
+      const { position } = await send()
+      for (let count = 0; count < 3; count += 1) await send()
+      world.bucket(archive).fault = () => Promise.reject(new Error('the bucket is down'))
+      t.match(await send({ unless: { after: position, aggregateIds: ['quiet'] } }), { type: 'accepted' })
+      world.bucket(archive).fault = undefined
+    },
+    { engine: 'raft' },
+  ),
 )

@@ -53,7 +53,7 @@ const order = defineAggregate({
   ...shop,
   type: 'order',
   handle(_state, { type, data: { uses } }, { group }) {
-    if (uses !== undefined) group.state(uses, 'other')
+    if (uses !== undefined) group.state(uses, id)
     return reject('too_late', `the reason of ${type}`)
   },
 })
@@ -67,6 +67,9 @@ t.test('a reason is hidden only if its command has used a member with a subject'
       reasons.push((await node.explain('order', `o-${id}`)).refusals[0]?.message)
     }
     t.same(reasons, ['the reason of Refund', 'the reason of Refund', reasonNotKept])
+    const wrongId = { type: 'Refund', data: { uses: 'customer', id: 'ann@example.org\n' } }
+    await t.rejects(node.execute('order', 'o-9', wrongId), { message: /ann@example/ })
+    t.equal((await node.explain('order', 'o-9')).refusals[0]?.message, reasonNotKept)
   }),
 )
 

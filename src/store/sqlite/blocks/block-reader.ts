@@ -394,6 +394,7 @@ export function createBlockReader(database: Database, options: BlockReaderOption
       if (known === undefined || known.last < fromSequence) return events
       const { number, last } = known
       const from = Math.max(fromSequence, afterIndex > 0 ? sequenceAfter(number, last, afterIndex) : 1)
+      if (from > last) return events
       const take = (found: readonly StoredEvent[]): void => {
         for (const event of found) {
           const { index, sequence } = event
