@@ -388,8 +388,8 @@ export type {
   VerifiedTable,
 } from './readers/query/verify/verification.ts'
 export type { ReactionStatus } from './readers/reaction-host/reaction-status.ts'
-export { PermanentError, RetryAfterError } from './readers/reactions/call-errors.ts'
 export type { Backlog } from './readers/reactions/backlogs/backlog-status.ts'
+export { PermanentError, RetryAfterError } from './readers/reactions/call-errors.ts'
 export type { CallStatus, FanOutProgress, UnhandledRejections } from './readers/reactions/call-status.ts'
 export type { OrderWait } from './readers/reactions/order-notices.ts'
 export type { PausedBy } from './readers/reactions/pauses.ts'

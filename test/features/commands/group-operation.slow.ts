@@ -52,7 +52,7 @@ const customer = defineAggregate({ ...shop, type: 'customer', subject: (_event, 
 const order = defineAggregate({
   ...shop,
   type: 'order',
-  handle(_state, { type, data: { uses } }, { group }) {
+  handle(_state, { type, data: { uses, id = 'other' } }, { group }) {
     if (uses !== undefined) group.state(uses, id)
     return reject('too_late', `the reason of ${type}`)
   },
