@@ -6,10 +6,12 @@ import type { CommandEnvelope } from '../core/aggregate/command.ts'
 import { isGrouped } from '../core/aggregate/grouping.ts'
 import { checkAggregateKey, checkName } from '../core/aggregate/names.ts'
 import type { Outcome } from '../core/aggregate/outcome.ts'
+import type { SubjectUse } from '../core/aggregate/subject-use.ts'
 import { type Forgotten, isSystemType } from '../core/aggregate/system-types.ts'
 import { wasStopped } from '../core/code/watched-calls.ts'
-import { GlynError, hasCode } from '../core/errors.ts'
+import { GlynError, hasCode, isGlynError } from '../core/errors.ts'
 import type { StoredEvent } from '../core/events/record.ts'
+import { faultOf } from '../core/failures/faults.ts'
 import type { Positions } from '../core/history/position.ts'
 import { parseToken } from '../core/history/token.ts'
 import type { Log } from '../core/log.ts'
@@ -117,8 +119,9 @@ export function createCommandExecutor(init: CommandExecutorInit): CommandExecuto
       time(outcome.type === 'rejected' ? 'rejected' : 'done')
       countTraffic(init.traffic, envelope, outcome)
       return outcome
-    } catch (error) {
-      if (error instanceof NotNext || isHandedBack(error)) throw error
+    } catch (thrown) {
+      if (thrown instanceof NotNext || isHandedBack(thrown)) throw thrown
+      const error = withSubjectUse(thrown, subjectUse(envelope, used))
       refusals.note(envelope, { error }, used.types)
       time('failed')
       if (hasCode(error, 'AGGREGATE_FAILED') && wasStopped(error)) throw orUnknown(error, envelope)
@@ -127,6 +130,17 @@ export function createCommandExecutor(init: CommandExecutorInit): CommandExecuto
     } finally {
       claims.end(claimAttempt)
     }
+  }
+
+  /** Tells a workflow whether it may list the reason for a refusal. Returns undefined if there is nothing to tell. */
+  function subjectUse(
+    { aggregate, keepsOutcome }: CommandEnvelope,
+    { types }: Attempt['used'],
+  ): SubjectUse | undefined {
+    if (keepsOutcome !== true || types === undefined) return undefined
+    if (!isGrouped(aggregates.get(aggregate.type)?.definition ?? {})) return undefined
+    const hasSubject = (type: string): boolean => aggregates.get(type)?.definition.subject !== undefined
+    return { usedSubject: [aggregate.type, ...types].some(hasSubject) }
   }
 
   /** The guard can end the next two functions at any call of application code, so they hold nothing that needs a release. */
@@ -183,7 +197,14 @@ export function createCommandExecutor(init: CommandExecutorInit): CommandExecuto
       predecessors.decided(actor, commandId, hasEvents)
 
     // 5. Reply once everything that the outcome depends on is committed.
-    if ('type' in proposal) return withoutEvents(leadership, actor, envelope, { decided: proposal, others })
+    if ('type' in proposal) {
+      const use = subjectUse(envelope, attempt.used)
+      const marked =
+        proposal.type === 'rejected' && use !== undefined
+          ? { ...proposal, rejection: { ...proposal.rejection, ...use } }
+          : proposal
+      return withoutEvents(leadership, actor, envelope, { decided: marked, others })
+    }
     actor.lastDecided = commandId
     return answerOf(leadership, proposal, envelope, false)
   }
@@ -297,6 +318,13 @@ export function createCommandExecutor(init: CommandExecutorInit): CommandExecuto
     },
     replayOrThrow,
   }
+}
+
+/** Returns a copy, because several commands may share one error. Retryable errors are never listed. */
+function withSubjectUse(error: unknown, use: SubjectUse | undefined): unknown {
+  if (use === undefined || !isGlynError(error) || error.retryable) return error
+  const details = { ...(error.details as object | undefined), ...use }
+  return new GlynError(error.code, error.message, { cause: error.cause, details, fault: faultOf(error) })
 }
 
 /**

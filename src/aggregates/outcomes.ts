@@ -14,6 +14,7 @@ import {
   type RejectedAt,
   reasonNotKept,
 } from '../core/aggregate/outcome.ts'
+import { subjectUseOf } from '../core/aggregate/subject-use.ts'
 import {
   answeredBeforeRestore,
   ownIdPrefix,
@@ -80,8 +81,9 @@ export function acceptedWithoutEvents(
   }
 }
 
-export function rejectedWith({ code, message, details }: Rejection, commandId: string): Rejected {
-  const rejected = { type: 'rejected' as const, commandId, code, message }
+export function rejectedWith(rejection: Rejection, commandId: string): Rejected {
+  const { code, message, details } = rejection
+  const rejected = { type: 'rejected' as const, commandId, code, message, ...subjectUseOf(rejection) }
   return details === undefined ? rejected : { ...rejected, details }
 }
 

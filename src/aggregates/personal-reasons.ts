@@ -1,5 +1,6 @@
 // Decides whether the reason for a failure or a rejection may contain personal data, and so must not be stored unencrypted.
 import { groupingOf } from '../core/aggregate/grouping.ts'
+import type { SubjectUse } from '../core/aggregate/subject-use.ts'
 import type { AggregateBindings } from './aggregate-code.ts'
 
 /**
@@ -21,3 +22,7 @@ export const createIsPersonal =
       return other?.subject !== undefined && groupingOf(other) === grouping
     })
   }
+
+/** Whether the sender of a refused command must hide the reason. Unless the leader says otherwise, any member may be its source. */
+export const hidesReason = (isPersonal: IsPersonal, type: string, { usedSubject }: SubjectUse): boolean =>
+  usedSubject === true || isPersonal(type, { withGroup: usedSubject === undefined })

@@ -5,6 +5,7 @@
 import { type Rejection, reject } from '../core/aggregate/aggregate.ts'
 import type { AggregateKey, CommandEnvelope } from '../core/aggregate/command.ts'
 import { reasonNotKept } from '../core/aggregate/outcome.ts'
+import { subjectUseOf } from '../core/aggregate/subject-use.ts'
 import type { SubjectCipher } from '../store/subject-cipher.ts'
 
 /** A rejection in its stored form. */
@@ -31,7 +32,11 @@ export function sealRejection(
   const { code, message, details } = rejection
   const context = { ...sealContextOf({ aggregate, commandId }), keys: [...keys] }
   const sealed = cipher.sealState(JSON.stringify({ message, details }), context)
-  return { ...reject(code, reasonNotKept), ...(sealed === undefined ? {} : { sealed }) }
+  return {
+    ...reject(code, reasonNotKept),
+    ...subjectUseOf(rejection),
+    ...(sealed === undefined ? {} : { sealed }),
+  }
 }
 
 export function openRejection(
@@ -42,5 +47,5 @@ export function openRejection(
   const opened = sealed === undefined ? undefined : cipher.openState(sealed, sealContextOf(envelope))
   if (opened === undefined) return rejection
   const { message, details } = JSON.parse(opened.state) as Pick<Rejection, 'message' | 'details'>
-  return reject(rejection.code, message, details)
+  return { ...reject(rejection.code, message, details), ...subjectUseOf(rejection) }
 }

@@ -57,8 +57,7 @@ export function startDeadLetters(needs: DeadLettersNeeds): RunningDeadLetters {
   const mayPark = (): boolean => canPark({ level: () => needs.state().level })
   const parkedBy = (kind: 'handler' | 'process'): ParkedEventsApi =>
     createParkedEventsApi(leaders, { kind, canPark: mayPark })
-  const isPersonalType = createIsPersonal(needs.aggregates)
-  const isPersonal = (type: string): boolean => isPersonalType(type, { withGroup: true })
+  const isPersonal = createIsPersonal(needs.aggregates)
   const ofProcesses = { ...needs, ...commands, isPersonal }
   const refusedCounts = createRefusedCounts(ofProcesses)
   const byKind = {

@@ -1,11 +1,13 @@
 // Retries or drops one entry in the list of a process manager's dead letters.
 
 import { type CommandPath, createCommandSender } from '../../aggregates/command-path.ts'
+import { hidesReason, type IsPersonal } from '../../aggregates/personal-reasons.ts'
 import type { NodeApi } from '../../api/node-api.ts'
 import type { ParkedEventsApi } from '../../api/readers/consumers-api.ts'
 import type { ParkedOptions } from '../../api/readers/queries-api.ts'
 import type { CommandEnvelope } from '../../core/aggregate/command.ts'
 import { type Outcome, reasonNotKept } from '../../core/aggregate/outcome.ts'
+import { subjectUseOf } from '../../core/aggregate/subject-use.ts'
 import { forgottenEventType } from '../../core/aggregate/system-types.ts'
 import type { Clock } from '../../core/clock.ts'
 import { GlynError, hasCode } from '../../core/errors.ts'
@@ -34,7 +36,7 @@ export interface RefusedActionsNeeds extends CommandPath, Pick<NodeApi, 'loadEve
   /**
    * Whether this aggregate type has a `subject`. Its reasons may contain personal data and are not stored in the list.
    */
-  readonly isPersonal: (type: string) => boolean
+  readonly isPersonal: IsPersonal
   /** The parked events for which `correlate` threw. */
   readonly uncorrelated: ParkedEventsApi
 }
@@ -64,8 +66,13 @@ export function createRefusedAction(needs: RefusedActionsNeeds): RefusedAction {
   }
 
   /** A reason that was withheld once is withheld again, because an activity's command may come from an encrypted event. */
-  const reasonOf = ({ aggregate, message: before }: RefusedCommand, message: string): string =>
-    needs.isPersonal(aggregate.type) || before === reasonNotKept ? reasonNotKept : message
+  const reasonOf = (
+    { aggregate, message: before }: RefusedCommand,
+    refusal: { readonly message: string },
+  ): string =>
+    hidesReason(needs.isPersonal, aggregate.type, subjectUseOf(refusal)) || before === reasonNotKept
+      ? reasonNotKept
+      : refusal.message
 
   /** Finds the step that an entry refers to, with the command that it sent or the event that it parked. */
   async function findStep(name: string, { entry, instance }: RefusedCommand, options: Deadline) {
@@ -111,14 +118,14 @@ export function createRefusedAction(needs: RefusedActionsNeeds): RefusedAction {
     } catch (error) {
       // The command has no outcome yet, so it keeps its id and its position in the list.
       if (!hasCode(error, ...targetFaults)) throw error
-      return { ...refused, code: error.code, message: reasonOf(refused, error.message), time }
+      return { ...refused, code: error.code, message: reasonOf(refused, error), time }
     }
     if (outcome === undefined || outcome.type === 'accepted') {
       await settle(name, refused, options)
       return undefined
     }
-    const { code, message } = outcome
-    const again = { ...refused, code, message: reasonOf(refused, message), time, attempt: attempt + 1 }
+    const { code } = outcome
+    const again = { ...refused, code, message: reasonOf(refused, outcome), time, attempt: attempt + 1 }
     const command = { type: 'Refuse', data: again }
     const listed = { aggregate: refusedKey(name), command, commandId: refusedId(entry, name, attempt + 1) }
     await send({ ...listed, metadata: {} }, options())

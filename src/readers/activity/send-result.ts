@@ -1,8 +1,10 @@
 // Sends the commands of a recorded step. Each has an id derived from the step and a stored outcome, so sending a step
 // again changes nothing. A rejection goes to `rejected` or on the list of refused commands, and is never only logged.
+import { hidesReason } from '../../aggregates/personal-reasons.ts'
 import { aggregateName } from '../../core/aggregate/aggregate-name.ts'
 import type { AggregateKey } from '../../core/aggregate/command.ts'
 import { type Outcome, type Rejected, type RejectedAt, reasonNotKept } from '../../core/aggregate/outcome.ts'
+import { type SubjectUse, subjectUseOf } from '../../core/aggregate/subject-use.ts'
 import { answeredBeforeRestore } from '../../core/aggregate/system-types.ts'
 import { runningTime } from '../../core/clock.ts'
 import { hasCode } from '../../core/errors.ts'
@@ -105,13 +107,23 @@ async function sendOne(context: SendContext, sending: Sending, skipsCache: boole
   } catch (error) {
     if (!hasCode(error, ...targetFaults)) throw error
     if (!isBroken(context, aggregate)) throw error
-    await list(context, sending, { code: error.code, message: error.message, attempt: 1 })
+    await list(context, sending, {
+      code: error.code,
+      message: error.message,
+      attempt: 1,
+      ...subjectUseOf(error),
+    })
     return
   }
   if (brokenSince.size > 0)
     for (const key of [aggregate.type, aggregateName(aggregate)]) brokenSince.delete(key)
   if (outcome.type === 'rejected' && !(await deliverRejection(context, sending, outcome)))
-    await list(context, sending, { code: outcome.code, message: outcome.message, attempt: 2 })
+    await list(context, sending, {
+      code: outcome.code,
+      message: outcome.message,
+      attempt: 2,
+      ...subjectUseOf(outcome),
+    })
 }
 
 /** Records a failure, and returns whether the aggregate or its whole type has been failing for long enough. */
@@ -166,13 +178,13 @@ async function deliverRejection(
 async function list(
   { environment, process, steps, isPersonal }: SendContext,
   { aggregate, command, step, ordinal }: Sending,
-  { code, message, attempt }: Pick<RefusedCommand, 'code' | 'message' | 'attempt'>,
+  { code, message, attempt, ...use }: Pick<RefusedCommand, 'code' | 'message' | 'attempt'> & SubjectUse,
 ): Promise<void> {
   const { clock, log, reasons } = environment
   const instance = steps.instance.id
   const entry = outputEntry(instance, { sequence: step.sequence, ordinal })
   const isSecret =
-    step.isLate !== true && (isPersonal || reasons.isPersonal(aggregate.type, { withGroup: true }))
+    step.isLate !== true && (isPersonal || hidesReason(reasons.isPersonal, aggregate.type, use))
   const data: RefusedCommand = {
     entry,
     instance,

@@ -1,6 +1,7 @@
 // A value that several aggregates hold stays taken until the last of them has let go.
 import t from 'tap'
 import { claimCommand } from '../../../src/core/aggregate/claims.ts'
+import { defineAggregate } from '../../../src/index.ts'
 import { onVirtualTime, type World } from '../../support/virtual-cluster.ts'
 import { deploy, duplicatesIn, setEmail, withClaims, withoutClaims } from './accounts.ts'
 
@@ -33,6 +34,30 @@ for (const [way, leave] of Object.entries(waysToLeave))
         t.equal(await setEmail(node, 'late', 'shared'), 'claimed')
       }),
     )
+
+const closing = defineAggregate({
+  ...withClaims,
+  handle: (_state, { type, data }) => ({ type: type === 'Close' ? 'Closed' : 'EmailSet', data }),
+  ends: { events: ['Closed'], keepFor: '0s' },
+})
+
+for (const order of ['abc', 'cab', 'bca'])
+  t.test(`of three holders, each ends in the order ${order}`, t =>
+    onVirtualTime(t, async world => {
+      await withHolders(world, ['a', 'b', 'c'])
+      const node = await deploy(world, 'a', closing)
+      const answers = []
+      for (const id of order) {
+        // The last event keeps the value, so only the removal lets go of it.
+        await node.execute('account', id, { type: 'Close', data: { email: 'shared' } })
+        const isRemoved = async () => (await node.loadEvents('account', id))[0]?.type === 'glyn.Removed'
+        await world.until(isRemoved, `${id} has ended`)
+        answers.push(await setEmail(node, 'newcomer', 'shared'))
+      }
+      t.same(answers, ['claimed', 'claimed', 'accepted'])
+      t.equal(await setEmail(node, 'late', 'shared'), 'claimed')
+    }),
+  )
 
 t.test('a holder that has let go cannot return while another one remains', t =>
   onVirtualTime(t, async world => {
