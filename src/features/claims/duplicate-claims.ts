@@ -60,7 +60,7 @@ export function trackDuplicateClaims(
     return holders.length + unrecorded === 0 ? [] : [{ type, count: holders.length + unrecorded, holders }]
   }
 
-  /** Pairs the aggregates anew, because two of three holders still conflict when their common partner has let go. */
+  /** Pairs the aggregates again, because two of three holders still conflict when their common partner has let go. */
   async function pairsAmong(keys: readonly AggregateKey[]): Promise<readonly Pair[]> {
     const distinct = [...new Map(keys.map(key => [aggregateName(key), key])).values()]
     const held = await Promise.all(
