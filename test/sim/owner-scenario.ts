@@ -101,6 +101,8 @@ export function createOwnerScenario({ code, instanceOf, dice }) {
   /** `act` runs once a second meanwhile. */
   async function until(what: string, find: () => string | null, act = () => {}): Promise<void> {
     for (const deadlineMs = run.time.now() + finishMs; !run.isViolated(); act()) {
+      // A node may have been stopping when the faults ended.
+      cluster.fleet.restartFailed()
       const nextMs = run.time.now() + 1000
       await cluster.phases.runUntil(() => run.time.now() >= nextMs)
       if (find() === null) return
