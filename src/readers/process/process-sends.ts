@@ -1,8 +1,10 @@
 // Sends a process manager's commands. Each has exactly one outcome, and a rejection is delivered to its instance.
 // Unhandled rejections go on the list of refused commands.
 
+import { hidesReason } from '../../aggregates/personal-reasons.ts'
 import { aggregateName } from '../../core/aggregate/aggregate-name.ts'
 import { type Outcome, type Rejected, type RejectedAt, reasonNotKept } from '../../core/aggregate/outcome.ts'
+import { type SubjectUse, subjectUseOf } from '../../core/aggregate/subject-use.ts'
 import { answeredBeforeRestore } from '../../core/aggregate/system-types.ts'
 import { type ErrorCode, GlynError, hasCode } from '../../core/errors.ts'
 import type { EventEnvelope } from '../../core/events/event.ts'
@@ -72,6 +74,8 @@ export interface Sending {
   readonly one: Pick<Send, 'aggregate' | 'command'>
 }
 
+type Reason = Pick<RefusedCommand, 'code' | 'message' | 'attempt'> & SubjectUse
+
 /** An item for the list of refused commands. */
 export interface Listed
   extends Pick<RefusedCommand, 'entry' | 'instance' | 'aggregate' | 'command' | 'event'> {
@@ -111,7 +115,7 @@ export async function sendOne(
     brokenSince.set(aggregate.type, sinceMs)
     const isOver = context.isLast || count >= failuresMax || clock.now() - sinceMs >= brokenMs
     if (!isOver) throw error
-    const reason = { code: error.code, message: error.message, attempt: 1 }
+    const reason = { code: error.code, message: error.message, attempt: 1, ...subjectUseOf(error) }
     const cause = { row, step: row.sequence, ordinal }
     await listOrRecord(context, listedCommand(sending), reason, { signal, restore, cause })
     failures.delete(commandId)
@@ -121,6 +125,7 @@ export async function sendOne(
   brokenSince.delete(aggregate.type)
   if (outcome.type === 'accepted') return
   const { code, message, details, position } = outcome as Rejected & Partial<RejectedAt>
+  const reason: Reason = { code, message, attempt: 2, ...subjectUseOf(outcome) }
   // In the global order, the reaction to a rejection must follow the events that caused it.
   if (position !== undefined) await environment.whenReached(position, signal)
   // If the real outcome is unknown, the instance is not notified. A queued rejection already has its turn.
@@ -151,7 +156,7 @@ export async function sendOne(
   if (steps?.every(({ input }) => input.type !== 'rejection') === true) {
     if (process.harmlessAfterEnd?.rejections?.includes(code) === true) return
     if (process.rejected !== undefined)
-      return await listAfterEnd(context, sending, rejection, { signal, restore }, waited)
+      return await listAfterEnd(context, sending, reason, { signal, restore }, waited)
   }
   if (steps !== null && orphanedSchedule !== undefined) {
     const instance = row.aggregateId
@@ -165,7 +170,7 @@ export async function sendOne(
 
   /** A rejection from before an upgrade raises no new problem, so it is only logged if the list is full. */
   async function listRejection(): Promise<void> {
-    const [listed, reason] = [listedCommand(sending), { code, message, attempt: 2 }]
+    const listed = listedCommand(sending)
     const cause = { row, step: row.sequence, ordinal, waited }
     if (isTracked(row)) await listOrRecord(context, listed, reason, { signal, restore, cause })
     else await list(context, listed, reason, { signal, restore })
@@ -229,7 +234,7 @@ const listedCommand = ({ row, ordinal, one: { aggregate, command } }: Sending): 
 async function listAfterEnd(
   context: ProcessContext,
   sending: Sending,
-  { code, message }: ProcessRejection,
+  reason: Reason,
   performing: Pick<PerformContext, 'signal' | 'restore'>,
   waited: number | undefined,
 ): Promise<void> {
@@ -238,10 +243,11 @@ async function listAfterEnd(
   const listed = { ...command, what: `${command.what} after the instance's end` }
   if (isTracked(row)) {
     const cause = { row, step: row.sequence, ordinal, waited }
-    return await listOrRecord(context, listed, { code, message, attempt: 2 }, { ...performing, cause })
+    return await listOrRecord(context, listed, reason, { ...performing, cause })
   }
   // A new leader repeats the latest steps, and the rejections from before an upgrade must raise no new problem.
   const { name } = context.process
+  const { code } = reason
   const text = `process/${name}: ${listed.what}: ${code}; it is not listed, because an earlier release decided it`
   context.environment.log.info({ process: name, instance: row.aggregateId, code }, text)
 }
@@ -250,7 +256,7 @@ async function listAfterEnd(
 export async function listOrRecord(
   context: ProcessContext,
   listed: Listed,
-  reason: Pick<RefusedCommand, 'code' | 'message' | 'attempt'>,
+  reason: Reason,
   performing: Pick<PerformContext, 'signal' | 'restore'> & {
     /** `row` is the event that led to the item. */
     readonly cause: Unlisted & { readonly row: StoredEvent }
@@ -274,7 +280,7 @@ export async function listOrRecord(
 export async function list(
   { process, environment }: Pick<ProcessContext, 'process' | 'environment'>,
   { what, ...listed }: Listed,
-  { code, message, attempt }: Pick<RefusedCommand, 'code' | 'message' | 'attempt'>,
+  { code, message, attempt, ...use }: Reason,
   { signal, restore }: Pick<PerformContext, 'signal' | 'restore'>,
 ): Promise<boolean> {
   const { clock, log, reasons } = environment
@@ -285,7 +291,7 @@ export async function list(
     code,
     time: new Date(clock.wallTime()).toISOString(),
     attempt,
-    message: reasons.isPersonal(aggregate.type, { withGroup: true })
+    message: hidesReason(reasons.isPersonal, aggregate.type, use)
       ? reasonNotKept
       : message.slice(0, messageCharactersMax),
   }

@@ -1,10 +1,11 @@
 // A rejection may come from any member of a group. If that member has a `subject`, the reason is stored nowhere in plain text.
 import t from 'tap'
+import { createIsPersonal, hidesReason } from '../../../src/aggregates/personal-reasons.ts'
 import type { AnyAggregate } from '../../../src/core/aggregate/aggregate.ts'
 import { reasonNotKept } from '../../../src/core/aggregate/outcome.ts'
-import { defineProcess, send } from '../../../src/index.ts'
+import { defineActivity, defineAggregate, defineProcess, reject, send } from '../../../src/index.ts'
 import { till } from '../../node/shop.ts'
-import { startMember } from '../../support/steering.ts'
+import { leaderOf, startCluster, startMember } from '../../support/steering.ts'
 import { onVirtualTime } from '../../support/virtual-cluster.ts'
 import { assign, club, member } from '../claims/club.ts'
 
@@ -53,3 +54,76 @@ t.test('the unique value of a member is not stored with the rejection of a comma
     t.notMatch(JSON.stringify([...node.store.settings()]), /email:secret/, 'the refusals for `explain`')
   }),
 )
+
+const shop = { grouped: 'shop', emptyState: {}, apply: state => state }
+const customer = defineAggregate({
+  ...shop,
+  type: 'customer',
+  subject: (_event, id) => id,
+  handle: () => ({ type: 'Joined', data: {} }),
+})
+/** An order that is named `<how it refuses>-<the type that it reads>`. */
+const order = defineAggregate({
+  ...shop,
+  type: 'order',
+  handle(_state, _command, { id, group }) {
+    const [how, uses] = id.split('-')
+    if (uses !== 'nothing') group.state(uses, 'ann')
+    if (how === 'throws') throw new Error('the reason')
+    return reject('too_late', 'the reason')
+  },
+})
+const shown = ['rejects-nothing', 'rejects-order', 'throws-order']
+const hidden = ['rejects-customer', 'throws-customer']
+const refund = ({ aggregate }) => [send('order', aggregate.id, { type: 'Refund', data: {} })]
+const refunding = { name: 'refunding', filter: { aggregateTypes: ['till'] } }
+const senders = {
+  process: {
+    processes: [
+      defineProcess({
+        ...refunding,
+        correlate: event => event.aggregate.id,
+        emptyState: null,
+        react: (_, event) => refund(event),
+      }),
+    ],
+  },
+  activity: { handlers: [defineActivity({ ...refunding, handle: async event => refund(event) })] },
+}
+
+for (const [kind, sender] of Object.entries(senders))
+  t.test(`${kind}: a reason is hidden only if its command has used a subject`, t =>
+    onVirtualTime(t, async world => {
+      const nodes = await startCluster(world, 2, {
+        partitions: 1,
+        aggregates: [customer, order, till],
+        ...sender,
+      })
+      const node = nodes.find(({ peerId }) => peerId !== leaderOf(world, 1).peerId)
+      await node.execute('customer', 'ann', { type: 'Join', data: {} })
+      for (const id of [...shown, ...hidden]) await node.execute('till', id, { type: 'Pay', data: {} })
+      const { name } = refunding
+      const list = () => node.processes.refused(name)
+      await world.until(async () => (await list()).length === 5, 'all are listed', {
+        withinMs: 600_000,
+        everyMs: 1000,
+      })
+      const idsWith = (entries, pattern) =>
+        entries.flatMap(({ aggregate, message }) => (pattern.test(message) ? aggregate.id : [])).sort()
+      async function check(when) {
+        t.same(idsWith(await list(), /the reason(?! is not kept)/), shown, when)
+        t.same(idsWith(await list(), /the reason is not kept/), hidden, when)
+      }
+      await check('at first')
+      await node.processes.retryRefused(name, { all: true })
+      await check('after a retry through a follower')
+    }),
+  )
+
+t.test('the word of the leader decides, and without it the reason is hidden', async t => {
+  const senderWith = (...all) =>
+    createIsPersonal(new Map(all.map(definition => [definition.type, { definition }])))
+  t.equal(hidesReason(senderWith(customer, order), 'order', {}), true, 'the leader runs 0.11.0')
+  t.equal(hidesReason(senderWith(customer, order), 'order', { usedSubject: false }), false)
+  t.equal(hidesReason(senderWith(order), 'order', { usedSubject: true }), true, 'the leader has newer code')
+})
