@@ -4,12 +4,12 @@ import type { PendingErasures } from '../../cluster/cluster-state.ts'
 import type { AggregateKey, CommandEnvelope } from '../../core/aggregate/command.ts'
 import type { Clock } from '../../core/clock.ts'
 import type { Log } from '../../core/log.ts'
-import { type CreateSubjectKey, referenceOf } from '../../store/event-cipher.ts'
+import type { CreateSubjectKey } from '../../store/event-cipher.ts'
 import type { KeyStore, SubjectKey } from '../../store/key-store.ts'
 import type { SubjectCipher } from '../../store/subject-cipher.ts'
 import { createDatabaseExchange, type ExternalKeys } from './database/database-exchange.ts'
 import { findSubject } from './find-subject.ts'
-import { createForgetting, type Forgetting } from './forgetting.ts'
+import { createForgetting, type Forgetting, resolveSubject } from './forgetting.ts'
 import { type GatherKeysInit, gatherKeys } from './gather-keys.ts'
 import { createKeyExchange, type KeyExchange, type KeyExchangeInit } from './key-exchange.ts'
 import { createKeyGate, type KeyGate } from './key-gate.ts'
@@ -126,7 +126,7 @@ export function createErasure(init: ErasureInit): Erasure {
     async findSubject(subject, signal) {
       await gatherKeys({ ...init, exchange }, signal)
       await recoveryGate.pass()
-      return findSubject(store, referenceOf(scope, subject))
+      return findSubject(store, resolveSubject(store, scope, subject))
     },
     lostKeys: createLostKeySearch({ ...init, exchange }),
     whenReady: () => exchange.whenReady(),
