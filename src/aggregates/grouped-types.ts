@@ -5,6 +5,9 @@
 // A record that involves a group name can be replaced while the type has no events. Only leaders write, a leader writes
 // only if its code fits the record, and the record is replaced only after every leader has shown the new declaration.
 // That does not cover the type's very first command, if former code decides it while the record is being replaced.
+//
+// With one partition, the record locates nothing (see `mayRegroup`). It then follows the code of that partition's leader,
+// for backups and for `unless`, and the other nodes may run any code.
 
 import { type ClusterState, recordedGrouping } from '../cluster/cluster-state.ts'
 import type { ControllerLog } from '../cluster/controller/controller-log.ts'
@@ -15,10 +18,11 @@ import {
   fitsRecord,
   type Grouping,
   groupingOf,
+  mayRegroup,
   showGrouping,
 } from '../core/aggregate/grouping.ts'
 import type { Clock } from '../core/clock.ts'
-import { GlynError, isGlynError, messageOf } from '../core/errors.ts'
+import { GlynError, hasCode, isGlynError, messageOf } from '../core/errors.ts'
 import { levelForNamedGroups } from '../core/level.ts'
 import type { Log } from '../core/log.ts'
 import { checkPartition, partitionOf } from '../core/partitions/partition-of.ts'
@@ -32,6 +36,7 @@ import type { AggregateReads } from './aggregate-reads.ts'
 
 const timeoutMs = 5000
 const pollIntervalMs = 10
+const onlyPartition = 1
 /** The pause before the node tries again to record a named group. */
 const retryMs = 5000
 
@@ -63,12 +68,14 @@ export interface GroupedTypes {
   typesOf(name: string): readonly string[]
   /** Returns the grouping under which the type's events are, or will be, stored. */
   groupingOf(type: string): Grouping
+  /** Whether a stored command of this type may have changed several aggregates. */
+  mayHaveBeenGrouped(type: string): boolean
   /**
    * Returns the types whose commands fail because their events do not fit their `grouped`, and those for which that is not
    * known yet. Neither has a type that only waits for a level, or for the other members to get the same code.
    */
   obstacles(): { readonly refused: readonly string[]; readonly unchecked: readonly string[] }
-  /** Checks new declarations, and records named groups before their first command. Call it when the code or the cluster's state has changed. */
+  /** Checks new declarations, and records named groups before their first command. Call it when the code, the cluster's state or a leader has changed. */
   review(): void
   problems(): readonly GroupingProblem[]
   start(): void
@@ -114,9 +121,13 @@ export function createGroupedTypes(init: {
     return settings && recordedGrouping(settings, type)
   }
 
+  const followsCode = (): boolean => mayRegroup(state().settings?.partitions, state().level)
+
   function fits(type: string): boolean {
     const declared = declaredOf(type)
-    return declared === undefined || fitsRecord(declared, recordedOf(type))
+    if (declared === undefined) return true
+    const recorded = recordedOf(type) ?? false
+    return declared === recorded || (fitsRecord(declared, recorded) && !followsCode())
   }
 
   const involvesName = (type: string): boolean =>
@@ -210,6 +221,20 @@ export function createGroupedTypes(init: {
     await untilKnown(type, async () => recordedOf(type) !== from && (await viewsOf(type)).every(isNew))
   }
 
+  /** Throws unless this node leads the partition, so that the nodes of a rollout do not overwrite each other's records. */
+  async function recordOwnCode(type: string): Promise<void> {
+    await init.host().head(onlyPartition)
+    if (fits(type)) return
+    const from = recordedOf(type)
+    await submit(type, {
+      type: 'regroup-type',
+      aggregateType: type,
+      from: from ?? null,
+      to: declaredOf(type) ?? false,
+    })
+    await untilKnown(type, () => recordedOf(type) !== from)
+  }
+
   /** A recovery or a restore can keep a group's first events, and lose the record that preceded them. */
   const hasLostRecord = (type: string, found: readonly number[]): boolean =>
     state().settings?.history !== undefined && found.every(id => id === locate({ type, id: '' }))
@@ -217,14 +242,18 @@ export function createGroupedTypes(init: {
   /** Returns the advice if the type is known to have events that its declaration does not fit. */
   function contradictionOf(type: string): ReturnType<typeof explainRegrouping> | undefined {
     const recorded = recordedOf(type)
-    if (recorded === undefined || fits(type)) return undefined
+    if (recorded === undefined || fits(type) || followsCode()) return undefined
     if (recorded !== false && withEvents.get(type) !== recorded) return undefined
     const isDevelopment = init.codeMayChange === true
-    return explainRegrouping(declaredOf(type) ?? false, recorded, { isDevelopment })
+    return explainRegrouping(declaredOf(type) ?? false, recorded, {
+      partitions: dataPartitions().length,
+      isDevelopment,
+    })
   }
 
   async function settle(type: string): Promise<void> {
-    if (contradictionOf(type) === undefined) {
+    if (followsCode()) await recordOwnCode(type)
+    else if (contradictionOf(type) === undefined) {
       if (involvesName(type)) await regroup(type, declaredOf(type) ?? false)
       // Only code without `grouped` could write a first event in between, which is an error anyway.
       else await recordFirst(type, (await partitionsWith(type)).length === 0)
@@ -247,11 +276,13 @@ export function createGroupedTypes(init: {
   const isUndecided = (type: string): boolean => !fits(type) && contradictionOf(type) === undefined
   const isAdmitted = (type: string): boolean => admitted.get(type) === declaredOf(type)
   const typesToReview = (): readonly string[] =>
-    [...aggregates.keys()].filter(type => isUndecided(type) && (involvesName(type) || !isAdmitted(type)))
+    [...aggregates.keys()].filter(
+      type => isUndecided(type) && (followsCode() || involvesName(type) || !isAdmitted(type)),
+    )
 
   /** `grouped: true` is recorded with the first command, unless events already rule it out. */
   async function reviewType(type: string): Promise<void> {
-    if (involvesName(type) || (await partitionsWith(type)).length > 0) await record(type)
+    if (followsCode() || involvesName(type) || (await partitionsWith(type)).length > 0) await record(type)
     else admitted.set(type, true)
   }
 
@@ -260,6 +291,8 @@ export function createGroupedTypes(init: {
       reviewType(type).catch((error: unknown) => {
         if (!isRunning) return
         if (contradictionOf(type) !== undefined) return log.error({}, messageOf(error))
+        // A follower has nothing to record, and reviews its types again when it becomes the leader.
+        if (followsCode() && hasCode(error, 'NOT_LEADER')) return
         log.debug({ type, error: messageOf(error) }, 'groups: a type is not recorded yet; retrying')
         alarm.within(retryMs)
       })
@@ -291,7 +324,7 @@ export function createGroupedTypes(init: {
     partitionOf: locate,
     record,
     whenLocated(type) {
-      if (recordedOf(type) !== undefined) return undefined
+      if (recordedOf(type) !== undefined || followsCode()) return undefined
       return record(type)?.catch((error: unknown) => {
         if (recordedOf(type) === undefined) throw error
       })
@@ -311,12 +344,16 @@ export function createGroupedTypes(init: {
     },
     typesOf: name =>
       Object.entries(state().settings?.groupNames ?? {}).flatMap(([type, own]) =>
-        own === name ? [type] : [],
+        // A type may have left the group just now, and its record follows.
+        own === name && (!followsCode() || fits(type)) ? [type] : [],
       ),
     groupingOf: type => recordedOf(type) ?? declaredOf(type) ?? false,
+    mayHaveBeenGrouped: type => followsCode() || (recordedOf(type) ?? declaredOf(type) ?? false) !== false,
     obstacles: () => ({
       refused: [...aggregates.keys()].filter(type => contradictionOf(type) !== undefined),
-      unchecked: [...aggregates.keys()].filter(type => isUndecided(type) && !isAdmitted(type)),
+      unchecked: [...aggregates.keys()].filter(
+        type => !followsCode() && isUndecided(type) && !isAdmitted(type),
+      ),
     }),
     review,
     problems: () => [...aggregates.keys()].flatMap(problemsOf),

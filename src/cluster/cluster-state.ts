@@ -23,7 +23,8 @@ export interface ClusterSettings {
   readonly replaceAfterMs?: number
   /**
    * The aggregate types that were declared as grouped. The value is true if each aggregate lives in the partition of
-   * its group (see `groupOf`), and false if the type already had ungrouped events. It never changes after the first event.
+   * its group (see `groupOf`), and false if the type already had ungrouped events. After the first event, it changes
+   * only if there is one partition.
    */
   readonly groupedTypes?: Readonly<Record<string, boolean>>
   /** The name of the group of each type that is in a named one. Such a type is not in `groupedTypes`. */
@@ -160,7 +161,7 @@ export type ControllerCommand =
     }
   /** Records whether a type is grouped, which is possible only before its first event. The first such command wins. */
   | { readonly type: 'group-type'; readonly aggregateType: string; readonly isGrouped: boolean }
-  /** Replaces the record of a type without events, provided that it equals `from`. Null means that there is none. */
+  /** Replaces the record of a type whose events stay in place, provided that it equals `from`. Null means that there is none. */
   | {
       readonly type: 'regroup-type'
       readonly aggregateType: string

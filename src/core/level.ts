@@ -63,6 +63,9 @@ export const levelForProcessOrder = 11
 /** From this level on, reactions mark the entries that they have finished beyond their positions. Earlier releases would repeat them. */
 export const levelForMarks = 12
 
+/** From this level on, a cluster with one partition accepts any change of `grouped`. Earlier releases would refuse the type's commands. */
+export const levelForRegrouping = 12
+
 /** Returns the error for a member whose release is too old for the cluster's data. */
 export function releaseTooOld(
   who: string,

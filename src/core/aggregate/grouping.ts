@@ -1,4 +1,5 @@
 // The rules for which aggregates form a group, and the advice for a type whose declaration contradicts its history.
+import { levelForRegrouping } from '../level.ts'
 import type { AnyAggregate } from './aggregate.ts'
 
 /** False for an ungrouped type, true if the start of each id names the group, or the name of the one group. */
@@ -22,20 +23,31 @@ export const showGrouping = (grouping: Grouping): string =>
 export const fitsRecord = (declared: Grouping, recorded: Grouping = false): boolean =>
   declared === recorded || (declared === false && recorded === true)
 
+/** Whether a type with events may get any `grouped`. With one partition, no declaration moves an aggregate. */
+export const mayRegroup = (partitions: number | undefined, level: number): boolean =>
+  partitions === 1 && level >= levelForRegrouping
+
 /** Returns what is wrong with a type that has events and does not fit its record, and how to fix that. */
 export function explainRegrouping(
   declared: Grouping,
   recorded: Grouping,
-  { isDevelopment = false } = {},
+  {
+    partitions,
+    isDevelopment = false,
+  }: { readonly partitions: number | undefined; readonly isDevelopment?: boolean },
 ): { readonly what: string; readonly todo: string } {
   const declaration = declared === false ? 'without `grouped`' : `with ${showGrouping(declared)}`
   const events =
     recorded === false ? 'ungrouped events' : `events that were stored with ${showGrouping(recorded)}`
   const undo = recorded === false ? 'Remove `grouped`' : `Declare ${showGrouping(recorded)} again`
-  const keep = isDevelopment
+  const move = isDevelopment
     ? 'start afresh: stop the node, delete its data directory with all events, and start it again'
     : 'move the events to a new cluster with `glyn-node export` and `glyn-node import`, which loses running workflows and timers, ' +
       'the checkpoints of readers, and position tokens. See docs/build/groups.md#change-the-group-of-a-type'
+  const keep =
+    partitions === 1
+      ? `deploy it when \`glyn-node status\` shows cluster level ${levelForRegrouping}. The level rises an hour after all members are upgraded, unless one runs with --hold-level`
+      : move
   return {
     what: `is declared ${declaration}, but already has ${events}`,
     todo: `${undo}, or use a new type name. To keep the change, ${keep}`,

@@ -1,6 +1,7 @@
 // Finds features that the cluster's format version (its level) does not allow yet.
 
 import {
+  type ClusterSettings,
   commandLevels,
   levelForClaims,
   levelForCuts,
@@ -9,7 +10,7 @@ import {
 } from '../../cluster/cluster-state.ts'
 import type { AnyAggregate } from '../../core/aggregate/aggregate.ts'
 import { explainRegrouping, fitsRecord, groupingOf } from '../../core/aggregate/grouping.ts'
-import { levelForNamedGroups } from '../../core/level.ts'
+import { levelForNamedGroups, levelForRegrouping } from '../../core/level.ts'
 import { levelForActivities } from '../../readers/activity/activity-steps.ts'
 import type { NormalHandler } from '../../readers/handler/define-handler.ts'
 import { levelNeededBy } from '../../readers/process/action-level.ts'
@@ -112,7 +113,12 @@ export function checkAggregateFeatures(
   const declared = groupingOf(definition)
   if (fitsRecord(declared, recorded) || !context.history.kinds().some(kind => kind.aggregateType === name))
     return findings
-  const { what, todo } = explainRegrouping(declared, recorded)
+  const { partitions }: Partial<ClusterSettings> = cluster
+  if (partitions === 1) {
+    const change = { name: 'a change of `grouped`', level: levelForRegrouping }
+    return [...findings, ...checkFeatures(context, loaded, [change], [])]
+  }
+  const { what, todo } = explainRegrouping(declared, recorded, { partitions })
   return [...findings, finding('failed', 'replay', loaded, what, todo)]
 }
 

@@ -11,11 +11,12 @@ import { readClusterSettings } from '../../cluster/node-settings.ts'
 import type { AnyAggregate } from '../../core/aggregate/aggregate.ts'
 import { aggregateName } from '../../core/aggregate/aggregate-name.ts'
 import type { AggregateKey } from '../../core/aggregate/command.ts'
-import { explainRegrouping, fitsRecord, groupingOf } from '../../core/aggregate/grouping.ts'
+import { explainRegrouping, fitsRecord, groupingOf, mayRegroup } from '../../core/aggregate/grouping.ts'
 import { isForReaders } from '../../core/aggregate/system-types.ts'
 import { isLikeSealed } from '../../core/events/sealed-data.ts'
 import { hasDependencyText } from '../../core/foreign-texts/dependencies.ts'
 import { HistoryOffloaded } from '../../core/history/history-offloaded.ts'
+import { thisRelease } from '../../core/level.ts'
 import { controllerPartition, partitionOf } from '../../core/partitions/partition-of.ts'
 import { copyState } from '../../core/state/own-state.ts'
 import { counted } from '../../core/text/counted.ts'
@@ -82,12 +83,16 @@ export function checkCoverage(
 /** Finds the types whose `grouped` contradicts their stored events. */
 export function checkGrouping(store: StoreReader, bindings: Bindings): DoctorCheck[] {
   const lastIndex = store.recover().find(({ partition }) => partition === controllerPartition)?.lastIndex ?? 0
-  const settings = settingsOf(store, lastIndex)
+  const { state } = foldController(store.log(controllerPartition), lastIndex)
+  const settings = state.settings ?? readClusterSettings(store)
+  const partitions = settings?.partitions
+  // A restored directory has no controller's log yet. Its cluster starts at the level of this release.
+  if (mayRegroup(partitions, state.settings === undefined ? thisRelease.needed : state.level)) return []
   const stored = new Set(store.eventKinds().map(({ aggregateType }) => aggregateType))
   return [...bindings].flatMap(([type, { definition }]) => {
     const recorded = (settings && recordedGrouping(settings, type)) ?? false
     if (!stored.has(type) || fitsRecord(groupingOf(definition), recorded)) return []
-    const { what, todo } = explainRegrouping(groupingOf(definition), recorded)
+    const { what, todo } = explainRegrouping(groupingOf(definition), recorded, { partitions })
     return [notOk('history', `${type} ${what}`, { remedy: todo })]
   })
 }

@@ -40,7 +40,7 @@ export interface StoryNeeds extends CommandPath {
   readonly loadEvents: NodeApi['loadEvents']
   readonly explain: NodeApi['explain']
   readonly store: Pick<LocalStore, 'aggregates' | 'eventKinds' | 'indexesOfCommand'>
-  readonly groupedTypes: Pick<GroupedTypes, 'groupingOf'>
+  readonly groupedTypes: Pick<GroupedTypes, 'mayHaveBeenGrouped'>
   /** The loaded aggregate types. */
   readonly types: () => readonly string[]
   /** Aborted when the node closes. */
@@ -117,9 +117,9 @@ function leaderSources(
   return {
     finder,
     commandOf: async event =>
-      needs.groupedTypes.groupingOf(event.aggregate.type) === false
-        ? []
-        : await eventIdsOfCommand(needs, event),
+      needs.groupedTypes.mayHaveBeenGrouped(event.aggregate.type)
+        ? await eventIdsOfCommand(needs, event)
+        : [],
     async events({ type, id }, { from, limit }) {
       const range = { ...options, fromSequence: from, limit }
       const stored = await orNothing(needs.loadEvents(type, id, range), [])

@@ -350,6 +350,18 @@ t.test('the name of a group cannot be added, changed or removed once the type ha
     ])
 })
 
+t.test('with one partition, any change of `grouped` passes from level 12 on', async t => {
+  const grouped = (value: string) => edited(shop, ['aggregates', 'events:', `grouped: ${value}, events:`])
+  const { check } = await runShop(t, grouped("'shop'"), { partitions: 1 })
+  for (const value of ["'store'", 'true', 'false'])
+    t.equal((await check(grouped(value), '--strict')).code, 0, value)
+  const tuning = { release: { understood: 11, needed: 11, wayBackMs: 0 } }
+  const old = await runShop(t, shop, { partitions: 1, tuning })
+  t.same(textsOf(await old.check(grouped("'shop'")), 'failed'), [
+    'aggregate order: a change of `grouped` needs cluster level 12, and the cluster is at level 11',
+  ])
+})
+
 t.test('other broken releases', async t => {
   const { check, world, write } = await runShop(t)
   const failuresOf = async (files: Files) => textsOf(await check(files), 'failed')

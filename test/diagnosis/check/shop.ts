@@ -85,13 +85,17 @@ export const textsOf = ({ findings }: Report, state: ReleaseFinding['state']): r
     .map(({ kind, name, text }) => `${`${kind} ${name}`.trim()}: ${text}`)
 
 /** Runs these files on a node on virtual time, with three open orders. */
-export async function runShop(t: Test, files = shop, { orders = 3, tuning = {} as NodeTuning } = {}) {
+export async function runShop(
+  t: Test,
+  files = shop,
+  { orders = 3, partitions = 2, tuning = {} as NodeTuning } = {},
+) {
   const folder = await createFolder(t)
   const write = createConfigs(folder)
   const running = write(files)
   const world = await createServedWorld(t)
   const { aggregates, handlers, processes } = await loadApplication({ configDirectory: running })
-  const node = await world.start('data', { aggregates, handlers, processes, partitions: 2 }, tuning)
+  const node = await world.start('data', { aggregates, handlers, processes, partitions }, tuning)
   await openOrders(node, orders)
   await world.advance(2000)
   const cli = (next: Files, flags = '') =>

@@ -389,3 +389,13 @@ t.test('a version of a query that is being built starts over with reloaded upcas
   write('aggregates/named.ts', versioned(inCents))
   await t.resolves(untilAnswer(300))
 })
+
+t.test('with one partition, a saved change of `grouped` is live at once', async t => {
+  const { node, write } = await startNode(t, true)
+  await add(node, 'a', 1)
+  for (const [at, name] of ['first', 'second'].entries()) {
+    write('aggregates/counter.ts', sums.replace('emptyState', `grouped: '${name}', emptyState`))
+    await eventually(async () => (await node.placement()).groups?.[0]?.name === name, `the group is ${name}`)
+    t.match(await add(node, 'a', 1), { sequence: at + 2 })
+  }
+})
