@@ -9,6 +9,7 @@ import { createTestCluster, given } from '../../../src/testing/index.ts'
 import { counter } from '../../support/counter.ts'
 import {
   add,
+  atLevel,
   healAll,
   isolate,
   leaderOf,
@@ -155,7 +156,7 @@ t.test('a restored cluster finds the group, and 0.10.0 refuses the backup', t =>
   onVirtualTime(
     t,
     async world => {
-      const old = await world.start('old', library)
+      const old = await world.start('old', library, atLevel(11))
       await join(old, 'ann')
       await lend(old, 'dune', 'ann')
       const summary = await fillStore(old.backup(), 'backup', {
