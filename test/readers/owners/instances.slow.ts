@@ -129,7 +129,7 @@ for (const partitions of [1, 4])
       await untilCount(world, node, 'busy', 150)
       await world.advance(15_000)
       t.match(
-        await problemsOf(node),
+        (await Promise.all(world.nodes().map(problemsOf))).join('\n'),
         /instance stuck is failing on event job\/j-3\/\d+, and \d+ further events wait; other instances continue/,
       )
       await moveLeader(world, partitions)
