@@ -8,7 +8,15 @@ import { makeDirectory } from '../../platform/make-directory.ts'
 import { writeNewFile } from '../../platform/write-new-file.ts'
 import { agentsFileName, writeAgentsGuide } from '../init/agents-guide.ts'
 import { copyTemplate, templateFiles } from '../init/config-template.ts'
-import { ignoresData, isNewProject, listAdditions, writeProjectFiles } from '../init/project-files.ts'
+import {
+  findObstacle,
+  ignoresData,
+  isNewProject,
+  listAdditions,
+  type Warn,
+  writeOptionalFile,
+  writeProjectFiles,
+} from '../init/project-files.ts'
 import { type WebTemplate, webTemplate } from '../init/web-template.ts'
 import { type CommandContext, createPaint, writeData, writeJson, writeLine } from '../io.ts'
 import { asCalled } from '../output/as-called.ts'
@@ -73,19 +81,21 @@ export function createInitCommand({ io }: CommandContext): Command {
       const template = flags.minimal === true ? 'minimal' : flags.web === true ? 'web' : 'bank'
       const isNew = isNewProject(project)
       const kind = template === 'bank' && isNew ? 'newBank' : template
+      const warnings: string[] = []
+      const warn: Warn = text => void warnings.push(text)
       const paths =
         template === 'bank'
-          ? await writeBank(io.cwd, config, isNew)
-          : await writeWeb(io.cwd, project, template)
+          ? await writeBank(io.cwd, config, isNew, warn)
+          : await writeWeb(io.cwd, project, template, warn)
       if (await writeAgentsGuide(project, kind)) paths.push(join(project, agentsFileName))
       if (template !== 'minimal') {
         const launch = join(project, '.vscode', 'launch.json')
-        makeDirectory(dirname(launch), { what: 'the folder' })
-        if (await writeNewFile(launch, launchConfiguration(devCommands[template]))) paths.push(launch)
+        if (await writeOptionalFile(launch, launchConfiguration(devCommands[template]), warn))
+          paths.push(launch)
       }
       const files = paths.map(path => relative(io.cwd, path))
-      const additions = kind === 'bank' ? listAdditions(project) : []
-      const warnings = ignoresData(project) ? [] : [dataWarning]
+      const additions = kind === 'bank' ? listAdditions(project, warn) : []
+      if (!ignoresData(project)) warn(dataWarning)
       if (flags.json === true) return await writeJson(io.stdout, { config, files, additions, warnings })
       const enter = project === io.cwd ? '' : `cd ${quoted(dir.startsWith('-') ? `./${dir}` : dir)} && `
       const next = asCalled(io, nextSteps[kind](enter), project)
@@ -101,13 +111,13 @@ export function createInitCommand({ io }: CommandContext): Command {
 }
 
 /** Returns the paths of the new files. */
-async function writeBank(cwd: string, config: string, isNew: boolean): Promise<string[]> {
+async function writeBank(cwd: string, config: string, isNew: boolean, warn: Warn): Promise<string[]> {
   // `check --strict` cannot check a query that is only a function, so a new project starts without one.
   const files = (await templateFiles()).filter(file => file !== join('queries', 'last-seen.ts'))
   const paths = files.map(file => join(config, file))
   await refuseExisting(cwd, paths)
   await copyTemplate(config, files)
-  if (isNew) paths.push(...(await writeProjectFiles(dirname(config))))
+  if (isNew) paths.push(...(await writeProjectFiles(dirname(config), warn)))
   const manifest = join(config, 'package.json')
   if (!(await isModule(config)) && (await writeNewFile(manifest, moduleMark))) paths.push(manifest)
   const tsconfig = join(config, '../tsconfig.json')
@@ -118,10 +128,14 @@ async function writeBank(cwd: string, config: string, isNew: boolean): Promise<s
 }
 
 /** Returns the paths of the new files. */
-async function writeWeb(cwd: string, project: string, template: WebTemplate): Promise<string[]> {
+async function writeWeb(cwd: string, project: string, template: WebTemplate, warn: Warn): Promise<string[]> {
   const files = await webTemplate(project, template)
+  const keepsIgnored = (await filterExisting([join(project, '.gitignore')])).length > 0
+  const rules = files.get('.gitignore')?.trim().split(/\s+/).join(', ')
+  if (keepsIgnored) files.delete('.gitignore')
   const paths = [...files.keys()].map(file => join(project, file)).sort()
   await refuseExisting(cwd, paths)
+  if (keepsIgnored) warn(`.gitignore exists, and was not changed. Check that it covers ${rules}`)
   for (const [file, text] of files) {
     makeDirectory(dirname(join(project, file)), { what: 'the folder' })
     await writeFile(join(project, file), text)
@@ -130,7 +144,8 @@ async function writeWeb(cwd: string, project: string, template: WebTemplate): Pr
 }
 
 async function refuseExisting(cwd: string, paths: readonly string[]): Promise<void> {
-  const existing = (await filterExisting(paths)).map(path => relative(cwd, path))
+  const obstacles = new Set(paths.flatMap(path => findObstacle(path) ?? []))
+  const existing = [...obstacles, ...(await filterExisting(paths))].map(path => relative(cwd, path))
   if (existing.length > 0)
     throw new GlynError(
       'INVALID_ARGUMENT',

@@ -1,6 +1,7 @@
 // The files around the config folder. A new project gets them, and an existing one gets advice instead.
 import { existsSync, readdirSync, readFileSync, statSync } from 'node:fs'
-import { dirname, join, relative, sep } from 'node:path'
+import { basename, dirname, join, relative, sep } from 'node:path'
+import { isClutter } from '../../core/code/folder-clutter.ts'
 import { makeDirectory } from '../../platform/make-directory.ts'
 import { writeNewFile } from '../../platform/write-new-file.ts'
 import { dependencyOn, ownPackage } from './web-template.ts'
@@ -34,13 +35,56 @@ type Manifest = Readonly<
   Partial<Record<'scripts' | 'dependencies' | 'devDependencies', Record<string, string>>>
 >
 
-/** A folder with code of its own is an existing project too, because a new package.json would change how that code loads. */
-export const isNewProject = (project: string): boolean =>
-  statSync(project, { throwIfNoEntry: false })?.isDirectory() !== true ||
-  !readdirSync(project).some(name => /^(package\.json|jsconfig\.json|src)$|\.[cm]?[jt]sx?$/.test(name))
+const searchedEntriesMax = 5000
+
+/**
+ * A folder with code at any depth is an existing project too, because a new package.json would change how that code
+ * loads. So is one that is too large to search, or that cannot be read.
+ */
+export function isNewProject(project: string): boolean {
+  const folders = statSync(project, { throwIfNoEntry: false })?.isDirectory() === true ? [project] : []
+  let searched = 0
+  try {
+    for (const folder of folders)
+      for (const entry of readdirSync(folder, { withFileTypes: true })) {
+        const { name } = entry
+        if (name === '.git' || name === 'node_modules' || isClutter(name)) continue
+        searched += 1
+        if (
+          searched > searchedEntriesMax ||
+          /^(package\.json|jsconfig\.json|src)$|\.[cm]?[jt]sx?$/.test(name)
+        )
+          return false
+        if (entry.isDirectory()) folders.push(join(folder, name))
+      }
+    return true
+  } catch {
+    return false
+  }
+}
+
+export type Warn = (text: string) => void
+
+/** Returns the file that takes the place of one of the folders above `path`. */
+export function findObstacle(path: string): string | undefined {
+  const folder = dirname(path)
+  if (!existsSync(folder)) return folder === path ? undefined : findObstacle(folder)
+  return statSync(folder).isDirectory() ? undefined : folder
+}
+
+/** Writes a file that the project can do without. Returns false if it exists, or if its folder cannot. */
+export async function writeOptionalFile(path: string, text: string, warn: Warn): Promise<boolean> {
+  const obstacle = findObstacle(path)
+  if (obstacle !== undefined) {
+    warn(`${basename(path)} was not written, because ${basename(obstacle)} is a file instead of a folder`)
+    return false
+  }
+  makeDirectory(dirname(path), { what: 'the folder' })
+  return await writeNewFile(path, text)
+}
 
 /** Returns the paths of the new files. It skips those that exist. */
-export async function writeProjectFiles(project: string): Promise<string[]> {
+export async function writeProjectFiles(project: string, warn: Warn): Promise<string[]> {
   // All starters use the same versions of the tools.
   const starter: Manifest = JSON.parse(
     readFileSync(join(ownPackage, 'examples/minimal/package.json'), 'utf8'),
@@ -60,20 +104,20 @@ export async function writeProjectFiles(project: string): Promise<string[]> {
   const paths: string[] = []
   for (const [file, text] of Object.entries(files)) {
     const path = join(project, file)
-    makeDirectory(dirname(path), { what: 'the folder' })
-    if (await writeNewFile(path, text)) paths.push(path)
+    if (await writeOptionalFile(path, text, warn)) paths.push(path)
   }
   return paths
 }
 
 /** Returns the commands that add what the package.json of an existing project lacks. They replace no script. */
-export function listAdditions(project: string): readonly string[] {
-  let manifest: Manifest
+export function listAdditions(project: string, warn: Warn): readonly string[] {
+  const path = join(project, 'package.json')
+  if (!existsSync(path)) return []
+  let manifest: Manifest = {}
   try {
-    manifest = { ...JSON.parse(readText(join(project, 'package.json')).trim()) }
+    manifest = { ...JSON.parse(readText(path).trim()) }
   } catch {
-    // npm cannot add anything to a missing or invalid file, and reports that itself.
-    return []
+    warn('package.json is not valid JSON. Fix it first, and then add only the scripts that it lacks')
   }
   const isChecked = existsSync(join(project, 'tsconfig.json'))
   const settings = Object.entries(scripts)

@@ -68,6 +68,39 @@ t.test('an existing project gets advice for what it lacks, instead of files', as
   )
 })
 
+t.test('code in any subfolder keeps its module format', async t => {
+  const getsManifest = async (file: string) =>
+    readdirSync((await initWith(t, { [file]: '' })).cwd).includes('package.json')
+  for (const file of ['lib/util.js', '.github/scripts/release.js']) t.notOk(await getsManifest(file), file)
+  for (const file of ['docs/plan.md', '.git/hooks/lint.js']) t.ok(await getsManifest(file), file)
+})
+
+t.test('an invalid package.json gets the advice too', async t => {
+  t.match(await initWith(t, { 'package.json': '{ broken' }), {
+    code: 0,
+    out: /npm pkg set scripts\.dev/,
+    err: /package\.json is not valid JSON/,
+  })
+})
+
+t.test('a file in the place of a folder never ends init halfway', async t => {
+  const { code, read, err } = await initWith(t, { test: 'mine', '.vscode': '' })
+  t.same([code, read('test')], [0, 'mine'])
+  t.match(err, /bank-account\.test\.mts was not written, because test is a file.*\n.*launch\.json/)
+  t.match(read('AGENTS.md'), 'glyn-node')
+  const web = await initWith(t, { test: '' }, '--web')
+  t.match(web, { code: 2, err: /nothing was written, because these files exist: test;/ })
+  t.same(readdirSync(web.cwd).sort(), ['.git', 'test'])
+})
+
+t.test('a web project keeps an existing .gitignore, and names the rules that it needs', async t => {
+  for (const flag of ['--web', '--minimal']) {
+    const { code, read, err } = await initWith(t, { '.gitignore': 'dist\n' }, flag)
+    t.same([code, read('.gitignore')], [0, 'dist\n'])
+    t.match(err, /Check that it covers node_modules\/, data\/, .*\*\.pem/)
+  }
+})
+
 t.test('the warning follows the rules of the repository', async t => {
   const warns = async (file: string, text: string) =>
     warning.test((await initWith(t, { 'app/package.json': '{}', [file]: text }, 'app')).err)
