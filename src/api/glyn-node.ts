@@ -221,6 +221,7 @@ export function withDefinitions<Calls extends NamedCalls>(
     },
     loadEvents: async (aggregate: Named, id: string, options?: LoadEventsOptions) => {
       checkOptionNames('loadEvents', options, optionsOf.loadEvents)
+      refusePastTime('loadEvents', options)
       return await calls.loadEvents(typeOf(aggregate), id, options)
     },
     query: async (
@@ -244,6 +245,7 @@ export function withDefinitions<Calls extends NamedCalls>(
     },
     subscribe: (options: SubscribeOptions & { readonly filter?: AnyFilter }) => {
       checkOptionNames('subscribe', options, optionsOf.subscribe)
+      refusePastTime('subscribe', options)
       return calls.subscribe(named(options))
     },
     latestSnapshot: (aggregate: Named, id: string, options?: ReadOptions) =>

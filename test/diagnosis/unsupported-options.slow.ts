@@ -35,6 +35,9 @@ t.test('a node and its clients refuse both options, and keep a parameter named a
     await t.rejects(caller.execute(shelf, 'a', reserve, { dryRun: true }), noDryRun)
     await t.rejects(caller.execute(shelf, 'a', { ...reserve, dryRun: 'yes' }), noDryRun)
     await t.rejects(caller.query(stock, 'echo', {}, past), noPast)
+    const refusal = { code: 'INVALID_ARGUMENT', message: /has no option at|^at is not an option/ }
+    await t.rejects(caller.loadEvents(shelf, 'a', past), refusal)
+    t.throws(() => caller.subscribe({ from: 'start', ...past }), refusal)
     t.strictSame(await caller.query(stock, 'echo', past, { at: undefined }), past)
   }
   t.strictSame(await node.loadEvents(shelf, 'a'), [])

@@ -223,7 +223,16 @@ const readingCalls = new Set([
   ...['latestSnapshot', 'aggregateStats', 'forgetStatus', 'lostKeys', 'learnAccessTokens', 'list', 'parked'],
   ...['sql', 'verify', 'countInstances', 'listInstances', 'waitForEnd', 'refused', 'read', 'findSubject'],
 ])
-const questionCalls = new Set(['query', 'queryJson', 'watch', 'watchJson', 'queries.sql'])
+/** The calls for which an ignored `at` would pass today's data off as that of a past time. */
+const presentCalls = new Set([
+  'query',
+  'queryJson',
+  'watch',
+  'watchJson',
+  'queries.sql',
+  'loadEvents',
+  'subscribe',
+])
 
 type AnyRow = readonly (AnyFieldNames | Label | 'refused' | null)[]
 interface AnyTable {
@@ -256,15 +265,15 @@ export function watchCallFields<Api extends object>(api: Api, report: Report, { 
     const refusedIndex = isTyped && refusingCalls.has(name) ? row.length - 1 : -1
     const isUnrelated = (field: UnknownField): boolean => findRefused(name, field.name, field.known) === null
     const changesData = !readingCalls.has(name.slice(name.indexOf('.') + 1))
-    const isQuestion = questionCalls.has(name)
+    const readsPresent = presentCalls.has(name)
     return (...parameters) => {
       try {
         checkTexts(row, parameters)
         if (changesData) for (const { index } of checked) refuseDryRun(name, parameters[index])
-        if (isQuestion) refusePastTime(name, parameters[row.length - 1])
+        if (readsPresent) refusePastTime(name, parameters[row.length - 1])
       } catch (error) {
-        // A watch returns no promise.
-        if (name.startsWith('watch')) throw error
+        // A watch and a subscription return no promise.
+        if (name.startsWith('watch') || name === 'subscribe') throw error
         return Promise.reject(error)
       }
       for (const { names, index } of checked) {
