@@ -10,6 +10,7 @@ import type { EventEnvelope } from '../../core/events/event.ts'
 import type { SubscriptionFilter } from '../../core/events/event-filter.ts'
 import { addFlags, readFlags } from '../arguments/option-flags.ts'
 import { parseCount } from '../arguments/parse-arguments.ts'
+import { untilStopped } from '../exit/stopping.ts'
 import { type CommandContext, createPaint, type Io, writeJson, writeLine } from '../io.ts'
 import {
   addPeerOptions,
@@ -75,11 +76,10 @@ export function createEventsCommand({ io }: CommandContext): Command {
   addFlags(command, streamOptions)
   return addPeerOptions(addTargetOptions(command)).action(
     async (type: string | undefined, id: string | undefined, flags: EventsFlags) => {
+      if (flags.subject !== undefined) return await readSubject(io, flags.subject, { ...flags, type })
       const stop = new AbortController()
       const unsubscribe = io.onStopSignal(() => stop.abort())
       try {
-        if (flags.subject !== undefined)
-          return await readSubject(io, flags.subject, { ...flags, type }, stop.signal)
         await withEverydayClient(io, flags, async client => {
           const options = readFlags(streamOptions, flags)
           const reading: Reading = { io, client, flags, options, signal: stop.signal }
@@ -101,7 +101,6 @@ async function readSubject(
   io: Io,
   subject: string,
   flags: EventsFlags & { readonly type: string | undefined },
-  signal: AbortSignal,
 ): Promise<void> {
   const { type, from, follow, peer } = flags
   const [option] = Object.keys({
@@ -118,8 +117,10 @@ async function readSubject(
     )
   // Imported lazily, because tables load further packages.
   const { printSubjectEvents } = await import('../history/subject-events.ts')
-  await withControlClient(io, flags, client =>
-    printSubjectEvents(io, client, subject, { isJson: flags.json === true, signal }),
+  await untilStopped(io, 'the output is incomplete', signal =>
+    withControlClient(io, flags, client =>
+      printSubjectEvents(io, client, subject, { isJson: flags.json === true, signal }),
+    ),
   )
 }
 

@@ -10,6 +10,7 @@ const refusals = {
   route: /^there is no GET /,
   projectionRoute:
     /^there is no (PUT|POST) \S*\/v1\/projections\/|^projections\.\w+: the members that were asked run an older/,
+  subjectRoute: /^there is no POST \S*\/v1\/subjects\/find/,
   afterNow: /^token is "now"/,
   historyParameter: /^GET \S+ has no parameter "history"/,
   // The parameter of the probe in `client/decoding-proxy.ts` is refused with the name of the route that it has reached.
