@@ -27,6 +27,8 @@ export const failuresMax = 1000
 /** The events that one command gave one aggregate. */
 type Entry = readonly [StoredEvent, ...StoredEvent[]]
 
+type UpcastFailure = readonly [eventId: string, error: unknown]
+
 export type Build =
   | { readonly type: 'init-failed'; readonly error: unknown }
   /** The file may be that of a running node, so the build has stopped before the write. */
@@ -36,6 +38,8 @@ export type Build =
       readonly events: number
       /** The errors of `handle`, by the id of the first event of the failed command. */
       readonly failures: ReadonlyMap<string, unknown>
+      /** The first event that was delivered as it is stored, because its upcaster threw. */
+      readonly upcastFailure: UpcastFailure | undefined
       /** It stays open until the caller closes its `openModels`. */
       readonly db: Database
       readonly model: ReadModel
@@ -105,7 +109,7 @@ async function fill(
   release: Release,
   query: NormalQuery,
   model: ReadModel,
-): Promise<{ readonly events: number; readonly failures: ReadonlyMap<string, unknown> }> {
+): Promise<Pick<Extract<Build, { type: 'built' }>, 'events' | 'failures' | 'upcastFailure'>> {
   const { history, code } = context
   const { db, transaction } = model
   const { filter, order } = query
@@ -113,10 +117,16 @@ async function fill(
   /** The failed event of each aggregate whose later events wait behind it. */
   const blocked = new Map<string, StoredEvent>()
   let events = 0
+  let upcastFailure: UpcastFailure | undefined
+  const onUpcastError = (row: StoredEvent, error: unknown): void => {
+    upcastFailure ??= [eventIdOf(row), error]
+  }
 
   function handle(entry: Entry): boolean {
     if (blocked.size > 0 && blocked.has(aggregateNameOfRow(entry[0]))) return true
-    const delivered = entry.flatMap(row => deliveredBy(release, filter, row)).map(toEventEnvelope)
+    const delivered = entry
+      .flatMap(row => deliveredBy(release, filter, row, onUpcastError))
+      .map(toEventEnvelope)
     const [first] = delivered
     if (first === undefined) return true
     if (!db.inTransaction) transaction.begin()
@@ -160,7 +170,7 @@ async function fill(
         history.ofAggregate({ type: event.aggregateType, id: event.aggregateId }, event.sequence),
       )
     }
-  return { events, failures }
+  return { events, failures, upcastFailure }
 }
 
 /** Regroups pages into entries. Calls `afterPage` between pages, unless that would divide a command. */

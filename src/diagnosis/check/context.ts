@@ -38,13 +38,19 @@ export const leftOut = (
 ): ReleaseFinding => ({ ...finding('skipped', ...about), ...(isSample && { isOutsideSample: true }) })
 
 /** Returns what a reader of this release receives for a stored event: nothing, the upcast event, or its parts. */
-export function deliveredBy(release: Release, filter: EventFilter, row: StoredEvent): readonly StoredEvent[] {
+export function deliveredBy(
+  release: Release,
+  filter: EventFilter,
+  row: StoredEvent,
+  onUpcastError?: (row: StoredEvent, error: unknown) => void,
+): readonly StoredEvent[] {
   const aggregate = release.aggregates.get(row.aggregateType)?.definition
   let rows: readonly StoredEvent[] = [row]
   try {
     if (aggregate !== undefined) rows = upcastRow(aggregate, row)
-  } catch {
+  } catch (error) {
     // A node delivers such an event as it is stored. The replay of the aggregate reports the error.
+    if (passesSinceRenamed(filter, row, release.renamed)) onUpcastError?.(row, error)
   }
   return rows.filter(one => passesSinceRenamed(filter, one, release.renamed))
 }

@@ -235,6 +235,14 @@ export class ScratchHistory {
     this.#db.prepare('delete from events where aggregate_type = ? and aggregate_id = ?').run(type, id)
   }
 
+  /** The aggregates that have a tombstone, and whose first events are gone. */
+  shortened(): Iterable<readonly AggregateKey[]> {
+    const statement = this.#db.prepare(`
+      select aggregate_type, aggregate_id from events group by 1, 2
+      having min(sequence) > 1 and max(type = '${removedEventType}')`)
+    return pagesOf(statement, [], ([type, id]: readonly [string, string]) => ({ type, id }))
+  }
+
   /** Counts the events that a node has delivered without their data, because their subject is forgotten. */
   countErased(): number {
     const sql = `select count(*) from events where type = '${forgottenEventType}' and data ->> 'type' is not null`

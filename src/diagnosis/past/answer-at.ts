@@ -17,6 +17,7 @@ import type { ReadHistory } from '../check/read-history.ts'
 import { loadRelease, type Release } from '../check/release.ts'
 import { CodeStalled, muteUserCode } from '../check/user-code.ts'
 import { type HistoryOptions, withHistory } from '../check/with-history.ts'
+import { findMisfits, listCaveats } from './caveats.ts'
 import { PastFilter } from './past-filter.ts'
 
 export interface PastQuestion
@@ -59,11 +60,17 @@ export async function answerAt(asked: PastQuestion): Promise<PastAnswer> {
     const options = { ...asked, readHistory, next, old: null, showsValues: true, spaceAdvice }
     return await withHistory(options, async (context, gaps) => {
       const removed = past.dropRemoved(context.history)
+      const { losses } = past
       const missing = [
-        ...(removed === 0
+        ...(removed.count === 0
           ? []
-          : [`the events of ${plural(removed, 'aggregate')} were removed after that time`]),
-        ...(past.losses === 0 ? [] : [`a restore has lost events in ${plural(past.losses, 'place')}`]),
+          : [
+              `the events of ${plural(removed.count, 'aggregate')} were removed after that time (${removed.names()})`,
+            ]),
+        ...(losses.count === 0
+          ? []
+          : [`a restore has lost events in ${plural(losses.count, 'place')} (${losses.names()})`]),
+        ...findMisfits(context, query),
         ...gaps.map(({ text }) => `the history has a gap: ${text}`),
       ]
       refuseIncomplete(asked, missing)
@@ -72,13 +79,9 @@ export async function answerAt(asked: PastQuestion): Promise<PastAnswer> {
       refuseIncomplete(asked, missing)
       const json = await ask(context, { query, model }, asked)
       if (asked.saveTo !== undefined) await save(model, asked.saveTo)
-      const erased = context.history.countErased()
       const warnings = [
         ...missing.map(text => `the answer is incomplete: ${text}`),
-        ...(erased === 0 ? [] : [`the answer lacks the erased data of ${plural(erased, 'event')}`]),
-        ...(query.takesMessages
-          ? ['the answer lacks the rows from onMessage, because messages are not stored']
-          : []),
+        ...listCaveats(context, query, model),
       ]
       return { json, warnings }
     })
@@ -153,13 +156,17 @@ async function build(
       'INVALID_ARGUMENT',
       `--at cannot replay ${query.name}, because it writes to an attached database`,
     )
-  const { model, failures } = built
+  const { model, failures, upcastFailure } = built
   const [first] = failures
-  if (first === undefined) return { model, failures: [] }
   const count = `${plural(failures.size, 'command')}${failures.size < failuresMax ? '' : ' before the replay gave up'}`
+  const firstAt = ([id, error]: readonly [string, unknown]): string =>
+    `first at ${id}: ${context.redaction.error(error)}`
   return {
     model,
-    failures: [`handle failed for ${count}, first at ${first[0]}: ${context.redaction.error(first[1])}`],
+    failures: [
+      ...(upcastFailure === undefined ? [] : [`an upcaster failed, ${firstAt(upcastFailure)}`]),
+      ...(first === undefined ? [] : [`handle failed for ${count}, ${firstAt(first)}`]),
+    ],
   }
 }
 

@@ -1,6 +1,8 @@
 // Passes on the commands of a history that lie before a time. Positions do not follow times, because of imported records
 // and clocks that went back. As in `state --at`, an aggregate therefore ends before its first later event. A command
 // that loses one of its aggregates in this way is left out as a whole, so its other aggregates end there too.
+import { aggregateName } from '../../core/aggregate/aggregate-name.ts'
+import type { AggregateKey } from '../../core/aggregate/command.ts'
 import {
   isDeletion,
   isSystemType,
@@ -15,9 +17,27 @@ import { isSameCommand, type ScratchHistory } from '../check/scratch-history.ts'
 type Into = Pick<ScratchHistory, 'add'>
 type Removal = readonly [type: string, id: string, firstLeftOut: number, isDeleted: number]
 
+/** Counts findings, and names the aggregates of the first few. */
+export class Tally {
+  count = 0
+  readonly #names = new Set<string>()
+  #hasMore = false
+
+  add(aggregate: AggregateKey): void {
+    this.count += 1
+    const name = aggregateName(aggregate)
+    if (this.#names.size < 3) this.#names.add(name)
+    else this.#hasMore ||= !this.#names.has(name)
+  }
+
+  names(): string {
+    return `${[...this.#names].join(', ')}${this.#hasMore ? ' and others' : ''}`
+  }
+}
+
 export class PastFilter {
-  /** The number of marks that a restore has left for lost events. Their own times say nothing about those events. */
-  losses = 0
+  /** The marks that a restore has left for lost events. Their own times say nothing about those events. */
+  readonly losses = new Tally()
   readonly #db = openScratchDatabase()
   readonly #atMs: number
   readonly #types: ReadonlySet<string> | undefined
@@ -52,7 +72,7 @@ export class PastFilter {
       if (type === cutsAggregate.type) into.add(event)
       return
     }
-    if (event.type === lostEventType) this.losses += 1
+    if (event.type === lostEventType) this.losses.add({ type, id: event.aggregateId })
     const open = this.#open.get(partition)
     if (open !== undefined && isSameCommand(open[0], event)) return void open.push(event)
     if (open !== undefined) this.#decide(open, into)
@@ -85,12 +105,12 @@ export class PastFilter {
   }
 
   /**
-   * Drops the aggregates whose events were removed after the time, and returns their number. Events that `ends` or `carry`
+   * Drops the aggregates whose events were removed after the time, and returns them. Events that `ends` or `carry`
    * will remove count while they exist. Those of a deleted aggregate never do, although a node may still hold them.
    */
-  dropRemoved(history: ScratchHistory): number {
+  dropRemoved(history: ScratchHistory): Tally {
     const removals = this.#db.prepare('select * from ends where is_deleted is not null and sequence > 1')
-    let dropped = 0
+    const dropped = new Tally()
     for (const page of pagesOf(removals, [], (row: Removal) => row))
       for (const [type, id, firstLeftOut, isDeleted] of page) {
         let next = 1
@@ -99,7 +119,7 @@ export class PastFilter {
             if (event.sequence === next || event.type === removedEventType) next = event.sequence + 1
         if (isDeleted === 0 && next === firstLeftOut) continue
         history.drop({ type, id })
-        dropped += 1
+        dropped.add({ type, id })
       }
     return dropped
   }

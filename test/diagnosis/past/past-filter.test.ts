@@ -2,7 +2,7 @@
 import t from 'tap'
 import type { StoredEvent } from '../../../src/core/events/record.ts'
 import { ScratchHistory } from '../../../src/diagnosis/check/scratch-history.ts'
-import { PastFilter } from '../../../src/diagnosis/past/past-filter.ts'
+import { PastFilter, Tally } from '../../../src/diagnosis/past/past-filter.ts'
 
 const atMs = 100
 const deleted = { type: 'glyn.Removed', data: '{"through":1}' }
@@ -28,14 +28,16 @@ function replay(commands: readonly (readonly [number, string, Partial<StoredEven
     }
   past.flush(history)
   history.index(null)
-  const removed = past.dropRemoved(history)
+  const removed = past.dropRemoved(history).count
+  const shortened = [...history.shortened()].flat().map(({ id }) => id)
   const kept = [...history.byAggregate('bin'), ...history.byAggregate('other')].flat()
   past.close()
   history.close()
   return {
     kept: kept.map(one => `${one.aggregateId}/${one.sequence}`).join(' '),
     removed,
-    losses: past.losses,
+    shortened,
+    losses: past.losses.count,
   }
 }
 
@@ -77,6 +79,26 @@ t.test('only a removal that has cost events of that time is reported', async t =
     { kept: 'a/5 a/6', removed: 0 },
     'removed before',
   )
+})
+
+t.test('a removal before the time counts once its events are gone', async t => {
+  const { shortened } = replay([
+    [90, 'gone/2', deleted],
+    [90, 'stored/1'],
+    [91, 'stored/2', ended],
+    [92, 'carried/5', ended],
+    [93, 'carried/6'],
+    [110, 'later/2', ended],
+  ])
+  t.same(shortened, ['carried', 'gone'])
+})
+
+t.test('a tally names three aggregates', async t => {
+  const tally = new Tally()
+  for (const id of 'abca') tally.add({ type: 'bin', id })
+  t.equal(tally.names(), 'bin/a, bin/b, bin/c')
+  tally.add({ type: 'bin', id: 'd' })
+  t.same([tally.count, tally.names()], [5, 'bin/a, bin/b, bin/c and others'])
 })
 
 t.test('a loss counts although the restore has marked it later', async t => {

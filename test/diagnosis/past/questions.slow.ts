@@ -1,11 +1,15 @@
 // `query --at` and `events --subject` on three nodes.
-import { existsSync, readdirSync, statSync } from 'node:fs'
+import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, statSync } from 'node:fs'
+import { createServer } from 'node:http'
 import { join } from 'node:path'
 import Database from 'better-sqlite3'
 import t from 'tap'
+import { run } from '../../../src/cli/main.ts'
 import { silentLog } from '../../../src/core/log.ts'
 import { createControlServer } from '../../../src/server/control-server.ts'
-import { startWarehouse, stockWith } from './warehouse.ts'
+import { createFolder, createMemoryIo, runCli } from '../../support/memory-io.ts'
+import { createServedWorld } from '../../support/served-world.ts'
+import { startWarehouse, stockWith, writeConfig } from './warehouse.ts'
 
 t.setTimeout(120_000)
 
@@ -94,14 +98,101 @@ t.test('a question at a past time', async t => {
     save('queries/stock.js', stockWith(''))
   })
 
+  await t.test(
+    'needs --partial if the config cannot read an event, and warns without an aggregate',
+    async t => {
+      const product = readFileSync(join(cwd, 'config/aggregates/product.js'), 'utf8')
+      const productWith = (fields: string) =>
+        save('aggregates/product.js', product.replace('{', `{ ${fields},`))
+      productWith(`events: ['Labelled']`)
+      t.match(await ask(), {
+        code: 2,
+        out: /^$/,
+        err: /does not fit the history: product has Named v1.*--partial/,
+      })
+      productWith(`upcast: { Named: [() => { throw new Error('no label') }] }`)
+      t.match(await ask(), { code: 2, out: /^$/, err: /upcaster failed, first at product\/\w+\/1.*no label/ })
+      t.match(await ask('--partial'), { code: 0, err: /incomplete: an upcaster failed/ })
+      rmSync(join(cwd, 'config/aggregates/product.js'))
+      t.match(await ask(), { code: 0, err: /events of product were not upcast/ })
+      save('aggregates/product.js', product)
+    },
+  )
+
+  await t.test('warns of an attached database', async t => {
+    const path = join(cwd, 'prices.db')
+    new Database(path).exec('create table prices (cents)').close()
+    const init = `init(db) { if (db.pragma('database_list').every(({ name }) => name !== 'prices')) db.exec("attach '${path}' as prices") }`
+    save('queries/stock.js', stockWith(`${init}, handle() {}`))
+    t.match(await ask('', 'echo'), { code: 0, err: /attached database prices has today's data/ })
+    save('queries/stock.js', stockWith(''))
+  })
+
   await t.test('shows no erased data, and needs --partial after a deletion', async t => {
     await node.forget('ann')
     const erased = await ask('--json')
     t.equal(pageOf(erased), 'a Mug 7, b Mug 3, g ? 1')
     t.strictSame(linesOf(erased.err), [{ warning: 'the answer lacks the erased data of 1 event' }])
     await node.deleteAggregate('bin', 'b')
-    t.match(await ask(), { code: 2, out: /^$/, err: /1 aggregate were removed after that time.*--partial/ })
+    t.match(await ask(), {
+      code: 2,
+      out: /^$/,
+      err: /1 aggregate were removed after that time \(bin\/b\).*--partial/,
+    })
     t.equal(pageOf(await ask('--json --partial')), 'a Mug 7, g ? 1')
+  })
+
+  await t.test('warns of a deletion before the time, unless the query handles it', async t => {
+    await world.advance(60_000)
+    const askLater = (fields: string) => {
+      save('queries/stock.js', stockWith(fields))
+      return cli('query stock levels --at 2999-01-01 --data-dir a')
+    }
+    const filter = `filter: { aggregateTypes: ['bin'], eventTypes: ['Added'] }`
+    t.match(await askLater(filter), {
+      code: 0,
+      err: /before that time \(bin\/b\).*does not receive glyn\.Removed/,
+    })
+    t.match(await askLater(''), { code: 0, err: /\(bin\/b\).*unless handle deletes/ })
+    t.match(await askLater(`${filter}, handlesRemoved: true`), { code: 0, err: /^$/ })
+  })
+})
+
+t.test(
+  'an older checkout needs --partial for a newer version of an event that the query receives',
+  async t => {
+    const world = await createServedWorld(t)
+    const { start, cli } = world
+    const save = writeConfig(world.cwd)
+    const product = {
+      type: 'product',
+      emptyState: {},
+      upcast: { Named: [data => data] },
+      handle: () => ({ type: 'Named', data: { name: 'Mug' } }),
+      apply: state => state,
+    }
+    const newer = await start('newer', { partitions: 1, aggregates: [product] })
+    await newer.execute('product', 'mug', { type: 'Name', data: {} })
+    const ask = () => cli('query stock levels --at 2999-01-01 --data-dir newer')
+    t.match(await ask(), { code: 2, err: /product has Named v2, and the aggregate knows version 1 only/ })
+    save('queries/stock.js', stockWith(`filter: { eventTypes: ['Added'] }`))
+    t.match(await ask(), { code: 0, err: /^$/ })
+  },
+)
+
+t.test('events --subject asks for the upgrade of an older node', async t => {
+  const cwd = await createFolder(t)
+  mkdirSync(join(cwd, 'old'))
+  const server = createServer(({ method, url }, response) => {
+    const message = `there is no ${method} ${url}; GET /openapi.json lists the routes`
+    response.writeHead(404, { 'content-type': 'application/json' })
+    response.end(JSON.stringify({ error: { code: 'INVALID_ARGUMENT', message } }))
+  })
+  await new Promise<void>(resolve => server.listen(join(cwd, 'old/control.sock'), resolve))
+  t.teardown(() => server.close())
+  t.match(await runCli(cwd, ['events', '--subject', 'ann', '--data-dir', 'old']), {
+    code: 2,
+    err: /Upgrade the node/,
   })
 })
 
@@ -128,6 +219,14 @@ t.test('the events of a subject', async t => {
 
   await Promise.all(Array.from({ length: 501 }, () => name('diary', { name: 'x', person: 'cem' })))
   t.equal(linesOf((await ask('events --subject cem --json')).out).length, 501, 'it reads every page')
+  const io = createMemoryIo(world.cwd)
+  const write = io.stdout.write.bind(io.stdout)
+  t.capture(io.stdout, 'write', (...chunk) => {
+    io.signal('SIGTERM')
+    return write(...chunk)
+  })
+  t.not(await run('events --subject cem --json --data-dir b'.split(' '), io), 0)
+  t.match(io.err(), 'stopped by SIGTERM; the output is incomplete')
 
   t.match(await ask('events --subject anne'), { code: 5, err: /nothing is encrypted for the subject "anne"/ })
   t.match(await ask('events --subject glyn:claims'), { code: 2, err: /reserved/ })

@@ -50,15 +50,22 @@ const files = {
   'queries/stock.js': stockWith(''),
 }
 
-export async function startWarehouse(t: Test, options = {}, tuning = {}) {
-  const world = await createServedWorld(t)
+/** Returns a function that replaces a file of the config, and returns its URL. */
+export function writeConfig(cwd: string) {
   function save(file: string, text: string): string {
-    const path = join(world.cwd, 'config', file)
+    const path = join(cwd, 'config', file)
     mkdirSync(dirname(path), { recursive: true })
     writeFileSync(path, text)
     return pathToFileURL(path).href
   }
   save('package.json', '{ "type": "module" }')
+  for (const [file, text] of Object.entries(files)) save(file, text)
+  return save
+}
+
+export async function startWarehouse(t: Test, options = {}, tuning = {}) {
+  const world = await createServedWorld(t)
+  const save = writeConfig(world.cwd)
   const [product, bin, stock] = await Promise.all(
     Object.entries(files).map(async ([file, text]) => (await import(save(file, text))).default),
   )
