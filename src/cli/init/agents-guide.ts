@@ -88,7 +88,7 @@ npx glyn-node status                  # says what is wrong, and what to do
 3. **Stored events never change.** \`apply\` must accept every event that was ever stored. Keep the schema of an event that is no longer
    written. To change the name or shape of an event, add an \`upcast\`. Never change an aggregate's \`type\`.
 4. **Events and states are JSON.** A \`Date\` is read back as a string.
-5. **A rule over several aggregates needs a group.** Give their types the same name in \`grouped\` before their first event, and call
+5. **A rule over several aggregates needs a group.** Give their types the same name in \`grouped\` (with several partitions, before their first event), and call
    \`group.execute\` in \`handle\`. Use \`claims\` for unique values. Do not enforce a rule with a read model, because read models lag.
 6. **Retry a command with the same \`commandId\` and \`retry: true\`.** After a timeout it may have taken effect, and a new id would repeat it.
 7. **Pass \`{ after: outcome.token }\` to a query** to read your own write. Do not sleep.
