@@ -5,6 +5,7 @@ import { GlynError } from '../../core/errors.ts'
 import { counted } from '../../core/text/counted.ts'
 import {
   checkExport,
+  describeNotReached,
   type ExportContents,
   type ImportSummary,
   type ImportTarget,
@@ -194,13 +195,14 @@ async function printContents(
 
 async function printSummary(io: Io, flags: ImportFlags, name: string, summary: ImportSummary): Promise<void> {
   if (flags.json === true) return await writeJson(io.stdout, { file: name, ...summary })
-  const { events, commands, appended, there, erased, deleted, hash } = summary
+  const { events, commands, appended, there, erased, deleted, notReached, hash } = summary
   const before = there === 0 ? '' : `; ${there} were already imported`
   const lines = [
     `${counted(events, 'event')} of ${counted(commands, 'command')} from ${name}: ${counted(appended, 'command')} written${before}`,
     ...(erased === 0 ? [] : [`erased the personal data of ${counted(erased, 'aggregate')}`]),
     ...(deleted === 0 ? [] : [`deleted ${counted(deleted, 'aggregate')}`]),
     `hash   ${hash}`,
+    ...describeNotReached(notReached.map(text => showText(text))),
   ]
   await writeLine(io.stdout, lines.join('\n'))
 }

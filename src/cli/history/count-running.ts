@@ -31,8 +31,17 @@ async function* describe(kind: string, list: () => Promise<readonly string[]>): 
   }
 }
 
-const withLag = (name: string, lag: number): string =>
-  lag === 0 ? name : `${name} (${counted(lag, 'entry', 'entries')} unfinished)`
+type Backlog = { readonly name: string; readonly lag: number; readonly isComplete: boolean }
+
+function withLag({ name, lag, isComplete }: Backlog): string {
+  const unfinished = `${counted(lag, 'entry', 'entries')} unfinished`
+  if (isComplete) return lag === 0 ? name : `${name} (${unfinished})`
+  return `${name} (${lag === 0 ? 'unfinished entries unknown' : `${unfinished}, and more unknown`})`
+}
+
+/** The list is cut off, so those with unfinished work come first. */
+const byLag = (all: readonly Backlog[]): readonly string[] =>
+  all.toSorted((a, b) => b.lag - a.lag || Number(a.isComplete) - Number(b.isComplete)).map(withLag)
 
 export async function* leftOutOfStore(counts: RunningCounts): LeftOut {
   for (const kind of Object.values(kinds)) yield `${kind}, if there are any`
@@ -42,12 +51,15 @@ export async function* leftOutOfStore(counts: RunningCounts): LeftOut {
 
 export async function* leftOutOfNode({ handlers, processes, consumers, tokens }: ControlClient): LeftOut {
   yield* describe(kinds.reactions, async () =>
-    [...(await handlers.list()), ...(await processes.list())]
-      .sort((a, b) => b.lag - a.lag)
-      .map(one => withLag(`${describeKind(one)} ${one.name}`, one.lag)),
+    byLag(
+      [...(await handlers.list()), ...(await processes.list())].map(one => ({
+        ...one,
+        name: `${describeKind(one)} ${one.name}`,
+      })),
+    ),
   )
   yield* describe(kinds.consumers, async () =>
-    (await consumers.list()).map(({ name, lag }) => withLag(name, lag)),
+    byLag((await consumers.list()).map(one => ({ ...one, isComplete: one.unknown.length === 0 }))),
   )
   yield* describe(kinds.tokens, async () => (await tokens.list()).map(({ name }) => name))
   yield otherState

@@ -5,7 +5,7 @@ import { aggregateName } from '../../core/aggregate/aggregate-name.ts'
 import type { Metadata } from '../../core/aggregate/command.ts'
 import { parseToken, tokenOf } from '../../core/history/token.ts'
 import { parseEnvelope } from '../../core/json/json.ts'
-import type { EventReference, ExportedEvent } from './erasure-notices.ts'
+import type { ErasedEvents, ExportedEvent } from './erasure-notices.ts'
 import { type ControlName, controlNames, type ExportFormat, type Fields } from './export-format.ts'
 
 /** The `sequence` extension requires strings that sort in numeric order. */
@@ -33,8 +33,8 @@ interface CloudEvent {
   readonly logposition: string
   /** A JSON string, because attributes cannot hold objects. */
   readonly metadata: string
-  /** `firstErased`, as a JSON string. */
-  readonly firsterased?: string
+  /** A JSON string. See {@link ErasedEvents}. */
+  readonly erased?: string
   readonly data: unknown
 }
 
@@ -82,9 +82,7 @@ function toCloudEvent(event: ExportedEvent, source: string): CloudEvent {
     commandid: commandId,
     logposition: tokenOf(position),
     metadata: withoutControls(JSON.stringify(metadata)),
-    ...(event.firstErased !== undefined && {
-      firsterased: withoutControls(JSON.stringify(event.firstErased)),
-    }),
+    ...(event.erased !== undefined && { erased: withoutControls(JSON.stringify(event.erased)) }),
     data,
   }
 }
@@ -113,8 +111,6 @@ function fromCloudEvent(event: Partial<CloudEvent>): ExportedEvent {
     metadata: JSON.parse(metadata ?? '{}') as Metadata,
     commandId: commandid,
     time,
-    ...(event.firsterased !== undefined && {
-      firstErased: JSON.parse(event.firsterased) as EventReference | null,
-    }),
+    ...(event.erased !== undefined && { erased: JSON.parse(event.erased) as ErasedEvents }),
   }
 }

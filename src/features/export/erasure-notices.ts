@@ -1,13 +1,21 @@
 // The notice of an erasure names only a key of its own cluster. An export that continues an earlier one lacks the events
-// that this key encrypted, so it names the first of them in the notice. An import finds its own key through that event.
+// that this key encrypted, so it lists them in the notice. An import finds its own key through these events.
 import { type Forgotten, forgottenEventType } from '../../core/aggregate/system-types.ts'
 import type { EventEnvelope } from '../../core/events/event.ts'
 
-export type EventReference = Pick<EventEnvelope, 'sequence' | 'commandId'>
+/** The events of an aggregate that one key encrypted. */
+export interface ErasedEvents {
+  /** The first sequence that the source still has. The key may also have encrypted earlier events. */
+  readonly from: number
+  /** The command of the first event in `ranges`, or null if there is none. */
+  readonly commandId: string | null
+  /** Sequences in ascending order. Both ends are included. */
+  readonly ranges: [first: number, last: number][]
+}
 
 export interface ExportedEvent extends EventEnvelope {
-  /** The first event that this notice's key encrypted, or null if none is left. Releases before 0.12.0 omit it. */
-  readonly firstErased?: EventReference | null
+  /** Set in a notice if the file may lack events of its key. Releases before 0.12.0 omit it. */
+  readonly erased?: ErasedEvents
 }
 
 /** Reads the events of the aggregate that an event belongs to. */
@@ -17,6 +25,8 @@ export type LoadEvents = (
 ) => Promise<readonly EventEnvelope[]>
 
 const pageEvents = 500
+/** More would not fit into a line of an export. */
+const rangesMax = 100_000
 
 /** Returns the data of a notice, whose `type` is null, or of an erased event. */
 export const forgottenIn = ({ type, data }: EventEnvelope): Forgotten | undefined =>
@@ -41,11 +51,22 @@ export async function findBefore(
   return undefined
 }
 
-export async function withFirstErased(load: LoadEvents, notice: EventEnvelope): Promise<ExportedEvent> {
+export function addToRanges(ranges: ErasedEvents['ranges'], sequence: number): void {
+  const last = ranges.at(-1)
+  if (last?.[1] === sequence - 1) last[1] = sequence
+  else ranges.push([sequence, sequence])
+}
+
+export async function withErased(load: LoadEvents, notice: EventEnvelope): Promise<ExportedEvent> {
   const key = forgottenIn(notice)?.key
-  const first = await findBefore(load, notice, event => forgottenIn(event)?.key === key)
-  return {
-    ...notice,
-    firstErased: first === undefined ? null : { sequence: first.sequence, commandId: first.commandId },
-  }
+  const erased = { from: notice.sequence, commandId: null as string | null, ranges: [] }
+  await findBefore(load, notice, event => {
+    erased.from = Math.min(erased.from, event.sequence)
+    if (forgottenIn(event)?.key !== key) return false
+    erased.commandId ??= event.commandId
+    addToRanges(erased.ranges, event.sequence)
+    return false
+  })
+  const unlisted = { from: notice.sequence, commandId: null, ranges: [] }
+  return { ...notice, erased: erased.ranges.length > rangesMax ? unlisted : erased }
 }

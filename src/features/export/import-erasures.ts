@@ -1,11 +1,12 @@
 // Applies the erasures and deletions of a file to data that the target already has, or reports what is still readable.
 //
 // The target has encrypted earlier imports with keys of its own. A probe (see `import-batch.ts`) for an erased event
-// returns the target's copy, and so names the key to destroy. The subject is never inferred in any other way.
+// returns the target's copy, and so names a key. That key is destroyed only if it encrypts exactly the erased events,
+// because `subject` may differ between the clusters. The subject is never inferred in any other way.
 //
 // Destroying a key appends a notice to each aggregate of its subject, which would shift the sequences of later imports.
 // The file's notice is therefore written first, under the command id of the target's own, which then is a duplicate. Keys
-// are destroyed at the end of the file, when the notices of all aggregates are written.
+// are destroyed at the end of the file, and only if all aggregates of the subject have their notice.
 import type { NodeApi } from '../../api/node-api.ts'
 import { aggregateName } from '../../core/aggregate/aggregate-name.ts'
 import type { AggregateKey } from '../../core/aggregate/command.ts'
@@ -15,6 +16,7 @@ import {
   isDeletion,
   isOwnEvent,
   keySubjectPrefix,
+  type Removed,
   removedEventType,
 } from '../../core/aggregate/system-types.ts'
 import { GlynError, hasCode, isGlynError } from '../../core/errors.ts'
@@ -22,7 +24,8 @@ import type { EventEnvelope } from '../../core/events/event.ts'
 import { counted } from '../../core/text/counted.ts'
 import { toEventEnvelope } from '../../store/event-envelope.ts'
 import {
-  type EventReference,
+  addToRanges,
+  type ErasedEvents,
   type ExportedEvent,
   findBefore,
   forgottenIn,
@@ -31,19 +34,30 @@ import {
 } from './erasure-notices.ts'
 import { type ImportCommand, probeSequence, type SendAppends } from './import-batch.ts'
 
-export type ErasureTarget = Partial<Pick<NodeApi, 'loadEvents' | 'forget' | 'deleteAggregate'>>
+export type ErasureTarget = Partial<
+  Pick<NodeApi, 'loadEvents' | 'findSubject' | 'forget' | 'deleteAggregate'>
+>
 
 export interface ErasureCounts {
   /** The number of aggregates whose personal data this import has erased. */
   readonly erased: number
   /** The number of aggregates that this import has deleted. */
   readonly deleted: number
+  /** Where erased data may remain, each with advice. */
+  readonly notReached: readonly string[]
 }
+
+/** `forget` appends notices, which would conflict with the events of a later import. */
+const forgetLater = 'run glyn-node forget for the subject after the last import'
 
 /** Why an aggregate's data is still readable. */
 const reasons = {
   erased: 'its subject was forgotten. Import again with --apply-erasures',
-  deleted: 'it was deleted. Import again with --apply-erasures',
+  deleted:
+    'it was deleted. Check that it is not another aggregate with the same id, and import again with --apply-erasures',
+  removed: `a subject was forgotten, but the file names no event that identifies it here. Find out who it was, and ${forgetLater}`,
+  otherSubjects: `a subject was forgotten, but its events are not exactly those of one key here. Check that \`subject\` is the same in both clusters, and ${forgetLater}`,
+  needsEvents: 'its events must be compared with the file. Import again with the permission `events`',
   unknown:
     'a subject was forgotten, but the file does not say which events were erased. Export again with glyn-node 0.12.0 or newer, and import that file with --apply-erasures',
   unannounced:
@@ -60,7 +74,7 @@ const concurrentErasuresMax = 16
 /** `forget` waits this long for a member that is down. */
 const confirmMsMax = 10_000
 
-type Probed = EventReference & { readonly aggregate: AggregateKey }
+type Probed = Pick<EventEnvelope, 'aggregate' | 'commandId'> & { readonly sequence?: number }
 /** The target's copy of an event, or else its aggregate's sequence. `ended` means that the aggregate is removed. */
 type Found = EventEnvelope | number | 'ended'
 
@@ -77,11 +91,12 @@ export function createImportErasures(init: {
   ) => Promise<Result>
 }) {
   const { target, mayApply, retry } = init
-  /** The first erased event of each key of the source, until its notice is read. */
-  const firstErased = new Map<string, Probed>()
+  /** The erased events of each key of the source, until its notice is read. */
+  const erasedInFile = new Map<string, ErasedEvents & Probed>()
   /** The target's keys that have a notice, each with its aggregate if it is still to be destroyed. */
   const keys = new Map<string, AggregateKey | null>()
   const readable = new Map<string, { readonly aggregate: AggregateKey; readonly reason: string }>()
+  const notReached = new Set<string>()
   const counts = { erased: 0, deleted: 0, there: 0 }
   /** Once a command cannot be written, the later ones are only examined, so that a repeated import keeps their order. */
   let stoppedAt: number | null = null
@@ -92,6 +107,8 @@ export function createImportErasures(init: {
 
   async function probe(wanted: readonly Probed[]): Promise<readonly Found[]> {
     if (wanted.length === 0) return []
+    if (wanted.length > probesMax)
+      return [...(await probe(wanted.slice(0, probesMax))), ...(await probe(wanted.slice(probesMax)))]
     const events = [{ type: forgottenEventType, version: 1, data: '{}' }]
     const empty = { expectedSequence: probeSequence, timeMs: 0, metadata: '{}', events }
     try {
@@ -100,7 +117,7 @@ export function createImportErasures(init: {
       )
       return results.map((result, at) => {
         if (result.type !== 'duplicate') return result.type === 'conflict' ? result.sequence : 0
-        const stored = result.events.find(({ sequence }) => sequence === wanted[at]?.sequence)
+        const stored = result.events.find(({ sequence }) => sequence === (wanted[at]?.sequence ?? sequence))
         return stored === undefined ? 0 : toEventEnvelope(stored)
       })
     } catch (error) {
@@ -126,55 +143,96 @@ export function createImportErasures(init: {
     }
   }
 
-  /** For a notice in the file of an older release: whether its key may have encrypted an event that is readable here. */
-  async function mayBeReadable(notice: EventEnvelope): Promise<boolean> {
-    if ((await hasBefore(notice, one => one.key !== undefined && !isOwnEvent(one.type))) !== false)
-      return true
+  /** Whether an event before this one may be personal and readable. Undefined if the target cannot be asked. */
+  async function mayBeReadable(notice: EventEnvelope): Promise<boolean | undefined> {
+    const isEncrypted = await hasBefore(notice, one => one.key !== undefined && !isOwnEvent(one.type))
+    if (isEncrypted !== false) return isEncrypted
     // Without `subject`, the target has no keys that would show which events are personal.
     if (await hasBefore(notice, one => forgottenIn(one) !== undefined && !isNotice(one))) return false
-    return (await hasBefore(notice, one => !isOwnEvent(one.type))) !== false
+    return await hasBefore(notice, one => !isOwnEvent(one.type))
   }
 
-  /** Returns the event that shows what a command would destroy, null if it destroys nothing, or undefined if unknown. */
-  function evidenceOf({ events }: ImportCommand): Probed | null | undefined {
+  /** Records a command's erased events. For a notice, returns those of its key, unless they are unknown. */
+  function erasedBy({ events }: ImportCommand): ErasedEvents | undefined {
     for (const event of events) {
       const { aggregate, sequence, commandId } = event
       const { key, type } = forgottenIn(event) ?? {}
       if (key === undefined) continue
-      const first = firstErased.get(key)
-      if (type !== null) firstErased.set(key, first ?? { aggregate, sequence, commandId })
-      else {
-        firstErased.delete(key)
-        if (init.isWhole || first?.sequence === 1) return first ?? null
-        const named = (event as ExportedEvent).firstErased
-        return named && { ...named, aggregate }
+      const seen = erasedInFile.get(key)
+      if (type === null) {
+        erasedInFile.delete(key)
+        const isComplete = init.isWhole || seen?.sequence === 1
+        return (event as ExportedEvent).erased ?? (isComplete ? seen : undefined)
       }
+      const erased = seen ?? { aggregate, sequence, commandId, from: 1, ranges: [] }
+      addToRanges(erased.ranges, sequence)
+      erasedInFile.set(key, erased)
     }
-    return events.find(isDeletionEvent) ?? null
+    return undefined
   }
 
-  /** Returns the notice to write, or the reason to stop. */
-  function translate(notice: EventEnvelope, stored: Found): EventEnvelope | string {
-    if (typeof stored !== 'object') return notice
-    const isReadable = !isOwnEvent(stored.type)
-    const { key } = stored
-    if (key === undefined) {
-      if (isReadable && !mayApply) return reasons.unencrypted
-      if (isReadable) report(notice.aggregate, reasons.unencrypted)
-      return notice
-    }
-    if (isReadable && !mayApply) return reasons.erased
+  /** Handles a notice for which the target has no copy of an erased event. Returns the reason to stop, if any. */
+  async function checkUnmatched(
+    notice: EventEnvelope,
+    erased: ErasedEvents | undefined,
+    first: Found | undefined,
+  ) {
+    const { aggregate } = notice
+    const isGone = first === 'ended' || (typeof first === 'number' && first >= (erased?.ranges[0]?.[0] ?? 0))
+    if (erased?.from === 1 && !isGone) return undefined
+    const sequence = isGone ? notice.sequence : (erased?.from ?? notice.sequence)
+    const isReadable = await mayBeReadable({ ...notice, sequence })
+    if (erased === undefined && !init.isWhole) return isReadable === false ? undefined : reasons.unknown
+    // A whole export may itself have brought the readable events, unless it says where its events begin.
+    if (init.isWhole ? isReadable && erased !== undefined : isReadable !== false)
+      report(aggregate, reasons.removed)
+    else if (!init.isWhole || isGone || isReadable !== false)
+      notReached.add(
+        `${aggregateName(aggregate)}: a subject was forgotten whose events are removed. If an earlier import brought them, read models may keep the data, so ${forgetLater}`,
+      )
+    return undefined
+  }
+
+  /** Returns the notice to write, or the reason to stop. `first` is the target's copy of the first erased event. */
+  async function translate(notice: EventEnvelope, erased: ErasedEvents, first: EventEnvelope) {
+    const { aggregate } = notice
+    const [erasedKeys, otherKeys] = [new Set<string | undefined>(), new Set<string | undefined>()]
+    let at = 0
+    const asked = await hasBefore({ ...notice, sequence: probeSequence }, ({ sequence, type, key }) => {
+      if (sequence < erased.from || isOwnEvent(type)) return false
+      while ((erased.ranges[at]?.[1] ?? sequence) < sequence) at += 1
+      const isErased = (erased.ranges[at]?.[0] ?? probeSequence) <= sequence
+      ;(isErased ? erasedKeys : otherKeys).add(key)
+      return false
+    })
+    if (asked === undefined && !isOwnEvent(first.type)) erasedKeys.add(first.key)
+    const isReadable = erasedKeys.size > 0
+    const [key] = isReadable ? erasedKeys : [first.key]
+    let obstacle: string | undefined
+    if (erasedKeys.has(undefined)) obstacle = reasons.unencrypted
+    else if (erasedKeys.size > 1 || otherKeys.has(key)) obstacle = reasons.otherSubjects
+    if (isReadable && !mayApply) return obstacle ?? reasons.erased
+    if (isReadable && obstacle === undefined && asked === undefined) return reasons.needsEvents
+    if (obstacle !== undefined) report(aggregate, obstacle)
     // The source may have had several keys where the target has one.
-    if (keys.has(key)) return notice
-    keys.set(key, isReadable ? notice.aggregate : null)
+    if (obstacle !== undefined || key === undefined || keys.has(key)) return notice
+    keys.set(key, isReadable ? aggregate : null)
     return { ...notice, commandId: `${forgetIdPrefix}${key}`, data: { type: null, key } }
   }
 
   /** Returns the reason to stop, if any. */
-  async function remove({ type, id }: AggregateKey): Promise<string | undefined> {
+  async function remove(deletion: EventEnvelope): Promise<string | undefined> {
+    const { type, id } = deletion.aggregate
     const deleteAggregate = target.deleteAggregate?.bind(target)
     if (deleteAggregate === undefined) return reasons.needsNode
+    // Imported events keep their times. The deleted events themselves are gone, so nothing else can be compared.
+    const hasNewer = await hasBefore(
+      deletion,
+      one => !isOwnEvent(one.type) && Date.parse(one.time) > Date.parse(deletion.time),
+    )
+    if (hasNewer) return reasons.differs
     if (!mayApply) return reasons.deleted
+    if (hasNewer === undefined) return reasons.needsEvents
     if (stoppedAt !== null) return 'it was deleted, and the import has stopped before that'
     try {
       const { isDeleted, waitsFor } = await retry(own => deleteAggregate(type, id, own))
@@ -192,31 +250,49 @@ export function createImportErasures(init: {
   }
 
   async function write(batch: readonly ImportCommand[]): Promise<void> {
-    const evidence = batch.map(evidenceOf)
-    const results = (await probe(evidence.flatMap(one => one ?? []))).values()
+    const examined = batch.map(command => {
+      const event = command.events[0] as EventEnvelope
+      const erased = erasedBy(command)
+      const first =
+        erased?.commandId == null
+          ? undefined
+          : { ...event, commandId: erased.commandId, sequence: erased.ranges[0]?.[0] ?? 0 }
+      const isProbed = isNotice(event) || isDeletionEvent(event) || isEnd(event)
+      return { command, event, erased, probes: isProbed ? [event, ...(first ? [first] : [])] : [] }
+    })
+    const results = (await probe(examined.flatMap(({ probes }) => probes))).values()
     let ready: ImportCommand[] = []
     async function flush(): Promise<void> {
       if (ready.length > 0) await init.write(ready)
       ready = []
     }
-    for (const [at, command] of batch.entries()) {
-      const event = command.events[0] as EventEnvelope
-      const found = evidence[at] ? results.next().value : undefined
+    for (const { command, event, erased, probes } of examined) {
+      const [found, first] = probes.map(() => results.next().value)
       /** The command to write, the reason to stop, or nothing. */
       let next: ImportCommand | string | undefined = command
-      if (evidence[at] === undefined && (await mayBeReadable(event))) next = reasons.unknown
-      else if (found !== undefined && isNotice(event)) {
-        const notice = translate(event, found)
+      if (isNotice(event) && found !== 0) {
+        let notice: EventEnvelope | string
+        if (erased !== undefined && typeof first === 'object' && !isImportedErased(first)) {
+          await flush()
+          notice = await translate(event, erased, first)
+        } else notice = (await checkUnmatched(event, erased, first)) ?? event
         next = typeof notice === 'string' ? notice : { ...command, events: [notice] }
+      }
+      if (!isDeletionEvent(event)) {
+        // The target's own retention has ended the aggregate, which then takes no more events.
+        if (found === 'ended' && typeof next !== 'string') {
+          counts.there += 1
+          next = undefined
+        }
       } else if (
-        (typeof found === 'object' && isDeletionEvent(event)) ||
+        typeof found === 'object' ||
         (found === 'ended' && (await hasBefore(event, one => one.type !== removedEventType)) === false)
       ) {
         counts.there += 1
         next = undefined
       } else if (found === 'ended' || (typeof found === 'number' && isBeforeDeletion(event, found, ready))) {
         await flush()
-        next = await remove(event.aggregate)
+        next = await remove(event)
       } else if (typeof found === 'number' && found > 0) next = reasons.differs
       if (typeof next === 'string') {
         report(event.aggregate, next)
@@ -226,12 +302,37 @@ export function createImportErasures(init: {
     await flush()
   }
 
+  /** Returns the aggregates to which `forget` would append a notice that the source does not have at that sequence. */
+  async function findUnnotified(key: string): Promise<readonly AggregateKey[]> {
+    const found = await retry(async own => target.findSubject?.(`${keySubjectPrefix}${key}`, own))
+    if (found?.isForgotten) return []
+    if (!found?.aggregates.some(one => one.keys.includes(key)))
+      throw new GlynError(
+        'UNAVAILABLE',
+        `the node does not find the subject of key ${key}. Upgrade all members to 0.12.0 or newer`,
+      )
+    const notices = found.aggregates.flatMap(({ type, id, keys: ids }) =>
+      ids
+        .filter(one => !keys.has(one))
+        .map(one => ({ aggregate: { type, id }, commandId: `${forgetIdPrefix}${one}` })),
+    )
+    const results = await probe(notices)
+    return notices.filter((_, at) => typeof results[at] === 'number').map(({ aggregate }) => aggregate)
+  }
+
   async function destroy(key: string, aggregate: AggregateKey): Promise<void> {
     const subject = `${keySubjectPrefix}${key}`
     try {
+      const lacking = (await findUnnotified(key)).map(aggregateName)
+      if (lacking.length > 0)
+        return report(
+          aggregate,
+          `its subject was forgotten, but also has events without a notice in ${firstOf(lacking).join(', ')}. Import the files of other types. If no file has the notice, ${forgetLater}`,
+        )
       const result = await retry(async own =>
         target.forget?.(subject, { ...own, timeoutMs: Math.min(own.timeoutMs, confirmMsMax) }),
       )
+      for (const { text } of result?.notReached ?? []) notReached.add(text)
       if (result?.complete !== true)
         throw new GlynError(
           'UNAVAILABLE',
@@ -247,10 +348,8 @@ export function createImportErasures(init: {
 
   /** Destroys the keys. Throws if data that the file erases or deletes is still readable. */
   async function finish(): Promise<ErasureCounts & { readonly there: number }> {
-    const unannounced = [...firstErased.values()]
-    for (let at = 0; at < unannounced.length; at += probesMax)
-      for (const found of await probe(unannounced.slice(at, at + probesMax)))
-        if (typeof found === 'object' && !isOwnEvent(found.type)) report(found.aggregate, reasons.unannounced)
+    for (const found of await probe([...erasedInFile.values()]))
+      if (typeof found === 'object' && !isOwnEvent(found.type)) report(found.aggregate, reasons.unannounced)
     const waiting = keys.entries()
     const lane = async (): Promise<void> => {
       for (const [key, aggregate] of waiting) {
@@ -260,20 +359,32 @@ export function createImportErasures(init: {
       }
     }
     await Promise.all(Array.from({ length: concurrentErasuresMax }, lane))
-    if (readable.size === 0) return counts
+    if (readable.size === 0) return { ...counts, notReached: [...notReached] }
     const lines = [...readable].slice(0, listedMax).map(([name, { reason }]) => `  ${name}: ${reason}`)
     if (readable.size > listedMax) lines.push(`  and ${readable.size - listedMax} more, which --json lists`)
+    lines.push(...describeNotReached([...notReached]))
     const written =
       stoppedAt === null ? 'All events were imported' : `The import has stopped at line ${stoppedAt}`
     throw new GlynError(
       cause?.code ?? 'INVALID_ARGUMENT',
       `${init.name} erases or deletes data of ${counted(readable.size, 'aggregate')} that is still readable here. ${written}.\n${lines.join('\n')}`,
-      { details: { readable: [...readable.values()] }, cause },
+      { details: { readable: [...readable.values()], notReached: [...notReached] }, cause },
     )
   }
 
   return { write, finish }
 }
+
+const firstOf = (all: readonly string[]): readonly string[] =>
+  all.length > listedMax ? [...all.slice(0, listedMax), `and ${all.length - listedMax} more`] : all
+
+export const describeNotReached = (texts: readonly string[]): readonly string[] =>
+  texts.length === 0 ? [] : ['Erased data may remain in:', ...firstOf(texts).map(text => `  ${text}`)]
+
+const isImportedErased = ({ type, key }: EventEnvelope): boolean => isOwnEvent(type) && key === undefined
+
+const isEnd = ({ type, data }: EventEnvelope): boolean =>
+  type === removedEventType && (data as Removed | null)?.reason === 'ended'
 
 const isDeletionEvent = ({ type, data }: EventEnvelope): boolean =>
   type === removedEventType && isDeletion({ type, data: JSON.stringify(data ?? {}) })

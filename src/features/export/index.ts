@@ -3,6 +3,7 @@
 export { gatherAggregates } from '../../aggregates/loaded-aggregates.ts'
 export { type EventSource, runningSource } from './event-source.ts'
 export { exportToSqlite } from './export-sqlite.ts'
+export { describeNotReached } from './import-erasures.ts'
 export { type RowOptions, readRows } from './read-rows.ts'
 export { type ExportSummary, exportToFile, exportToStream } from './run-export.ts'
 export {

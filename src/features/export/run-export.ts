@@ -6,6 +6,7 @@ import { existsSync, realpathSync, rmSync } from 'node:fs'
 import { type FileHandle, open, rename } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { basename, dirname, join } from 'node:path'
+import { removedEventType } from '../../core/aggregate/system-types.ts'
 import { GlynError, hasCode } from '../../core/errors.ts'
 import type { EventEnvelope } from '../../core/events/event.ts'
 import type { Positions } from '../../core/history/position.ts'
@@ -14,7 +15,7 @@ import { toFileError } from '../../machine/file-error.ts'
 import { refuseForeignPart } from '../../machine/partial-file.ts'
 import { type DirectoryLock, lockDirectory } from '../../store/directory-lock.ts'
 import { syncDirectory } from '../../store/sync-directory.ts'
-import { isNotice, withFirstErased } from './erasure-notices.ts'
+import { isNotice, withErased } from './erasure-notices.ts'
 import { createProgressMeter, type EventSource } from './event-source.ts'
 import type { ExportFormat, ExportFormatName } from './export-format.ts'
 import { createExportFormat, exportPrefixes } from './export-formats.ts'
@@ -175,11 +176,15 @@ async function write(
   // The positions in the file have no global-order suffix, so a resumed export continues from the bare positions.
   const from = `${formatToken(progress.positions)}${found === null ? orderOf(options.from) : ''}`
   let count = 0
-  // An export of the whole history contains the erased events themselves.
-  const load = header.from === '' ? undefined : source.loadEvents
+  // An export of the whole history contains the erased events themselves, unless they were removed.
+  const typesWithRemovals = new Set<string>()
+  const load = source.loadEvents
   const events = source.events({ from, types: options.types, signal })
   for await (const event of events) {
-    text += writer.add(load !== undefined && isNotice(event) ? await withFirstErased(load, event) : event)
+    if (event.type === removedEventType) typesWithRemovals.add(event.aggregate.type)
+    const mayLackErased =
+      isNotice(event) && (header.from !== '' || typesWithRemovals.has(event.aggregate.type))
+    text += writer.add(load !== undefined && mayLackErased ? await withErased(load, event) : event)
     if (text.length >= writeCharacters) {
       await put(text)
       text = ''

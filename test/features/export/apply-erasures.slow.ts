@@ -48,16 +48,21 @@ t.test('without the flag, the import fails and lists what is still readable', as
   t.match(await cli(next, 'import last.ndjson --check --apply-erasures'), { code: 2, err: /no effect/ })
 })
 
-t.test('the flag needs the permissions to delete and to forget', async t => {
+t.test('the flag needs the permissions to read, delete and forget', async t => {
   const line = 'import last.ndjson --apply-erasures'
-  t.match(await cli(next, line, await tokenFor('append', 'forget')), { err: /bob: it could not be deleted/ })
+  t.match(await cli(next, line, await tokenFor('append', 'delete', 'forget')), {
+    err: /ann: .*permission `events`\n.*bob: .*`events`/,
+  })
+  t.match(await cli(next, line, await tokenFor('append', 'events', 'forget')), {
+    err: /bob: it could not be deleted/,
+  })
   t.same([await typesOf('ann'), await typesOf('bob')], [['Registered', 'glyn.Forgotten'], ['Registered']])
-  t.match(await cli(next, line, await tokenFor('append', 'delete')), {
+  t.match(await cli(next, line, await tokenFor('append', 'events', 'delete')), {
     err: /ann: .* could not be forgotten/,
   })
-  t.match(await cli(next, line, await tokenFor('append', 'delete', 'forget')), {
+  t.match(await cli(next, line, await tokenFor('append', 'events', 'delete', 'forget')), {
     code: 0,
-    out: /^erased the personal data of 1 aggregate$/m,
+    out: /^erased the personal data of 1 aggregate\n.*\nErased data may remain in:\n {2}logs, /m,
   })
   t.same(
     [await typesOf('ann'), await typesOf('bob')],
@@ -86,8 +91,11 @@ t.test('a subject may have the name of a key', async t => {
   t.match(await node.loadEvents('customer', 'a'), [{ data: { by: 'ann' } }])
 })
 
-t.test('the export of a stopped node names the first erased event too', async t => {
+t.test('the export of a stopped node lists the erased events too', async t => {
   await old.close()
   await runCli(cwd, ['export', 'stopped.ndjson', '--data-dir', 'old', '--from', first.token])
-  t.match(readFileSync(join(cwd, 'stopped.ndjson'), 'utf8'), /"firstErased":\{"sequence":1,"commandId":"/)
+  t.match(
+    readFileSync(join(cwd, 'stopped.ndjson'), 'utf8'),
+    /"erased":\{"from":1,"commandId":"[^"]+","ranges":\[\[1,1\]\]/,
+  )
 })

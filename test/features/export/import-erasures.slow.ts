@@ -10,7 +10,7 @@ const plainRoom = {
   type: 'room',
   emptyState: {},
   ends: { events: ['Closed'], keepFor: '10s' },
-  handle: (_state, { type, data }) => ({ type: type === 'Close' ? 'Closed' : 'Said', data }),
+  handle: (_state, { type, data }) => ({ type: { Close: 'Closed', Carry: 'Carried' }[type] ?? 'Said', data }),
   apply: state => state,
 }
 const room = defineAggregate({ ...plainRoom, subject: ({ data }) => data.by })
@@ -38,29 +38,34 @@ const linesOf = async (node, id) =>
   )
 
 /** Runs a scenario on the old cluster, which returns its exports. */
-async function exportsOf(t, scenario, { format = 'ndjson', isOldRelease = false } = {}): Promise<string[]> {
+async function exportsOf(
+  t,
+  scenario,
+  { format = 'ndjson', isOldRelease = false, aggregates = [room] } = {},
+): Promise<string[]> {
   const files: string[] = []
   await onVirtualTime(t, async world => {
-    const node = await world.start('old', { aggregates: [room], partitions: 2 })
+    const node = await world.start('old', { aggregates, partitions: 2 })
     let token = ''
-    async function exportMore(from = token): Promise<void> {
+    async function exportMore(from = token, types = null): Promise<string> {
       const { loadEvents, ...source } = await runningSource(node)
       let text = ''
       const put = async lines => {
         text += lines
       }
-      const options = { format, from, types: null, signal }
+      const options = { format, from, types, signal }
       token = (await exportToStream(isOldRelease ? source : { ...source, loadEvents }, put, options)).token
       files.push(text)
+      return token
     }
     await scenario(node, exportMore, world)
   })
   return files
 }
 
-const inNewCluster = (t, scenario, { aggregate = room, size = 1 } = {}) =>
+const inNewCluster = (t, scenario, { aggregates = [room], size = 1 } = {}) =>
   onVirtualTime(t, async world => {
-    const code = { aggregates: [aggregate], queries: [speakers], partitions: 3 }
+    const code = { aggregates, queries: [speakers], partitions: 3 }
     const [node] = await startCluster(world, size, code)
     const load = (text, applyErasures = false) =>
       runImport(Readable.from([text]), 'file', node, { signal, timeoutMs: 10_000, applyErasures })
@@ -163,7 +168,7 @@ t.test('data that was imported unencrypted is reported', async t => {
     await load(first)
     await t.rejects(load(second, true), readable(['a', /imported unencrypted/]))
   }
-  await inNewCluster(t, scenario, { aggregate: defineAggregate(plainRoom) })
+  await inNewCluster(t, scenario, { aggregates: [defineAggregate(plainRoom)] })
 })
 
 t.test('a deletion between two exports is applied on request, or by the operator', async t => {
@@ -214,5 +219,147 @@ t.test('an aggregate that both clusters have ended is no conflict', async t => {
     await world.advance(100_000)
     t.same(await linesOf(node, 'a'), ['glyn.Removed'])
     t.match(await load(second), { commands: 1, there: 1 })
+  })
+})
+
+const close = (node, id) => node.execute('room', id, { type: 'Close', data: {} })
+
+t.test('an erasure of events that only the new cluster still has is reported', async t => {
+  const { ends: _, ...endless } = plainRoom
+  const carry = { events: ['Carried'], keepFor: '10s' }
+  const aggregates = [defineAggregate({ ...endless, carry, subject: ({ data }) => data.by })]
+  for (const hasLaterEvent of [false, true]) {
+    const history = async (node, exportMore, world) => {
+      await say(node, 'a', 'ann')
+      await exportMore()
+      await node.execute('room', 'a', { type: 'Carry', data: {} })
+      await say(node, 'a', hasLaterEvent ? 'ann' : 'bob')
+      await world.advance(200_000)
+      await node.forget('ann')
+      await exportMore()
+      await exportMore('')
+    }
+    const [first, second, whole] = await exportsOf(t, history, { aggregates })
+    const inSteps = async (_node, load, world) => {
+      await load(first)
+      for (const file of [second, whole])
+        await t.rejects(load(file, true), readable(['a', /names no event.*run glyn-node forget/]))
+      await world.advance(400_000)
+      t.match((await load(second)).notReached, [/^room\/a: .*read models may keep the data/])
+    }
+    await inNewCluster(t, inSteps, { aggregates })
+    const atOnce = async (_node, load) => {
+      for (const expected of [0, 3]) {
+        const { there, notReached } = await load(whole)
+        t.same([there, notReached], [expected, []])
+      }
+    }
+    await inNewCluster(t, atOnce, { aggregates })
+  }
+})
+
+t.test('nobody is erased if `subject` differs between the clusters', async t => {
+  const sources = [
+    [(_event, id) => `room-${id}`, 'room-a'],
+    [({ data }) => (data.isFirst ? 'first' : undefined), 'first'],
+  ]
+  for (const [subject, name] of sources) {
+    const history = async (node, exportMore) => {
+      await node.execute('room', 'a', { type: 'Say', data: { by: 'bob', isFirst: true } })
+      for (const by of ['ann', 'bob']) await say(node, 'a', by)
+      await exportMore()
+      await node.forget(name)
+      await exportMore()
+      await exportMore('')
+    }
+    const [first, ...later] = await exportsOf(t, history, {
+      aggregates: [defineAggregate({ ...plainRoom, subject })],
+    })
+    await inNewCluster(t, async (node, load) => {
+      await load(first)
+      for (const file of later)
+        await t.rejects(load(file, true), readable(['a', /not exactly those of one key/]))
+      t.same(await linesOf(node, 'a'), ['bob', 'ann', 'bob', 'notice'])
+    })
+  }
+})
+
+t.test('an aggregate with events after the deletion is not deleted', async t => {
+  const [whole] = await exportsOf(t, async (node, exportMore) => {
+    for (const by of ['ann', 'bob']) await say(node, 'a', by)
+    await node.deleteAggregate('room', 'a')
+    await exportMore()
+  })
+  await inNewCluster(t, async (node, load, world) => {
+    await world.advance(100_000)
+    await say(node, 'a', 'zoe')
+    await t.rejects(load(whole, true), readable(['a', /never had/]))
+    t.same(await linesOf(node, 'a'), ['zoe'])
+  })
+})
+
+t.test('the notice and the end of an aggregate that has ended here count as present', async t => {
+  const [first, second, third] = await exportsOf(t, async (node, exportMore, world) => {
+    for (const id of ['a', 'b']) await say(node, id, 'ann')
+    await close(node, 'a')
+    await exportMore()
+    await node.forget('ann')
+    await exportMore()
+    await world.advance(200_000)
+    await exportMore()
+  })
+  await inNewCluster(t, async (node, load, world) => {
+    await load(first)
+    await world.advance(200_000)
+    const summary = await load(second, true)
+    t.match(summary, { appended: 1, there: 1, erased: 1 })
+    t.match(summary.notReached.join('\n'), /deleted or ended, and so without glyn.Forgotten: room\/a/)
+    t.same(await linesOf(node, 'b'), ['erased', 'notice'])
+    t.match(await load(third), { commands: 1, there: 1 })
+  })
+})
+
+t.test('a subject is forgotten only once each of its aggregates has a notice', async t => {
+  const aggregates = [room, defineAggregate({ ...plainRoom, type: 'hall', subject: ({ data }) => data.by })]
+  const history = async (node, exportMore) => {
+    const inHall = by => node.execute('hall', 'h', { type: 'Say', data: { by } })
+    await say(node, 'a', 'ann')
+    await inHall('ann')
+    const token = await exportMore()
+    await inHall('bob')
+    await node.forget('ann')
+    for (const type of ['room', 'hall']) await exportMore(token, [type])
+  }
+  const [first, rooms, halls] = await exportsOf(t, history, { aggregates })
+  const scenario = async (node, load) => {
+    await load(first)
+    await t.rejects(load(rooms, true), readable(['a', /without a notice in hall\/h/]))
+    t.equal((await node.loadEvents('hall', 'h')).length, 1)
+    t.match(await load(halls, true), { appended: 2, erased: 1 })
+    t.same(await linesOf(node, 'a'), ['erased', 'notice'])
+  }
+  await inNewCluster(t, scenario, { aggregates })
+})
+
+t.test('a node of an older release is named as the cause', async t => {
+  const [first, second] = await exportsOf(t, forgetAnn)
+  await inNewCluster(t, async (node, load) => {
+    await load(first)
+    const older = {
+      loadEvents: node.loadEvents,
+      findSubject: async () => ({ isForgotten: false, aggregates: [] }),
+      append: async (...call) =>
+        (await node.append(...call)).map(one =>
+          one.type === 'duplicate'
+            ? { ...one, events: one.events.map(({ key: _, ...event }) => event) }
+            : one,
+        ),
+    }
+    const options = { signal, timeoutMs: 10_000, applyErasures: true }
+    await t.rejects(
+      runImport(Readable.from([second]), 'file', older, options),
+      readable(['a', /Upgrade all members/]),
+    )
+    t.match(await load(second, true), { erased: 1 })
   })
 })

@@ -1,6 +1,7 @@
 // `export` and `consumers remove` name what stays behind.
 import { join } from 'node:path'
 import t from 'tap'
+import { leftOutOfNode } from '../../../src/cli/history/count-running.ts'
 import { createNode, defineActivity } from '../../../src/index.ts'
 import { counter } from '../../support/counter.ts'
 import { eventually } from '../../support/eventually.ts'
@@ -43,6 +44,23 @@ t.test('a running node names its unfinished calls, consumers and access tokens',
   t.match(err, /^not exported: access tokens: shop-page$/m)
   t.match(err, /^not exported: the settings of the cluster/m)
   t.match(JSON.parse((await cli('export json.ndjson --json')).out).running.others, { 2: /shop-page/ })
+})
+
+t.test('readers with a backlog come first, and a lag that lacks partitions is unknown', async t => {
+  const listing = (...items) => ({ list: async () => items })
+  const client = {
+    handlers: listing({ kind: 'handler', name: 'ship', lag: 0, isComplete: false }),
+    processes: listing(),
+    consumers: listing(
+      { name: 'idle', lag: 0, unknown: [] },
+      { name: 'unreported', lag: 0, unknown: [1] },
+      { name: 'slow', lag: 2, unknown: [1] },
+    ),
+    tokens: listing(),
+  }
+  const [reactions, consumers] = await Array.fromAsync(leftOutOfNode(client))
+  t.match(reactions, ': handler ship (unfinished entries unknown)')
+  t.match(consumers, /: slow \(2 entries unfinished, and more unknown\), unreported \(.* unknown\), idle$/)
 })
 
 t.test('what the access token may not list is named as a kind', async t => {
