@@ -52,6 +52,9 @@ verifies a file first, and refuses a truncated or altered one with the line
 number. Events keep their times, versions, metadata, command ids and commands.
 To resume an interrupted import, run it again: no event is written twice.
 
+WARNING: A deletion names only a type and an id. --apply-erasures also deletes an
+unrelated aggregate with that id, unless it has later events.
+
 WARNING: Queries and reactions receive the events of an export like new ones. If
 their side effects have already happened, start the cluster without its handlers,
 activities and process managers. See docs/connect/import-and-export.md.`
