@@ -61,7 +61,9 @@ export function assembleEvents(init: NodePartsInit, kernel: Kernel, later: () =>
   const { ready, reportDuplicates } = claimReservations
   const claims = { ...registers, ready, reportDuplicates }
   const host: AggregateHost = guardHost(
-    assembleHost({ ...common, cipher, quarantine, reactions, pubsub, claims, groupedTypes }),
+    claimReservations.watchAppends(
+      assembleHost({ ...common, cipher, quarantine, reactions, pubsub, claims, groupedTypes }),
+    ),
     () => later().cluster.membership.refusal(),
     reactions.holds.refusalFor,
   )

@@ -5,14 +5,17 @@
 // value, all are reserved again, and commands that take a claim wait. A sample would miss a nearly finished pass, so a
 // marker records the pass in case the node exits. `background-passes.ts` finds what a sample misses.
 import type { AggregateBinding } from '../../aggregates/aggregate-code.ts'
+import type { AggregateHost } from '../../aggregates/aggregate-host.ts'
 import type { AnyAggregate } from '../../core/aggregate/aggregate.ts'
 import { GlynError, hasCode, messageOf } from '../../core/errors.ts'
 import { withHardDeadline } from '../../time/waiting.ts'
 import { type BackgroundPassNeeds, startBackgroundPasses } from './background-passes.ts'
 import { type ClaimLookupNeeds, createClaimLookup } from './claim-lookup.ts'
 import { type ClaimReserverNeeds, createClaimReserver } from './claim-reserver.ts'
-import { codeOf, createRolloutSurvey, type RolloutSurveyNeeds } from './claims-code.ts'
+import { codeOf, createRolloutSurvey, isComplete, type RolloutSurveyNeeds } from './claims-code.ts'
+import { type CodeNotesNeeds, createCodeNotes } from './code-notes.ts'
 import { type DuplicateClaimsNeeds, type DuplicateTracker, trackDuplicateClaims } from './duplicate-claims.ts'
+import { watchAppends } from './external-holders.ts'
 import { createMarkers, isPassUnfinished } from './pass-marker.ts'
 
 /** How long a command waits per attempt. */
@@ -24,16 +27,21 @@ const pauseMsMin = 5000
  * seconds.
  */
 const fewMax = 5000
+/** After appends have made commands wait for a pass, further appends are left to the background pass for this long. */
+const appendPauseMs = 10 * 60_000
 
 export type ClaimReservationsNeeds = ClaimLookupNeeds &
   ClaimReserverNeeds &
   DuplicateClaimsNeeds &
   RolloutSurveyNeeds &
+  CodeNotesNeeds &
   BackgroundPassNeeds
 
 export interface ClaimReservations extends DuplicateTracker {
   /** Resolves when the claims of this type are reliable. Throws UNAVAILABLE with the reason for the wait. */
   ready(type: string): Promise<void>
+  /** Returns a host whose external appends make a pass due, and make this node check their type again. */
+  watchAppends(host: AggregateHost): AggregateHost
   /** Starts the background passes. */
   start(): void
   stop(): void
@@ -46,6 +54,10 @@ interface ClaimCheck {
   retryAtMs: number
   /** The number of aggregates reserved so far, or null while sampling. */
   reserved: number | null
+  /** Set by an external append after the check began. */
+  isStale: boolean
+  /** The clock time from which a stale check is repeated. */
+  renewAtMs: number
 }
 
 export function createClaimReservations(needs: ClaimReservationsNeeds): ClaimReservations {
@@ -55,13 +67,24 @@ export function createClaimReservations(needs: ClaimReservationsNeeds): ClaimRes
   const { signal } = stopped
   const lookup = createClaimLookup(needs, signal)
   const reserver = createClaimReserver(needs, signal)
-  const markers = createMarkers({ registersOf: needs.registersOf, load: lookup.load, send: reserver.send })
-  const isRolledOut = createRolloutSurvey(needs, signal)
+  const markers = createMarkers({
+    registersOf: needs.registersOf,
+    load: lookup.load,
+    send: reserver.send,
+    wallTime: () => clock.wallTime(),
+    history: () => needs.state().settings?.history,
+  })
+  const notes = createCodeNotes(needs, markers)
+  const survey = createRolloutSurvey(needs, notes.isNoted, signal)
+  const isRolledOut = async (binding: AggregateBinding) => isComplete(await survey(binding))
+  const obstacles = new Map<string, string>()
 
   async function ensureReserved(binding: AggregateBinding, check: ClaimCheck): Promise<void> {
     const { definition } = binding
     const { type } = definition
     const own = codeOf(binding)
+    // A note that came after the pass would make another one due.
+    await notes.note(binding)
     const marker = await markers.read(type)
     const isUnderWay = isPassUnfinished(marker)
     const keys = await lookup.sample(type)
@@ -94,7 +117,7 @@ export function createClaimReservations(needs: ClaimReservationsNeeds): ClaimRes
       { type },
       `${type}: ${why}. The reservations of this type are being rebuilt; until then, commands that claim a value wait`,
     )
-    const conflicts = await reserver.reserveAll(type, 'awaited', reserved => {
+    const findings = await reserver.reserveAll(type, { urgency: 'awaited' }, reserved => {
       check.reserved = reserved
     })
     const stillUnreserved = await lookup.findUnreserved(definition, keys, { mustBeNamed: false })
@@ -106,14 +129,21 @@ export function createClaimReservations(needs: ClaimReservationsNeeds): ClaimRes
     // During a rollout, leaders with the other code have reserved other values, so the pass is repeated afterwards.
     const dueAt = isEverywhere && (await isRolledOut(binding)) ? undefined : sequence
     // This is rejected if another node finished first.
-    await markers.advance({ ...marker, sequence }, { ...own, ...conflicts, dueAt })
+    await markers.advance({ ...marker, sequence }, { ...own, ...findings, dueAt })
   }
 
-  function begin(binding: AggregateBinding): ClaimCheck {
+  function begin(binding: AggregateBinding, isAfterAppends: boolean): ClaimCheck {
     const { definition } = binding
     const began = clock.now()
     const { promise, resolve } = Promise.withResolvers<void>()
-    const check: ClaimCheck = { result: promise, retryAtMs: Number.POSITIVE_INFINITY, reserved: null }
+    const never = Number.POSITIVE_INFINITY
+    const check: ClaimCheck = {
+      result: promise,
+      retryAtMs: never,
+      reserved: null,
+      isStale: false,
+      renewAtMs: never,
+    }
     checks.set(definition, check)
     // No command may be waiting for the result. The next one starts another check.
     promise.catch((error: unknown) => {
@@ -121,22 +151,36 @@ export function createClaimReservations(needs: ClaimReservationsNeeds): ClaimRes
       const now = clock.now()
       check.retryAtMs = check.reserved === null ? now : now + Math.max(pauseMsMin, now - began)
     })
-    resolve(ensureReserved(binding, check))
+    resolve(
+      ensureReserved(binding, check).then(() => {
+        check.renewAtMs = clock.now() + (isAfterAppends && check.reserved !== null ? appendPauseMs : 0)
+      }),
+    )
     return check
   }
 
+  function onAppend(type: string): Promise<void> | undefined {
+    const definition = needs.aggregates.get(type)?.definition
+    const check = definition && checks.get(definition)
+    if (check !== undefined) check.isStale = true
+    return notes.appended(type)
+  }
+
   return {
-    ...trackDuplicateClaims(needs, { lookup, markers, signal }),
-    start: () => startBackgroundPasses(needs, { reserver, markers, isRolledOut, signal }),
+    ...trackDuplicateClaims(needs, { lookup, markers, obstacles, signal }),
+    watchAppends: host => watchAppends(host, needs.aggregates, onAppend),
+    start: () => startBackgroundPasses(needs, { reserver, markers, notes, survey, obstacles, signal }),
     async ready(type) {
       const binding = needs.aggregates.get(type)
       if (binding?.definition.claims === undefined) return
       const known = checks.get(binding.definition)
-      const check = known === undefined || clock.now() >= known.retryAtMs ? begin(binding) : known
+      const isStale = known?.isStale === true && clock.now() >= known.renewAtMs
+      const check =
+        known === undefined || isStale || clock.now() >= known.retryAtMs ? begin(binding, isStale) : known
       const why = (): string =>
         check.reserved === null
           ? `the reservations of ${type} aggregates are being checked`
-          : `the reservations of ${type} aggregates are being rebuilt, because their \`claims\` function is new or has changed: ${check.reserved} so far`
+          : `the reservations of ${type} aggregates are being rebuilt, because their \`claims\` function is new or has changed, or events were imported: ${check.reserved} so far`
       try {
         await withHardDeadline(clock, waitMs, () => check.result, {
           late: () => new GlynError('UNAVAILABLE', why()),

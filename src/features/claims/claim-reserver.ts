@@ -15,7 +15,7 @@ import { scanPages } from '../../store/scan-pages.ts'
 import type { ReadBudget } from '../../time/read-budget.ts'
 import type { Urgency } from '../../time/urgency-queue.ts'
 import { retrying } from '../../time/waiting.ts'
-import { type Conflicts, type Pair, pairsMax } from './pass-marker.ts'
+import { type Pair, type PassFindings, type PassProgress, pairsMax } from './pass-marker.ts'
 
 /** The number of aggregates that are reserved concurrently. */
 const concurrency = 32
@@ -39,16 +39,20 @@ export interface ClaimReserverNeeds {
 export interface ClaimReserver {
   /** Sends a command, and retries transient failures. */
   send(aggregate: AggregateKey, command: CommandEnvelope['command']): Promise<Outcome>
+  /** Reserves the values of these aggregates. */
+  reserveSome(keys: readonly AggregateKey[]): Promise<PassFindings>
   /**
    * Reserves the values of all aggregates of the type, and logs the result. `onProgress` receives the number of aggregates so
-   * far. It can delay the pass, or end it by throwing.
+   * far, and the point from which a later pass could continue. It can delay the pass, or end it by throwing.
    */
   reserveAll(
     type: string,
-    urgency: Urgency,
-    onProgress: (reserved: number) => void | Promise<void>,
-  ): Promise<Conflicts>
+    options: { readonly urgency: Urgency; readonly from?: PassProgress | undefined },
+    onProgress: (reserved: number, progress: PassProgress) => void | Promise<void>,
+  ): Promise<PassFindings>
 }
+
+const noFindings: PassFindings = { count: 0, pairs: [], skipped: { count: 0, ids: [] } }
 
 export function createClaimReserver(needs: ClaimReserverNeeds, signal: AbortSignal): ClaimReserver {
   const { clock, random, feed, log } = needs
@@ -66,73 +70,98 @@ export function createClaimReserver(needs: ClaimReserverNeeds, signal: AbortSign
     return retried(once)
   }
 
-  /** Reserves the aggregate's claims, and returns those that other aggregates hold too. */
-  async function reserve(aggregate: AggregateKey): Promise<readonly TakenClaim[]> {
+  /** Reserves the aggregate's claims, and returns those that other aggregates hold too, or null if it cannot be loaded. */
+  async function reserve(aggregate: AggregateKey): Promise<readonly TakenClaim[] | null> {
     for (;;) {
       try {
         const taken = takenIn(await send(aggregate, { type: claimCommand, data: {} }))
         if (taken !== undefined) return taken
       } catch (error) {
-        // An aggregate that cannot be loaded cannot claim anything either.
-        if (hasCode(error, 'AGGREGATE_FAILED', 'AGGREGATE_QUARANTINED')) return []
+        if (hasCode(error, 'AGGREGATE_FAILED', 'AGGREGATE_QUARANTINED')) return null
         throw error
       }
     }
   }
 
-  /** Yields the aggregates of the type in one partition, in groups of at most `concurrency`. */
+  /** `counted` has the ids that `before` includes, because an aggregate that carried its state forward has several beginnings. */
+  async function reserveMore(
+    keys: readonly AggregateKey[],
+    before: PassFindings,
+    counted: Set<string>,
+  ): Promise<PassFindings> {
+    const results = await Promise.all(keys.map(reserve))
+    const pairs: Pair[] = []
+    const ids: string[] = []
+    for (const [index, key] of keys.entries()) {
+      const taken = results[index]
+      if (counted.has(key.id) || taken?.length === 0) continue
+      counted.add(key.id)
+      if (taken) pairs.push(...taken.map(({ aggregate }): Pair => [key, aggregate]))
+      else ids.push(key.id)
+    }
+    const { skipped } = before
+    return {
+      count: before.count + pairs.length,
+      pairs: [...before.pairs, ...pairs].slice(0, pairsMax),
+      skipped: { count: skipped.count + ids.length, ids: [...skipped.ids, ...ids].slice(0, pairsMax) },
+    }
+  }
+
+  /** Yields the aggregates of the type that begin in each page of one partition. */
   async function* aggregatesIn(
-    partition: number,
+    { partition, afterIndex: fromIndex }: Pick<PassProgress, 'partition' | 'afterIndex'>,
     type: string,
     urgency: Urgency,
-  ): AsyncGenerator<readonly AggregateKey[]> {
+  ): AsyncGenerator<{ readonly keys: readonly AggregateKey[]; readonly throughIndex: number }> {
     const throughIndex = await needs.logCopy().head(partition, signal)
     const read = async (afterIndex: number) => {
       const range = { afterIndex, limit: pageEvents, filter: { aggregateTypes: [type] } }
       return requireProgress(await feed.read(partition, range, { signal }), { partition, afterIndex })
     }
-    const scan = { partition, afterIndex: 0, throughIndex, clock, signal }
+    const scan = { partition, afterIndex: fromIndex, throughIndex, clock, signal }
     // This node's replica may lag behind the head.
     for await (const page of scanPages(afterIndex => retried(() => read(afterIndex)), scan)) {
       const begun = beginnings(page.events).filter(({ aggregateType }) => aggregateType === type)
-      for (let from = 0; from < begun.length; from += concurrency)
-        yield begun.slice(from, from + concurrency).map(({ aggregateId: id }) => ({ type, id }))
+      yield { keys: begun.map(({ aggregateId: id }) => ({ type, id })), throughIndex: page.throughIndex }
       await needs.readBudget.nextPage(urgency)
     }
   }
 
-  const reserveAll: ClaimReserver['reserveAll'] = async (type, urgency, onProgress) => {
-    const pairs: Pair[] = []
-    /** An aggregate that carried its state forward has several beginnings. */
-    const counted = new Set<string>()
-    let count = 0
-    let reserved = 0
-    await onProgress(reserved)
+  const reserveAll: ClaimReserver['reserveAll'] = async (type, { urgency, from }, onProgress) => {
+    let progress = from ?? { ...noFindings, partition: 0, afterIndex: 0, reserved: 0 }
+    let findings: PassFindings = { count: progress.count, pairs: progress.pairs, skipped: progress.skipped }
+    let { reserved } = progress
+    const counted = new Set([...findings.pairs.map(([{ id }]) => id), ...findings.skipped.ids])
+    await onProgress(reserved, progress)
     for (const partition of needs.dataPartitions()) {
-      for await (const keys of aggregatesIn(partition, type, urgency)) {
-        const taken = await Promise.all(keys.map(reserve))
-        for (const [index, key] of keys.entries()) {
-          if (counted.has(key.id)) continue
-          for (const { aggregate } of taken[index] ?? []) {
-            counted.add(key.id)
-            count += 1
-            if (count <= pairsMax) pairs.push([key, aggregate])
-          }
+      if (partition < progress.partition) continue
+      const afterIndex = partition === progress.partition ? progress.afterIndex : 0
+      for await (const { keys, throughIndex } of aggregatesIn({ partition, afterIndex }, type, urgency)) {
+        for (let at = 0; at < keys.length; at += concurrency) {
+          const batch = keys.slice(at, at + concurrency)
+          findings = await reserveMore(batch, findings, counted)
+          reserved += batch.length
+          await onProgress(reserved, progress)
         }
-        reserved += keys.length
-        await onProgress(reserved)
+        progress = { ...findings, partition, afterIndex: throughIndex, reserved }
       }
     }
-    log.info({ type }, `${type}: reserved the unique values of ${reserved} aggregates`)
+    const { count, pairs, skipped } = findings
+    log.info({ type }, `${type}: reserved the unique values of ${reserved - skipped.count} aggregates`)
+    if (skipped.count > 0)
+      log.warn(
+        { type, skipped: skipped.count },
+        `${type}: ${skipped.count} aggregates cannot be loaded, so their unique values may not be reserved. They will be retried; \`glyn-node status\` names them`,
+      )
     if (count > 0)
       log.error(
         { type, conflicts: count },
         `${type}: ${count} unique values have two holders: ${pairs.slice(0, namedMax).map(nameOf).join(', ')}${count > namedMax ? ', …' : ''}. Change one of them with a command; \`glyn-node claims ${type}\` lists them`,
       )
-    return { count, pairs }
+    return findings
   }
 
-  return { send, reserveAll }
+  return { send, reserveAll, reserveSome: keys => reserveMore(keys, noFindings, new Set()) }
 }
 
 const nameOf = (pair: Pair): string => pair.map(aggregateName).join(' and ')

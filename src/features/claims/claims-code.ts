@@ -30,16 +30,35 @@ export interface RolloutSurveyNeeds {
   readonly aggregates: ReadonlyMap<string, AggregateBinding>
 }
 
-/**
- * Whether every reachable member that can lead runs this code, on a release that enters duplicates in their register. A
- * member that returns with other code notes that in the marker.
- */
-export type IsRolledOut = (binding: AggregateBinding) => Promise<boolean>
+interface MemberCode {
+  readonly aggregateCode: string
+  /** False while the member is about to make a pass due. */
+  readonly isNoted: boolean
+}
 
-export function createRolloutSurvey(needs: RolloutSurveyNeeds, signal: AbortSignal): IsRolledOut {
-  const askCode = needs.members.method<string, string | null>('claims.code', type => {
+/** The names of reachable members that can lead. An unreachable member makes a pass due when it changes its code. */
+export interface Rollout {
+  readonly withOtherCode: readonly string[]
+  /** They lack the type, do not answer, or run a release that does not enter duplicates in their register. */
+  readonly unknown: readonly string[]
+  readonly noting: readonly string[]
+}
+
+export type SurveyRollout = (binding: AggregateBinding) => Promise<Rollout>
+
+export const isComplete = ({ withOtherCode, unknown }: Rollout): boolean =>
+  withOtherCode.length + unknown.length === 0
+
+export function createRolloutSurvey(
+  needs: RolloutSurveyNeeds,
+  isNoted: (binding: AggregateBinding) => boolean,
+  signal: AbortSignal,
+): SurveyRollout {
+  const askCode = needs.members.method<string, MemberCode | null>('claims.code', type => {
     const binding = needs.aggregates.get(type)
-    return binding === undefined ? null : codeOf(binding).aggregateCode
+    return binding === undefined
+      ? null
+      : { aggregateCode: codeOf(binding).aggregateCode, isNoted: isNoted(binding) }
   })
   return async binding => {
     const peerIds = fullMembers(needs.state()).map(({ peerId }) => peerId)
@@ -49,8 +68,16 @@ export function createRolloutSurvey(needs: RolloutSurveyNeeds, signal: AbortSign
       signal,
     })
     const { aggregateCode } = codeOf(binding)
-    return replies.every(reply =>
-      reply.failure === null ? reply.answer === aggregateCode : reply.failure === 'unreachable',
-    )
+    const namesOf = (matches: (code: MemberCode | null) => boolean): string[] =>
+      replies
+        .filter(
+          reply => reply.failure !== 'unreachable' && matches(reply.failure === null ? reply.answer : null),
+        )
+        .map(({ name }) => name)
+    return {
+      withOtherCode: namesOf(code => code !== null && code.aggregateCode !== aggregateCode),
+      unknown: namesOf(code => code === null),
+      noting: namesOf(code => code?.isNoted === false),
+    }
   }
 }

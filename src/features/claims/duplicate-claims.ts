@@ -1,4 +1,5 @@
-// Tracks the unique values that a reservation pass found with two holders, until commands have resolved them.
+// Tracks the unique values that a reservation pass found with two holders, until commands have resolved them. It also reports
+// why there may be more: aggregates that a pass has skipped, and a pass that is overdue.
 import type { AggregateBinding } from '../../aggregates/aggregate-host.ts'
 import { aggregateName } from '../../core/aggregate/aggregate-name.ts'
 import type { AggregateKey } from '../../core/aggregate/command.ts'
@@ -6,10 +7,19 @@ import type { Clock } from '../../core/clock.ts'
 import type { Log } from '../../core/log.ts'
 import type { PartitionEngine } from '../../replication/partition-engine.ts'
 import type { ClaimLookup, ClaimLookupNeeds } from './claim-lookup.ts'
-import { type Marker, type Markers, type Pair, type PassResult, pairsMax } from './pass-marker.ts'
+import {
+  type Marker,
+  type Markers,
+  type Pair,
+  type PassResult,
+  pairsMax,
+  type Skipped,
+} from './pass-marker.ts'
 
 /** The interval between checks of the known conflicts. */
 const recheckIntervalMs = 5000
+/** A pass that has been due for longer than an ordinary rollout is reported. */
+const overdueMs = 15 * 60_000
 
 /** Unique values of a type that two aggregates hold. */
 export interface DuplicateClaims {
@@ -17,6 +27,17 @@ export interface DuplicateClaims {
   readonly count: number
   /** Some of the conflicting pairs. */
   readonly holders: readonly Pair[]
+  readonly skipped?: Skipped | undefined
+  readonly overdue?: OverduePass | undefined
+}
+
+export interface OverduePass {
+  /** Wall-clock time. */
+  readonly sinceMs: number
+  /** The number of aggregates that it has checked. */
+  readonly reserved: number
+  /** Undefined if the pass is running. */
+  readonly obstacle: string | undefined
 }
 
 export interface DuplicateClaimsNeeds extends Pick<ClaimLookupNeeds, 'partitionOf'> {
@@ -38,17 +59,27 @@ export function trackDuplicateClaims(
   parts: {
     readonly lookup: Pick<ClaimLookup, 'heldNow'>
     readonly markers: Markers
+    readonly obstacles: ReadonlyMap<string, string>
     readonly signal: AbortSignal
   },
 ): DuplicateTracker {
   const { clock, log, partitionOf } = needs
-  const { lookup, markers, signal } = parts
+  const { lookup, markers, obstacles, signal } = parts
+  const firstSeenAtMs = new Map<string, number>()
+
+  function findOverdue(type: string, result: PassResult): OverduePass | undefined {
+    if (!firstSeenAtMs.has(type)) firstSeenAtMs.set(type, clock.wallTime())
+    // The marker of a type that has never been checked has no time.
+    const { dueAt, cursor, dueSinceMs: sinceMs = firstSeenAtMs.get(type) ?? 0 } = result
+    if (dueAt === undefined || clock.wallTime() < sinceMs + overdueMs) return undefined
+    return { sinceMs, reserved: cursor?.dueAt === dueAt ? cursor.reserved : 0, obstacle: obstacles.get(type) }
+  }
 
   /** Returns the conflicts of the last pass that are still unresolved. */
   async function findConflicts(type: string): Promise<readonly DuplicateClaims[]> {
     if (needs.engine.status(partitionOf(await markers.keyOf(type)))?.role !== 'leader') return []
     const marker = await markers.read(type)
-    const { count = 0, pairs = [], dueAt } = marker.result
+    const { count = 0, pairs = [], dueAt, skipped } = marker.result
     const holders = await pairsAmong(pairs.flat())
     const unrecorded = count - pairs.length
     if (holders.length === 0 && count > 0 && (unrecorded === 0 || dueAt === undefined))
@@ -57,7 +88,9 @@ export function trackDuplicateClaims(
         if (sequence !== marker.sequence) return undefined
         return unrecorded === 0 ? { count: 0, pairs: [] } : { dueAt: sequence }
       })
-    return holders.length + unrecorded === 0 ? [] : [{ type, count: holders.length + unrecorded, holders }]
+    const overdue = findOverdue(type, marker.result)
+    if (holders.length + unrecorded === 0 && !skipped?.count && overdue === undefined) return []
+    return [{ type, count: holders.length + unrecorded, holders, skipped, overdue }]
   }
 
   /** Pairs the aggregates again, because two of three holders still conflict when their common partner has let go. */
@@ -117,7 +150,7 @@ export function trackDuplicateClaims(
   }
 }
 
-function withPairs({ sequence, result }: Marker, found: readonly Pair[]): PassResult | undefined {
+export function withPairs({ sequence, result }: Marker, found: readonly Pair[]): PassResult | undefined {
   const { count = 0, pairs = [], dueAt } = result
   const nameOf = (pair: Pair): string => pair.map(aggregateName).sort().join(' ')
   const known = new Set(pairs.map(nameOf))

@@ -8,19 +8,44 @@ export interface ClaimsHealthSources {
   readonly duplicateClaims: readonly DuplicateClaims[]
 }
 
-/** The maximum number of aggregate pairs that a message lists. */
+/** The maximum number of aggregates or pairs that a message lists. */
 const holdersNamedMax = 3
 
-const checkDuplicateClaims = ({ duplicateClaims }: ClaimsHealthSources): Finding[] =>
-  duplicateClaims.map(({ type, count, holders }) => {
-    const named = holders.slice(0, holdersNamedMax).map(pair => pair.map(aggregateName).join(' and '))
-    const more = count > named.length ? `, and ${count - named.length} more` : ''
-    return {
+const listOf = (names: readonly string[], count: number): string => {
+  const named = names.slice(0, holdersNamedMax)
+  return `${named.join(', ')}${count > named.length ? `, and ${count - named.length} more` : ''}`
+}
+
+function* findingsOf({ type, count, holders, skipped, overdue }: DuplicateClaims): Generator<Finding> {
+  const pairs = holders.map(pair => pair.map(aggregateName).join(' and '))
+  if (count > 0)
+    yield {
       id: type,
-      what: `${count === 1 ? 'a unique value has' : `${count} unique values have`} two holders: ${named.join(', ')}${more}`,
+      what: `${count === 1 ? 'a unique value has' : `${count} unique values have`} two holders: ${listOf(pairs, count)}`,
       todo: `send a command that changes one of the two aggregates; glyn-node claims ${type} lists all duplicates with their values`,
     }
-  })
+  if (skipped !== undefined && skipped.count > 0) {
+    const names = skipped.ids.map(id => aggregateName({ type, id }))
+    yield {
+      id: `${type}/skipped`,
+      what: `the unique values of aggregates that cannot be loaded may not be reserved, so others could take them: ${listOf(names, skipped.count)}`,
+      todo: `fix the cause, which glyn-node explain ${type} <id> shows; the values are then reserved automatically`,
+      tone: 'action-note',
+    }
+  }
+  if (overdue === undefined) return
+  const { sinceMs, reserved, obstacle } = overdue
+  yield {
+    id: `${type}/overdue`,
+    what: `the check of the unique values of ${type} has not ended, so a command could take a value that is held: ${obstacle ?? `it has checked ${reserved} aggregates so far`}`,
+    todo:
+      obstacle === undefined
+        ? 'wait; it continues in the background'
+        : 'run the same code on all members, and fix any error named here; the check then continues automatically',
+    sinceMs,
+    tone: obstacle === undefined ? 'harmless-note' : 'action-note',
+  }
+}
 
 export const claimedOnceCheck: HealthCheck<ClaimsHealthSources> = {
   name: 'claimed-once',
@@ -28,5 +53,5 @@ export const claimedOnceCheck: HealthCheck<ClaimsHealthSources> = {
   kind: 'plugin',
   severity: 'critical',
   reportedWithinMs: healthCheckIntervalMs,
-  find: checkDuplicateClaims,
+  find: ({ duplicateClaims }) => duplicateClaims.flatMap(one => [...findingsOf(one)]),
 }

@@ -15,13 +15,38 @@ export interface Conflicts {
   readonly pairs: readonly Pair[]
 }
 
-/** The number of conflicting pairs that a marker keeps. */
+/** Aggregates that a pass could not load, and whose values it has therefore not reserved. */
+export interface Skipped {
+  readonly count: number
+  readonly ids: readonly string[]
+}
+
+export interface PassFindings extends Conflicts {
+  readonly skipped: Skipped
+}
+
+/** How far a pass has come, and what it has found up to there. */
+export interface PassProgress extends PassFindings {
+  readonly partition: number
+  readonly afterIndex: number
+  readonly reserved: number
+}
+
+/** The number of conflicting pairs, and of skipped aggregates, that a marker keeps. */
 export const pairsMax = 100
 
 /** The state of a type's marker while no pass is unfinished. Earlier releases wrote only some of these fields, or none. */
-export interface PassResult extends Partial<Conflicts>, Partial<ClaimsCode> {
+export interface PassResult extends Partial<PassFindings>, Partial<ClaimsCode> {
   /** Present while a background pass is due: the marker's sequence at the latest change that asked for one. */
   readonly dueAt?: number | undefined
+  /** The wall-clock time since which a pass has been due. `write` maintains it. */
+  readonly dueSinceMs?: number | undefined
+  /** The marker's sequence at the latest note of external appends. A pass that began no later must be repeated. */
+  readonly appendedAt?: number | undefined
+  /** Lets another leader continue the pass that began at the sequence `beganAt`. It is void once `dueAt` has changed. */
+  readonly cursor?: (PassProgress & { readonly dueAt: number; readonly beganAt: number }) | undefined
+  /** The cluster's `history` at the latest write. A recovery or a restore changes it. `write` maintains it. */
+  readonly history?: string | undefined
 }
 
 export interface Marker {
@@ -49,6 +74,8 @@ export function createMarkers(parts: {
   readonly registersOf: (claim: string) => Promise<readonly string[]>
   readonly load: ClaimLookup['load']
   readonly send: (aggregate: AggregateKey, command: Command) => Promise<Outcome>
+  readonly wallTime: () => number
+  readonly history: () => string | undefined
 }): Markers {
   async function keyOf(type: string): Promise<AggregateKey> {
     const [id = ''] = await parts.registersOf(`\u0000${type}`)
@@ -61,12 +88,15 @@ export function createMarkers(parts: {
     return { key, sequence, result: sequence === 0 ? { code: noClaims, dueAt: 0 } : (state as PassResult) }
   }
 
-  function write(
-    { key, sequence }: Marker,
-    { dueAt, ...result }: PassResult,
-    isTwice: boolean,
-  ): Promise<Outcome> {
-    const by = { ...key, ...result, ...(dueAt !== undefined && { dueAt }) }
+  function write(marker: Marker, result: PassResult, isTwice: boolean): Promise<Outcome> {
+    const { key, sequence } = marker
+    const history = parts.history()
+    // A recovery or a restore may have lost reservations, so whoever writes first after it makes a pass due.
+    const isForked = marker.result.aggregateCode !== undefined && marker.result.history !== history
+    const dueAt = isForked && isTwice ? sequence : result.dueAt
+    const dueSinceMs = dueAt === undefined ? undefined : (result.dueSinceMs ?? parts.wallTime())
+    const fields = Object.entries({ ...key, ...result, history, dueAt, dueSinceMs })
+    const by = Object.fromEntries(fields.filter(([, value]) => value !== undefined))
     return parts.send(key, { type: 'Reserve', data: { by, after: sequence, isTwice } })
   }
 

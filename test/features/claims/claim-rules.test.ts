@@ -46,6 +46,8 @@ function cluster(readers: number, { from = 0, entries = readers }: { from?: numb
         log: silentLog,
         aggregates: new Map([['reader', { definition: reader }]]) as never,
         store: {
+          settings: () => new Map(),
+          write: async () => {},
           aggregates: ({ limit }) => ids.slice(0, limit).map(id => ({ type: 'reader', id, sequence: 1 })),
         },
         feed: {

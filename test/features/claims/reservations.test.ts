@@ -42,6 +42,7 @@ t.test(
       log: { debug: (_, text) => logged.resolve(text) },
       aggregates: new Map([['member', { definition: { type: 'member', claims: () => [] } }]]),
       members: { method() {} },
+      store: { settings: () => new Map(), write: async () => {} },
       registersOf: () => Promise.reject(new Error('no leader')),
     } as never)
     reservations.stop()

@@ -14,7 +14,7 @@ import { decide } from '../../../core/aggregate/decide.ts'
 import { noGroup } from '../../../core/aggregate/decide-in-group.ts'
 import { isGrouped } from '../../../core/aggregate/grouping.ts'
 import type { Accepted, Outcome, Rejected } from '../../../core/aggregate/outcome.ts'
-import { forgottenEventType, removedEventType } from '../../../core/aggregate/system-types.ts'
+import { forgottenEventType, ownIdPrefix, removedEventType } from '../../../core/aggregate/system-types.ts'
 import type { StoredEvent } from '../../../core/events/record.ts'
 import type { Position } from '../../../core/history/position.ts'
 import type { TraceSubject } from '../trace.ts'
@@ -339,7 +339,8 @@ export class Ledger {
   #checkKept(aggregate: AggregateKey, kept: StoredEvent): void {
     const { commandId, index } = kept
     const definition = this.#init.aggregates.get(aggregate.type)
-    if (definition === undefined) return
+    // No client sends the commands of a reservation pass, and `handle` does not decide them.
+    if (definition === undefined || commandId.startsWith(`${ownIdPrefix}claims/`)) return
     const key = keyOf(aggregate, commandId)
     const history = this.#historyOf(aggregate)
     const state = history?.states.at(-1) ?? definition.emptyState
