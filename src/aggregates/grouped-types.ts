@@ -263,7 +263,10 @@ export function createGroupedTypes(init: {
     if (!fits(type)) throw new GlynError('UNAVAILABLE', `\`grouped\` of ${type} has just changed`)
   }
 
-  function record(type: string): Promise<void> | undefined {
+  /** With one partition, no command waits for the record, which needs the controller. `review` writes it. */
+  const record = (type: string): Promise<void> | undefined => (followsCode() ? undefined : settleOnce(type))
+
+  function settleOnce(type: string): Promise<void> | undefined {
     const known = recording.get(type)
     if (known !== undefined || fits(type)) return known
     const promise = settle(type)
@@ -282,7 +285,7 @@ export function createGroupedTypes(init: {
 
   /** `grouped: true` is recorded with the first command, unless events already rule it out. */
   async function reviewType(type: string): Promise<void> {
-    if (followsCode() || involvesName(type) || (await partitionsWith(type)).length > 0) await record(type)
+    if (followsCode() || involvesName(type) || (await partitionsWith(type)).length > 0) await settleOnce(type)
     else admitted.set(type, true)
   }
 
@@ -324,7 +327,7 @@ export function createGroupedTypes(init: {
     partitionOf: locate,
     record,
     whenLocated(type) {
-      if (recordedOf(type) !== undefined || followsCode()) return undefined
+      if (recordedOf(type) !== undefined) return undefined
       return record(type)?.catch((error: unknown) => {
         if (recordedOf(type) === undefined) throw error
       })

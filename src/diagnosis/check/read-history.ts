@@ -11,9 +11,10 @@ import type { EventEnvelope } from '../../core/events/event.ts'
 import { toStoredEvents } from '../../core/events/record.ts'
 import { HistoryOffloaded } from '../../core/history/history-offloaded.ts'
 import { parseToken } from '../../core/history/token.ts'
+import { levelForMarks, thisRelease } from '../../core/level.ts'
 import { controllerPartition } from '../../core/partitions/partition-of.ts'
 import { formatIds } from '../../core/text/format.ts'
-import { readToEnd } from '../../features/backup/index.ts'
+import { markedBackupVersion, readToEnd } from '../../features/backup/index.ts'
 import { refuseHalfRestored } from '../../platform/restoring.ts'
 import type { Entry } from '../../raft/entry.ts'
 import { droppedPartitionsIn } from '../../replication/dropped-logs.ts'
@@ -64,6 +65,7 @@ export const fromBackup =
     const { signal } = reading
     const gaps: ReleaseFinding[] = []
     let cluster: ClusterSettings | undefined
+    let level: number | null = null
     let total = 0
     try {
       const summary = await readToEnd(open(signal), name, {
@@ -73,6 +75,9 @@ export const fromBackup =
           if (part.type === 'entries') addEntries(reading, part.partition, part.entries)
           if (part.type !== 'header') return
           cluster = part.header.cluster
+          // The version shows only a lower bound of the level.
+          if (part.header.version >= markedBackupVersion && levelForMarks >= thisRelease.needed)
+            level = levelForMarks
           total = sum(parseToken(part.header.token).values())
         },
         onProgress: (_header, done) => reading.onProgress(done, total),
@@ -83,7 +88,7 @@ export const fromBackup =
           finding('skipped', 'history', wholeHistory, text, 'Run `glyn-node backup verify` on the archive.'),
         )
       }
-      return { cluster: summary.cluster, level: null, gaps }
+      return { cluster: summary.cluster, level, gaps }
     } catch (error) {
       signal.throwIfAborted()
       if (cluster === undefined || !isGlynError(error)) throw error
@@ -95,7 +100,7 @@ export const fromBackup =
         text,
         'Run the check again, or use another source.',
       )
-      return { cluster, level: null, gaps: [failure], failure: error }
+      return { cluster, level, gaps: [failure], failure: error }
     }
   }
 
@@ -221,7 +226,11 @@ export const fromDataDirectory =
         ...(absent.length === 0 ? [] : [`this node has no replica of partition ${formatIds(absent)}`]),
         ...(offloaded === 0 ? [] : [`${offloaded} log entries are only in the archive`]),
       ].map(text => finding('skipped', 'history', wholeHistory, text, remedy))
-      const levels = { level: state.level, membersLevel: membersLevel(state) }
+      // A restored directory has no controller's log yet. Its cluster starts at the level of this release.
+      const levels =
+        state.settings === undefined
+          ? { level: thisRelease.needed }
+          : { level: state.level, membersLevel: membersLevel(state) }
       return { cluster, ...levels, activeVersion: name => activeVersionOf(state, name), gaps }
     } finally {
       store.close()

@@ -352,7 +352,13 @@ t.test('the name of a group cannot be added, changed or removed once the type ha
 
 t.test('with one partition, any change of `grouped` passes from level 12 on', async t => {
   const grouped = (value: string) => edited(shop, ['aggregates', 'events:', `grouped: ${value}, events:`])
-  const { check } = await runShop(t, grouped("'shop'"), { partitions: 1 })
+  const { check, node, folder, write } = await runShop(t, grouped("'shop'"), { partitions: 1 })
+  const backup = join(folder, 'shop.backup')
+  writeFileSync(backup, Buffer.concat(await Array.fromAsync(node.backup())))
+  t.equal((await check(grouped("'store'"), `--strict --backup ${backup}`)).code, 0, 'with a backup')
+  await runCli(folder, ['restore', backup, '--data-dir', 'restored'])
+  const flags = ['--config', write(grouped("'store'")), '--data-dir', 'restored']
+  t.equal((await runCli(folder, ['check', ...flags])).code, 0, 'with a restored directory')
   for (const value of ["'store'", 'true', 'false'])
     t.equal((await check(grouped(value), '--strict')).code, 0, value)
   const tuning = { release: { understood: 11, needed: 11, wayBackMs: 0 } }

@@ -179,3 +179,27 @@ t.test('below level 12 the change is refused, and it takes effect when the level
     t.same(doctorOf(node, codeWith('shop')), [])
   }),
 )
+
+t.test('a changed type works while the controller has no quorum', t =>
+  onVirtualTime(
+    t,
+    async world => {
+      await startCluster(world, 5, codeWith(false))
+      const old = leaderOf(world, 1)
+      await note(old, 'account')
+      const { voters } = old.parts.engine.status(1).configuration
+      const kept = membersOf(world).flatMap(node =>
+        node !== old && voters.includes(node.parts.engine.id) ? node.peerId : [],
+      )
+      for (const name of kept) {
+        await deploy(world, name, codeWith('bank'))
+        await settle(world)
+      }
+      for (const { peerId } of world.nodes()) if (!kept.includes(peerId)) world.kill(peerId)
+      await world.advance(15_000)
+      t.equal(leaderOf(world, 0)?.peerId, undefined)
+      t.match(await noteBoth(leaderOf(world, 1)), { type: 'accepted' })
+    },
+    { engine: 'raft' },
+  ),
+)
