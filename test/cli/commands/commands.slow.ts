@@ -518,7 +518,8 @@ t.test('reading commands have a text for people and JSON for programs', async t 
   t.match(out, /test +leader, voter +1 +\d+ +0 +yes +12D3KooWTest\n/)
   t.match(out, /[\d-]{10}T[\d:.]{12}Z {2}term \d+ {2}test elected: \w/)
   t.match(out, /sum +test +running +\d+ +0\n/)
-  t.match(out, /[\d-]{10}T[\d:.]{12}Z +Add +too_much +at most 1000\n\nNo problems with this partition.\n$/)
+  t.match(out, /[\d-]{10}T[\d:.]{12}Z +Add +too_much +at most 1000\n\nThe nodes may not remember refusals/)
+  t.match(out, /\n\nNo problems with this partition.\n$/)
   const explained = await node.explain('counter', 'a')
   const { term, aggregate } = explained
   t.match(JSON.parse((await cli('explain counter a --json')).out), { leader: { name: 'test' }, term })
