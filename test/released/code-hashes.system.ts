@@ -43,7 +43,7 @@ const files = {
 }
 
 t.test('an upgrade and a rollback keep all read models and snapshots', { skip }, async t => {
-  const released = checkOut('0.9.0', { sharesPackages: true })
+  const released = checkOut('0.9.0')
   const place = createWorkplace()
   t.teardown(() => place.close().then(released.close))
   const config = join(place.folder, 'config')

@@ -60,7 +60,7 @@ const files = {
 }
 
 t.test('an upgrade from 0.10.0 rebuilds only a query whose record was wrong, once', { skip }, async t => {
-  const released = checkOut('0.10.0', { sharesPackages: true })
+  const released = checkOut('0.10.0')
   const place = createWorkplace()
   t.teardown(() => place.close().then(released.close))
   const folder = writeProject(t, files)

@@ -1,4 +1,5 @@
 // Named groups on a real node: reloading their code, and a client of the previous release.
+// Runs in its own process: installing the packages of a release blocks it for a minute.
 
 import { join } from 'node:path'
 import t from 'tap'
@@ -8,7 +9,7 @@ import { checkOut, hasRelease } from '../../released/check-out.ts'
 import { eventually } from '../../support/eventually.ts'
 import { runCli } from '../../support/memory-io.ts'
 
-t.setTimeout(180_000)
+t.setTimeout(300_000)
 
 const fileWith = (grouped: string) => ({
   'aggregates/order.ts': `export default { type: 'order', grouped: '${grouped}', emptyState: 0, handle: () => ({ type: 'Placed', data: {} }), apply: count => count + 1 }`,
@@ -56,7 +57,7 @@ t.test('doctor replays a named group, and reports a changed name', async t => {
 const skip = !hasRelease('0.10.0') && 'this clone lacks the release'
 
 t.test('a libp2p client of 0.10.0 is served', { skip }, async t => {
-  const released = checkOut('0.10.0', { sharesPackages: true })
+  const released = checkOut('0.10.0')
   t.teardown(() => released.close())
   const project = createPlace(t)
   project.write(fileWith('shop'))
