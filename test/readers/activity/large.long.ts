@@ -75,7 +75,7 @@ t.test('an aggregate with a backlog larger than the read window delays no other'
 )
 
 t.test(
-  'when the list of waiting retries is full, reading stops and status says so; all events follow later',
+  'when the list of waiting retries and the read window are full, reading stops and status says so; all events follow later',
   t =>
     onVirtualTime(t, async world => {
       const tried = new Set()
@@ -91,7 +91,7 @@ t.test(
       }
       const activity = charge({ handle, concurrency: 50 })
       let node = await startShop(world, activity)
-      await payAll(node, ids(600))
+      await payAll(node, ids(1700))
       await world.until(async () => (await statusOf(node)).waitsFor === 'retry-list', 'the list is full')
       await pay(node, 'later')
       await world.advance(2000)
@@ -101,10 +101,10 @@ t.test(
       world.kill('a')
       isDown = false
       node = await startShop(world, activity)
-      await untilSeen(world, node, 'later', 2, { withinMs: 10_000 })
+      await untilSeen(world, node, 'later', 2, { withinMs: 20_000 })
       await world.advance(2000)
       t.same(
-        new Set(await Promise.all(ids(600).map(async id => (await seenBy(node, id)).join()))),
+        new Set(await Promise.all(ids(1700).map(async id => (await seenBy(node, id)).join()))),
         new Set(['Pay,Record']),
       )
       t.equal(running.most, 50, 'the waiting retries are released concurrently')
