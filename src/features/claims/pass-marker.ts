@@ -91,7 +91,7 @@ export function createMarkers(parts: {
   function write(marker: Marker, result: PassResult, isTwice: boolean): Promise<Outcome> {
     const { key, sequence } = marker
     const history = parts.history()
-    // A recovery or a restore may have lost reservations, so whoever writes first after it makes a pass due.
+    // A recovery or a restore may have lost reservations, so the first write after it makes a pass due.
     const isForked = marker.result.aggregateCode !== undefined && marker.result.history !== history
     const dueAt = isForked && isTwice ? sequence : result.dueAt
     const dueSinceMs = dueAt === undefined ? undefined : (result.dueSinceMs ?? parts.wallTime())
