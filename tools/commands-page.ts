@@ -48,10 +48,6 @@ const repeatedParagraphs: Readonly<Record<string, string>> = {
 }
 /** The page shows these paragraphs even if a guide repeats them. */
 const essential = /^(WARNING|Exit code):/
-/** Keeps the anchors that released manuals have for renamed groups. */
-const movedSections = `## Moved sections
-
-- [Reactions and consumers](#reactions-and-consumers)<a id="handlers-processes-and-consumers"></a>`
 
 /** Returns the whole page. */
 export async function commandsPage(): Promise<string> {
@@ -79,7 +75,6 @@ export async function commandsPage(): Promise<string> {
       `## ${heading}`,
       ...commands.flatMap(command => sectionsOf(command, [command.name()], firstUses)),
     ]),
-    movedSections,
   ]
   return `${blocks.join('\n\n')}\n`
 }

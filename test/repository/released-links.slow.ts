@@ -1,4 +1,4 @@
-// Users keep links to the manual of a release, in bookmarks, alert rules and AGENTS.md. Its pages and anchors must therefore stay.
+// Users keep the logs, alert rules and AGENTS.md of a release. Its pages, and the anchors that those name, must therefore stay.
 // test/package/doc-pointers.system.ts covers the releases before 0.6.0, whose manual had no folders.
 import { execFileSync } from 'node:child_process'
 import { existsSync, globSync, readFileSync } from 'node:fs'
@@ -17,17 +17,47 @@ function isBroken(link: string): boolean {
   return !existsSync(join(checkout, page)) || (anchor !== undefined && !anchorsOf(page).includes(anchor))
 }
 
-for (const [release, commit] of [...releases].slice([...releases.keys()].indexOf('0.6.0'))) {
-  const skip = !hasRelease(release) && 'this clone lacks its commit'
-  t.test(`every page and anchor of the manual of ${release} still exists`, { skip }, async t => {
-    const links = git('ls-tree', '-r', '--name-only', commit)
-      .split('\n')
-      .filter(isUserPage)
-      .flatMap(page => anchorsIn(git('show', `${commit}:${page}`)).map(anchor => `${page}#${anchor}`))
-    t.ok(links.includes('docs/build/queries.md#global-order'))
-    t.strictSame(links.filter(isBroken), [], 'keep each anchor on its page, as <a id="anchor"></a>')
-  })
+/** Returns the links with an anchor that a release prints, or writes into a user's files. */
+function namedLinks(commit: string): string[] {
+  const lines = git('grep', '-hIF', '.md#', commit, '--', 'src', 'bin', 'config', 'deploy', ':!*README.md')
+    .split('\n')
+    .filter(line => !/^\s*\/\//.test(line))
+  // The guide for AGENTS.md builds its links with `page(title, path)`.
+  const links = lines.join('\n').matchAll(/(?:\bdocs\/|\bpage\('[^']+', ')([\w/-]+\.md#[\w-]+)/g)
+  return [...new Set([...links].map(([, link]) => `docs/${link}`))]
 }
+
+const withFolders = [...releases].slice([...releases.keys()].indexOf('0.6.0'))
+const skip = withFolders.some(([release]) => !hasRelease(release)) && 'this clone lacks a released commit'
+
+t.test('every page of a released manual still exists', { skip }, async t => {
+  for (const [release, commit] of withFolders) {
+    const pages = git('ls-tree', '-r', '--name-only', commit).split('\n').filter(isUserPage)
+    t.ok(pages.includes('docs/build/queries.md'))
+    t.strictSame(pages.filter(isBroken), [], release)
+  }
+})
+
+t.test('the manual keeps exactly the anchors that releases name', { skip }, async t => {
+  const named = new Set(withFolders.flatMap(([, commit]) => namedLinks(commit)))
+  t.ok(named.has('docs/build/queries.md#global-order'), 'the links of AGENTS.md are found')
+  t.ok(named.has('docs/operate/production.md#clocks'), 'the links of alerts are found')
+  t.ok(named.has('docs/operate/deploying.md#states-in-between'), 'the links of messages are found')
+  t.strictSame([...named].filter(isBroken), [], 'keep each anchor on its page, as <a id="anchor"></a>')
+
+  const kept = globSync(['README.md', 'docs/**/*.md'], { cwd: checkout })
+    .filter(isUserPage)
+    .flatMap(page =>
+      [...readFileSync(join(checkout, page), 'utf8').matchAll(/<a id="([^"]+)"><\/a>/g)].map(
+        ([, anchor]) => `${page}#${anchor}`,
+      ),
+    )
+  t.strictSame(
+    kept.filter(link => !named.has(link)),
+    [],
+    'delete the anchors that no release names',
+  )
+})
 
 t.test('the pages and anchors that messages, alerts and examples name exist', async t => {
   const patterns = ['{src,config,examples}/**/*.{ts,tsx,yaml}', 'deploy/*.*']

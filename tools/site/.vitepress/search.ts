@@ -15,9 +15,7 @@ export const createSearch = (
       // Headings such as "Parameters" and "Returns" would fill the results, so each export is indexed as one section.
       const text = path.startsWith('api/')
         ? source.replace(/^#{2,} |^> .*$/gm, '')
-        : source
-            .replace(/\n## Moved sections\n.*/s, '')
-            .replace(/^# .+/, title => `${title}\n\n${topics.get(path) ?? ''}`)
+        : source.replace(/^# .+/, title => `${title}\n\n${topics.get(path) ?? ''}`)
       // Without its language, a code block is not highlighted, which the index does not need.
       return markdown.render(text.replace(/^( *```)\S+.*$/gm, '$1'), environment)
     },
