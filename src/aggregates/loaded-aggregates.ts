@@ -2,7 +2,8 @@
 
 import { createHash } from 'node:crypto'
 import { join } from 'node:path'
-import { type AnyAggregate, checkAggregate } from '../core/aggregate/aggregate.ts'
+import type { AnyAggregate } from '../core/aggregate/aggregate.ts'
+import { checkAggregate } from '../core/aggregate/check-aggregate.ts'
 import { GlynError } from '../core/errors.ts'
 import { hasUpcasters } from '../core/events/upcast.ts'
 import { labelled } from '../core/text/format.ts'

@@ -1,5 +1,6 @@
 // Loads the aggregates of a config directory.
-import { type AnyAggregate, checkAggregate } from '../core/aggregate/aggregate.ts'
+import type { AnyAggregate } from '../core/aggregate/aggregate.ts'
+import { checkAggregate } from '../core/aggregate/check-aggregate.ts'
 import { loadPluginFolder, type PluginFolder } from './load-folder.ts'
 
 /** Loads `<config>/aggregates`. Aggregates run on the main thread, so they must be pure and fast. */

@@ -2,14 +2,10 @@
 
 import { AssertionError } from 'node:assert'
 import type { User } from '../core/access/user.ts'
-import {
-  type AnyAggregate,
-  checkAggregate,
-  type Decision,
-  type Rejection,
-} from '../core/aggregate/aggregate.ts'
+import type { AnyAggregate, Decision, Rejection } from '../core/aggregate/aggregate.ts'
 import { aggregateName } from '../core/aggregate/aggregate-name.ts'
 import type { CodeOf, CommandOf, EitherFormOf, EventOf, StateOf } from '../core/aggregate/aggregate-types.ts'
+import { checkAggregate } from '../core/aggregate/check-aggregate.ts'
 import { claimed, heldBy, isAmong, wantedBy } from '../core/aggregate/claims.ts'
 import {
   type AggregateKey,

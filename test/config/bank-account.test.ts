@@ -1,7 +1,7 @@
 // The bank of the original: its rules, its three errors, and what a caller sees of a mistake.
 import t from 'tap'
 import type { BankAccount } from '../../config/aggregates/bank-account.ts'
-import { checkAggregate } from '../../src/core/aggregate/aggregate.ts'
+import { checkAggregate } from '../../src/core/aggregate/check-aggregate.ts'
 import { decide } from '../../src/core/aggregate/decide.ts'
 import { installPluginResolution } from '../../src/plugin/resolve-hook.ts'
 

@@ -1,7 +1,8 @@
 // Loads one version of the application from a config directory. Files are imported, but no definition is called.
 import { randomBytes } from 'node:crypto'
 import { join, relative } from 'node:path'
-import { type AnyAggregate, checkAggregate } from '../../core/aggregate/aggregate.ts'
+import type { AnyAggregate } from '../../core/aggregate/aggregate.ts'
+import { checkAggregate } from '../../core/aggregate/check-aggregate.ts'
 import type { EventFilter, RenamedTypes } from '../../core/events/event-filter.ts'
 import { renamedTypes } from '../../core/events/upcast.ts'
 import { loadPluginFolder } from '../../plugin/load-folder.ts'

@@ -1,6 +1,7 @@
 // Definitions of aggregates are checked when they are made, with words that name the field.
 import t from 'tap'
-import { checkAggregate, defineAggregate, reject } from '../../../src/core/aggregate/aggregate.ts'
+import { defineAggregate, reject } from '../../../src/core/aggregate/aggregate.ts'
+import { checkAggregate } from '../../../src/core/aggregate/check-aggregate.ts'
 
 const fine = { type: 'counter', emptyState: null, handle: () => [], apply: () => null }
 

@@ -1,7 +1,7 @@
 // `events: { Deposited: schema }` stands for the list, the schemas and a frozen state.
 import t from 'tap'
 import { z } from 'zod'
-import { checkAggregate } from '../../../src/core/aggregate/aggregate.ts'
+import { checkAggregate } from '../../../src/core/aggregate/check-aggregate.ts'
 import { nonJsonSchemasOfAggregate } from '../../../src/core/json/non-json-schemas.ts'
 import { defineAggregate } from '../../../src/index.ts'
 import { findDefinitionFields } from '../../../src/readers/definition-fields.ts'

@@ -1,6 +1,7 @@
 // A type of event that has become several, or none: what a definition may say of it, and what becomes of one event.
 import t from 'tap'
-import { type AnyAggregate, checkAggregate, defineAggregate } from '../../../src/core/aggregate/aggregate.ts'
+import { type AnyAggregate, defineAggregate } from '../../../src/core/aggregate/aggregate.ts'
+import { checkAggregate } from '../../../src/core/aggregate/check-aggregate.ts'
 import { applyEvent, decide } from '../../../src/core/aggregate/decide.ts'
 import { subjectsOf } from '../../../src/core/aggregate/subjects-of.ts'
 import { forgottenEventType, removedEventType } from '../../../src/core/aggregate/system-types.ts'

@@ -1,6 +1,7 @@
 // What definitions may say of events that need not stay, and which events may close the books.
 import t from 'tap'
-import { type AnyAggregate, checkAggregate } from '../../../src/core/aggregate/aggregate.ts'
+import type { AnyAggregate } from '../../../src/core/aggregate/aggregate.ts'
+import { checkAggregate } from '../../../src/core/aggregate/check-aggregate.ts'
 import { decide } from '../../../src/core/aggregate/decide.ts'
 import { differenceOf } from '../../../src/core/history/retention.ts'
 import { checkProcess } from '../../../src/readers/process/define-process.ts'

@@ -1,6 +1,7 @@
 // Imports the aggregates whose upcasters a query file needs, on its thread and right after the query itself. The node's own
 // aggregates may belong to another release than this version of the query, so they serve only if a thread cannot import the file.
-import { type AnyAggregate, checkAggregate } from '../../../core/aggregate/aggregate.ts'
+import type { AnyAggregate } from '../../../core/aggregate/aggregate.ts'
+import { checkAggregate } from '../../../core/aggregate/check-aggregate.ts'
 import { GlynError, messageOf } from '../../../core/errors.ts'
 import type { EventFilter } from '../../../core/events/event-filter.ts'
 import { currentVersion, hasUpcasters, renamedTypes } from '../../../core/events/upcast.ts'
