@@ -81,7 +81,7 @@ export const migrationBugs: readonly PlantedBug[] = [
     ),
   ),
   bug('before-activation', 'a node takes its own version for the active one', {
-    file: 'src/readers/reaction-host/hosted-reactions.ts',
+    file: 'src/readers/reaction-host/hosted-processes.ts',
     find: 'const { environment, activeVersions } = init',
     replace:
       'const { environment } = init\n  const activeVersions = { ...init.activeVersions, of: name => processes.get(name)?.definition.version ?? 1 }',

@@ -1,0 +1,280 @@
+// The process managers of a node. Registers and reloads them, and builds their aggregates and their reactions.
+
+import type { AnyAggregate } from '../../core/aggregate/aggregate.ts'
+import { createSeenFields } from '../../core/code/unknown-fields.ts'
+import type { EventEnvelope } from '../../core/events/event.ts'
+import { passesFilter } from '../../core/events/event-filter.ts'
+import { hashOfDefinition } from '../../plugin/code-hash.ts'
+import type { WorkMeter } from '../../time/work-meter.ts'
+import { consumersAggregate } from '../consumer/consumer.ts'
+import { parkedAggregate } from '../dead-letters/parked-events.ts'
+import { refusedAggregate } from '../dead-letters/refused-commands.ts'
+import { findDefinitionFields } from '../definition-fields.ts'
+import { watchActionFields } from '../process/action-fields.ts'
+import { versionAddingTimers, versionOf } from '../process/define-migrations.ts'
+import { type AnyProcess, checkProcess } from '../process/define-process.ts'
+import { createOwnChains, type OwnChains } from '../process/own-chains.ts'
+import { processAggregate } from '../process/process-aggregate.ts'
+import { instanceOf, processReactions } from '../process/process-reactions.ts'
+import { createSilentLosses, type SilentLosses } from '../process/silent-losses.ts'
+import { createTimerNotices, type TimerNotices } from '../process/timer-notices.ts'
+import { doneAggregate } from '../reactions/backlogs/done-records.ts'
+import { checkpointAggregate, resumedAggregate } from '../reactions/checkpoint-aggregate.ts'
+import { processKeys } from '../reactions/names.ts'
+import type { Reaction, ReactionEnvironment } from '../reactions/reaction.ts'
+import type { LeadershipContext } from './partition-reactions.ts'
+import {
+  type ActiveVersions,
+  createProcessHolds,
+  type LoadedProcess,
+  type ProcessHolds,
+} from './process-holds.ts'
+import type { ReactionStatus } from './reaction-status.ts'
+import { createRegistry, type Drain, type HostedKind } from './registry.ts'
+
+export interface HostedProcess {
+  readonly definition: AnyProcess
+  /** The file's path, or null for a definition in code. */
+  readonly file: string | null
+  /** The hash of the file and its imports. */
+  readonly codeHash?: string
+}
+
+/** Whether no file defines the process with this original name any more. `file` is the one that it was loaded from. */
+export type IsGone = (process: string, file: string) => boolean
+
+export interface HostedProcesses {
+  /** The system aggregates that the node must host for them, by type. */
+  readonly aggregates: ReadonlyMap<string, AnyAggregate>
+  unloadProcesses(isGone: IsGone, drain: Drain): Promise<void>
+  /** Returns `known` if this replaces the code of an existing process. Throws INVALID_ARGUMENT if the name is taken. */
+  addProcess(process: HostedProcess): 'new' | 'known'
+  /** Looks the process up by its original name. */
+  hasProcess(name: string): boolean
+  /** Returns the loaded processes with their versions, in the order in which they were added. */
+  processes(): readonly LoadedProcess[]
+  /** Returns the version of each process by its original name, or undefined if there is none. It is the same object until a reload. */
+  loadedVersions(): Readonly<Record<string, number>> | undefined
+  readonly holds: ProcessHolds
+  /** Returns the meter of a process, by its original name. It outlasts reloads and leaderships. */
+  meterOfProcess(name: string): WorkMeter
+  /** Whether this is the new name of a renamed process. */
+  isLaterName(process: string): boolean
+  /** Counts the events that arrived for ended instances, by process. */
+  readonly passedOver: ReadonlyMap<string, number>
+}
+
+export interface HostedProcessesInit {
+  readonly environment: ReactionEnvironment
+  readonly processes: readonly HostedProcess[]
+  readonly activeVersions: ActiveVersions
+  readonly isDevelopment: boolean
+}
+
+function timersMark({ migrations }: AnyProcess): Pick<ReactionStatus, 'addsTimersIn'> {
+  const addsTimersIn = versionAddingTimers(migrations)
+  return addsTimersIn === undefined ? {} : { addsTimersIn }
+}
+
+export function createHostedProcesses(init: HostedProcessesInit): HostedKind & {
+  readonly own: HostedProcesses
+  reactionsOf(context: LeadershipContext): readonly Reaction[]
+  close(): void
+} {
+  const { environment, activeVersions } = init
+  /**
+   * Keyed by the original name, which the definition here also carries because all data is stored under it. `name` is
+   * the current name.
+   */
+  const processes = new Map<
+    string,
+    HostedProcess & {
+      readonly name: string
+      readonly codeHash: string
+      readonly notices: TimerNotices
+      readonly chains: OwnChains
+      readonly losses: SilentLosses
+    }
+  >()
+  /** Loaded instances still refer to these definitions, so a process whose file returns must reuse its own. */
+  const deletedProcesses: typeof processes = new Map()
+  // Any node may lead a process's list of refused commands, even one without its file.
+  const aggregates = new Map<string, AnyAggregate>(
+    [
+      refusedAggregate,
+      resumedAggregate,
+      checkpointAggregate,
+      consumersAggregate,
+      parkedAggregate,
+      doneAggregate,
+    ].map(one => [one.type, one]),
+  )
+  const registry = createRegistry('process', environment.clock, () => [...processes.values()])
+  const passedOver = new Map<string, number>()
+  const closing = new AbortController()
+  const actionFields = createSeenFields()
+  let loadedVersions: Readonly<Record<string, number>> | undefined
+  const loadedProcesses = (): readonly LoadedProcess[] =>
+    [...processes.keys()].flatMap(one => findProcess(one) ?? [])
+  const holds = createProcessHolds({ log: environment.log, all: loadedProcesses, find: findProcess })
+
+  for (const hosted of init.processes) addProcess(hosted)
+
+  function findProcess(formerly: string): LoadedProcess | undefined {
+    const known = processes.get(formerly)
+    if (known === undefined) return undefined
+    return {
+      name: known.name,
+      formerly,
+      version: versionOf(known.definition),
+      activeVersion: activeVersions.of(formerly),
+    }
+  }
+
+  async function unloadProcesses(isGone: IsGone, drain: Drain): Promise<void> {
+    const keys: string[] = []
+    for (const [formerly, process] of processes) {
+      if (process.file === null || !isGone(formerly, process.file)) continue
+      registry.remove(formerly)
+      processes.delete(formerly)
+      deletedProcesses.set(formerly, process)
+      // Tracking the timers runs no code of the process, and keeps their count right.
+      const { timers: _, ...others } = processKeys(formerly)
+      keys.push(...Object.values(others))
+    }
+    await drain(keys)
+  }
+
+  function addProcess(hosted: HostedProcess): 'new' | 'known' {
+    const { name, formerly = name } = hosted.definition
+    const { codeHash = hashOfDefinition(hosted.definition) } = hosted
+    const known = processes.get(formerly) ?? deletedProcesses.get(formerly)
+    // The loader refuses two files with the same process, so another path means that the file was renamed.
+    if (known !== undefined && known.file !== null && hosted.file !== null) {
+      deletedProcesses.delete(formerly)
+      Object.setPrototypeOf(known.definition, hosted.definition)
+      processes.set(formerly, { ...known, file: hosted.file, name, codeHash })
+      registry.replace(known.name, { name, formerly }, processKeys(formerly).in, hosted.file)
+      actionFields.forget(formerly)
+      known.notices.codeChanged()
+      known.losses.codeChanged()
+      loadedVersions = { ...loadedVersions, [formerly]: versionOf(hosted.definition) }
+      return 'known'
+    }
+    checkProcess(hosted.definition)
+    registry.add({ name, formerly }, processKeys(formerly).in, hosted.file)
+    // The prototype lets existing references see reloaded code.
+    const definition = Object.create(hosted.definition, { name: { value: formerly } }) as AnyProcess
+    const notices = createTimerNotices(formerly, environment)
+    const chains = createOwnChains(formerly, environment)
+    const losses = createSilentLosses(definition, environment, closing.signal)
+    processes.set(formerly, { ...hosted, definition, name, codeHash, notices, chains, losses })
+    const watched = watchActionFields(
+      definition,
+      fields => actionFields.add(formerly, fields),
+      init.isDevelopment ? notices.noteActions : undefined,
+    )
+    const aggregate = processAggregate(watched, {
+      level: environment.level,
+      membersLevel: environment.membersLevel,
+      definitionOf: environment.definitionOf,
+      activeVersion: () => activeVersions.of(formerly),
+      onNewerInstance: version => activeVersions.foundStored(formerly, version),
+      observer: losses,
+      queuedInputs: environment.backlogs.limits.queuedInputs,
+    })
+    aggregates.set(aggregate.type, aggregate)
+    loadedVersions = { ...loadedVersions, [formerly]: versionOf(hosted.definition) }
+    return 'new'
+  }
+
+  /** Counts an event for an ended instance. That is usually intended, so it is logged only once. */
+  function countIgnored(process: string, instance: string, event: EventEnvelope): void {
+    const count = (passedOver.get(process) ?? 0) + 1
+    passedOver.set(process, count)
+    if (count > 1) return
+    const text = `process/${process}: instance ${instance} has ended, so ${event.type} (${event.id}) is ignored. Further ignored events are only counted, in status`
+    environment.log.info({ process, instance, event: event.id }, text)
+  }
+
+  const own: HostedProcesses = {
+    aggregates,
+    passedOver,
+    unloadProcesses,
+    addProcess,
+    hasProcess: name => processes.has(name),
+    processes: loadedProcesses,
+    loadedVersions: () => loadedVersions,
+    holds,
+    meterOfProcess: registry.meterOf,
+    isLaterName: process =>
+      !processes.has(process) && [...processes.values()].some(one => one.name === process),
+  }
+
+  return {
+    own,
+    registry,
+    close: () => closing.abort(),
+    reactionsOf: context =>
+      [...processes.values()].flatMap(({ definition: process, name, notices, chains, losses }) => {
+        function onPassedOver(instance: string, event: EventEnvelope): void {
+          countIgnored(name, instance, event)
+          losses.ignored(instance, event)
+        }
+        const meter = registry.meterOf(process.name)
+        const all = processReactions(
+          { name, process, environment, onPassedOver, notices, chains, meter },
+          context,
+        )
+        return all.map(reaction => holds.applyTo(process.name, reaction))
+      }),
+    describe: () =>
+      [...processes].map(([formerly, { name, file, notices, chains, losses, definition }]) => ({
+        facts: {
+          name,
+          formerly,
+          kind: 'process',
+          file,
+          version: versionOf(definition),
+          activeVersion: activeVersions.of(formerly),
+          ...timersMark(definition),
+          ...notices.warnings(),
+          ...chains.warnings(),
+          ...losses.warnings(),
+        } as const,
+        keys: Object.values(processKeys(formerly)),
+        meter: registry.meterOf(formerly),
+        own: { state: 'running', lastError: null } as const,
+      })),
+    code: () =>
+      [...processes].map(([name, { codeHash }]) => ({ kind: 'process' as const, name, hash: codeHash })),
+    reads: () =>
+      [...processes].map(([formerly, { name, definition }]) => ({
+        kind: 'process' as const,
+        name,
+        formerly,
+        filter: definition.filter ?? {},
+        handlesRemoved: definition.handlesRemoved === true,
+      })),
+    unknownFields: () =>
+      [...processes].map(([formerly, { name, definition }]) => ({
+        owner: `process ${name}`,
+        fields: [...findDefinitionFields('process', definition), ...actionFields.of(formerly)],
+      })),
+    ending: () =>
+      [...processes].flatMap(([formerly, { name, definition }]) =>
+        definition.restartOn === undefined ? [{ name, formerly, keepFor: definition.keepFor }] : [],
+      ),
+    instancesOf: event =>
+      [...processes].flatMap(([stored, { name, definition }]) => {
+        if (!passesFilter(definition.filter ?? {}, event, environment.renamed)) return []
+        try {
+          const id = instanceOf(definition, event, environment.codeGuard)
+          return id === null ? [] : [{ name, stored, id }]
+        } catch {
+          // `correlate` also fails during delivery, where the leader reports it.
+          return []
+        }
+      }),
+  }
+}
