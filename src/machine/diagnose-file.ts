@@ -8,7 +8,6 @@ import {
   existsSync,
   openSync,
   readdirSync,
-  rmSync,
   statSync,
   writeFileSync,
 } from 'node:fs'
@@ -20,6 +19,7 @@ import { chainOf, type Fault, faultOf } from '../core/failures/faults.ts'
 import { fieldOf } from '../core/failures/thrown-value.ts'
 import { hasDependencyText } from '../core/foreign-texts/dependencies.ts'
 import { machineFaultNamed, machineFaults } from './machine-faults.ts'
+import { removeScratch } from './remove-file.ts'
 
 /** A failed attempt has closed its files again, so a single free descriptor proves nothing. */
 const descriptorsMin = 8
@@ -61,7 +61,7 @@ export function diagnoseFile(error: unknown, path: string): Diagnosis | undefine
       writeFileSync(probe, '\n', { flag: 'wx' })
     } finally {
       for (const descriptor of opened) closeSync(descriptor)
-      rmSync(probe, { force: true })
+      removeScratch(probe)
     }
     return undefined
   } catch (failure) {

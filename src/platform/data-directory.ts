@@ -1,8 +1,9 @@
 // Opens a node's data directory: first the database, then the identity key. It checks that the two belong together.
-import { existsSync, rmSync } from 'node:fs'
+import { existsSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import { GlynError, isGlynError } from '../core/errors.ts'
 import type { Log } from '../core/log.ts'
+import { removeFileSync } from '../machine/remove-file.ts'
 import { createEphemeralIdentity, type Identity, loadOrCreateIdentity } from '../mesh/libp2p/identity.ts'
 import { type DirectoryLock, lockDirectory } from '../store/directory-lock.ts'
 import type { KeyStore } from '../store/key-store.ts'
@@ -184,7 +185,7 @@ async function identityOf(
 /** The database disowns the key first, so that a crash between the two steps leaves a directory that opens. */
 async function discardIdentity(keyPath: string, store: LocalStore): Promise<void> {
   await store.write({ partitions: [], snapshots: [], settings: { [peerIdSetting]: null } })
-  rmSync(keyPath, { force: true })
+  removeFileSync(keyPath)
 }
 
 /** A node that has lost its votes must never return under its old identity (rule R9). */

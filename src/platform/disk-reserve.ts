@@ -3,13 +3,14 @@
 // A start therefore waits until more space is free.
 
 import { randomFillSync } from 'node:crypto'
-import { rmSync, statSync } from 'node:fs'
+import { statSync } from 'node:fs'
 import { open } from 'node:fs/promises'
 import { join } from 'node:path'
 import type { Cancel, Clock } from '../core/clock.ts'
 import { hasCode } from '../core/errors.ts'
 import { faultOf } from '../core/failures/faults.ts'
 import type { Log } from '../core/log.ts'
+import { removeFileSync } from '../machine/remove-file.ts'
 import { type DirectoryLock, lockDirectory } from '../store/directory-lock.ts'
 import { pause } from '../time/waiting.ts'
 import { diskOf, diskUnder, workingBytesOn } from './disk-space.ts'
@@ -119,7 +120,7 @@ export function freeReserve(directory: string | null): number {
   if (directory === null) return 0
   try {
     const bytes = reservedBytes(directory)
-    rmSync(join(directory, reserveName), { force: true })
+    removeFileSync(join(directory, reserveName))
     return bytes
   } catch {
     // The disk has worse problems than lack of space. The caller reports its own error, which matters more.

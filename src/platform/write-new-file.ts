@@ -1,6 +1,7 @@
 // Creates a small file that is complete and durable, or else absent.
-import { open, rm } from 'node:fs/promises'
+import { open } from 'node:fs/promises'
 import { dirname } from 'node:path'
+import { removeAfterFailure } from '../machine/remove-file.ts'
 import { syncDirectory } from '../store/sync-directory.ts'
 
 /** Returns false, and changes nothing, if the file exists. Throws the errors of the file system. */
@@ -20,7 +21,7 @@ export async function writeNewFile(
   } catch (error) {
     await handle.close()
     // The next attempt would take a truncated file for a complete one.
-    await rm(path, { force: true })
+    await removeAfterFailure(path, error)
     throw error
   }
   await handle.close()

@@ -101,6 +101,29 @@ t.test(
   },
 )
 
+t.test('only machine/remove-file.ts deletes files', async t => {
+  const importing = (names: string, from: string): string => `import ${names} from '${from}'\nexport { it }\n`
+  const raw = [
+    ...['rmSync', 'unlinkSync', 'rmdir', 'promises'].map(name => importing(`{ ${name} as it }`, 'node:fs')),
+    importing('{ rm as it }', 'node:fs/promises'),
+    importing('it', 'node:fs'),
+    importing('* as it', 'node:fs'),
+  ]
+  const folder = plant(t.testdir(), {
+    ...Object.fromEntries(raw.map((code, at) => [`src/node/${at}.ts`, code])),
+    'src/node/harmless.ts': importing('{ readFileSync as it }', 'node:fs'),
+    'src/machine/remove-file.ts': raw[0],
+  })
+  const { diagnostics } = tool(folder, 'biome', ['lint', 'src', '--reporter=json']) as BiomeReport
+  t.same(
+    diagnostics
+      .filter(({ category }) => category === 'lint/style/noRestrictedImports')
+      .map(({ location }) => /src\/[\w/-]+/.exec(JSON.stringify(location.path))?.[0])
+      .sort(),
+    raw.map((_, at) => `src/node/${at}`),
+  )
+})
+
 t.test('only core/foreign-texts matches the text of a message', async t => {
   const matching = [
     "error.message.includes('full')",

@@ -2,22 +2,12 @@
 // path fails with EACCES. The node then listens on a named pipe, and writes the pipe's name to a file at the socket's
 // path.
 import { randomBytes } from 'node:crypto'
-import {
-  chmod,
-  lstat,
-  mkdtemp,
-  readFile,
-  rename,
-  rm,
-  stat,
-  symlink,
-  unlink,
-  writeFile,
-} from 'node:fs/promises'
+import { chmod, lstat, mkdtemp, readFile, rename, stat, symlink, writeFile } from 'node:fs/promises'
 import { connect } from 'node:net'
 import { tmpdir } from 'node:os'
 import { basename, dirname, join, resolve } from 'node:path'
 import { GlynError } from '../../core/errors.ts'
+import { removeFile, removeScratch } from '../../machine/remove-file.ts'
 
 export const controlSocketName = 'control.sock'
 
@@ -53,7 +43,7 @@ async function shorten(socketPath: string): Promise<ReachableSocket> {
   await symlink(dirname(path), join(folder, 'd'), 'dir')
   return {
     path: join(folder, 'd', basename(path)),
-    release: () => rm(folder, { recursive: true, force: true }),
+    release: async () => void removeScratch(folder),
   }
 }
 
@@ -70,7 +60,7 @@ export async function bindSocket(
   const socket = await shorten(socketPath)
   try {
     const temporary = join(dirname(socket.path), `.${process.pid % 100_000}.sock`)
-    await rm(temporary, { force: true })
+    await removeFile(temporary)
     await listen(temporary).catch(async (error: unknown) => {
       if ((error as NodeJS.ErrnoException).code !== 'EACCES') throw error
       // On systems without named pipes, this is a socket in the working directory.
@@ -84,7 +74,7 @@ export async function bindSocket(
     const { ino } = await stat(socketPath)
     return async () => {
       const found = await stat(socketPath).catch(() => null)
-      if (found?.ino === ino) await unlink(socketPath)
+      if (found?.ino === ino) await removeFile(socketPath)
     }
   } finally {
     await socket.release()

@@ -1,8 +1,9 @@
 // `demo` runs three nodes under load for half a minute, kills one, and shows that nothing is lost.
-import { mkdtempSync, rmSync } from 'node:fs'
+import { mkdtempSync } from 'node:fs'
 import { constants, tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { Command } from 'commander'
+import { removeScratch } from '../../machine/remove-file.ts'
 import { parseCount } from '../arguments/parse-arguments.ts'
 import { createDemoReport } from '../demo/demo-report.ts'
 import { runDemo } from '../demo/run-demo.ts'
@@ -48,7 +49,7 @@ export function createDemoCommand({ io, setExitCode }: CommandContext): Command 
       const perSecond = parseCount('--rate', flags.rate, rateMax)
       const report = createDemoReport(io, flags.json === true)
       const code = await untilSignal(io, async signal => {
-        const { folder, close } = makeFolder(flags.keep === true)
+        const { folder, close } = makeFolder(io, flags.keep === true)
         try {
           return (await runDemo(io, { folder, length, perSecond, signal, report })) ? 0 : 1
         } finally {
@@ -60,15 +61,22 @@ export function createDemoCommand({ io, setExitCode }: CommandContext): Command 
     })
 }
 
+const removalAttemptsMax = 6
+const removalPauseMs = 250
+
 /**
  * Unless the folder is kept, it is removed when this process exits at the latest, even if a closed stdout causes the
  * exit.
  */
-function makeFolder(isKept: boolean): { readonly folder: string; close(): void } {
+function makeFolder(io: Io, isKept: boolean): { readonly folder: string; close(): void } {
   const folder = mkdtempSync(join(tmpdir(), 'glyn-demo-'))
   const remove = (): void => {
     // Retry, because a process that was just killed may have written another file.
-    if (!isKept) rmSync(folder, { recursive: true, force: true, maxRetries: 5 })
+    for (let attempt = 0; attempt < removalAttemptsMax && !isKept; attempt += 1) {
+      if (removeScratch(folder)) return
+      Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, removalPauseMs)
+    }
+    if (!isKept) io.stderr.write(`warning: ${folder} could not be removed. Delete it to free its space.\n`)
   }
   process.once('exit', remove)
   return {

@@ -51,7 +51,12 @@ export function checkPermissions({ dataDirectory }: DoctorOptions): DoctorCheck[
       const isFsGroup = belongsToFsGroup(found, statSync(dataDirectory))
       // The root directory of a volume belongs to root, so the pod cannot change its mode.
       const isVolume = isFsGroup && name === '' && found.uid === 0
-      if ((mode & 0o077) === 0) checks.push(ok(label, `${path}, mode ${shown}`))
+      // Windows reports the same mode for every writable file. Its access control lists decide, and Node.js cannot read them.
+      if (process.platform === 'win32')
+        checks.push(
+          ok(label, name === '' ? `${path}; every user who can read this folder can read its keys` : path),
+        )
+      else if ((mode & 0o077) === 0) checks.push(ok(label, `${path}, mode ${shown}`))
       else if (isFsGroup && (mode & (isVolume ? 0o002 : 0o007)) === 0)
         checks.push(ok(label, `${path}, mode ${shown}, shared with group ${found.gid} (fsGroup)`))
       else if (isVolume)

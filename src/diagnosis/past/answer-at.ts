@@ -1,8 +1,8 @@
 // Implements `query --at`. It builds the read model of a past time in a scratch database, as `check` builds today's.
-import { rmSync } from 'node:fs'
 import { withSuggestion } from '../../api/input/suggest.ts'
 import { GlynError, isGlynError, messageOf } from '../../core/errors.ts'
 import { toFileError } from '../../machine/file-error.ts'
+import { removeAfterFailure } from '../../machine/remove-file.ts'
 import { writeNewFile } from '../../platform/write-new-file.ts'
 import type { QueryParameters } from '../../readers/query/query.ts'
 import { type FullQuery, questionNamesOf } from '../../readers/query/query-declaration.ts'
@@ -194,7 +194,7 @@ async function save(model: ReadModel, path: string): Promise<void> {
   try {
     model.own.prepare('vacuum into ?').run(path)
   } catch (cause) {
-    rmSync(path, { force: true })
+    await removeAfterFailure(path, cause)
     throw new GlynError('EVENT_STORE_ERROR', `${path} could not be written: ${messageOf(cause)}`, { cause })
   }
 }

@@ -1,9 +1,10 @@
 // Names and prunes recurring backups, such as those of a nightly timer. Each has the date in its name, and old ones are
 // removed after a new one succeeds.
 import { createReadStream, existsSync, statSync } from 'node:fs'
-import { open, readdir, rm, stat } from 'node:fs/promises'
+import { open, readdir, stat } from 'node:fs/promises'
 import { basename, dirname, join } from 'node:path'
 import { GlynError, messageOf } from '../../core/errors.ts'
+import { removeFile } from '../../machine/remove-file.ts'
 import { syncDirectory } from '../../store/sync-directory.ts'
 import type { BackupHeader } from './backup-contents.ts'
 import { readBackup } from './read-backup.ts'
@@ -107,7 +108,7 @@ export async function pruneBackups(
   const old = found.slice(keep).filter(one => one !== best && one !== complete && one.path !== file)
   for (const path of [...partialFiles, ...old.map(one => one.path)]) {
     try {
-      await rm(path)
+      await removeFile(path)
       removed.push(path)
     } catch (error) {
       problems.push(`${path} could not be removed: ${messageOf(error)}`)

@@ -1,7 +1,7 @@
 // Creates a data directory from a backup. It has the same history at the same positions, and belongs to a new node of a
 // new cluster.
 
-import { open, readdir, rm } from 'node:fs/promises'
+import { open, readdir } from 'node:fs/promises'
 import { join } from 'node:path'
 import { v7 as uuidv7 } from 'uuid'
 import { type ClusterSettings, recordedGrouping } from '../../cluster/cluster-state.ts'
@@ -17,6 +17,7 @@ import { levelForMarks } from '../../core/level.ts'
 import type { Log } from '../../core/log.ts'
 import { controllerPartition, partitionOf } from '../../core/partitions/partition-of.ts'
 import { replicaId } from '../../core/partitions/replica-id.ts'
+import { removeFile } from '../../machine/remove-file.ts'
 import { openDataDirectory } from '../../platform/data-directory.ts'
 import { restoringName } from '../../platform/restoring.ts'
 import { bootstrapEntry } from '../../raft/bootstrap-entry.ts'
@@ -170,7 +171,8 @@ function isUnused(directory: string, files: readonly string[], lock: DirectoryLo
 }
 
 async function clear(directory: string): Promise<void> {
-  for (const file of await readdir(directory)) if (isRestoredFile(file)) await rm(join(directory, file))
+  for (const file of await readdir(directory))
+    if (isRestoredFile(file)) await removeFile(join(directory, file))
 }
 
 /** Frees the disk space. The marker stays, because a node would form a new cluster in an empty directory. */
@@ -188,7 +190,7 @@ async function rollBack(directory: string, log: Log): Promise<void> {
 /** Removes the marker of an incomplete restore, durably. */
 async function finish(directory: string): Promise<void> {
   syncDirectory(directory)
-  await rm(join(directory, restoringName))
+  await removeFile(join(directory, restoringName))
   syncDirectory(directory)
 }
 

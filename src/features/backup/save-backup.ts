@@ -1,11 +1,12 @@
 // Saves a backup to a file, which gets its final name once it is complete, verified and durable.
 import { type BigIntStats, createReadStream, existsSync } from 'node:fs'
-import { open, rename, rm, stat } from 'node:fs/promises'
+import { open, rename, stat } from 'node:fs/promises'
 import { dirname } from 'node:path'
 import { GlynError } from '../../core/errors.ts'
 import { toFileError } from '../../machine/file-error.ts'
 import { machineFaults } from '../../machine/machine-faults.ts'
 import { refuseForeignPart } from '../../machine/partial-file.ts'
+import { removeAfterFailure, removeFile } from '../../machine/remove-file.ts'
 import { syncDirectory } from '../../store/sync-directory.ts'
 import type { BackupHeader, BackupPart, BackupSummary } from './backup-contents.ts'
 import { backupMagic } from './backup-frames.ts'
@@ -36,7 +37,7 @@ export async function saveBackup(
   try {
     await refuseForeignPart(part, 'a backup', [backupMagic.toString()])
     // Always create a new file. A process that still writes the old one detects the replacement when it finishes.
-    await rm(part, { force: true })
+    await removeFile(part)
     const handle = await open(part, 'wx', 0o600)
     try {
       created = await handle.stat({ bigint: true })
@@ -59,7 +60,9 @@ export async function saveBackup(
       await handle.close()
     }
   } catch (error) {
-    if (created !== undefined && (await isSameFile(part, created))) await rm(part, { force: true })
+    // If the file cannot even be examined, the next backup replaces it.
+    const isOurs = created !== undefined && (await isSameFile(part, created).catch(() => false))
+    if (isOurs) await removeAfterFailure(part, error)
     if ((error as NodeJS.ErrnoException).code === 'ENOENT' && !existsSync(dirname(file))) {
       const text = `${file} cannot be written, because its folder is missing: the path is wrong, or ${machineFaults.vanished.cause}`
       throw new GlynError('INVALID_ARGUMENT', text, { cause: error, fault: 'vanished' })

@@ -1,12 +1,13 @@
 // Writes an export as a SQLite database, for SQL and BI tools. It cannot be imported or resumed.
 import { statSync } from 'node:fs'
-import { open, rename, rm } from 'node:fs/promises'
+import { open, rename } from 'node:fs/promises'
 import { dirname } from 'node:path'
 import Sqlite from 'better-sqlite3'
 import { GlynError } from '../../core/errors.ts'
 import type { Position } from '../../core/history/position.ts'
 import { toFileError } from '../../machine/file-error.ts'
 import { refuseForeignPart } from '../../machine/partial-file.ts'
+import { removeAfterFailure, removeFile } from '../../machine/remove-file.ts'
 import { createContentHash } from '../../store/content-hash.ts'
 import { createEventsTable } from '../../store/sqlite/tables/events-table.ts'
 import { syncDirectory } from '../../store/sync-directory.ts'
@@ -30,7 +31,7 @@ export async function exportToSqlite(
   try {
     await prepareTarget(file)
     await refuseForeignPart(part, 'a SQLite export', [sqliteMagic])
-    await rm(part, { force: true })
+    await removeFile(part)
     // SQLite would create a file that other users can read.
     const handle = await open(part, 'wx', 0o600)
     try {
@@ -44,7 +45,7 @@ export async function exportToSqlite(
       return summary
     } catch (error) {
       await handle.close()
-      await rm(part, { force: true })
+      await removeAfterFailure(part, error)
       throw error
     }
   } catch (error) {
@@ -70,7 +71,7 @@ async function prepareTarget(file: string): Promise<void> {
       `${leftover} is left from an earlier database of this name, and would corrupt the new one. Close the programs that use that database, and delete this file or move it along with the database. Or choose another file.`,
     )
   // These hold no data, but a program that still has the earlier database open could write to them.
-  for (const path of [...journals, `${file}-shm`]) await rm(path, { force: true })
+  for (const path of [...journals, `${file}-shm`]) await removeFile(path)
 }
 
 async function fill(source: EventSource, path: string, options: RowOptions): Promise<ExportSummary> {

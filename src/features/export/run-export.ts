@@ -2,7 +2,7 @@
 // be resumed.
 
 import { hash } from 'node:crypto'
-import { existsSync, realpathSync, rmSync } from 'node:fs'
+import { existsSync, realpathSync } from 'node:fs'
 import { type FileHandle, open, rename } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { basename, dirname, join } from 'node:path'
@@ -13,6 +13,7 @@ import type { Positions } from '../../core/history/position.ts'
 import { formatToken, orderOf, parseToken } from '../../core/history/token.ts'
 import { toFileError } from '../../machine/file-error.ts'
 import { refuseForeignPart } from '../../machine/partial-file.ts'
+import { removeFile, removeScratch } from '../../machine/remove-file.ts'
 import { type DirectoryLock, lockDirectory } from '../../store/directory-lock.ts'
 import { syncDirectory } from '../../store/sync-directory.ts'
 import { isNotice, withErased } from './erasure-notices.ts'
@@ -92,7 +93,7 @@ async function writeFile(source: EventSource, file: string, options: ExportOptio
   const found =
     prefix !== null && (await hasSameHistory(source, prefix.lastCommands, options)) ? prefix : null
   // An overwritten file would keep its permissions.
-  if (found === null) rmSync(part, { force: true })
+  if (found === null) await removeFile(part)
   const handle = await open(part, found === null ? 'wx' : 'r+', 0o600)
   try {
     let at = found?.progress.bytes ?? 0
@@ -288,8 +289,10 @@ export function lockPart(part: string): () => void {
     )
   }
   return () => {
-    // Remove the directory before releasing the lock, while no other process can hold it.
-    rmSync(lock.directory, { recursive: true, force: true })
+    // The lock of another export must not be deleted. Windows refuses that, and also refuses to delete our own open file.
+    // Elsewhere the directory is removed while this process still holds the lock.
+    if (process.platform === 'win32') lock.release()
+    removeScratch(lock.directory)
     lock.release()
   }
 }

@@ -2,13 +2,14 @@
 
 import { createHash } from 'node:crypto'
 import { existsSync, renameSync } from 'node:fs'
-import { mkdir, open, rm, statfs } from 'node:fs/promises'
+import { mkdir, open, statfs } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import { type ClusterState, members } from '../../cluster/cluster-state.ts'
 import type { Clock } from '../../core/clock.ts'
 import { messageOf } from '../../core/errors.ts'
 import { faultOf } from '../../core/failures/faults.ts'
 import type { Log } from '../../core/log.ts'
+import { removeFile } from '../../machine/remove-file.ts'
 import type { Feed } from '../../pubsub/feed.ts'
 import type { SeedReadModel } from '../../readers/query/query.ts'
 import { removeFiles } from '../../readers/query/thread/read-model/read-model.ts'
@@ -122,7 +123,12 @@ export function createSeedFetcher(needs: FetchNeeds, calls: SeedCalls): SeedRead
         if (signal.aborted) return
         reasons.push(`${name}: ${messageOf(error)}`)
       } finally {
-        await rm(downloaded, { force: true })
+        await removeFile(downloaded).catch((error: unknown) =>
+          log.warn(
+            { error: messageOf(error) },
+            `${downloaded} could not be removed; the next start removes it`,
+          ),
+        )
       }
     }
     log.info(

@@ -1,9 +1,9 @@
 // Lets a new node copy a read model from a member that has the same version of it, instead of building it.
 
-import { rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { messageOf } from '../../core/errors.ts'
 import { faultOf } from '../../core/failures/faults.ts'
+import { removeFolder } from '../../machine/remove-file.ts'
 import type { SeedReadModel } from '../../readers/query/query.ts'
 import { createSeedFetcher, type FetchNeeds } from './fetch-seed.ts'
 import { type OfferNeeds, serveSeeds } from './offer-seeds.ts'
@@ -21,7 +21,7 @@ export async function startSeeding(
   const folder = join(dataDirectory, 'queries')
   const scratch = join(folder, 'seeds')
   // A crash may have left snapshots and unfinished downloads.
-  await rm(scratch, { recursive: true, force: true }).catch((error: unknown) =>
+  await removeFolder(scratch).catch((error: unknown) =>
     needs.log.warn(
       { error: messageOf(error), fault: faultOf(error) },
       `${scratch} could not be removed; delete it to free its space`,

@@ -2,7 +2,7 @@
 
 import { once } from 'node:events'
 import { existsSync } from 'node:fs'
-import { mkdir, open, rm } from 'node:fs/promises'
+import { mkdir, open } from 'node:fs/promises'
 import { join } from 'node:path'
 import type { Worker } from 'node:worker_threads'
 import type { MemberCalls, MemberMethod } from '../../cluster/member-calls.ts'
@@ -12,6 +12,7 @@ import { entryPointUrl } from '../../core/entry-points.ts'
 import { GlynError, messageOf } from '../../core/errors.ts'
 import { faultOf } from '../../core/failures/faults.ts'
 import type { Log } from '../../core/log.ts'
+import { removeFile } from '../../machine/remove-file.ts'
 import type { Feed } from '../../pubsub/feed.ts'
 import type { ReadModelIdentity } from '../../readers/query/thread/read-model/read-model.ts'
 import { listReadModels, readModelPaths } from '../../readers/query/thread/read-model/read-model-files.ts'
@@ -114,7 +115,7 @@ export function serveSeeds(needs: OfferNeeds): SeedCalls {
     cancelExpiry()
     try {
       await worker?.terminate()
-      for (const suffix of ['', '-journal']) await rm(`${path}${suffix}`, { force: true })
+      for (const suffix of ['', '-journal']) await removeFile(`${path}${suffix}`)
     } catch (error) {
       log.warn(
         { error: messageOf(error), fault: faultOf(error) },

@@ -1,11 +1,12 @@
 // The identity of a node: an Ed25519 key in its own file, which is created once and never replaced.
 import { randomBytes } from 'node:crypto'
-import { link, open, readFile, unlink } from 'node:fs/promises'
+import { link, open, readFile } from 'node:fs/promises'
 import { dirname } from 'node:path'
 import { generateKeyPair, privateKeyFromProtobuf, privateKeyToProtobuf } from '@libp2p/crypto/keys'
 import type { PrivateKey } from '@libp2p/interface'
 import { peerIdFromPrivateKey } from '@libp2p/peer-id'
 import { GlynError, messageOf } from '../../core/errors.ts'
+import { removeAfterFailure, removeFile } from '../../machine/remove-file.ts'
 import { syncDirectory } from '../../store/sync-directory.ts'
 
 export interface Identity {
@@ -91,11 +92,11 @@ async function createDurably(path: string, bytes: Uint8Array): Promise<boolean> 
   try {
     await link(draft, path)
   } catch (cause) {
+    await removeAfterFailure(draft, cause)
     if (isFileError(cause, 'EEXIST')) return false
     throw cause
-  } finally {
-    await unlink(draft)
   }
+  await removeFile(draft)
   syncDirectory(dirname(path))
   return true
 }

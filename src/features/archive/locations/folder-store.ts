@@ -1,10 +1,11 @@
 // The object store adapter for a folder on another disk or another machine (NFS).
 import { randomUUID } from 'node:crypto'
-import { type FileHandle, link, mkdir, open, readdir, stat, unlink } from 'node:fs/promises'
+import { type FileHandle, link, mkdir, open, readdir, stat } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import type { Clock } from '../../../core/clock.ts'
 import { GlynError } from '../../../core/errors.ts'
+import { removeAfterFailure, removeFile } from '../../../machine/remove-file.ts'
 import { systemClock } from '../../../platform/system-clock.ts'
 import { nextTurn } from '../../../time/waiting.ts'
 import { nameSeparator, reachesPast } from './folder-names.ts'
@@ -67,7 +68,7 @@ export function openFolderStore(url: URL, clock: Clock = systemClock): ObjectSto
     if (prefix === null) return
     const folder = join(root, temporaryFolder)
     for (const name of (await readdir(folder).catch(nullFor('ENOENT'))) ?? [])
-      if (name.startsWith(prefix)) await unlink(join(folder, name)).catch(nullFor('ENOENT'))
+      if (name.startsWith(prefix)) await removeFile(join(folder, name))
   }
 
   /** `folder` is empty for the root, and otherwise ends with a slash. */
@@ -140,8 +141,8 @@ export function openFolderStore(url: URL, clock: Clock = systemClock): ObjectSto
         await link(temporary, path)
         objects.delete(name)
         await syncFolder(dirname(path))
-        return true
       } catch (error) {
+        await removeAfterFailure(temporary, error)
         if (hasCode(error, 'EEXIST')) return false
         if (hasCode(error, 'EPERM', 'ENOTSUP', 'ENOSYS', 'EOPNOTSUPP', 'EMLINK'))
           throw new GlynError(
@@ -150,9 +151,9 @@ export function openFolderStore(url: URL, clock: Clock = systemClock): ObjectSto
             { cause: error },
           )
         throw error
-      } finally {
-        await removeTemporaryFile(temporary)
       }
+      await removeTemporaryFile(temporary)
+      return true
     },
     async read(name, signal, { bytesMax = Number.POSITIVE_INFINITY, onProgress } = {}) {
       const handle = await open(join(root, name), 'r').catch(nullFor('ENOENT'))
@@ -172,7 +173,7 @@ export function openFolderStore(url: URL, clock: Clock = systemClock): ObjectSto
     async remove(name) {
       try {
         await clearTemporaryKeys(name)
-        await unlink(join(root, name)).catch(nullFor('ENOENT'))
+        await removeFile(join(root, name))
       } catch (error) {
         throw hasCode(error, ...deniedCodes) ? deletionForbidden((error as Error).message, error) : error
       }
@@ -229,7 +230,7 @@ async function readStart(handle: FileHandle, bytesMax: number, onChunk: () => vo
 
 /** In an append-only folder the file stays. It is a second link to the object, so it takes no extra space. */
 const removeTemporaryFile = (path: string): Promise<unknown> =>
-  unlink(path).catch(nullFor('ENOENT', ...deniedCodes))
+  removeFile(path).catch(nullFor(...deniedCodes))
 
 async function syncFolder(path: string): Promise<void> {
   const handle = await open(path, 'r')

@@ -1,10 +1,11 @@
 // Stores the code of each serving query next to its read model. After a restart with changed files, that code keeps
 // answering while the new version is built.
-import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
+import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs'
 import { basename, dirname, join, relative, resolve } from 'node:path'
 import { fileURLToPath, pathToFileURL } from 'node:url'
 import { messageOf } from '../../../core/errors.ts'
 import type { Log } from '../../../core/log.ts'
+import { removeFileSync } from '../../../machine/remove-file.ts'
 import { urlOf } from '../../../plugin/import-plugin.ts'
 import { isOnDisk, withNamedFiles } from '../../../plugin/named-files.ts'
 import { type CodePart, copiedParts, hashBytes } from '../../../plugin/plugin-parts.ts'
@@ -116,7 +117,7 @@ export function openCodeStore(init: {
     if (!existsSync(codeFolder)) return
     const kept = new Set(files.map(pathOf))
     for (const name of readdirSync(codeFolder))
-      if (!kept.has(join(codeFolder, name))) rmSync(join(codeFolder, name), { force: true })
+      if (!kept.has(join(codeFolder, name))) removeFileSync(join(codeFolder, name))
   }
 
   return {

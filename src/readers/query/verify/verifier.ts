@@ -1,11 +1,11 @@
 // Runs the verifications of a node, one at a time, and remembers what a read model must not store: sample rows and errors.
 import { existsSync } from 'node:fs'
-import { rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import type { Clock } from '../../../core/clock.ts'
 import { GlynError, messageOf } from '../../../core/errors.ts'
 import { faultOf } from '../../../core/failures/faults.ts'
 import type { Log } from '../../../core/log.ts'
+import { removeFolder } from '../../../machine/remove-file.ts'
 import type { QuerySupervisor } from '../host/supervisor-types.ts'
 import type { QueryLimits } from '../query-limits.ts'
 import type { ReplaySource } from './replay.ts'
@@ -50,7 +50,7 @@ export class Verifier {
   async removeFiles(): Promise<void> {
     if (this.#scratch === null || !existsSync(this.#scratch)) return
     try {
-      await rm(this.#scratch, { recursive: true, force: true })
+      await removeFolder(this.#scratch)
     } catch (error) {
       const text = `${this.#scratch} could not be removed. Delete it, because it has copies of a read model`
       this.#init.log.error({ error: messageOf(error), fault: faultOf(error) }, text)

@@ -1,11 +1,12 @@
 // The steps of one verification: copy, replay and compare. If the rows differ, it finds out why.
 import { statSync } from 'node:fs'
-import { mkdir, rm } from 'node:fs/promises'
+import { mkdir } from 'node:fs/promises'
 import { join } from 'node:path'
 import { removedEventType } from '../../../core/aggregate/system-types.ts'
 import { GlynError } from '../../../core/errors.ts'
 import { locatedMessage } from '../../../core/failures/located-message.ts'
 import { counted } from '../../../core/text/counted.ts'
+import { removeFile } from '../../../machine/remove-file.ts'
 import { diskUnder, workingBytesOn } from '../../../platform/disk-space.ts'
 import { pause } from '../../../time/waiting.ts'
 import { serveRead } from '../host/serve-read.ts'
@@ -134,7 +135,7 @@ async function compareWithReplays(init: VerifyInit): Promise<Verdict> {
   // The rows of a write from a timer depend on the moment of the comparison.
   if ([first.live, first.facts].some(({ unsafeWrites }) => unsafeWrites.includes('late')))
     return { result: 'different', tables: tables.map(unstable), obstacles, ...covered }
-  if (copyPath !== null) await rm(copyPath)
+  if (copyPath !== null) await removeFile(copyPath)
   await pause(clock, betweenReplaysMs, signal)
   try {
     const second = await Replay.run(init, async replay => {

@@ -1,9 +1,10 @@
 // The files of read models, and how a rebuilt one replaces the old one. `<name>.db` is the serving read model, and
 // `<name>.next.db` is the one being built. The swap takes effect when the old `<name>.db` is gone. A crash leaves both
 // files, only the next one, or the new one under the final name, and the next start recovers from each of these states.
-import { existsSync, readdirSync, renameSync, rmSync } from 'node:fs'
+import { existsSync, readdirSync, renameSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import Sqlite from 'better-sqlite3'
+import { removeFileSync } from '../../../../machine/remove-file.ts'
 import { syncDirectory } from '../../../../store/sync-directory.ts'
 import { readMark } from './building-mark.ts'
 import {
@@ -125,7 +126,7 @@ function replace({ from, to }: { readonly from: string; readonly to: string }): 
   // another program still reads it, delete the database and then its log. Otherwise the rename replaces the database
   // atomically.
   if (existsSync(`${to}-wal`)) {
-    rmSync(to, { force: true })
+    removeFileSync(to)
     syncDirectory(dirname(to))
     removeFiles(to)
     syncDirectory(dirname(to))

@@ -1,12 +1,13 @@
 // The database of one query. It holds the query's tables and its checkpoints, which change in the same transaction.
 
-import { mkdirSync, renameSync, rmSync } from 'node:fs'
+import { mkdirSync, renameSync } from 'node:fs'
 import { dirname } from 'node:path'
 import Sqlite, { type Database } from 'better-sqlite3'
 import { messageOf } from '../../../../core/errors.ts'
 import type { EntryRef } from '../../../../core/events/record.ts'
 import { withFault } from '../../../../core/failures/faults.ts'
 import { describeForeignOwner } from '../../../../machine/diagnose-file.ts'
+import { removeFileSync } from '../../../../machine/remove-file.ts'
 import { type QueryFingerprint, whyRebuilt } from '../../rebuild-rule.ts'
 import { ChangedKeys } from '../answers/changed-keys.ts'
 import { type SharedConnection, shareConnection } from '../guards/share-connection.ts'
@@ -398,5 +399,5 @@ function statement(db: Database, source: string): () => void {
 }
 
 export function removeFiles(path: string): void {
-  for (const suffix of ['', '-wal', '-shm']) rmSync(`${path}${suffix}`, { force: true })
+  for (const suffix of ['', '-wal', '-shm']) removeFileSync(`${path}${suffix}`)
 }

@@ -1,9 +1,10 @@
 // Removes deleted text from the files of one read model after an erasure. The table `glyn_scrub` records that a pass is
 // due, so that a restart repeats it. It exists only after the first erasure, and earlier releases ignore it.
-import { closeSync, fstatSync, openSync, rmSync, statSync } from 'node:fs'
+import { closeSync, fstatSync, openSync, statSync } from 'node:fs'
 import type { Database } from 'better-sqlite3'
 import { forgottenEventType } from '../../../../core/aggregate/system-types.ts'
 import type { EventEnvelope } from '../../../../core/events/event.ts'
+import { removeFileSync } from '../../../../machine/remove-file.ts'
 import { hasTable } from '../read-model/building-mark.ts'
 import { purgeFullTextIndexes } from './full-text.ts'
 import { purgeRTrees } from './r-trees.ts'
@@ -78,7 +79,7 @@ export class Scrubber {
     // Without this, deleted text could move to a page that the pass has already cleared.
     db.pragma('secure_delete = on')
     for (const ending of ['.db.damaged', '.next.db.damaged'])
-      rmSync(`${db.name.replace(/(\.next)?\.db$/, '')}${ending}`, { force: true })
+      removeFileSync(`${db.name.replace(/(\.next)?\.db$/, '')}${ending}`)
     // ANALYZE stores samples of index keys.
     if (hasTable(db, 'sqlite_stat4')) db.exec('delete from sqlite_stat4')
     for (const _ of this.#purgeVirtualTables()) if (isTimeUp()) yield 'progressed'
