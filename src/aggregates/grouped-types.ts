@@ -145,9 +145,15 @@ export function createGroupedTypes(init: {
   }
 
   const onLeader = { partitionOf: ({ partition }: Question) => partition }
-  const hasType = members.method<Question, boolean>('aggregate.has-type', hasTypeLocally, onLeader)
+  const hasType = members.method<Question, boolean>(
+    'aggregate.has-type',
+    'closed-in-outage',
+    hasTypeLocally,
+    onLeader,
+  )
   const view = members.method<Question, View>(
     'aggregate.grouping',
+    'closed-in-outage',
     async ({ partition, type }) => {
       // This throws unless the node leads the partition.
       await init.host().head(partition)

@@ -5,7 +5,7 @@ import { type GlynError, isGlynError } from '../core/errors.ts'
 import { isUnsupportedMethod } from '../core/foreign-texts/older-releases.ts'
 import { decodeJson, encodeJson } from '../core/json/json.ts'
 import type { Log } from '../core/log.ts'
-import type { Rpc } from '../mesh/rpc.ts'
+import type { Rpc, RpcHandler } from '../mesh/rpc.ts'
 import type { LeaderWait } from '../registry/leader-wait.ts'
 import type { Route, Router } from '../registry/router.ts'
 import { type ClusterState, checkMember, members } from './cluster-state.ts'
@@ -50,6 +50,12 @@ export interface MemberMethod<Input, Output> {
   ): Promise<readonly MemberReply<Output>[]>
 }
 
+/**
+ * Whether a method still answers other members while this node is out of touch with the database of its log. Such a node
+ * may have missed an erasure, so a method that returns application data from its copies must be closed.
+ */
+export type DuringOutage = 'open-in-outage' | 'closed-in-outage'
+
 export interface MethodOptions<Input, Output> {
   /** Names the partition whose leader must answer. A call from another member then waits for an election to finish. */
   readonly partitionOf?: (input: Input) => number
@@ -68,24 +74,42 @@ export interface MemberCalls {
    */
   method<Input, Output>(
     name: string,
+    duringOutage: DuringOutage,
     handle: (input: Input, from: string) => Output | Promise<Output>,
     options?: MethodOptions<Input, Output>,
+  ): MemberMethod<Input, Output>
+  /** The two methods of closing do not declare it yet. They stay open. */
+  method<Input, Output>(
+    name: 'order.close' | 'order.clock',
+    handle: (input: Input, from: string) => Output | Promise<Output>,
   ): MemberMethod<Input, Output>
 }
 
 export interface MemberCallsInit {
   readonly self: string
-  readonly rpc: Pick<Rpc, 'request' | 'serve'>
+  readonly rpc: Pick<Rpc, 'request'> & {
+    serve(method: string, handler: RpcHandler, duringOutage: DuringOutage): void
+  }
   readonly router: Pick<Router, 'route'>
   readonly leaderWait: Pick<LeaderWait, 'run'>
   readonly state: () => ClusterState
   readonly log: Log
 }
 
+type Handle<Input, Output> = (input: Input, from: string) => Output | Promise<Output>
+
 export function createMemberCalls(init: MemberCallsInit): MemberCalls {
   return {
     self: init.self,
-    method: (name, handle, options = {}) => serveMethod(init, name, handle, options),
+    method: <Input, Output>(
+      name: string,
+      second: DuringOutage | Handle<Input, Output>,
+      handle?: Handle<Input, Output>,
+      options: MethodOptions<Input, Output> = {},
+    ) =>
+      typeof second === 'function'
+        ? serveMethod(init, name, 'open-in-outage', second, {})
+        : serveMethod(init, name, second, handle as Handle<Input, Output>, options),
   }
 }
 
@@ -98,18 +122,20 @@ export const answersOf = <Output>(replies: readonly MemberReply<Output>[]): Outp
 function serveMethod<Input, Output>(
   { self, rpc, router, leaderWait, state, log }: MemberCallsInit,
   method: string,
+  duringOutage: DuringOutage,
   handle: (input: Input, from: string) => Output | Promise<Output>,
   options: MethodOptions<Input, Output>,
 ): MemberMethod<Input, Output> {
   const { partitionOf, authorize = from => checkMember(state(), from) } = options
   const { codec = { encode: output => encodeJson(output ?? null), decode: decodeJson<Output> } } = options
 
-  rpc.serve(method, async (from, body) => {
+  const answer: RpcHandler = async (from, body) => {
     authorize(from)
     const input = (body.length === 0 ? undefined : decodeJson(body)) as Input
     const run = async (): Promise<Output> => await handle(input, from)
     return codec.encode(await (partitionOf === undefined ? run() : leaderWait.run(partitionOf(input), run)))
-  })
+  }
+  rpc.serve(method, answer, duringOutage)
 
   async function on(
     peerId: string,

@@ -62,7 +62,7 @@ interface ViewRequest {
 }
 
 export function createExplainer(init: ExplainerInit): Explainer {
-  const view = init.members.method(viewMethod, ({ partition, aggregate }: ViewRequest) =>
+  const view = init.members.method(viewMethod, 'open-in-outage', ({ partition, aggregate }: ViewRequest) =>
     init.viewOf(partition, aggregate),
   )
 

@@ -81,6 +81,7 @@ export function createMemberPoller(init: MemberPollerInit): MemberPoller {
 
   const report = init.members.method<undefined, Answer>(
     method,
+    'open-in-outage',
     cacheFor(clock, pollIntervalMsMin, () => {
       const { problems, ...workload } = init.here()
       return { problems: problems.map(toReported), ...workload }

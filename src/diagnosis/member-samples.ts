@@ -23,7 +23,7 @@ export function shareSamples<Sample>(
   method: string,
   ownSamples: () => readonly Sample[],
 ): () => Promise<ClusterSamples<Sample>> {
-  const call = needs.members.method<undefined, readonly Sample[]>(method, ownSamples)
+  const call = needs.members.method<undefined, readonly Sample[]>(method, 'open-in-outage', ownSamples)
   return async () => {
     const all = members(needs.state())
     const peerIds = all.map(({ peerId }) => peerId).filter(needs.memberContacts.isThere)

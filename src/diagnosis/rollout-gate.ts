@@ -44,9 +44,13 @@ export interface RolloutGate {
 
 export function createRolloutGate(needs: RolloutGateNeeds, isReady: () => boolean): RolloutGate {
   const { clock, log } = needs
-  const askReady = needs.members.method<undefined, { readonly isReady: boolean }>('node.readiness', () => ({
-    isReady: isReady(),
-  }))
+  const askReady = needs.members.method<undefined, { readonly isReady: boolean }>(
+    'node.readiness',
+    'open-in-outage',
+    () => ({
+      isReady: isReady(),
+    }),
+  )
   let isOpen = false
   let isSurveying = false
   let surveyedAtMs = Number.NEGATIVE_INFINITY

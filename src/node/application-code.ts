@@ -93,7 +93,7 @@ export async function loadApplicationCode(
 
   /** A member with newer code may store events at any time. A new aggregate type is normal during a rollout. */
   function watchHistory({ clock, store, parts }: Parameters<ApplicationCode['watch']>[0]): Cancel {
-    const kinds = parts.members.method('history.kinds', () => store.eventKinds())
+    const kinds = parts.members.method('history.kinds', 'closed-in-outage', () => store.eventKinds())
     const stopped = new AbortController()
     let known = 0
     const cancel = repeat(clock, historyScanIntervalMs, async () => {

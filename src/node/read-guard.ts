@@ -1,13 +1,15 @@
 // A node that is out of touch with its database may have missed an erasure, so it must not answer from its own copies.
 // Nor must a node that formed a second cluster by mistake: it would report that existing data does not exist.
-// Requests enter a node through its API or as calls of members. Both refuse whatever this file does not exempt.
+// Requests enter a node through its API or as calls of members. Both refuse whatever is not declared open.
 
 import type { NodeApi, Subscription } from '../api/node-api.ts'
 import type { ProjectOptions } from '../api/readers/projections-api.ts'
 import { type ClusterStanding, mistakenClusterError } from '../api/status/cluster-standing.ts'
+import type { DuringOutage } from '../cluster/member-calls.ts'
+import { commandOptionMethods } from '../core/aggregate/command.ts'
 import type { SubscriptionsApi } from '../features/subscriptions/index.ts'
 import type { LogEngine } from '../log-engine/log-engine.ts'
-import type { Rpc } from '../mesh/rpc.ts'
+import type { Rpc, RpcHandler } from '../mesh/rpc.ts'
 import { interruptible } from '../time/interruptible.ts'
 import { linkSignal, withLinkedSignal } from '../time/linked-signal.ts'
 
@@ -57,13 +59,17 @@ const openWhenMistaken: ReadonlySet<string> = new Set(
 /** What libp2p clients read from leaders directly. */
 const leaderReads = /^aggregate\.(load|events)$/
 
-/** The calls of members that return no such data. A node that does not lead must still redirect those that are meant for a leader. */
-const openMethods: readonly RegExp[] = [
-  /^(cluster|controller|node|subject|removals|reactions|order)\./,
-  /^aggregate\.(execute|append|delete|load|events|sequence|command)/,
-  /^queries\.(copies|survey|status|probe|cancel)$/,
-  /^(log\.rows|log\.head|feed\.heads)$/,
-]
+/**
+ * The methods that the kernel serves on the raw channel, and that return no such data. A node that does not lead must
+ * still redirect those that are meant for a leader. Every other method declares this in `members.method`.
+ */
+const openKernelMethods: ReadonlySet<string> = new Set([
+  ...['join', 'describe', 'waiting', 'hello', 'goodbye', 'removed'].map(name => `cluster.${name}`),
+  ...['cluster.slowDisk', 'cluster.undialable', 'cluster.dialable', 'controller.propose'],
+  ...['execute', 'append', 'load', 'events', 'sequence', 'command'].map(name => `aggregate.${name}`),
+  ...Object.values(commandOptionMethods),
+  ...['log.rows', 'feed.heads'],
+])
 
 export const guardApi = <Api extends object>(api: Api, engine: Engine): Api =>
   engine === undefined ? api : guardCalls(api, engine, openCalls)
@@ -153,8 +159,9 @@ export const guardRpc = <Channel extends Rpc>(
   isMistaken: () => boolean,
 ): Channel => ({
   ...rpc,
-  serve(...[method, handle]: Parameters<Rpc['serve']>) {
-    const isOpen = openMethods.some(pattern => pattern.test(method))
+  serve(method: string, handle: RpcHandler, duringOutage?: DuringOutage) {
+    const isOpen =
+      duringOutage === undefined ? openKernelMethods.has(method) : duringOutage === 'open-in-outage'
     const isLeaderRead = leaderReads.test(method)
     rpc.serve(method, (...request) => {
       if (isLeaderRead && isMistaken()) throw mistakenClusterError()

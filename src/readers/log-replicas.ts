@@ -97,11 +97,17 @@ export function createLogReplicas(needs: LogReplicasNeeds): LogReplicas {
     }
   }
 
-  const head = members.method('log.head', ({ partition }: InPartition) => host.head(partition), {
-    partitionOf: ({ partition }) => partition,
-  })
+  const head = members.method(
+    'log.head',
+    'open-in-outage',
+    ({ partition }: InPartition) => host.head(partition),
+    {
+      partitionOf: ({ partition }) => partition,
+    },
+  )
   const entries = members.method(
     'log.entries',
+    'closed-in-outage',
     async ({ partition, ...range }: InPartition & EntryRange) => {
       if (range.isBudgeted === true) await needs.readBudget.nextPage('background')
       return { partition, entries: localEntries(partition, range) }
@@ -110,6 +116,7 @@ export function createLogReplicas(needs: LogReplicasNeeds): LogReplicas {
   )
   const lost = members.method(
     'log.lost',
+    'closed-in-outage',
     ({ partition, afterIndex }: InPartition & { readonly afterIndex: number }) =>
       localGap(partition, afterIndex),
   )

@@ -13,7 +13,7 @@ async function startThree(world: World) {
   await world.start('c')
   await world.untilVoters(first, 3)
   return <Input, Output>(name: string, handle: (input: Input, from: string) => Output | Promise<Output>) =>
-    world.partsOf(name).members.method('test.call', handle)
+    world.partsOf(name).members.method('test.call', 'closed-in-outage', handle)
 }
 
 t.test('a call reaches another member or this node, with its input and its caller', t =>
@@ -62,7 +62,12 @@ t.test('onLeader follows the leadership', t =>
       ['a', 'b', 'c'].map(name => {
         const { members, host } = world.partsOf(name)
         const whoLeads = (partition: number) => host.head(partition).then(() => name)
-        return [name, members.method('test.leader', whoLeads, { partitionOf: partition => partition })]
+        return [
+          name,
+          members.method('test.leader', 'closed-in-outage', whoLeads, {
+            partitionOf: partition => partition,
+          }),
+        ]
       }),
     )
     const ask = (name: string) => calls.get(name)?.onLeader(1, 1, { timeoutMs: 30_000 })
@@ -79,7 +84,7 @@ t.test('onLeader follows the leadership', t =>
 t.test('a peer that is not a member is refused before the handler runs', t =>
   onVirtualTime(t, async world => {
     const node = await world.start('a')
-    world.partsOf('a').members.method('test.call', () => t.fail('the handler ran'))
+    world.partsOf('a').members.method('test.call', 'closed-in-outage', () => t.fail('the handler ran'))
     const mesh = world.network.createMesh({ peerId: 'stranger', scope: 'default' })
     await mesh.start()
     const rpc = createRpc({ mesh, clock: world.clock })

@@ -45,13 +45,19 @@ t.test(
     }
     for (const [name, read] of Object.entries(reads)) await t.rejects(read(), outdated, name)
 
-    world.partsOf('cut').members.method('feature.new', () => 'data')
+    const { members, rpc } = world.partsOf('cut')
+    members.method('feature.new', 'open-in-outage', () => 'no data')
+    members.method('reactions.new', 'closed-in-outage', () => 'data')
+    rpc.serve('cluster.undeclared', () => new Uint8Array())
+    const ask = (method: string) =>
+      world.partsOf('other').rpc.request('cut', method, new Uint8Array(), { timeoutMs: 1000 })
+    await t.resolves(ask('feature.new'), 'the declaration decides, not the name')
     for (const method of [
       ...['queries.ask', 'queries.sql', 'queries.ask-unless-parked'],
-      ...['feed.fetch', 'log.entries', 'failures.list', 'aggregate.snapshot', 'feature.new'],
+      ...['feed.fetch', 'log.entries', 'failures.list', 'aggregate.snapshot'],
+      ...['reactions.new', 'cluster.undeclared'],
     ]) {
-      const asked = world.partsOf('other').rpc.request('cut', method, new Uint8Array(), { timeoutMs: 1000 })
-      await t.rejects(asked, outdated, `a member's call of ${method}`)
+      await t.rejects(ask(method), outdated, `a member's call of ${method}`)
     }
 
     t.match((await node.status()).database.problem, { kind: 'unreachable' })

@@ -25,10 +25,14 @@ export function createCatchUp(init: {
 }): CatchUp {
   const { members, clock, controller } = init
 
-  const appliedIndex = members.method<undefined, { readonly through: number }>('controller.through', () => {
-    if (!controller.isLeader()) throw new GlynError('NOT_LEADER', controller.describeLeader())
-    return { through: controller.through() }
-  })
+  const appliedIndex = members.method<undefined, { readonly through: number }>(
+    'controller.through',
+    'open-in-outage',
+    () => {
+      if (!controller.isLeader()) throw new GlynError('NOT_LEADER', controller.describeLeader())
+      return { through: controller.through() }
+    },
+  )
 
   async function askLeader(timeoutMs: number): Promise<number> {
     const leader = controller.leader()

@@ -153,7 +153,11 @@ export function createMemberReplacing(init: {
   const missingHere = (): readonly string[] =>
     members(controller.state()).flatMap(({ peerId }) => (isReachable(peerId) ? [] : [peerId]))
 
-  const missingMembers = init.members.method<undefined, readonly string[]>('cluster.missing', missingHere)
+  const missingMembers = init.members.method<undefined, readonly string[]>(
+    'cluster.missing',
+    'open-in-outage',
+    missingHere,
+  )
 
   /** Combines the views of the controller's voters on each member. */
   async function gatherViews(): Promise<(peerId: string) => View> {

@@ -58,7 +58,11 @@ export function createReplicaSurvey(init: ReplicaSurveyInit): ReplicaSurvey {
         configuration: status.configuration,
       }))
 
-  const reports = init.members.method<undefined, readonly GroupConfiguration[]>('cluster.seats', localReports)
+  const reports = init.members.method<undefined, readonly GroupConfiguration[]>(
+    'cluster.seats',
+    'open-in-outage',
+    localReports,
+  )
 
   return {
     async gather() {

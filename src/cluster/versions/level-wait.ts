@@ -26,6 +26,7 @@ export function createLevelLeft(init: {
   const { state, isLeader, leader, here } = init
   const levelLeft = init.members.method<undefined, { readonly leftMs: number | null }>(
     'cluster.level-left',
+    'open-in-outage',
     () => ({ leftMs: here() }),
   )
   return async () => {

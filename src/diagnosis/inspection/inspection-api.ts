@@ -44,10 +44,14 @@ export function createInspectionApi(init: InspectionInit): InspectionApi {
   const snapshot = leaderMethod(init, 'aggregate.snapshot', inspector.snapshot)
   const stats = leaderMethod(init, 'aggregate.stats', inspector.stats)
   const rebuildStep = leaderMethod(init, 'aggregate.rebuild-snapshot', rebuilder.step)
-  const list = init.members.method('aggregate.list-led', async ({ type, after }: ListRequest) => {
-    await init.readBudget.nextPage('awaited')
-    return inspector.list(type, after)
-  })
+  const list = init.members.method(
+    'aggregate.list-led',
+    'closed-in-outage',
+    async ({ type, after }: ListRequest) => {
+      await init.readBudget.nextPage('awaited')
+      return inspector.list(type, after)
+    },
+  )
 
   /**
    * Collects the sorted ids of the aggregates that each node leads. An aggregate whose leader changes during the
@@ -110,6 +114,7 @@ function leaderMethod<Output>(
   }
   const method = init.members.method(
     name,
+    'closed-in-outage',
     ({ aggregate }: AggregateRequest) => handle(init.partitionOf(aggregate), aggregate),
     { partitionOf },
   )

@@ -80,12 +80,13 @@ export function createRestorePoints(needs: RestorePointsNeeds): RestorePoints {
   const { self } = members
   const leads = members.method(
     'restore-point.leads',
+    'closed-in-outage',
     ({ partition }: { readonly partition: number }) => host.head(partition),
     {
       partitionOf: ({ partition }) => partition,
     },
   )
-  const steps = members.method('restore-point.step', createStepRunner(needs))
+  const steps = members.method('restore-point.step', 'closed-in-outage', createStepRunner(needs))
   let count = 0
 
   /** Waits until the partition has a leader. */

@@ -54,7 +54,7 @@ export function createRolloutSurvey(
   isNoted: (binding: AggregateBinding) => boolean,
   signal: AbortSignal,
 ): SurveyRollout {
-  const askCode = needs.members.method<string, MemberCode | null>('claims.code', type => {
+  const askCode = needs.members.method<string, MemberCode | null>('claims.code', 'closed-in-outage', type => {
     const binding = needs.aggregates.get(type)
     return binding === undefined
       ? null

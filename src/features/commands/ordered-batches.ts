@@ -103,12 +103,12 @@ function serveSteps({ clock, members, host, pubsub }: OrderedBatchNeeds) {
 
   const codec = { encode: encodeAppendAnswers, decode: (bytes: Uint8Array) => decodeAppendAnswers(bytes, 0) }
   return {
-    prepare: members.method('aggregate.append.prepare', prepare, {
+    prepare: members.method('aggregate.append.prepare', 'open-in-outage', prepare, {
       partitionOf: ({ partition }) => partition,
     }),
-    hold: members.method('aggregate.append.hold', hold),
-    write: members.method('aggregate.append.write', write, { codec }),
-    drop: members.method('aggregate.append.drop', drop),
+    hold: members.method('aggregate.append.hold', 'open-in-outage', hold),
+    write: members.method('aggregate.append.write', 'open-in-outage', write, { codec }),
+    drop: members.method('aggregate.append.drop', 'open-in-outage', drop),
   }
 }
 

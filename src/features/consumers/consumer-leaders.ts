@@ -59,6 +59,7 @@ export function createConsumerLeaders(needs: ConsumerLeadersNeeds): ConsumerLead
   const requests = createLeaderRequests(needs)
   const method = members.method<{ readonly type: RequestType; readonly given: unknown }, unknown>(
     askMethod,
+    'closed-in-outage',
     ({ type, given }) => requests[type](given as never),
   )
   const peers = (): readonly string[] => findLeaders(needs).peers

@@ -48,11 +48,14 @@ export interface FailuresNeeds extends LocalFailuresNeeds {
 
 export function createFailuresApi(needs: FailuresNeeds): FailuresApi {
   const { node } = needs
-  const listOnMember = needs.members.method('failures.list', ({ limit }: { readonly limit: number }) =>
-    listLocalFailures(needs, limit),
+  const listOnMember = needs.members.method(
+    'failures.list',
+    'closed-in-outage',
+    ({ limit }: { readonly limit: number }) => listLocalFailures(needs, limit),
   )
   const handleOnMember = needs.members.method(
     'failures.handle',
+    'closed-in-outage',
     (request: Parameters<typeof handleLocalFailures>[1]) => handleLocalFailures(needs, request),
   )
 

@@ -107,7 +107,7 @@ export function createForgetting(
   }
 
   const serve = (name: string, answer: (reference: string) => Answer | Promise<Answer>): SubjectMethod =>
-    serveToMembers(init, name, ({ reference }: { readonly reference: unknown }) => {
+    serveToMembers(init, name, 'open-in-outage', ({ reference }: { readonly reference: unknown }) => {
       if (typeof reference !== 'string' || !/^[A-Za-z0-9_-]{43}$/.test(reference))
         throw new GlynError('INVALID_ARGUMENT', `${name}: the reference cannot be read`)
       return answer(reference)

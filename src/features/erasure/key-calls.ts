@@ -22,20 +22,21 @@ export function serveKeyCalls(
   join: (known: KnownKeys) => Promise<void>,
 ): KeyCalls {
   const { store } = needs
-  const compare = serveToMembers(needs, 'keys.compare', (_input: object) => ({
+  const compare = serveToMembers(needs, 'keys.compare', 'closed-in-outage', (_input: object) => ({
     fingerprints: store.fingerprints(),
   }))
   const readBucket = serveToMembers(
     needs,
     'keys.bucket',
+    'closed-in-outage',
     ({ bucket, after }: { readonly bucket: number; readonly after: string }) =>
       formatKnownKeys(store.bucket(bucket, { after: String(after), limit: pageMax })),
   )
-  const get = serveToMembers(needs, 'keys.get', ({ key }: { readonly key: string }) => {
+  const get = serveToMembers(needs, 'keys.get', 'closed-in-outage', ({ key }: { readonly key: string }) => {
     const found = store.find(String(key))
     return formatKnownKeys({ keys: found === undefined ? [] : [found], forgotten: [] })
   })
-  const put = serveToMembers(needs, 'keys.put', async (input: unknown) => {
+  const put = serveToMembers(needs, 'keys.put', 'closed-in-outage', async (input: unknown) => {
     const known = parseKnownKeys(input)
     await join(known)
     const subjects = new Set(known.keys.map(({ subject }) => subject))

@@ -1,5 +1,5 @@
 // Serves the methods that members call on each other to exchange keys and erase subjects.
-import type { MemberCalls, MemberMethod } from '../../cluster/member-calls.ts'
+import type { DuringOutage, MemberCalls, MemberMethod } from '../../cluster/member-calls.ts'
 import { GlynError } from '../../core/errors.ts'
 
 export interface Member {
@@ -17,9 +17,10 @@ export interface MemberMethodNeeds {
 export function serveToMembers<Input, Output>(
   { members, listMembers }: MemberMethodNeeds,
   name: string,
+  duringOutage: DuringOutage,
   handle: (input: Input) => Output | Promise<Output>,
 ): MemberMethod<Input, Output> {
-  return members.method(name, handle, {
+  return members.method(name, duringOutage, handle, {
     authorize(from) {
       if (!listMembers().some(({ peerId }) => peerId === from))
         throw new GlynError('UNAUTHORIZED', `${name}: ${from} is not a member of this cluster`)

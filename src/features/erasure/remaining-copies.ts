@@ -202,6 +202,7 @@ export function createRemainingCopies(needs: {
   const { state, memberContacts } = needs
   const listCopies = needs.members.method(
     'subject.not-reached',
+    'open-in-outage',
     ({ reference }: { readonly reference: string }) => needs.here(reference),
   )
 

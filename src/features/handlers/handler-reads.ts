@@ -44,6 +44,7 @@ export function createHandlerReads({ clock, node, queries }: HandlerReadsNeeds):
   // Each copy parks entries on its own, so the answer and the check must come from the same one.
   const askCopy = queries.placed.method<Question>(
     'queries.ask-unless-parked',
+    'closed-in-outage',
     async (name, { question, parameters, after }, call) => {
       const answer = await queries.host.ask(name, question, parameters, { ...call, after: parseToken(after) })
       return encodeJson(await unlessParked(name, answer))

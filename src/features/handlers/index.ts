@@ -56,6 +56,7 @@ function createPausing(
 ): Pausing {
   const setPaused = members.method<PauseRequest, void>(
     methods[kind],
+    'closed-in-outage',
     ({ partition, name, isPaused }) => reactions.setPaused(partition, { kind, name, isPaused }),
     { partitionOf: ({ partition }) => partition },
   )

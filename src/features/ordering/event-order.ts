@@ -39,8 +39,8 @@ export function createEventOrder(needs: EventOrderNeeds): EventOrder {
   // Unlike the level, the start of the stamp clock spreads with every message, and so precedes any effect that did not wait.
   const mayMerge = (): boolean => needs.stamps.reading() > 0
   const writer = createCutWriter({ ...needs, list, isOn, mayMerge })
-  const reach = members.method('order.reach', writer.reach)
-  const markAwaited = members.method<undefined, void>('order.awaited', writer.markAwaited)
+  const reach = members.method('order.reach', 'open-in-outage', writer.reach)
+  const markAwaited = members.method<undefined, void>('order.awaited', 'open-in-outage', writer.markAwaited)
   const waits = createCutWaits({
     clock,
     log,

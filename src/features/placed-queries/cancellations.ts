@@ -22,7 +22,7 @@ export function createCancellations({
 }): Cancellations {
   const running = new Map<string, AbortController>()
   let lastId = 0
-  const cancel = members.method<number, void>('queries.cancel', (id, from) =>
+  const cancel = members.method<number, void>('queries.cancel', 'open-in-outage', (id, from) =>
     running.get(`${from} ${id}`)?.abort(new GlynError('TIMEOUT', 'the caller has abandoned the request')),
   )
 

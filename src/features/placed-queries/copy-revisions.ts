@@ -78,6 +78,7 @@ export function createCopyRevisions(
 
   const awaitChange = members.method<{ readonly query: string; readonly revision: string }, string>(
     'queries.await-change',
+    'closed-in-outage',
     async ({ query, revision }) => {
       if (ownRevision(query) === revision && !closed.aborted)
         await new Promise<void>(resolve => {

@@ -1,7 +1,12 @@
 // Runs a request on a copy of a placed query: on this node if its copy is ready, and otherwise on the best copy elsewhere.
 // The requests only read, so one that fails on the way is repeated on the next copy.
 import type { ClusterState, QueryPlacement } from '../../cluster/cluster-state.ts'
-import { isUnsupportedMethod, type MemberCalls, type MemberMethod } from '../../cluster/member-calls.ts'
+import {
+  type DuringOutage,
+  isUnsupportedMethod,
+  type MemberCalls,
+  type MemberMethod,
+} from '../../cluster/member-calls.ts'
 import type { Clock } from '../../core/clock.ts'
 import { GlynError, hasCode, messageOf } from '../../core/errors.ts'
 import { decodeJson, encodeJson } from '../../core/json/json.ts'
@@ -53,7 +58,12 @@ export interface Forwarding {
    * throws what `handle` throws, or UNAVAILABLE if no copy can be reached before the deadline. If `handle` or `verify`
    * throws UNKNOWN_QUESTION, the other copies are tried, because their code differs during a deployment.
    */
-  method<Input>(method: string, handle: CopyRequest<Input>, verify?: VerifyReply<Input>): CopyRequest<Input>
+  method<Input>(
+    method: string,
+    duringOutage: DuringOutage,
+    handle: CopyRequest<Input>,
+    verify?: VerifyReply<Input>,
+  ): CopyRequest<Input>
 }
 
 interface Request<Input> extends Omit<CopyCall, 'signal'> {
@@ -214,11 +224,13 @@ export function createForwarding(
 
   function method<Input>(
     methodName: string,
+    duringOutage: DuringOutage,
     handle: CopyRequest<Input>,
     verify: VerifyReply<Input> = () => {},
   ): CopyRequest<Input> {
     const remote = members.method<Request<Input>, Reply>(
       methodName,
+      duringOutage,
       async ({ id, query, input, isLastResort, ...call }, from) => {
         const copyState = copies.stateOf(query)
         const takesIt = copyState === 'ready' || (isLastResort && copyState !== 'none')

@@ -28,7 +28,7 @@ export function createHolderProbes({
   readonly clock: Clock
   readonly members: MemberCalls
 }): HolderProbes {
-  const ping = members.method<undefined, void>('queries.probe', () => {})
+  const ping = members.method<undefined, void>('queries.probe', 'open-in-outage', () => {})
   /** All waiting requests for a node share one probe. */
   const probing = new Map<string, Promise<boolean>>()
   const suspectUntilMs = new Map<string, number>()

@@ -52,6 +52,7 @@ export function createCopyKeeper(
 
   const confirm = needs.members.method<Handover, boolean>(
     'queries.confirm-copy',
+    'closed-in-outage',
     async ({ query, positions, parked }) => {
       if (!isServing(query)) return false
       const after = new Map(Object.entries(positions).map(([partition, index]) => [Number(partition), index]))

@@ -17,7 +17,7 @@ export function createQueryList(init: {
   readonly forwarding: Pick<Forwarding, 'method'>
 }): () => Promise<readonly QueryStatus[]> {
   const { state, host } = init
-  const askStatus = init.forwarding.method<null>('queries.status', async name =>
+  const askStatus = init.forwarding.method<null>('queries.status', 'open-in-outage', async name =>
     encodeJson({ status: host.copies.statusOf(name), node: init.name() }),
   )
 

@@ -40,13 +40,17 @@ export function createCopyPlacer(
   let absentSinceMs = new Map<string, number>()
 
   /** The answer is null while a file is loading, because it may define any query. */
-  const listCopies = needs.members.method<undefined, readonly ReportedCopy[] | null>('queries.copies', () => {
-    if (copies.isLoading()) return null
-    const { mesh } = needs
-    const isHidden = controller.state().nodes.get(mesh.peerId)?.role === 'query' && !mesh.wasDialled()
-    return isHidden ? copies.list().map(copy => ({ ...copy, isHidden })) : copies.list()
-  })
-  const requestSurvey = needs.members.method<undefined, void>('queries.survey', () => {
+  const listCopies = needs.members.method<undefined, readonly ReportedCopy[] | null>(
+    'queries.copies',
+    'open-in-outage',
+    () => {
+      if (copies.isLoading()) return null
+      const { mesh } = needs
+      const isHidden = controller.state().nodes.get(mesh.peerId)?.role === 'query' && !mesh.wasDialled()
+      return isHidden ? copies.list().map(copy => ({ ...copy, isHidden })) : copies.list()
+    },
+  )
+  const requestSurvey = needs.members.method<undefined, void>('queries.survey', 'open-in-outage', () => {
     isRequested = true
   })
 

@@ -108,6 +108,7 @@ export function startPlacedQueries(
 
   const ask = forwarding.method<Question>(
     'queries.ask',
+    'closed-in-outage',
     (name, { question, parameters, after, ...options }, call) =>
       host.askJson(name, question, parameters, { ...options, ...call, after: new Map(after) }),
     throwUnknownWatch,

@@ -32,7 +32,9 @@ export function createInstanceEnds(
   const send = createCommandSender(needs)
   const watch = createEndWatch(needs.eventRouter, closed)
   const find = (request: EndRequest) => findEnd(needs, request)
-  const method = members.method('processes.findEnd', find, { partitionOf: ({ key }) => partitionOf(key) })
+  const method = members.method('processes.findEnd', 'closed-in-outage', find, {
+    partitionOf: ({ key }) => partitionOf(key),
+  })
 
   /** The requests of one call share its deadline. */
   function begin(process: string, id: string, { timeoutMs = callTimeoutMs, signal }: ReadOptions) {

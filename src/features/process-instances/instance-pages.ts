@@ -33,7 +33,9 @@ export type ReadPage = (process: string, options: PageOptions) => Promise<Instan
 
 export function createInstancePages(needs: InstancePagesNeeds): ReadPage {
   const { clock, random, table } = needs
-  const pageOfMember = needs.members.method(method, (request: PageRequest) => readLocalPage(needs, request))
+  const pageOfMember = needs.members.method(method, 'closed-in-outage', (request: PageRequest) =>
+    readLocalPage(needs, request),
+  )
 
   async function askLeader(
     peerId: string | null,

@@ -53,6 +53,7 @@ export function createEntryHashes({ members, host, store, feed, sharedFeed }: En
 
   const onLeader = members.method<Position, string | null>(
     'projections.hash',
+    'closed-in-outage',
     async position =>
       position.index > (await host.head(position.partition)) ? null : await readLocal(position),
     { partitionOf: ({ partition }) => partition },

@@ -60,6 +60,7 @@ export function createRemovalSearch(needs: RemovalSearchNeeds): FindRemoval {
 
   const onLeader = members.method<RemovalRange, string | null>(
     'projections.removals',
+    'closed-in-outage',
     async range => {
       // This throws on a former leader, and waits until a new one has committed everything.
       await host.head(range.partition)

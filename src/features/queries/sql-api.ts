@@ -58,7 +58,7 @@ export function createSqlApi(
     })
   }
 
-  const runOnCopy = placed.method<Statement>('queries.sql', async (...request) =>
+  const runOnCopy = placed.method<Statement>('queries.sql', 'closed-in-outage', async (...request) =>
     encodeJson(await runHere(...request)),
   )
 

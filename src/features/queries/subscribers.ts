@@ -24,15 +24,18 @@ export interface SubscribersNeeds {
 export function createSubscribers(needs: SubscribersNeeds): Subscribers {
   const { state, memberContacts, readers } = needs
 
-  const listQueries = needs.members.method<undefined, NodeSubscribers['queries']>('node.queries', () =>
-    readers.queries().map(({ status: { name, version, state: queryState, lag, lastError, messages } }) => ({
-      name,
-      version,
-      state: queryState,
-      lag,
-      lastError,
-      ...(messages === undefined ? {} : { messages }),
-    })),
+  const listQueries = needs.members.method<undefined, NodeSubscribers['queries']>(
+    'node.queries',
+    'open-in-outage',
+    () =>
+      readers.queries().map(({ status: { name, version, state: queryState, lag, lastError, messages } }) => ({
+        name,
+        version,
+        state: queryState,
+        lag,
+        lastError,
+        ...(messages === undefined ? {} : { messages }),
+      })),
   )
 
   async function ask({ peerId, name }: ClusterNode, timeoutMs: number): Promise<NodeSubscribers> {

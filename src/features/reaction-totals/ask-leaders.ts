@@ -59,8 +59,10 @@ export function createAskLeaders(
 ): (kind: Kind, options: CallOptions) => Promise<LeaderReports> {
   const { reactions } = needs
   const { self } = needs.members
-  const report = needs.members.method('reactions.totals', ({ kind }: { readonly kind: Kind }) =>
-    ownReport(kind),
+  const report = needs.members.method(
+    'reactions.totals',
+    'open-in-outage',
+    ({ kind }: { readonly kind: Kind }) => ownReport(kind),
   )
 
   function ownReport(kind: Kind): MemberReport {

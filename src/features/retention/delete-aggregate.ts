@@ -85,6 +85,7 @@ export function createDeleteAggregate(needs: DeletionNeeds): DeleteAggregate {
 
   const deletion = members.method<Request, Attempt>(
     method,
+    'open-in-outage',
     request => needs.copies.deleting(() => attemptLocally(partitionOf(request), request)),
     { partitionOf },
   )

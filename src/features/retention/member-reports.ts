@@ -94,6 +94,7 @@ export function createMemberReports(needs: MemberReportsNeeds): MemberReports {
 
   const report = needs.members.method<ReadersRequest, MemberAnswer>(
     'removals.readers',
+    'open-in-outage',
     async ({ partition, isDeleting, ...wanted }, asker) => ({
       // Read this in the same turn as the queries, because a query's file may appear or disappear.
       unclaimed: readers.unclaimedReadModels(),

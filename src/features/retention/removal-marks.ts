@@ -181,7 +181,7 @@ export function createRemovalMarks(needs: RemovalMarksNeeds): RemovalMarks {
     else await turns.run(() => scanPartition(partition))
   }
 
-  const requestScan = members.method('removals.look', handleScanRequest)
+  const requestScan = members.method('removals.look', 'open-in-outage', handleScanRequest)
 
   async function notifyReplicas(request: ScanRequest): Promise<void> {
     const { partition, index } = request

@@ -53,7 +53,7 @@ export function createRunningCopies(needs: {
   const attempts = new Set<Promise<unknown>>()
 
   /** Answers when the deletion attempts that were running on the member have finished. */
-  const settled = members.method<undefined, void>('removals.settled', async () => {
+  const settled = members.method<undefined, void>('removals.settled', 'open-in-outage', async () => {
     await Promise.allSettled(attempts)
   })
 

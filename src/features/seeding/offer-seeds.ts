@@ -182,7 +182,7 @@ export function serveSeeds(needs: OfferNeeds): SeedCalls {
   })
   const codec = { encode: (bytes: Uint8Array) => bytes, decode: (bytes: Uint8Array) => bytes }
   return {
-    offer: members.method('queries.seed', offer),
-    chunk: members.method('queries.seedChunk', chunk, { codec }),
+    offer: members.method('queries.seed', 'closed-in-outage', offer),
+    chunk: members.method('queries.seedChunk', 'closed-in-outage', chunk, { codec }),
   }
 }

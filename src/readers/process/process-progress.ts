@@ -105,17 +105,21 @@ export function createProgressReader(init: {
     }
   }
 
-  const ofPartition = members.method(partitionMethod, readOwn)
+  const ofPartition = members.method(partitionMethod, 'open-in-outage', readOwn)
 
-  const ofNode = members.method(nodeMethod, async ({ process, partitions }: NodeRequest) => {
-    const reports: ProgressReport[] = []
-    const reads = partitions.map(async partition => {
-      reports.push({ partition, ...(await readOwn({ process, partition })) })
-    })
-    // The caller asks separately for each partition that is missing, and then gets its error.
-    await within(clock, timeoutMs, Promise.allSettled(reads))
-    return [...reports]
-  })
+  const ofNode = members.method(
+    nodeMethod,
+    'open-in-outage',
+    async ({ process, partitions }: NodeRequest) => {
+      const reports: ProgressReport[] = []
+      const reads = partitions.map(async partition => {
+        reports.push({ partition, ...(await readOwn({ process, partition })) })
+      })
+      // The caller asks separately for each partition that is missing, and then gets its error.
+      await within(clock, timeoutMs, Promise.allSettled(reads))
+      return [...reports]
+    },
+  )
 
   /** Unlike a request to a node, this follows redirects and waits for an election. */
   async function askLeader(request: PartitionRequest, signal: AbortSignal): Promise<ProgressReport> {

@@ -80,10 +80,12 @@ export function createCheckpointNotes(init: {
 
   const keepNote = members.method<{ readonly partition: number; readonly note: Note }, boolean>(
     'reactions.keep',
+    'open-in-outage',
     ({ partition, note }) => saveLocally(partition, note),
   )
   const keptNote = members.method<{ readonly partition: number }, Note | null>(
     'reactions.kept',
+    'open-in-outage',
     ({ partition }) => noteOf(partition) ?? null,
   )
 

@@ -98,33 +98,38 @@ export function createLaneOrder(init: {
     for (const { rows } of processes.values()) rows.review()
   })
 
-  const askHead = members.method('reactions.head', init.confirmedHead)
+  const askHead = members.method('reactions.head', 'open-in-outage', init.confirmedHead)
 
-  const askEarlier = members.method<EarlierRequest, EarlierAnswer>('reactions.earlier', request => {
-    const { process, questions } = request
-    const cursors = [...init.local(process)]
-    const notices = processes.get(process)?.notices
-    return {
-      read: cursors.map(([partition, { readIndex, rows }]) => [
-        partition,
-        readIndex,
-        rows?.readKey ?? -beyond,
-      ]),
-      earlier: questions.map(([lane, place]) =>
-        cursors.reduce<Earlier | null>(
-          (last, [, { rows }]) => lastOf(last, rows?.lastBefore(lane, place)),
-          null,
+  const askEarlier = members.method<EarlierRequest, EarlierAnswer>(
+    'reactions.earlier',
+    'open-in-outage',
+    request => {
+      const { process, questions } = request
+      const cursors = [...init.local(process)]
+      const notices = processes.get(process)?.notices
+      return {
+        read: cursors.map(([partition, { readIndex, rows }]) => [
+          partition,
+          readIndex,
+          rows?.readKey ?? -beyond,
+        ]),
+        earlier: questions.map(([lane, place]) =>
+          cursors.reduce<Earlier | null>(
+            (last, [, { rows }]) => lastOf(last, rows?.lastBefore(lane, place)),
+            null,
+          ),
         ),
-      ),
-      overtaken: questions.flatMap(([lane, place], at) => (notices?.hasOvertaken(lane, place) ? at : [])),
-      outages: [...leftOutSinceMs].map(([partition, sinceMs]) => [partition, clock.now() - sinceMs]),
-      causes: request.needsCauses ? cursors.map(([one]) => [one, init.causeOf(process, one)]) : [],
-    }
-  })
+        overtaken: questions.flatMap(([lane, place], at) => (notices?.hasOvertaken(lane, place) ? at : [])),
+        outages: [...leftOutSinceMs].map(([partition, sinceMs]) => [partition, clock.now() - sinceMs]),
+        causes: request.needsCauses ? cursors.map(([one]) => [one, init.causeOf(process, one)]) : [],
+      }
+    },
+  )
 
   /** Returns true once the lane has finished its rows up to the place, and otherwise the cause of the wait, if it is known. */
   const askFinished = members.method(
     'reactions.finished',
+    'open-in-outage',
     async ([process, lane, place]: readonly [string, string, Place]) => {
       const [, partition, index] = place
       const cursor = init.local(process).get(partition)

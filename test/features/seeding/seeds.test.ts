@@ -38,7 +38,9 @@ async function seed(t: Test, changes: Changes = {}): Promise<unknown> {
   }
   const served = serveSeeds({
     ...common,
-    members: { method: (_name, handle) => ({ on: async (_peer, input) => await handle(input, 'b') }) },
+    members: {
+      method: (_name, _duringOutage, handle) => ({ on: async (_peer, input) => await handle(input, 'b') }),
+    },
     store: { eventKinds: () => [] },
     keys: { isEmpty: () => true },
     upcaster: { isNeeded: false },

@@ -217,7 +217,7 @@ t.test('a leader holds its answer briefly, and only a missing answer is requeste
   const read = createProgressReader({
     clock,
     members: {
-      method: (_name, serve) => ({
+      method: (_name, _duringOutage, serve) => ({
         tryOn: async (_leader, request) => ({ failure: null, answer: await serve(request) }),
         onLeader: (partition, request) => step(`ask ${partition}`).then(() => serve(request)),
       }),

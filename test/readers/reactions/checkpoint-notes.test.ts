@@ -48,7 +48,7 @@ function createReplicas(names: readonly string[]) {
     const calls = createMemberCalls({ self, rpc, log: silentLog } as MemberCallsInit)
     const places = createCheckpointNotes({
       // Every replica counts as a member.
-      members: { self, method: (name, handle) => calls.method(name, handle, { authorize() {} }) },
+      members: { self, method: (...declared) => calls.method(...declared, { authorize() {} }) },
       isConnected: peerId => !away.has(peerId),
       engine: {
         status: () =>

@@ -67,8 +67,10 @@ export function createOffloadBounds(needs: OffloadBoundsNeeds): (partition: numb
   const { engine, store, readers, newestEntries = newestEntriesDefault } = needs
   const { self } = needs.members
 
-  const report = needs.members.method('history.copy', ({ partition }: { readonly partition: number }) =>
-    localReport(partition),
+  const report = needs.members.method(
+    'history.copy',
+    'closed-in-outage',
+    ({ partition }: { readonly partition: number }) => localReport(partition),
   )
 
   async function localReport(partition: number): Promise<ReplicaReport> {

@@ -35,7 +35,7 @@ export function serveOffloadedEnds(needs: OffloadedEndsNeeds): () => Promise<End
     })
   }
 
-  const offloaded = members.method<undefined, Answer>('archive.offloaded', here)
+  const offloaded = members.method<undefined, Answer>('archive.offloaded', 'closed-in-outage', here)
 
   return async () => {
     const peerIds = membersOf(needs.state())

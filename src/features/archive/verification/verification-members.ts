@@ -40,12 +40,16 @@ export function connectVerificationMembers(
       .map(({ peerId }) => peerId)
       .filter(peerId => peerId !== members.self && peerId !== controller.leader())
 
-  const load = members.method('archive.load-verification', (_: undefined) => stored())
-  const save = members.method('archive.save-verification', async (progress: VerificationProgress) => {
-    await rememberVerification(store, progress)
-    return true
-  })
-  const report = members.method('archive.damage', (suspects: readonly IncrementRef[]) => {
+  const load = members.method('archive.load-verification', 'closed-in-outage', (_: undefined) => stored())
+  const save = members.method(
+    'archive.save-verification',
+    'closed-in-outage',
+    async (progress: VerificationProgress) => {
+      await rememberVerification(store, progress)
+      return true
+    },
+  )
+  const report = members.method('archive.damage', 'closed-in-outage', (suspects: readonly IncrementRef[]) => {
     if (!controller.isLeader()) return false
     for (const suspect of suspects.slice(0, trackedDamageMax)) onSuspect(suspect)
     return true

@@ -64,6 +64,7 @@ export function defineWriterCall<Input, Output>(
 
   const call = members.method(
     method,
+    'closed-in-outage',
     ({ input, timeoutMs }: { readonly input: Input; readonly timeoutMs: number }) =>
       runHere(input, timeoutMs, closed),
   )
