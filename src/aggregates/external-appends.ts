@@ -8,6 +8,7 @@ import { invariant } from '../core/assert.ts'
 import type { Clock } from '../core/clock.ts'
 import { GlynError, isGlynError } from '../core/errors.ts'
 import { type StoredEvent, toStoredEvents } from '../core/events/record.ts'
+import { quoted } from '../machine/shell-syntax.ts'
 import type { Append, AppendResult } from '../store/shared-store.ts'
 import type { SubjectCipher } from '../store/subject-cipher.ts'
 import type { CodeGuard } from '../time/code-guard.ts'
@@ -325,7 +326,7 @@ function sequenceBefore({ proposedSequence }: AggregateActor, { aggregate, event
     return Math.max(proposedSequence, through)
   throw new GlynError(
     'INVALID_ARGUMENT',
-    `${aggregateName(aggregate)}: ${removedEventType} is written by glyn-node; allowed: only as the first event of a new aggregate. To delete this aggregate, run: glyn-node delete ${aggregate.type} ${aggregate.id}`,
+    `${aggregateName(aggregate)}: ${removedEventType} is written by glyn-node; allowed: only as the first event of a new aggregate. To delete this aggregate, run: glyn-node delete ${aggregate.type} ${quoted(aggregate.id)}`,
   )
 }
 

@@ -6,7 +6,7 @@ import { acceptAggregateName } from './arguments/aggregate-arguments.ts'
 import { echoTimes } from './arguments/echo-times.ts'
 import { commandGroups, helpHeading } from './command-groups.ts'
 import { type CommandContext, type Io, write } from './io.ts'
-import { asCalled } from './output/as-called.ts'
+import { helpAsCalled } from './output/as-called.ts'
 
 const examples = `
 Examples:
@@ -75,7 +75,7 @@ function configureCommand(command: Command, io: Io): void {
         parent?.parent ? parent.options.filter(({ hidden }) => !hidden) : [],
     })
     .configureOutput({
-      writeOut: text => void write(io.stdout, asCalled(io, text)),
+      writeOut: text => void write(io.stdout, helpAsCalled(io, text)),
       writeErr: text => void write(io.stderr, text),
       // The error is thrown as well, and reported in one place.
       outputError: () => {},

@@ -19,6 +19,7 @@ import type { Metadata } from '../core/aggregate/command.ts'
 import { callerName } from '../core/aggregate/system-types.ts'
 import { GlynError, hasCode } from '../core/errors.ts'
 import { concealIdentity } from '../core/history/history-identity.ts'
+import { quoted } from '../machine/shell-syntax.ts'
 import type { Pending } from './pending.ts'
 
 export interface Caller {
@@ -140,7 +141,7 @@ function createCaller(name: string, find: () => AccessToken | undefined): Caller
     if (isExpired(token, currentTime()))
       throw new GlynError(
         'UNAUTHORIZED',
-        `the token ${JSON.stringify(name)} expired at ${token.expires}. Create a new one with glyn-node token create ${quote(name)}`,
+        `the token ${JSON.stringify(name)} expired at ${token.expires}. Create a new one with glyn-node token create ${quoted(name)}`,
       )
     return token
   }
@@ -172,7 +173,7 @@ export function forbidden(name: string | null, missing: string | null): GlynErro
   const advice =
     missing === null
       ? 'No permission can name exactly this target, because a name in it is empty or contains a space, * or /. Grant a permission with * for those characters, which also covers other names'
-      : `A caller with full access can grant it: glyn-node token allow ${quote(name ?? '')} ${quote(missing)}`
+      : `A caller with full access can grant it: glyn-node token allow ${quoted(name ?? '')} ${quoted(missing)}`
   return new GlynError(
     'FORBIDDEN',
     `the token ${JSON.stringify(name)} has no permission for this call. ${advice}`,
@@ -195,10 +196,6 @@ export const historyFor = (caller: Caller, history: string | undefined): string 
   history !== undefined && (caller.isRestricted === true || caller.session !== undefined)
     ? concealIdentity(history)
     : history
-
-/** Quotes a string for a shell. */
-const quote = (text: string): string =>
-  /^[\w.@-]+$/.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`
 
 /** The caller is a field of the request, because an entry in a WeakMap is expensive for the garbage collector. */
 const callerField = Symbol('caller')

@@ -1,9 +1,11 @@
 // The syntax of the locations of archives and key copies. It is separate from the archive, because every CLI command
 // validates the settings, and most commands must not load the archive.
 import { fileURLToPath } from 'node:url'
+import { withLocalFolders } from '../../machine/shell-syntax.ts'
 
-export const archiveLocations =
-  'an existing folder, such as file:///mnt/archive, or s3://bucket/prefix, optionally with ?endpoint=https://host and &region=name'
+export const archiveLocations = withLocalFolders(
+  'an existing folder, such as file:///mnt/archive, or s3://bucket/prefix, optionally with ?endpoint=https://host and &region=name',
+)
 
 export function isFolder(url: URL): boolean {
   const { protocol, host, pathname, search, hash } = url

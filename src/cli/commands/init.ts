@@ -3,7 +3,7 @@ import { access, readFile, writeFile } from 'node:fs/promises'
 import { dirname, join, relative, resolve } from 'node:path'
 import { Command } from 'commander'
 import { GlynError } from '../../core/errors.ts'
-import { quoted } from '../../core/text/quoted.ts'
+import { changeDirectory, inTurn } from '../../machine/shell-syntax.ts'
 import { makeDirectory } from '../../platform/make-directory.ts'
 import { writeNewFile } from '../../platform/write-new-file.ts'
 import { agentsFileName, writeAgentsGuide } from '../init/agents-guide.ts'
@@ -41,17 +41,18 @@ a package.json or code also gets a package.json, a test and a .gitignore. It
 never overwrites your files. A tsconfig.json of your own needs
 allowImportingTsExtensions.`
 
-const firstCommands = (enter: string, program: string): string => `and in another terminal:
-  ${enter}${program} send-command bank_account acc-1 OpenAccount
+const firstCommands = (enter: readonly string[], program: string): string => `and in another terminal:
+  ${inTurn([...enter, `${program} send-command bank_account acc-1 OpenAccount`])}
   ${program} send-command bank_account acc-1 DepositMoney amount:=100
   ${program} query balance get id=acc-1`
 
-const runWeb = (enter: string): string => `${enter}npm install && npm run dev`
+const runWeb = (enter: readonly string[]): string => inTurn([...enter, 'npm install', 'npm run dev'])
 
 const nextSteps = {
-  bank: (enter: string) => `${enter}glyn-node dev\n${firstCommands(enter, 'glyn-node')}`,
-  newBank: (enter: string) =>
-    `${enter}npm install && npm run check && npm test\n  npm run dev\n${firstCommands(enter, 'npx glyn-node')}`,
+  bank: (enter: readonly string[]) =>
+    `${inTurn([...enter, 'glyn-node dev'])}\n${firstCommands(enter, 'glyn-node')}`,
+  newBank: (enter: readonly string[]) =>
+    `${inTurn([...enter, 'npm install', 'npm run check', 'npm test'])}\n  npm run dev\n${firstCommands(enter, 'npx glyn-node')}`,
   web: runWeb,
   minimal: runWeb,
 }
@@ -97,7 +98,7 @@ export function createInitCommand({ io }: CommandContext): Command {
       const additions = kind === 'bank' ? listAdditions(project, warn) : []
       if (!ignoresData(project)) warn(dataWarning)
       if (flags.json === true) return await writeJson(io.stdout, { config, files, additions, warnings })
-      const enter = project === io.cwd ? '' : `cd ${quoted(dir.startsWith('-') ? `./${dir}` : dir)} && `
+      const enter = project === io.cwd ? [] : [changeDirectory(dir)]
       const next = asCalled(io, nextSteps[kind](enter), project)
       const advice =
         additions.length === 0

@@ -2,7 +2,7 @@
 import { resolve } from 'node:path'
 import { Command } from 'commander'
 import { GlynError, messageOf } from '../../core/errors.ts'
-import { quoted } from '../../core/text/quoted.ts'
+import { quoted } from '../../machine/shell-syntax.ts'
 import { createSwarmKey } from '../../platform/swarm-key.ts'
 import { writeNewFile } from '../../platform/write-new-file.ts'
 import { type CommandContext, writeJson, writeLine } from '../io.ts'

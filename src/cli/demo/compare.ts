@@ -1,5 +1,6 @@
 // The demo's last phase compares the acknowledged deposits with each node's read model and history.
 import type { ControlClient } from '../../client/control-client.ts'
+import { countLinesWith } from '../../machine/shell-syntax.ts'
 import { formatCount } from '../readers/queries-table.ts'
 import type { Comparison } from './demo-update.ts'
 import type { Deposits } from './deposits.ts'
@@ -19,7 +20,7 @@ export async function closeBooks({ nodes, signal, report }: Stage, deposits: Dep
     text: 'The deposits stop. The demo checks that every node has each acknowledged deposit exactly once.',
     commands: [
       'glyn-node query balance total --data-dir node-1',
-      'glyn-node events bank_account --data-dir node-1 | grep -c Deposited',
+      `glyn-node events bank_account --data-dir node-1 | ${countLinesWith('Deposited')}`,
     ],
   })
   await within(deposits.finish(), { what: 'the answers to the last deposits', ms: answersMsMax, signal })

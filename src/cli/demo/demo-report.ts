@@ -1,5 +1,6 @@
 // Prints the demo's updates. On a terminal, a live table of the nodes appears below the permanent output.
 import { Help } from 'commander'
+import { continuation } from '../../machine/shell-syntax.ts'
 import { createPaint, type Io, type OutputStream, ownEscape, write, writeJson } from '../io.ts'
 import { asCalled } from '../output/as-called.ts'
 import { formatTable } from '../output/table.ts'
@@ -86,7 +87,7 @@ function brokenAt(width: number, command: string): string {
   const index = command.lastIndexOf(' --')
   return command.length <= width || index < 0
     ? command
-    : `${command.slice(0, index)} \\\n     ${command.slice(index)}`
+    : `${command.slice(0, index)} ${continuation()}\n     ${command.slice(index)}`
 }
 
 function formatBooks(io: Io, { nodes }: Comparison): string {

@@ -1,5 +1,6 @@
 // The demo's phases before the final comparison. Each phase announces itself, runs, and reports its measurements.
 import { join } from 'node:path'
+import { killProcess } from '../../machine/shell-syntax.ts'
 import { copyTemplate, templateFiles } from '../init/config-template.ts'
 import { formatCount } from '../readers/queries-table.ts'
 import type { DemoNode } from './demo-node.ts'
@@ -90,7 +91,7 @@ export async function killLeader(stage: Stage, deposits: Deposits): Promise<Kill
     event: 'phase',
     phase: 'kill',
     text: `${node.name} leads the most partitions (${led.length}), and is killed without warning. The others elect new leaders. Deposits that got no answer are retried with the same command id, and count once.`,
-    commands: [`kill -9 ${node.pid()}`, 'glyn-node status --data-dir <another node>'],
+    commands: [killProcess(node.pid()), 'glyn-node status --data-dir <another node>'],
   })
   const acknowledged = deposits.acknowledged()
   // Failover is only observable in partitions that have an account.

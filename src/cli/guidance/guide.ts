@@ -1,8 +1,8 @@
 // Finds what to print after the error of a wrong or incomplete call: the corrected call, the names to choose from, or the usage.
 import { type Command, CommanderError } from 'commander'
 import { GlynError, hasCode } from '../../core/errors.ts'
-import { quoted } from '../../core/text/quoted.ts'
 import { withoutSecrets } from '../../core/text/without-secrets.ts'
+import { quoted } from '../../machine/shell-syntax.ts'
 import { createPaint, type Io } from '../io.ts'
 import { asCalled } from '../output/as-called.ts'
 import { showText } from '../output/show-value.ts'
@@ -136,6 +136,8 @@ function lineOf(io: Io, typed: Call, { path, operands, options, unknown }: Call)
   return [asCalled(io, ['glyn-node', first].join(' ')), ...others].join(' ')
 }
 
-/** A control character would be printed in escaped form, which only the quotes of `$'…'` turn back. */
+/** A control character would be printed in escaped form, which only the quotes of `$'…'` turn back. cmd.exe has none. */
 const quoteOnOneLine = (word: string): string =>
-  /\p{Cc}/u.test(word) ? `$'${showText(word.replace(/['\\]/g, '\\$&'))}'` : quoted(word)
+  /\p{Cc}/u.test(word) && process.platform !== 'win32'
+    ? `$'${showText(word.replace(/['\\]/g, '\\$&'))}'`
+    : quoted(word)

@@ -1,7 +1,8 @@
 // The help of `-h` and of the bare command, which fits a screen of 80 by 24. `--help` stays complete.
 import type { Command, Help, Option } from 'commander'
+import { continuation } from '../../machine/shell-syntax.ts'
 import { createPaint, type Io, write } from '../io.ts'
-import { asCalled } from '../output/as-called.ts'
+import { helpAsCalled } from '../output/as-called.ts'
 
 /** One line of the screen is left for the prompt. */
 const linesMax = 23
@@ -35,7 +36,7 @@ export function useShortHelp(command: Command, io: Io): void {
     command.configureOutput({ writeOut: text => (full += text) })
     outputFull()
     const paint = createPaint(io, stream)
-    const lines = shortHelpOf(command, full, text => asCalled(io, text), stream === io.stderr ? 1 : 0)
+    const lines = shortHelpOf(command, full, text => helpAsCalled(io, text), stream === io.stderr ? 1 : 0)
     void write(
       stream,
       `${lines.map(line => line.replace(/^[A-Z]\w+:/, title => paint('bold', title))).join('\n')}\n`,
@@ -68,7 +69,7 @@ function shortHelpOf(
     ? ['', 'Add -h to a command for its help. See all commands: glyn-node --help']
     : ['', `See all options and examples: ${path(command).join(' ')} --help`]
   const examples = (isProgram ? [firstExamples] : examplesIn(full))
-    .map(lines => lines.flatMap(line => continued(`  ${spell(line)}`)))
+    .map(lines => lines.flatMap(line => `  ${spell(line)}`.split('\n').flatMap(continued)))
     .filter(lines => lines.every(line => line.length <= columnsMax))
   const children = help
     .visibleCommands(command)
@@ -117,5 +118,5 @@ const examplesIn = (full: string): readonly string[][] =>
 function continued(line: string): readonly string[] {
   const end = line.lastIndexOf(' --', columnsMax - 2)
   if (line.length <= columnsMax || end === -1 || !line.startsWith('  $')) return [line]
-  return [`${line.slice(0, end)} \\`, `     ${line.slice(end)}`]
+  return [`${line.slice(0, end)} ${continuation()}`, `     ${line.slice(end)}`]
 }

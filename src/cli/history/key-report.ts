@@ -1,7 +1,7 @@
 // What `restore` and `backup verify` report about the keys of encrypted events.
 
-import { quoted } from '../../core/text/quoted.ts'
 import type { KeyAuditReport } from '../../features/archive/keys/key-audit.ts'
+import { quoted } from '../../machine/shell-syntax.ts'
 import { listAggregates } from './restore-report.ts'
 
 /** The line of the summary. There is none for a history without encrypted events. */

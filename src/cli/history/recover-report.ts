@@ -1,7 +1,7 @@
 // Describes, for `recover`, how its plan compares with the archive, and what lost events mean for outside services.
 import { counted } from '../../core/text/counted.ts'
-import { quoted } from '../../core/text/quoted.ts'
 import type { ArchiveComparison, RecoveryProposal } from '../../features/recovery/index.ts'
+import { quoted } from '../../machine/shell-syntax.ts'
 import type { Io } from '../io.ts'
 import { formatTable } from '../output/table.ts'
 import { listAggregates } from './restore-report.ts'

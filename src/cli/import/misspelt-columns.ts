@@ -6,7 +6,7 @@ import { hasCode } from '../../core/errors.ts'
 import { currentVersion } from '../../core/events/upcast.ts'
 import { toJsonSchema } from '../../core/json/json-schema.ts'
 import { schemaIssues, validateSync } from '../../core/json/schema-issues.ts'
-import { quoted } from '../../core/text/quoted.ts'
+import { quoted } from '../../machine/shell-syntax.ts'
 import type { RecordCommand } from './read-records.ts'
 
 export interface MisspeltField {

@@ -1,7 +1,7 @@
 // What `start` and `dev` print when the node is ready: JSON or one line for programs, and a short block for a person.
 import { join, relative } from 'node:path'
 import type { NodeApi } from '../../api/node-api.ts'
-import { quoted } from '../../core/text/quoted.ts'
+import { quoted } from '../../machine/shell-syntax.ts'
 import { createPaint, type Io, write, writeJson, writeLine } from '../io.ts'
 import { asCalled } from './as-called.ts'
 import { findFirstCommand } from './first-command.ts'

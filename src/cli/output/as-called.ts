@@ -2,7 +2,7 @@
 // PATH.
 import { existsSync, realpathSync } from 'node:fs'
 import { delimiter, dirname, join } from 'node:path'
-import { quoted } from '../../core/text/quoted.ts'
+import { runScript, withLocalExamples } from '../../machine/shell-syntax.ts'
 import type { Io } from '../io.ts'
 
 /** The commands import this file, so it cannot import their list. A test compares the two. */
@@ -25,6 +25,8 @@ type Caller = Pick<Io, 'env'> & Partial<Pick<Io, 'cwd' | 'executable'>>
 export const asCalled = (io: Caller, text: string, folder?: string): string =>
   text.replace(commandLine, () => `${programFor(io, folder)} `)
 
+export const helpAsCalled = (io: Caller, help: string): string => asCalled(io, withLocalExamples(help))
+
 function programFor({ env, cwd, executable }: Caller, folder: string | undefined): string {
   // npm, pnpm and yarn put the project's executables on the PATH only while they run.
   const isManaged = env['npm_command'] !== undefined
@@ -34,7 +36,7 @@ function programFor({ env, cwd, executable }: Caller, folder: string | undefined
   const lasting = isManaged ? paths.filter(path => !path.endsWith(binFolder)) : paths
   if (lasting.some(path => path !== '' && existsSync(join(path, 'glyn-node')))) return 'glyn-node'
   // Outside a project that has the package, npx would download whatever the registry has under this name.
-  return isFoundByNpx(folder ?? cwd, executable) ? 'npx glyn-node' : quoted(executable)
+  return isFoundByNpx(folder ?? cwd, executable) ? 'npx glyn-node' : runScript(executable)
 }
 
 const binFolder = join('node_modules', '.bin')

@@ -5,7 +5,7 @@ import type { InstanceEnd, InstanceList, ListInstancesOptions } from '../../api/
 import { aggregateName } from '../../core/aggregate/aggregate-name.ts'
 import { parseDelay } from '../../core/text/delay.ts'
 import { formatDuration } from '../../core/text/format.ts'
-import { quoted } from '../../core/text/quoted.ts'
+import { quoted } from '../../machine/shell-syntax.ts'
 import { parseCount, parseDuration } from '../arguments/parse-arguments.ts'
 import { type CommandContext, type Io, write, writeJson } from '../io.ts'
 import { confirm } from '../output/confirm.ts'

@@ -8,6 +8,7 @@ import { unknownFieldsOf } from '../../api/input/unknown-fields.ts'
 import { nonJsonSchemasOfAggregate } from '../../core/json/non-json-schemas.ts'
 import { counted } from '../../core/text/counted.ts'
 import { labelled } from '../../core/text/format.ts'
+import { quoted } from '../../machine/shell-syntax.ts'
 import { diskOf } from '../../platform/disk-space.ts'
 import { allowedNodeVersions, isNodeNewEnough } from '../../platform/version.ts'
 import { loadPluginFolder } from '../../plugin/load-folder.ts'
@@ -63,13 +64,13 @@ export function checkPermissions({ dataDirectory }: DoctorOptions): DoctorCheck[
         checks.push(
           notOk(label, `${path} has mode ${shown}: every user who can reach the volume may write to it`, {
             state: 'warning',
-            remedy: `as root, run chmod o-rwx ${path}`,
+            remedy: `as root, run chmod o-rwx ${quoted(path)}`,
           }),
         )
       else
         checks.push(
           notOk(label, `${path} has mode ${shown}: users other than its owner have access`, {
-            remedy: `chmod ${name === '' ? '700' : '600'} ${path}`,
+            remedy: `chmod ${name === '' ? '700' : '600'} ${quoted(path)}`,
           }),
         )
     } catch (error) {

@@ -3,6 +3,7 @@ import type { ClusterSettings } from '../../cluster/cluster-state.ts'
 import { readSeenArchive } from '../../cluster/node-settings.ts'
 import { GlynError } from '../../core/errors.ts'
 import { formatDuration } from '../../core/text/format.ts'
+import { quoted, withLocalFolders } from '../../machine/shell-syntax.ts'
 import type { SharedStore } from '../../store/shared-store.ts'
 import type { LocalStore } from '../../store/store.ts'
 import type { ObjectStore, ObjectStoreOpener } from './locations/object-store.ts'
@@ -58,7 +59,7 @@ export function checkKeepLocal(
     refuse(`${is}, but the events are kept in memory. Use a data directory, or omit keepLocalMs`)
   if (archive === undefined)
     refuse(
-      `${is}, but there is no archive to offload old events to. Add archive (--archive file:///mnt/archive), or omit keepLocalMs`,
+      `${is}, but there is no archive to offload old events to. Add archive (--archive ${withLocalFolders('file:///mnt/archive')}), or omit keepLocalMs`,
     )
   if (compressAfter === undefined)
     refuse(
@@ -76,6 +77,6 @@ export function checkNothingOffloaded(store: LocalStore, settings: ClusterSettin
   const location = readSeenArchive(store) ?? '<location>'
   throw new GlynError(
     'INVALID_ARGUMENT',
-    `archive is missing, but old events of ${store.location} were offloaded to an archive. Start the node with --archive ${location}, or with a copy of that archive. To keep all events locally, replace this node with an empty one without --keep-local`,
+    `archive is missing, but old events of ${store.location} were offloaded to an archive. Start the node with --archive ${quoted(location)}, or with a copy of that archive. To keep all events locally, replace this node with an empty one without --keep-local`,
   )
 }

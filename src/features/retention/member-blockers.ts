@@ -1,7 +1,7 @@
 // Finds the blockers in the members' reports: queries, running copies and archives. A member that did not answer blocks, too.
 
 import type { EventFilter } from '../../core/events/event-filter.ts'
-import { quoted } from '../../core/text/quoted.ts'
+import { quoted } from '../../machine/shell-syntax.ts'
 import { isSameAggregateKey } from '../../readers/dead-letters/parked-events.ts'
 import { type LastEvent, readsType } from '../../readers/reader.ts'
 import { type Blocker, groupByText, type NodeReason, type Purpose, type Reason } from './blocker.ts'

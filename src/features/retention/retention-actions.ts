@@ -18,7 +18,7 @@ import {
 } from '../../core/aggregate/system-types.ts'
 import type { StoredEvent } from '../../core/events/record.ts'
 import { currentTypes, upcastEvent } from '../../core/events/upcast.ts'
-import { quoted } from '../../core/text/quoted.ts'
+import { quoted } from '../../machine/shell-syntax.ts'
 import { keyOf } from '../../readers/dead-letters/parked-events.ts'
 import type { InstanceState } from '../../readers/process/process-aggregate.ts'
 import type { Reactions } from '../../readers/reaction-host/reactions.ts'

@@ -1,6 +1,7 @@
 // Tracks store problems for the log and for `status`, such as those that other programs cause by using a node's
 // database. The writer thread detects them, but only an operator can fix them.
 import type { Log } from '../../core/log.ts'
+import { quoted } from '../../machine/shell-syntax.ts'
 import type { StoreProblem } from '../store.ts'
 import type { PackingFault } from './blocks/packer.ts'
 
@@ -108,7 +109,7 @@ const lockedText = (
   path: string,
   { forMs, by }: { readonly forMs: number; readonly by: readonly string[] },
 ): string =>
-  `${whoOf(by, 'an unidentified program')} has kept ${path} locked for ${Math.round(forMs / 1000)} s: this node acknowledges nothing until the lock is released. Stop that program or end its transaction, and give it a copy: sqlite3 ${path} "vacuum into 'copy.db'"`
+  `${whoOf(by, 'an unidentified program')} has kept ${path} locked for ${Math.round(forMs / 1000)} s: this node acknowledges nothing until the lock is released. Stop that program or end its transaction, and give it a copy: sqlite3 ${quoted(path)} "vacuum into 'copy.db'"`
 
 const walText = (
   path: string,
@@ -131,4 +132,4 @@ const rebuildingText = (path: string, tables: readonly string[]): string =>
 
 const rebuiltText = (path: string, tables: readonly string[]): string =>
   `${path}: damage was found in ${tables.join(', ')}, which this node has rebuilt. No event was lost. Check the disk. Then stop the node, ` +
-  `run sqlite3 ${path} vacuum to remove the abandoned pages, and check the rest of the file with \`glyn-node doctor --deep\``
+  `run sqlite3 ${quoted(path)} vacuum to remove the abandoned pages, and check the rest of the file with \`glyn-node doctor --deep\``

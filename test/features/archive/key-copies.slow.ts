@@ -181,10 +181,7 @@ t.test('forget names the keys of the cluster that this one was restored from, an
     const restored = await world.start('new', withKeyCopy)
     const report = await restored.forget('ann')
     t.same(report.keyCopy?.otherClusters, [old.clusterId])
-    t.match(
-      report.notReached[0]?.text,
-      `glyn-node archive delete-keys 's3://keys' --cluster ${old.clusterId}`,
-    )
+    t.match(report.notReached[0]?.text, `glyn-node archive delete-keys s3://keys --cluster ${old.clusterId}`)
     t.ok((await copiedKeys(world, old.clusterId)).has('ann'))
     t.notOk((await copiedKeys(world, restored.clusterId)).has('ann'))
   }),

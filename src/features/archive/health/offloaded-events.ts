@@ -1,5 +1,6 @@
 // Checks that the archive is undamaged, and that events which were offloaded to it can be read.
 import type { Finding } from '../../../api/status/health-check.ts'
+import { quoted } from '../../../machine/shell-syntax.ts'
 import type { ArchiveHealthSources } from './health-sources.ts'
 
 /** Offloaded events must be intact in the archive, and reachable. */
@@ -30,7 +31,7 @@ export function checkOffloadedEvents({ running }: ArchiveHealthSources): Finding
               todo:
                 offloadLocation === location
                   ? 'fix the archive. Readers that need these events wait, and everything else continues'
-                  : `start the node with --archive ${offloadLocation}, or replace the contents of ${location} with a copy of that archive`,
+                  : `start the node with --archive ${quoted(offloadLocation)}, or replace the contents of ${location} with a copy of that archive`,
             },
           ]
     const blocked: Finding[] =

@@ -2,6 +2,7 @@
 
 import type { KeyCopyReport, SubjectReport } from '../../../api/history/erasure-reports.ts'
 import { GlynError, isGlynError } from '../../../core/errors.ts'
+import { quoted } from '../../../machine/shell-syntax.ts'
 import type { KeyStore } from '../../../store/key-store.ts'
 import { defineWriterCall, type WriterCallsInit, withinCall } from '../writer/writer-calls.ts'
 import type { KeyCopier } from './key-copier.ts'
@@ -95,7 +96,7 @@ export function createForgetInCopy(
       return { ...report, complete: false, notReached: [{ text, nodes }, ...report.notReached] }
     }
     const others = keyCopy.otherClusters.map(cluster => ({
-      text: `${keyCopy.location} also has the keys of cluster ${cluster}, which may include this subject's. If that cluster is retired, run: glyn-node archive delete-keys '${keyCopy.location}' --cluster ${cluster}`,
+      text: `${keyCopy.location} also has the keys of cluster ${cluster}, which may include this subject's. If that cluster is retired, run: glyn-node archive delete-keys ${quoted(keyCopy.location)} --cluster ${cluster}`,
       nodes,
     }))
     return {

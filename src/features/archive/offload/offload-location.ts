@@ -10,6 +10,7 @@ import {
 import type { Clock } from '../../../core/clock.ts'
 import { GlynError, messageOf } from '../../../core/errors.ts'
 import type { Log } from '../../../core/log.ts'
+import { quoted } from '../../../machine/shell-syntax.ts'
 import type { LocalStore } from '../../../store/store.ts'
 import { withHardDeadline } from '../../../time/waiting.ts'
 import { type ArchiveReader, ignoreDamage, pathOf, readArchive } from '../format/archive-series.ts'
@@ -98,7 +99,7 @@ export function trackOffloadLocation(init: {
       if (!(await check()))
         throw new GlynError(
           'INVALID_ARGUMENT',
-          `${text}, and ${archive.location} does not have all of them. Start the node with --archive ${location}, or first copy the whole archive to the new location`,
+          `${text}, and ${archive.location} does not have all of them. Start the node with --archive ${quoted(location)}, or first copy the whole archive to the new location`,
         )
       if (problem !== null) log.warn({ location }, `archive: ${text}, and ${problem}`)
     },
