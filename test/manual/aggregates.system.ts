@@ -3,7 +3,7 @@ import t from 'tap'
 import { check, follow } from './support/follow.ts'
 import { createGuideProject, followGuide } from './support/guide.ts'
 import { mentioned } from './support/mentioned.ts'
-import { blocksOf, blockWith, stepsOf } from './support/page.ts'
+import { blocksOf, blockWith, stepsOf, stepsOutside } from './support/page.ts'
 import { createProject } from './support/project.ts'
 
 t.setTimeout(900_000)
@@ -52,7 +52,8 @@ t.test('docs/build/the-past.md', async t => followGuide(t, await createGuideProj
 t.test('docs/build/event-versions.md', async t => {
   const page = t.name
   const project = await createGuideProject(t)
-  await followGuide(t, project, stepsOf(page))
+  // new-field.system.ts follows that section on a cluster.
+  await followGuide(t, project, stepsOutside(page, 'Add a field'))
   const [euros, cents] = blocksOf(page).filter(({ language }) => language === 'ts')
   if (euros === undefined || cents === undefined)
     throw new Error('The page must show two versions of the file.')
