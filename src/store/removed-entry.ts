@@ -29,6 +29,10 @@ export const removedEntry = (entry: Entry, { aggregate, commandId }: CommandReco
   payload: Uint8Array.from([...shortDigestOf(aggregate, commandId), ...entry.hash]),
 })
 
+/** Returns the payload of the same placeholder in another hash chain. */
+export const rechainedPayload = (payload: Uint8Array, entryHash: Uint8Array): Uint8Array =>
+  Buffer.concat([payload.subarray(0, digestBytes), entryHash])
+
 /** Returns the stored digest as a string, for a store's command id column. */
 export const shortDigestIn = (payload: Uint8Array): string =>
   Buffer.from(payload.subarray(0, digestBytes)).toString('base64')

@@ -6,6 +6,7 @@ import { resolve } from 'node:path'
 import { Command } from 'commander'
 import type { AggregateKey } from '../../core/aggregate/command.ts'
 import { GlynError, hasCode } from '../../core/errors.ts'
+import { limits } from '../../core/limits.ts'
 import { counted } from '../../core/text/counted.ts'
 import { KeyAudit, type KeyAuditReport } from '../../features/archive/keys/key-audit.ts'
 import { type OtherClusterReport, openOtherRemovals } from '../../features/archive/restore/other-removals.ts'
@@ -20,11 +21,13 @@ import type { Databases } from '../../features/log-admin/index.ts'
 import { toFileError } from '../../machine/file-error.ts'
 import { quoted } from '../../machine/shell-syntax.ts'
 import { isHalfRestored } from '../../platform/restoring.ts'
+import { parseCount } from '../arguments/parse-arguments.ts'
 import { untilStopped } from '../exit/stopping.ts'
 import { type ArchivedFlags, openArchived, openLocation } from '../history/archived.ts'
 import { describeKeys, describeOldKeys, keyWarnings } from '../history/key-report.ts'
 import { describeOtherClusters, otherClusterWarnings } from '../history/other-clusters-report.ts'
 import { createReadProgress, type ReadProgress } from '../history/read-progress.ts'
+import type { RegroupFlags, RegroupResult } from '../history/regrouping.ts'
 import { describeDeletions, describeTime, headerWarnings, lossWarnings } from '../history/restore-report.ts'
 import { type CommandContext, createPaint, type Io, writeJson, writeLine } from '../io.ts'
 import { asCalled } from '../output/as-called.ts'
@@ -44,12 +47,16 @@ Examples:
   # Also bring back an aggregate that was deleted after that time
   $ glyn-node restore file:///mnt/archive --data-dir ./new --at 2026-12-24T08:00 --undelete account/acc-1
 
+  # Give the history the groups of the code in ./config, and 16 partitions
+  $ glyn-node restore bank.backup --data-dir ./new --regroup config --partitions 16
+
   # Restore into an empty PostgreSQL schema, which then holds the log
   $ glyn-node restore bank.backup --data-dir ./new --store 'postgres://db.example/bank?mode=log'
 
 The directory must be empty or not exist. It becomes the data directory of a new
-cluster with one node, and every event keeps its position. The output ends with
-the command that starts the node. Add more nodes with
+cluster with one node. Every event keeps its position, unless you regroup (see
+docs/operate/regrouping.md). The output ends with the command that starts the
+node. Add more nodes with
 \`glyn-node start --bootstrap\`. With --store, the directory is only the first
 node's cache, and the other nodes start with the same --store.
 
@@ -59,8 +66,7 @@ because the two are independent.
 After a failed or interrupted restore, no node starts on its directory or its
 schema, so run the restore again. See docs/runbooks/restore.md.`
 
-interface RestoreFlags extends ArchivedFlags {
-  readonly dataDir: string
+interface RestoreFlags extends ArchivedFlags, RegroupFlags {
   readonly json?: boolean
   readonly keys?: string
   readonly undelete?: readonly AggregateKey[]
@@ -78,6 +84,8 @@ interface Report extends RestoreSummary {
   readonly otherClusters: readonly OtherClusterReport[]
   readonly warnings: readonly string[]
   readonly startCommand: string
+  /** Only with `--regroup` or `--partitions`. */
+  readonly regrouped?: RegroupResult
 }
 
 export function createRestoreCommand({ io }: CommandContext): Command {
@@ -110,6 +118,13 @@ export function createRestoreCommand({ io }: CommandContext): Command {
     .option(
       '--skip-damaged',
       'restore what is intact, list what is lost, and quarantine the affected aggregates',
+    )
+    .option(
+      '--regroup <config>',
+      'store each aggregate type in the group that this config directory declares',
+    )
+    .option('--partitions <count>', 'change the number of partitions (default: that of the backup)', text =>
+      parseCount('--partitions', text, limits.partitionsMax),
     )
     .option(
       '--store <url>',
@@ -208,9 +223,18 @@ async function restore(
       'INVALID_ARGUMENT',
       '--skip-damaged reads the backup twice. Save it to a file, and name that file',
     )
+  const regroups = flags.regroup !== undefined || flags.partitions !== undefined
+  if (regroups && (skipsDamage || undelete.length > 0))
+    throw new GlynError(
+      'INVALID_ARGUMENT',
+      '--regroup and --partitions cannot be combined with --skip-damaged or --undelete. Restore without them, and regroup a backup of that cluster',
+    )
   const keyLocation = flags.keys === undefined ? undefined : await openLocation(flags.keys, progress)
   const audit = new KeyAudit(keyLocation)
   const damage = new Set<string>()
+  const regrouping = regroups
+    ? await (await import('../history/regrouping.ts')).prepareRegrouping(io, flags, { audit, progress })
+    : undefined
   try {
     // Check that the file is readable before creating anything.
     if (file !== '-' && openPoint === null) await access(path, constants.R_OK)
@@ -235,7 +259,7 @@ async function restore(
         progress.onPhase('finishing')
       }
       const { onProgress } = progress
-      const summary = await restoreBackup(read('restoring'), name, dataDir, {
+      const summary = await restoreBackup(read(regroups ? 'reading' : 'restoring'), name, dataDir, {
         log: createStderrLog(io, { level: 'warn' }),
         signal,
         onProgress,
@@ -244,6 +268,7 @@ async function restore(
           : undefined,
         keys: audit,
         otherRemovals,
+        regrouping: regrouping?.begin(signal),
         ...target?.uploading(audit, progress, signal),
       })
       return { summary, others: otherRemovals.report() }
@@ -253,11 +278,21 @@ async function restore(
       ...headerWarnings(summary),
       ...lossWarnings(summary, skipsDamage ? [...damage] : []),
       ...keyWarnings(keys),
+      ...(regrouping?.warnings() ?? []),
       ...otherClusterWarnings(others),
     ]
     const startCommand = startCommandOf(summary, flags, openPoint === null ? undefined : file)
     const store = target === undefined ? {} : { store: target.databases.admin.location }
-    return { dataDir, ...store, ...summary, keys, otherClusters: others.clusters, warnings, startCommand }
+    return {
+      dataDir,
+      ...store,
+      ...summary,
+      ...regrouping?.report(),
+      keys,
+      otherClusters: others.clusters,
+      warnings,
+      startCommand,
+    }
   } catch (error) {
     const isGap =
       hasCode(error, 'FILE_DAMAGED') && (error.details as { isGap?: true } | undefined)?.isGap === true
@@ -277,13 +312,14 @@ const withSkipAdvice = (error: GlynError): GlynError =>
 /** The new cluster writes under its own id, so it can share the locations of the old one. */
 function startCommandOf(
   { cluster: { topic, scope } }: RestoreSummary,
-  { dataDir, keys, store, keysStore }: RestoreFlags,
+  { dataDir, regroup, keys, store, keysStore }: RestoreFlags,
   archive: string | undefined,
 ): string {
   const args = [
     ...['glyn-node', 'start', '--topic', topic],
     ...(scope === 'default' ? [] : ['--scope', scope]),
     ...['--data-dir', dataDir],
+    ...(regroup === undefined ? [] : ['--config', regroup]),
     ...(archive === undefined ? [] : ['--archive', archive]),
     ...(archive === undefined || keys === undefined ? [] : ['--keys-to', keys]),
   ]
@@ -306,6 +342,9 @@ async function printReport(io: Io, directory: string, report: Report): Promise<v
     ...(report.store === undefined ? [] : [`store    ${report.store}`]),
     `hash     ${hash}`,
     `token    ${token}`,
+    ...(report.regrouped === undefined
+      ? []
+      : (await import('../history/regrouping.ts')).describeRegrouping(report.regrouped)),
     ...describeKeys(report.keys),
     ...describeDeletions(report),
     ...describeOtherClusters(report.otherClusters),

@@ -38,6 +38,10 @@ export function forkHistory(parent: string, id: string, forkPoint: Positions): s
   return parts.join(separator)
 }
 
+/** Whether a regrouping lies among the known ancestors. It leaves an empty fork point. */
+export const wasRegrouped = (settings: HistorySettings): boolean =>
+  parseIdentity(identifyHistory(settings) ?? settings.clusterId).forkPoints.some(point => point.size === 0)
+
 /** Returns the ids of the clusters in an identity. The id of a recovered history is `<cluster id>.<time>`. */
 export const clustersOf = (identity: string): readonly string[] =>
   parseIdentity(identity).ids.map(id => id.split('.')[0] ?? id)

@@ -4,6 +4,7 @@ export { createBackupApi } from './backup-api.ts'
 export {
   type BackupHeader,
   type BackupPart,
+  type BackupSummary,
   backupVersion,
   type Gap,
   type HistoryPart,
@@ -15,7 +16,7 @@ export { encodeBackup } from './encode-backup.ts'
 export { forkedSettings } from './forked-settings.ts'
 export { type BackupHealthSources, backupsCheck } from './health-checks.ts'
 export { createNoteBackup } from './note-backup.ts'
-export { fillStore, type OtherRemovals, type RestoredHistory } from './restore-backup.ts'
+export { fillStore, type HistoryRewrite, type OtherRemovals, type RestoredHistory } from './restore-backup.ts'
 export { createRestorePoints, type RestorePoints } from './restore-points.ts'
 export { readToEnd } from './save-backup.ts'
 export { readHeads, writeBackup } from './write-backup.ts'

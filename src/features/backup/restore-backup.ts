@@ -1,5 +1,5 @@
-// Creates a data directory from a backup. It has the same history at the same positions, and belongs to a new node of a
-// new cluster.
+// Creates a data directory from a backup. It has the same history, at the same positions unless it is regrouped, and
+// belongs to a new node of a new cluster.
 
 import { open, readdir } from 'node:fs/promises'
 import { join } from 'node:path'
@@ -67,6 +67,17 @@ export interface OtherRemovals {
   applyErasures(store: KeyStore, cluster: ClusterSettings): Promise<void>
 }
 
+/** Gives the history other positions. `createRegrouping` implements it. */
+export interface HistoryRewrite {
+  /** Takes the verified parts, and yields the new entries and the end. */
+  rewrite(parts: AsyncIterable<BackupPart>): AsyncIterable<BackupPart>
+  /** Called when the store has those entries, and no others. Throws to refuse the restore. */
+  verify(store: LocalStore): Promise<void>
+}
+
+/** The file in the new data directory that a {@link HistoryRewrite} may use. */
+export const spoolName = 'regrouping.spool'
+
 export interface RestoreOptions {
   readonly log: Log
   readonly signal: AbortSignal
@@ -76,6 +87,7 @@ export interface RestoreOptions {
   /** Checks the keys of encrypted events, and supplies them. */
   readonly keys?: KeySource
   readonly otherRemovals?: OtherRemovals
+  readonly regrouping?: HistoryRewrite | undefined
   /** The engine of the new cluster, whatever made the backup. Undefined means Raft. */
   readonly engine?: ClusterSettings['engine']
   /** The first step, once the directory is accepted and marked. If it throws, the restore fails. */
@@ -132,6 +144,7 @@ const isLockFile = (file: string): boolean => /^lock(-journal|-wal|-shm)?$/.test
 const cacheFolder = '.cache'
 /** Whether a restore creates a file of this name. */
 const isRestoredFile = (file: string): boolean =>
+  file === spoolName ||
   /^((glyn|keys)\.db(-wal|-shm|-journal)?|keys\.bin|identity\.key(\..*\.tmp)?)$/.test(file)
 
 async function begin(directory: string, name: string, lock: DirectoryLock): Promise<void> {
@@ -228,34 +241,30 @@ export async function fillStore(
     readonly timeMs: number
   },
 ): Promise<RestoreSummary> {
-  const { store, peerId, clusterId, timeMs, signal, onProgress } = options
+  const { store, peerId, clusterId, timeMs, signal, regrouping } = options
   const loss = await options.planLoss?.()
   const filler = createGapFiller(name, loss)
   const writer = createWriter(store)
   await store.setWriteMode?.('restoring')
   /** By partition: the index of the last entry whose events were removed. */
   const lastRemoved = new Map<number, number>()
-  let header: BackupHeader | null = null
-  let count = 0
-  for await (const part of readBackup(source, name)) {
+  const parts = readObserved(source, name, options)
+  for await (const part of regrouping?.rewrite(parts) ?? parts) {
     signal.throwIfAborted()
-    await options.keys?.take(part, signal)
-    if (part.type === 'header') header = part.header
-    else if (part.type === 'gap') {
+    if (part.type === 'gap') {
       for (const entries of filler.fill(part.gap)) await writer.add(part.gap.partition, entries)
     } else if (part.type === 'entries') {
       const removed = part.entries.findLast(({ kind }) => kind === 'removed')
       if (removed !== undefined) lastRemoved.set(part.partition, removed.index)
       await writer.add(part.partition, filler.take(part.partition, part.entries))
-      count += part.entries.length
-      if (header !== null) onProgress?.(header, count)
-    } else {
+    } else if (part.type === 'end') {
       const { summary } = part
       filler.checkEnd(summary)
       await writer.flush()
       await store.setWriteMode?.('serving')
+      await regrouping?.verify(store)
       const voter = replicaId({ peerId, storageId: store.storageId })
-      const cluster = restoredSettings(summary, { clusterId, timeMs, engine: options.engine })
+      const cluster = restoredSettings(summary, { clusterId, timeMs, engine: options.engine, regrouping })
       const locate = (aggregate: AggregateKey) => {
         const partition = partitionOf(
           aggregate,
@@ -296,7 +305,7 @@ export async function fillStore(
           ...clusterSettingsRow(cluster),
           ...(summary.lostRanges === undefined ? {} : { [levelSetting]: String(levelForLosses) }),
           // An archive has no version, so the entries decide.
-          ...(hasMarks(store) && { [levelSetting]: String(levelForMarks) }),
+          ...((hasMarks(store) || regrouping !== undefined) && { [levelSetting]: String(levelForMarks) }),
         },
       })
       await reapplyRemovals(
@@ -313,6 +322,25 @@ export async function fillStore(
     }
   }
   throw new GlynError('FILE_DAMAGED', `${name}: its end is missing`)
+}
+
+/** Reads the backup, shows its parts to the source of keys, and reports the progress. */
+async function* readObserved(
+  source: AsyncIterable<Uint8Array>,
+  name: string,
+  { keys, signal, onProgress }: Pick<RestoreOptions, 'keys' | 'signal' | 'onProgress'>,
+): AsyncGenerator<BackupPart> {
+  let header: BackupHeader | null = null
+  let count = 0
+  for await (const part of readBackup(source, name)) {
+    signal.throwIfAborted()
+    await keys?.take(part, signal)
+    yield part
+    if (part.type === 'header') header = part.header
+    if (part.type !== 'entries' || header === null) continue
+    count += part.entries.length
+    onProgress?.(header, count)
+  }
 }
 
 /** Returns each aggregate once, and none that the source cluster's own later deletions decide on. */
@@ -340,9 +368,11 @@ function restoredSettings(
     clusterId,
     timeMs,
     engine,
-  }: Pick<ClusterSettings, 'clusterId'> & Pick<RestoreOptions, 'engine'> & { readonly timeMs: number },
+    regrouping,
+  }: Pick<ClusterSettings, 'clusterId'> &
+    Pick<RestoreOptions, 'engine' | 'regrouping'> & { readonly timeMs: number },
 ): ClusterSettings {
-  const fork = { clusterId, timeMs, takenAt, forkPoint: parseToken(token) }
+  const fork = { clusterId, timeMs, takenAt, forkPoint: parseToken(regrouping === undefined ? token : '') }
   const { cuts, engine: _, ...settings } = forkedSettings(cluster, fork)
   const keepsOrder = cuts !== undefined && restorePoint?.isMade === true && lostRanges === undefined
   return { ...settings, ...(keepsOrder ? { cuts } : {}), ...(engine === undefined ? {} : { engine }) }

@@ -11,6 +11,13 @@ export {
 } from './health-checks.ts'
 export { createRemovalMarks, type RemovalMarks } from './removal-marks.ts'
 export { removingInLog } from './remove-in-log.ts'
-export { retentionAggregate, retentionKey } from './retention-aggregate.ts'
+export {
+  type RetentionScanned,
+  type RetentionState,
+  retentionAggregate,
+  retentionKey,
+  scannedEventType,
+} from './retention-aggregate.ts'
+export { type RuleTarget, targetOfRule } from './retention-rules.ts'
 export { backupFrom, createRunningCopies, type RunningCopies, type RunningCopy } from './running-copies.ts'
 export { startRetention } from './start-retention.ts'

@@ -4,7 +4,7 @@
 import type { AnyAggregate } from '../../core/aggregate/aggregate.ts'
 import { isSystemType, type Removed, removedEventType } from '../../core/aggregate/system-types.ts'
 import type { EventFilter } from '../../core/events/event-filter.ts'
-import type { StoredEvent } from '../../core/events/record.ts'
+import type { RecordedEvent, StoredEvent } from '../../core/events/record.ts'
 import { currentTypes } from '../../core/events/upcast.ts'
 import { durationMs } from '../../core/text/delay.ts'
 import { instanceType, type Reacted, reactedType } from '../../readers/process/process-aggregate.ts'
@@ -43,6 +43,31 @@ export interface RetentionRulesNeeds extends RetentionActionNeeds {
   readonly compresses: boolean
   readonly eventKinds: () => readonly EventKind[]
 }
+
+/** The events for which a rule waits. */
+export interface RuleTarget {
+  readonly type: string
+  mayMatch(event: RecordedEvent): boolean
+}
+
+/** Reads the key of a rule below. Without a type's code, any of its events may be an end under a former name. */
+export function targetOfRule(key: string, aggregates: readonly AnyAggregate[]): RuleTarget {
+  const [, kind, type = '', ends = ''] = /^([^/]*)\/([^/]*)\/?(.*)$/s.exec(key) ?? []
+  const definition = aggregates.find(one => one.type === type)
+  const mayMatch = (event: RecordedEvent): boolean => {
+    if (kind !== 'ends')
+      return event.type === removedEventType && (JSON.parse(event.data) as Removed).reason === kind
+    if (isSystemType(type)) return isLastStep(event)
+    return (
+      definition === undefined ||
+      currentTypes(definition, event.type).some(now => `,${ends},`.includes(`,${now},`))
+    )
+  }
+  return { type, mayMatch }
+}
+
+const isLastStep = ({ type, data }: RecordedEvent): boolean =>
+  type === reactedType && (JSON.parse(data) as Reacted).ended === true
 
 /** Returns a function that lists the rules of the currently loaded code. */
 export function createRetentionRules(needs: RetentionRulesNeeds): () => readonly RetentionRule[] {
@@ -88,7 +113,7 @@ export function createRetentionRules(needs: RetentionRulesNeeds): () => readonly
       owner: own.owner,
       keepMs: durationMs(keepFor),
       filter: { aggregateTypes: [own.type] },
-      matches: ({ type, data }) => type === reactedType && (JSON.parse(data) as Reacted).ended === true,
+      matches: isLastStep,
       act: endInstances(needs),
     }
     return [release(own, 'ended', null), end]

@@ -140,7 +140,7 @@ export function createConsumerPartition(init: {
     listId: { owner: key, partition },
     term,
   })
-  const partitionReader = createConsumerReader({ ...init, position: init.positions[key], parked })
+  const partitionReader = createConsumerReader({ ...init, parked })
   const reader = ordered ?? partitionReader
   const turns = createOneAtATime()
   const lastError = createErrorMemory(clock)

@@ -2,7 +2,6 @@
 // released come first, then the events after the position. `ordered-consumer.ts` does the same for the global order.
 
 import { isSystemType } from '../../core/aggregate/system-types.ts'
-import type { Clock } from '../../core/clock.ts'
 import { type EventFilter, passesSinceRenamed } from '../../core/events/event-filter.ts'
 import { isBefore, type PartPosition, type StoredEvent } from '../../core/events/record.ts'
 import type { Positions } from '../../core/history/position.ts'
@@ -15,11 +14,13 @@ import {
   type ParkedEvents,
   type StoredParkedEvent,
 } from '../dead-letters/parked-events.ts'
+import type { CheckpointPositions } from '../reactions/checkpoint-keys.ts'
 import type { Checkpointer } from '../reactions/checkpointer.ts'
 import { type ReactionEnvironment, whyUnclear } from '../reactions/reaction.ts'
 import { readFilter } from '../reactions/read-filter.ts'
 import type { Restores } from '../reactions/restores.ts'
 import { consumerKey, isTime, type StoredConsumer, timeOf } from './consumer.ts'
+import { loadConsumerMarks, noMarks } from './consumer-marks.ts'
 import type { ConsumerRoute } from './consumer-route.ts'
 import { positionAtTime } from './position-at-time.ts'
 
@@ -80,15 +81,13 @@ export interface PartitionReader extends ConsumerReader {
 export function createConsumerReader(init: {
   readonly consumer: StoredConsumer
   readonly partition: number
-  readonly environment: Pick<ReactionEnvironment, 'store' | 'budget' | 'renamed' | 'whyUnread'> & {
-    readonly clock: Clock
-  }
+  readonly environment: ReactionEnvironment
   readonly checkpointer: Checkpointer
   readonly parked: ParkedEvents
   readonly restores: Restores
   readonly route: Pick<ConsumerRoute, 'skip'>
-  /** The position in the previous leader's checkpoint, if there is one. */
-  readonly position: number | undefined
+  /** All positions in the previous leader's checkpoint. */
+  readonly positions: CheckpointPositions
   readonly commitIndex: () => number
   readonly signal: AbortSignal
 }): PartitionReader {
@@ -96,7 +95,8 @@ export function createConsumerReader(init: {
   const { store, clock } = environment
   const { filter } = consumer
   const key = consumerKey(consumer)
-  let position = init.position
+  let position = init.positions[key]
+  let marks = noMarks
   /** The progress within the entry that follows the position. */
   let doneInEntry: PartPosition & { readonly index: number } = { index: 0, sequence: 0 }
   let suspects: Suspects | undefined
@@ -130,6 +130,7 @@ export function createConsumerReader(init: {
   }
   const isWanted = (row: StoredEvent): boolean =>
     !isSystemType(row.aggregateType) &&
+    !marks.has(row.index) &&
     passes(row) &&
     !(row.index === doneInEntry.index && !isBefore(doneInEntry, row)) &&
     !parked.holds(row)
@@ -172,6 +173,7 @@ export function createConsumerReader(init: {
 
   return {
     async open() {
+      marks = await loadConsumerMarks(init, key, init.positions)
       position ??= await findStart(consumer, environment, { partition, commitIndex: commitIndex() })
     },
     lag: () => Math.max(0, commitIndex() - (position ?? 0)),
@@ -183,7 +185,11 @@ export function createConsumerReader(init: {
     },
     async find(max) {
       const from = position ?? 0
-      const released = await findReleased(parked, { max, suspects, passes, throughIndex: from })
+      // Marks cover the events behind a parked one, so its aggregate stays on the list until the position has passed them.
+      const released =
+        from < marks.through
+          ? undefined
+          : await findReleased(parked, { max, suspects, passes, throughIndex: from })
       if (released !== undefined) return released
       const { released: suspected, last } = suspects ?? {}
       const isSingly = last !== undefined && suspected === undefined && from < last.index

@@ -6,6 +6,7 @@ import type { AggregateKey, Command } from '../../core/aggregate/command.ts'
 import { systemPrefix } from '../../core/aggregate/system-types.ts'
 import type { DomainEvent } from '../../core/events/event.ts'
 import type { EventFilter } from '../../core/events/event-filter.ts'
+import { cutsPartition } from '../../core/history/event-order.ts'
 import { parseMoment } from '../../time/moment.ts'
 import { type Backfill, formatCheckpointKey, parseCheckpointKey } from '../reactions/checkpoint-keys.ts'
 
@@ -76,26 +77,36 @@ export const filterBeforeReset = ({ firstFilter, readings }: StoredConsumer): Ev
 /** Filters rarely change. Events of readings beyond this limit may be redelivered. */
 const readingsMax = 20
 
-/** Returns the delivered ranges of a consumer that continues from `position` under another filter. */
-export function readingsThrough(
-  { filter, from, start, readings = [], backfill }: Omit<StoredConsumer, 'name' | 'created' | 'maxAttempts'>,
-  position: string,
-): readonly ConsumerReading[] {
+type Delivered = Omit<StoredConsumer, 'name' | 'created' | 'maxAttempts'>
+
+/** Returns the range that a consumer's backfill delivers, if it has one. */
+export function filledReadings({ filter, readings = [], backfill }: Delivered): readonly ConsumerReading[] {
   const last = readings.at(-1)
-  const begin = isTime(from) ? from : start
-  const filled =
-    backfill === undefined || last === undefined
-      ? []
-      : [
-          {
-            filter: backfill === true ? filter : { ...filter, eventTypes: backfill },
-            after: '',
-            through: last.through,
-          },
-        ]
-  const own = { filter, after: last?.through ?? begin, through: position }
-  return [...readings, ...filled, own].slice(-readingsMax)
+  if (backfill === undefined || last === undefined) return []
+  return [
+    {
+      filter: backfill === true ? filter : { ...filter, eventTypes: backfill },
+      after: '',
+      through: last.through,
+    },
+  ]
 }
+
+/** Returns the delivered ranges of a consumer that continues from `position` under another filter. */
+export function readingsThrough(consumer: Delivered, position: string): readonly ConsumerReading[] {
+  const { filter, from, start, readings = [] } = consumer
+  const own = { filter, after: readings.at(-1)?.through ?? (isTime(from) ? from : start), through: position }
+  return [...readings, ...filledReadings(consumer), own].slice(-readingsMax)
+}
+
+/** Returns the key under which partition 1 stores the position of a consumer in the global order. */
+export const orderedKey = ({ name, generation }: StoredConsumer, partition: number): string =>
+  formatCheckpointKey({
+    type: 'consumer',
+    name,
+    generation,
+    ...(partition !== cutsPartition && { partition }),
+  })
 
 /** Returns the key of a consumer's position in the checkpoint of the same partition. */
 export const consumerKey = ({ name, generation }: StoredConsumer): string =>
@@ -117,7 +128,8 @@ export const noConsumers: Consumers = { generation: 0, byName: {} }
 
 /** Whether the key belongs to a removed or reset consumer. Generations newer than the list never count as outdated. */
 export function isOutdatedKey(text: string, { generation, byName }: Consumers): boolean {
-  const key = parseCheckpointKey(text)
+  const own = parseCheckpointKey(text)
+  const key = own.type === 'marks' ? parseCheckpointKey(own.reaction) : own
   return (
     key.type === 'consumer' && key.generation <= generation && byName[key.name]?.generation !== key.generation
   )

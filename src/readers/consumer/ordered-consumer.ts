@@ -11,12 +11,14 @@ import { createOrderedReader } from '../../store/ordered-reader.ts'
 import { nextTurn } from '../../time/waiting.ts'
 import type { ParkedEvents } from '../dead-letters/parked-events.ts'
 import type { AllEvents } from '../reactions/all-events.ts'
-import { type CheckpointPositions, formatCheckpointKey } from '../reactions/checkpoint-keys.ts'
+import type { IndexRuns } from '../reactions/backlogs/index-runs.ts'
+import type { CheckpointPositions } from '../reactions/checkpoint-keys.ts'
 import type { Checkpointer } from '../reactions/checkpointer.ts'
 import { type ReactionEnvironment, type ReactionLog, whyUnclear } from '../reactions/reaction.ts'
 import { readFilter } from '../reactions/read-filter.ts'
 import { type Restores, readRestored, restoresIn } from '../reactions/restores.ts'
-import { consumerKey, type StoredConsumer } from './consumer.ts'
+import { consumerKey, orderedKey, type StoredConsumer } from './consumer.ts'
+import { loadConsumerMarks } from './consumer-marks.ts'
 import {
   type ConsumerBatch,
   type ConsumerReader,
@@ -44,10 +46,10 @@ export function createOrderedConsumerReader(init: {
 }): ConsumerReader & { readonly store: ReactionLog } {
   const { consumer, all, environment, checkpointer, known, signal } = init
   const { clock } = environment
-  const { name, generation, filter } = consumer
+  const { filter } = consumer
   const key = consumerKey(consumer)
-  const keyIn = (partition: number): string =>
-    partition === cutsPartition ? key : formatCheckpointKey({ type: 'consumer', name, generation, partition })
+  const keyIn = (partition: number): string => orderedKey(consumer, partition)
+  const marks = new Map<number, IndexRuns>()
   /** Everything up to these positions is handled or skipped. */
   let positions: Positions = new Map()
   let noted: Positions = new Map()
@@ -97,6 +99,10 @@ export function createOrderedConsumerReader(init: {
           ? await findStart(consumer, { store, clock }, { partition, commitIndex })
           : (known[keyIn(partition)] ?? 0)
       if (position > 0) found.set(partition, position)
+      marks.set(
+        partition,
+        await loadConsumerMarks({ ...init, partition: cutsPartition }, keyIn(partition), known),
+      )
     }
     positions = found
     await begin()
@@ -115,7 +121,11 @@ export function createOrderedConsumerReader(init: {
     const at = rows.findIndex(row => whyUnclear(filter, row, environment) !== undefined)
     const clear = at === -1 ? rows : rows.slice(0, at)
     const wanted = clear.filter(
-      row => !isSystemType(row.aggregateType) && passes(row) && !init.parked().holds(row),
+      row =>
+        !isSystemType(row.aggregateType) &&
+        marks.get(row.partition)?.has(row.index) !== true &&
+        passes(row) &&
+        !init.parked().holds(row),
     )
     const unclear = rows[at]
     if (wanted.length === 0 && unclear !== undefined) passes(unclear)
@@ -159,7 +169,12 @@ export function createOrderedConsumerReader(init: {
   async function find(max: number): Promise<ConsumerBatch | undefined> {
     if (revision !== all.revision()) await begin()
     const throughIndex = Number.POSITIVE_INFINITY
-    const released = await findReleased(init.parked(), { max, suspects, passes, throughIndex })
+    const isPastMarks = [...marks].every(
+      ([partition, { through }]) => (positions.get(partition) ?? 0) >= through,
+    )
+    const released = isPastMarks
+      ? await findReleased(init.parked(), { max, suspects, passes, throughIndex })
+      : undefined
     if (released !== undefined) return released
     const { released: suspected, last } = suspects ?? {}
     const isSingly = last !== undefined && suspected === undefined && buffered.includes(last)

@@ -11,12 +11,15 @@ export const inputId = (process: string, eventId: string, restore?: number): str
 export const outputId = (process: string, instance: string, step: { sequence: number; ordinal: number }) =>
   derived('out', process, outputEntry(instance, step))
 
+/** The start of the id of every command that a step of this process has decided. */
+export const outputPrefix = (process: string): string => `${ownIdPrefix}out/${process}/`
+
 /**
  * Returns the step that decided a command of this instance, or undefined for any other command. The id of an instance with
  * a very long name is a hash, which counts as decided by its latest step.
  */
 export function decidingStep(commandId: string, process: string, instance: string): number | undefined {
-  const prefix = `${ownIdPrefix}out/${process}/`
+  const prefix = outputPrefix(process)
   if (!commandId.startsWith(prefix)) return undefined
   const [, sequence, sender] = /^(\d+)\.\d+\/(.*)$/s.exec(commandId.slice(prefix.length)) ?? []
   if (sequence === undefined) return Number.POSITIVE_INFINITY

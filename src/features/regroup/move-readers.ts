@@ -1,0 +1,116 @@
+// Translates the whole state of handlers, process managers and consumers, while the history passes by.
+import { isSystemType } from '../../core/aggregate/system-types.ts'
+import { parseToken } from '../../core/history/token.ts'
+import { instanceType } from '../../readers/process/process-aggregate.ts'
+import {
+  beginningOf,
+  type Checkpoint,
+  checkpointPartKey,
+  emptyCheckpoint,
+} from '../../readers/reactions/checkpoint-aggregate.ts'
+import { parseCheckpointKey, readerOfKey } from '../../readers/reactions/checkpoint-keys.ts'
+import { timerChangesMax } from '../../readers/reactions/checkpoint-writer.ts'
+import { Boundaries } from './boundaries.ts'
+import { cannotRegroup, locate } from './layout.ts'
+import type { OldEntry } from './merge-history.ts'
+import { moveConsumers } from './move-consumers.ts'
+import { backfillIsRunning, moveFacts } from './move-facts.ts'
+import { MovedParked } from './move-parked.ts'
+import { MovedProgress } from './move-progress.ts'
+import type { NewLogs } from './new-logs.ts'
+import type { OldHistory } from './read-history.ts'
+import { progressOf, readersByType } from './reader-progress.ts'
+
+export interface MovedReaders {
+  /** Takes a copied entry with its new position. Throws INVALID_ARGUMENT if it is unfinished, and cannot continue there. */
+  take(
+    entry: OldEntry,
+    to: { readonly partition: number; readonly index: number; readonly keepsRestore: boolean },
+  ): void
+  /** Whether a handler or an activity, by its original name, has unfinished or parked events. */
+  hasWork(handler: string): boolean
+  /** Appends the new state. `end` returns the last index of a partition's history. */
+  write(end: (partition: number) => number): void
+  /** By checkpoint key. */
+  unfinishedEntries(): ReadonlyMap<string, number>
+}
+
+export function moveReaders(old: OldHistory, logs: NewLogs): MovedReaders {
+  const states = old.partitions.map(({ state }) => state)
+  const boundaries = new Boundaries(logs)
+  const facts = moveFacts(states, boundaries)
+  const writeConsumers = moveConsumers(old, boundaries, logs)
+  const parked = new MovedParked(old)
+  const readers = progressOf(states, old.consumers).map(one => new MovedProgress(one))
+  const readersOf = readersByType(readers)
+  const current = new Set(
+    readers.map(({ key }) => key).filter(key => !readers.some(other => supersedes(other.key, key))),
+  )
+  const backfillEnds = new Map(
+    readers.flatMap(({ key, consumer }) =>
+      consumer?.backfill === undefined ? [] : [[key, parseToken(consumer.readings?.at(-1)?.through ?? '')]],
+    ),
+  )
+
+  return {
+    take(entry, { partition, index, keepsRestore }) {
+      const { type } = entry.record.aggregate
+      if (!isSystemType(type)) boundaries.take(entry, partition, index)
+      const [holder] = parked.take(entry.record, index)
+      if (holder !== undefined && !keepsRestore) throw otherRestore(holder)
+      for (const reader of readersOf(type)) {
+        if (reader.take(entry, partition, index)) continue
+        if (!keepsRestore && current.has(reader.key)) throw otherRestore(reader.key)
+        if (entry.index <= (backfillEnds.get(reader.key)?.get(entry.partition) ?? 0))
+          throw backfillIsRunning(reader.key)
+      }
+    },
+    hasWork(handler) {
+      const busy = readers.flatMap(({ key, unfinishedEntries }) =>
+        unfinishedEntries > 0 && current.has(key) ? key : [],
+      )
+      return [...busy, ...parked.owners]
+        .map(readerOfKey)
+        .some(({ kind, name }) => kind === 'handler' && name === handler)
+    },
+    write(end) {
+      boundaries.end()
+      const checkpoints = new Map(logs.partitions.map(partition => [partition, emptyCheckpoint()]))
+      const checkpointOf = (partition: number): Checkpoint => checkpoints.get(partition) as Checkpoint
+      const note = (partition: number, key: string, value: number): void =>
+        void Object.assign(checkpointOf(partition).positions, { [key]: value })
+      for (const reader of readers) reader.write(logs, note, end)
+      for (const partition of logs.partitions) for (const fact of facts) fact(partition, note)
+      for (const { checkpoint } of states)
+        for (const [key, timer] of checkpoint.timers)
+          checkpointOf(
+            locate(old.settings, { type: instanceType(timer.process), id: timer.instance }),
+          ).timers.set(key, timer)
+      parked.write(logs)
+      writeConsumers()
+      for (const [partition, checkpoint] of checkpoints)
+        for (const data of beginningOf(checkpoint, timerChangesMax))
+          logs.write(partition, checkpointPartKey(partition, 1), { type: 'Checkpointed', data })
+    },
+    unfinishedEntries: () => new Map(readers.map(({ key, unfinishedEntries }) => [key, unfinishedEntries])),
+  }
+}
+
+/** An older version of a handler keeps the position at which a newer one took over. */
+function supersedes(newer: string, older: string): boolean {
+  const [one, other] = [parseCheckpointKey(newer), parseCheckpointKey(older)]
+  return (
+    one.type === 'handler' &&
+    other.type === 'handler' &&
+    one.name === other.name &&
+    one.version > other.version
+  )
+}
+
+function otherRestore(reader: string): Error {
+  const { kind, name } = readerOfKey(reader)
+  return cannotRegroup(
+    `${kind} ${name} has unfinished or parked events whose idempotency keys would change: the partitions were restored or recovered at different times`,
+    'Let it finish those events in the old cluster, or remove it there, and make a new backup',
+  )
+}
