@@ -15,7 +15,6 @@ import {
   type RegroupReport,
 } from '../../features/regroup/index.ts'
 import { loadAggregates } from '../../plugin/load-aggregates.ts'
-import { createMemoryKeyStore } from '../../store/memory/memory-key-store.ts'
 import type { Io } from '../io.ts'
 import { showText } from '../output/show-value.ts'
 import type { ReadProgress } from './read-progress.ts'
@@ -53,11 +52,7 @@ export async function prepareRegrouping(
     aggregates,
     partitions,
     spool: fileSpool(join(resolve(io.cwd, dataDir), spoolName)),
-    async keys() {
-      const keys = createMemoryKeyStore()
-      await audit.installInto(keys)
-      return keys
-    },
+    keys: audit.keys,
     async onProgress(phase, done, total) {
       progress.onCount(phase, done, total)
       await nextTurn()

@@ -13,8 +13,8 @@ import { type Expected, verifyStore } from './verify-store.ts'
 
 export interface RegroupOptions extends Layout {
   readonly spool: Spool
-  /** Returns the encryption keys. It is called once the whole backup is read. */
-  readonly keys: () => Promise<KeyReader>
+  /** The encryption keys. They are first used when the whole backup is read. */
+  readonly keys: KeyReader
   /** It must leave a turn to other work, and may throw to end the regrouping. */
   readonly onProgress: (phase: 'regrouping' | 'verifying', done: number, total: number) => Promise<void>
 }
@@ -54,7 +54,7 @@ export function createRegrouping(options: RegroupOptions): Regrouping {
   async function* rewrite(parts: AsyncIterable<BackupPart>): AsyncGenerator<BackupPart> {
     const old = await readHistory(parts, options, spool)
     const { summary, settings, consumers } = old
-    const rewriter = new HistoryRewriter(old, options, await options.keys())
+    const rewriter = new HistoryRewriter(old, options, options.keys)
     const total = sumOf(parseToken(summary.token))
     for (const part of rewriter.run()) {
       yield part

@@ -16,7 +16,7 @@ export async function regroupInto(world: World, name: string, backup: AsyncItera
     aggregates,
     partitions,
     spool: memorySpool,
-    keys: async () => keys,
+    keys,
     onProgress: async () => {},
   })
   clusters += 1

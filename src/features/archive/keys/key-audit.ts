@@ -7,7 +7,7 @@ import { type StoredEvent, toStoredEvents } from '../../../core/events/record.ts
 import { parseSealed, sealedField } from '../../../core/events/sealed-data.ts'
 import type { Entry } from '../../../raft/entry.ts'
 import { openRow } from '../../../store/event-cipher.ts'
-import type { KeyStore, KnownKeys } from '../../../store/key-store.ts'
+import type { KeyReader, KeyStore, KnownKeys } from '../../../store/key-store.ts'
 import { createMemoryKeyStore } from '../../../store/memory/memory-key-store.ts'
 import { decodeRecord } from '../../../store/record-codec.ts'
 import type { BackupPart } from '../../backup/index.ts'
@@ -52,6 +52,11 @@ export class KeyAudit {
   /** Without a source, it only counts encrypted events. */
   constructor(source: ObjectStore | undefined) {
     this.#source = source
+  }
+
+  /** The keys of the copy. They are complete once the end of the backup is taken. */
+  get keys(): KeyReader {
+    return this.#keys
   }
 
   /** Takes the parts of a backup in order. Throws ENTITY_NOT_FOUND at the first encrypted event if the location has no keys of the cluster. */
