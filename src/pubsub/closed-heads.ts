@@ -7,7 +7,7 @@ export interface ClosedHeads {
   /**
    * The latest closed heads: for some stamp, they include exactly the entries up to that stamp, and no leader will add
    * another. They are committed, never decrease, and never exceed the heads of the feed. A returned map does not change.
-   * It is empty until the first round has ended.
+   * It is empty until the first round has ended. With one partition, no further round is needed.
    */
   heads(): ReadonlyMap<number, number>
   /**
@@ -17,7 +17,7 @@ export interface ClosedHeads {
   request(): void
   /**
    * For this long, but for a few rounds at most, a round starts whenever an entry is appended, so that the round overlaps
-   * the commit.
+   * the commit. With one partition, a follower asks its leader to send the commit without delay instead.
    */
   anticipate(forMs: number): void
   /** Calls the listener after `heads` or `leftOut` has changed, and never inside a caller's call. */

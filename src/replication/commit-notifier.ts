@@ -1,6 +1,8 @@
 // Notifies followers of new commit indexes. They usually learn them from the group's next append. Otherwise the
-// notification is piggybacked on other frames, because a frame costs a busy node more than an entry.
+// notification is piggybacked on other frames, because a frame costs a busy node more than an entry. Only a follower
+// whose reader waits gets a frame of its own at once.
 import type { Clock } from '../core/clock.ts'
+import type { ReplicaId } from '../core/partitions/replica-id.ts'
 import type { RaftGroup } from './raft-groups.ts'
 import type { RaftOutbox } from './raft-transport.ts'
 
@@ -13,6 +15,8 @@ const delayMsMax = 5
 export interface CommitIndexNotifier {
   /** Records that some followers do not know the group's commit index. */
   notifySoon(group: RaftGroup): void
+  /** Makes `piggyback` send each commit to this follower at once, until it has been sent this index. */
+  expedite(group: RaftGroup, to: ReplicaId, index: number): void
   /** Adds pending notifications to the outgoing frames. It must be called before they are flushed. */
   piggyback(): void
 }
@@ -28,6 +32,8 @@ export function createCommitIndexNotifier(init: {
   const { clock, outbox, guard, schedule } = init
   /** The groups with pending notifications and when each began to wait, oldest first. */
   const pending = new Map<RaftGroup, number>()
+  /** The last request of each follower. */
+  const expedited = new Map<ReplicaId, { readonly group: RaftGroup; readonly index: number }>()
   let notifiedAt = Number.NEGATIVE_INFINITY
   let isScheduled = false
 
@@ -50,6 +56,14 @@ export function createCommitIndexNotifier(init: {
     else guard(notifyRemaining)
   }
 
+  function sendExpedited(): void {
+    for (const [to, { group, index }] of expedited) {
+      const message = group.raft.commitUpdateFor(to)
+      if (message !== null) outbox.post(group.partition, [message])
+      if (message?.type === 'commit-news' && message.commit >= index) expedited.delete(to)
+    }
+  }
+
   return {
     notifySoon(group) {
       const now = clock.now()
@@ -59,8 +73,10 @@ export function createCommitIndexNotifier(init: {
       if (now - notifiedAt < delayMsMax) waitForFrames()
       else clock.soon(() => guard(notifyRemaining))
     },
+    expedite: (group, to, index) => void expedited.set(to, { group, index }),
     piggyback() {
       if (pending.size === 0) return
+      sendExpedited()
       const receivers = outbox.receivers()
       for (const group of pending.keys()) {
         for (const to of receivers) {

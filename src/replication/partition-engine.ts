@@ -4,6 +4,7 @@ import type { GroupStatus } from '../core/partitions/group-status.ts'
 import type { ReplicaId } from '../core/partitions/replica-id.ts'
 import type { Raft, ReportedCommit } from '../raft/raft.ts'
 import type { Snapshot } from '../store/store.ts'
+import type { AwaitedCommit } from './raft-frame.ts'
 import type { RoleRecord } from './role-history.ts'
 
 type GroupCall = 'propose' | 'readIndex' | 'transferLeadership' | 'entries' | 'replicasAt' | 'dropCache'
@@ -84,6 +85,11 @@ export interface PartitionEngine {
   touch(partition: number, options?: { readonly inFlight: number }): void
   /** Lets a replica commit entries that it has already. Absent if replicas receive only committed entries. */
   learnCommit?(partition: number, commit: ReportedCommit): void
+  /**
+   * Asks the leader to send this commit without delay. Without `needsFrame`, the request waits for the acknowledgement of
+   * the entry. Absent if replicas receive only committed entries.
+   */
+  awaitCommit?(commit: AwaitedCommit, options: { readonly needsFrame: boolean }): void
   writeSnapshot(snapshot: Snapshot): void
   stop(): Promise<void>
 }

@@ -177,13 +177,17 @@ export function createRaftEngine(init: RaftEngineInit): RaftEngine {
     storageId,
     clusterId,
     maySpeak: from => maySpeak(from) && staleDirectory.hasAgreed(from),
-    take({ messages, greeting, stamp }, from, channel) {
+    take({ messages, greeting, stamp, awaited }, from, channel) {
       stamps.observe(stamp)
       guard(() => {
         if (channel === 'raft') lateHeartbeats.received(from, messages)
         for (const message of messages) outbox.received(message)
         heartbeats.received(from, greeting)
         step(messages)
+        const group = awaited && awake.get(awaited.partition)
+        if (awaited === undefined || group === undefined) return
+        commitNotifier.expedite(group, from, awaited.index)
+        schedule(group)
       })
     },
   })
@@ -488,6 +492,12 @@ export function createRaftEngine(init: RaftEngineInit): RaftEngine {
       guard(() => {
         if (group?.raft.learnCommit(commit) === true) schedule(group)
       })
+    },
+    awaitCommit(commit, options) {
+      const leader = awake.get(commit.partition)?.raft.status().leader ?? id
+      if (leader === id) return
+      outbox.awaitCommit(leader, commit, options)
+      if (options.needsFrame) turns.schedule()
     },
     deactivate(partition) {
       const group = groups.deactivate(partition)

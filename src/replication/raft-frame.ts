@@ -14,6 +14,12 @@ export interface PartitionMessage {
   readonly message: RaftMessage
 }
 
+/** An entry for whose commit a reader on a follower waits. */
+export interface AwaitedCommit {
+  readonly partition: number
+  readonly index: number
+}
+
 export interface RaftFrame {
   readonly clusterId: string
   /** The storage ids of both ends. The peer ids come from the connection. */
@@ -24,6 +30,8 @@ export interface RaftFrame {
   readonly greeting?: Greeting | undefined
   /** A reading of the sender's stamp clock. It is absent or 0 until that has started. */
   readonly stamp?: number
+  /** Older releases ignore it, and send the commit at their usual pace. */
+  readonly awaited?: AwaitedCommit | undefined
 }
 
 /** Without it, a writer would allocate a buffer for each doubling of its frame. */
@@ -37,6 +45,7 @@ export function encodeRaftFrame(frame: RaftFrame): Uint8Array {
   for (const message of frame.messages) writer.writeMessage(4, writeMessage, message)
   if (frame.greeting !== undefined) writer.writeMessage(5, writeGreeting, frame.greeting)
   if (frame.stamp) writer.writeVarintField(6, frame.stamp)
+  if (frame.awaited !== undefined) writer.writeMessage(7, writeAwaited, frame.awaited)
   const bytes = pooledBytes(writer.pos)
   bytes.set(writer.finish())
   return bytes
@@ -53,13 +62,13 @@ export function decodeRaftFrame(
   const frame = readProtobuf('a Raft frame', bytes, readFrame)
   const from = `${ends.fromPeer}/${frame.fromStorage}`
   const to = `${ends.toPeer}/${frame.toStorage}`
-  const { clusterId, fromStorage, toStorage, greeting, stamp } = frame
+  const { clusterId, fromStorage, toStorage, greeting, stamp, awaited } = frame
   const messages: PartitionMessage[] = []
   for (const raw of frame.raw) {
     const message = toMessage(raw, from, to)
     if (message !== undefined) messages.push({ partition: raw.partition, message })
   }
-  return { clusterId, fromStorage, toStorage, messages, greeting, stamp }
+  return { clusterId, fromStorage, toStorage, messages, greeting, stamp, awaited }
 }
 
 function readFrame(reader: PbfReader) {
@@ -70,6 +79,7 @@ function readFrame(reader: PbfReader) {
     raw: [] as RawMessage[],
     greeting: undefined as Greeting | undefined,
     stamp: 0,
+    awaited: undefined as AwaitedCommit | undefined,
   }
   return reader.readFields((tag, result: typeof frame) => {
     if (tag === 1) result.clusterId = reader.readString()
@@ -78,7 +88,18 @@ function readFrame(reader: PbfReader) {
     else if (tag === 4) result.raw.push(reader.readMessage(readMessage, emptyMessage()))
     else if (tag === 5) result.greeting = reader.readMessage(readGreeting, { nextTicks: 0, silent: [] })
     else if (tag === 6) result.stamp = reader.readVarint()
+    else if (tag === 7) result.awaited = reader.readMessage(readAwaited, { partition: 0, index: 0 })
   }, frame)
+}
+
+function writeAwaited({ partition, index }: AwaitedCommit, writer: PbfWriter): void {
+  writer.writeVarintField(1, partition)
+  writer.writeVarintField(2, index)
+}
+
+function readAwaited(tag: number, awaited: { partition: number; index: number }, reader: PbfReader): void {
+  if (tag === 1) awaited.partition = reader.readVarint()
+  else if (tag === 2) awaited.index = reader.readVarint()
 }
 
 function writeGreeting({ nextTicks, silent }: Greeting, writer: PbfWriter): void {

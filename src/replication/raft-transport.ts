@@ -11,7 +11,13 @@ import type { StampClock } from '../time/stamp-clock.ts'
 import { throttledLog } from '../time/throttled-log.ts'
 import { type Greeting, watcherTicks } from './node-heartbeats.ts'
 import { QuiescenceDelay } from './quiescence-delay.ts'
-import { decodeRaftFrame, encodeRaftFrame, type PartitionMessage, type RaftFrame } from './raft-frame.ts'
+import {
+  type AwaitedCommit,
+  decodeRaftFrame,
+  encodeRaftFrame,
+  type PartitionMessage,
+  type RaftFrame,
+} from './raft-frame.ts'
 
 /** The maximum number of unknown peers to log. Each is logged once. */
 const loggedPeersMax = 1000
@@ -89,6 +95,8 @@ export function createRaftInbox(init: {
 export interface RaftOutbox {
   post(partition: number, messages: readonly RaftMessage[]): void
   greet(to: ReplicaId, greeting: Greeting): void
+  /** Without `needsFrame`, the request waits for the next frame. It replaces an unsent one. */
+  awaitCommit(to: ReplicaId, commit: AwaitedCommit, options: { readonly needsFrame: boolean }): void
   /** Must be called once per tick, before the groups tick. Returns whether a flush is needed. */
   tick(ticksLost?: number): boolean
   /** Returns the replicas that get a frame with the next flush. */
@@ -104,6 +112,7 @@ interface Receiver {
   /** In the order in which they were posted, including those that wait. */
   messages: PartitionMessage[]
   greeting: Greeting | undefined
+  awaited?: AwaitedCommit | undefined
   /** The tick of the last frame on the `raft` channel. */
   sentTick: number
   readonly delay: QuiescenceDelay
@@ -174,10 +183,11 @@ export function createRaftOutbox(init: {
 
   function flush(): void {
     for (const receiver of due) {
-      const { id, messages, greeting } = receiver
+      const { id, messages, greeting, awaited } = receiver
       due.delete(receiver)
       receiver.messages = []
       receiver.greeting = undefined
+      receiver.awaited = undefined
       if (!mesh.isConnected(peerIdOf(id))) continue
       const light: PartitionMessage[] = []
       const heavy: PartitionMessage[] = []
@@ -187,9 +197,9 @@ export function createRaftOutbox(init: {
         else heavy.push(forBulk)
       }
       const [first = [], ...others] = inPieces(light)
-      if (first.length > 0 || greeting !== undefined) {
+      if (first.length > 0 || greeting !== undefined || awaited !== undefined) {
         receiver.sentTick = ticks
-        send(id, 'raft', first, greeting)
+        send(id, 'raft', first, greeting, awaited)
       }
       for (const piece of others) send(id, 'raft', piece)
       for (const piece of inPieces(heavy)) send(id, 'bulk', piece)
@@ -234,6 +244,7 @@ export function createRaftOutbox(init: {
     channel: Channel,
     messages: readonly PartitionMessage[],
     greeting?: Greeting,
+    awaited?: AwaitedCommit,
   ): void {
     const frame = encodeRaftFrame({
       clusterId: clusterId(),
@@ -242,6 +253,7 @@ export function createRaftOutbox(init: {
       messages,
       greeting,
       stamp: init.stamps.reading(),
+      awaited,
     })
     // Raft tolerates lost messages, so a dropped frame needs no handling.
     mesh.send(peerIdOf(to), channel, frame)
@@ -250,6 +262,11 @@ export function createRaftOutbox(init: {
   return {
     post,
     greet,
+    awaitCommit(to, commit, options) {
+      const receiver = receiverOf(to)
+      receiver.awaited = commit
+      if (options.needsFrame) due.add(receiver)
+    },
     tick,
     receivers: () => [...due].map(({ id }) => id),
     flush,

@@ -159,6 +159,7 @@ testCodec<RaftFrame>('a Raft frame', {
       stamp: fc.maxSafeNat(),
       messages: few(fc.record({ partition: count, message: raftMessage })),
       greeting: fc.option(fc.record({ nextTicks: count, silent: few(name) }), { nil: undefined }),
+      awaited: fc.option(fc.record({ partition: count, index: fc.maxSafeNat() }), { nil: undefined }),
     })
     .map(frame => ({
       ...frame,

@@ -14,35 +14,39 @@ const counting = (name: string) =>
     answer: { total: db => db.prepare('select total(events) from seen').pluck().get() },
   })
 
-t.test(
-  'at 20 commands per second, three nodes with two queries send few frames beyond the six of a write',
-  t =>
-    onVirtualTime(
-      t,
-      async world => {
-        const queries = [counting('first'), counting('second')]
-        for (const name of ['node-1', 'node-2', 'node-3'])
-          await startMember(world, name, { partitions: 32, queries })
-        await settle(world)
-        await world.advance(30_000)
-        const frames = { raft: 0, rpc: 0 }
-        world.network.setFate(({ channel }) => {
-          if (channel in frames) frames[channel] += 1
-          return 1
-        })
+for (const [partitions, framesMax] of [
+  [32, 12.6],
+  [1, 7.2],
+])
+  t.test(
+    `at 20 commands per second, two unread queries add few frames to the six of a write: ${partitions} partitions`,
+    t =>
+      onVirtualTime(
+        t,
+        async world => {
+          const queries = [counting('first'), counting('second')]
+          for (const name of ['node-1', 'node-2', 'node-3'])
+            await startMember(world, name, { partitions, queries })
+          await settle(world)
+          await world.advance(30_000)
+          const frames = { raft: 0, rpc: 0 }
+          world.network.setFate(({ channel }) => {
+            if (channel in frames) frames[channel] += 1
+            return 1
+          })
 
-        const commands = 200
-        for (let number = 0; number < commands; number += 1) {
-          const id = `c-${number}`
-          const leader = leaderOf(world, partitionOf({ type: counter.type, id }, 32))
-          await Promise.all([leader.execute(counter, id, add(1)), world.advance(50)])
-        }
+          const commands = 200
+          for (let number = 0; number < commands; number += 1) {
+            const id = `c-${number}`
+            const leader = leaderOf(world, partitionOf({ type: counter.type, id }, partitions))
+            await Promise.all([leader.execute(counter, id, add(1)), world.advance(50)])
+          }
 
-        const [raft, all] = [frames.raft / commands, (frames.raft + frames.rpc) / commands]
-        t.ok(raft >= 6 && raft <= 7, `${raft} Raft frames per command`)
-        t.ok(all <= 12.6, `${all} frames per command, with closing rounds`)
-        for (const node of world.nodes()) t.equal(await node.query('first', 'total', {}), commands)
-      },
-      { engine: 'raft' },
-    ),
-)
+          const [raft, all] = [frames.raft / commands, (frames.raft + frames.rpc) / commands]
+          t.ok(raft >= 6 && raft <= 7.1, `${raft} Raft frames per command`)
+          t.ok(all <= framesMax, `${all} frames per command, with closing rounds`)
+          for (const node of world.nodes()) t.equal(await node.query('first', 'total', {}), commands)
+        },
+        { engine: 'raft' },
+      ),
+  )

@@ -33,6 +33,7 @@ const usage = `  npm run sim -- --seed 123 [--quiet]                one seed, to
   npm run sim -- --seeds 200 --world workflows        small clusters whose process instances receive events from all partitions
   npm run sim -- --seeds 200 --world placing          small clusters whose queries run on some nodes only
   npm run sim -- --seeds 200 --world erasure          small clusters that encrypt personal data and forget subjects
+  npm run sim -- --seeds 200 --world one-partition    the worlds that have several partitions, with one
   npm run sim -- --seeds 200 --engine database        a database commits the log; it works with every world but forks`
 
 const values = parseFlags(usage, {

@@ -34,6 +34,12 @@ import { timerWorld } from './timer-world.ts'
 import { workflowWorld } from './workflow-world.ts'
 import './port-rules.ts'
 
+/** These worlds never choose one partition themselves. */
+export const partitionedWorlds = [
+  ...['causal', 'order', 'healing', 'workflows', 'timers', 'pauses', 'activities'],
+  ...['commands', 'groups', 'routing', 'placing', 'copies', 'bandwidth'],
+] as const
+
 export const worlds = {
   /** The seed chooses every option. */
   any: (seed: number): SimulateOptions => ({ seed }),
@@ -111,6 +117,11 @@ export const worlds = {
     }
   },
   healing: healingWorld,
+  /** The seeds take `partitionedWorlds` in turn. */
+  'one-partition': (seed: number): SimulateOptions => ({
+    ...worlds[partitionedWorlds[seed % partitionedWorlds.length]](seed),
+    partitions: 1,
+  }),
   /** The default order of queries. Most seeds have only faults that are too short to excuse a late entry. */
   causal(seed: number): SimulateOptions {
     const dice = createDice(seed).apart('world')

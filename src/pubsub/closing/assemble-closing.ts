@@ -16,6 +16,7 @@ import type { CloseRequest } from './close-protocol.ts'
 import { type ClosingRounds, createClosingRounds } from './closing-rounds.ts'
 import { createMemberReports } from './member-reports.ts'
 import { ProposalLedger } from './proposal-ledger.ts'
+import { withSingleLogHeads } from './single-log-heads.ts'
 
 /** Whatever the wall clock says, stamps stay safe integers for more than a century. */
 const wallUsMax = 2 ** 52
@@ -64,14 +65,10 @@ export function assembleClosing(init: {
     onCommitted: (partition, commit) => engine.learnCommit?.(partition, commit),
     onAnswer: () => rounds.review(),
   })
-  const rounds: ClosingRounds = createClosingRounds({
-    feed,
-    reports,
-    stamps,
-    clock,
-    isAlone,
-    settledEnds: () => ledger.settledEnds(),
-  })
+  const rounds: ClosingRounds = withSingleLogHeads(
+    createClosingRounds({ feed, reports, stamps, clock, isAlone, settledEnds: () => ledger.settledEnds() }),
+    { feed, engine, clock },
+  )
   const reviewSoon = oncePerTurn(clock, answers.review)
   engine.stampBound.onRaised(answers.review)
   feed.onAdvance(() => {

@@ -7,14 +7,13 @@ import type { StampClock } from '../../time/stamp-clock.ts'
 import { oncePerTurn } from '../../time/waiting.ts'
 import { type ClosedHeads, reaches } from '../closed-heads.ts'
 import type { Feed } from '../feed.ts'
+import { Anticipation } from './anticipation.ts'
 import { type MemberReports, retryMs } from './member-reports.ts'
 
 /** While a partition is left out, rounds also run at this interval, to notice its return. */
 const probeMs = 500
 /** A longer gap between two retries means that this node was paused, which does not count against the partitions. */
 const gapMsMax = 5 * retryMs
-/** A write and its read need up to three rounds. Under load, one question would otherwise cause hundreds. */
-const anticipatedRoundsMax = 8
 
 /** After a silence of all partitions, the others get at least `returnMs` from the answer of the first. */
 const silenceMs = 250
@@ -76,8 +75,7 @@ export function createClosingRounds(init: {
   /** What the last round knew. Its answers have raised the clock above those entries, so the next round must reach them. */
   let overdue: Heads = closed
   let round: Round | undefined
-  let anticipatesUntilMs = Number.NEGATIVE_INFINITY
-  let roundsSinceAnticipation = 0
+  const anticipation = new Anticipation(clock)
   /** The anticipated entries since the last attempt began. A round in flight may still turn out to include them. */
   const appended = new Map<number, number>()
   let proposedStamp = 0
@@ -92,8 +90,6 @@ export function createClosingRounds(init: {
   let isStopped = false
 
   const isOpen = (): boolean => stamps.reading() === 0
-  const isAnticipating = (): boolean =>
-    roundsSinceAnticipation < anticipatedRoundsMax && clock.now() < anticipatesUntilMs
   const notifySoon = oncePerTurn(clock, notify)
   const advanceSoon = oncePerTurn(clock, advance)
 
@@ -136,7 +132,7 @@ export function createClosingRounds(init: {
   }
 
   function begin(): void {
-    roundsSinceAnticipation += 1
+    anticipation.use()
     round = {
       attempt: newAttempt(),
       responsive: new Set(),
@@ -231,29 +227,31 @@ export function createClosingRounds(init: {
       return closed
     },
     request,
-    anticipate(forMs) {
-      roundsSinceAnticipation = 0
-      anticipatesUntilMs = Math.max(anticipatesUntilMs, clock.now() + forMs)
-    },
+    anticipate: forMs => anticipation.renew(forMs),
     onAdvance(listener) {
       listeners.add(listener)
       return () => listeners.delete(listener)
     },
     leftOut: () => omitted,
     appended(partition, index) {
-      if (!isAnticipating() || isOpen()) return
+      if (!anticipation.isActive || isOpen()) return
       appended.set(partition, index)
       if (round === undefined) advanceSoon()
     },
     proposed(stamp) {
-      if (proposedStamp > attemptedStamp || stamp <= attemptedStamp || init.isAlone() || !isAnticipating())
+      if (
+        proposedStamp > attemptedStamp ||
+        stamp <= attemptedStamp ||
+        init.isAlone() ||
+        !anticipation.isActive
+      )
         return
       proposedStamp = stamp
       advanceSoon()
     },
     feedAdvanced() {
       if (isOpen()) notify()
-      else if (isAnticipating()) request()
+      else if (anticipation.isActive) request()
       else advance()
     },
     review,
