@@ -28,6 +28,7 @@ async function startSide(built: string, folder: string, settings: BenchSettings,
   const driver = createDriver(cluster.bank, settings)
   const ids = await driver.openAccounts()
   async function takeTurn(inFlight: number): Promise<Turn> {
+    await driver.untilUnread()
     const before = await usageOf(cluster.nodes)
     const sample = await driver.sample(ids, inFlight, settings.durationMs / 2)
     const after = await usageOf(cluster.nodes)

@@ -26,11 +26,12 @@ const peer = { page: 'readme', isPeer: true } as const
 
 export const parts: readonly Part[] = [
   { name: 'one-node', page: 'readme', summary: 'one node over HTTP, and one hot aggregate' },
-  { name: 'three-nodes', page: 'readme', summary: 'three nodes over HTTP' },
+  { name: 'three-nodes', page: 'readme', summary: 'three nodes over HTTP, with one partition and with 32' },
   { name: 'grouped-bank', page: 'readme', summary: 'three nodes whose accounts form one group' },
   { name: 'emmett', ...peer, obstacle: postgresIsMissing, summary: 'Emmett behind an HTTP server' },
   { name: 'restate', ...peer, summary: 'Restate with virtual objects' },
-  { name: 'nats', ...peer, obstacle: natsIsMissing, summary: 'NATS JetStream on one node and on three' },
+  { name: 'nats', ...peer, obstacle: natsIsMissing, summary: 'NATS JetStream on one node' },
+  { name: 'nats-cluster', ...peer, obstacle: natsIsMissing, summary: 'NATS JetStream on three nodes' },
   {
     name: 'shop',
     page: 'readme',
@@ -152,6 +153,10 @@ export const parts: readonly Part[] = [
     name: 'paired',
     isOptIn: true,
     summary: 'the rates of three nodes, against another checkout (--against)',
+  },
+  {
+    name: 'one-partition',
+    summary: 'commands, reads of a write and workflows on three nodes with one partition (takes --against)',
   },
   {
     name: 'partition-costs',

@@ -25,6 +25,7 @@ const usage = `  npm run bench                       runs all parts except the p
   npm run bench -- --json <file>      saves the report after each part
   npm run bench -- --from <file>      continues a saved report, and measures only the parts that it lacks
   npm run bench -- --write            with --manual: updates the tables of the README and the manual
+  npm run bench -- --update           with --only or --readme: measures those parts again, in published.json and the pages
   npm run bench -- --dir <folder>     measures on the disk of this folder (default: bench/results)
   npm run bench -- --events <count>   sets the size of history (default: 20,000,000, which take 8 GB, or 1,000,000 with --manual), and one size for aged and large-build
   npm run bench -- --history <folder> keeps the data of aged, large-build, history, past and sql-events there for later runs
@@ -44,6 +45,7 @@ const flags = parseFlags(usage, {
   json: { type: 'string' },
   from: { type: 'string' },
   write: { type: 'boolean', default: false },
+  update: { type: 'boolean', default: false },
   dir: { type: 'string', default: join(here, 'results') },
   events: { type: 'string' },
   case: { type: 'string', multiple: true, default: [] },
@@ -71,16 +73,30 @@ if (!Number.isInteger(historyEvents) || historyEvents < historyEventsMin)
   exitWithUsageError(`--events ${flags.events}: not a number of events; allowed: ${historyEventsMin} or more`)
 if (flags.write && (!flags.manual || flags.quick))
   exitWithUsageError('--write publishes a complete run; allowed: with --manual, and without --quick')
-const earlier = flags.from === undefined ? null : readReport(flags.from)
+if (
+  flags.update &&
+  (flags.quick ||
+    flags.from !== undefined ||
+    flags.against !== undefined ||
+    !selectParts(flags).every(({ page }) => page !== undefined))
+)
+  exitWithUsageError(
+    '--update replaces published figures; allowed: with --readme or with --only and parts of the manual, and without --quick, --from and --against',
+  )
+const published = join(here, 'published.json')
+const earlierFile = flags.update ? published : flags.from
+const earlier = earlierFile === undefined ? null : readReport(earlierFile)
 
 const interruption = new AbortController()
 for (const signal of ['SIGINT', 'SIGTERM'] as const) process.on(signal, () => interruption.abort())
 
 const report = await measureParts()
 process.stdout.write(`${formatReport(report)}\n`)
-if (flags.write) {
+if (flags.write || flags.update) {
   try {
+    if (interruption.signal.aborted) throw new Error('the run was interrupted')
     writePages(join(here, '..'), report)
+    if (flags.update) writeFileSync(published, `${JSON.stringify(report, null, 2)}\n`)
     printProgress(`updated ${pages.join(', ')}`)
   } catch (error) {
     printProgress(`no page was updated: ${messageOf(error)}`)
@@ -90,7 +106,8 @@ if (flags.write) {
 
 /** Sets the exit code to 1 if a part fails. A skipped part or a missed goal is only reported. */
 async function measureParts(): Promise<Report> {
-  const results: PartResult[] = [...(earlier?.results ?? [])]
+  const replaced = flags.update ? selectParts(flags).map(({ name }) => name) : []
+  const results: PartResult[] = (earlier?.results ?? []).filter(({ part }) => !replaced.includes(part))
   const problems: string[] = []
   const pendingIn = (round: number) =>
     selectParts(flags).filter(({ name }) => !results.some(one => one.part === name && one.round === round))

@@ -7,6 +7,8 @@ export const fullSizes = {
   warmUpMs: 1000,
   /** The length of one sample. */
   durationMs: 2000,
+  /** A query counts as being read for this long after a question, such as the one that ends a sample. */
+  unreadAfterMs: 1000,
   /** A throughput figure is the median of this many samples. */
   samples: 3,
   inFlight: [1, 32, 256],
@@ -66,6 +68,7 @@ export const quickSizes: Sizes = {
   compileMs: 300,
   warmUpMs: 300,
   durationMs: 500,
+  unreadAfterMs: 0,
   samples: 1,
   inFlight: [1, 32],
   accounts: 64,

@@ -1,5 +1,6 @@
 // The workload that every system gets: deposits to bank accounts in a closed loop, and a check that all were stored.
 import { readFileSync } from 'node:fs'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { type Measurement, measure } from '../measure.ts'
 import {
   inFlightColumn,
@@ -42,6 +43,8 @@ export interface Driver {
   depositInAll(ids: readonly string[]): Promise<void>
   /** Runs the workload until the code of the system is compiled. */
   warmUp(durationMs?: number): Promise<void>
+  /** Waits until the read model no longer counts as being read because of the driver's last question. */
+  untilUnread(): Promise<void>
   /** The rate includes the time that the read model needs to catch up. */
   sample(ids: readonly string[], inFlight: number, durationMs?: number): Promise<Sample>
   /** Returns the median sample of each load. The loads take turns, and each turn has new accounts. */
@@ -50,7 +53,10 @@ export interface Driver {
   verify(): Promise<void>
 }
 
-type Workload = Pick<BenchSettings, 'accounts' | 'compileMs' | 'durationMs' | 'samples' | 'inFlight'>
+type Workload = Pick<
+  BenchSettings,
+  'accounts' | 'compileMs' | 'durationMs' | 'unreadAfterMs' | 'samples' | 'inFlight'
+>
 
 const setUpInFlight = 32
 
@@ -75,12 +81,22 @@ export function meanCpuMicros(pids: Bank['pids']): number {
 
 export function createDriver(bank: Bank, workload: Workload): Driver {
   const acknowledged = new Map<string, number>()
+  let unreadAtMs = 0
+
+  async function catchUp(): Promise<void> {
+    const totals = (await bank.readModelTotals?.()) ?? []
+    if (totals.length > 0) unreadAtMs = performance.now() + workload.unreadAfterMs
+  }
+
+  async function untilUnread(): Promise<void> {
+    while (performance.now() < unreadAtMs) await sleep(unreadAtMs - performance.now())
+  }
 
   async function openAccounts(count = workload.accounts): Promise<readonly string[]> {
     const ids = Array.from({ length: count }, (_, number) => `acc-${acknowledged.size + number}`)
     for (const id of ids) acknowledged.set(id, 0)
     await forEach(ids, id => bank.open(id))
-    await bank.readModelTotals?.()
+    await catchUp()
     return ids
   }
 
@@ -104,7 +120,7 @@ export function createDriver(bank: Bank, workload: Workload): Driver {
     const found = await measure({ inFlight, warmUpMs: 0, durationMs, send })
     const { user, system } = process.cpuUsage(cpuBefore)
     const endedMs = performance.now()
-    await bank.readModelTotals?.()
+    await catchUp()
     const seconds = found.seconds + (performance.now() - endedMs) / 1000
     return {
       ...found,
@@ -117,6 +133,7 @@ export function createDriver(bank: Bank, workload: Workload): Driver {
 
   return {
     openAccounts,
+    untilUnread,
     sample,
     deposit,
     depositInAll: ids => forEach(ids, deposit),
@@ -131,7 +148,10 @@ export function createDriver(bank: Bank, workload: Workload): Driver {
       for (let turn = 0; turn < workload.samples; turn += 1) {
         // Some systems read an account's whole history for each command, so histories must stay short.
         const ids = await openAccounts(accounts)
-        for (const inFlight of loads) samples.push(await sample(ids, inFlight))
+        for (const inFlight of loads) {
+          await untilUnread()
+          samples.push(await sample(ids, inFlight))
+        }
       }
       return [...Map.groupBy(samples, ({ inFlight }) => inFlight).values()].map(same =>
         median(same, ({ perSecond }) => perSecond),

@@ -115,10 +115,11 @@ export async function startBank(folder: string, replicas: number, streams: numbe
   }
 }
 
-/** Resolves with the samples of each cluster, by its label. */
-export async function measureNats(settings: BenchSettings, cleanUp: CleanUp): Promise<Map<string, Sample[]>> {
+/** Resolves with the samples of each cluster, by its label. `only` is the label of one cluster. */
+export async function measureNats(settings: BenchSettings, cleanUp: CleanUp, only?: string): Promise<Map<string, Sample[]>> {
   const samples = new Map<string, Sample[]>()
   for (const { label, replicas, layouts } of clusters) {
+    if (label !== (only ?? label)) continue
     const best = new Map<number, Sample>()
     for (const streams of layouts) {
       const scope = createScope(cleanUp)

@@ -8,6 +8,7 @@ export const tableHeadings = {
   'cpu-time': 'CPU time per command and node',
   'partition-costs': 'per command, on three nodes together',
   paired: 'three nodes',
+  'one-partition': 'three nodes',
   groups: 'three nodes, 32 in flight',
   variants: 'commands per second',
   'hot-aggregate': 'commands per second',

@@ -2,9 +2,11 @@
 
 export const labels = {
   oneNode: 'glyn-node, one node',
-  threeNodes: 'glyn-node, three nodes',
+  onePartition: 'glyn-node, three nodes, one partition',
+  onePartitionClient: 'glyn-node, three nodes, one partition, through `connect`',
+  threeNodes: 'glyn-node, three nodes, 32 partitions',
   oneNodeClient: 'glyn-node, one node, through `connect`',
-  threeNodesClient: 'glyn-node, three nodes, through `connect`',
+  threeNodesClient: 'glyn-node, three nodes, 32 partitions, through `connect`',
   threeNodesGroup: 'glyn-node, three nodes, one group, through `connect`',
   emmett: 'Emmett on PostgreSQL',
   restate: 'Restate, one node',

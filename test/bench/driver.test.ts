@@ -3,15 +3,16 @@ import { setImmediate as nextTurn } from 'node:timers/promises'
 import t from 'tap'
 import { type Bank, createDriver } from '../../bench/load/driver.ts'
 
-const workload = { accounts: 8, compileMs: 5, durationMs: 5, samples: 3, inFlight: [1, 8] }
+const workload = { accounts: 8, compileMs: 5, durationMs: 5, unreadAfterMs: 10, samples: 3, inFlight: [1, 8] }
 
 async function measureFakeBank(accounts = workload.accounts) {
   const balances = new Map<string, number>()
   const inFlight: string[] = []
-  const seen = { mostPerAccount: 0, readModelError: 0 }
+  const seen = { mostPerAccount: 0, readModelError: 0, askedAtMs: 0, restMsMin: Number.POSITIVE_INFINITY }
   const bank: Bank = {
     open: async id => balances.set(id, 0),
     async deposit(id) {
+      seen.restMsMin = Math.min(seen.restMsMin, performance.now() - seen.askedAtMs)
       inFlight.push(id)
       seen.mostPerAccount = Math.max(seen.mostPerAccount, inFlight.filter(other => other === id).length)
       await nextTurn()
@@ -20,6 +21,7 @@ async function measureFakeBank(accounts = workload.accounts) {
     },
     storedBalance: async id => balances.get(id) ?? 0,
     async readModelTotals() {
+      seen.askedAtMs = performance.now()
       const total = [...balances.values()].reduce((sum, balance) => sum + balance, 0)
       return [total, total + seen.readModelError]
     },
@@ -38,6 +40,14 @@ t.test('each load gets one figure, and each turn has new accounts', async t => {
   t.ok(seen.mostPerAccount <= 1, 'no account has two deposits in flight')
   await t.resolves(driver.verify())
 })
+
+t.test(
+  'a sample begins only when the last question no longer makes the read model count as read',
+  async t => {
+    const { seen } = await measureFakeBank()
+    t.ok(seen.restMsMin >= workload.unreadAfterMs, `${seen.restMsMin} ms`)
+  },
+)
 
 t.test('the callers share a hot account', async t => {
   const { driver, balances } = await measureFakeBank(1)

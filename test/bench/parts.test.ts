@@ -23,6 +23,7 @@ t.test('the flags select parts', async t => {
     'emmett',
     'restate',
     'nats',
+    'nats-cluster',
     'shop',
     'failover',
   ])
@@ -33,6 +34,7 @@ t.test('the flags select parts', async t => {
     'emmett',
     'restate',
     'nats',
+    'nats-cluster',
     'slow-syncs',
     'one-group',
     'overload',

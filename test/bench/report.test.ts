@@ -43,7 +43,7 @@ t.test("the README's table has throughput and failover, and says where a peer is
     '| commands per second | 1 in flight | 256 in flight | failover after a kill | failover after a freeze |',
     '| --- | ---: | ---: | ---: | ---: |',
     '| glyn-node, one node | 1,000 | 12,300 | – | – |',
-    '| glyn-node, three nodes | 500 | 4,000 | 202 ms | 1,110 ms |',
+    '| glyn-node, three nodes, 32 partitions | 500 | 4,000 | 202 ms | 1,110 ms |',
     '| Emmett on PostgreSQL | 400 | 900 | – | – |',
     '| NATS JetStream, one node | 2,000 | 3,000 | – | – |',
     '| NATS JetStream, three nodes | 499 | 3,900 | – | – |',
