@@ -147,6 +147,11 @@ export const parts: readonly Part[] = [
   { name: 'test-cluster', summary: 'a simulated day with a provider that never answers' },
   { name: 'check', summary: 'time and memory of glyn-node check' },
   { name: 'past', summary: 'time and memory of query --at' },
+  {
+    name: 'regroup',
+    obstacle: linuxIsMissing,
+    summary: 'restore --regroup against a plain restore (takes --history, and --events for a second size)',
+  },
   { name: 'sql-events', summary: 'time and memory of sql --events' },
   { name: 'cli', obstacle: linuxIsMissing, summary: 'CPU time of everyday commands (takes --against)' },
   {

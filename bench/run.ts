@@ -144,6 +144,7 @@ async function measureParts(): Promise<Report> {
       ...sizes,
       aged: flags.events === undefined ? sizes.aged : { ...sizes.aged, events: [historyEvents] },
       largeBuildEvents: flags.events === undefined ? sizes.largeBuildEvents : [historyEvents],
+      regroupEvents: [...sizes.regroupEvents, ...(flags.events === undefined ? [] : [historyEvents])],
       agedCases: flags.case,
       folder,
       historyEvents,

@@ -58,6 +58,8 @@ export const fullSizes = {
   /** The size of that history in the part `shop`. */
   shopEvents: 150_000,
   largeBuildEvents: [1_500_000, 10_000_000],
+  /** The first history is the baseline of the others. */
+  regroupEvents: [1_000_000],
 }
 
 type Sizes = typeof fullSizes
@@ -99,6 +101,7 @@ export const quickSizes: Sizes = {
   aged: { events: [3000], commands: 480 },
   shopEvents: 3000,
   largeBuildEvents: [3000],
+  regroupEvents: [3000],
 }
 
 export interface BenchSettings extends Readonly<Sizes> {

@@ -68,6 +68,7 @@ export const tableHeadings = {
   check: 'check against export',
   'check-memory': 'memory of check',
   past: 'query --at against check',
+  regroup: 'restore --regroup',
   'sql-events': 'sql --events against export',
   cli: 'CPU time of one call',
   history: 'history',
