@@ -91,6 +91,16 @@ test('removed events stay removed, and their commands are known after splits and
     }
     t.equal(await typesOf(node, 'order', 'gone'), 'glyn.Removed')
   }
+  const range = { afterIndex: 0, throughIndex: 1000, limit: 1000, filter: { eventTypes: ['glyn.Released'] } }
+  const released = world
+    .diskOf('new-3')
+    .store.readPartition(1, range)
+    .events.flatMap(({ data }) => JSON.parse(data).through)
+  t.same(
+    released.map(([id]) => id).sort(),
+    idsOf(8).sort(),
+    'a replica that still has the events will remove them',
+  )
   t.equal(counts[1], counts[3], 'a join keeps one copy of each placeholder')
   t.ok(counts[1] <= 9)
 })
@@ -102,11 +112,12 @@ test('retention keeps the time that each event has waited', async (t, world) => 
     aggregates: [plain('order', { ends: { events: ['Delivered'], keepFor: '200s' } })],
   })
   const old = await world.start('old', codeWith(4))
-  const [early, late] = [idsOf(6), idsOf(6, 6)]
+  const [early, late] = [idsOf(6), idsOf(1, 6)]
   for (const ids of [early, late]) {
     for (const id of ids) await run(old, 'order', id, 'Delivered')
-    await run(old, 'order', `open-${ids[0]}`, 'Placed')
-    await world.advance(4 * tenthMs)
+    await world.advance(tenthMs)
+    for (const id of idsOf(8)) await run(old, 'order', `open-${id}`, 'Placed')
+    await world.advance(3 * tenthMs)
   }
   await regroupInto(world, 'new', old.backup(), codeWith(2))
   world.kill('old')
@@ -116,9 +127,9 @@ test('retention keeps the time that each event has waited', async (t, world) => 
       types.includes('Delivered'),
     ).length
   for (const [tenths, expected] of [
-    [1.9, [6, 6]],
-    [1, [0, 6]],
-    [3, [0, 6]],
+    [1.9, [6, 1]],
+    [1, [0, 1]],
+    [3, [0, 1]],
     [1, [0, 0]],
   ]) {
     await world.advance(tenths * tenthMs)

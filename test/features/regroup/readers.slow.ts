@@ -2,6 +2,7 @@
 import t from 'tap'
 import { chainEntries } from '../../../src/features/backup/index.ts'
 import { fillStore } from '../../../src/features/backup/restore-backup.ts'
+import { parkedKey } from '../../../src/readers/dead-letters/parked-events.ts'
 import { checkpointPartKey } from '../../../src/readers/reactions/checkpoint-aggregate.ts'
 import { restoredRecord } from '../../../src/readers/reactions/restores.ts'
 import { encodeRecord } from '../../../src/store/record-codec.ts'
@@ -183,7 +184,8 @@ test('a consumer keeps its earlier filters, and is refused during a backfill', a
 
 for (const order of [undefined, 'cluster'])
   test(`a dropped event stays dropped, also across a restart, and a lease of the old cluster is void (order: ${order})`, async (t, world) => {
-    const old = await world.start('old', codeWith(8))
+    for (let starts = 0; starts < 4; starts += 1) await deploy(world, 'old', codeWith(8))
+    const old = await deploy(world, 'old', codeWith(8))
     await old.consumers.create('mail', { from: 'start', maxAttempts: 1, ...(order && { order }) })
     await emit(world, old, idsOf(16), 'Placed', 'Paid')
     const { lease } = await old.consumers.pull('mail', { max: 1 })
@@ -193,11 +195,49 @@ for (const order of [undefined, 'cluster'])
     const node = await deploy(world, 'new', codeWith(1))
     await node.consumers.dropParked('mail', { of: 'order/t3/o15/1' })
     const first = await node.consumers.pull('mail', { max: 1 })
+    t.ok(Number(first.lease.split('.')[1]) > Number(lease.split('.')[1]), 'no term is used again')
     await t.rejects(node.consumers.ack('mail', lease), { code: 'LEASE_ENDED' })
     await node.consumers.nack('mail', first.lease)
     const all = [...eventIds(idsOf(15)), ...eventIds(idsOf(16), 2)]
     t.same(byAggregate([...done, ...(await consume(node, 'mail'))]), byAggregate(sorted(all)))
   })
+
+test('a consumer in the global order continues although an outage had changed that order', async (t, world) => {
+  let node = await world.start('old', codeWith(2))
+  await node.consumers.create('mail', { from: 'start', order: 'cluster' })
+  await emit(world, node, idsOf(12), 'Placed')
+  const events = await Array.fromAsync(node.subscribe({ from: 'start', until: 'now' }))
+  await world.stop('old')
+  const data = JSON.stringify({ positions: { 'consumer/mail/1': 0, 'consumer/mail/1/2': 1000 }, whole: true })
+  const checkpoint = {
+    aggregate: checkpointPartKey(1, 2),
+    commandId: 'c',
+    firstSequence: 1,
+    timeMs: 1,
+    metadata: '{}',
+  }
+  await appendTo(world, 'old', 1, { ...checkpoint, events: [{ type: 'Checkpointed', version: 1, data }] })
+  node = (await regroup(world, await deploy(world, 'old', codeWith(2)), 'new', codeWith(3))).node
+  t.same(
+    await consume(node, 'mail'),
+    events.flatMap(({ id, position }) => (position.partition === 1 ? id : [])),
+  )
+})
+
+test('a deferred event has its new index', async (t, world) => {
+  const mail = recorder('mail', { concurrency: 4 })
+  mail.failing.add('t3/o39')
+  const old = await world.start('old', codeWith(1, mail))
+  await emit(world, old, idsOf(40), 'Placed')
+  await world.advance(20_000)
+  const { node } = await regroup(world, old, 'new', codeWith(16, mail))
+  const [{ position }] = await node.loadEvents('order', 't3/o39')
+  const list = parkedKey({ owner: 'handler/mail', partition: position.partition })
+  const [moved] = world
+    .diskOf('new')
+    .store.readAggregate(list, { ...position, fromSequence: 1, throughIndex: 1000, limit: 1 })
+  t.match(JSON.parse(moved.data), { set: [{ event: 'order/t3/o39/1', index: position.index }] })
+})
 
 test('events keep their idempotency keys across earlier restores', async (t, world) => {
   const mail = recorder('mail', { concurrency: 4 })
