@@ -20,7 +20,7 @@ bootstrap: []
 # The maximum number of voters per partition, an odd number. A cluster with fewer nodes has fewer voters.
 replicas: 3
 
-# The number of partitions that the aggregates are spread over. It is fixed when the cluster forms.
+# The number of partitions that the aggregates are spread over. Changing it later is a regrouping.
 partitions: 32
 
 # full, or query for a node that holds no replicas and only answers queries.

@@ -61,7 +61,7 @@ export interface NodeOptions {
    * cluster, and a restored directory still starts.
    */
   readonly joinOnly?: boolean
-  /** Data partitions, 1 to `limits.partitionsMax`. Fixed when the cluster forms. */
+  /** Data partitions, 1 to `limits.partitionsMax`. It applies when the cluster forms, and `glyn-node restore --partitions` changes it. */
   readonly partitions?: number
   /**
    * The maximum number of voters per partition: odd, 1 to `limits.replicasMax`. Applies to a new cluster. Use

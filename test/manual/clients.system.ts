@@ -61,7 +61,7 @@ t.test('docs/connect/consumers.md', async t => {
   await follow(t, project, stepsOf(page, 'In any language, over HTTP'), {
     curl: { masks: [/(?<="lease":")[^"]+/g] },
     '/pull': {
-      after: output => project.replace('32.2.2.1798366732754', JSON.parse(output).lease),
+      after: output => project.replace('1.2.2.1798366732754', JSON.parse(output).lease),
     },
   })
 

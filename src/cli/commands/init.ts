@@ -7,7 +7,7 @@ import { changeDirectory, inTurn } from '../../machine/shell-syntax.ts'
 import { makeDirectory } from '../../platform/make-directory.ts'
 import { writeNewFile } from '../../platform/write-new-file.ts'
 import { agentsFileName, writeAgentsGuide } from '../init/agents-guide.ts'
-import { copyTemplate, templateFiles } from '../init/config-template.ts'
+import { copyTemplate, setOnePartition, templateFiles } from '../init/config-template.ts'
 import {
   findObstacle,
   ignoresData,
@@ -118,6 +118,7 @@ async function writeBank(cwd: string, config: string, isNew: boolean, warn: Warn
   const paths = files.map(file => join(config, file))
   await refuseExisting(cwd, paths)
   await copyTemplate(config, files)
+  await setOnePartition(config)
   if (isNew) paths.push(...(await writeProjectFiles(dirname(config), warn)))
   const manifest = join(config, 'package.json')
   if (!(await isModule(config)) && (await writeNewFile(manifest, moduleMark))) paths.push(manifest)

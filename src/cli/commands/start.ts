@@ -6,6 +6,7 @@ import { join, resolve } from 'node:path'
 import { Command } from 'commander'
 import { controlSocketName } from '../../api/http/control-socket.ts'
 import type { NodeApi } from '../../api/node-api.ts'
+import { howToRegroup } from '../../core/aggregate/grouping.ts'
 import { GlynError } from '../../core/errors.ts'
 import { faultOf } from '../../core/failures/faults.ts'
 import type { Log } from '../../core/log.ts'
@@ -280,7 +281,7 @@ async function warnOfIgnoredSettings(
     warnIfDifferent(
       'partitions',
       [settings.partitions, cluster.partitions],
-      'the value here is ignored, because it cannot be changed',
+      `the value here is ignored. Change the number ${howToRegroup(`--partitions ${settings.partitions}`)}`,
     )
   if (explicit.includes('replicas'))
     warnIfDifferent(

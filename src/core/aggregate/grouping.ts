@@ -27,6 +27,10 @@ export const fitsRecord = (declared: Grouping, recorded: Grouping = false): bool
 export const mayRegroup = (partitions: number | undefined, level: number): boolean =>
   partitions === 1 && level >= levelForRegrouping
 
+/** Names the commands that change the layout of a cluster. */
+export const howToRegroup = (flag: string): string =>
+  `with \`glyn-node stop-writes\`, \`glyn-node backup\` and \`glyn-node restore ${flag}\`, which keeps all running work. See docs/operate/regrouping.md`
+
 /** Returns what is wrong with a type that has events and does not fit its record, and how to fix that. */
 export function explainRegrouping(
   declared: Grouping,
@@ -41,9 +45,8 @@ export function explainRegrouping(
     recorded === false ? 'ungrouped events' : `events that were stored with ${showGrouping(recorded)}`
   const undo = recorded === false ? 'Remove `grouped`' : `Declare ${showGrouping(recorded)} again`
   const move = isDevelopment
-    ? 'start afresh: stop the node, delete its data directory with all events, and start it again'
-    : 'move the events to a new cluster with `glyn-node export` and `glyn-node import`, which loses running workflows and timers, ' +
-      'the checkpoints of readers, and position tokens. See docs/build/groups.md#change-the-group-of-a-type'
+    ? `start afresh: stop the node, delete its data directory with all events, and start it again. Or regroup it ${howToRegroup('--regroup <config>')}`
+    : `regroup the cluster ${howToRegroup('--regroup <config>')}`
   const keep =
     partitions === 1
       ? `deploy it when \`glyn-node status\` shows cluster level ${levelForRegrouping}. The level rises an hour after all members are upgraded, unless one runs with --hold-level`

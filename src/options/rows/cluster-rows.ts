@@ -17,7 +17,10 @@ export const clusterRows = {
     default: clusterDefaults.partitions,
     setting: {
       group: 'Cluster',
-      flag: ['--partitions <count>', 'the number of partitions, which is fixed when the cluster forms'],
+      flag: [
+        '--partitions <count>',
+        'the number of partitions of a new cluster; `restore --partitions` changes it',
+      ],
       value: ({ wholeNumber }) => ({
         schema: wholeNumber(1, limits.partitionsMax),
         allowed: `a whole number from 1 to ${limits.partitionsMax}`,

@@ -34,6 +34,15 @@ t.test('a new project gets scripts, a test and a .gitignore', async t => {
   t.equal(err, '')
 })
 
+t.test('every starter has one partition, and says when to raise it', async t => {
+  for (const flags of [[], ['--web'], ['--minimal']]) {
+    const settings = (await initWith(t, {}, ...flags)).read('config/glyn.yaml')
+    t.match(settings, /^# Raise it when .*\npartitions: 1$/m)
+    t.equal(settings.match(/^partitions:/gm).length, 1)
+  }
+  t.match(readFileSync(join(checkout, 'config/glyn.yaml'), 'utf8'), /^partitions: 32$/m)
+})
+
 t.test('existing copies of these files stay, and are no error', async t => {
   const own = { '.gitignore': 'dist\n', 'test/bank-account.test.mts': '// mine\n' }
   const { code, read, err } = await initWith(t, own)

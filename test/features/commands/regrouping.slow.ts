@@ -27,7 +27,7 @@ for (const [before, after] of changes) {
       await world.stop('a')
       let node = await world.start('a', codeWith(after))
       const message =
-        /^counter is declared with.*, but already has .*`glyn-node export` and `glyn-node import`, which loses running workflows/
+        /^counter is declared with.*, but already has .*`glyn-node stop-writes`, `glyn-node backup` and `glyn-node restore --regroup <config>`/
       await t.rejects(node.execute(counter, key.id, add(1)), { code: 'INVALID_ARGUMENT', message })
       await t.rejects(node.execute(counter, 'new', add(1)), { code: 'INVALID_ARGUMENT', message })
       await world.advance(5000)

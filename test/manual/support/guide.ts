@@ -1,5 +1,7 @@
 // Follows a guide that starts from "a new, running project": the bank of `init`, under `dev`.
+import { join } from 'node:path'
 import type { Test } from 'tap'
+import { setOnePartition } from '../../../src/cli/init/config-template.ts'
 import { follow, type Rules } from './follow.ts'
 import type { Step } from './page.ts'
 import { createProject, type Project } from './project.ts'
@@ -8,6 +10,7 @@ import { createProject, type Project } from './project.ts'
 export async function createGuideProject(t: Test): Promise<Project> {
   const project = await createProject(t)
   project.copy('config')
+  await setOnePartition(join(project.folder, 'config'))
   return project
 }
 

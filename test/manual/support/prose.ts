@@ -1,7 +1,8 @@
 // Takes the commands that a page gives in a sentence instead of a code block.
 import type { Test } from 'tap'
 import { readDocument } from '../../support/anchors.ts'
-import { createProject, type Project } from './project.ts'
+import { createGuideProject } from './guide.ts'
+import type { Project } from './project.ts'
 
 /** Returns the command, and throws unless the page quotes it. */
 export function quotedIn(page: string, command: string): string {
@@ -13,7 +14,5 @@ export function quotedIn(page: string, command: string): string {
 /** Creates the starting point of a page that begins "in a project with the bank example". `init` copies the same files. */
 export async function createBankProject(t: Test, page: string): Promise<Project> {
   quotedIn(page, 'npx glyn-node init')
-  const project = await createProject(t)
-  project.copy('config')
-  return project
+  return await createGuideProject(t)
 }

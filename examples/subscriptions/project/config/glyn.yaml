@@ -7,5 +7,8 @@ http: 127.0.0.1:8080
 # Callers need an access token, or a JWT that config/users.ts accepts.
 users: true
 
+# Raise it when one node cannot decide all commands, or a consumer needs several workers. With events, that is a regrouping.
+partitions: 1
+
 # If a fault has made a query handle events out of order, verify its rows, and rebuild them if they are stale.
 onLateEntries: rebuild
