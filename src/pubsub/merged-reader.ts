@@ -1,4 +1,4 @@
-// Merges the partitions of a feed for one stream, and decides how long the stream waits for a partition that it cannot read.
+// Merges the partitions of a feed for one stream or for the cuts, and decides how long to wait for an unreadable partition.
 import type { LRUCache } from 'lru-cache'
 import type { Clock } from '../core/clock.ts'
 import type { SubscriptionFilter } from '../core/events/event-filter.ts'
@@ -27,8 +27,10 @@ export interface MergeRequest {
   readonly isTail?: boolean
   /** If true, no partition is ever left out. */
   readonly waitsForAll?: boolean
+  /** Once a read has taken this long, all queued reads start. They may be unavailable too, so their time must run meanwhile. */
+  readonly slowReadMs?: number | undefined
   /** Called while a read keeps failing. If it throws, so does the step. */
-  readonly onFailure?: (error: unknown, forMs: number) => void
+  readonly onFailure?: (error: unknown, forMs: number, partition: number) => void
   readonly signal: AbortSignal
 }
 
@@ -42,7 +44,7 @@ export interface MergedReaderNeeds {
   readonly feed: Pick<Feed, 'read' | 'heads'>
   readonly closedHeads: Pick<ClosedHeads, 'leftOut'>
   readonly clock: Clock
-  readonly turns: Turns
+  readonly turns: Pick<Turns, 'isOver' | 'next' | 'nextOldPage'>
   /** Since when a position has been unreadable. Readers share it, because a stream changes between them. */
   readonly outages: LRUCache<string, number>
 }
@@ -54,6 +56,7 @@ interface PendingRead {
   readonly leaveOutAtMs: number
   readonly cancel: AbortController
   lastError?: unknown
+  isLeftOut?: true
   /** True once an event has been about to overtake the partition. */
   isOvertaken?: true
   state:
@@ -93,28 +96,41 @@ export class MergedReader {
     if (hasHalved || bytesMax > this.#limits.bytesMax) this.#limits.bytesMax = bytesMax
   }
 
+  /** Returns the partitions that a step has continued without, and whose page no step has taken since. */
+  leftOut(): readonly number[] {
+    return [...this.#pending].flatMap(([partition, read]) => (read.isLeftOut ? [partition] : []))
+  }
+
   close(): void {
     this.#interrupt()
     for (const { cancel } of this.#pending.values()) cancel.abort()
   }
 
   async step(ranges: readonly MergeRange[], request: MergeRequest): Promise<Merged> {
-    const { turns } = this.#needs
-    const { signal, eventsMax } = request
+    const { clock, turns } = this.#needs
+    const { signal, eventsMax, slowReadMs } = request
+    const slow =
+      slowReadMs === undefined ? undefined : { afterMs: slowReadMs, ...Promise.withResolvers<void>() }
     const interruption = Promise.withResolvers<void>()
     const step = { request, interruption, isInterrupted: signal.aborted, hasWaited: false, hasLeftOut: false }
-    const read = (range: MergeRange, limit: number): Promise<EventPage | undefined> =>
-      this.#read(range, limit, step).catch((error: unknown) => {
+    const read = async (range: MergeRange, limit: number): Promise<EventPage | undefined> => {
+      const cancel = slow && clock.after(slow.afterMs, slow.resolve)
+      try {
+        return await this.#read(range, limit, step)
+      } catch (error) {
         this.#interrupt()
         throw error
-      })
+      } finally {
+        cancel?.()
+      }
+    }
     this.#step = step
     signal.addEventListener('abort', this.#interrupt)
     try {
       // Delivering events that were read ahead takes time too.
       if (ranges.some(range => isOld(range, request))) await turns.nextOldPage()
       else if (turns.isOver()) await turns.next()
-      const runs = await this.#merge.step(ranges, { eventsMax, readsMax, read })
+      const runs = await this.#merge.step(ranges, { eventsMax, readsMax, unlimited: slow?.promise, read })
       if (step.hasLeftOut && runs.some(run => run.events.length > 0) && this.#renewWaits()) this.#interrupt()
       return step.isInterrupted ? { runs: [], hasLeftOut: false } : { runs, hasLeftOut: step.hasLeftOut }
     } finally {
@@ -176,9 +192,10 @@ export class MergedReader {
       }
       if (hasWaited || lastError !== undefined)
         outages.set(nameOf(range), outages.get(nameOf(range)) ?? sinceMs)
-      if (lastError !== undefined) request.onFailure?.(lastError, clock.now() - sinceMs)
+      if (lastError !== undefined) request.onFailure?.(lastError, clock.now() - sinceMs, range.partition)
       const leftMs = request.waitsForAll === true ? retryMs : read.leaveOutAtMs - clock.now()
       if (leftMs <= 0) {
+        read.isLeftOut = true
         step.hasLeftOut = true
         step.hasWaited ||= hasWaited
         break

@@ -30,6 +30,8 @@ export interface MergeStep<Page> {
   readonly eventsMax: number
   /** The number of partitions that are read at the same time. */
   readonly readsMax: number
+  /** Once this resolves, the first reads of the step all start, regardless of `readsMax`. */
+  readonly unlimited?: Promise<void> | undefined
   /**
    * Reads about `limit` events from the start of the range. The page must advance, and may go beyond the range. Undefined
    * leaves the partition out of the rest of this step. `previous` is the partition's last run in this step.
@@ -128,7 +130,7 @@ export class PartitionMerge<Page extends EventPage> {
     this.#dropPassed(allRanges)
     await eachLimited(
       ranges.filter(range => !resume(range)),
-      step.readsMax,
+      step,
       range => load(range, false),
     )
     while (room > 0 && generation === this.#generation) {
@@ -260,7 +262,7 @@ class Run<Page> implements MergedRun<Page> {
 /** After a failure, it starts no further item, and rejects once those in progress have ended. */
 async function eachLimited<Item>(
   items: readonly Item[],
-  limit: number,
+  { readsMax, unlimited }: Pick<MergeStep<unknown>, 'readsMax' | 'unlimited'>,
   action: (item: Item) => Promise<void>,
 ): Promise<void> {
   const waiting = items.values()
@@ -268,6 +270,11 @@ async function eachLimited<Item>(
   const work = async (): Promise<void> => {
     for (const item of waiting) if (errors.length === 0) await action(item).catch(error => errors.push(error))
   }
-  await Promise.all(Array.from({ length: Math.min(limit, items.length) }, work))
+  const first = Promise.all(Array.from({ length: Math.min(readsMax, items.length) }, work))
+  if (unlimited !== undefined && items.length > readsMax) {
+    await Promise.race([first, unlimited])
+    await Promise.all(Array.from({ length: items.length - readsMax }, work))
+  }
+  await first
   if (errors.length > 0) throw errors[0]
 }
