@@ -118,6 +118,8 @@ export function processReactions(
     (row, context) =>
       meter.time(events, () => perform(row, context))
   const sentAhead: SentAhead = new WeakMap()
+  /** `Sending.givenUp` of the steps that are not finished, by event id. */
+  const givenUpBySteps = new Map<string, Map<number, string>>()
   const isOrdered = process.order !== 'partition'
   // In the causal order, a cursor that stops stalls all instances, which is worse than resending inputs after a failover.
   const owners = { kind: 'instance', needsMarks: !isOrdered } as const
@@ -185,10 +187,14 @@ export function processReactions(
       perform: timed(0, async (row, context) => {
         const step = JSON.parse(row.data) as Reacted
         const { sends = [] } = step
+        const id = eventIdOf(row)
+        const givenUp = givenUpBySteps.get(id) ?? new Map<number, string>()
+        givenUpBySteps.set(id, givenUp)
         for (const [ordinal, one] of sends.entries()) {
-          await sendOne(processContext, { row, ordinal, one }, context)
+          await sendOne(processContext, { row, ordinal, one, givenUp }, context)
         }
         await followWaiting(processContext, row, step, context)
+        givenUpBySteps.delete(id)
       }),
     },
     {

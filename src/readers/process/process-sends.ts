@@ -72,6 +72,8 @@ export interface Sending {
   readonly row: StoredEvent
   readonly ordinal: number
   readonly one: Pick<Send, 'aggregate' | 'command'>
+  /** The target types of the step's commands that have used up their attempts, by ordinal. It outlasts retries of the step. */
+  readonly givenUp?: Map<number, string>
 }
 
 type Reason = Pick<RefusedCommand, 'code' | 'message' | 'attempt'> & SubjectUse
@@ -96,7 +98,8 @@ export async function sendOne(
   const { signal, restore, attempt } = performing
   const { process, environment, failures, brokenSince } = context
   const { clock } = environment
-  const { row, ordinal, one } = sending
+  const { row, ordinal, one, givenUp } = sending
+  if (givenUp?.has(ordinal)) return
   const { aggregate, command } = one
   const origin = { sequence: row.sequence, ordinal }
   const metadata = JSON.parse(row.metadata) as Record<string, string>
@@ -113,12 +116,15 @@ export async function sendOne(
     failures.set(commandId, count)
     const sinceMs = brokenSince.get(aggregate.type) ?? clock.now()
     brokenSince.set(aggregate.type, sinceMs)
-    const isOver = context.isLast || count >= failuresMax || clock.now() - sinceMs >= brokenMs
+    // The step has already waited for this type, and the waits of its commands must not add up.
+    const hasWaited = givenUp?.values().some(type => type === aggregate.type)
+    const isOver = context.isLast || hasWaited || count >= failuresMax || clock.now() - sinceMs >= brokenMs
     if (!isOver) throw error
     const reason = { code: error.code, message: error.message, attempt: 1, ...subjectUseOf(error) }
     const cause = { row, step: row.sequence, ordinal }
     await listOrRecord(context, listedCommand(sending), reason, { signal, restore, cause })
     failures.delete(commandId)
+    givenUp?.set(ordinal, aggregate.type)
     return
   }
   failures.delete(commandId)
@@ -265,7 +271,9 @@ export async function listOrRecord(
   if (await list(context, listed, reason, performing)) return
   const { process, environment, isLast } = context
   if (isLast || !canPark(environment))
-    throw new Error(`${listed.what}: ${reason.message}; the list of refused commands is full`)
+    throw new Error(
+      `${listed.what}: ${shownReason(environment, listed, reason)}; the list of refused commands is full`,
+    )
   const { row, ...data } = performing.cause
   const envelope = {
     aggregate: { type: row.aggregateType, id: row.aggregateId },
@@ -276,24 +284,31 @@ export async function listOrRecord(
   await environment.send(envelope, { timeoutMs: sendTimeoutMs, signal: performing.signal })
 }
 
+/** The list, the log and `status` all show this text, because an erasure reaches none of them. */
+const shownReason = (
+  { reasons }: ReactionEnvironment,
+  { aggregate }: Pick<Listed, 'aggregate'>,
+  reason: Reason,
+): string => (hidesReason(reasons.isPersonal, aggregate.type, reason) ? reasonNotKept : reason.message)
+
 /** Adds an item to the process's list, logs the result and returns whether it is listed. */
 export async function list(
   { process, environment }: Pick<ProcessContext, 'process' | 'environment'>,
   { what, ...listed }: Listed,
-  { code, message, attempt, ...use }: Reason,
+  reason: Reason,
   { signal, restore }: Pick<PerformContext, 'signal' | 'restore'>,
 ): Promise<boolean> {
-  const { clock, log, reasons } = environment
+  const { clock, log } = environment
   const { name } = process
-  const { instance, entry, aggregate } = listed
+  const { instance, entry } = listed
+  const { code, attempt } = reason
+  const message = shownReason(environment, listed, reason)
   const refused: RefusedCommand = {
     ...listed,
     code,
     time: new Date(clock.wallTime()).toISOString(),
     attempt,
-    message: hidesReason(reasons.isPersonal, aggregate.type, use)
-      ? reasonNotKept
-      : message.slice(0, messageCharactersMax),
+    message: message.slice(0, messageCharactersMax),
   }
   const text = `process/${name}: ${what}: ${code}: ${message}`
   const fields = { process: name, instance, code }
