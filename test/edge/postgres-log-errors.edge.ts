@@ -1,10 +1,12 @@
 // A node that cannot use its log says why in one message, without the password, and changes nothing.
+import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t, { type Test } from 'tap'
 import { createNode, postgresLog, postgresStore } from '../../src/index.ts'
 import { createWorkplace, type Run, run, runHere } from '../e2e/real-node.ts'
 import { checkOut, hasRelease } from '../released/check-out.ts'
 import { counter } from '../support/counter.ts'
+import { eventually } from '../support/eventually.ts'
 import { freePort, startPostgres } from '../support/postgres-server.ts'
 
 t.setTimeout(600_000)
@@ -69,7 +71,7 @@ t.test('a wrong URL', async t => {
   await checkStart(t, 'a mistyped mode', urlOf('glyn', 'mode=logs'), /mode .* allowed: \?mode=log/)
   await checkStart(t, 'a second question mark', urlOf('glyn', 'sslmode=disable?mode=log'), /&mode=log after/)
   await checkStart(t, 'no such database', urlOf('glyn', 'mode=log', 'absent'), /database does not exist/)
-  await checkStart(t, 'no such role', urlOf('absent', 'mode=log'), /check the user in the connection string/)
+  await checkStart(t, 'no such role', urlOf('absent', 'mode=log'), /check the user .*connection string/)
   await checkStart(t, 'a bad schema', urlOf('glyn', 'mode=log&schema=A-b'), /schema is "A-b"; allowed/)
   await checkStart(t, 'any server', urlOf('glyn', 'mode=log&target_session_attrs=any'), /needs the primary/)
   const cut = `postgres://glyn:${password}/x@127.0.0.1:${server.port}/postgres?mode=log`
@@ -109,6 +111,33 @@ t.test('the privileges that the messages name are enough', async t => {
     await node.close()
     t.match(outcome, { type: 'accepted' }, user)
   }
+})
+
+t.test('a password that changes while a node runs', async t => {
+  const rules = server.sql('show hba_file').trim()
+  writeFileSync(rules, `host all rotated all scram-sha-256\n${readFileSync(rules, 'utf8')}`)
+  server.sql(`create role rotated login superuser password '${password}'; select pg_reload_conf()`)
+  const connectionString = server.url({ user: 'rotated', password })
+  const node = await createNode({
+    ...nodeOptions,
+    store: postgresLog({ connectionString, schema: 'rotated' }),
+  })
+  server.sql("alter role rotated password 'another'")
+  server.sql("select pg_terminate_backend(pid) from pg_stat_activity where usename = 'rotated'")
+  let problem: string | undefined
+  await eventually(async () => {
+    problem = (await node.status()).problems.find(text => text.includes('user or password is wrong'))
+    return problem?.includes('refuses the statements') === true
+  }, 'status reports the login')
+  await node.close()
+  t.match(problem, /restart it if its connection string must change/)
+  t.notMatch(problem, /privilege|hunter2/)
+  await checkStart(
+    t,
+    'at the next start',
+    urlOf('rotated', 'mode=log&schema=rotated'),
+    /user or password is wrong/,
+  )
 })
 
 t.test('a read-only server', async t => {

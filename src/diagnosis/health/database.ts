@@ -29,7 +29,7 @@ const descriptions: Record<Problem['kind'], { what(at: string): string; unready:
   refused: {
     unready: 'the database refuses its statements',
     what: location => `the database ${location} refuses the statements of this node`,
-    todo: `correct the cause in the database, such as a missing privilege. The node then resumes automatically. See ${runbook}#the-database-refuses-statements`,
+    todo: `correct the cause that the error names. The node then resumes automatically, but restart it if its connection string must change. See ${runbook}#the-database-refuses-statements`,
   },
   halted: {
     unready: 'the cluster is halted, because the database has lost confirmed data',
