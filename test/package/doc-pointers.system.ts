@@ -10,17 +10,18 @@ import { checkout } from '../support/test-files.ts'
 
 t.setTimeout(900_000)
 
-/** Returns the paths below `docs` that the code and the deployment files of a commit name. */
+/** Returns the paths below `docs` that the code and the deployment files of a commit name. Users do not see `//` comments. */
 function namedPaths(commit: string): string[] {
   // src/cli/init/agents-guide.ts builds its links with `page(title, name)`.
   const pattern = String.raw`docs/[A-Za-z/-]+\.md(#[a-z0-9-]+)?|page\('[^']+', '[a-z/-]+'\)`
   const paths = ['src', 'bin', 'config', 'deploy', ':!*README.md']
-  return execFileSync('git', ['grep', '-hoE', pattern, commit, '--', ...paths], {
+  return execFileSync('git', ['grep', '-hE', pattern, commit, '--', ...paths], {
     cwd: checkout,
     encoding: 'utf8',
   })
-    .trim()
     .split('\n')
+    .filter(line => !/^\s*\/\//.test(line))
+    .flatMap(line => line.match(new RegExp(pattern, 'g')) ?? [])
     .map(text => text.replace(/^page\(.+, '(.+)'\)$/, 'docs/$1.md'))
 }
 
