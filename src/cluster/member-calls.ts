@@ -78,11 +78,6 @@ export interface MemberCalls {
     handle: (input: Input, from: string) => Output | Promise<Output>,
     options?: MethodOptions<Input, Output>,
   ): MemberMethod<Input, Output>
-  /** The two methods of closing do not declare it yet. They stay open. */
-  method<Input, Output>(
-    name: 'order.close' | 'order.clock',
-    handle: (input: Input, from: string) => Output | Promise<Output>,
-  ): MemberMethod<Input, Output>
 }
 
 export interface MemberCallsInit {
@@ -96,20 +91,11 @@ export interface MemberCallsInit {
   readonly log: Log
 }
 
-type Handle<Input, Output> = (input: Input, from: string) => Output | Promise<Output>
-
 export function createMemberCalls(init: MemberCallsInit): MemberCalls {
   return {
     self: init.self,
-    method: <Input, Output>(
-      name: string,
-      second: DuringOutage | Handle<Input, Output>,
-      handle?: Handle<Input, Output>,
-      options: MethodOptions<Input, Output> = {},
-    ) =>
-      typeof second === 'function'
-        ? serveMethod(init, name, 'open-in-outage', second, {})
-        : serveMethod(init, name, second, handle as Handle<Input, Output>, options),
+    method: (name, duringOutage, handle, options = {}) =>
+      serveMethod(init, name, duringOutage, handle, options),
   }
 }
 

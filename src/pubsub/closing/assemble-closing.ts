@@ -52,7 +52,7 @@ export function assembleClosing(init: {
   const ledger = new ProposalLedger(clock, feed.readableThrough)
   const answers = createCloseAnswers({ engine, ledger, stamps, clock })
   const reports = createMemberReports({
-    close: init.members.method('order.close', (request: CloseRequest, from) => {
+    close: init.members.method('order.close', 'open-in-outage', (request: CloseRequest, from) => {
       rounds.proposed(request.proposed)
       return answers.answer(request, from)
     }),
@@ -77,7 +77,9 @@ export function assembleClosing(init: {
   })
 
   // Until the other leaders have followed a jump, their entries would sort before earlier ones of this node.
-  const spread = init.members.method<number, void>('order.clock', reading => stamps.observe(reading))
+  const spread = init.members.method<number, void>('order.clock', 'open-in-outage', reading =>
+    stamps.observe(reading),
+  )
   stamps.observe(store.highestStamp())
   stamps.onJump(
     oncePerTurn(clock, () => {

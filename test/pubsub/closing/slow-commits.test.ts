@@ -31,7 +31,7 @@ async function leftOutWith(commitMs) {
     },
     members: {
       self: 'reader',
-      method: (_, serve) => ({
+      method: (_name, _duringOutage, serve) => ({
         onAll() {},
         tryOn: async (_, request) => ({ failure: null, answer: await serve(request, 'reader') }),
       }),
