@@ -45,7 +45,8 @@ export class MovedRetention {
   }
 
   /** Takes a copied entry with its new position. */
-  take({ record, ...from }: OldEntry, partition: number, index: number): void {
+  take(from: OldEntry, partition: number, index: number): void {
+    const { record } = from
     for (const { key, mayMatch, waiting } of this.#rules.get(record.aggregate.type) ?? []) {
       const { ageMs = 0, rules = {} } = this.#old.partitions[from.partition - 1]?.state.retention ?? {}
       const { through = 0, seen = [] } = rules[key] ?? {}

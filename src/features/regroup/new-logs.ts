@@ -102,10 +102,11 @@ export class NewLogs {
     })
   }
 
-  *flush(): Generator<BackupPart> {
+  flush(): readonly BackupPart[] {
     this.#pendingBytes = 0
-    for (const [at, log] of this.#logs.entries())
-      if (log.pending.length > 0) yield { type: 'entries', partition: at + 1, entries: log.pending.splice(0) }
+    return this.#logs.flatMap(({ pending }, at) =>
+      pending.length === 0 ? [] : { type: 'entries', partition: at + 1, entries: pending.splice(0) },
+    )
   }
 
   #logOf(partition: number): NewLog {

@@ -1,4 +1,5 @@
 // Gives a backup another layout on its way into a new store.
+import { Readable } from 'node:stream'
 import { endsAtStop, type UnfinishedCalls } from '../../aggregates/stop-marker.ts'
 import { invariant } from '../../core/assert.ts'
 import type { Positions } from '../../core/history/position.ts'
@@ -10,6 +11,9 @@ import { type OldHistory, readHistory } from './read-history.ts'
 import { HistoryRewriter } from './rewrite-history.ts'
 import type { Spool } from './spool.ts'
 import { type Expected, verifyStore } from './verify-store.ts'
+
+/** The next transaction is prepared while the store's thread writes the previous one. */
+const batchesAhead = 10
 
 export interface RegroupOptions extends Layout {
   readonly spool: Spool
@@ -56,10 +60,13 @@ export function createRegrouping(options: RegroupOptions): Regrouping {
     const { summary, settings, consumers } = old
     const rewriter = new HistoryRewriter(old, options, options.keys)
     const total = sumOf(parseToken(summary.token))
-    for (const part of rewriter.run()) {
-      yield part
-      await onProgress('regrouping', rewriter.counts.oldEntries, total)
+    async function* batches(): AsyncGenerator<readonly BackupPart[]> {
+      for (const batch of rewriter.run()) {
+        yield batch
+        await onProgress('regrouping', rewriter.counts.oldEntries, total)
+      }
     }
+    for await (const batch of Readable.from(batches(), { highWaterMark: batchesAhead })) yield* batch
     spool.remove()
     const { logs, order, readers, historyEnds } = rewriter
     const heads = logs.heads()

@@ -60,11 +60,11 @@ export class HistoryRewriter {
       this.#placeholders = new Map(this.logs.partitions.map(one => [one, new Set()]))
   }
 
-  /** Yields the entries of the new partitions. Throws INVALID_ARGUMENT for what cannot continue there. */
-  *run(): Generator<BackupPart, void> {
+  /** Yields batches of the entries of the new partitions. Throws INVALID_ARGUMENT for what cannot continue there. */
+  *run(): Generator<readonly BackupPart[], void> {
     for (const command of mergeHistory(this.#old.partitions)) {
       this.#take(command)
-      if (this.logs.isFull) yield* this.logs.flush()
+      if (this.logs.isFull) yield this.logs.flush()
     }
     for (const partition of this.#restores.keys()) this.#writeRestores(partition)
     this.#placeLateOutcomes()
@@ -72,7 +72,7 @@ export class HistoryRewriter {
     const end = (partition: number): number => this.historyEnds.get(partition) ?? 0
     this.#retention.write(end)
     this.readers.write(end)
-    yield* this.logs.flush()
+    yield this.logs.flush()
   }
 
   #take(command: OldCommand): void {
