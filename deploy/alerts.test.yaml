@@ -253,6 +253,22 @@ tests:
       - { eval_time: 20m, alertname: GlynPromiseLost, exp_alerts: [] }
       - { eval_time: 75m, alertname: GlynArchiveBehind, exp_alerts: [] }
 
+  - name: writes are stopped for half an hour
+    interval: 1m
+    input_series:
+      - { series: 'glyn_promise_lost{instance="a",promise="writes",severity="warning"}', values: 1x30 0x10 }
+    alert_rule_test:
+      - { eval_time: 4m, alertname: GlynWritesStopped, exp_alerts: [] }
+      - eval_time: 10m
+        alertname: GlynWritesStopped
+        exp_alerts:
+          - exp_labels: { severity: warning }
+            exp_annotations:
+              summary: "An operator has stopped the writes of the cluster"
+              description: "Run `glyn-node resume-writes`, unless a regrouped cluster has replaced this one. In that case, stop these nodes. See docs/operate/health-checks.md"
+      - { eval_time: 10m, alertname: GlynPromiseLost, exp_alerts: [] }
+      - { eval_time: 35m, alertname: GlynWritesStopped, exp_alerts: [] }
+
   - name: the backup job has stopped, and one node does not know of the last backup yet
     interval: 1m
     input_series:

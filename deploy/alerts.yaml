@@ -200,6 +200,13 @@ groups:
         annotations:
           summary: "The archive or its key copy lacks the newest data"
           description: "`glyn-node status` shows the lag and its cause. The missing data stays on the nodes, and is copied once the cause is fixed. See docs/runbooks/archive-faults.md"
+      - alert: GlynWritesStopped
+        expr: max(glyn_promise_lost{promise="writes"}) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "An operator has stopped the writes of the cluster"
+          description: "Run `glyn-node resume-writes`, unless a regrouped cluster has replaced this one. In that case, stop these nodes. See docs/operate/health-checks.md"
       - alert: GlynAggregatesQuarantined
         expr: glyn_aggregates_quarantined > 0
         for: 1m
@@ -220,7 +227,7 @@ groups:
       - alert: GlynPromiseLost
         expr: |
           max by (promise, severity) (
-            glyn_promise_lost{promise!~"commands|database|members|clocks|disk-space|aggregates|process-commands|queries|questions|reactions|backups|archive"}
+            glyn_promise_lost{promise!~"commands|database|members|clocks|disk-space|aggregates|process-commands|queries|questions|reactions|backups|archive|writes"}
           ) > 0
         for: 3m
         annotations:

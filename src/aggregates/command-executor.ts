@@ -47,6 +47,7 @@ import {
   withCarryRemoval,
 } from './system-decisions.ts'
 import { countTraffic, type TrafficCounts } from './traffic-counts.ts'
+import type { CheckWrite } from './write-gate.ts'
 
 /** One attempt at a command, with its aggregate in memory. */
 interface Attempt {
@@ -67,6 +68,7 @@ const noTypes: readonly string[] = []
 interface CommandExecutorInit extends CommandAnswersInit, ClaimDecisionsInit, OtherMembersInit {
   readonly log: Log
   readonly refusals: Refusals
+  readonly checkWrite: CheckWrite
   readonly timings: Timings
   readonly traffic: TrafficCounts
   /** Returns the types that are recorded in a named group. */
@@ -179,6 +181,9 @@ export function createCommandExecutor(init: CommandExecutorInit): CommandExecuto
     if (first.length > 0) return replayed(leadership, first, envelope)
     const kept = leadership.journal.keptOutcomeOf(actor, envelope)
     if (kept.length > 0) return replayed(leadership, kept, envelope)
+
+    // A stopped cluster gives no rejection either, because its successor may decide otherwise.
+    init.checkWrite(leadership, actor.key.type, envelope.command.type)
 
     // 3. Decide. Every wait ends here, because the decision and its proposal are synchronous.
     if (envelope.permittedUntilMs !== undefined && clock.now() > envelope.permittedUntilMs) throw handedBack()

@@ -24,6 +24,8 @@ export interface Leadership {
   closed: { readonly opened: Promise<void>; readonly open: () => void } | undefined
   /** Set while an ordered batch waits for its stamps, and resolves after that. See `PreparedAppends`. */
   held?: Promise<void> | undefined
+  /** The last stop of writes, or undefined until the log was searched for one. See `write-gate.ts`. */
+  stop: { readonly epoch: number; readonly stage: 'closed' | 'sealed' } | undefined
 }
 
 /** An actor that is loading, and the number of callers that wait for it. */
@@ -65,6 +67,7 @@ export function createLeaderships(init: {
       pendingProposals: new Map(),
       calls: 0,
       closed: undefined,
+      stop: undefined,
     }
     current.set(partition, leadership)
     return leadership

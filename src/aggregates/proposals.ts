@@ -17,6 +17,7 @@ import type { TakeSnapshot } from './aggregate-snapshot.ts'
 import { TryAgain } from './journal.ts'
 import type { Leadership, Leaderships } from './leaderships.ts'
 import { keptOutcomeKey, retriesKey } from './outcomes.ts'
+import type { CheckWrite } from './write-gate.ts'
 
 /** The decision to propose for one aggregate. */
 export type Decision = Pick<CommandRecord, 'commandId' | 'timeMs' | 'stamp' | 'metadata' | 'events'> &
@@ -33,7 +34,7 @@ export interface OtherEvents extends Pick<Decision, 'events' | 'stateAfter'> {
 export interface Proposals {
   /**
    * Proposes synchronously, so the next decision sees the result. `others` commit atomically with it. Nothing is
-   * proposed if it throws: NOT_LEADER, {@link TryAgain} while the partition is closed or held, or an error of
+   * proposed if it throws: NOT_LEADER, UNAVAILABLE while writes are stopped, {@link TryAgain} while the partition is closed or held, or an error of
    * {@link PartitionJournal.append}.
    */
   propose(
@@ -57,6 +58,7 @@ export function createProposals(init: {
   readonly leaderships: Pick<Leaderships, 'isCurrent' | 'notLeader'>
   readonly actors: Pick<AggregateActors, 'release'>
   readonly takeSnapshot: TakeSnapshot
+  readonly checkWrite: CheckWrite
 }): Proposals {
   const { leaderships, actors, takeSnapshot } = init
 
@@ -115,6 +117,7 @@ export function createProposals(init: {
       const { partition, journal } = leadership
       // The leadership may have ended while the caller was waiting.
       if (!leaderships.isCurrent(leadership)) throw leaderships.notLeader(partition)
+      init.checkWrite(leadership, actor.key.type, decision.title)
       const { closed, held } = leadership
       if (held !== undefined) throw new TryAgain(`partition ${partition} is held for an import`, () => held)
       if (closed !== undefined && isSentByNodes(decision.commandId))

@@ -8,6 +8,8 @@ import { cutsAggregate } from '../core/history/event-order.ts'
 
 export const stopType = `${systemPrefix}stop`
 
+export const unfinishedEventsMax = 10
+
 /** The calls or leases of one reader that had no recorded result when writes stopped. They may be repeated. */
 export interface UnfinishedCalls {
   /** An activity counts as a handler. */

@@ -20,6 +20,7 @@ import type { TokensApi } from './access/tokens-api.ts'
 import type { ArchiveApi } from './history/archive-api.ts'
 import type { Deletion } from './history/deletion.ts'
 import type { ForgetOptions, FoundSubject, LostKeys, SubjectReport } from './history/erasure-reports.ts'
+import type { ResumedWrites, StoppedWrites, StopWritesOptions } from './history/write-stop.ts'
 import type { ConsumeOptions, ConsumersApi } from './readers/consumers-api.ts'
 import type { FailuresApi } from './readers/failures-api.ts'
 import type { HandlersApi } from './readers/handlers-api.ts'
@@ -405,6 +406,14 @@ export interface NodeApi extends InspectionApi, MemberApi, WatchApi, WatchJsonAp
    * INVALID_ARGUMENT on a local store, or UNAVAILABLE.
    */
   resumeReactions(): Promise<void>
+  /**
+   * Stops all commands, reactions and timers of the cluster until `resumeWrites`, also across restarts. Reads continue.
+   * Afterwards a backup or the archive has every acknowledged command and the exact progress of every reader. Throws
+   * INVALID_ARGUMENT on a shared store, and UNAVAILABLE if the stop is incomplete, in which case it can be repeated.
+   */
+  stopWrites(options?: StopWritesOptions): Promise<StoppedWrites>
+  /** Ends a complete or incomplete stop. Throws like `stopWrites`. */
+  resumeWrites(options?: ReadOptions): Promise<ResumedWrites>
   /**
    * Confirms that this cluster was started beside an older one on purpose, so that it accepts commands again. It also ends
    * this node's note about earlier clusters in its archive. Throws INVALID_ARGUMENT if there is nothing to confirm.

@@ -4,7 +4,14 @@
 import { type AccessToken, isExpired } from '../core/access/rights.ts'
 import type { Grouping } from '../core/aggregate/grouping.ts'
 import { GlynError } from '../core/errors.ts'
-import { firstLevel, levelForNamedGroups, levelForRing, levelForStamps, levelOf } from '../core/level.ts'
+import {
+  firstLevel,
+  levelForNamedGroups,
+  levelForRing,
+  levelForStamps,
+  levelForWriteStop,
+  levelOf,
+} from '../core/level.ts'
 import { partitionOfGroup } from '../core/partitions/partition-of.ts'
 import type { Placement, PlacementStrategy } from '../core/partitions/placement.ts'
 import type { ReplicaId } from '../core/partitions/replica-id.ts'
@@ -202,6 +209,14 @@ export type ControllerCommand =
   | { readonly type: 'activate-process'; readonly process: string; readonly version: number }
   /** Replaces the placement of a query, by its original name. Without one, the query runs on every node that has it. */
   | { readonly type: 'place-query'; readonly query: string; readonly placement: QueryPlacement | null }
+  /** This command and the next have no effect in another epoch, so a delayed one cannot undo a later one. */
+  | {
+      readonly type: 'stop-writes'
+      readonly epoch: number
+      readonly since: string
+      readonly isComplete: boolean
+    }
+  | { readonly type: 'resume-writes'; readonly epoch: number }
   /**
    * Allows the features of this level to be written. It has no effect while any member understands only a lower level.
    */
@@ -243,6 +258,8 @@ export const commandLevels: Readonly<Record<ControllerCommand['type'], number>> 
   'activate-process': levelForProcessVersions,
   'place-query': levelForPlacedQueries,
   'choose-placement': levelForRing,
+  'stop-writes': levelForWriteStop,
+  'resume-writes': levelForWriteStop,
   'regroup-type': levelForNamedGroups,
 }
 
@@ -291,6 +308,13 @@ const backupsMax = 2
 /** The number of removed nodes to remember if a database commits the log. */
 const removedNodesMax = 16
 
+export interface WritesState {
+  /** Counts the calls of `resume-writes`. */
+  readonly epoch: number
+  /** `since` is in ISO 8601. The stop is complete once every partition has its marker. */
+  readonly stop: { readonly since: string; readonly isComplete: boolean } | null
+}
+
 export interface ClusterState {
   readonly settings: ClusterSettings | undefined
   /** The nodes by peer id. With Raft, removed nodes stay in the map, so that they are refused permanently. */
@@ -310,6 +334,8 @@ export interface ClusterState {
   readonly processVersions: ReadonlyMap<string, number>
   /** The placements of queries, by their original names. */
   readonly queryPlacements: ReadonlyMap<string, QueryPlacement>
+  /** It is not part of `settings`, so a restored cluster is never stopped. */
+  readonly writes: WritesState
   /** The feature level that every member understands, and that may therefore be written. It never decreases. */
   readonly level: number
   /** The wall time at which the cluster reached `levelForStamps`. */
@@ -329,6 +355,7 @@ export const emptyClusterState: ClusterState = {
   pendingErasures: null,
   processVersions: new Map(),
   queryPlacements: new Map(),
+  writes: { epoch: 0, stop: null },
   level: firstLevel,
 }
 
@@ -459,6 +486,15 @@ export function applyControllerCommand(state: ClusterState, command: ControllerC
       else queryPlacements.set(command.query, command.placement)
       return { ...state, queryPlacements }
     }
+    case 'stop-writes': {
+      const { epoch, stop } = state.writes
+      if (command.epoch !== epoch || stop?.isComplete === true) return state
+      const since = stop?.since ?? command.since
+      return { ...state, writes: { epoch, stop: { since, isComplete: command.isComplete } } }
+    }
+    case 'resume-writes':
+      if (command.epoch !== state.writes.epoch) return state
+      return { ...state, writes: { epoch: command.epoch + 1, stop: null } }
     case 'raise-level': {
       const isUnderstood = members(state).every(node => levelOf(node) >= command.level)
       if (!isUnderstood || command.level <= state.level) return state

@@ -122,6 +122,16 @@ export const mayHaveArrived = (error: unknown): boolean =>
 export const isEarlyRefusal = (error: unknown): boolean =>
   hasCode(error, 'OVERLOADED') && 'queueWaitMs' in Object(error.details)
 
+export const writesStopped = (): GlynError =>
+  new GlynError(
+    'UNAVAILABLE',
+    'an operator has stopped the writes of this cluster with stop-writes. Retry after glyn-node resume-writes, or on the cluster that replaces this one',
+    { details: { isWriteStop: true } },
+  )
+
+export const isWriteStop = (error: unknown): boolean =>
+  hasCode(error, 'UNAVAILABLE') && 'isWriteStop' in Object(error.details)
+
 /** Returns true if an attempt of a write that failed with this error has left its outcome open. */
 export const leavesOutcomeOpen = (error: unknown): boolean =>
   mayHaveArrived(error) && !hasCode(error, 'OVERLOADED', 'QUERY_LAGGING')

@@ -66,6 +66,9 @@ export const levelForMarks = 12
 /** From this level on, a cluster with one partition accepts any change of `grouped`. Earlier releases would refuse the type's commands. */
 export const levelForRegrouping = 12
 
+/** Earlier releases would ignore `stop-writes`. */
+export const levelForWriteStop = 12
+
 /** Returns the error for a member whose release is too old for the cluster's data. */
 export function releaseTooOld(
   who: string,

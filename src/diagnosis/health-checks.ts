@@ -22,6 +22,7 @@ import { endsAllowedCheck, endsCheck } from '../features/retention/index.ts'
 import { routesCheck } from '../features/routes/index.ts'
 import { sharedStoreCheck } from '../features/shared-store/index.ts'
 import { identityProviderCheck, userRulesCheck } from '../features/users/index.ts'
+import { writesCheck } from '../features/write-stop/index.ts'
 import { aggregatesCheck, filesCheck, filtersCheck, historyCheck } from './health/application-code.ts'
 import { sameCodeCheck } from './health/code-versions.ts'
 import { databaseCheck, databaseSnapshotsCheck } from './health/database.ts'
@@ -54,6 +55,7 @@ export const healthChecks: readonly HealthCheck<StatusSources>[] = [
   sharedStoreCheck,
   databaseCheck,
   databaseSnapshotsCheck,
+  writesCheck,
   commandsCheck,
   membersCheck,
   addressesCheck,

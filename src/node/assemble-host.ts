@@ -10,6 +10,7 @@ import type { GroupedTypes } from '../aggregates/grouped-types.ts'
 import type { Quarantine } from '../aggregates/quarantine.ts'
 import { createRaftJournal } from '../aggregates/raft-journal.ts'
 import { createSharedJournal } from '../aggregates/shared-journal.ts'
+import { stopAggregate } from '../aggregates/stop-marker.ts'
 import { findNearest } from '../api/input/suggest.ts'
 import {
   type ClusterState,
@@ -29,8 +30,11 @@ import { retentionAggregate } from '../features/retention/index.ts'
 import { tracedCommand } from '../platform/tracing.ts'
 import type { NodePubsub } from '../pubsub/assemble-pubsub.ts'
 import { activityAggregate, activityOf } from '../readers/activity/activity-steps.ts'
+import { parkedType } from '../readers/dead-letters/parked-events.ts'
 import { applyStep } from '../readers/process/process-aggregate.ts'
 import type { Reactions } from '../readers/reaction-host/reactions.ts'
+import { doneType } from '../readers/reactions/backlogs/done-records.ts'
+import { checkpointType } from '../readers/reactions/checkpoint-aggregate.ts'
 import type { PartitionEngine } from '../replication/partition-engine.ts'
 import type { SharedStore } from '../store/shared-store.ts'
 import type { LocalStore } from '../store/store.ts'
@@ -42,7 +46,10 @@ const ownCode = 'glyn:1'
 /** The snapshots of process instances up to release 0.7.0 lack the due times of timers. */
 const instanceCode = 'glyn:2'
 const ownAggregates = new Map(
-  [claimAggregate, secretAggregate, cutsAggregate, retentionAggregate].map(one => [one.type, one]),
+  [claimAggregate, secretAggregate, cutsAggregate, retentionAggregate, stopAggregate].map(one => [
+    one.type,
+    one,
+  ]),
 )
 
 /** Wraps a host so that it rejects commands and appends whenever `refusal` returns an error, and commands whenever `refusalFor` does. */
@@ -86,6 +93,7 @@ export function assembleHost(init: {
   /** See `AggregateHostInit`. */
   readonly groupedTypes: GroupedTypes
   readonly self: string
+  readonly clusterId: () => string
   readonly state: () => ClusterState
   /** The cluster's feature level. */
   readonly level: () => number
@@ -146,6 +154,12 @@ export function assembleHost(init: {
         stamper: pubsub.closing.stamper,
       }),
       claims: init.claims,
+      writes: {
+        state: () => init.state().writes,
+        clusterId: init.clusterId,
+        logOf: partition => store.log(partition),
+        progressTypes: new Set([checkpointType, doneType, parkedType]),
+      },
       // A libp2p client sends its commands directly to the leader.
       whenAllReached: positions =>
         init.order()?.whenAllReached(checkPartitions(positions, init.dataPartitions().length)),

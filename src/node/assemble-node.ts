@@ -52,9 +52,12 @@ export function assembleNode(init: NodePartsInit): NodeParts {
   const { closing } = events.pubsub
   controller.onChange(() => closing.stateChanged({ leadsController: controller.isLeader() }))
   let activeVersions = controller.state().processVersions
+  let { writes } = controller.state()
   controller.onChange(() => {
     if (controller.state().processVersions !== activeVersions) reactions.activeVersionsChanged()
     activeVersions = controller.state().processVersions
+    if (controller.state().writes !== writes) reactions.reviewPauses()
+    writes = controller.state().writes
   })
   const headOf: LogCopy['head'] = (partition, signal) => logCopy.head(partition, signal)
   const order =

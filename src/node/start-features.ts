@@ -40,6 +40,7 @@ import type { RunningRoutes } from '../features/routes/index.ts'
 import { createResumeReactions, type StoreGate } from '../features/shared-store/index.ts'
 import { createSubscriptionsApi } from '../features/subscriptions/index.ts'
 import { createTenantSource, startUsers } from '../features/users/index.ts'
+import { startWriteStop } from '../features/write-stop/index.ts'
 import type { Shortage } from '../machine/watch-machine.ts'
 import type { Mesh } from '../mesh/mesh.ts'
 import type { CompleteNodeOptions } from '../options/node-defaults.ts'
@@ -115,6 +116,7 @@ export function startFeatures(node: BaseContext, inputs: FeatureInputs): Running
   const { store, partitions } = node
   const counts = createCallCounts()
   const followed = new Set<SubscriptionFilter>()
+  const withoutHistory = new Set<SubscriptionFilter>()
 
   const history = (): string | undefined => identifyHistory(node.state().settings ?? node.settings)
 
@@ -122,7 +124,7 @@ export function startFeatures(node: BaseContext, inputs: FeatureInputs): Running
   const copies = createRunningCopies(node)
   const feed = { ...node.feed, read: guardRead(node.feed.read, node.logEngine) }
   const watched = { ...node.queries.host, askJson: guardRead(node.queries.host.askJson, node.logEngine) }
-  const subscriptions = createSubscriptionsApi({ ...node, feed, followed, copies, history })
+  const subscriptions = createSubscriptionsApi({ ...node, feed, followed, withoutHistory, copies, history })
   const backup = createBackupApi({ ...node, copies })
   const consumers = startConsumers({ ...node, commands, heads: backup.heads })
   // The view covers consumers, so it exists only for the features that start after them.
@@ -238,6 +240,7 @@ export function startFeatures(node: BaseContext, inputs: FeatureInputs): Running
       ...(users && { [usersField]: users.api }),
       ...startMessages(context),
       ...startAdministration(context),
+      ...startWriteStop({ ...context, archive, listConsumers, withoutHistory }),
       ...(node.logEngine && { changeSettings: refuseSettings }),
       noteBackup: createNoteBackup(context),
       resumeReactions: createResumeReactions(context),

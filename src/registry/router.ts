@@ -9,6 +9,7 @@ import {
   hasCode,
   isEarlyRefusal,
   isGlynError,
+  isWriteStop,
   leavesOutcomeOpen,
   mayHaveArrived,
 } from '../core/errors.ts'
@@ -67,7 +68,7 @@ export interface Route<T> {
 export interface Router {
   /**
    * Throws UNAVAILABLE with the last reason after the deadline, and OVERLOADED immediately if too many requests are
-   * pending. Rethrows any error that is not retryable, an early refusal, and the report that application code was stopped.
+   * pending. Rethrows any error that is not retryable, an early refusal, a stop of writes, and the report that application code was stopped.
    */
   route<T>(route: Route<T>): Promise<T>
   /** The number of pending requests, local or remote. A graceful stop waits for zero. */
@@ -289,7 +290,13 @@ class Request<T> implements Waiting {
 
   #failed(error: unknown): void {
     this.#step = 'between'
-    if (!isGlynError(error) || !error.retryable || wasStopped(error) || isEarlyRefusal(error)) {
+    if (
+      !isGlynError(error) ||
+      !error.retryable ||
+      wasStopped(error) ||
+      isEarlyRefusal(error) ||
+      isWriteStop(error)
+    ) {
       this.#reject(error)
       return
     }

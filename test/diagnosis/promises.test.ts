@@ -94,6 +94,12 @@ const losses: Readonly<Record<string, Parameters<typeof sources>[0]>> = {
   },
   'process-commands': { reactions: [reaction({ kind: 'process', refused: 1 })] },
   consumers: { consumers: [consumer({ lag: 1, silentSeconds: 301 })] },
+  writes: {
+    state: {
+      ...stateOf([node('a')], []),
+      writes: { epoch: 0, stop: { since: '2026-01-29T04:00:00Z', isComplete: true } },
+    },
+  },
   backups: {
     state: {
       ...stateOf([node('a'), node('b')], []),

@@ -36,6 +36,7 @@ const testOfFeature = {
   'shared-store': 'features/shared-store/shared-cluster',
   subscriptions: 'features/subscriptions/history-forks',
   users: 'features/users/commands',
+  'write-stop': 'features/write-stop/commands',
 }
 
 const quickFiles = findTestFiles('.test.ts')

@@ -145,6 +145,8 @@ const callFields: Table<Omit<NodeApi, 'executeNext'>> = {
   lostKeys: [read],
   forgetLostKeys: [read],
   learnAccessTokens: [read],
+  stopWrites: [{ waitMs: true, ...read }],
+  resumeWrites: [read],
   changeSettings: ['refused'],
   leave: [{ onProgress: true, signal: true }],
 

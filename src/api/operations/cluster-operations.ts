@@ -1,7 +1,9 @@
 // The HTTP routes that report on the cluster and administer it.
+
 import { z } from 'zod'
+import { stopRestMs, stopWaitMsDefault } from '../history/write-stop.ts'
 import { everydayCalls } from './everyday-calls.ts'
-import type { Operation } from './operation.ts'
+import { type Operation, timeoutMs } from './operation.ts'
 import { count, named } from './request-schemas.ts'
 
 const sharedSettings = z.object({
@@ -97,6 +99,34 @@ export const clusterOperations = {
     summary: 'Resumes handlers and processes that stopped because the shared store lost events',
     answers: { 200: { json: 'Resumed' } },
     call: { method: 'resumeReactions', toBody: () => ({ resumed: true }), fromBody: () => undefined },
+  },
+  'POST /v1/writes/stop': {
+    id: 'stopWrites',
+    group: 'cluster',
+    right: 'operate',
+    audited: [],
+    summary: 'Stops all commands, reactions and timers, and logs the progress of every reader',
+    description: 'Reads continue. The stop survives restarts. If the request fails, repeat it.',
+    parameters: [
+      {
+        name: 'waitMs',
+        description: 'How long running calls and leases may take. It must be below `timeoutMs`.',
+        schema: { type: 'integer', minimum: 0, default: stopWaitMsDefault },
+      },
+      timeoutMs,
+    ],
+    answers: { 200: { json: 'StoppedWrites' } },
+    call: { method: 'stopWrites', timeoutMs: stopWaitMsDefault + stopRestMs },
+  },
+  'POST /v1/writes/resume': {
+    id: 'resumeWrites',
+    group: 'cluster',
+    right: 'operate',
+    audited: [],
+    summary: 'Lets commands, reactions and timers continue after a stop',
+    parameters: [timeoutMs],
+    answers: { 200: { json: 'ResumedWrites' } },
+    call: { method: 'resumeWrites' },
   },
   'POST /v1/cluster/keep': {
     id: 'keepCluster',

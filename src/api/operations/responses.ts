@@ -12,6 +12,7 @@ import type { SignedJwt } from '../access/users-api.ts'
 import type { ArchiveRepair, ArchiveSync, ConfirmedOff, SkippedErasures } from '../history/archive-api.ts'
 import type { Deletion } from '../history/deletion.ts'
 import type { FoundSubject, LostKeys, SubjectReport } from '../history/erasure-reports.ts'
+import type { ResumedWrites, StoppedWrites } from '../history/write-stop.ts'
 import type { LeaveProgress, LoadedAggregate, NodeSubscribers, PublishedMessage } from '../node-api.ts'
 import type {
   ConsumerStatus,
@@ -65,6 +66,8 @@ export interface Responses {
   readonly AllLeftBehind: readonly LeftBehind[]
   readonly ArchiveRepair: ArchiveRepair
   readonly ArchiveSync: ArchiveSync
+  readonly StoppedWrites: StoppedWrites
+  readonly ResumedWrites: ResumedWrites
   readonly ClusterActivity: ClusterActivity
   readonly ConfirmedOff: ConfirmedOff
   readonly ConsumerStatus: ConsumerStatus

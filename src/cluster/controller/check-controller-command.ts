@@ -83,6 +83,8 @@ const schemas: Readonly<Record<ControllerCommand['type'], z.ZodType>> = {
   }),
   'await-erasures': z.looseObject({ recovery: name, isCopyExpected: z.boolean() }),
   'settle-erasures': z.looseObject({ recovery: name, outcome: name }),
+  'stop-writes': z.looseObject({ epoch: z.int().min(0), since: z.iso.datetime(), isComplete: z.boolean() }),
+  'resume-writes': z.looseObject({ epoch: z.int().min(0) }),
   'revoke-token': z.looseObject({ name }),
   place: z.looseObject({
     wanted: z.record(z.string().regex(/^\d+$/), z.looseObject({ voters: peers, learners: peers })),

@@ -9,7 +9,7 @@ import type { GivenAppend, GivenAppendResult } from '../../api/node-api.ts'
 import type { AggregateKey } from '../../core/aggregate/command.ts'
 import { invariant } from '../../core/assert.ts'
 import type { Clock } from '../../core/clock.ts'
-import { GlynError, isGlynError } from '../../core/errors.ts'
+import { GlynError, isGlynError, isWriteStop } from '../../core/errors.ts'
 import { limits } from '../../core/limits.ts'
 import type { Router } from '../../registry/router.ts'
 import type { Append } from '../../store/shared-store.ts'
@@ -256,6 +256,6 @@ export function prepareAppend(
 }
 
 const isFinal = (error: unknown): boolean =>
-  !isGlynError(error) || !error.retryable || error.code === 'SHUTTING_DOWN'
+  !isGlynError(error) || !error.retryable || error.code === 'SHUTTING_DOWN' || isWriteStop(error)
 
 const isOpen = ({ isSettled }: PendingAppend): boolean => !isSettled

@@ -14,7 +14,7 @@ import type { MemberCalls } from '../../cluster/member-calls.ts'
 import type { AggregateKey } from '../../core/aggregate/command.ts'
 import { checkName } from '../../core/aggregate/names.ts'
 import type { Clock } from '../../core/clock.ts'
-import { GlynError } from '../../core/errors.ts'
+import { GlynError, writesStopped } from '../../core/errors.ts'
 import type { ReaderView } from '../../readers/reader-view.ts'
 import type { PartitionEngine } from '../../replication/partition-engine.ts'
 import type { LocalStore } from '../../store/store.ts'
@@ -75,6 +75,11 @@ export function createErasureApi(
       )
   }
 
+  /** A key is destroyed before its notices are written, so their refusal would come too late. */
+  function refuseIfStopped(): void {
+    if (needs.state().writes.stop?.isComplete === true) throw writesStopped()
+  }
+
   /** Adds the key copy and the remaining copies of the data to the members' report on a subject. */
   async function reportOn(
     asked: Promise<KeysReport>,
@@ -91,6 +96,7 @@ export function createErasureApi(
     signal,
     forget,
   }: ReadOptions & { readonly forget: boolean }): Promise<LostKeys> {
+    if (forget) refuseIfStopped()
     const find = (ending: AbortSignal): Promise<LostKeys> => erasure.lostKeys.find({ forget, signal: ending })
     return await withLinkedSignal([needs.closed, signal], outer =>
       withHardDeadline(clock, checkPositive('timeoutMs', timeoutMs), find, {
@@ -104,6 +110,7 @@ export function createErasureApi(
   return {
     async forget(subject, { timeoutMs = forgetTimeoutMs, ...options } = {}) {
       refuseReserved(subject)
+      refuseIfStopped()
       const bounded = { ...options, timeoutMs: checkPositive('timeoutMs', timeoutMs) }
       return await reportOn(erasure.forget(subject, bounded), bounded)
     },

@@ -16,7 +16,7 @@ import {
   removeIdPrefix,
 } from '../../core/aggregate/system-types.ts'
 import type { Clock } from '../../core/clock.ts'
-import { GlynError, hasCode } from '../../core/errors.ts'
+import { GlynError, hasCode, writesStopped } from '../../core/errors.ts'
 import type { LogEngine } from '../../log-engine/log-engine.ts'
 import type { Router } from '../../registry/router.ts'
 import { pause, within } from '../../time/waiting.ts'
@@ -149,6 +149,8 @@ export function createDeleteAggregate(needs: DeletionNeeds): DeleteAggregate {
         'INVALID_ARGUMENT',
         `type is ${aggregate.type}, which is internal to glyn-node; allowed: an aggregate type of your application`,
       )
+    // Otherwise the caller would wait for readers that the stop holds.
+    if (needs.state().writes.stop?.isComplete === true) throw writesStopped()
     await needs.controller.requireLevel(levelForRemovals, 'delete', 'UNAVAILABLE')
     const partition = partitionOf(aggregate)
     const untilMs = clock.now() + timeoutMs

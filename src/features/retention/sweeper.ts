@@ -105,9 +105,10 @@ class Sweeper {
   }
 
   async #sweepAll(rules: readonly RetentionRule[]): Promise<void> {
-    const { clock, log, closed, dataPartitions } = this.#needs
+    const { clock, log, closed, dataPartitions, state } = this.#needs
     for (const partition of dataPartitions()) {
-      const term = rules.length === 0 || closed.aborted ? undefined : this.#termOf(partition)
+      const isOff = rules.length === 0 || closed.aborted || state().writes.stop !== null
+      const term = isOff ? undefined : this.#termOf(partition)
       try {
         if (term === undefined) this.#leaderships.delete(partition)
         else await this.#sweepPartition(partition, term, rules)

@@ -39,6 +39,8 @@ export interface FollowInit extends RangeRequest {
   readonly renamed?: RenamedTypes
   /** Holds the filter of each active reader. */
   readonly followed?: Set<SubscriptionFilter> | undefined
+  /** Holds it too if the reader has no end and sent no `history`. */
+  readonly withoutHistory?: Set<SubscriptionFilter> | undefined
   /** Called for a bounded reader of more than one aggregate. */
   readonly guardExport?: ((range: ExportRange) => ExportGuard) | undefined
   readonly signal?: AbortSignal | undefined
@@ -166,6 +168,7 @@ async function* iterate(
   /** A copy, so that subscriptions with the same filter are counted separately. */
   const activeFilter = { ...filter }
   init.followed?.add(activeFilter)
+  if (init.history === undefined && ends === null) init.withoutHistory?.add(activeFilter)
   const isExport = ends !== null && followed === undefined
   const guard = isExport ? init.guardExport?.({ filter: activeFilter, ends, heads }) : undefined
 
@@ -212,6 +215,7 @@ async function* iterate(
     }
   } finally {
     init.followed?.delete(activeFilter)
+    init.withoutHistory?.delete(activeFilter)
     guard?.close()
     connection.close()
     stopWatching?.()

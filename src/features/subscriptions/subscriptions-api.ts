@@ -45,6 +45,8 @@ export interface SubscriptionsNeeds extends ExportGuardNeeds {
   readonly partitionOf: (aggregate: AggregateKey) => number
   /** Receives the filters of the active subscriptions. */
   readonly followed: Set<SubscriptionFilter>
+  /** Receives those of the endless ones that sent no `history`. */
+  readonly withoutHistory: Set<SubscriptionFilter>
   /** Aborted when the node closes, which ends all subscriptions. */
   readonly closed: AbortSignal
 }
@@ -121,6 +123,7 @@ export function createSubscriptionsApi(needs: SubscriptionsNeeds): Subscriptions
         inOrder: orderFor(order, ordered),
         closed: ended,
         followed: needs.followed,
+        withoutHistory: paging === undefined ? needs.withoutHistory : undefined,
         guardExport: range => guardExport(needs, range),
         partitions: needs.dataPartitions(),
         partitionOf: needs.partitionOf,

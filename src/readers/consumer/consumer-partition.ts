@@ -29,6 +29,7 @@ import type { CheckpointPositions } from '../reactions/checkpoint-keys.ts'
 import type { Checkpointer } from '../reactions/checkpointer.ts'
 import { type ReactionEnvironment, retryDelayMs } from '../reactions/reaction.ts'
 import { type Restores, withRestore } from '../reactions/restores.ts'
+import { isHalted, isSealed, stopPollMs } from '../reactions/write-stop.ts'
 import { consumerKey, type StoredConsumer } from './consumer.ts'
 import { type ConsumerBatch, createConsumerReader } from './consumer-reader.ts'
 import type { ConsumerRoute } from './consumer-route.ts'
@@ -105,6 +106,9 @@ export interface ConsumerPartition extends ParkedOwner {
    */
   recordProgress(index: number, error: string | undefined): Promise<void>
   status(): Promise<ConsumerPartitionStatus>
+  isLeased(): boolean
+  /** Ends the lease for a stop of writes, without counting an attempt. Returns the events that may be repeated. */
+  interrupt(): Promise<readonly string[]>
 }
 
 export function createConsumerPartition(init: {
@@ -150,6 +154,8 @@ export function createConsumerPartition(init: {
   let isOpen = false
   let isProjectionFailing = false
   let isPollDeferred = false
+  /** The finished events of an entry whose other events are not. The position cannot pass them. */
+  let doneInEntry: readonly StoredEvent[] = []
 
   async function open(): Promise<void> {
     if (isOpen) return
@@ -159,13 +165,13 @@ export function createConsumerPartition(init: {
   }
 
   async function take({ max, leaseMs }: PullOptions): Promise<Pulled | undefined> {
-    if (retries.isWaiting) return undefined
+    if (retries.isWaiting || isHalted(init)) return undefined
     await open()
     await endLease()
     if (leases.current !== undefined || retries.isWaiting) return undefined
     const found = await reader.find(max)
     const first = found?.rows[0]
-    if (found === undefined || first === undefined || signal.aborted) return undefined
+    if (found === undefined || first === undefined || signal.aborted || isHalted(init)) return undefined
     const { name } = leases.grant(found, leaseMs)
     return {
       lease: name,
@@ -210,6 +216,7 @@ export function createConsumerPartition(init: {
     { released }: Pick<ConsumerBatch, 'released'>,
     message: string,
   ): Promise<void> {
+    if (isHalted(init)) return
     const event = eventIdOf(row)
     const before = retries.attemptsAt(row, { released })
     const policy = { onError: 'park', attemptsMax: consumer.maxAttempts, attempts: before } as const
@@ -238,6 +245,9 @@ export function createConsumerPartition(init: {
   /** Marks everything up to the last of these events as done, and resolves when that is durable. */
   async function finish(rows: readonly StoredEvent[], next: StoredEvent | undefined): Promise<void> {
     reader.done(rows, next)
+    doneInEntry = [...doneInEntry, ...rows].filter(
+      row => row.index === next?.index && row.partition === next.partition,
+    )
     retries.done(rows)
     await persistPosition(rows.length)
   }
@@ -320,6 +330,7 @@ export function createConsumerPartition(init: {
   return {
     consumer,
     async poll() {
+      if (isHalted(init)) return clock.now() + stopPollMs
       if (ordered === undefined) init.route.watch()
       if (turns.isBusy) {
         if (ordered === undefined) pollAgainWhenIdle()
@@ -359,7 +370,18 @@ export function createConsumerPartition(init: {
         if (error !== undefined) lastError.remember({ message: error, stack: null })
         await open()
         // Storing a position can append an entry, which the projection skips and reports. That must not cause another one.
-        if (await partitionReader.skipThrough(Math.min(index, init.commitIndex()))) await persistPosition(1)
+        if (!(await partitionReader.skipThrough(Math.min(index, init.commitIndex())))) return
+        // A projection still catches up while writes are stopped. Its position may have to wait for their resumption.
+        if (isSealed(init)) void reader.keep(1)
+        else await persistPosition(1)
+      }),
+    isLeased: () => leases.isActive,
+    interrupt: () =>
+      turns.run(async () => {
+        const rows = [...doneInEntry, ...(leases.current?.rows ?? [])]
+        leases.release()
+        if (isOpen && ordered === undefined) partitionReader.skipUnwanted()
+        return rows.map(eventIdOf)
       }),
     async status() {
       if (!turns.isBusy && !retries.isWaiting) await tryExclusively(hasNext)
@@ -432,6 +454,8 @@ export const emptyConsumerPartition = (consumer: StoredConsumer): ConsumerPartit
     throw leaseEnded(lease)
   },
   recordProgress: async () => {},
+  isLeased: () => false,
+  interrupt: async () => [],
   status: async () => ({
     lag: 0,
     places: new Map(),

@@ -160,6 +160,7 @@ export function assembleReactions(init: {
       renamed: upcaster.renamed,
       upcastRevisionOf: upcaster.revisionOf,
       ...(logEngine && { isServerUnconfirmed: logEngine.isServerUnconfirmed }),
+      ...(!shared && { writeStageOf: (partition: number) => host().writes.stageOf(partition) }),
       definitionOf: type => init.aggregates.get(type)?.definition,
       whyUnread: type =>
         type !== undefined && init.aggregates.has(type) ? undefined : init.aggregateProblems?.()[0],

@@ -1,5 +1,6 @@
 // Runs the reactions of one partition while this node leads it, starting from the previous leader's checkpoint.
 
+import { type UnfinishedCalls, unfinishedEventsMax } from '../../aggregates/stop-marker.ts'
 import { cutsPartition } from '../../core/history/event-order.ts'
 import type { Truncation } from '../../store/shared-log.ts'
 import { throttledLog } from '../../time/throttled-log.ts'
@@ -15,7 +16,7 @@ import { type ConsumerRoute, createConsumerRoute } from '../consumer/consumer-ro
 import type { TimerBarrier } from '../process/timer-barrier.ts'
 import { createTimers, type StuckTimers, type Timers } from '../process/timers.ts'
 import type { Checkpoint, Loss } from '../reactions/checkpoint-aggregate.ts'
-import type { CheckpointPositions } from '../reactions/checkpoint-keys.ts'
+import { type CheckpointPositions, readerOfKey } from '../reactions/checkpoint-keys.ts'
 import { type Checkpointer, createCheckpointer } from '../reactions/checkpointer.ts'
 import type { Cursor } from '../reactions/cursor.ts'
 import type { LocalRows } from '../reactions/lane-order.ts'
@@ -33,6 +34,7 @@ import { type Reaction, type ReactionEnvironment, retryDelayMs } from '../reacti
 import type { OwnerPositions } from '../reactions/read-window.ts'
 import type { Restores } from '../reactions/restores.ts'
 import { sharePages } from '../reactions/share-pages.ts'
+import { isHalted, isSealed, refuseIfHalted } from '../reactions/write-stop.ts'
 import type { LeftBehindInit } from './left-behind.ts'
 
 /** After a loss of events, this is how often the partition checks whether an operator has resumed the reactions. */
@@ -109,6 +111,10 @@ export interface PartitionReactions {
   stuckTimers(): readonly StuckTimers[]
   /** Resolves when all progress so far is in the log, or the leadership has ended. */
   logPositions(): Promise<void>
+  /** Whether a call or a lease is running. */
+  isWorking(): boolean
+  /** Writes the exact progress of every reader, and ends all leases. Returns undefined if the leadership is ending. */
+  logAllProgress(): Promise<readonly UnfinishedCalls[] | undefined>
   /** Returns false unless the change is durable. */
   setPaused(change: PauseChange): Promise<boolean>
   /** Starts no new work, waits up to the timeout for current work and writes a checkpoint. Never rejects. */
@@ -168,7 +174,9 @@ class LedPartition implements PartitionReactions {
       ...this.#scope(),
       isKnown: init.isKnownProcess,
       isPaused: process =>
-        this.#running?.cursors.isProcessPaused(process) ?? isProcessPausedIn(this.#loadedPositions, process),
+        isHalted(init) ||
+        (this.#running?.cursors.isProcessPaused(process) ??
+          isProcessPausedIn(this.#loadedPositions, process)),
       meterOf: init.meterOfProcess,
       barrierOf: init.barrierOf,
     })
@@ -290,11 +298,45 @@ class LedPartition implements PartitionReactions {
 
   async logPositions(): Promise<void> {
     await this.#loaded.promise
+    if (isSealed(this.#init)) return
     this.#running?.cursors.recordSkipped()
     await Promise.all([this.#running?.cursors.mark(), this.#running?.checkpointer.log()])
   }
 
+  isWorking(): boolean {
+    const isLeased = this.#consumers.values().some(({ state }) => state.isLeased())
+    return isLeased || this.#running?.cursors.isWorking() === true
+  }
+
+  async logAllProgress(): Promise<readonly UnfinishedCalls[] | undefined> {
+    await this.#loaded.promise
+    if (this.#active === undefined) return undefined
+    const { cursors, checkpointer } = this.#active
+    const listed = (
+      kind: UnfinishedCalls['kind'],
+      name: string,
+      events: readonly string[],
+    ): UnfinishedCalls => ({
+      kind,
+      name,
+      count: events.length,
+      events: events.slice(0, unfinishedEventsMax),
+    })
+    const leases = await Promise.all(
+      [...this.#consumers].map(async ([name, { state }]) =>
+        listed('consumer', name, await state.interrupt()),
+      ),
+    )
+    cursors.recordSkipped()
+    const calls = (await cursors.logAll()).map(([key, events]) =>
+      listed('handler', readerOfKey(key).name, events),
+    )
+    await checkpointer.flush()
+    return this.#isEnding ? undefined : [...calls, ...leases].filter(({ count }) => count > 0)
+  }
+
   async setPaused(change: PauseChange): Promise<boolean> {
+    refuseIfHalted(this.#init)
     if (this.#active === undefined) return false
     const { cursors, checkpointer } = this.#active
     cursors.setPaused(change)
@@ -305,6 +347,7 @@ class LedPartition implements PartitionReactions {
   async drain({ timeoutMs }: { readonly timeoutMs: number }): Promise<void> {
     this.#isDraining = true
     this.#timers.stop()
+    if (isSealed(this.#init)) return
     await within(this.#environment.clock, timeoutMs, this.#running?.cursors.drain() ?? Promise.resolve())
     await this.#running?.checkpointer.flush()
   }

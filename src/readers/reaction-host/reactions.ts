@@ -1,5 +1,6 @@
 // The node's view of its handlers and process managers. It joins their definitions with the partitions that it leads.
 
+import type { UnfinishedCalls } from '../../aggregates/stop-marker.ts'
 import { GlynError } from '../../core/errors.ts'
 import type { AggregateFile } from '../../plugin/aggregate-files.ts'
 import type { LastError } from '../../plugin/error-text.ts'
@@ -22,6 +23,7 @@ import type { LocalRows } from '../reactions/lane-order.ts'
 import { processKeys, withLeftBehind } from '../reactions/names.ts'
 import type { PauseChange } from '../reactions/pauses.ts'
 import type { ReactionEnvironment } from '../reactions/reaction.ts'
+import { refuseIfHalted } from '../reactions/write-stop.ts'
 import type { LastEvent } from '../reader.ts'
 import {
   createHostedReactions,
@@ -89,6 +91,10 @@ export interface Reactions
   aggregatesChanged(): void
   /** Resolves when all progress so far is in the log. */
   logPositions(partition: number): Promise<void>
+  /** Whether a call or a lease is running in this partition, or on this node. */
+  isWorking(partition?: number): boolean
+  /** See {@link PartitionReactions}. Throws UNAVAILABLE unless the reactions of the partition run on this node. */
+  logAllProgress(partition: number): Promise<readonly UnfinishedCalls[]>
   readonly progress: LocalProgress
   /** Returns the unfinished events of a process, by its original name, in each partition that this node leads. */
   localRowsOf(process: string): ReadonlyMap<number, LocalRows>
@@ -145,7 +151,7 @@ export interface Reactions
   setUnloadedProcesses(files: readonly string[]): void
   /** Holds or resumes the processes whose active version has changed. */
   activeVersionsChanged(): void
-  /** Call this when the environment's `isServerUnconfirmed` has changed. */
+  /** Call this when the environment's `isServerUnconfirmed` or `writeStageOf` has changed. */
   reviewPauses(): void
   /** Serves the clients that consume events from outside the cluster. */
   readonly consumers: ConsumerHost
@@ -337,6 +343,16 @@ export function createReactions(init: ReactionsInit): Reactions {
     committed: leaderships.committed,
     hold: leaderships.hold,
     logPositions: async partition => await led.get(partition)?.logPositions(),
+    isWorking: partition =>
+      partition === undefined
+        ? calls.size > 0 || led.values().some(one => one.isWorking())
+        : led.get(partition)?.isWorking() === true,
+    async logAllProgress(partition) {
+      need()
+      const unfinished = await led.get(partition)?.logAllProgress()
+      if (unfinished !== undefined) return unfinished
+      throw new GlynError('UNAVAILABLE', `the reactions of partition ${partition} do not run on this node`)
+    },
     progress: createLocalProgress(led, hosted, clock),
     localRowsOf(process) {
       const key = processKeys(process).in
@@ -359,6 +375,8 @@ export function createReactions(init: ReactionsInit): Reactions {
     },
     async leftBehind(order) {
       need()
+      if (order.action !== 'list')
+        for (const partition of led.keys()) refuseIfHalted({ environment, partition })
       const [unknown] = hosted.unloadedFiles()
       if (unknown !== undefined)
         throw new GlynError(

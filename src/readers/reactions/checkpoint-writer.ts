@@ -1,4 +1,5 @@
 import { ownIdPrefix } from '../../core/aggregate/system-types.ts'
+import { isWriteStop } from '../../core/errors.ts'
 import { throttledLog } from '../../time/throttled-log.ts'
 import { pause } from '../../time/waiting.ts'
 import {
@@ -10,6 +11,7 @@ import {
   checkpointPartKey,
 } from './checkpoint-aggregate.ts'
 import { type ReactionEnvironment, retryDelayMs } from './reaction.ts'
+import { stopPollMs } from './write-stop.ts'
 
 /** The number of timer changes that fit into one event. A single step may cancel more timers than that. */
 export const timerChangesMax = 400
@@ -59,10 +61,11 @@ export async function retryCheckpoint<Result>(
       return await step()
     } catch (error) {
       if (signal.aborted) break
+      if (isWriteStop(error)) attempt = 0
       const text = `reactions: a checkpoint of partition ${partition} was not ${verb}: ${String(error)}`
       if (attempt > 3)
         throttledLog(log, clock, `checkpoint: ${String(error)}`).warn({ partition, attempt }, text)
-      await pause(clock, retryDelayMs(attempt), signal)
+      await pause(clock, attempt === 0 ? stopPollMs : retryDelayMs(attempt), signal)
     }
   }
   return undefined

@@ -206,6 +206,17 @@ export function createConcurrentCursor(init: ConcurrentCursorInit): Cursor {
     waitingSinceMs: () => window.waitingSinceMs,
     isPaused: () => state.isPaused,
     mark: progress.mark,
+    isWorking: () => runner.runs.size > 0,
+    async logAll() {
+      const calling = lanes.all.filter(({ phase, rows }) => phase === 'running' && rows.length > 0)
+      const events = calling.flatMap(({ firstEvent }) => firstEvent ?? [])
+      // A deferred lane advances in memory, and only its entry on the list can point into a log entry.
+      for (const lane of lanes.all) if (lane.entry !== undefined || lane.isInEntry) lanes.store(lane)
+      await lanes.whenStored(lanes.all)
+      const unlisted = lanes.inWindow.filter(lane => lane.isInEntry && !calling.includes(lane))
+      await progress.markAll()
+      return [...events, ...unlisted.flatMap(({ firstEvent }) => firstEvent ?? [])]
+    },
     awaitedThrough: index => reader.awaitedThrough(index),
     pauseChanged() {
       if (state.isPaused) halt.abort()

@@ -1,6 +1,8 @@
 // The states of the concurrent cursor, and their transitions. Those of its lanes are in `lane-state.ts`.
+
 import { invariant } from '../../core/assert.ts'
 import type { CursorInit } from './cursor.ts'
+import { isHalted } from './write-stop.ts'
 
 /** `stopped` follows `onError: 'stop'`. Running calls finish in any phase, so they may also stop a draining cursor. */
 type Phase =
@@ -53,7 +55,7 @@ export class ConcurrentState {
   }
 
   get isPaused(): boolean {
-    return this.#init.pausedBy?.() !== undefined
+    return this.#init.pausedBy?.() !== undefined || isHalted(this.#init)
   }
 
   get hasLevel(): boolean {

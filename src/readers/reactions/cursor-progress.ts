@@ -23,6 +23,8 @@ export interface CursorProgress {
   report(force?: boolean): void
   /** Resolves when the finished work beyond the position is marked, or the leadership has ended. */
   mark(): Promise<void>
+  /** Like `mark`, but also for work that is harmless to repeat, and for rows without an owner. */
+  markAll(): Promise<void>
   /** Called when the cursor starts no further work. */
   end(): void
 }
@@ -49,6 +51,7 @@ export function createCursorProgress(init: CursorProgressInit): CursorProgress {
       writer?.review()
     },
     mark: async () => await writer?.flush(),
+    markAll: async () => await writer?.flushAll(),
     end() {
       shares?.release()
       writer?.stop()

@@ -2,7 +2,7 @@
 // tracks how far everything is done. A failed event blocks only its own lane. Other lanes and reading continue, within
 // limits.
 
-import type { StoredEvent } from '../../core/events/record.ts'
+import { eventIdOf, type StoredEvent } from '../../core/events/record.ts'
 import type { LastError } from '../../plugin/error-text.ts'
 import { Alarm } from '../../time/alarm.ts'
 import { skippingClock } from '../../time/skipping-clock.ts'
@@ -31,6 +31,7 @@ import { type OwnerPositions, pageRows } from './read-window.ts'
 import type { Restores } from './restores.ts'
 import { createRowPerformer, type RowResult } from './row-performer.ts'
 import { sumWaits } from './waits.ts'
+import { isHalted, refuseIfHalted } from './write-stop.ts'
 
 /** The delay before a failed read is retried, and between checks of the node's space for tails. */
 const readRetryMs = 1000
@@ -78,6 +79,10 @@ export interface Cursor extends ParkedOwner {
   instancePositions?(): OwnerPositions | undefined
   /** Resolves when the finished work beyond the position is marked, or the leadership has ended. */
   mark(): Promise<void>
+  /** Whether a stop of writes should wait for this cursor. */
+  isWorking(): boolean
+  /** Stores what a position cannot express, for a stop of writes. Returns the events whose calls may be repeated. */
+  logAll(): Promise<readonly string[]>
   /** Lets the cursor go before other readers that catch up, until its position has reached the index. */
   awaitedThrough(index: number): void
   /** Called when `pausedBy`, or `isHeld` of the reaction, may have changed. Running calls finish. */
@@ -145,7 +150,22 @@ export function createCursor(init: CursorInit): Cursor {
   const isOver = (): boolean => signal.aborted || isStopped || isDraining
   /** A held cursor does not even read, because the code that selects its events may still be rolled back. */
   const isHeld = (): boolean => reaction.isHeld?.() === true
-  const mayPerform = (): boolean => !isOver() && init.pausedBy?.() === undefined && !isHeld()
+  const isActive = (): boolean => !isOver() && init.pausedBy?.() === undefined && !isHeld()
+  /** A stop of writes holds the reactions that an operator could pause. The others write nothing. */
+  const isWaitingForWrites = (): boolean => init.pausedBy !== undefined && isHalted(init)
+  const isHandler = reaction.isRepeatable !== true
+  /** The lanes whose call has failed during the current stop of writes. */
+  const failedInStop = new Set<OrderedLane>()
+  /** During a stop, a handler finishes the entry that it has begun, or its first events would be repeated. */
+  const endsEntry = (lane: OrderedLane): boolean =>
+    isHandler &&
+    lane.isInEntry &&
+    lane.released === undefined &&
+    lane.attempts.count === 0 &&
+    !failedInStop.has(lane) &&
+    environment.writeStageOf?.(init.partition) === 'halted'
+  const mayPerform = (lane?: OrderedLane): boolean =>
+    isActive() && (!isWaitingForWrites() || (lane !== undefined && endsEntry(lane)))
   const canRead = (): boolean => window.readIndex < init.commitIndex() && window.hasRoom && !isHeld()
   const isFull = (): boolean => window.readIndex < init.commitIndex() && !window.hasRoom
   const canRefill = (): boolean => window.canRefill && !isHeld()
@@ -257,8 +277,8 @@ export function createCursor(init: CursorInit): Cursor {
   }
 
   function startLanes(): void {
-    while (mayPerform()) {
-      const lane = lanes.start(ordered && awaitTurn)
+    while (isActive()) {
+      const lane = isWaitingForWrites() ? lanes.startChosen(endsEntry) : lanes.start(ordered && awaitTurn)
       if (lane === undefined) return
       void run(lane)
     }
@@ -275,15 +295,17 @@ export function createCursor(init: CursorInit): Cursor {
   }
 
   async function run(lane: OrderedLane): Promise<void> {
-    for (let row = lane.rows[0]; row !== undefined && mayPerform(); row = lane.rows[0]) {
+    for (let row = lane.rows[0]; row !== undefined && mayPerform(lane); row = lane.rows[0]) {
       lane.begin(row)
       const reached = mayReactTo(row) ? environment.whenReached(row, signal) : undefined
       if (reached !== undefined) await lane.waitFor('global-order', reached)
-      const allowed = mayPerform() ? reaction.whenAllowed?.(halt.signal, lane.attempts.count > 0) : undefined
+      const allowed = mayPerform(lane)
+        ? reaction.whenAllowed?.(halt.signal, lane.attempts.count > 0)
+        : undefined
       if (allowed !== undefined) await lane.waitFor('limit', allowed)
       const admitted = reader.admit(row)
       const leave = admitted && (await admitted)
-      if (!mayPerform()) {
+      if (!mayPerform(lane)) {
         leave?.()
         break
       }
@@ -311,6 +333,7 @@ export function createCursor(init: CursorInit): Cursor {
 
   function interrupt(lane: OrderedLane, result: RowResult): void {
     if (result.type === 'stop') isStopped = true
+    if (isWaitingForWrites()) failedInStop.add(lane)
     if (result.type !== 'retry' || isOver()) return
     lane.backOff(backoffClock, result.delayMs, () => {
       lanes.requeue(lane)
@@ -324,6 +347,10 @@ export function createCursor(init: CursorInit): Cursor {
     progress.end()
     for (const lane of lanes.all) lane.cancelTimer()
   }
+
+  const isPaused = (): boolean => init.pausedBy?.() !== undefined || isWaitingForWrites()
+  const isCalling = ({ state: { phase } }: OrderedLane): boolean =>
+    phase.type === 'running' && phase.step === 'call'
 
   const backlogs = (): CursorStatus['backlogs'] =>
     listBacklogs({
@@ -339,13 +366,22 @@ export function createCursor(init: CursorInit): Cursor {
     receive,
     position: () => window.position,
     waitingSinceMs: () => window.waitingSinceMs,
-    isPaused: () => init.pausedBy?.() !== undefined,
+    isPaused,
     localRows: () => ({ rows: ordered?.rows, readIndex: window.readIndex }),
     instancePositions: () => (mayPerform() && window.hasRoom ? window.ownerPositions() : undefined),
     mark: progress.mark,
+    isWorking: () => lanes.all.some(lane => isCalling(lane) || (isActive() && endsEntry(lane))),
+    async logAll() {
+      const repeated = lanes.all.filter(lane => isCalling(lane) || (lane.isInEntry && !lane.released))
+      const events = isHandler ? repeated.flatMap(({ rows }) => rows.slice(0, 1).map(eventIdOf)) : []
+      await progress.markAll()
+      return events
+    },
     awaitedThrough: index => reader.awaitedThrough(index),
     pauseChanged() {
-      if (!mayPerform()) halt.abort()
+      if (!isWaitingForWrites()) failedInStop.clear()
+      // The rest of a handler's entry must still keep to the rate limit.
+      if (!(isHandler ? isActive() : mayPerform())) halt.abort()
       else if (halt.signal.aborted) halt = new AbortController()
       startLanes()
     },
@@ -357,7 +393,7 @@ export function createCursor(init: CursorInit): Cursor {
       lastError: policy.lastError(),
       pausedBy: init.pausedBy?.(),
       waits: sumWaits([
-        countWaits(lanes.all, reaction, isHeld() ? 'version' : init.pausedBy?.() && 'paused'),
+        countWaits(lanes.all, reaction, isHeld() ? 'version' : isPaused() ? 'paused' : undefined),
         mayPerform() ? ordered?.waits : undefined,
       ]),
       failedAttempts: mostFailures(lanes.all),
@@ -378,6 +414,7 @@ export function createCursor(init: CursorInit): Cursor {
     },
     failing: () => lanes.failing(),
     async urge(action, isChosen) {
+      refuseIfHalted(init)
       const count = lanes.urge(action, isChosen)
       startLanes()
       return count

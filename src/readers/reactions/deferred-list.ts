@@ -1,8 +1,10 @@
 // Stores the events that the concurrent cursor has moved out of its read window. They share the list of parked events,
 // so retention, operators and earlier releases see them as unhandled. Changes are batched, and written in order.
+
 import { aggregateName } from '../../core/aggregate/aggregate-name.ts'
 import type { AggregateKey } from '../../core/aggregate/command.ts'
 import { ownIdPrefix } from '../../core/aggregate/system-types.ts'
+import { isWriteStop } from '../../core/errors.ts'
 import { pause } from '../../time/waiting.ts'
 import {
   type ParkedChange,
@@ -11,6 +13,7 @@ import {
   type StoredParkedEvent,
 } from '../dead-letters/parked-events.ts'
 import { type ReactionEnvironment, retryDelayMs } from './reaction.ts'
+import { stopPollMs } from './write-stop.ts'
 
 /** The maximum number of entries that one log entry changes. */
 const changesMax = 100
@@ -71,8 +74,9 @@ export function createDeferredList(init: {
         await environment.execute(partition, envelope)
         return
       } catch (error) {
+        if (isWriteStop(error)) attempt = 0
         if (attempt > 3 && !signal.aborted) init.onError(error)
-        await pause(clock, retryDelayMs(attempt), signal)
+        await pause(clock, attempt === 0 ? stopPollMs : retryDelayMs(attempt), signal)
       }
     }
   }

@@ -1,4 +1,5 @@
 // Answers an operator's requests to list, retry, park or drop the events of the concurrent cursor.
+
 import { GlynError } from '../../core/errors.ts'
 import { parseEventId } from '../../core/events/record.ts'
 import { pause } from '../../time/waiting.ts'
@@ -6,6 +7,7 @@ import type { FailingEvent, ParkedEvent, ParkedOwner } from '../dead-letters/par
 import type { AggregateLane } from './aggregate-lane.ts'
 import type { CursorInit } from './cursor.ts'
 import type { LaneRunner, RunnerParts } from './lane-runner.ts'
+import { refuseIfHalted } from './write-stop.ts'
 
 /** How long a request waits for a dropped event to finish if the drop cannot be stored, and how often it checks. */
 const unstoredDrop = { timeoutMs: 2000, pollMs: 250 } as const
@@ -60,6 +62,7 @@ export function laneRequests(init: CursorInit, { state, lanes, runner, load }: R
     },
     async handleParked(action, isChosen, named) {
       await load()
+      refuseIfHalted(init)
       const isNamedDrop = action === 'drop' && named !== undefined
       // An event that has not failed is listed only because it is slow. An operator must name it to stop its fan-out.
       const mayHandle = (lane: AggregateLane): boolean =>
@@ -82,6 +85,7 @@ export function laneRequests(init: CursorInit, { state, lanes, runner, load }: R
     },
     failing: () => lanes.inWindow.flatMap(failingOf),
     async urge(action, isChosen) {
+      refuseIfHalted(init)
       // `handleParked` retries the deferred lanes, so only a request to park applies to them here.
       const eligible = action === 'retry' ? lanes.inWindow : lanes.all.filter(one => one.phase !== 'parked')
       const chosen = eligible.filter(lane => failingOf(lane).some(isChosen))

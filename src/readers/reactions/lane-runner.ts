@@ -1,4 +1,5 @@
 // Runs the lanes of the concurrent cursor: it makes their attempts, and acts on each outcome.
+
 import { InvariantError } from '../../core/assert.ts'
 import type { StoredEvent } from '../../core/events/record.ts'
 import { skippingClock } from '../../time/skipping-clock.ts'
@@ -11,6 +12,7 @@ import type { LaneTable } from './lane-table.ts'
 import { createLaneTurn, Halted } from './lane-turn.ts'
 import type { ReadWindow } from './read-window.ts'
 import { refillLane } from './refill-lane.ts'
+import { isHalted } from './write-stop.ts'
 
 /** The delay before a deferred lane retries a failed read. */
 const refillRetryMs = 1000
@@ -45,7 +47,8 @@ export function createLaneRunner(init: CursorInit, parts: RunnerParts): LaneRunn
 
   /** A pause holds back only calls. A lane may still give up a dropped event, and then look for its next one. */
   function mayRun(lane: AggregateLane): boolean {
-    const makesNoCall = lane.isDropped || (lane.entry !== undefined && lane.firstEvent === undefined)
+    const makesNoCall =
+      (lane.isDropped && !isHalted(init)) || (lane.entry !== undefined && lane.firstEvent === undefined)
     return !state.isOver && state.hasLevel && (!state.isPaused || makesNoCall)
   }
 
@@ -97,6 +100,7 @@ export function createLaneRunner(init: CursorInit, parts: RunnerParts): LaneRunn
     if (lane.storage.type === 'deferring') await lane.storage.written
     if (failed?.error instanceof Halted || signal.aborted) return true
     if (failed === undefined) return await finish(lane, row)
+    if (isHalted(init)) return true
     const { action, delayMs, isChosenDelay, report } = policy.judge(lane, row, failed)
     // If the drop arrived during this attempt, the next attempt gives up at once.
     if (!wasDropped && lane.isDropped) return true

@@ -9,6 +9,7 @@ export class Lane {
   /** The unfinished rows, in log order. */
   rows: StoredEvent[] = []
   #state: LaneState
+  #finishedIndex = 0
   #cancelBackoff: Cancel | undefined
   /** Set during a wait that a drop should end. */
   #onDrop: (() => void) | undefined
@@ -34,7 +35,13 @@ export class Lane {
     return this.attempts.request === 'drop'
   }
 
+  /** Whether the lane has finished only some events of an entry. No position or mark can express that. */
+  get isInEntry(): boolean {
+    return this.rows[0]?.index === this.#finishedIndex
+  }
+
   send(input: LaneInput): void {
+    if (input.type === 'finish') this.#finishedIndex = this.#state.index
     this.#state = nextLaneState(this.#state, input)
     if (this.phase !== 'backing-off') this.cancelTimer()
     if (input.type === 'request' && input.action === 'drop') this.#onDrop?.()

@@ -71,10 +71,13 @@ export class Lanes {
   start(takeOut?: (lane: OrderedLane) => boolean): OrderedLane | undefined {
     let lane = this.#running < this.#runningMax ? this.#takeReady() : undefined
     while (lane !== undefined && takeOut?.(lane) === true) lane = this.#takeReady()
-    if (lane === undefined) return undefined
-    this.#running += 1
-    lane.send({ type: 'start' })
-    return lane
+    return this.#run(lane)
+  }
+
+  /** Like `start`, but it takes only a lane that `isChosen` accepts, and leaves the others in the queue. */
+  startChosen(isChosen: (lane: OrderedLane) => boolean): OrderedLane | undefined {
+    const at = this.#running < this.#runningMax ? this.#ready.findIndex(isChosen) : -1
+    return this.#run(at === -1 ? undefined : this.#ready.splice(at, 1)[0])
   }
 
   /** Frees the lane's slot. A lane that backs off stays out of the queue until it is passed to `requeue`. */
@@ -112,6 +115,13 @@ export class Lanes {
       if (lane.wake()) this.requeue(lane)
     }
     return chosen.length
+  }
+
+  #run(lane: OrderedLane | undefined): OrderedLane | undefined {
+    if (lane === undefined) return undefined
+    this.#running += 1
+    lane.send({ type: 'start' })
+    return lane
   }
 
   #create(lane: OrderedLane): void {

@@ -81,6 +81,9 @@ export interface PartitionCursors {
   recordSkipped(): void
   /** Marks the work that the reactions have finished beyond their positions. */
   mark(): Promise<unknown>
+  /** See {@link Cursor}. `logAll` returns the events by the key of their reaction. */
+  isWorking(): boolean
+  logAll(): Promise<readonly (readonly [key: string, events: readonly string[]])[]>
   drain(): Promise<unknown>
 }
 
@@ -277,6 +280,9 @@ export function createPartitionCursors(init: PartitionCursorsInit): PartitionCur
     },
     recordSkipped,
     mark: () => Promise.all([...cursors.values()].map(({ cursor }) => cursor.mark())),
+    isWorking: () => cursors.values().some(({ cursor }) => cursor.isWorking()),
+    logAll: () =>
+      Promise.all([...cursors].map(async ([key, { cursor }]) => [key, await cursor.logAll()] as const)),
     drain: () => Promise.all([...cursors.values()].map(routed => routed.drain())),
   }
 }

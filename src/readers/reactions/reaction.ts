@@ -1,6 +1,7 @@
 // The interface of reactions, which process the events of the partitions that this node leads, and what they need from
 // the node.
 
+import type { WriteStage } from '../../aggregates/write-gate.ts'
 import type { AnyAggregate } from '../../core/aggregate/aggregate.ts'
 import type { AggregateKey, CommandEnvelope } from '../../core/aggregate/command.ts'
 import type { Outcome } from '../../core/aggregate/outcome.ts'
@@ -210,6 +211,8 @@ export interface ReactionEnvironment {
   readonly upcastRevisionOf: (aggregateTypes: readonly string[] | undefined) => number
   /** Set if the log is in a database. While that may have been restored, all handlers and activities are paused. */
   readonly isServerUnconfirmed?: () => boolean
+  /** Omitted on a shared store. Read it through `write-stop.ts`. */
+  readonly writeStageOf?: (partition: number) => WriteStage
   readonly definitionOf: (aggregateType: string) => AnyAggregate | undefined
   /** Returns why the current names of this aggregate type's events are unknown. Without a type, it asks about any. */
   readonly whyUnread: (aggregateType?: string) => string | undefined

@@ -1,4 +1,5 @@
 // Makes the attempts of the ordered cursor, and moves an event that the failure policy parks to the list of parked events.
+
 import { eventIdOf, type StoredEvent } from '../../core/events/record.ts'
 import { type ParkedEvents, parkedMax } from '../dead-letters/parked-events.ts'
 import type { FailurePolicy } from './failure-policy.ts'
@@ -7,6 +8,7 @@ import { Halted } from './lane-turn.ts'
 import type { OrderedLane } from './lanes.ts'
 import { canPark, type Reaction, type ReactionEnvironment } from './reaction.ts'
 import type { Restores } from './restores.ts'
+import { isHalted } from './write-stop.ts'
 
 /** `done` also covers a row that was skipped or parked. A `halted` row was not attempted to its end, and stays in its lane. */
 export type RowResult =
@@ -70,7 +72,8 @@ export function createRowPerformer(init: RowPerformerInit): RowPerformer {
       }
       return { type: signal.aborted ? 'halted' : 'done' }
     } catch (error) {
-      return signal.aborted || error instanceof Halted ? { type: 'halted' } : await fail(lane, row, error)
+      const isExcused = signal.aborted || error instanceof Halted || isHalted(init)
+      return isExcused ? { type: 'halted' } : await fail(lane, row, error)
     } finally {
       inFlight -= 1
       if (inFlight === 0) for (const notifyDrained of drained.splice(0)) notifyDrained()

@@ -19,7 +19,7 @@ function sweep(t: Test, partition: { broken?: string; commitIndex: number; event
     clock,
     log: silentLog,
     closed: closing.signal,
-    state: () => ({ level: levelForRemovals }),
+    state: () => ({ level: levelForRemovals, writes: { stop: null } }),
     dataPartitions: () => [7],
     engine: { status: () => ({ role: 'leader', canServe: true, term: 1, commitIndex, durableIndex: 5 }) },
     host: {

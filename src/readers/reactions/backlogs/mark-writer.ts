@@ -98,15 +98,22 @@ export class MarkWriter {
     await this.#writing
   }
 
+  /** Marks every finished entry beyond the position. Never rejects. */
+  async flushAll(): Promise<void> {
+    while (this.#writing !== undefined) await this.#writing
+    this.#write({ isAll: true })
+    await this.#writing
+  }
+
   stop(): void {
     this.#isStopped = true
     this.#alarm.cancel()
   }
 
-  #write(): void {
+  #write({ isAll = false } = {}): void {
     const isSummary = this.#isSummaryDue()
-    if (isSummary) this.#markedIndex = 0
-    const runs = this.#init.isCurrent() && !this.#init.signal.aborted ? this.#takeRuns() : []
+    if (isSummary || isAll) this.#markedIndex = 0
+    const runs = this.#init.isCurrent() && !this.#init.signal.aborted ? this.#takeRuns(isAll) : []
     this.#alarm.cancel()
     this.#alarmIndex = undefined
     if (runs.length === 0) return
@@ -123,11 +130,11 @@ export class MarkWriter {
     return isMany && records.every(({ through }) => through <= this.#window.readIndex)
   }
 
-  #takeRuns(): readonly Run[] {
+  #takeRuns(isAll: boolean): readonly Run[] {
     const { position, readIndex } = this.#window
     const candidates = this.#finished.splice(0).filter(index => index > position)
     const finished = this.#window.withoutUnfinished(candidates)
-    if (finished.length === 0) return []
+    if (finished.length === 0 && !isAll) return []
     // The stored position may be lower. An aggregate's earlier call would then be repeated without its later one.
     const runs: Run[] = [[0, position], ...finished.map((index): Run => [index, index])]
     let after = Math.max(position, this.#markedIndex)
@@ -136,7 +143,7 @@ export class MarkWriter {
       after = index
     }
     this.#markedIndex = readIndex
-    return new IndexRuns(runs).all
+    return runs.length > 1 ? new IndexRuns(runs).all : []
   }
 
   async #append(runs: readonly Run[], isSummary: boolean): Promise<void> {
