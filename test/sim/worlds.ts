@@ -30,6 +30,7 @@ import { ownerWorld } from './owner-world.ts'
 import { placingWorld } from './placing-world.ts'
 import { backlogWorld, reactionWorld } from './reaction-world.ts'
 import { routingWorld } from './routing-world.ts'
+import { stopWorld } from './stop-world.ts'
 import { timerWorld } from './timer-world.ts'
 import { workflowWorld } from './workflow-world.ts'
 import './port-rules.ts'
@@ -47,6 +48,7 @@ export const worlds = {
   reactions: reactionWorld,
   backlogs: backlogWorld,
   owners: ownerWorld,
+  stops: (seed: number): SimulateOptions => stopWorld(seed),
   migrations: migrationWorld,
   timers: timerWorld,
   workflows: workflowWorld,

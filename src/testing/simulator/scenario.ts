@@ -12,6 +12,8 @@ export interface Scenario {
   begin(...parts: readonly object[]): void
   /** Called with the rows of each committed command. */
   committed(rows: readonly StoredEvent[]): void
+  /** Called when the faults begin. */
+  duringFaults?(): void
   /** Runs when the faults have ended, before the cluster must converge. */
   afterFaults(): Promise<void>
 }

@@ -224,6 +224,7 @@ async function injectFaults(
       isOver: () => stage.isEnding,
     })
   nemesis.start()
+  init.scenario?.duringFaults?.()
   checks.database?.start()
   rollouts.start(plan.faultsMs)
   checks.claimReleases.start()

@@ -2,6 +2,7 @@
 
 import { claimAggregate } from '../../../aggregates/claims.ts'
 import { keptOutcomeAggregate } from '../../../aggregates/outcomes.ts'
+import { stopAggregate } from '../../../aggregates/stop-marker.ts'
 import type { AnyAggregate } from '../../../core/aggregate/aggregate.ts'
 import { cutsAggregate } from '../../../core/history/event-order.ts'
 import { secretAggregate } from '../../../features/claims/index.ts'
@@ -312,6 +313,7 @@ const ownAggregates = ({ processes, activities }: SimulationInit): readonly AnyA
   claimAggregate,
   secretAggregate,
   restoredAggregate,
+  stopAggregate,
   cutsAggregate,
   retentionAggregate,
   ...processes.map(process => processAggregate(process)),
