@@ -205,6 +205,16 @@ export const commandGroups: Readonly<Record<string, readonly CommandEntry[]>> = 
       load: async context => (await import('./commands/archive.ts')).createArchiveCommand(context),
     },
     {
+      name: 'stop-writes',
+      summary: 'stop all writes, as before a regrouping',
+      load: async context => (await import('./commands/stop-writes.ts')).createStopWritesCommand(context),
+    },
+    {
+      name: 'resume-writes',
+      summary: 'let writes continue after stop-writes',
+      load: async context => (await import('./commands/stop-writes.ts')).createResumeWritesCommand(context),
+    },
+    {
       name: 'restore',
       summary: 'create a data directory from a backup or an archive',
       load: async context => (await import('./commands/restore.ts')).createRestoreCommand(context),
