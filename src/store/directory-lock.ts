@@ -10,6 +10,7 @@ import { GlynError } from '../core/errors.ts'
 import { readDependencyText } from '../core/foreign-texts/dependencies.ts'
 import { withDiagnosis } from '../machine/diagnose-file.ts'
 import { makeDirectory } from './make-directory.ts'
+import { openDatabase } from './open-database.ts'
 
 export interface DirectoryLock {
   readonly directory: string
@@ -51,7 +52,7 @@ export function lockDirectory(directory: string): DirectoryLock {
   let asTaken: string
   makeDirectory(directory, { what: 'the data directory', mode: 0o700 })
   try {
-    database = new Database(path, { timeout: 0 })
+    database = openDatabase(path, { timeout: 0 })
     asTaken = hold(database)
   } catch (error) {
     if (database?.inTransaction === true) database.exec('rollback')
@@ -81,7 +82,7 @@ export function lockDirectory(directory: string): DirectoryLock {
 export function refuseLockedDirectory(directory: string): void {
   const path = join(directory, 'lock')
   if (!existsSync(path)) return
-  const database = new Database(path, { timeout: 0 })
+  const database = openDatabase(path, { timeout: 0 })
   try {
     database.exec('begin immediate; rollback')
   } catch (error) {

@@ -124,6 +124,25 @@ t.test('only machine/remove-file.ts deletes files', async t => {
   )
 })
 
+t.test('only store/open-database.ts opens a database file for writing', async t => {
+  const writable = ['new Sqlite(path)', 'new Database(path, { timeout: 0 })']
+  const harmless = [
+    "new Sqlite('')",
+    "new Sqlite(':memory:')",
+    'new Database(path, { readonly: true, timeout: 0 })',
+  ]
+  const files = [...writable, ...harmless].map((code, at) => [
+    `src/node/${at}.ts`,
+    `export const open = () => ${code}`,
+  ])
+  const folder = plant(t.testdir(), Object.fromEntries(files))
+  const { diagnostics } = tool(folder, 'biome', ['lint', 'src', '--reporter=json']) as BiomeReport
+  t.same(diagnostics.map(({ location }) => /src\/[\w/-]+/.exec(JSON.stringify(location.path))?.[0]).sort(), [
+    'src/node/0',
+    'src/node/1',
+  ])
+})
+
 t.test('only core/foreign-texts matches the text of a message', async t => {
   const matching = [
     "error.message.includes('full')",

@@ -9,6 +9,7 @@ import { toFileError } from '../../machine/file-error.ts'
 import { refuseForeignPart } from '../../machine/partial-file.ts'
 import { removeAfterFailure, removeFile } from '../../machine/remove-file.ts'
 import { createContentHash } from '../../store/content-hash.ts'
+import { openDatabase } from '../../store/open-database.ts'
 import { createEventsTable } from '../../store/sqlite/tables/events-table.ts'
 import { syncDirectory } from '../../store/sync-directory.ts'
 import type { EventSource } from './event-source.ts'
@@ -75,7 +76,7 @@ async function prepareTarget(file: string): Promise<void> {
 }
 
 async function fill(source: EventSource, path: string, options: RowOptions): Promise<ExportSummary> {
-  const db = new Sqlite(path, { fileMustExist: true })
+  const db = openDatabase(path, { fileMustExist: true })
   try {
     const table = createEventsTable(db)
     const content = createContentHash()

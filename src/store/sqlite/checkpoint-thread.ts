@@ -1,6 +1,7 @@
 // The thread that copies pages from the WAL into the database file while the writer commits.
 import { type MessagePort, workerData } from 'node:worker_threads'
-import Database from 'better-sqlite3'
+import type Database from 'better-sqlite3'
+import { openDatabase } from '../open-database.ts'
 import { syncCommits } from './reader/sqlite-connection.ts'
 import { type ErrorMessage, isLocked, toErrorMessage, toStoreError } from './sqlite-errors.ts'
 import { createWal, type Wal } from './writer/wal.ts'
@@ -20,7 +21,7 @@ const { path, port, isRunning } = workerData as CheckpointInit
 let connection: { readonly database: Database.Database; readonly wal: Wal } | undefined
 
 function open(): NonNullable<typeof connection> {
-  const database = new Database(path, { fileMustExist: true })
+  const database = openDatabase(path, { fileMustExist: true })
   // With a lower setting, nothing would be synced before the WAL is reset.
   syncCommits(database)
   return { database, wal: createWal(database) }

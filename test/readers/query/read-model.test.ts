@@ -59,6 +59,26 @@ t.test(
   },
 )
 
+t.test('a new read model that already has rows is refused', async t => {
+  const refusal = /should be a new read model, but its table \w+ has rows/
+  const path = pathOf(t)
+  const old = open(t, path)
+  old.own.exec('create table sum (amount); insert into sum values (221)')
+  old.close()
+  const connect = () => new Sqlite(path)
+  t.throws(
+    () => open(t, `${path}.deleted`, { codeHash: 'b', contentHash: 'b' }, { connect }),
+    refusal,
+    'the old file has survived its deletion',
+  )
+  connect().exec('drop table glyn_query; drop table glyn_checkpoint').close()
+  t.throws(() => open(t, path), refusal, 'the file has lost its checkpoints')
+})
+
+t.test('a read model asks for the full fsync of macOS', async t => {
+  t.equal(open(t, pathOf(t)).db.pragma('fullfsync', { simple: true }), 1)
+})
+
 t.test('an empty file is no read model, but an unreadable one is an error', async t => {
   const path = pathOf(t)
   writeFileSync(path, '')

@@ -4,6 +4,7 @@ import { closeSync, fdatasyncSync, openSync } from 'node:fs'
 import Sqlite, { type Database } from 'better-sqlite3'
 import { invariant } from '../../../core/assert.ts'
 import { toErrorText } from '../../../plugin/error-text.ts'
+import { openDatabase } from '../../../store/open-database.ts'
 import type { NormalQuery } from '../query-declaration.ts'
 import type { FromRunner, ReadModelImage, ReplayPlan, ToRunner } from '../runner-messages.ts'
 import type { RunnerInit } from '../thread/query-runner.ts'
@@ -96,7 +97,7 @@ export class ReplayThread {
     }
     try {
       const [live, replay] = [connect(baseline), connect(image)]
-      const scratch = new Sqlite(scratchPath)
+      const scratch = openDatabase(scratchPath)
       connections.push(scratch)
       scratch.exec('pragma journal_mode = memory; pragma synchronous = off')
       const names = [...new Set([live, replay].flatMap(listTables))].sort()

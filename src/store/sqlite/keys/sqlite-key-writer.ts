@@ -1,8 +1,9 @@
 // Writes and overwrites keys. After a crash at any step, the next start can finish the work.
 import { closeSync, fdatasyncSync, fstatSync, openSync, readSync, writeSync } from 'node:fs'
-import Database from 'better-sqlite3'
+import type Database from 'better-sqlite3'
 import { GlynError } from '../../../core/errors.ts'
 import { type KnownKeys, type SubjectKey, subjectsToForget } from '../../key-store.ts'
+import { openDatabase } from '../../open-database.ts'
 import { keyBytes } from '../../sealing-key.ts'
 import { syncDirectory } from '../../sync-directory.ts'
 import { syncCommits } from '../reader/sqlite-connection.ts'
@@ -31,7 +32,7 @@ export interface SqliteKeyWriter {
 /** Creates missing files and finishes work that a crash interrupted. Throws STORE_FORMAT. */
 export function openSqliteKeyWriter(directory: string): SqliteKeyWriter {
   const path = keyDatabasePath(directory)
-  const database = new Database(path)
+  const database = openDatabase(path)
   const file = openSync(keyBytesPath(directory), 'a+', 0o600)
   // Reopen the file, because positioned writes are ignored in append mode.
   closeSync(file)

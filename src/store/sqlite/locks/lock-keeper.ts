@@ -6,13 +6,14 @@ import { once } from 'node:events'
 import { existsSync } from 'node:fs'
 import { basename, resolve } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import Database from 'better-sqlite3'
+import type Database from 'better-sqlite3'
 import { entryPointUrl } from '../../../core/entry-points.ts'
 import { messageOf } from '../../../core/errors.ts'
 import type { Log } from '../../../core/log.ts'
 import { withDiagnosis } from '../../../machine/diagnose-file.ts'
 import { helperEnvironment } from '../../../threads/inherited-options.ts'
 import { startTimer } from '../../../time/waiting.ts'
+import { openDatabase } from '../../open-database.ts'
 import type { StoreProblem } from '../../store.ts'
 
 export interface LockKeeper {
@@ -172,7 +173,7 @@ export function startLockKeeper(options: {
 function openForClosing(path: string, log: Log): readonly Database.Database[] {
   let database: Database.Database | undefined
   try {
-    database = new Database(path, { fileMustExist: true })
+    database = openDatabase(path, { fileMustExist: true })
     database.prepare('select count(*) from sqlite_schema').get()
     return [database]
   } catch (error) {

@@ -26,10 +26,9 @@ export function openReadConnection(path: string, cacheBytes = cacheBytesDefault)
   }
 }
 
-/** Makes every commit durable. macOS needs `fullfsync` for that, and other systems ignore it. */
+/** Makes every commit durable. The connection must come from `openDatabase`. */
 export function syncCommits(database: Database.Database): void {
   database.pragma('synchronous = full')
-  database.pragma('fullfsync = on')
 }
 
 /**

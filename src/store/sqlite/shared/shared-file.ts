@@ -1,5 +1,5 @@
 // The synchronous operations on a SQLite file that several nodes share. They run in a thread but do not depend on that.
-import Database from 'better-sqlite3'
+import type Database from 'better-sqlite3'
 import type { AggregateKey } from '../../../core/aggregate/command.ts'
 import { invariant } from '../../../core/assert.ts'
 import { GlynError } from '../../../core/errors.ts'
@@ -7,6 +7,7 @@ import type { EventFilter } from '../../../core/events/event-filter.ts'
 import type { StoredEvent } from '../../../core/events/record.ts'
 import { rolledBack } from '../../check-append.ts'
 import { wholeEntries } from '../../event-page.ts'
+import { openDatabase } from '../../open-database.ts'
 import {
   type Append,
   type AppendResult,
@@ -61,7 +62,7 @@ export interface SharedFile {
 
 /** Opens or creates the file. Throws SQLite errors and STORE_FORMAT. */
 export function openSharedFile(path: string): SharedFile {
-  const database = new Database(path, { timeout: busyTimeoutMs })
+  const database = openDatabase(path, { timeout: busyTimeoutMs })
   try {
     const mode = database.pragma('journal_mode = wal', { simple: true })
     invariant(mode === 'wal', `store ${path}: journal_mode is ${mode}, not wal`)

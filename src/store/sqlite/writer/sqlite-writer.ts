@@ -1,12 +1,13 @@
 // The only connection that writes. It runs in the writer thread but does not depend on that.
 import { randomUUID } from 'node:crypto'
-import Database from 'better-sqlite3'
+import type Database from 'better-sqlite3'
 import type { AggregateKey } from '../../../core/aggregate/command.ts'
 import { invariant } from '../../../core/assert.ts'
 import { GlynError } from '../../../core/errors.ts'
 import { HistoryOffloaded } from '../../../core/history/history-offloaded.ts'
 import type { Entry } from '../../../raft/entry.ts'
 import { checkWrite, levelSetting, storageIdIsReserved, storageIdSetting } from '../../check-write.ts'
+import { openDatabase } from '../../open-database.ts'
 import { decodeRecord } from '../../record-codec.ts'
 import { shortDigestIn } from '../../removed-entry.ts'
 import type { PartitionWrite, WriteMode } from '../../store.ts'
@@ -50,7 +51,7 @@ export type { SqliteWriter, SqliteWriterOptions, WriteGroup }
 
 /** Opens, creates or migrates the database. Throws SQLite errors, STORE_FORMAT and InvariantErrors. */
 export function openSqliteWriter(path: string, options: SqliteWriterOptions = {}): SqliteWriter {
-  const database = new Database(path, { timeout: busyMs })
+  const database = openDatabase(path, { timeout: busyMs })
   try {
     database.pragma(`page_size = ${pageBytes}`)
     const mode = database.pragma('journal_mode = wal', { simple: true })

@@ -3,8 +3,9 @@
 // files, only the next one, or the new one under the final name, and the next start recovers from each of these states.
 import { existsSync, readdirSync, renameSync } from 'node:fs'
 import { dirname, join } from 'node:path'
-import Sqlite from 'better-sqlite3'
+import type Sqlite from 'better-sqlite3'
 import { removeFileSync } from '../../../../machine/remove-file.ts'
+import { openDatabase } from '../../../../store/open-database.ts'
 import { syncDirectory } from '../../../../store/sync-directory.ts'
 import { readMark } from './building-mark.ts'
 import {
@@ -59,7 +60,7 @@ export function settleReadModels(found: ReadModelPaths & { readonly identity: Re
     return false
   }
   if (hasIdentity(path, identity)) return true
-  const db = new Sqlite(nextPath, { fileMustExist: true })
+  const db = openDatabase(nextPath, { fileMustExist: true })
   try {
     emptyWal(db, nextPath)
   } finally {
@@ -90,7 +91,7 @@ export function inspectReadModel(
   if (!existsSync(path)) return null
   let db: Sqlite.Database | undefined
   try {
-    db = new Sqlite(path, { fileMustExist: true })
+    db = openDatabase(path, { fileMustExist: true })
     const identity = readIdentity(db)
     return identity === null ? null : { identity, isBuilding: readMark(db) !== null }
   } catch (error) {

@@ -8,10 +8,12 @@ import type { EntryRef } from '../../../../core/events/record.ts'
 import { withFault } from '../../../../core/failures/faults.ts'
 import { describeForeignOwner } from '../../../../machine/diagnose-file.ts'
 import { removeFileSync } from '../../../../machine/remove-file.ts'
+import { openDatabase } from '../../../../store/open-database.ts'
 import { type QueryFingerprint, whyRebuilt } from '../../rebuild-rule.ts'
 import { ChangedKeys } from '../answers/changed-keys.ts'
 import { type SharedConnection, shareConnection } from '../guards/share-connection.ts'
 import { Scrubber } from '../scrub/scrubber.ts'
+import { quoted } from '../scrub/virtual-tables.ts'
 import { type BuildPlan, useBuildSettings } from './build-settings.ts'
 import {
   type BuildingMark,
@@ -103,11 +105,12 @@ export function openReadModel(
 ): OpenedReadModel {
   let mark: BuildingMark = { parkedAllowed: parkedAlongside }
   const open = (db: Database): ReadModel => prepare(db, identity, mark, refusesAttachedWrites)
-  if (path === ':memory:') return { model: open(new Sqlite(path)), note: null }
+  if (path === ':memory:') return { model: open(openDatabase(path)), note: null }
   try {
     const db = connect(path)
     const found = readIdentity(db)
-    if (found !== null && differenceOf(found, identity) === null) return { model: open(db), note: null }
+    if (found !== null && differenceOf(found, identity) === null)
+      return { model: prepare(db, identity, null, refusesAttachedWrites), note: null }
     try {
       beforeNew()
       if (parkedAlongside === null && found?.history === identity.history) mark = markOfReplacement(db)
@@ -178,7 +181,7 @@ function connectFile(path: string): Database {
   const foreign = describeForeignOwner(path)
   if (foreign !== undefined) throw withFault(new Error(foreign.text), foreign.fault)
   mkdirSync(dirname(path), { recursive: true })
-  const db = new Sqlite(path)
+  const db = openDatabase(path)
   try {
     db.pragma('journal_mode = wal')
     // There is no fsync per transaction. A power failure may lose the newest transactions, but each is lost together
@@ -225,17 +228,33 @@ export function differenceOf(found: ReadModelIdentity, wanted: ReadModelIdentity
   return whyRebuilt(found, wanted)
 }
 
-/** `newMark` is written only if the database is new. */
+/** The events would be applied on top of these rows, and the query would answer wrongly. */
+function refuseRows(db: Database): void {
+  const tables = db.prepare<[], string>(
+    "select name from sqlite_master where type = 'table' and rootpage > 0",
+  )
+  const filled = tables
+    .pluck()
+    .all()
+    .find(name => db.prepare(`select 1 from ${quoted(name)}`).get() !== undefined)
+  if (filled !== undefined)
+    throw new Error(
+      `${db.name} should be a new read model, but its table ${filled} has rows. Stop the node, and move that file away`,
+    )
+}
+
+/** `newMark` is null for an existing read model. Any other database must be empty. */
 function prepare(
   connection: Database,
   identity: ReadModelIdentity,
-  newMark: BuildingMark,
+  newMark: BuildingMark | null,
   refusesAttachedWrites = false,
 ): ReadModel {
   try {
     const shared = shareConnection(connection, refusesAttachedWrites)
     const db = shared.own
     db.transaction(() => {
+      if (newMark !== null) refuseRows(db)
       db.exec(`
         create table if not exists glyn_query
           (name text not null, version integer not null, content_hash text not null, history text not null) strict;
@@ -252,7 +271,7 @@ function prepare(
         ${lateEntriesTable}
         ${handledInputsTable}
       `)
-      if (db.prepare('select count(*) from glyn_query').pluck().get() === 0) {
+      if (newMark !== null) {
         db.prepare('insert into glyn_query values (@name, @version, @contentHash, @history)').run(identity)
         writeMark(db, newMark)
         writeSelection(db, identity)
