@@ -106,7 +106,8 @@ function runWithNewerNode() {
   )
   ;['SIGINT', 'SIGTERM', 'SIGHUP'].forEach(signal => {
     process.on(signal, () => {
-      child.kill(signal)
+      // On Windows, the console also sends the signal to the child, and `kill` would cut its orderly stop short.
+      if (process.platform !== 'win32') child.kill(signal)
     })
   })
   child.on('error', error => {

@@ -15,7 +15,7 @@ import type { StartOptions } from '../options/node-defaults.ts'
 import type { NodeOptions } from '../options/node-options.ts'
 import { webListenerOf } from '../options/web-listener-of.ts'
 import { clearingRealTimers, pinRealTimers } from '../platform/system-clock.ts'
-import { assertNodeVersion } from '../platform/version.ts'
+import { assertNodeVersion, findNodeBug } from '../platform/version.ts'
 import type { ServedNode } from '../server/serve-node.ts'
 
 /**
@@ -41,6 +41,12 @@ export async function createNodeForCli(options: StartOptions): Promise<GlynNode>
 }
 
 async function startChecked(options: StartOptions, start = startAndServe): Promise<GlynNode> {
+  const bug = findNodeBug()
+  if (bug !== null) {
+    const text = `${bug.what}: ${bug.todo}`
+    if (options.log === undefined) process.emitWarning(text, { code: 'GLYN_NODE_JS_BUG' })
+    else options.log.warn({}, text)
+  }
   await pinRealTimers()
   const node = await start(options)
   return { ...node, close: () => clearingRealTimers(node.close) }

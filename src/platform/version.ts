@@ -46,6 +46,19 @@ export function isNodeNewEnough(found: string): boolean {
   return major > majorMin || (major === majorMin && minor >= minorMin)
 }
 
+/** Describes a bug of this Node.js that the application can still meet, and names a release without it. Null if none is known. */
+export function findNodeBug(found: string = process.versions.node): { what: string; todo: string } | null {
+  const [major = 0, minor = 0] = found.split('.').map(Number)
+  // nodejs/node#56645 is fixed in 24.20, and was still reported for 26.3.
+  const isAffected =
+    major === 23 || major === 25 || (major === 24 && minor < 20) || (major === 26 && minor <= 3)
+  if (process.platform !== 'win32' || !isAffected) return null
+  return {
+    what: `Node.js ${found} can crash on Windows when a process exits, and then reports a wrong exit code`,
+    todo: 'install Node.js 24.21 or a later 24',
+  }
+}
+
 /**
  * Throws INVALID_CONFIGURATION for an older Node.js, on which later modules fail to link and SQLite crashes the process
  * silently.

@@ -1,6 +1,6 @@
 // Notices every change that can give a path new contents. A watcher of the operating system follows one inode, so this watches the
 // folders on the way to a path, through all symbolic links, and replaces a watcher when its folder is replaced.
-import { type FSWatcher, watch } from 'node:fs'
+import { type FSWatcher, realpathSync, watch } from 'node:fs'
 import { readlink, realpath, stat } from 'node:fs/promises'
 import { basename, dirname, join, resolve, sep } from 'node:path'
 
@@ -34,7 +34,11 @@ export function createPathWatchers(init: { onEvent(): void; onTrouble(error: unk
 
   function open(path: string): void {
     try {
-      const watcher = watch(path, (type, name) => onChange(path, type, name))
+      // Some Windows builds abort the process when they watch a short name such as ALEXAN~1 (libuv/libuv#5010).
+      const isShort = process.platform === 'win32' && /~\d/.test(path)
+      const watcher = watch(isShort ? realpathSync.native(path) : path, (type, name) =>
+        onChange(path, type, name),
+      )
       watchers.set(path, watcher)
       watcher.on('error', error => {
         forget(path)

@@ -1,8 +1,9 @@
-// What Windows answers to a node, as far as it can be imitated: a folder cannot be synced, and sockets are named pipes.
-import { lstatSync } from 'node:fs'
+// What Windows answers to a node, as far as test/support/as-on-windows.ts can imitate it.
+import { existsSync, lstatSync, readdirSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
 import { createWorkplace, run } from '../e2e/real-node.ts'
+import { eventually } from '../support/eventually.ts'
 
 t.setTimeout(300_000)
 const place = createWorkplace()
@@ -10,9 +11,9 @@ t.teardown(place.close)
 const { folder } = place
 const standIn = new URL('../support/as-on-windows.ts', import.meta.url)
 // Elsewhere a named pipe is a socket with an odd name in the folder of its process.
-const through = ['env', '-C', folder, `NODE_OPTIONS=--import=${standIn}`]
+const through = ['env', '-C', folder, `TMPDIR=${folder}`, `NODE_OPTIONS=--import=${standIn}`]
 
-t.test('a node on Windows is used, killed, started again, saved and restored', async t => {
+t.test('a node on Windows is used, killed, started again, checked, exported, saved and restored', async t => {
   const node = await place.start('alone', ['--config', join(import.meta.dirname, '../../config')], {
     through,
   })
@@ -36,6 +37,19 @@ t.test('a node on Windows is used, killed, started again, saved and restored', a
   await node.restart()
   await say('send-command', 'bank_account', 'acc-1', 'DepositMoney', 'amount:=5')
   t.match(await say('state', 'bank_account', 'acc-1'), /10/)
+  t.notMatch(await say('doctor'), 'chmod')
+  await say('queries', 'rebuild', 'balance')
+  await eventually(
+    async () => !existsSync(join(node.dataDir, 'queries/balance.next.db')),
+    'the rebuilt read model replaces the old one',
+  )
+  await say('export', 'bank.ndjson')
+  await say('export', 'bank.db', '--format', 'sqlite')
+  t.same(
+    readdirSync(folder).filter(name => name.startsWith('glyn-export-')),
+    [],
+    'the exports have deleted their locks',
+  )
   await say('backup', 'bank.backup')
   await node.kill('SIGTERM')
   const restored = await run(['restore', 'bank.backup', '--data-dir', 'restored'], { through })

@@ -6,9 +6,12 @@ import { createServer } from 'node:net'
 import { join } from 'node:path'
 import tls from 'node:tls'
 import t from 'tap'
+import { silentLog } from '../../src/core/log.ts'
 import { checkNodeVersion } from '../../src/diagnosis/doctor/doctor-files.ts'
+import { createNode } from '../../src/node/create-node.ts'
 import { assertNodeVersion } from '../../src/platform/version.ts'
 import { runCli } from '../support/memory-io.ts'
+import { onPlatform } from '../support/on-platform.ts'
 
 const folder = t.testdir({
   bin: {
@@ -36,6 +39,34 @@ for (const version of ['22.18.0', '23.6.0', '24.0.0'])
     t.match(executeAs(version), { status: 0, stdout: 'started' })
     t.doesNotThrow(() => assertNodeVersion(version))
   })
+
+t.test('on Windows, doctor warns of a Node.js that crashes at its exit, and names a good one', async t => {
+  onPlatform(t, 'win32')
+  for (const version of ['23.6.0', '24.11.1', '24.19.0', '25.2.0', '26.3.0'])
+    t.match(checkNodeVersion(version), { state: 'warning', text: version, remedy: /24\.21/ })
+  for (const version of ['22.18.0', '24.20.0', '24.21.0']) t.equal(checkNodeVersion(version).state, 'ok')
+})
+
+t.test('a node warns of that Node.js at its start, but only on Windows', async t => {
+  const real = process.versions.node
+  t.teardown(() => Object.defineProperty(process.versions, 'node', { value: real }))
+  Object.defineProperty(process.versions, 'node', { value: '24.11.1' })
+  for (const [platform, expected] of [
+    ['linux', []],
+    ['win32', [/24\.11\.1 can crash.*install Node\.js 24\.21/]],
+  ])
+    await t.test(platform, async t => {
+      onPlatform(t, platform)
+      const warnings = []
+      const log = { ...silentLog, warn: (_, text) => warnings.push(text) }
+      // A file in place of the directory ends the start early.
+      await t.rejects(
+        createNode({ topic: 'bug', dataDirectory: join(folder, 'bin/glyn-node.cjs'), log }),
+        /data directory/,
+      )
+      t.match(warnings, expected)
+    })
+})
 
 t.test('a Node.js that cannot list root certificates is named, and not the connection string', async t => {
   const { getCACertificates } = tls

@@ -16,10 +16,12 @@ if (node.stderr) createInterface(node.stderr).on('line', line => console.error(r
 
 /** A second signal would make the node exit at once. */
 const stop = () => void (node.killed || node.kill())
-for (const event of ['SIGINT', 'SIGTERM', 'exit']) process.on(event, stop)
+for (const event of ['SIGTERM', 'exit']) process.on(event, stop)
+// On Windows, Ctrl-C also reaches the node, and `kill` would cut its orderly stop short.
+process.on('SIGINT', () => process.platform === 'win32' || stop())
 // npm passes a signal only to its shell, which exits without passing it on.
 const parent = process.ppid
-setInterval(() => process.ppid !== parent && stop(), 500).unref()
+setInterval(() => hasParentExited() && stop(), 500).unref()
 
 let vite: ViteDevServer | undefined
 // The node prints one line when it is ready. Other lines come from your own code.
@@ -50,6 +52,16 @@ async function startPage({ http, web, token }: { http: string; web: string; toke
   console.log(`page       ${server.resolvedUrls?.local[0]}`)
   console.log(`dashboard  ${http} with the access token ${token ?? 'that you have configured'}`)
   return server
+}
+
+function hasParentExited(): boolean {
+  try {
+    // On Windows, `ppid` never changes. Signal 0 only checks that the process exists.
+    process.kill(parent, 0)
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code === 'ESRCH') return true
+  }
+  return process.ppid !== parent
 }
 
 /** Turns a JSON line of the node's log into text. */

@@ -37,7 +37,9 @@ export async function reachSocket(socketPath: string): Promise<ReachableSocket> 
  */
 async function shorten(socketPath: string): Promise<ReachableSocket> {
   const path = resolve(socketPath)
-  if (Buffer.byteLength(path) <= socketPathBytesMax) return { path, release: async () => {} }
+  // Windows uses a pipe instead, and lets few users create links.
+  if (process.platform === 'win32' || Buffer.byteLength(path) <= socketPathBytesMax)
+    return { path, release: async () => {} }
   const temporary = Buffer.byteLength(tmpdir()) <= 60 ? tmpdir() : '/tmp'
   const folder = await mkdtemp(join(temporary, 'glyn-'))
   await symlink(dirname(path), join(folder, 'd'), 'dir')

@@ -1,5 +1,4 @@
 // `consume` runs a program for each event of a named consumer, or prints the events. Several instances share the work.
-import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { Command } from 'commander'
 import { suggesting } from '../../api/input/suggest.ts'
@@ -11,6 +10,7 @@ import type { EventEnvelope } from '../../core/events/event.ts'
 import { parseCount, parseDuration } from '../arguments/parse-arguments.ts'
 import { type CommandContext, type Io, isGone, writeData, writeJson, writeLine } from '../io.ts'
 import { showText } from '../output/show-value.ts'
+import { spawnProgram } from '../spawn-program.ts'
 import { addTargetOptions, type TargetFlags, withControlClient } from '../target.ts'
 
 const examples = `
@@ -89,7 +89,7 @@ async function run(
   },
 ): Promise<void> {
   const { program, args, event, context } = call
-  const child = spawn(program, args, {
+  const child = spawnProgram(program, args, {
     cwd: io.cwd,
     env: {
       ...io.env,
@@ -97,7 +97,6 @@ async function run(
       GLYN_IDEMPOTENCY_UUID: context.idempotencyUuid,
       GLYN_ATTEMPT: String(context.attempt),
     },
-    stdio: ['pipe', 'pipe', 'pipe'],
     signal: context.signal,
     killSignal: 'SIGKILL',
   })

@@ -2,6 +2,7 @@
 // unnoticed and hold its data directory. The same applies to the nodes of a killed `demo`.
 import { spawnSync } from 'node:child_process'
 import { readFileSync } from 'node:fs'
+import { hasParentExited } from '../../machine/has-parent-exited.ts'
 
 /** How often a process checks that its parent is still alive. */
 const parentCheckMs = 500
@@ -18,7 +19,7 @@ export function watchParent(onGone: () => void): () => void {
   const parent = named === undefined ? shellOfNpm : Number(named)
   if (parent === null) return () => {}
   const timer = setInterval(() => {
-    if (process.ppid === parent) return
+    if (!hasParentExited(parent)) return
     clearInterval(timer)
     onGone()
   }, parentCheckMs)
@@ -32,6 +33,7 @@ function findShellOfNpm(): number | null {
   const script = env['npm_lifecycle_script']
   if (script === undefined || mayRunInBackground(script)) return null
   // All descendants inherit the variable, including a node that another program has detached on purpose.
+  if (process.platform === 'win32') return runsCommand(script, process.argv[2]) ? ppid : null
   return commandLineOf(ppid).includes(` -c ${script}`) ? ppid : null
 }
 
@@ -40,9 +42,13 @@ export function mayRunInBackground(script: string): boolean {
   return /(?<![&<>|])&(?!&)/.test(script.slice(Math.max(0, script.indexOf('glyn-node'))))
 }
 
+/** Whether the script itself runs this command of the CLI. On Windows, the command line of the parent is not available. */
+export function runsCommand(script: string, command: string | undefined): boolean {
+  return script.split(/&&|\|\|/).some(part => /^\s*glyn-node\s+(\S+)/.exec(part)?.[1] === (command ?? ''))
+}
+
 /** Returns an empty string if it is unknown. */
 function commandLineOf(pid: number): string {
-  if (process.platform === 'win32') return ''
   try {
     return readFileSync(`/proc/${pid}/cmdline`, 'utf8').replaceAll('\0', ' ')
   } catch {

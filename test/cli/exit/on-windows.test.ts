@@ -1,0 +1,45 @@
+// How processes start and end on Windows, as far as Linux can show it.
+import { spawnSync } from 'node:child_process'
+import { resolve } from 'node:path'
+import t from 'tap'
+import { reachSocket } from '../../../src/api/http/control-socket.ts'
+import { runsCommand } from '../../../src/cli/exit/watch-parent.ts'
+import { hasParentExited } from '../../../src/machine/has-parent-exited.ts'
+import { onPlatform } from '../../support/on-platform.ts'
+
+t.test('the exit of the parent is noticed although process.ppid stays the same', async t => {
+  const { pid: exited } = spawnSync(process.execPath, ['--version'])
+  const real = Object.getOwnPropertyDescriptor(process, 'ppid')
+  onPlatform(t, 'win32')
+  t.equal(hasParentExited(process.ppid), false)
+  t.teardown(() => Object.defineProperty(process, 'ppid', real))
+  Object.defineProperty(process, 'ppid', { value: exited })
+  t.equal(hasParentExited(exited), true)
+})
+
+t.test('a long path of the control socket needs no symbolic link', async t => {
+  const path = resolve('long'.repeat(30), 'control.sock')
+  onPlatform(t, 'win32')
+  t.equal((await reachSocket(path)).path, path)
+})
+
+t.test('a node stops with an npm script only if the script itself runs it', async t => {
+  for (const script of ['glyn-node start', 'tsc && glyn-node start --json'])
+    t.ok(runsCommand(script, 'start'), script)
+  for (const script of ['node detach.js', 'start /b glyn-node start', 'glyn-node check && node detach.js'])
+    t.notOk(runsCommand(script, 'start'), script)
+})
+
+t.test('a command exits through its empty event loop, and by force only if that stays busy', async t => {
+  const exitAfter = (code: string) => {
+    const script = `Object.defineProperty(process, 'platform', { value: 'win32' }); ${code}
+      import(process.argv[1]).then(it => it.allowNaturalExit(4)).then(() => process.exit(5))`
+    return spawnSync(process.execPath, [
+      '-e',
+      script,
+      import.meta.resolve('../../../src/cli/exit/exit-process.ts'),
+    ]).status
+  }
+  t.equal(exitAfter(''), 4)
+  t.equal(exitAfter('setInterval(() => {}, 1000);'), 5)
+})
