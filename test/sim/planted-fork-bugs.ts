@@ -35,7 +35,7 @@ export const plantedForkBugs: readonly PlantedBug[] = [
     changes: [
       {
         file: 'src/features/backup/restore-backup.ts',
-        find: 'forkPoint: parseToken(token)',
+        find: "forkPoint: parseToken(regrouping === undefined ? token : '')",
         replace: 'forkPoint: new Map()',
       },
     ],
