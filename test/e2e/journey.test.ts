@@ -1,7 +1,9 @@
 // The whole product once, as a user meets it: three real processes, the command line, HTTP and kill -9.
+
 import { join } from 'node:path'
 import t from 'tap'
 import type { NodeStatus } from '../../src/api/node-api.ts'
+import { needsPosix } from '../support/platforms.ts'
 import { freePort } from '../support/postgres-server.ts'
 import { ask, createWorkplace, eventually, repository, run, settled } from './real-node.ts'
 
@@ -73,10 +75,8 @@ t.test(
         'each read model has both deposits',
       )
     }
-    t.strictSame(
-      await Promise.all(nodes.map(node => node.kill('SIGTERM'))),
-      [0, 0, 0],
-      'SIGTERM ends a node with 0',
-    )
+    await t.test('SIGTERM ends a node with 0', needsPosix('SIGTERM'), async t => {
+      t.strictSame(await Promise.all(nodes.map(node => node.kill('SIGTERM'))), [0, 0, 0])
+    })
   },
 )

@@ -1,15 +1,17 @@
 // Real processes of the executable: started, asked, killed and restarted as people do it.
+
 import { type ChildProcess, spawn } from 'node:child_process'
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
+import { fileURLToPath } from 'node:url'
 import { createControlClient } from '../../src/client/control-client.ts'
 import { executable } from '../support/executable.ts'
 import { runCli } from '../support/memory-io.ts'
 import { withoutTapHooks } from '../support/without-tap-hooks.ts'
 
-export const repository = new URL('../..', import.meta.url).pathname
+export const repository = fileURLToPath(new URL('../..', import.meta.url))
 const executableOf = (checkout: string): string =>
   checkout === repository ? executable : join(checkout, 'bin/glyn-node.js')
 const startTimeoutMs = 120_000

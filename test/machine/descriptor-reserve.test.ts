@@ -1,10 +1,12 @@
 // The reserve reads a private field of sockets. test/e2e/machine-faults.edge.ts tests it under a real limit.
+
 import { subscribe, unsubscribe } from 'node:diagnostics_channel'
 import { once } from 'node:events'
 import { fstatSync } from 'node:fs'
 import { type AddressInfo, connect, createServer } from 'node:net'
 import t, { type Test } from 'tap'
 import { keepDescriptorReserve } from '../../src/machine/descriptor-reserve.ts'
+import { needsPosix } from '../support/platforms.ts'
 
 async function accept(t: Test) {
   const server = createServer()
@@ -18,7 +20,7 @@ async function accept(t: Test) {
 
 t.test(
   'Node.js shows the descriptor of an accepted socket',
-  { skip: process.platform === 'win32' },
+  needsPosix('file descriptors for sockets'),
   async t => {
     const warnings = t.capture(process, 'emitWarning')
     t.ok(fstatSync((await accept(t))._handle.fd).isSocket())

@@ -10,6 +10,7 @@ import {
   removeFolderSync,
   removeScratch,
 } from '../../src/machine/remove-file.ts'
+import { needsJunctions } from '../support/platforms.ts'
 
 /** Replaces both kinds of `unlink` until the end of the test. */
 function replaceUnlink(t: Test, unlink: (path: string) => void): void {
@@ -48,7 +49,7 @@ for (const remove of [removeFile, removeFileSync]) {
 }
 
 for (const remove of [removeFolder, removeFolderSync, removeScratch])
-  t.test(`${remove.name} deletes a tree, but not the target of a link`, async t => {
+  t.test(`${remove.name} deletes a tree, but not the target of a link`, needsJunctions(), async t => {
     const folder = t.testdir({ tree: { inner: { file: '' } }, target: { file: '' } })
     symlinkSync(join(folder, 'target'), join(folder, 'tree', 'link'), 'junction')
     await remove(join(folder, 'tree'))

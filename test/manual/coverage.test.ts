@@ -1,13 +1,16 @@
 // Every page with an example is followed by a test of this folder, or README.md of this folder says why it is not.
+
 import { globSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
 import { readDocument } from '../support/anchors.ts'
+import { withSlashes } from '../support/platforms.ts'
 import { checkout } from '../support/test-files.ts'
 import { blocksOf } from './support/page.ts'
 
 const read = (path: string): string => readFileSync(join(checkout, path), 'utf8')
-const find = (...patterns: string[]): string[] => globSync(patterns, { cwd: checkout }).sort()
+const find = (...patterns: string[]): string[] =>
+  globSync(patterns, { cwd: checkout }).map(withSlashes).sort()
 
 /** The pages for contributors show parts of the source, which are not examples. The API reference is generated. */
 const internals = /^docs\/(contributing|api)\//

@@ -1,7 +1,8 @@
-import { readFile, stat, writeFile } from 'node:fs/promises'
+import { readFile, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import t from 'tap'
 import { loadOrCreateIdentity } from '../../src/mesh/libp2p/identity.ts'
+import { assertPrivate } from '../support/platforms.ts'
 
 t.test('an identity is made once and stays', async t => {
   const folder = t.testdir()
@@ -11,7 +12,7 @@ t.test('an identity is made once and stays', async t => {
   t.same([first.created, second.created], [true, false])
   t.equal(second.peerId, first.peerId)
   t.ok(second.privateKey.equals(first.privateKey))
-  t.equal((await stat(path)).mode & 0o777, 0o600)
+  assertPrivate(t, path)
 })
 
 t.test('several who make it at once get the same', async t => {

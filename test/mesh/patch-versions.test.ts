@@ -1,4 +1,5 @@
 // Which versions of libp2p the patches accept. test/package/overrides.system.ts runs changed packages for real.
+
 import { mkdirSync, readFileSync, realpathSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
@@ -9,6 +10,7 @@ import { internalsOf } from '../../src/mesh/libp2p/patches/internals.ts'
 import { findPatchedPackages, patchedNames } from '../../src/mesh/libp2p/patches/patched-packages.ts'
 import { type CreateTestedMesh, runSelfTest } from '../../src/mesh/libp2p/patches/self-test.ts'
 import { systemClock } from '../../src/platform/system-clock.ts'
+import { needsJunctions } from '../support/platforms.ts'
 
 const yamux = (version: string | undefined) => [{ name: '@libp2p/yamux', version, testedVersion: '8.0.3' }]
 const mustNotRun = () => Promise.reject(new Error('the self-test ran'))
@@ -54,31 +56,35 @@ t.test('a member that is missing or has another type is named', async t => {
   t.throws(() => internalsOf('a stream', { ...fitting, buffer: null }, members), /no object "buffer"/)
 })
 
-t.test('a copy of @libp2p/utils that only another package sees is found, also behind a link', async t => {
-  const folder = realpathSync(t.testdir())
-  const write = (path: string, manifest: object): string => {
-    mkdirSync(join(folder, path), { recursive: true })
-    writeFileSync(join(folder, path, 'package.json'), JSON.stringify(manifest))
-    return join(folder, path)
-  }
-  const root = write('glyn-node', { dependencies: { '@libp2p/utils': '7.4.6', '@libp2p/tcp': '11.0.30' } })
-  write('glyn-node/node_modules/@libp2p/utils', { version: '7.4.6' })
-  // This is the layout of pnpm.
-  const tcp = write('store/node_modules/@libp2p/tcp', { version: '11.0.31' })
-  symlinkSync(tcp, join(root, 'node_modules/@libp2p/tcp'), 'junction')
-  const exports = { '.': { import: './main.js' } }
-  const other = write('store/node_modules/@libp2p/utils', { version: '7.5.0', exports })
-  const found = findPatchedPackages(root)
-  t.match(
-    found.find(({ name }) => name === '@libp2p/tcp'),
-    { version: '11.0.31', testedVersion: '11.0.30' },
-  )
-  const otherCopyUrl = pathToFileURL(join(other, 'main.js')).href
-  t.strictSame(
-    found.filter(one => one.version === '7.5.0'),
-    [{ name: '@libp2p/utils', version: '7.5.0', testedVersion: '7.4.6', otherCopyUrl }],
-  )
-})
+t.test(
+  'a copy of @libp2p/utils that only another package sees is found, also behind a link',
+  needsJunctions(),
+  async t => {
+    const folder = realpathSync(t.testdir())
+    const write = (path: string, manifest: object): string => {
+      mkdirSync(join(folder, path), { recursive: true })
+      writeFileSync(join(folder, path, 'package.json'), JSON.stringify(manifest))
+      return join(folder, path)
+    }
+    const root = write('glyn-node', { dependencies: { '@libp2p/utils': '7.4.6', '@libp2p/tcp': '11.0.30' } })
+    write('glyn-node/node_modules/@libp2p/utils', { version: '7.4.6' })
+    // This is the layout of pnpm.
+    const tcp = write('store/node_modules/@libp2p/tcp', { version: '11.0.31' })
+    symlinkSync(tcp, join(root, 'node_modules/@libp2p/tcp'), 'junction')
+    const exports = { '.': { import: './main.js' } }
+    const other = write('store/node_modules/@libp2p/utils', { version: '7.5.0', exports })
+    const found = findPatchedPackages(root)
+    t.match(
+      found.find(({ name }) => name === '@libp2p/tcp'),
+      { version: '11.0.31', testedVersion: '11.0.30' },
+    )
+    const otherCopyUrl = pathToFileURL(join(other, 'main.js')).href
+    t.strictSame(
+      found.filter(one => one.version === '7.5.0'),
+      [{ name: '@libp2p/utils', version: '7.5.0', testedVersion: '7.4.6', otherCopyUrl }],
+    )
+  },
+)
 
 t.test('the installed libp2p passes the self-test', t =>
   t.resolves(runSelfTest(createLibp2pMesh, systemClock)),

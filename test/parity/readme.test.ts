@@ -1,6 +1,6 @@
 // README.md of this folder: every row says which test shows it, and that test is there.
 import { existsSync, readdirSync, readFileSync } from 'node:fs'
-import { join } from 'node:path'
+import { join, posix } from 'node:path'
 import t from 'tap'
 import { root } from '../support/snippets.ts'
 
@@ -15,7 +15,9 @@ t.test('each row links to the tests that show it', async t => {
   t.ok(rows.length >= 25, `${rows.length} rows`)
   for (const [what = '', here = '', shown = '', ...rest] of rows) {
     t.strictSame([what !== '', here !== '', rest], [true, true, []], what)
-    const links = [...shown.matchAll(/\]\((\.[^)]+)\)/g)].map(([, path = '']) => join('test', 'parity', path))
+    const links = [...shown.matchAll(/\]\((\.[^)]+)\)/g)].map(([, path = '']) =>
+      posix.join('test/parity', path),
+    )
     t.ok(links.length > 0, `${what} has a link`)
     for (const path of links) {
       t.match(path, /^test\/(types\/\w+\.ts|.*\.(test|slow|system|edge|long)\.ts)$/, path)

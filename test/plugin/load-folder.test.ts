@@ -1,6 +1,7 @@
 import { hash } from 'node:crypto'
 import { join } from 'node:path'
 import t from 'tap'
+import { needsJunctions } from '../support/platforms.ts'
 // Loaded before the plugins, whose imports have a deadline.
 import '../../src/index.ts'
 import { loadAggregates } from '../../src/plugin/load-aggregates.ts'
@@ -164,62 +165,66 @@ t.test(
   },
 )
 
-t.test('rules of the same project that are imported by a name have a hash of their own', async t => {
-  const using = (type: string, name: string): string =>
-    `import { points } from '${name}'\n${aggregate(type).replace('=> state', '=> points(state)')}`
-  const rules = (factor: number) => `export const points = (amount: number) => amount * ${factor}`
-  const files = (factor: number) => ({
-    'package.json': '{"type":"module","imports":{"#rules":"./src/rules.ts"}}',
-    src: { 'rules.ts': `export { points } from './deeper.ts'`, 'deeper.ts': rules(factor) },
-    packages: {
-      rules: { 'package.json': '{"type":"module","exports":"./index.ts"}', 'index.ts': rules(factor) },
-      old: { 'package.json': '{"main":"index.js"}', 'index.js': `exports.points = n => n * ${factor}` },
-    },
-    node_modules: {
-      '@shop': {
-        rules: t.fixture('symlink', '../../packages/rules'),
-        old: t.fixture('symlink', '../../packages/old'),
+t.test(
+  'rules of the same project that are imported by a name have a hash of their own',
+  needsJunctions(),
+  async t => {
+    const using = (type: string, name: string): string =>
+      `import { points } from '${name}'\n${aggregate(type).replace('=> state', '=> points(state)')}`
+    const rules = (factor: number) => `export const points = (amount: number) => amount * ${factor}`
+    const files = (factor: number) => ({
+      'package.json': '{"type":"module","imports":{"#rules":"./src/rules.ts"}}',
+      src: { 'rules.ts': `export { points } from './deeper.ts'`, 'deeper.ts': rules(factor) },
+      packages: {
+        rules: { 'package.json': '{"type":"module","exports":"./index.ts"}', 'index.ts': rules(factor) },
+        old: { 'package.json': '{"main":"index.js"}', 'index.js': `exports.points = n => n * ${factor}` },
       },
-    },
-    aggregates: {
-      'alias.ts': using('alias', '#rules'),
-      'alone.ts': aggregate('alone'),
-      'old.ts': using('old', '@shop/old'),
-      'own.ts': using('own', '../src/deeper.ts'),
-      'package.ts': using('package', '@shop/rules'),
-    },
-  })
-  const directory = t.testdir({ first: files(1), same: files(1), other: files(2) })
-  const hashes = async (name: string) => {
-    const { loaded, failed, parts } = await loadAggregates(join(directory, name, 'aggregates'))
-    t.strictSame(failed, [])
-    t.ok(
-      parts.some(({ file }) => file.endsWith('packages/rules/index.ts')),
-      'it is watched',
-    )
-    return loaded.map(({ definition, parts }) => {
-      t.equal(
-        (definition.apply as (state: number) => number)(1),
-        name === 'other' && definition.type !== 'alone' ? 2 : 1,
-      )
-      return { type: definition.type, ...releasedHashes(parts) }
+      node_modules: {
+        '@shop': {
+          rules: t.fixture('symlink', '../../packages/rules'),
+          old: t.fixture('symlink', '../../packages/old'),
+        },
+      },
+      aggregates: {
+        'alias.ts': using('alias', '#rules'),
+        'alone.ts': aggregate('alone'),
+        'old.ts': using('old', '@shop/old'),
+        'own.ts': using('own', '../src/deeper.ts'),
+        'package.ts': using('package', '@shop/rules'),
+      },
     })
-  }
-  const [first, same, other] = [await hashes('first'), await hashes('same'), await hashes('other')]
-  t.strictSame(same, first)
-  t.strictSame(
-    first.map(({ contentHash, linkedHash }, place) => [
-      contentHash === other[place]?.contentHash,
-      linkedHash === other[place]?.linkedHash,
-      linkedHash === '',
-    ]),
-    [
-      [true, false, false],
-      [true, true, true],
-      [true, false, false],
-      [false, true, true],
-      [true, false, false],
-    ],
-    'the hash that earlier releases know is as they know it',
-  )
-})
+    const directory = t.testdir({ first: files(1), same: files(1), other: files(2) })
+    const hashes = async (name: string) => {
+      const { loaded, failed, parts } = await loadAggregates(join(directory, name, 'aggregates'))
+      t.strictSame(failed, [])
+      t.ok(
+        parts.some(({ file }) => file.endsWith('packages/rules/index.ts')),
+        'it is watched',
+      )
+      return loaded.map(({ definition, parts }) => {
+        t.equal(
+          (definition.apply as (state: number) => number)(1),
+          name === 'other' && definition.type !== 'alone' ? 2 : 1,
+        )
+        return { type: definition.type, ...releasedHashes(parts) }
+      })
+    }
+    const [first, same, other] = [await hashes('first'), await hashes('same'), await hashes('other')]
+    t.strictSame(same, first)
+    t.strictSame(
+      first.map(({ contentHash, linkedHash }, place) => [
+        contentHash === other[place]?.contentHash,
+        linkedHash === other[place]?.linkedHash,
+        linkedHash === '',
+      ]),
+      [
+        [true, false, false],
+        [true, true, true],
+        [true, false, false],
+        [false, true, true],
+        [true, false, false],
+      ],
+      'the hash that earlier releases know is as they know it',
+    )
+  },
+)

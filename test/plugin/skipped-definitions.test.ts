@@ -1,4 +1,5 @@
 // Files that look like definitions, but that a node does not load.
+
 import { mkdirSync, symlinkSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import t from 'tap'
@@ -6,6 +7,7 @@ import { createNode } from '../../src/node/create-node.ts'
 import { findSkippedDefinitions } from '../../src/plugin/skipped-definitions.ts'
 import { eventually } from '../support/eventually.ts'
 import { createFolder, runCli } from '../support/memory-io.ts'
+import { isWindows, withSlashes } from '../support/platforms.ts'
 
 const definition = 'globalThis.hasRunSkippedFile = true\nexport default defineHandler({})'
 
@@ -38,9 +40,9 @@ t.test('definitions are named with the reason, and tests and imported modules ar
     'handlers/node_modules/one/index.js': definition,
     'users.ts': 'export default defineUsers({})',
   })
-  symlinkSync('loop', join(root, 'handlers/loop'))
+  if (!isWindows) symlinkSync('loop', join(root, 'handlers/loop'))
   const { skipped } = await findSkippedDefinitions(root)
-  t.strictSame(skipped.map(({ file, what }) => `${file}: ${what.split('because ')[1]}`).sort(), [
+  t.strictSame(skipped.map(({ file, what }) => `${withSlashes(file)}: ${what.split('because ')[1]}`).sort(), [
     'activities/charge.ts: it is in none of the folders aggregates, queries, handlers, processes',
     'aggregates/voucher/index.ts: it is in a subfolder',
     'handlers/audit.mts: its extension is .mts; allowed: .ts, .js, .mjs',
@@ -68,7 +70,7 @@ t.test('the log, doctor and check name such a file, without running it or failin
     log,
   })
   t.teardown(() => node.close())
-  const named = /handlers\/mail\/index\.ts:? looks like a definition, but is not loaded/
+  const named = /handlers[/\\]mail[/\\]index\.ts:? looks like a definition, but is not loaded/
   await eventually(() => lines.some(line => named.test(line)), 'the log names the file')
   write(configDirectory, { 'handlers/mail/later.ts': definition })
   await eventually(() => lines.some(line => line.includes('later.ts')), 'the log names a new file')

@@ -1,12 +1,14 @@
 // What the documents and the lock file say is so.
+
 import { existsSync, globSync, readdirSync, readFileSync } from 'node:fs'
-import { dirname, join } from 'node:path'
+import { dirname, join } from 'node:path/posix'
 import { fileURLToPath } from 'node:url'
 import t from 'tap'
 import { thisRelease } from '../../src/core/level.ts'
 import { releases } from '../released/check-out.ts'
 import { plantedBugs } from '../sim/planted-bugs.ts'
 import { anchorsOf } from '../support/anchors.ts'
+import { withSlashes } from '../support/platforms.ts'
 import { snippetsOf } from '../support/snippets.ts'
 
 const root = fileURLToPath(new URL('../..', import.meta.url))
@@ -15,7 +17,7 @@ const documents = [
   ...readdirSync(root).filter(name => name.endsWith('.md')),
   ...readdirSync(join(root, 'docs'), { recursive: true, encoding: 'utf8' })
     // test/edge/site.edge.ts checks the generated library reference.
-    .filter(name => name.endsWith('.md') && !name.startsWith('api/'))
+    .filter(name => name.endsWith('.md') && !withSlashes(name).startsWith('api/'))
     .map(name => join('docs', name)),
   join('bench', 'README.md'),
   join('examples', 'README.md'),
@@ -27,7 +29,7 @@ const documents = [
   join('test', 'chaos', 'history-format.md'),
   ...globSync(['{test,tools}/README.md', '{test,tools}/*/README.md'], { cwd: root }),
   ...globSync('src/**/README.md', { cwd: root }),
-]
+].map(withSlashes)
 
 interface Package {
   readonly version: string

@@ -1,9 +1,11 @@
 // The table of times that the test runner writes.
+
 import { execFileSync } from 'node:child_process'
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
 import { formatTimes, recordTime } from '../support/file-times.ts'
+import { needsLinux } from '../support/platforms.ts'
 
 t.test('the table has the totals, and then the files with the most CPU time', async t => {
   const records = [
@@ -20,7 +22,7 @@ t.test('the table has the totals, and then the files with the most CPU time', as
   ])
 })
 
-t.test('the CPU time of a child process counts once', { skip: process.platform !== 'linux' }, async t => {
+t.test('the CPU time of a child process counts once', needsLinux('/proc'), async t => {
   const records = join(t.testdir(), 'records')
   recordTime(records, 'before')
   execFileSync(process.execPath, ['--eval', 'while (process.cpuUsage().user < 100_000);'])

@@ -1,10 +1,12 @@
 // The rules about our own source are kept by tools. Here each rule sees a violation planted for it: a rule that nothing
 // can break keeps nothing.
+
 import { spawnSync } from 'node:child_process'
 import { cpSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import t from 'tap'
+import { needsJunctions } from '../support/platforms.ts'
 import { withoutTapHooks } from '../support/without-tap-hooks.ts'
 
 const root = fileURLToPath(new URL('../..', import.meta.url))
@@ -16,7 +18,9 @@ function plant(folder: string, files: Readonly<Record<string, string>>): string 
   // The tree is no repository of its own, and lies where the repository's ignore file hides it.
   const biome = JSON.parse(readFileSync(join(root, 'biome.json'), 'utf8')) as Record<string, unknown>
   writeFileSync(join(folder, 'biome.json'), JSON.stringify({ ...biome, root: true, vcs: { enabled: false } }))
-  symlinkSync(join(root, 'node_modules'), join(folder, 'node_modules'))
+  // Wine has no junctions. There, Node.js still finds the packages in a folder above.
+  if (!needsJunctions().skip)
+    symlinkSync(join(root, 'node_modules'), join(folder, 'node_modules'), 'junction')
   for (const [path, text] of Object.entries(files)) {
     mkdirSync(dirname(join(folder, path)), { recursive: true })
     writeFileSync(join(folder, path), text)
@@ -24,11 +28,19 @@ function plant(folder: string, files: Readonly<Record<string, string>>): string 
   return folder
 }
 
+const programs = {
+  biome: '@biomejs/biome/bin/biome',
+  depcruise: 'dependency-cruiser/bin/dependency-cruise.mjs',
+}
+
 function tool(folder: string, name: string, args: readonly string[]): unknown {
-  const { stdout, stderr } = spawnSync(...withoutTapHooks(join(root, 'node_modules', '.bin', name), args), {
-    cwd: folder,
-    encoding: 'utf8',
-  })
+  const { stdout, stderr } = spawnSync(
+    ...withoutTapHooks(process.execPath, [join(root, 'node_modules', programs[name]), ...args]),
+    {
+      cwd: folder,
+      encoding: 'utf8',
+    },
+  )
   try {
     return JSON.parse(stdout)
   } catch (cause) {

@@ -1,7 +1,7 @@
 // The runner's `--shard`, and the record of times that balances the shards.
 import { spawnSync } from 'node:child_process'
 import { cpSync, readFileSync, writeFileSync } from 'node:fs'
-import { delimiter, join, relative } from 'node:path'
+import { join, relative } from 'node:path'
 import t from 'tap'
 import { parse } from 'yaml'
 import { formatTimes } from '../support/file-times.ts'
@@ -16,8 +16,7 @@ const split = (files, count, times) =>
   Array.from({ length: count }, (_, index) => filesOfShard(files, { number: index + 1, count }, times))
 
 function node(cwd, ...args) {
-  const env = { ...process.env, PATH: `${cwd}${delimiter}${process.env.PATH}` }
-  const options = { cwd, env, encoding: 'utf8', timeout: 120_000 }
+  const options = { cwd, encoding: 'utf8', timeout: 120_000 }
   const { status, stdout, stderr } = spawnSync(...withoutTapHooks(process.execPath, args), options)
   return { status, stdout, stderr }
 }
@@ -91,7 +90,10 @@ t.test('a bad --shard is a usage error', async t => {
 function copyRunner(t) {
   const folder = t.testdir({
     test: { 'a.long.ts': '', 'b.edge.ts': '', 'c.system.ts': '' },
-    node_modules: { '@tapjs': { test: { 'test-built': { dist: { esm: { 'index.js': '' } } } } } },
+    node_modules: {
+      '@tapjs': { test: { 'test-built': { dist: { esm: { 'index.js': '' } } } } },
+      tap: { dist: { esm: { 'run.mjs': 'console.log(...process.argv.slice(2))' } } },
+    },
     '.tap': {},
   })
   for (const part of ['test/support', 'test/manual/support'])
@@ -99,8 +101,8 @@ function copyRunner(t) {
   const replace = (file, text) => writeFileSync(join(folder, 'test/support', file), text)
   replace('build-package.ts', 'export function buildQuickPackage() {}')
   replace('bundle-packages.ts', 'export function bundlePackages() {}')
+  replace('test-process.ts', '')
   replace('recorded-times.json', '{ "test/b.edge.ts": 50 }')
-  writeFileSync(join(folder, 'tap'), '#!/bin/sh\necho "$@"\n', { mode: 0o755 })
   replace('omitted-files.txt', '# A comment.\ntest/b.edge.ts\n')
   return (...args) => node(folder, 'test/support/run-tests.ts', 'system', ...args)
 }

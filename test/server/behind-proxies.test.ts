@@ -1,8 +1,10 @@
 // What the listeners tell a cache, and what they say behind a proxy with a password or a path prefix.
+
 import { once } from 'node:events'
 import { createServer, request } from 'node:http'
 import { join } from 'node:path'
 import t from 'tap'
+import { reachSocket } from '../../src/api/http/control-socket.ts'
 import { operations } from '../../src/api/operations/operations.ts'
 import { createControlClient } from '../../src/client/control-client.ts'
 import { ann, application } from '../features/users/help-desk.ts'
@@ -18,6 +20,8 @@ t.test('no response of the API may be stored', async t => {
   const socketPath = join(await createFolder(t), 'control.sock')
   const node = await startMemoryNode(t, application)
   const { server } = await serveUsers(t, node, { protocol: 'HTTP/2', server: { socketPath } })
+  const socket = await reachSocket(socketPath)
+  t.teardown(socket.release)
   const asAnn = { authorization: `Bearer ${await provider.sign(ann)}` }
   const over = (visitor, headers) => async (path: string) => {
     const call = visitor.begin('GET', path, headers)
@@ -32,7 +36,10 @@ t.test('no response of the API may be stored', async t => {
       protocols.map(name => [`--web, ${name}`, over(createVisitor(t, server.web, name), asAnn)]),
     ),
     async 'the control socket'(path: string) {
-      const [response] = await once(request({ socketPath, path, agent: false }).end(), 'response')
+      const [response] = await once(
+        request({ socketPath: socket.path, path, agent: false }).end(),
+        'response',
+      )
       response.destroy()
       return [response.statusCode, response.headers['cache-control']]
     },

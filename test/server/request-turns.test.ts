@@ -1,4 +1,5 @@
 // Requests start together at the end of an event loop turn. Their order and their cancellation must survive that wait.
+
 import { AsyncLocalStorage } from 'node:async_hooks'
 import { once } from 'node:events'
 import { connect, type Socket } from 'node:net'
@@ -8,6 +9,7 @@ import { createControlServer } from '../../src/server/control-server.ts'
 import { createRequestTurns } from '../../src/server/request-turns.ts'
 import { eventually } from '../support/eventually.ts'
 import { startMemoryNode } from '../support/memory-node.ts'
+import { isWindows } from '../support/platforms.ts'
 
 async function serve(t: Test, log: Log = silentLog) {
   const node = await startMemoryNode(t)
@@ -59,6 +61,7 @@ t.test('each request of a turn keeps its own async context, such as its trace', 
 
 t.test(
   'pipelined commands take effect in order, even if the caller disconnects right after them',
+  { skip: isWindows && 'Windows reports the disconnect together with the requests, which cancels them' },
   async t => {
     const { node, socket } = await serve(t)
     socket.end([1, 2, 3].map(addRequest).join(''))

@@ -1,10 +1,12 @@
 // A short update is encoded once for all its watchers, and goes straight to their sockets. The bounds on unsent bytes still hold.
+
 import { once } from 'node:events'
 import { type IncomingMessage, request } from 'node:http'
 import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import t, { type Test } from 'tap'
+import { reachSocket } from '../../src/api/http/control-socket.ts'
 import { createSharedAnswers } from '../../src/api/streams/shared-answers.ts'
 import { LatestAnswer, readDirectly } from '../../src/api/streams/watch-api.ts'
 import { GlynError } from '../../src/core/errors.ts'
@@ -15,6 +17,7 @@ import { writeAnswer } from '../../src/server/watch-stream.ts'
 import { createManualClock } from '../mesh/manual-clock.ts'
 import { createFolder } from '../support/memory-io.ts'
 import { startMemoryNode } from '../support/memory-node.ts'
+import { needsPosix } from '../support/platforms.ts'
 
 /** Each character has two bytes, and the length of a chunk counts bytes. */
 const padding = 'ü'.repeat(4000)
@@ -43,10 +46,15 @@ async function stall(t: Test, route: string, body: string | undefined) {
   const socketPath = join(await createFolder(t), 's')
   const server = await createControlServer({ node, socketPath, log: silentLog })
   t.teardown(() => server.close())
+  const socket = await reachSocket(socketPath)
+  t.teardown(socket.release)
   async function open(): Promise<IncomingMessage> {
     const [method, path] = route.split(' ')
     const headers = body === undefined ? {} : { 'content-type': 'application/json' }
-    const sent = request({ socketPath, method, path, headers, agent: false }).on('error', () => {})
+    const sent = request({ socketPath: socket.path, method, path, headers, agent: false }).on(
+      'error',
+      () => {},
+    )
     return (await once(sent.end(body), 'response'))[0]
   }
   const responses = [await open(), await open()]
@@ -58,18 +66,22 @@ async function stall(t: Test, route: string, body: string | undefined) {
 }
 
 for (const [route, body] of Object.entries(routes)) {
-  t.test(`${route}: a stalled watcher holds one message, and then gets the newest answer`, async t => {
-    const { unsent, mailboxes, responses } = await stall(t, route, body)
-    t.equal(Math.round(unsent.bytesOf('watch') / Buffer.byteLength(padding)), responses.length)
-    for (const mailbox of mailboxes) mailbox.fail(new GlynError('QUERY_FAILED', 'the end'))
-    for (const received of await Promise.all(responses.map(text))) {
-      const counts = [...received.matchAll(/\[(\d+),"ü{4000}"\]/g)].map(([, count]) => Number(count))
-      t.ok(counts.length < answers, 'answers were skipped')
-      t.strictSame(counts, [...counts.slice(1).map((_, index) => index + 1), answers])
-      t.match(received.slice(-300), /QUERY_FAILED/)
-    }
-    t.equal(unsent.bytesOf('watch'), 0)
-  })
+  t.test(
+    `${route}: a stalled watcher holds one message, and then gets the newest answer`,
+    needsPosix('Unix sockets, whose writes complete at once'),
+    async t => {
+      const { unsent, mailboxes, responses } = await stall(t, route, body)
+      t.equal(Math.round(unsent.bytesOf('watch') / Buffer.byteLength(padding)), responses.length)
+      for (const mailbox of mailboxes) mailbox.fail(new GlynError('QUERY_FAILED', 'the end'))
+      for (const received of await Promise.all(responses.map(text))) {
+        const counts = [...received.matchAll(/\[(\d+),"ü{4000}"\]/g)].map(([, count]) => Number(count))
+        t.ok(counts.length < answers, 'answers were skipped')
+        t.strictSame(counts, [...counts.slice(1).map((_, index) => index + 1), answers])
+        t.match(received.slice(-300), /QUERY_FAILED/)
+      }
+      t.equal(unsent.bytesOf('watch'), 0)
+    },
+  )
 
   t.test(`${route}: stalled watchers are cut when the total is exceeded`, async t => {
     const { clock, unsent, responses } = await stall(t, route, body)

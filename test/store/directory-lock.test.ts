@@ -1,4 +1,5 @@
 // Runs in its own process: one test needs SQLite not to be loaded yet.
+
 import { once } from 'node:events'
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -6,6 +7,7 @@ import { Worker } from 'node:worker_threads'
 import Database from 'better-sqlite3'
 import t from 'tap'
 import { lockDirectory } from '../../src/store/directory-lock.ts'
+import { needsPosix } from '../support/platforms.ts'
 import { runChild } from './run-child.ts'
 
 t.test('a system whose C library is too old for SQLite is named', async t => {
@@ -67,8 +69,10 @@ t.test('another process is named; stopped it keeps the lock, killed it loses it'
   await child.line('held')
   const refused = { code: 'ALREADY_RUNNING', details: { pid: child.pid, isThisProcess: false } }
   t.throws(() => lockDirectory(directory), refused)
-  child.process.kill('SIGSTOP')
-  t.throws(() => lockDirectory(directory), refused)
+  await t.test('while it is stopped', needsPosix('SIGSTOP'), async t => {
+    child.process.kill('SIGSTOP')
+    t.throws(() => lockDirectory(directory), refused)
+  })
   child.process.kill('SIGKILL')
   await child.ended
   lockDirectory(directory).release()

@@ -13,7 +13,8 @@ import { bundles } from './quick-source.ts'
 import { filesOfShard, parseShard } from './shards.ts'
 import { checkout, findTestFiles, groupFiles, systemParts } from './test-files.ts'
 
-const shell = process.platform === 'win32'
+// On Windows, `tap` is a batch file, and its shell would limit and split the arguments.
+const tapProgram = join(checkout, 'node_modules/tap/dist/esm/run.mjs')
 const suite = process.argv[2]
 const { shard, others: args } = parseShard(process.argv.slice(3))
 const ownFlags = ['--alone', '--short', '--omitted']
@@ -25,7 +26,7 @@ const files = shard === undefined ? chosenFiles : filesOfShard(chosenFiles, shar
 // @tapjs/typescript, because Node strips types itself, and @tapjs/mock, whose hooks slow down every import.
 const generated = join(checkout, 'node_modules/@tapjs/test/test-built/dist/esm/index.js')
 if (/@tapjs\/(typescript|mock)"/.test(readFileSync(generated, 'utf8'))) {
-  const { status } = spawnSync('tap', ['build'], { stdio: 'inherit', shell })
+  const { status } = spawnSync(process.execPath, [tapProgram, 'build'], { stdio: 'inherit' })
   if (status !== 0) process.exit(status ?? 1)
 }
 
@@ -83,10 +84,9 @@ async function runTap(programs: readonly string[]): Promise<number> {
   const testProcess = `--import=${new URL('./test-process.ts', import.meta.url)}`
   // Half of the quick processes often wait for disks and sockets, so more of them run at once than .taprc says.
   const jobs = suite === 'quick' ? ['--jobs=6'] : []
-  tap = spawn('tap', [...jobs, ...flags, ...programs], {
+  tap = spawn(process.execPath, [tapProgram, ...jobs, ...flags, ...programs], {
     cwd: checkout,
     stdio: 'inherit',
-    shell,
     env: {
       ...process.env,
       SUITE_UNDER_TEST: suite,

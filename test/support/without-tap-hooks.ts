@@ -6,5 +6,7 @@ export function withoutTapHooks(
   file: string,
   args: readonly string[],
 ): [file: string, args: readonly string[]] {
+  // Windows has no `env`. Under `npm test`, test-process.ts has already removed the hooks.
+  if (process.platform === 'win32') return [file, args]
   return ['env', ['-u', 'NODE_OPTIONS', file, ...args]]
 }

@@ -1,10 +1,12 @@
 // The completion scripts, asked in the shells that they are for. A shell that is not on this machine is skipped.
+
 import { spawnSync } from 'node:child_process'
 import { mkdir, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import t, { type Test } from 'tap'
 import { createFolder, runCli } from '../../support/memory-io.ts'
+import { isWindows } from '../../support/platforms.ts'
 
 type Ask = (script: string, lines: readonly string[]) => readonly string[]
 
@@ -82,16 +84,20 @@ const expected: Readonly<Record<string, readonly string[]>> = {
   'glyn-node send-command bank_account acc-1 ': [],
 }
 
+/** On Windows, `bash` may start a Linux system that has other paths. */
+const needsShell = (shell: string) => ({
+  skip: (isWindows || spawnSync(shell, ['--version']).status !== 0) && `no ${shell} on this machine`,
+})
+
 for (const shell of Object.keys(shells)) {
-  const isHere = spawnSync(shell, ['--version']).status === 0
-  t.test(`${shell} completes`, { skip: isHere ? false : `no ${shell} on this machine` }, async t => {
+  t.test(`${shell} completes`, needsShell(shell), async t => {
     const lines = Object.keys(expected)
     const found = await offers(t, shell, lines)
     t.strictSame(Object.fromEntries(lines.map((line, place) => [line, found[place]])), expected)
   })
 }
 
-t.test('every command and every option that --help shows is offered', async t => {
+t.test('every command and every option that --help shows is offered', needsShell('bash'), async t => {
   const cwd = await createFolder(t)
   const [commands = []] = await offers(t, 'bash', ['glyn-node '])
   t.ok(commands.length > 25, `${commands.length} commands`)

@@ -1,10 +1,13 @@
 // The files of `init --web` and `init --minimal`, and the stored token of `dev`. test/manual/starter.edge.ts installs and runs such a project.
-import { mkdirSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs'
+
+import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import t from 'tap'
 import { dependencyOn } from '../../../src/cli/init/web-template.ts'
 import { developmentToken } from '../../../src/cli/settings/development-token.ts'
+import { inTurn } from '../../../src/machine/shell-syntax.ts'
 import { createFolder, runCli } from '../../support/memory-io.ts'
+import { assertPrivate, isWindows } from '../../support/platforms.ts'
 import { checkout } from '../../support/test-files.ts'
 
 t.test('init --web copies the example as a project that depends on this glyn-node', async t => {
@@ -12,7 +15,9 @@ t.test('init --web copies the example as a project that depends on this glyn-nod
   const read = (file: string) => readFileSync(join(cwd, 'my portal', file), 'utf8')
   t.match(await runCli(cwd, ['init', '--web', 'my portal']), {
     code: 0,
-    out: /cd 'my portal' && npm install && npm run dev/,
+    out: isWindows
+      ? 'cd "my portal"\n  npm install\n  npm run dev'
+      : "cd 'my portal' && npm install && npm run dev",
   })
   for (const file of ['config/users.ts', 'web/main.tsx', 'test/users.test.ts'])
     t.equal(read(file), readFileSync(join(checkout, 'examples/subscriptions', file), 'utf8'))
@@ -29,7 +34,7 @@ t.test('init --minimal creates at most 15 files, also together with --web', asyn
   for (const flags of [['--minimal'], ['--web', '--minimal']]) {
     const cwd = await createFolder(t)
     const read = (file: string) => readFileSync(join(cwd, file), 'utf8')
-    t.match(await runCli(cwd, ['init', ...flags]), { code: 0, out: /npm install && npm run dev/ })
+    t.match(await runCli(cwd, ['init', ...flags]), { code: 0, out: inTurn(['npm install', 'npm run dev']) })
     const files = readdirSync(cwd, { recursive: true, withFileTypes: true }).filter(entry => entry.isFile())
     t.ok(files.length <= 15, `${files.length} files`)
     t.match(read('config/routes/reserve.ts'), 'defineRoute')
@@ -81,7 +86,7 @@ t.test('each data directory keeps a private token, and an empty one is refused',
   const token = await developmentToken(join(cwd, 'a'))
   t.equal(await developmentToken(join(cwd, 'a')), token)
   t.not(await developmentToken(join(cwd, 'b')), token)
-  t.equal(statSync(join(cwd, 'a/dev-token')).mode & 0o777, 0o600)
+  assertPrivate(t, join(cwd, 'a/dev-token'))
   writeFileSync(join(cwd, 'a/dev-token'), '')
   await t.rejects(developmentToken(join(cwd, 'a')), /is damaged; delete it/)
   mkdirSync(join(cwd, 'c/dev-token'), { recursive: true })

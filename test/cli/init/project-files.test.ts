@@ -1,7 +1,9 @@
 // What `init` writes around the config folder. test/manual/new-project.edge.ts installs such a project, and runs its scripts.
+
 import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { dirname, join, resolve } from 'node:path'
 import t, { type Test } from 'tap'
+import { inTurn } from '../../../src/machine/shell-syntax.ts'
 import { createFolder, runCli } from '../../support/memory-io.ts'
 import { checkout } from '../../support/test-files.ts'
 
@@ -29,7 +31,7 @@ t.test('a new project gets scripts, a test and a .gitignore', async t => {
   t.match(read('.gitignore'), /^data\/$/m)
   t.match(read('test/bank-account.test.mts'), 'given(bankAccount')
   t.match(read('AGENTS.md'), 'npm run check && npm test')
-  t.match(out, 'npm install && npm run check && npm test')
+  t.match(out, inTurn(['npm install', 'npm run check', 'npm test']))
   t.notMatch(out, 'config/package.json')
   t.equal(err, '')
 })

@@ -1,13 +1,15 @@
 // Printed command lines run when they are pasted, however the CLI was called.
+
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import t from 'tap'
 import { run } from '../../../src/cli/main.ts'
 import { counter } from '../../support/counter.ts'
 import { createFolder, createMemoryIo, runCli } from '../../support/memory-io.ts'
+import { needsPosix } from '../../support/platforms.ts'
 import { createServedWorld } from '../../support/served-world.ts'
 
-t.test('init spells its advice for the folder that it has created', async t => {
+t.test('init spells its advice for the folder that it has created', needsPosix('POSIX shell'), async t => {
   const root = await createFolder(t)
   const installed = join(root, 'project/node_modules/.bin/glyn-node')
   const global = join(root, 'usr/bin/glyn-node')

@@ -1,7 +1,9 @@
 // How the records of the log look on a terminal, and that JSON logs are unaffected.
+
 import { writeFile } from 'node:fs/promises'
-import { join } from 'node:path'
+import { join, resolve } from 'node:path'
 import { mock } from 'node:test'
+import { pathToFileURL } from 'node:url'
 import { stripVTControlCharacters } from 'node:util'
 import t from 'tap'
 import { createStderrLog } from '../../../src/cli/output/stderr-log.ts'
@@ -57,7 +59,7 @@ t.test('an error of the application shows its source', async t => {
   const file = join(cwd, 'top.ts')
   await writeFile(file, 'db.exec(`\n  create tabel top\n`)\nhelp(\u001b[2J)\n')
   await writeFile(join(cwd, 'secret.ts'), 'const password = 1\n')
-  const frames = `\n    at run (/x/node_modules/db/a.js:1:1)\n    at help (file://${file}:1:4)\n    at file://${file}:4:1`
+  const frames = `\n    at run (${resolve('/x/node_modules/db/a.js')}:1:1)\n    at help (${pathToFileURL(file)}:1:4)\n    at ${pathToFileURL(file)}:4:1`
   const fields = { stack: `SqliteError: near "tabel"${frames}`, ...hints({ effect: 'It still answers.' }) }
 
   const plain = open({ cwd })
@@ -86,8 +88,8 @@ t.test('an error of the application shows its source', async t => {
   t.notMatch(json.io.err(), 'create tabel', 'a JSON log has no source')
 
   const forged = open({ cwd })
-  const message = `no title\n    at x (file://${cwd}/secret.ts:1:1)\n12:00:00 all is well`
-  forged.log.error({ stack: `Error: ${message}\n    at file://${file}:4:1` }, message)
+  const message = `no title\n    at x (${pathToFileURL(join(cwd, 'secret.ts'))}:1:1)\n12:00:00 all is well`
+  forged.log.error({ stack: `Error: ${message}\n    at ${pathToFileURL(file)}:4:1` }, message)
   t.strictSame(
     forged.screen().split('\n').slice(1),
     ['    at top.ts:4:1', '    4 | help(\\u001b[2J)', '      | ^', ''],

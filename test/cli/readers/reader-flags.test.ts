@@ -1,5 +1,4 @@
 // The flags of `consumers`, `consume`, `processes`, `story` and `import`, against one node in this process.
-import { execFileSync } from 'node:child_process'
 import { mkdir, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { Readable } from 'node:stream'
@@ -119,10 +118,15 @@ t.test('--order cluster gives a consumer the events of all partitions in global 
 t.test('consume --concurrency runs programs for different partitions at the same time', async t => {
   await cli('consumers', 'create', 'pair')
   await openInBothPartitions('pair')
-  // The first program creates the folder and then blocks on the pipe, which only the second one can open.
-  execFileSync('mkfifo', [join(cwd, 'pipe')])
-  const program = 'if mkdir first 2>/dev/null; then read word < pipe; echo $word; else echo met > pipe; fi'
-  t.strictSame(await consume('pair', ['--concurrency', '2', '--', 'sh', '-c', program]), {
+  // The first program creates a folder, and then waits until the second one has removed it.
+  const program = `
+    try {
+      fs.mkdirSync('first')
+      setInterval(() => fs.existsSync('first') || (fs.writeSync(1, 'met\\n'), process.exit()), 5)
+    } catch {
+      fs.rmdirSync('first')
+    }`
+  t.strictSame(await consume('pair', ['--concurrency', '2', '--', process.execPath, '-e', program]), {
     out: 'met\n',
     err: '',
   })
@@ -132,7 +136,7 @@ t.test('consume --timeout ends a program that takes too long', async t => {
   await cli('consumers', 'create', 'slow')
   await open('slow')
   // The default of 30 s would miss the deadline of the helper.
-  const flags = ['--timeout', '100ms', '--', 'tail', '-f', '/dev/null']
+  const flags = ['--timeout', '100ms', '--', process.execPath, '-e', 'setInterval(() => {}, 1000)']
   const { err } = await consume('slow', flags, text => text.includes('\n'))
   t.match(err, /^bank_account\/slow\/1: .*100 ?ms/)
 })

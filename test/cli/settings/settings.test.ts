@@ -1,11 +1,14 @@
 // Settings: which source wins, and what is said about values that are wrong.
+
 import { mkdir, readFile, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
+import { fileURLToPath } from 'node:url'
 import t, { type Test } from 'tap'
 import { readToken } from '../../../src/cli/settings/secret-files.ts'
 import { loadSettings } from '../../../src/cli/settings/settings.ts'
 import type { GlynError } from '../../../src/core/errors.ts'
 import { createFolder, createMemoryIo } from '../../support/memory-io.ts'
+import { isWindows } from '../../support/platforms.ts'
 
 const keys = [
   'topic',
@@ -241,12 +244,13 @@ t.test(
         message:
           /data-dir is .* \(from GLYN_DATA_DIR\); allowed: a folder; the placeholder [$%].* was not expanded/,
       })
-    for (const text of ['C:\\glyn\\data', '.\\data', 'file:///srv/data'])
+    for (const text of [...(isWindows ? [] : ['C:\\glyn\\data', '.\\data']), 'file:///srv/data'])
       t.throws(() => read(text), {
         message: /allowed: a folder; this is not a path on this operating system/,
       })
     t.equal(read('cash$flow').settings['data-dir'], 'cash$flow')
-    for (const text of ['"data"', 'data\r', '~', '$HOME']) {
+    // Windows allows no quotes or control characters in a name.
+    for (const text of [...(isWindows ? [] : ['"data"', 'data\r']), '~', '$HOME']) {
       await mkdir(join(cwd, text))
       const { settings, notes } = read(text)
       t.equal(settings['data-dir'], text)
@@ -302,7 +306,7 @@ t.test('a file of settings with another name is refused, and a copy beside glyn.
 
 t.test('the glyn.yaml that init copies is fine and holds the defaults', async t => {
   const cwd = await createFolder(t)
-  const config = new URL('../../../config', import.meta.url).pathname
+  const config = fileURLToPath(new URL('../../../config', import.meta.url))
   const plain = loadSettings(keys, { flags: { topic: 'bank_events' }, env: {}, cwd })
   const read = loadSettings(keys, { flags: { config }, env: {}, cwd })
   t.strictSame(read.settings, plain.settings)

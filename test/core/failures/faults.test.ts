@@ -1,4 +1,5 @@
 // An error is classified by its codes and its causes, and the class survives threads and the network.
+
 import { spawnSync } from 'node:child_process'
 import Sqlite from 'better-sqlite3'
 import t from 'tap'
@@ -7,6 +8,7 @@ import { faultOf } from '../../../src/core/failures/faults.ts'
 import { fromPeerBody, olderSubjectOf, toPeerBody } from '../../../src/core/foreign-texts/older-releases.ts'
 import { toError, toErrorText } from '../../../src/plugin/error-text.ts'
 import { fromErrorMessage, toErrorMessage } from '../../../src/store/sqlite/sqlite-errors.ts'
+import { needsLinux } from '../../support/platforms.ts'
 
 const systemError = (code, syscall = 'open') => Object.assign(new Error('a neutral text'), { code, syscall })
 
@@ -51,7 +53,7 @@ t.test('similar errors, and whatever an application may throw, have no fault', a
 
 t.test(
   'the errors of Node.js without a free descriptor are recognised',
-  { skip: process.platform !== 'linux' },
+  needsLinux('the limit of open files'),
   async t => {
     const program = `
     import { faultOf } from ${JSON.stringify(import.meta.resolve('../../../src/core/failures/faults.ts'))}

@@ -1,4 +1,5 @@
 // Archives and key copies in folders of real volumes: with lost+found, without the right to delete, behind symbolic links.
+
 import {
   chmodSync,
   chownSync,
@@ -15,6 +16,7 @@ import { isDeletionForbidden } from '../../../src/features/archive/locations/obj
 import { openObjectStore, overlaps } from '../../../src/features/archive/locations/open-object-store.ts'
 import { asOrdinaryUser, ordinaryUser } from '../../support/as-ordinary-user.ts'
 import { createFolder, runCli } from '../../support/memory-io.ts'
+import { needsJunctions, needsPosix } from '../../support/platforms.ts'
 import { clusterId, growingLog, startArchiver } from './some-archive.ts'
 
 const { signal } = new AbortController()
@@ -31,23 +33,27 @@ function giveToOrdinaryUser(folder: string): void {
     chownSync(join(folder, name), ordinaryUser, ordinaryUser)
 }
 
-t.test('backup verify skips unreadable folders of the system, but not those of a cluster', async t => {
-  const { folder, url, store } = await openVolume(t)
-  const log = growingLog()
-  log.grow(1, 5)
-  await startArchiver(store, log).work()
-  const verify = () => runCli(folder, ['backup', 'verify', url])
-  t.match(await verify(), { code: 0 })
-  giveToOrdinaryUser(folder)
-  for (const name of ['lost+found', '.snapshot', '#recycle']) mkdirSync(join(folder, name), { mode: 0 })
-  t.match(await asOrdinaryUser(verify), { code: 0, out: /5 events/ })
+t.test(
+  'backup verify skips unreadable folders of the system, but not those of a cluster',
+  needsPosix('file modes'),
+  async t => {
+    const { folder, url, store } = await openVolume(t)
+    const log = growingLog()
+    log.grow(1, 5)
+    await startArchiver(store, log).work()
+    const verify = () => runCli(folder, ['backup', 'verify', url])
+    t.match(await verify(), { code: 0 })
+    giveToOrdinaryUser(folder)
+    for (const name of ['lost+found', '.snapshot', '#recycle']) mkdirSync(join(folder, name), { mode: 0 })
+    t.match(await asOrdinaryUser(verify), { code: 0, out: /5 events/ })
 
-  chmodSync(join(folder, clusterId), 0)
-  const denied = await asOrdinaryUser(verify)
-  chmodSync(join(folder, clusterId), 0o700)
-  t.not(denied.code, 0)
-  t.match(denied.err, /EACCES.*same user id/s)
-})
+    chmodSync(join(folder, clusterId), 0)
+    const denied = await asOrdinaryUser(verify)
+    chmodSync(join(folder, clusterId), 0o700)
+    t.not(denied.code, 0)
+    t.match(denied.err, /EACCES.*same user id/s)
+  },
+)
 
 t.test('the files of a file manager are not objects, so a folder that has only them is empty', async t => {
   const { folder, store } = await openVolume(t)
@@ -69,7 +75,7 @@ t.test('a listing can start after a name', async t => {
       )
 })
 
-t.test('a folder that forbids deletion says so', async t => {
+t.test('a folder that forbids deletion says so', needsPosix('file modes'), async t => {
   const { folder, store } = await openVolume(t)
   await store.create('a/1', Buffer.from('1'), signal)
   giveToOrdinaryUser(folder)
@@ -81,10 +87,10 @@ t.test('a folder that forbids deletion says so', async t => {
   await t.resolves(store.remove('a/1', signal), 'a missing object is no error')
 })
 
-t.test('locations overlap by what they refer to, however they are written', async t => {
+t.test('locations overlap by what they refer to, however they are written', needsJunctions(), async t => {
   const { folder, url } = await openVolume(t)
   mkdirSync(join(folder, 'archive'))
-  symlinkSync(join(folder, 'archive'), join(folder, 'link'))
+  symlinkSync(join(folder, 'archive'), join(folder, 'link'), 'junction')
   const at = '?endpoint=https://s3.example.org'
   const pairs: readonly (readonly [string, string, boolean])[] = [
     [`${url}/archive`, `${url}/link/not-yet`, true],

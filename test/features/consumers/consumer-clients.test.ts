@@ -91,17 +91,23 @@ t.test(
   async t => {
     const url = ['--url', server.url ?? '']
     const io = createMemoryIo(t.testdir(), { env: { PATH: process.env['PATH'] ?? '' } })
-    const program =
-      'read event; [ $GLYN_ATTEMPT = 2 ] && echo "$GLYN_IDEMPOTENCY_KEY $GLYN_IDEMPOTENCY_UUID" || { echo no ink >&2; exit 3; }'
+    const program = `
+      const { GLYN_ATTEMPT, GLYN_IDEMPOTENCY_KEY, GLYN_IDEMPOTENCY_UUID } = process.env
+      process.stdin.resume()
+      if (GLYN_ATTEMPT === '2') console.log(GLYN_IDEMPOTENCY_KEY, GLYN_IDEMPOTENCY_UUID)
+      else {
+        console.error('no ink')
+        process.exitCode = 3
+      }`
     t.match(await runCli(io.cwd, ['consume', 'programs', ...url]), { code: 5, err: /no consumer "programs"/ })
     await consumers.create('programs')
-    const ended = run(['consume', 'programs', ...url, '--', 'sh', '-c', program], io)
+    const ended = run(['consume', 'programs', ...url, '--', process.execPath, '-e', program], io)
     await node.execute('counter', 'cli', { type: 'Add', data: { by: 1 } })
     await eventually(() => io.out() !== '', 'the program is done')
     const [event] = await node.loadEvents('counter', 'cli')
     const key = 'programs:counter/cli/1'
     t.equal(io.out(), `${key} ${event && idempotencyUuidOf(key, event)}\n`)
-    t.equal(io.err(), 'counter/cli/1: sh exited with exit code 3: no ink\n')
+    t.equal(io.err(), `counter/cli/1: ${process.execPath} exited with exit code 3: no ink\n`)
     io.signal('SIGTERM')
     t.equal(await ended, 0)
     await untilPullsEnd()

@@ -1,9 +1,11 @@
 // Exports and backups write `<file>.part`, which may be the name of a user's own file.
-import { existsSync, readFileSync, statSync, symlinkSync, writeFileSync } from 'node:fs'
+
+import { existsSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
 import { saveBackup } from '../../../src/features/backup/save-backup.ts'
 import { exportToFile, exportToSqlite } from '../../../src/features/export/index.ts'
+import { assertPrivate, needsPosix } from '../../support/platforms.ts'
 import { bytesOf, pieces, signal } from '../backup/some-backup.ts'
 import { someEvents, sourceOf } from './some-events.ts'
 
@@ -18,10 +20,14 @@ const writers = {
 const refusal = { code: 'INVALID_ARGUMENT', message: /\.part is not part of .*Move it away/ }
 
 for (const [name, write] of Object.entries(writers)) {
-  t.test(`${name}: a foreign file or a link is left alone`, async t => {
+  t.test(`${name}: a foreign file is left alone`, async t => {
     const folder = t.testdir({ 'notes.part': '{"my":"notes"}\n' })
     await t.rejects(write(join(folder, 'notes')), refusal)
     t.equal(readFileSync(join(folder, 'notes.part'), 'utf8'), '{"my":"notes"}\n')
+  })
+
+  t.test(`${name}: a link is left alone`, needsPosix('symbolic links for ordinary users'), async t => {
+    const folder = t.testdir()
     symlinkSync(join(folder, 'target'), join(folder, 'link.part'))
     await t.rejects(write(join(folder, 'link')), refusal)
     t.notOk(existsSync(join(folder, 'target')))
@@ -37,7 +43,7 @@ for (const [name, write] of Object.entries(writers)) {
       const file = `${whole}-${bytes.length}`
       writeFileSync(`${file}.part`, bytes, { mode: 0o644 })
       await write(file)
-      t.equal(statSync(file).mode & 0o777, 0o600)
+      assertPrivate(t, file)
     }
   })
 }

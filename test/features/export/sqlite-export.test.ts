@@ -1,5 +1,6 @@
 // `export --format sqlite` and `sql --events`. The slower cases are in history-sql.system.ts.
-import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
+
+import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import Sqlite from 'better-sqlite3'
 import t from 'tap'
@@ -9,6 +10,7 @@ import { exportToFile, exportToSqlite } from '../../../src/features/export/index
 import { createControlServer } from '../../../src/server/control-server.ts'
 import { createFolder, runCli } from '../../support/memory-io.ts'
 import { startMemoryNode } from '../../support/memory-node.ts'
+import { assertPrivate, needsPosix } from '../../support/platforms.ts'
 import { someEvents, sourceOf } from './some-events.ts'
 
 const all = { from: '', types: null, signal: new AbortController().signal }
@@ -48,7 +50,7 @@ t.test('the table has every event, and the summary is that of a text export', as
     })),
   )
   t.same(readdirSync(folder), ['events.db'])
-  t.equal(statSync(file).mode & 0o777, 0o600)
+  assertPrivate(t, file)
   t.same(progress, [200, 400, events.length])
   t.strictSame(
     summary,
@@ -144,19 +146,23 @@ for (const suffix of ['-wal', '-journal'] as const)
     t.same(select(file, 'select count(*) as n from events'), [{ n: more.length }])
   })
 
-t.test('a tool that still has the deleted predecessor open cannot damage the new file', async t => {
-  const file = join(await createFolder(t), 'events.db')
-  await exportToSqlite(sourceOf(events), file, all)
-  const tool = new Sqlite(file)
-  t.teardown(() => void tool.close())
-  tool.pragma('journal_mode = wal')
-  tool.prepare('select count(*) from events').get()
-  rmSync(file)
-  const more = someEvents({ commands: 300 })
-  await exportToSqlite(sourceOf(more), file, all)
-  tool.exec('delete from events')
-  t.same(select(file, 'select count(*) as n from events'), [{ n: more.length }])
-})
+t.test(
+  'a tool that still has the deleted predecessor open cannot damage the new file',
+  needsPosix('way to delete an open database'),
+  async t => {
+    const file = join(await createFolder(t), 'events.db')
+    await exportToSqlite(sourceOf(events), file, all)
+    const tool = new Sqlite(file)
+    t.teardown(() => void tool.close())
+    tool.pragma('journal_mode = wal')
+    tool.prepare('select count(*) from events').get()
+    rmSync(file)
+    const more = someEvents({ commands: 300 })
+    await exportToSqlite(sourceOf(more), file, all)
+    tool.exec('delete from events')
+    t.same(select(file, 'select count(*) as n from events'), [{ n: more.length }])
+  },
+)
 
 t.test('a file that appears during an export is not overwritten', async t => {
   const folder = await createFolder(t)

@@ -1,4 +1,5 @@
 // A scrub works in short steps, gives way to other programs, and never writes to a page that it does not understand.
+
 import fs, { closeSync, copyFileSync, openSync, readFileSync, renameSync, writeFileSync } from 'node:fs'
 import { syncBuiltinESMExports } from 'node:module'
 import { join } from 'node:path'
@@ -9,6 +10,7 @@ import { purgeFullTextIndexes } from '../../../src/readers/query/thread/scrub/fu
 import { Scrubber } from '../../../src/readers/query/thread/scrub/scrubber.ts'
 import { clearUnusedSpace } from '../../../src/readers/query/thread/scrub/unused-space.ts'
 import { directoryOf } from '../../support/directory-of.ts'
+import { needsPosix } from '../../support/platforms.ts'
 
 function open(t, sql = 'create table names (name)') {
   const path = join(directoryOf(t), 'names.db')
@@ -57,12 +59,16 @@ t.test('a step is repeated if another write came just before its lock', async t 
   t.same([...scrubber.pass(() => false)], ['progressed', 'progressed'])
 })
 
-t.test('a file that another program has put in place of the read model is not scrubbed', async t => {
-  const { path, scrubber } = open(t)
-  copyFileSync(path, `${path}.copy`)
-  renameSync(`${path}.copy`, path)
-  t.throws(() => [...scrubber.pass(() => false)], /another program has replaced its file/)
-})
+t.test(
+  'a file that another program has put in place of the read model is not scrubbed',
+  needsPosix('way to replace an open database'),
+  async t => {
+    const { path, scrubber } = open(t)
+    copyFileSync(path, `${path}.copy`)
+    renameSync(`${path}.copy`, path)
+    t.throws(() => [...scrubber.pass(() => false)], /another program has replaced its file/)
+  },
+)
 
 function imageOf(sql: string): Buffer {
   const db = new Sqlite(':memory:').exec(`pragma page_size = 512; ${sql}`)
