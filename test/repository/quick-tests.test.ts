@@ -29,6 +29,7 @@ const testOfFeature = {
   queries: 'features/queries/after-now',
   'reaction-totals': 'features/reaction-totals/totals',
   recovery: 'features/recovery/handlers',
+  regroup: 'features/regroup/stopped',
   reload: 'features/reload/changed-aggregate',
   retention: 'features/retention/delete',
   routes: 'features/routes/routes',
