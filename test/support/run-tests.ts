@@ -2,16 +2,17 @@
 import { type ChildProcess, spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
 import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
-import { join, relative, resolve } from 'node:path'
+import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { sharedInstallation } from '../manual/support/installation.ts'
 import { buildQuickPackage } from './build-package.ts'
 import { bundlePackages } from './bundle-packages.ts'
+import { chooseFiles } from './choose-files.ts'
 import { formatTimes } from './file-times.ts'
 import { filesOfRun } from './omitted-files.ts'
 import { bundles } from './quick-source.ts'
 import { filesOfShard, parseShard } from './shards.ts'
-import { checkout, findTestFiles, groupFiles, systemParts } from './test-files.ts'
+import { checkout, groupFiles } from './test-files.ts'
 
 // On Windows, `tap` is a batch file, and its shell would limit and split the arguments.
 const tapProgram = join(checkout, 'node_modules/tap/dist/esm/run.mjs')
@@ -19,7 +20,9 @@ const suite = process.argv[2]
 const { shard, others: args } = parseShard(process.argv.slice(3))
 const ownFlags = ['--alone', '--short', '--omitted']
 const flags = args.filter(arg => arg.startsWith('-') && !ownFlags.includes(arg))
-const chosenFiles = filesOfRun(chooseFiles(args.filter(arg => !arg.startsWith('-'))), args)
+const paths = args.filter(arg => !arg.startsWith('-'))
+const choice = chooseFiles(suite, paths)
+const chosenFiles = filesOfRun(choice.files, args)
 const files = shard === undefined ? chosenFiles : filesOfShard(chosenFiles, shard)
 
 // tap generates its Test class from the plugins in .taprc, but too late for the run that notices a difference. We leave out
@@ -54,6 +57,7 @@ for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) {
 
 await runFiles(files)
 writeFileSync(join(checkout, `.tap/times-${suite}.txt`), formatTimes(timeRecords))
+for (const note of choice.notes) process.stderr.write(`${note}\n`)
 
 /** Runs tap again if a shared process has ended early, for the files that it did not reach. */
 async function runFiles(chosen: readonly string[]): Promise<void> {
@@ -101,28 +105,6 @@ async function runTap(programs: readonly string[]): Promise<number> {
   })
   const [code] = await once(tap, 'exit')
   return code ?? 1
-}
-
-/** Each choice is a part of the system tests, a folder or a file. No choice means the whole suite. */
-function chooseFiles(choices: readonly string[]): string[] {
-  const parts = new Map<string, string>(suite === 'system' ? Object.entries(systemParts) : [])
-  const all = (suite === 'system' ? [...parts.values()] : ['.test.ts']).flatMap(findTestFiles)
-  if (choices.length === 0) return all
-  const chosen = choices.flatMap(choice => {
-    const ending = parts.get(choice)
-    const path = relative(checkout, resolve(choice)).replaceAll('\\', '/')
-    const found = all.filter(file =>
-      ending === undefined ? file === path || file.startsWith(`${path}/`) : file.endsWith(ending),
-    )
-    if (found.length > 0) return found
-    const advice =
-      suite === 'system'
-        ? `Give a folder, a file, or one of these parts: ${[...parts.keys()].join(', ')}.`
-        : 'Give a folder or a .test.ts file. Other files belong to npm run test:system.'
-    process.stderr.write(`${choice} matches no test. ${advice} Write options of tap as --name=value.\n`)
-    return process.exit(2)
-  })
-  return [...new Set(chosen)]
 }
 
 /** Packing and installing take about a minute, so `npm test` and most single files do without. */
