@@ -2,6 +2,7 @@
 
 export type { QuarantinedAggregate, QuarantineStatus } from './aggregates/quarantine.ts'
 export type { Refusal } from './aggregates/refusals.ts'
+export type { UnfinishedCalls } from './aggregates/stop-marker.ts'
 export type { Ticket } from './api/access/ticket-api.ts'
 export type { NewToken, TokenStatus, TokensApi } from './api/access/tokens-api.ts'
 export type { UserLimits, VisitorLimits } from './api/access/users-api.ts'
@@ -28,6 +29,7 @@ export type {
 } from './api/history/archive-repair.ts'
 export type { ArchiveState, KeyCopyState } from './api/history/archive-status.ts'
 export type { Deletion } from './api/history/deletion.ts'
+export type { ResumedWrites, StoppedWrites, StopWritesOptions } from './api/history/write-stop.ts'
 export type { RouteStatus } from './api/http/routes-api.ts'
 export type {
   CommandUnderWay,
