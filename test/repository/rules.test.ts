@@ -48,6 +48,8 @@ function tool(folder: string, name: string, args: readonly string[]): unknown {
   }
 }
 
+const pathOf = ({ path }): string => JSON.stringify(path).replaceAll('\\\\', '/')
+
 interface BiomeReport {
   readonly diagnostics: readonly {
     readonly category: string
@@ -97,9 +99,7 @@ t.test(
     const complaints = new Set(
       report.diagnostics
         .filter(({ category }) => category !== 'lint/suspicious/noConsole')
-        .map(({ location }) =>
-          JSON.stringify(location.path).replace(/^.*(src\/[a-z-]+\/[a-z-]+\.ts).*$/, '$1'),
-        ),
+        .map(({ location }) => pathOf(location).replace(/^.*(src\/[a-z-]+\/[a-z-]+\.ts).*$/, '$1')),
     )
     t.ok(complaints.has('src/store/thread.ts'), 'a worker without a guard')
     t.ok(complaints.has('src/node/signal.ts'), 'a signal that would retain a simulated cluster')
@@ -130,7 +130,7 @@ t.test('only machine/remove-file.ts deletes files', async t => {
   t.same(
     diagnostics
       .filter(({ category }) => category === 'lint/style/noRestrictedImports')
-      .map(({ location }) => /src\/[\w/-]+/.exec(JSON.stringify(location.path))?.[0])
+      .map(({ location }) => /src\/[\w/-]+/.exec(pathOf(location))?.[0])
       .sort(),
     raw.map((_, at) => `src/node/${at}`),
   )
@@ -149,7 +149,7 @@ t.test('only store/open-database.ts opens a database file for writing', async t 
   ])
   const folder = plant(t.testdir(), Object.fromEntries(files))
   const { diagnostics } = tool(folder, 'biome', ['lint', 'src', '--reporter=json']) as BiomeReport
-  t.same(diagnostics.map(({ location }) => /src\/[\w/-]+/.exec(JSON.stringify(location.path))?.[0]).sort(), [
+  t.same(diagnostics.map(({ location }) => /src\/[\w/-]+/.exec(pathOf(location))?.[0]).sort(), [
     'src/node/0',
     'src/node/1',
   ])
@@ -174,7 +174,7 @@ t.test('only core/foreign-texts matches the text of a message', async t => {
   t.same(
     diagnostics
       .filter(({ category }) => category === 'plugin')
-      .map(({ location }) => /\w+(?=\.ts)/.exec(JSON.stringify(location.path))[0])
+      .map(({ location }) => /\w+(?=\.ts)/.exec(pathOf(location))[0])
       .sort(),
     Object.keys(matching),
   )

@@ -1,5 +1,5 @@
 // Two read models change places: a crash after any step leaves a state that the next start goes on from.
-import fs, { existsSync, mkdirSync, renameSync, rmSync, writeFileSync } from 'node:fs'
+import fs, { copyFileSync, existsSync, mkdirSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import { syncBuiltinESMExports } from 'node:module'
 import { join } from 'node:path'
 import Sqlite from 'better-sqlite3'
@@ -33,7 +33,7 @@ function build(path: string, identity: ReadModelIdentity, position: number, cras
   reader.exec('begin')
   reader.prepare('select * from seen').all()
   model.close()
-  for (const suffix of ['', '-wal']) renameSync(`${path}${suffix}`, `${path}${suffix}.kept`)
+  for (const suffix of ['', '-wal']) copyFileSync(`${path}${suffix}`, `${path}${suffix}.kept`)
   reader.close()
   rmSync(`${path}-shm`, { force: true })
   for (const suffix of ['', '-wal']) renameSync(`${path}${suffix}.kept`, `${path}${suffix}`)
