@@ -85,7 +85,10 @@ export function createCommitIndexNotifier(init: {
           outbox.post(group.partition, [message])
           notifiedAt = clock.now()
         }
-        if (!group.raft.hasNewCommitIndex) pending.delete(group)
+        if (group.raft.hasNewCommitIndex) continue
+        pending.delete(group)
+        // A commit that left with an append also shows that the node is not idle.
+        notifiedAt = clock.now()
       }
     },
   }

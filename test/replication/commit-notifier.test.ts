@@ -33,10 +33,11 @@ function setting() {
       hasReady: () => true,
     }
     const made = { partition, raft: raft as Raft } as Partial<RaftGroup> as RaftGroup
-    return () => {
+    const commit = () => {
       for (const id of ['b/s', 'c/s']) unaware.add(id)
       news.notifySoon(made)
     }
+    return Object.assign(commit, { append: () => unaware.clear() })
   }
   const sendFrames = (...to: readonly string[]): void => {
     receivers = to
@@ -76,4 +77,17 @@ t.test('later commits are told with the frames that leave anyway, each follower 
   t.same(told.splice(0), ['3 with a frame to b/s'], 'nothing is sent to the other one yet')
   await clock.advance(1)
   t.same(told, ['3 alone'], 'news is never older than 5 ms')
+})
+
+t.test('while appends carry the commits, none gets a frame of its own', async t => {
+  const { clock, told, group, sendFrames } = setting()
+  const commit = group(1)
+  for (let round = 0; round < 20; round += 1) {
+    commit()
+    await clock.advance(2)
+    commit.append()
+    sendFrames('b/s', 'c/s')
+    if (round === 0) commit()
+  }
+  t.same(told, ['1 alone'], 'except the first')
 })
