@@ -93,6 +93,12 @@ export function createLaneOrder(init: {
   const isGivenUp = (partition: number): boolean =>
     clock.now() - (leftOutSinceMs.get(partition) ?? clock.now()) >= giveWayMs - unavailableWaitMs
 
+  /** The events of one partition are in order already. */
+  function onlyPartitionOf({ aggregateTypes }: OrderedLaneId): number | undefined {
+    const partitions = init.dataPartitions()
+    return partitions.length === 1 ? partitions[0] : init.onlyPartitionOf(aggregateTypes)
+  }
+
   closedHeads.onAdvance(() => {
     leftOutSinceMs = new Map(closedHeads.leftOut().map(one => [one, leftOutSinceMs.get(one) ?? clock.now()]))
     for (const { rows } of processes.values()) rows.review()
@@ -216,12 +222,12 @@ export function createLaneOrder(init: {
 
   return {
     ofEvent(id, place, signal) {
-      if (!init.isOn() || init.onlyPartitionOf(id.aggregateTypes) !== undefined) return undefined
+      if (!init.isOn() || onlyPartitionOf(id) !== undefined) return undefined
       return search(id, signal, sinceMs => findBefore(id, { place, signal, sinceMs }))
     },
     ofRejection(id, position, signal) {
       if (!init.isOn()) return undefined
-      const only = init.onlyPartitionOf(id.aggregateTypes)
+      const only = onlyPartitionOf(id)
       const partition = only ?? position.partition
       let index = partition === position.partition ? position.index : undefined
       let place: Place | undefined
