@@ -150,7 +150,7 @@ async function startWorkflows(setup: Setup) {
 async function measureWith(partitions: number, settings: BenchSettings, cleanUp: CleanUp): Promise<Row[]> {
   const { otherPackage, compileMs, samples } = settings
   const packages = [dirname(dirname(executable)), ...(otherPackage === null ? [] : [otherPackage])]
-  const turnMs = settings.durationMs * 0.4
+  const turnMs = settings.durationMs * 0.35
   const rows: Row[] = []
   const startAll = <Side>(name: string, scope: CleanUp, start: (setup: Setup) => Promise<Side>) =>
     Promise.all(
@@ -164,7 +164,7 @@ async function measureWith(partitions: number, settings: BenchSettings, cleanUp:
       ),
     )
 
-  /** The ratio is the median over pairs of adjacent turns. The side that goes first alternates. */
+  /** The ratio is the median over pairs of adjacent turns. No side has two in a row, which would need a wait between them. */
   async function compare<Side>(
     label: string,
     sides: readonly Side[],
@@ -172,15 +172,21 @@ async function measureWith(partitions: number, settings: BenchSettings, cleanUp:
     takeTurn: (side: Side) => Promise<number>,
   ): Promise<void> {
     const turns: number[][] = []
-    for (let pair = 0; pair < 2 * samples + 1; pair += 1) {
+    for (let pair = 0; pair < 2 * samples + (partitions === 1 ? 1 : -1); pair += 1) {
       const turn: number[] = []
-      const order = [...sides.entries()]
-      for (const [at, side] of pair % 2 === 0 ? order : order.reverse()) turn[at] = await takeTurn(side)
+      for (const side of sides) turn.push(await takeTurn(side))
       turns.push(turn)
     }
     const [ours = Number.NaN, theirs] = median(turns, ([own = 0, other = 1]) => own / other)
+    const name = `${partitions === 1 ? 'one partition' : `${partitions} partitions`}, ${label}`
+    process.stderr.write(
+      `  ${name}: ${[ours, theirs ?? []]
+        .flat()
+        .map(value => value.toFixed(1))
+        .join(' against ')}\n`,
+    )
     rows.push(
-      row('one-partition', `${partitions === 1 ? 'one partition' : `${partitions} partitions`}, ${label}`, {
+      row('one-partition', name, {
         'this checkout': unit(ours),
         ...(theirs !== undefined && {
           'the other checkout': unit(theirs),
@@ -202,7 +208,7 @@ async function measureWith(partitions: number, settings: BenchSettings, cleanUp:
   )
   await compare('commands per second, 32 in flight', banks, rate(1.15), bank => bank.commandRate(32, turnMs))
   await compare('commands per second, 1 in flight', banks, rate(1), bank => bank.commandRate(1, turnMs))
-  await Promise.all(banks.map(bank => bank.readRate(compileMs)))
+  await Promise.all(banks.map(bank => bank.readRate(compileMs / 2)))
   await compare('commands with a read on another node, per second', banks, rate(1), bank =>
     bank.readRate(turnMs),
   )
@@ -210,7 +216,7 @@ async function measureWith(partitions: number, settings: BenchSettings, cleanUp:
   await scope.end()
 
   const workflows = await startAll('workflows', scope.cleanUp, startWorkflows)
-  await Promise.all(workflows.map(timeOf => timeOf(4, 1.5 * compileMs)))
+  await Promise.all(workflows.map(timeOf => timeOf(4, compileMs)))
   await compare(`time of a workflow with ${steps} steps`, workflows, { ...time, unit: inMs }, timeOf =>
     timeOf(1, turnMs),
   )

@@ -16,7 +16,7 @@ import { type BenchSettings, fullSizes, quickSizes } from './settings.ts'
 const here = import.meta.dirname
 
 const usage = `  npm run bench                       runs all parts except the peers and the longest ones
-  npm run bench -- --readme           measures the README's table and its CPU times (about 9 minutes)
+  npm run bench -- --readme           measures the README's table and its CPU times (about 12 minutes)
   npm run bench -- --manual           measures all tables of the manual (over an hour, much of it for aged)
   npm run bench -- --only <part>      runs one part; can be repeated
   npm run bench -- --peers            adds Emmett, Restate and NATS JetStream, as --readme and --manual do
