@@ -68,6 +68,7 @@ await t.test('a Raft cluster moves in with its keys', async t => {
   for (const id of ['ann', 'bob']) await register(raft, id)
   await cli(['forget', 'customer-bob', '--yes', '--timeout', '60s', ...on(raft)])
   await cli(['archive', 'sync', ...on(raft)])
+  await cli(['token', 'create', 'till', '--may', 'events', ...on(raft)])
   await cli(['backup', 'shop.backup', ...on(raft)])
   await raft.kill('SIGTERM')
 
@@ -86,7 +87,8 @@ await t.test('a Raft cluster moves in with its keys', async t => {
     /name a database for their keys with --keys-store/,
   )
   t.match(await cli(['store', 'status', ...storeOf(primary)], 5), /it has no cluster/)
-  t.match(await cli([...restore, 'first', ...storesOf(primary)]), /^store +postgres:/m)
+  const withTokens = [...restore, 'first', '--tokens-from', raft.dataDir]
+  t.match(await cli([...withTokens, ...storesOf(primary)]), /^store +postgres:/m)
   t.match(await cli([...restore, 'again', ...storesOf(primary)], 2), /already has a cluster/)
   copyKeys(raft, 'first')
   t.equal(primary.sql(`select count(*) from glyn.history where type = 'Registered'`), '2')
@@ -96,6 +98,7 @@ await t.test('a standby that lags is promoted, and the cluster halts until it is
   const first = await start('first', storesOf(primary))
   const old = await start('old', storesOf(primary))
   t.same(await namesOf(old, ['ann', 'bob']), ['Name of ann', null], 'an empty node has the keys')
+  t.match(await cli(['token', 'list', ...on(old)]), /^till /m, 'and the access tokens')
   await register(old, 'eve')
   for (const node of [first, old])
     await eventually(

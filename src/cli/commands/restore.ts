@@ -11,6 +11,7 @@ import { counted } from '../../core/text/counted.ts'
 import { KeyAudit, type KeyAuditReport } from '../../features/archive/keys/key-audit.ts'
 import { type OtherClusterReport, openOtherRemovals } from '../../features/archive/restore/other-removals.ts'
 import type { ArchivedPoint } from '../../features/archive/restore/read-archive.ts'
+import { type OldTokens, openTokenCarrier } from '../../features/backup/carry-tokens.ts'
 import { planLoss } from '../../features/backup/plan-loss.ts'
 import {
   type RestoreOptions,
@@ -74,6 +75,7 @@ interface RestoreFlags extends ArchivedFlags, RegroupFlags {
   readonly skipDamaged?: boolean
   readonly store?: string
   readonly keysStore?: string
+  readonly tokensFrom?: string
 }
 
 interface Report extends RestoreSummary {
@@ -82,6 +84,8 @@ interface Report extends RestoreSummary {
   readonly store?: string
   readonly keys: KeyAuditReport
   readonly otherClusters: readonly OtherClusterReport[]
+  /** The names of the access tokens. Only with `--tokens-from`. */
+  readonly accessTokens?: readonly string[]
   readonly warnings: readonly string[]
   readonly startCommand: string
   /** Only with `--regroup` or `--partitions`. */
@@ -131,6 +135,7 @@ export function createRestoreCommand({ io }: CommandContext): Command {
       'also upload the history into this empty PostgreSQL schema (postgres://…?mode=log)',
     )
     .option('--keys-store <url>', 'with --store: the database for the encryption keys')
+    .option('--tokens-from <dir>', 'also copy the access tokens from the data directory of an old node')
     .option('--json', 'print the result as JSON')
     .addHelpText('after', examples)
     .action(async (file: string, flags: RestoreFlags) => {
@@ -231,6 +236,9 @@ async function restore(
     )
   const keyLocation = flags.keys === undefined ? undefined : await openLocation(flags.keys, progress)
   const audit = new KeyAudit(keyLocation)
+  const carrier =
+    flags.tokensFrom === undefined ? undefined : openTokenCarrier(resolve(io.cwd, flags.tokensFrom))
+  let carried: OldTokens | undefined
   const damage = new Set<string>()
   const regrouping = regroups
     ? await (await import('../history/regrouping.ts')).prepareRegrouping(io, flags, { audit, progress })
@@ -258,7 +266,11 @@ async function restore(
         yield* point?.() ?? (file === '-' ? io.stdin : createReadStream(path, { highWaterMark: 1024 * 1024 }))
         progress.onPhase('finishing')
       }
-      const { onProgress } = progress
+      const onProgress: ReadProgress['onProgress'] = (header, entries) => {
+        carrier?.check(header)
+        progress.onProgress(header, entries)
+      }
+      const upload = target?.uploading(audit, progress, signal)
       const summary = await restoreBackup(read(regroups ? 'reading' : 'restoring'), name, dataDir, {
         log: createStderrLog(io, { level: 'warn' }),
         signal,
@@ -269,7 +281,11 @@ async function restore(
         keys: audit,
         otherRemovals,
         regrouping: regrouping?.begin(signal),
-        ...target?.uploading(audit, progress, signal),
+        ...upload,
+        async onRestored(directory) {
+          carried = await carrier?.installInto(directory.store)
+          await upload?.onRestored?.(directory)
+        },
       })
       return { summary, others: otherRemovals.report() }
     })
@@ -280,9 +296,11 @@ async function restore(
       ...keyWarnings(keys),
       ...(regrouping?.warnings() ?? []),
       ...otherClusterWarnings(others),
+      ...(carried?.isStale === true ? [staleTokensWarning] : []),
     ]
     const startCommand = startCommandOf(summary, flags, openPoint === null ? undefined : file)
     const store = target === undefined ? {} : { store: target.databases.admin.location }
+    const tokens = carried && { accessTokens: carried.tokens.map(token => token.name).sort() }
     return {
       dataDir,
       ...store,
@@ -290,6 +308,7 @@ async function restore(
       ...regrouping?.report(),
       keys,
       otherClusters: others.clusters,
+      ...tokens,
       warnings,
       startCommand,
     }
@@ -301,6 +320,9 @@ async function restore(
     throw openPoint === null ? toFileError(error, path) : error
   }
 }
+
+const staleTokensWarning =
+  'The directory of --tokens-from is older than the backup, so an access token that was revoked since is valid again. Check the list with `glyn-node token list`.'
 
 const withSkipAdvice = (error: GlynError): GlynError =>
   new GlynError(
@@ -351,6 +373,9 @@ async function printReport(io: Io, directory: string, report: Report): Promise<v
     ...describeOldKeys(report.keys).map(line => asCalled(io, line)),
     ...warnings.map(warning => `\n${paint('red', 'WARNING:')} ${warning}`),
     ...(warnings.length === 0 ? [] : ['']),
+    report.accessTokens === undefined
+      ? 'Access tokens are in no backup. Create them again, or restore with --tokens-from <old data directory>.'
+      : `Access tokens: ${report.accessTokens.join(', ') || 'none'}`,
     'Activities start paused, so that a copy of a cluster calls no outside service.',
     asCalled(io, 'If you have any, resume each with: glyn-node handlers resume <name>'),
     ...(isMixed === true
