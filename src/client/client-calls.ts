@@ -256,15 +256,18 @@ async function readPage(
   if (until === 'now')
     until =
       options.order === undefined ? await closedEnd(node, selection) : node.subscribe({ from: 'now' }).token()
+  const isCursor = from !== 'start' && from !== 'now'
+  // The end that `now` has become is in the current history, so a start from before a regrouping is translated first.
+  const start = isCursor && call.until === 'now' ? node.subscribe({ ...options, ...selection }) : undefined
   const subscription = node.subscribe({
     ...options,
     ...selection,
+    ...(start && start.history !== options.history && { from: start.token(), history: start.history }),
     ...(typeof until === 'string' && { until }),
   })
   const batches = subscription.batches?.()
   if (batches === undefined) throw new InvariantError('only a node serves clients, and it has batches')
-  const isCursor = from !== 'start' && from !== 'now'
-  const begin = isCursor ? from : subscription.token()
+  const begin = isCursor && subscription.history === options.history ? from : subscription.token()
   const events: EventEnvelope[] = []
   let next = begin
   let bytes = 0

@@ -102,7 +102,7 @@ export function createPeerCalls(init: {
     let until: string | null = options.until ?? null
 
     function* read(page: EventsPage): Generator<StreamMessage> {
-      yield { history: page.history }
+      yield { history: page.history, ...(page.from !== '' && { cursor: page.from }) }
       // Track delivered events, so that the cursor is correct in the middle of a page.
       const tracker = createEventCursor(page.from, { isPast: true })
       for (const event of page.events) {

@@ -4,6 +4,7 @@ import type { NodeApi, Subscription } from '../api/node-api.ts'
 import { type GlynError, hasCode, isGlynError } from '../core/errors.ts'
 import type { EventEnvelope } from '../core/events/event.ts'
 import { checkEventFilter, isOfAggregate } from '../core/events/event-filter.ts'
+import { type EventLocator, isBefore, parseEventId } from '../core/events/record.ts'
 import { isArchiveFailure } from '../core/history/history-offloaded.ts'
 import { interruptible } from '../time/interruptible.ts'
 import { pause } from '../time/waiting.ts'
@@ -56,6 +57,23 @@ export function subscribeResuming(
 ): AsyncGenerator<EventEnvelope> & Subscription {
   const { filter = {} } = options
   let cursor: string = options.from
+  let last: EventLocator | null = null
+  /**
+   * A token cannot show that the follower of one aggregate had reached the end before a regrouping, but its last event
+   * can. Until a later event arrives, it reads from the start and keeps its old position.
+   */
+  let isRereading = false
+
+  async function open(signal: AbortSignal): ReturnType<StreamSource['open']> {
+    try {
+      return await source.open(isRereading ? 'start' : cursor, signal, subscription.history)
+    } catch (error) {
+      const isBehind = hasCode(error, 'HISTORY_TRUNCATED') && Object(error.details).isBehind === true
+      if (!isBehind || last === null || isRereading || (options.until ?? 'now') !== 'now') throw error
+      isRereading = true
+      return await open(signal)
+    }
+  }
 
   async function* read(signal: AbortSignal): AsyncGenerator<EventEnvelope> {
     checkEventFilter(filter)
@@ -64,18 +82,24 @@ export function subscribeResuming(
       error.retryable && !hasCode(error, 'KEY_UNAVAILABLE') && !isArchiveFailure(error) && !source.isClosed()
     let timeoutMs = source.openMsMax
     while (!signal.aborted) {
-      const messages = await retryCall(clock, () => source.open(cursor, signal, subscription.history), {
+      const messages = await retryCall(clock, () => open(signal), {
         timeoutMs,
         signal,
         mayRetry,
       })
       timeoutMs = source.reconnectMsMax ?? reconnectMsDefault
+      let { history } = subscription
       try {
         for await (const message of messages) {
           if (message.isEnd === true || signal.aborted) return
-          cursor = message.cursor ?? cursor
-          subscription.history = message.history ?? subscription.history
+          history = message.history ?? history
           const { event } = message
+          const locator = event && filter.aggregateId !== undefined ? parseEventId(event.id) : null
+          if (isRereading && !(last && locator && isBefore(last, locator))) continue
+          isRereading = false
+          last = locator ?? last
+          cursor = message.cursor ?? cursor
+          subscription.history = history
           // Filter again, because nodes of 0.1.0 filter only by type.
           if (event !== undefined && isOfAggregate(filter, toSequence(event))) yield event
         }

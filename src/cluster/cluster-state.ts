@@ -4,6 +4,7 @@
 import { type AccessToken, isExpired } from '../core/access/rights.ts'
 import type { Grouping } from '../core/aggregate/grouping.ts'
 import { GlynError } from '../core/errors.ts'
+import type { Regrouping } from '../core/history/regrouping.ts'
 import {
   firstLevel,
   levelForNamedGroups,
@@ -59,6 +60,8 @@ export interface ClusterSettings {
   }
   /** The identity of the history after a restore or a recovery. Read it with `identifyHistory`. */
   readonly history?: string
+  /** Present if this cluster, or one that it was restored from, was regrouped. It never changes. */
+  readonly regrouped?: Regrouping
 }
 
 export interface ClusterNode {

@@ -146,7 +146,7 @@ export const errorSummaries: Readonly<Record<ErrorCode, ErrorSummary>> = {
   },
   HISTORY_TRUNCATED: {
     meaning:
-      'Events that were read earlier are gone, because the cluster was restored or recovered, or the shared store lost them.',
+      'Events that were read earlier are gone, because the cluster was restored or recovered, or the shared store lost them. Or a regrouping has changed the position.',
     action:
       'Rebuild what you derived from these events, and subscribe again from a position that still exists.',
     see: '[After a restore or a recovery](../connect/subscriptions.md#after-a-restore-or-a-recovery)',

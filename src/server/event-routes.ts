@@ -9,7 +9,8 @@ import { InvariantError } from '../core/assert.ts'
 import { GlynError, isGlynError } from '../core/errors.ts'
 import type { EventBatch, EventEnvelope } from '../core/events/event.ts'
 import type { SubscriptionFilter } from '../core/events/event-filter.ts'
-import { parseCursor } from '../core/history/event-cursor.ts'
+import { historySuffix, parseCursor, splitHistory } from '../core/history/event-cursor.ts'
+import { isRegroupedSince } from '../core/history/history-identity.ts'
 import { parseToken } from '../core/history/token.ts'
 import { beginStream } from './begin-stream.ts'
 import { type Caller, callerOf, historyFor } from './callers.ts'
@@ -50,7 +51,8 @@ export function addEventRoutes(app: FastifyInstance, context: ServerContext): vo
     if (isCursor) parseToken(parseCursor(from).token)
     const signal = AbortSignal.any([context.closing, createStreamSignal(reply, () => checkUser?.())])
     const events = node.subscribe({ ...options, from, signal })
-    const begin = isCursor ? from : events.token()
+    const isTranslated = isCursor && events.history !== options.history
+    const begin = isCursor && !isTranslated ? splitHistory(from).cursor : events.token()
     const batches = events.batches?.()[Symbol.asyncIterator]()
     if (batches === undefined) throw new InvariantError('only a node serves streams, and it has batches')
     const ahead = readAhead(batches)
@@ -69,6 +71,7 @@ export function addEventRoutes(app: FastifyInstance, context: ServerContext): vo
       batches,
       ahead,
       begin,
+      suffix: suffixFor(options.history, events.history),
       maySee,
       checkUser,
       ready,
@@ -79,6 +82,10 @@ export function addEventRoutes(app: FastifyInstance, context: ServerContext): vo
     })
   })
 }
+
+/** Event ids name their history if the one in the URL is from before a regrouping. */
+const suffixFor = (requested: string | undefined, current: string | undefined): string =>
+  current !== undefined && isRegroupedSince(requested, current) ? historySuffix(current) : ''
 
 /** Returns the check of a user's stream. Throws FORBIDDEN. */
 function userCheckOf(
@@ -124,6 +131,8 @@ async function stream(
     readonly batches: AsyncIterator<EventBatch>
     readonly ahead: ReadAhead<EventBatch>
     readonly begin: string
+    /** Ends every event id. */
+    readonly suffix: string
     readonly maySee: MaySee
     /** Undefined unless the caller is a user. */
     readonly checkUser: (() => Pending<void>) | undefined
@@ -134,14 +143,14 @@ async function stream(
     readonly request: FastifyRequest
   },
 ): Promise<void> {
-  const { batches, begin, maySee, checkUser, isForBrowser, signal } = from
+  const { batches, begin, suffix, maySee, checkUser, isForBrowser, signal } = from
   /** The last cursor that was sent. The stream may be further ahead, because a filter can exclude every event. */
   let sentCursor = begin
   let newest: EventBatch | undefined
   const cursorMessage = (): string => {
     if (newest === undefined || newest.end === sentCursor) return ''
     sentCursor = newest.end
-    return `event: place\nid: ${sentCursor}\ndata: {}\n\n`
+    return `event: place\nid: ${sentCursor}${suffix}\ndata: {}\n\n`
   }
   /** A user's client must learn why its stream ends, so that it renews the JWT or gives up. */
   const hasLostAccess = (): boolean =>
@@ -153,7 +162,9 @@ async function stream(
   const heartbeat = setInterval(() => streamTurns.add(beat), streamHeartbeatMs)
   try {
     const retry = isForBrowser ? `retry: ${reconnectMs}\n` : ''
-    response.write(`event: ready\nid: ${begin}\n${retry}data: ${JSON.stringify(from.ready)}\n\n`)
+    response.write(
+      `event: ready\nid: ${begin}${begin && suffix}\n${retry}data: ${JSON.stringify(from.ready)}\n\n`,
+    )
     for (let next = await from.ahead.next(); next.done !== true; next = await batches.next()) {
       newest = next.value
       const { events, places, form } = maySee === 'all' ? next.value : only(next.value, maySee)
@@ -162,7 +173,7 @@ async function stream(
       if (checkUser !== undefined) await checkUser()
       sentCursor = last
       // Readers of the same batch share one serialisation, so a thousand cost little more than one.
-      response.write(form('server-sent events', () => toMessages({ events, places })))
+      response.write(form(`server-sent events${suffix}`, () => toMessages({ events, places }, suffix)))
       await response.flushed(signal)
     }
     const end = isForBrowser ? `id: ${endId}\n` : ''
@@ -209,5 +220,7 @@ function only(batch: EventBatch, maySee: (event: EventEnvelope) => boolean): Omi
   }
 }
 
-const toMessages = ({ events, places }: Pick<EventBatch, 'events' | 'places'>): Buffer =>
-  Buffer.from(events.map((event, at) => `id: ${places[at]}\ndata: ${JSON.stringify(event)}\n\n`).join(''))
+const toMessages = ({ events, places }: Pick<EventBatch, 'events' | 'places'>, suffix: string): Buffer =>
+  Buffer.from(
+    events.map((event, at) => `id: ${places[at]}${suffix}\ndata: ${JSON.stringify(event)}\n\n`).join(''),
+  )

@@ -98,8 +98,10 @@ export function addSharedWatchRoute(
       if (hasCode(error, 'UNAUTHORIZED') && endUserOf(request) !== 'visitor') stop.abort(error)
       if (signal.aborted) return
       context.audit.refused(request, error)
+      // A client adds the tokens of its own writes to `after` until it sees a reset.
+      const isReset = hasCode(error, 'HISTORY_TRUNCATED') || undefined
       response.write(
-        `data: ${JSON.stringify({ watch, error: describeFailure(request, context, error) })}\n\n`,
+        `data: ${JSON.stringify({ watch, error: describeFailure(request, context, error), isReset })}\n\n`,
       )
     } finally {
       answers?.leave()

@@ -20,7 +20,7 @@ export interface RequestedWatch {
 export interface SharedWatchMessage extends WatchHistory {
   /** The index of the watch in the request. @count */
   readonly watch: number
-  /** The watch has ended with this error. All other fields are then absent. */
+  /** The watch has ended with this error. Only `isReset` may then be present too. */
   readonly error?: ErrorBody | undefined
   /** The position token of the answer. */
   readonly token?: string | undefined

@@ -88,10 +88,10 @@ export function createExportCommand({ io }: CommandContext): Command {
         let summary: ExportSummary | undefined
         let history: string | undefined
         let running: RunningCount | undefined
-        await withEventSource(io, flags, async (source, counts) => {
+        await withEventSource(io, flags, async (source, { running: counts, from }) => {
           const startedMs = performance.now()
           history = source.identity
-          const options = { ...selection, signal, onProgress: showProgressOn(bar) }
+          const options = { ...selection, from, signal, onProgress: showProgressOn(bar) }
           const path = resolve(io.cwd, file)
           if (format === 'sqlite') summary = await exportToSqlite(source, path, options)
           else if (file !== '-') summary = await exportToFile(source, path, { ...options, format })

@@ -155,9 +155,9 @@ async function askHistory(io: Io, flags: SqlFlags, statement: Statement): Promis
   const { withEventSource } = await import('../history/history-source.ts')
   const { selectFromHistory } = await import('../../diagnosis/history-sql/history-sql.ts')
   await untilStopped(io, 'the temporary copy was removed', signal =>
-    withEventSource(io, flags, async source => {
+    withEventSource(io, flags, async (source, { from }) => {
       const bar = createProgressBar(io, 'reading')
-      const options = { ...selection, ...statement, signal, onProgress: showProgressOn(bar) }
+      const options = { ...selection, from, ...statement, signal, onProgress: showProgressOn(bar) }
       const answer = await selectFromHistory(source, options).finally(() => bar.stop())
       for (const remark of source.remarks()) await writeLine(io.stderr, `not read: ${remark}`)
       await printAnswer(io, flags, answer, statement.rows)

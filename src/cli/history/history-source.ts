@@ -26,15 +26,13 @@ type UseSource = (source: EventSource, running: LeftOut) => Promise<void>
  * Reads from a shared store, from the selected node, or from its data directory if the node is not running. Throws
  * HISTORY_TRUNCATED if the source lacks entries before `--from` that `--history` had.
  */
-export async function withEventSource(io: Io, flags: HistoryFlags, use: UseSource): Promise<void> {
-  const call: UseSource = async (source, running) => {
-    const loss = findLoss(
-      { history: flags.history, positions: parseToken(flags.from ?? '') },
-      source.identity,
-    )
-    if (loss !== null) throw historyLost('the earlier export', loss)
-    await use(source, running)
-  }
+export async function withEventSource(
+  io: Io,
+  flags: HistoryFlags,
+  use: (source: EventSource, found: { readonly running: LeftOut; readonly from: string }) => Promise<void>,
+): Promise<void> {
+  const call: UseSource = async (source, running) =>
+    await use(source, { running, from: await startIn(source, flags) })
   const { upcast = false } = flags
   const { order } = readFlags({ order: subscribeOptions.order }, flags) as Pick<HistoryFlags, 'order'>
   const isShared = await withDirectStore(flags, async opened => {
@@ -66,6 +64,16 @@ export async function withEventSource(io: Io, flags: HistoryFlags, use: UseSourc
   } finally {
     await client.close()
   }
+}
+
+/** Returns `--from` as a token of the source's history. */
+async function startIn(source: EventSource, { from = '', history, type }: HistoryFlags): Promise<string> {
+  const name = 'the earlier export'
+  const positions = parseToken(from)
+  const loss = findLoss({ history, positions }, source.identity)
+  if (loss === null) return from
+  if (!loss.isRegrouped || source.translate === undefined) throw historyLost(name, loss)
+  return await source.translate({ name, from, history, filter: type ? { aggregateTypes: type } : {} })
 }
 
 /** Only a running node has the upcasting code. */

@@ -3,6 +3,8 @@
 import { GlynError } from '../errors.ts'
 import type { EventEnvelope } from '../events/event.ts'
 import { parseEventId } from '../events/record.ts'
+import { concealIdentity } from './history-identity.ts'
+import type { Positions } from './position.ts'
 import { createMovingToken, orderOf, parseToken } from './token.ts'
 
 /** From this cluster level on, all members understand positions between the parts of a split event. */
@@ -95,9 +97,29 @@ export function parseCursor(text: string): {
   readonly token: string
   readonly open: ReadonlyMap<number, PositionInEntry>
 } {
-  const [token = '', ...rest] = text.split('+')
+  const [token = '', ...rest] = splitHistory(text).cursor.split('+')
   const entries = rest.map(part => parseOpenEntry(part, text))
   return { token, open: new Map(entries.map(({ partition, ...entry }) => [partition, entry])) }
+}
+
+/** Returns the last entry of each partition of which the reader has received anything. */
+export function positionsSeen(cursor: string): Positions {
+  const { token, open } = parseCursor(cursor)
+  const seen = new Map(parseToken(token))
+  for (const [partition, { index }] of open) seen.set(partition, Math.max(index, seen.get(partition) ?? 0))
+  return seen
+}
+
+/**
+ * Returns the suffix with which a cursor names its own history. An EventSource reconnects with its last event id and its
+ * first URL, whose `history` is wrong for the ids after a regrouping.
+ */
+export const historySuffix = (identity: string): string => `+h${concealIdentity(identity).split('~')[0]}`
+
+/** Separates the {@link historySuffix} from a cursor. */
+export function splitHistory(text: string): { readonly cursor: string; readonly history?: string } {
+  const at = text.indexOf('+h')
+  return at === -1 ? { cursor: text } : { cursor: text.slice(0, at), history: text.slice(at + 2) }
 }
 
 function parseOpenEntry(text: string, cursor: string): PositionInEntry & { readonly partition: number } {

@@ -4,7 +4,7 @@
 // An identity names a history and its ancestors, newest first, with the fork point between each pair:
 // `<id>~<fork point>~<parent id>~<fork point>~<grandparent id>`. A cluster that was never restored or recovered has only
 // its cluster id. Two identities are therefore enough to compute what their histories share, also if both descend from a
-// third one.
+// third one. A regrouping keeps no position, so its fork point is empty; see `regrouping.ts`.
 import { GlynError } from '../errors.ts'
 import { showValue } from '../text/format.ts'
 import type { Positions } from './position.ts'
@@ -42,6 +42,17 @@ export function forkHistory(parent: string, id: string, forkPoint: Positions): s
 export const wasRegrouped = (settings: HistorySettings): boolean =>
   parseIdentity(identifyHistory(settings) ?? settings.clusterId).forkPoints.some(point => point.size === 0)
 
+/** Returns the identity of the history that was last regrouped, or undefined if the identity names none. */
+export function identityBeforeRegrouping(identity: string): string | undefined {
+  const at = identity.indexOf(separator + separator)
+  return at === -1 ? undefined : identity.slice(at + 2)
+}
+
+/** Whether `current` descends from a regrouping that separates it from `history`. */
+export const isRegroupedSince = (history: string | undefined, current: string): boolean =>
+  identityBeforeRegrouping(current) !== undefined &&
+  findLoss({ history, positions: new Map([[1, 1]]) }, current)?.isRegrouped === true
+
 /** Returns the ids of the clusters in an identity. The id of a recovered history is `<cluster id>.<time>`. */
 export const clustersOf = (identity: string): readonly string[] =>
   parseIdentity(identity).ids.map(id => id.split('.')[0] ?? id)
@@ -66,6 +77,8 @@ export interface HistoryLoss {
   readonly kept: Positions
   /** False if the two histories have no known ancestor in common. */
   readonly isRelated: boolean
+  /** True if a regrouping lies between them. */
+  readonly isRegrouped: boolean
   /** The identity of the current history. */
   readonly current: string
 }
@@ -86,16 +99,25 @@ export function findLoss(
     ]),
   )
   const hasAll = [...positions].every(([partition, index]) => kept.get(partition) === index)
-  return hasAll ? null : { kept, isRelated: forkPoints !== null, current }
+  const isRegrouped = forkPoints?.some(point => point.size === 0) ?? false
+  return hasAll ? null : { kept, isRelated: forkPoints !== null, isRegrouped, current }
 }
 
 /** Returns the error for a reader that cannot continue. `reader` is the subject of the message. */
-export function historyLost(reader: string, { kept, isRelated, current }: HistoryLoss): GlynError {
+export function historyLost(
+  reader: string,
+  { kept, isRelated, isRegrouped, current }: HistoryLoss,
+): GlynError {
   const from = formatToken(new Map([...kept].filter(([, index]) => index > 0))) || 'start'
+  const details = { from, history: current }
+  if (isRegrouped) {
+    const text = `${reader} has a position from the other side of a regrouping, which cannot be translated for this cluster. Check the address, or rebuild what you derived from the events and read from start`
+    return new GlynError('HISTORY_TRUNCATED', text, { details })
+  }
   const message = isRelated
     ? `${reader} has read log entries that this cluster does not have, because it was restored or recovered. Rebuild what you derived from the events, and read from start. To accept the loss instead, continue from ${from}`
     : `${reader} has a position of another cluster, whose events this cluster does not have. Check the address, or rebuild what you derived from the events and read from start`
-  return new GlynError('HISTORY_TRUNCATED', message, { details: { from, history: current } })
+  return new GlynError('HISTORY_TRUNCATED', message, { details })
 }
 
 interface Ancestry {

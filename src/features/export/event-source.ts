@@ -4,6 +4,7 @@ import type { NodeApi, SubscribeOptions } from '../../api/node-api.ts'
 import { closedEnd } from '../../api/streams/closed-end.ts'
 import type { EventEnvelope } from '../../core/events/event.ts'
 import type { Positions } from '../../core/history/position.ts'
+import type { OldReader } from '../../core/history/regrouping.ts'
 import { parseToken } from '../../core/history/token.ts'
 import { levelForStamps, levelOf } from '../../core/level.ts'
 import type { LoadEvents } from './erasure-notices.ts'
@@ -34,6 +35,8 @@ export interface EventSource {
     readonly types: readonly string[] | null
     readonly signal: AbortSignal
   }): AsyncIterable<EventEnvelope> & { token?(): string }
+  /** Translates a position from before a regrouping. Throws HISTORY_TRUNCATED unless it had reached the end. */
+  translate?(reader: OldReader): Promise<string>
   /** A source without keys omits it. */
   readonly loadEvents?: LoadEvents
   /** Describes what was left out and why. The list is complete only after all events were read. */
@@ -82,6 +85,11 @@ export async function runningSource(
     isCausal,
     ...(order === 'cluster' ? { order } : {}),
     events: isCausal && order === undefined ? readToClosedEnd : options => subscribe(options, after),
+    async translate({ from, history, filter }) {
+      const empty = node.subscribe({ from, until: from, history, filter, order: 'partition' })
+      for await (const _event of empty) break
+      return empty.token()
+    },
     loadEvents: ({ aggregate: { type, id } }, range) => node.loadEvents(type, id, range),
     remarks: () => [],
   }

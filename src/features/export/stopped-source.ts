@@ -6,6 +6,8 @@ import { readClusterSettings } from '../../cluster/node-settings.ts'
 import { GlynError, hasCode } from '../../core/errors.ts'
 import { type StoredEvent, toStoredEvents } from '../../core/events/record.ts'
 import { identifyHistory } from '../../core/history/history-identity.ts'
+import { crossRegrouping, type RegroupedSettings } from '../../core/history/regrouping.ts'
+import { formatToken, parseToken } from '../../core/history/token.ts'
 import { controllerPartition } from '../../core/partitions/partition-of.ts'
 import { replicaId } from '../../core/partitions/replica-id.ts'
 import { peerIdSetting } from '../../platform/data-directory.ts'
@@ -65,9 +67,13 @@ export function openStoppedSource(directory: string): EventSource & { store: Sto
     const controllerIndex = replicas.get(controllerPartition)?.lastIndex ?? 0
     const controller = foldController(store.log(controllerPartition), controllerIndex).state
     const heads = new Map(partitions.map(partition => [partition, ends.get(partition) ?? 0]))
+    const identity = identifyHistory(controller.settings ?? settings)
+    const { regrouped }: RegroupedSettings = settings
     return {
       history: settings.clusterId,
-      identity: identifyHistory(controller.settings ?? settings),
+      identity,
+      translate: async reader =>
+        formatToken(crossRegrouping(reader, identity, regrouped) ?? parseToken(reader.from)),
       cluster: settings.clusterId,
       scope: settings.scope,
       partitions: settings.partitions,

@@ -104,7 +104,7 @@ export function checkTokenOrder(token: string, name: string): void {
   throw new GlynError(
     'INVALID_ARGUMENT',
     `the position token ${token} belongs to a global order that ended when the cluster was restored or ` +
-      'recovered. Begin with start. If the cluster still has every event that you processed, you can ' +
+      'recovered. Begin with start. If the cluster was not regrouped, and still has every event that you processed, you can ' +
       `instead continue with ${plain}, and receive the later events in the new order`,
   )
 }

@@ -2,11 +2,13 @@
 //
 // An entry's hash is written `<chain hash>/<restore>`. The chain hash covers the whole log up to the entry, but is empty
 // within a run of removed entries. The time of the last restore up to the entry tells two histories apart in that case.
+// A regrouping moves such runs past the restores' markers, so a regrouped cluster appends `/<time of the regrouping>`.
 import { LRUCache } from 'lru-cache'
 import type { AggregateHost } from '../../aggregates/aggregate-host.ts'
 import type { CallOptions, MemberCalls } from '../../cluster/member-calls.ts'
 import { entryRefOf } from '../../core/events/record.ts'
 import type { Position } from '../../core/history/position.ts'
+import type { RegroupedSettings } from '../../core/history/regrouping.ts'
 import { tokenOf } from '../../core/history/token.ts'
 import type { Feed } from '../../pubsub/feed.ts'
 import type { SharedFeed } from '../../pubsub/shared-feed.ts'
@@ -19,6 +21,7 @@ const hashBytes = 8
 const cachedMax = 10_000
 
 export interface EntryHashesNeeds {
+  readonly settings: RegroupedSettings
   readonly members: MemberCalls
   readonly host: Pick<AggregateHost, 'head'>
   readonly store: Pick<LocalStore, 'log' | 'readAggregate' | 'fetch'>
@@ -33,22 +36,36 @@ export interface EntryHashes {
   refresh(position: Position): void
 }
 
+/** The last part of every hash in a cluster with these settings. It is empty unless the cluster was regrouped. */
+export const layoutOf = ({ regrouped }: RegroupedSettings): string =>
+  regrouped === undefined ? '' : `/${Date.parse(regrouped.at).toString(36)}`
+
+export const formatEntryHash = (
+  chain: Uint8Array | undefined,
+  restoreMs: number | undefined,
+  settings: RegroupedSettings,
+): string =>
+  `${Buffer.from(chain?.subarray(0, hashBytes) ?? []).toString('hex')}/${restoreMs ?? ''}${layoutOf(settings)}`
+
+/** Returns the part of a hash that changes only with a restore or a regrouping. */
+export const eraOf = (hash: string): string => hash.slice(hash.indexOf('/') + 1)
+
 export function isSameEntry(one: string, other: string | null): boolean {
   if (other === null) return false
-  const [chain, restore] = one.split('/')
-  const [otherChain, otherRestore] = other.split('/')
-  return restore === otherRestore && (chain === otherChain || chain === '' || otherChain === '')
+  const [chain] = one.split('/')
+  const [otherChain] = other.split('/')
+  return eraOf(one) === eraOf(other) && (chain === otherChain || chain === '' || otherChain === '')
 }
 
-export function createEntryHashes({ members, host, store, feed, sharedFeed }: EntryHashesNeeds): EntryHashes {
+export function createEntryHashes(needs: EntryHashesNeeds): EntryHashes {
+  const { members, host, store, feed, sharedFeed } = needs
   const cache = new LRUCache<string, string>({ max: cachedMax })
   sharedFeed?.onTruncated(() => cache.clear())
 
   const readLocal = async ({ partition, index }: Position): Promise<string> =>
     await readWithFetch(store, () => {
-      const chain = store.log(partition).hash(index)?.subarray(0, hashBytes) ?? []
       const restore = readRestored(store, { partition, throughIndex: index }).at(-1)
-      return `${Buffer.from(chain).toString('hex')}/${restore?.timeMs ?? ''}`
+      return formatEntryHash(store.log(partition).hash(index), restore?.timeMs, needs.settings)
     })
 
   const onLeader = members.method<Position, string | null>(

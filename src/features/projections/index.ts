@@ -5,6 +5,8 @@ import { createEntryHashes, type EntryHashesNeeds } from './entry-hashes.ts'
 import { createProjectionsApi, type ProjectionsApiNeeds } from './projections-api.ts'
 import { createRemovalSearch, type RemovalSearchNeeds } from './removal-search.ts'
 
+export { formatEntryHash } from './entry-hashes.ts'
+
 export type ProjectionsNeeds = EntryHashesNeeds &
   RemovalSearchNeeds &
   Omit<ProjectionsApiNeeds, 'hashes' | 'findRemoval'> &

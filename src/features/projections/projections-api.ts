@@ -20,20 +20,23 @@ import { showValue } from '../../core/text/format.ts'
 import { checkReactionName } from '../../readers/reactions/check-options.ts'
 import { hasPassed } from '../../store/ordered-reader.ts'
 import { withHardDeadline } from '../../time/waiting.ts'
-import type { EntryHashes } from './entry-hashes.ts'
 import { advanceProgress, verifyProgress } from './progress.ts'
 import { type PageNeeds, readPage } from './read-page.ts'
 import { createRegistry, type Deadline, type RegistryNeeds } from './registry.ts'
 import type { FindRemoval } from './removal-search.ts'
+import { type TranslationNeeds, translateProgress } from './translate-progress.ts'
 
 const defaultWaitMs = 2000
 /** How long an idle read waits for the leaders to confirm that this node is not cut off. */
 const confirmMs = 2000
 const messageCharactersMax = 2000
 
-export interface ProjectionsApiNeeds extends PageNeeds, RegistryNeeds, Pick<NodeApi, 'heads'> {
+export interface ProjectionsApiNeeds
+  extends PageNeeds,
+    RegistryNeeds,
+    TranslationNeeds,
+    Pick<NodeApi, 'heads'> {
   readonly partitions: number
-  readonly hashes: EntryHashes
   readonly findRemoval: FindRemoval
 }
 
@@ -49,6 +52,13 @@ export function createProjectionsApi(needs: ProjectionsApiNeeds): ProjectionsApi
       late: () => new GlynError('UNAVAILABLE', 'this node cannot reach the leader of every partition'),
       outer: signal,
     })
+
+  const verify = async (
+    name: string,
+    state: ProjectionState,
+    call: Deadline,
+  ): Promise<readonly PartitionProgress[]> =>
+    await verifyProgress({ name, progress: await translateProgress(name, state, needs, call) }, needs, call)
 
   async function refuseRemovals(
     { name, filter }: { readonly name: string; readonly filter: EventFilter },
@@ -75,7 +85,7 @@ export function createProjectionsApi(needs: ProjectionsApiNeeds): ProjectionsApi
       if (typeof mayRebuild !== 'boolean') throw invalid('mayRebuild', mayRebuild, 'true or false')
       const { filter } = state
       registry.checkLevel(name)
-      const from = positionsOf(await verifyProgress({ name, progress: state.progress }, needs, call))
+      const from = positionsOf(await verify(name, state, call))
       const heads = await headsWithin(call)
       if (needsEnded) await refuseRemovals({ name, filter }, { from, to: parseToken(heads) }, call)
       const isRebuild = state.progress.length === 0 && (await registry.knowsProgress(name, call))
@@ -102,7 +112,7 @@ export function createProjectionsApi(needs: ProjectionsApiNeeds): ProjectionsApi
       }
       const { filter } = state
       const { needsEnded } = await registry.find(name, filter, call)
-      const before = await verifyProgress({ name, progress: state.progress }, needs, call)
+      const before = await verify(name, state, call)
       const from = positionsOf(before)
       const rotation = pageCounts.get(name) ?? 0
       pageCounts.set(name, rotation + 1)
@@ -125,9 +135,7 @@ export function createProjectionsApi(needs: ProjectionsApiNeeds): ProjectionsApi
       const { error } = state
       if (error !== undefined && typeof error !== 'string') throw invalid('error', error, 'a string')
       await registry.find(name, state.filter, call)
-      const token = formatToken(
-        positionsOf(await verifyProgress({ name, progress: state.progress }, needs, call)),
-      )
+      const token = formatToken(positionsOf(await verify(name, state, call)))
       await needs.leaders.askAll(
         'progress',
         { name, token, error: error?.slice(0, messageCharactersMax) },

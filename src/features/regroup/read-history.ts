@@ -33,6 +33,7 @@ export interface OldPartition {
   readonly pieces: (() => Uint8Array)[]
   /** Defined if the partition ends at a stop of writes. */
   stop: StopMarker | undefined
+  lastHash: Uint8Array | undefined
 }
 
 export interface OldHistory {
@@ -101,6 +102,7 @@ const emptyHistory = (cluster: ClusterSettings, layout: Layout): Draft => ({
     heirs: new Set(),
     pieces: [],
     stop: undefined,
+    lastHash: undefined,
   })),
   outcomes: new OutcomeTargets(),
   consumers: noConsumers,
@@ -122,6 +124,7 @@ function* piecesOf(entries: readonly Entry[]): Generator<readonly Entry[]> {
 
 function takeEntry(history: Draft, partition: OldPartition, entry: Entry): void {
   const { kind, term, index, payload } = entry
+  partition.lastHash = entry.hash
   history.highestTerm = Math.max(history.highestTerm, term)
   if (kind === 'config') history.configuration ??= entry
   if (kind !== 'command') return

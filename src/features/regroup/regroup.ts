@@ -79,9 +79,13 @@ export function createRegrouping(options: RegroupOptions): Regrouping {
       unfinishedEntries: readers.unfinishedEntries(),
     }
     result = { expected, report: reportOf(old, rewriter, options) }
+    const cluster = {
+      ...settings,
+      regrouped: rewriter.oldEnds.record(old, heads, result.report.wereWritesStopped),
+    }
     yield {
       type: 'end',
-      summary: { ...summary, cluster: settings, token: formatToken(heads), entries: sumOf(heads) },
+      summary: { ...summary, cluster, token: formatToken(heads), entries: sumOf(heads) },
     }
   }
 

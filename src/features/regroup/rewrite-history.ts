@@ -15,6 +15,7 @@ import { mergeHistory, type OldCommand, type OldEntry } from './merge-history.ts
 import { type MovedReaders, moveReaders } from './move-readers.ts'
 import { MovedRetention } from './move-retention.ts'
 import { NewLogs } from './new-logs.ts'
+import { OldEnds } from './old-ends.ts'
 import { OrderHash } from './order-hash.ts'
 import { stateTypes } from './partition-state.ts'
 import type { OldHistory } from './read-history.ts'
@@ -31,6 +32,7 @@ export class HistoryRewriter {
   readonly logs: NewLogs
   readonly readers: MovedReaders
   readonly order = new OrderHash()
+  readonly oldEnds = new OldEnds()
   /** By new partition, from 1. */
   readonly events: number[]
   readonly types = new Set<string>()
@@ -82,6 +84,7 @@ export class HistoryRewriter {
       for (const heir of command.source.heirs) this.#copyPlaceholder(heir, command.payload)
       return
     }
+    for (const entry of command.entries) this.oldEnds.take(entry)
     const [first] = command.entries
     const { aggregate, timeMs } = first.record
     if (!partitionTypes.has(aggregate.type)) this.#copyCommand(command.entries)

@@ -1,8 +1,15 @@
 // Resolves and checks where a subscription starts and ends.
 import { GlynError, hasCode } from '../../core/errors.ts'
-import { type PositionInEntry, parseCursor } from '../../core/history/event-cursor.ts'
+import type { RenamedTypes, SubscriptionFilter } from '../../core/events/event-filter.ts'
+import {
+  type PositionInEntry,
+  parseCursor,
+  positionsSeen,
+  splitHistory,
+} from '../../core/history/event-cursor.ts'
 import { clustersOf, findLoss, historyLost } from '../../core/history/history-identity.ts'
 import type { Positions } from '../../core/history/position.ts'
+import { crossRegrouping, type Regrouping } from '../../core/history/regrouping.ts'
 import { formatToken, parseToken } from '../../core/history/token.ts'
 import type { Feed } from '../../pubsub/feed.ts'
 import type { FollowedAggregate } from '../../pubsub/feed-batch.ts'
@@ -15,6 +22,10 @@ export interface RangeRequest {
   readonly history?: string | undefined
   /** The identity of this cluster's history. */
   readonly currentHistory?: string | undefined
+  readonly regrouped?: Regrouping | undefined
+  readonly filter?: SubscriptionFilter | undefined
+  /** The former names of renamed event types. */
+  readonly renamed?: RenamedTypes
   /**
    * With `now`, the feed ends after the events that this node knew to be committed at the time of the call. With a
    * token, it ends exactly there, so that another subscription can continue from that token.
@@ -33,6 +44,31 @@ export interface FeedRange {
   readonly open: ReadonlyMap<number, PositionInEntry>
   /** Null for an unbounded subscription. */
   readonly ends: Positions | null
+}
+
+/**
+ * Returns the request with a position from before a regrouping translated into this cluster's history. Throws
+ * HISTORY_TRUNCATED if that is impossible, and INVALID_ARGUMENT.
+ */
+export function translateRange<Request extends RangeRequest>(
+  request: Request,
+  followed: FollowedAggregate | undefined,
+): Request {
+  const { until, currentHistory, filter = {}, renamed } = request
+  if (request.from === 'start' || request.from === 'now' || request.history === currentHistory) return request
+  const { cursor: from, history = request.history } = splitHistory(request.from)
+  if (history === undefined) return request
+  const reader = { name: 'this subscription', from, history, filter, renamed }
+  const ends = crossRegrouping(reader, currentHistory, request.regrouped)
+  if (ends === undefined) return { ...request, from, history }
+  // An empty range is the same in every history. An export translates its token with one.
+  if (until !== undefined && until !== 'now' && until !== from)
+    throw new GlynError(
+      'HISTORY_TRUNCATED',
+      'until is a position token from before the cluster was regrouped, which changed all positions. Use until: now',
+    )
+  const start = formatToken(restrictTo(followed, ends))
+  return { ...request, from: start, history: currentHistory, until: until === from ? start : until }
 }
 
 /** `heads` are the positions that `now` stands for. Throws INVALID_ARGUMENT for a bad token, and HISTORY_TRUNCATED. */
@@ -64,13 +100,13 @@ function checkHistory(
   followed: FollowedAggregate | undefined,
 ): void {
   if (from === 'start' || from === 'now' || history === currentHistory) return
-  const { token, open } = parseCursor(from)
-  const seen = new Map(parseToken(token))
-  for (const [partition, { index }] of open) seen.set(partition, Math.max(index, seen.get(partition) ?? 0))
-  const loss = findLoss({ history, positions: restrictTo(followed, seen) }, currentHistory)
+  const seen = positionsSeen(from)
+  const lossIn = (positions: Positions) => findLoss({ history, positions }, currentHistory)
+  // In another cluster, the followed aggregate may have been in another partition.
+  const loss = lossIn(lossIn(seen)?.isRelated === false ? seen : restrictTo(followed, seen))
   if (loss === null) return
   // The subscriber must still receive the rest of a partly delivered entry.
-  const whole = parseToken(token)
+  const whole = parseToken(parseCursor(from).token)
   const kept = new Map(
     [...loss.kept].map(([partition, index]) => [partition, Math.min(index, whole.get(partition) ?? 0)]),
   )

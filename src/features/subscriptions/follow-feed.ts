@@ -4,12 +4,7 @@
 import type { AggregateKey } from '../../core/aggregate/command.ts'
 import type { Clock } from '../../core/clock.ts'
 import { type GlynError, isGlynError } from '../../core/errors.ts'
-import {
-  checkEventFilter,
-  type RenamedTypes,
-  type SubscriptionFilter,
-  toStoredFilter,
-} from '../../core/events/event-filter.ts'
+import { checkEventFilter, type SubscriptionFilter, toStoredFilter } from '../../core/events/event-filter.ts'
 import type { Positions } from '../../core/history/position.ts'
 import { formatToken } from '../../core/history/token.ts'
 import { partitionOf } from '../../core/partitions/partition-of.ts'
@@ -27,16 +22,15 @@ import type { OrderSource } from '../ordering/index.ts'
 import { CatchUpReader, type Paging } from './catch-up-reader.ts'
 import { closeNow } from './close-now.ts'
 import type { ExportGuard, ExportRange } from './export-guard.ts'
-import { type RangeRequest, resolveRange, restrictTo, truncatedError } from './feed-range.ts'
+import { type RangeRequest, resolveRange, restrictTo, translateRange, truncatedError } from './feed-range.ts'
 import { TailConnection } from './tail-connection.ts'
 
 /** The retry delay for a partition whose replicas cannot be read. */
 const retryMs = 500
 
 export interface FollowInit extends RangeRequest {
-  readonly filter?: SubscriptionFilter | undefined
-  /** The former names of renamed event types. */
-  readonly renamed?: RenamedTypes
+  /** Refuses a token from before a regrouping that came without `history`. */
+  readonly confirmStart?: (start: Positions, signal: AbortSignal) => Promise<void>
   /** Holds the filter of each active reader. */
   readonly followed?: Set<SubscriptionFilter> | undefined
   /** Holds it too if the reader has no end and sent no `history`. */
@@ -74,15 +68,17 @@ export interface FollowedFeed extends AsyncGenerator<FeedBatch, void, undefined>
 
 /** Ends without an error when the signal is aborted. Slow readers get backpressure. */
 export function followFeed(feed: Feed, init: FollowInit): FollowedFeed {
-  const { from, clock } = init
+  const { clock } = init
   const followed = followedAggregate(
     init.filter,
     init.partitionOf ?? (key => partitionOf(key, init.partitions.length)),
   )
   // Capture the heads now, not when the iteration starts.
   const heads = restrictTo(followed, new Map(feed.heads()))
+  const { from, history: claimed } = startOf(init, followed)
   // A token belongs to this cluster's history only once it has been checked.
-  let history = from === 'start' || from === 'now' ? init.currentHistory : init.history
+  let history =
+    from === 'start' || from === 'now' || claimed === init.currentHistory ? init.currentHistory : init.history
   const onResolved = (): void => {
     history = init.currentHistory
   }
@@ -101,6 +97,16 @@ export function followFeed(feed: Feed, init: FollowInit): FollowedFeed {
     start: from === 'start' ? '' : from === 'now' ? formatToken(heads) : (from.split('+')[0] ?? ''),
     history: () => history,
   })
+}
+
+/** The start is reported before the iteration, which throws the error of a position that cannot be translated. */
+function startOf(init: FollowInit, followed: FollowedAggregate | undefined): RangeRequest {
+  try {
+    return translateRange(init, followed)
+  } catch (error) {
+    if (isGlynError(error)) return init
+    throw error
+  }
 }
 
 interface Scope {
@@ -124,8 +130,9 @@ async function* iterate(
   const { turns = createTurns(clock), isPacked = () => false, hasParts = () => false } = init
   if (filter !== undefined) checkEventFilter(filter)
   const storedFilter = filter && toStoredFilter(filter, renamed ?? new Map())
-  const requested = resolveRange(init, heads, followed)
+  const requested = resolveRange(translateRange(init, followed), heads, followed)
   onResolved()
+  if (init.regrouped !== undefined) await init.confirmStart?.(requested.start, ended)
   const ends = closing === undefined ? requested.ends : await Promise.race([closing, whenAborted(ended)])
   if (ended.aborted) return
   if (isGlynError(ends)) throw ends

@@ -13,6 +13,7 @@ import { partsLevel } from '../../core/history/event-cursor.ts'
 import { noOrder } from '../../core/history/event-order.ts'
 import { packedLevel } from '../../core/history/token.ts'
 import type { ClosedHeads } from '../../pubsub/closed-heads.ts'
+import { type ConfirmTokenNeeds, confirmToken } from '../../pubsub/confirm-token.ts'
 import type { Feed } from '../../pubsub/feed.ts'
 import { createLiveTail, type LiveTail } from '../../pubsub/live-tail.ts'
 import { createMergedFeed } from '../../pubsub/merged-feed.ts'
@@ -27,7 +28,7 @@ import type { Paging } from './catch-up-reader.ts'
 import { type ExportGuardNeeds, guardExport } from './export-guard.ts'
 import { type FeedSubscription, subscribeToFeed } from './subscription.ts'
 
-export interface SubscriptionsNeeds extends ExportGuardNeeds {
+export interface SubscriptionsNeeds extends ExportGuardNeeds, ConfirmTokenNeeds {
   readonly clock: Clock
   readonly feed: Feed
   readonly pubsub: { readonly closedHeads: ClosedHeads }
@@ -119,6 +120,8 @@ export function createSubscriptionsApi(needs: SubscriptionsNeeds): Subscriptions
         ...shared,
         paging,
         currentHistory: needs.history(),
+        regrouped: needs.settings.regrouped,
+        confirmStart: (start, signal) => confirmToken(needs, start, { signal }),
         causal: order === undefined ? causal : undefined,
         inOrder: orderFor(order, ordered),
         closed: ended,

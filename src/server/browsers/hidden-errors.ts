@@ -50,13 +50,19 @@ export function createErrorBodyFor(log: Log, clock: Pick<Clock, 'now'>, isDev: b
     const advice = retryable ? 'Retry it. If it keeps failing, report' : 'Report'
     // Clients ask another node if a read model is being built.
     const { building } = (code === 'QUERY_LAGGING' ? (body.details ?? {}) : {}) as { building?: unknown }
+    // They read an aggregate again if a regrouping has left their position behind.
+    const isBehind = code === 'HISTORY_TRUNCATED' && Object(body.details).isBehind === true
     const text =
       forUser ?? `the request failed on the server. ${advice} the request id ${request.id} to the operator`
     return {
       code,
       message: isDev && hasRules ? `${text}. Only dev shows the cause: ${body.message}` : text,
       retryable,
-      details: { requestId: request.id, ...(building === undefined ? {} : { building }) },
+      details: {
+        requestId: request.id,
+        ...(building === undefined ? {} : { building }),
+        ...(isBehind && { isBehind }),
+      },
     }
   }
 }
@@ -86,6 +92,7 @@ const isShownToUsers = ({ code, details }: ErrorBody): boolean =>
 
 const textsForUsers: Readonly<Record<string, string>> = {
   AGGREGATE_ENDED: 'the aggregate, or another one that the command changes, has ended or was deleted',
+  HISTORY_TRUNCATED: 'the position is from before a restore or a regrouping. Read again without it',
   OUTCOME_REMOVED: 'the command was already accepted, and its events have since been removed',
   SUBJECT_FORGOTTEN: 'the command concerns a person whose data was erased',
 } satisfies Partial<Record<ErrorCode, string>>

@@ -27,7 +27,7 @@ const createLogApi = (
   needs: Parameters<typeof createBackupApi>[0] & Parameters<typeof createSubscriptionsApi>[0],
 ) => ({
   ...createBackupApi(needs),
-  ...createSubscriptionsApi({ ...needs, history: () => undefined }),
+  ...createSubscriptionsApi({ settings: {}, ...needs, history: () => undefined }),
 })
 type LogApi = ReturnType<typeof createLogApi>
 

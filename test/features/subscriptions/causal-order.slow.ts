@@ -57,6 +57,7 @@ function setUp(partitions = 2) {
     upcaster: { onCodeChanged() {} },
     state: () => ({ level: 10 }),
     history: () => undefined,
+    settings: {},
     dataPartitions: () => [...logs.keys()],
     closed: new AbortController().signal,
   })
