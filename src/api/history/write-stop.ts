@@ -6,6 +6,7 @@ export const stopWaitMsDefault = 30_000
 /** The default timeout is the wait for calls, and this much for the rest. */
 export const stopRestMs = 60_000
 
+/** The options of `stopWrites`. */
 export interface StopWritesOptions {
   /** How long running calls and leases may take to record their results. Defaults to 30,000. */
   readonly waitMs?: number
@@ -14,6 +15,7 @@ export interface StopWritesOptions {
   readonly signal?: AbortSignal
 }
 
+/** The state in which `stopWrites` has left the cluster. */
 export interface StoppedWrites {
   /** When the stop began. @format date-time */
   readonly stoppedAt: string
@@ -32,6 +34,7 @@ export interface StoppedWrites {
   readonly archive: string | null
 }
 
+/** The result of `resumeWrites`. */
 export interface ResumedWrites {
   readonly wasStopped: boolean
 }
