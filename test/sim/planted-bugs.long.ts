@@ -19,6 +19,7 @@ const names = [
   'stamps-drift-apart',
   'stamps-lag-by-partition',
   'fresh-heads-count-as-closed',
+  'regroups-without-marks',
 ]
 
 t.test('the simulator finds the planted bugs', async t => {

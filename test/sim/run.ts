@@ -1,13 +1,13 @@
 // The command line of the simulator. It runs one seed with a live trace, or many seeds in parallel.
 import { randomInt } from 'node:crypto'
 import { Worker } from 'node:worker_threads'
-import { planOf, simulate } from '../../src/testing/simulate.ts'
+import { planOf } from '../../src/testing/simulate.ts'
 import { hangDeadlineMs } from '../support/hang-deadline.ts'
 import { exitWithUsageError, parseFlags } from '../support/parse-flags.ts'
 import { rememberFailedSeed } from './failed-seeds.ts'
 import { replayCommand, type SeedRun, seedRuns, settingsOf } from './seed-runs.ts'
 import type { SeedDone } from './seed-worker.ts'
-import { isWorldName, optionsOf, raftWorlds, worlds } from './worlds.ts'
+import { isWorldName, optionsOf, raftWorlds, simulateIn, worlds } from './worlds.ts'
 
 const progressMs = 5000
 /** A thread retains a few megabytes per seed, so it is replaced after this many. */
@@ -32,6 +32,7 @@ const usage = `  npm run sim -- --seed 123 [--quiet]                one seed, to
   npm run sim -- --seeds 200 --world migrations       small clusters that deploy and roll back versions of a process manager
   npm run sim -- --seeds 200 --world workflows        small clusters whose process instances receive events from all partitions
   npm run sim -- --seeds 200 --world placing          small clusters whose queries run on some nodes only
+  npm run sim -- --seeds 200 --world regroupings      small clusters that are stopped, and continue with other groups and partitions
   npm run sim -- --seeds 200 --world erasure          small clusters that encrypt personal data and forget subjects
   npm run sim -- --seeds 200 --world one-partition    the worlds that have several partitions, with one
   npm run sim -- --seeds 200 --engine database        a database commits the log; it works with every world but forks`
@@ -86,9 +87,10 @@ else if (values.minutes !== undefined) {
 
 async function replay(run: SeedRun): Promise<void> {
   const { seed, world, engine } = run
-  print(`seed ${seed}: ${JSON.stringify(planOf(optionsOf(world, seed, engine)))}`)
-  const report = await simulate({
-    ...optionsOf(world, seed, engine),
+  const options = optionsOf(world, seed, engine)
+  print(`seed ${seed}: ${JSON.stringify(world === 'regroupings' ? options : planOf(options))}`)
+  const report = await simulateIn(world, {
+    ...options,
     ...(values.quiet ? {} : { onLine: print }),
   })
   const { ok, traceHash, virtualMs, events, committed, accepted } = report

@@ -1,8 +1,7 @@
 // A worker thread that runs the seeds that it receives, one at a time.
 import { parentPort } from 'node:worker_threads'
-import { simulate } from '../../src/testing/simulate.ts'
 import type { SeedRun } from './seed-runs.ts'
-import { optionsOf } from './worlds.ts'
+import { optionsOf, simulateIn } from './worlds.ts'
 
 export interface SeedDone {
   readonly ok: boolean
@@ -15,7 +14,7 @@ export interface SeedDone {
 Error.stackTraceLimit = 1
 
 parentPort?.on('message', ({ seed, world, engine }: SeedRun) => {
-  simulate(optionsOf(world, seed, engine)).then(
+  simulateIn(world, optionsOf(world, seed, engine)).then(
     ({ ok, violation, story, accepted }) => parentPort?.postMessage({ ok, violation, story, accepted }),
     (error: unknown) => {
       const violation = `the simulator itself failed: ${error instanceof Error ? error.stack : String(error)}`

@@ -1,6 +1,6 @@
 // The worlds of `npm run sim -- --world <name>`. Each fixes some options that the seed would otherwise choose.
 
-import type { SimulateOptions } from '../../src/testing/simulate.ts'
+import { type SimulateOptions, simulate } from '../../src/testing/simulate.ts'
 import { createDice } from '../../src/testing/simulator/world/seeded-random.ts'
 import { healingWorld } from './healing-world.ts'
 
@@ -29,6 +29,7 @@ import { migrationWorld } from './migration-world.ts'
 import { ownerWorld } from './owner-world.ts'
 import { placingWorld } from './placing-world.ts'
 import { backlogWorld, reactionWorld } from './reaction-world.ts'
+import { regroupingWorld, simulateRegroupings } from './regrouping/simulate-regroupings.ts'
 import { routingWorld } from './routing-world.ts'
 import { stopWorld } from './stop-world.ts'
 import { timerWorld } from './timer-world.ts'
@@ -59,6 +60,7 @@ export const worlds = {
   commands: commandWorld,
   placing: placingWorld,
   groups: groupWorld,
+  regroupings: regroupingWorld,
   claims: claimWorld,
   copies: copiesWorld,
   bandwidth: bandwidthWorld,
@@ -215,6 +217,10 @@ export const worlds = {
 export type WorldName = keyof typeof worlds
 
 export const isWorldName = (name: string): name is WorldName => Object.hasOwn(worlds, name)
+
+/** Runs one seed of a world. */
+export const simulateIn = (world: WorldName, options: SimulateOptions) =>
+  world === 'regroupings' ? simulateRegroupings(options) : simulate(options)
 
 export type Engine = NonNullable<SimulateOptions['engine']>
 
