@@ -100,7 +100,7 @@ async function writePreload({ folder, preload }: Installation): Promise<void> {
 }
 
 /** Packs a copy, because packing rewrites `dist` and `package.json`. */
-async function pack(copy: string, tarball: string): Promise<void> {
+export async function pack(copy: string, tarball: string): Promise<void> {
   mkdirSync(copy, { recursive: true })
   for (const path of sources) cpSync(join(checkout, path), join(copy, path), { recursive: true })
   for (const path of ['node_modules', 'tools/api-docs/node_modules'])
