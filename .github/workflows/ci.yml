@@ -1,4 +1,4 @@
-# Runs the checks of `.ci/run --all` as parallel jobs.
+# Runs the checks of `.ci/run --all` as parallel jobs, and the README's two commands on Windows and macOS.
 name: CI
 
 on:
@@ -30,6 +30,7 @@ jobs:
           - npm run test:system -- --shard 3/4
           - npm run test:system -- --shard 4/4
           - npm run upgrade
+          - npm run windows
     # .ci/run installs Debian's packages. The tests need root and --privileged for mounts and network namespaces,
     # --init to reap the children of killed processes, and shared memory for temporary databases.
     container:
@@ -58,6 +59,9 @@ jobs:
           .ci/run --install-programs /opt/programs
           # A link keeps the dependencies of SeaweedFS off the PATH, where they could hide Debian's programs.
           ln -s /opt/programs/bin/weed /usr/local/bin/weed
+      - if: matrix.command == 'npm run windows'
+        name: Install the programs that set up Wine
+        run: apt-get update -qq && apt-get install -y -qq --no-install-recommends debootstrap iproute2
       - run: npm ci --no-audit --no-fund
       - run: ${{ matrix.command }}
       - if: ${{ !cancelled() && contains(matrix.command, 'test') }}
@@ -68,3 +72,39 @@ jobs:
           path: .tap/times-*.txt
           include-hidden-files: true
           overwrite: true
+
+  readme:
+    name: ${{ matrix.command }} on ${{ matrix.os }}
+    runs-on: ${{ matrix.os }}
+    timeout-minutes: 45
+    strategy:
+      fail-fast: false
+      matrix:
+        os: [windows-latest, macos-latest]
+        command: [start, test]
+        include:
+          - { os: windows-latest, shell: cmd }
+          - { os: macos-latest, shell: bash }
+    defaults:
+      run:
+        shell: ${{ matrix.shell }}
+    env:
+      NO_COLOR: "1"
+    steps:
+      - uses: actions/checkout@v6
+        with:
+          persist-credentials: false
+      - uses: actions/setup-node@v6
+        with:
+          node-version: 24
+      - if: matrix.command == 'test'
+        run: npm ci && npm test
+      - if: matrix.command == 'start'
+        name: Start a node, and send it a command
+        # The node must run in the background. The runner ends it with the job.
+        shell: bash
+        run: |
+          npm ci && { npx glyn-node start --topic bank_events >node.log 2>&1 & }
+          trap 'cat node.log' EXIT
+          until grep -qs '^ready' node.log; do kill -0 $! && sleep 1 || exit 1; done
+          npx glyn-node send-command bank_account acc-1 OpenAccount

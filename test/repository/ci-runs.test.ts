@@ -1,10 +1,12 @@
 // What each run of `.ci/run` covers.
+
 import { spawnSync } from 'node:child_process'
 import { cpSync, readFileSync, writeFileSync } from 'node:fs'
 import { delimiter, join } from 'node:path'
 import t from 'tap'
 import { parse } from 'yaml'
 import { readOmittedFiles } from '../support/omitted-files.ts'
+import { needsLinux } from '../support/platforms.ts'
 import { checkout, findTestFiles, systemParts } from '../support/test-files.ts'
 
 const systemFiles = Object.values(systemParts).flatMap(findTestFiles)
@@ -47,9 +49,19 @@ for (const [subject, paths] of Object.entries(kept)) {
   })
 }
 
-t.test('the GitHub workflow runs the upgrade test', async t => {
-  const workflow = parse(readFileSync(join(checkout, '.github/workflows/ci.yml'), 'utf8'))
-  t.ok(workflow.jobs.run.strategy.matrix.command.includes('npm run upgrade'))
+const { jobs } = parse(readFileSync(join(checkout, '.github/workflows/ci.yml'), 'utf8'))
+
+t.test('the GitHub workflow runs the upgrade test and the journey under Wine', async t => {
+  for (const command of ['npm run upgrade', 'npm run windows'])
+    t.ok(jobs.run.strategy.matrix.command.includes(command), command)
+})
+
+t.test("the GitHub workflow runs the README's two commands on Windows and macOS", async t => {
+  t.strictSame(jobs.readme.strategy.matrix.os, ['windows-latest', 'macos-latest'])
+  const script = jobs.readme.steps.map(({ run }) => run).join('\n')
+  const commands = readFileSync(join(checkout, 'README.md'), 'utf8').match(/(?<=^npm ci && ).+/gm)
+  t.equal(commands.length, 2)
+  for (const command of commands) t.match(script, command)
 })
 
 /** Runs a copy of the script that installs nothing. Its npm records each test script, which has two assertions. */
@@ -76,7 +88,7 @@ function copyScript(t) {
   }
 }
 
-const onLinux = { skip: process.platform !== 'linux' }
+const onLinux = needsLinux('bash and GNU timeout')
 
 t.test('each run starts its scripts, and counts their results', onLinux, async t => {
   const run = copyScript(t)
