@@ -92,6 +92,7 @@ export function assembleKernel(init: NodePartsInit, later: () => LaterParts): Ke
     table,
     clock,
     random,
+    areWritesOpen: () => state().writes.stop === null,
     isCongested: peerId =>
       peerId === self ? later().host.queue.length() > 0 : rpc.slowLinks.isCongested(peerId),
     candidates(partition) {

@@ -39,6 +39,8 @@ export interface RouterInit {
   readonly candidates: (partition: number) => readonly string[]
   /** Whether work is queued for this peer, or on this node. A new attempt would then only wait behind the last one. */
   readonly isCongested?: (peerId: string) => boolean
+  /** Whether this node knows that writes are not stopped. A leader that refuses them then lags, and is asked again. */
+  readonly areWritesOpen?: () => boolean
   /** Requests beyond this limit are refused. Defaults to 200,000. */
   readonly waitingMax?: number
   /**
@@ -295,7 +297,7 @@ class Request<T> implements Waiting {
       !error.retryable ||
       wasStopped(error) ||
       isEarlyRefusal(error) ||
-      isWriteStop(error)
+      (isWriteStop(error) && this.#shared.areWritesOpen?.() !== true)
     ) {
       this.#reject(error)
       return
@@ -366,6 +368,7 @@ function unavailable(
   missing: { readonly text: string; readonly details: object } | null,
 ): GlynError {
   if (last?.code === 'OVERLOADED' || last?.code === 'QUERY_LAGGING') return last
+  if (last !== undefined && isWriteStop(last)) return last
   // The leader was reached, and reports how far it got.
   if (last !== undefined && 'scannedIndex' in Object(last.details)) return last
   const why = missing === null ? (last?.message ?? 'no response arrived') : missing.text
