@@ -130,6 +130,7 @@ export function createCursor(init: CursorInit): Cursor {
     onHeldBack: close,
     policy,
     halt: () => halt.signal,
+    isWaitingForWrites: () => isWaitingForWrites(),
     isWindowFull: () => isFull(),
     lendSlot(waiting) {
       const lent = lanes.lendSlot(waiting)

@@ -8,7 +8,6 @@ import { Halted } from './lane-turn.ts'
 import type { OrderedLane } from './lanes.ts'
 import { canPark, type Reaction, type ReactionEnvironment } from './reaction.ts'
 import type { Restores } from './restores.ts'
-import { isHalted } from './write-stop.ts'
 
 /** `done` also covers a row that was skipped or parked. A `halted` row was not attempted to its end, and stays in its lane. */
 export type RowResult =
@@ -37,6 +36,8 @@ export interface RowPerformerInit {
   readonly policy: FailurePolicy
   /** Returns a signal that is aborted while no call may start. */
   readonly halt: () => AbortSignal
+  /** While it is true, a failure does not count and has no backoff, because the cursor starts nothing. */
+  readonly isWaitingForWrites: () => boolean
   readonly isWindowFull: () => boolean
   readonly lendSlot: <Result>(waiting: Promise<Result>) => Promise<Result>
 }
@@ -72,7 +73,7 @@ export function createRowPerformer(init: RowPerformerInit): RowPerformer {
       }
       return { type: signal.aborted ? 'halted' : 'done' }
     } catch (error) {
-      const isExcused = signal.aborted || error instanceof Halted || isHalted(init)
+      const isExcused = signal.aborted || error instanceof Halted || init.isWaitingForWrites()
       return isExcused ? { type: 'halted' } : await fail(lane, row, error)
     } finally {
       inFlight -= 1

@@ -168,3 +168,11 @@ t.test('a backlog that timers wait for does not yield between its rows', async t
   await world.start()
   t.equal(await calls, 'a1 a2')
 })
+
+t.test('a reaction that continues during a stop of writes backs off after a failure', async t => {
+  const environment = { writeStageOf: () => 'sealed' }
+  let attempts = 0
+  const perform = () => (++attempts < 5 ? Promise.reject(new Error('the archive is down')) : undefined)
+  await ordered({ history: 'a', environment, reaction: { perform }, init: { pausedBy: undefined } }).start()
+  t.equal(attempts, 1)
+})
