@@ -31,6 +31,9 @@ export interface WriteGate {
   close(partition: number, epoch: number): Promise<() => void>
 }
 
+/** Only elections and a few cuts follow a marker, whereas a busy cluster may write nothing but cuts to a partition. */
+export const markerSearchMax = 1000
+
 export type CheckWrite = (leadership: Leadership, aggregateType: string, commandType: string) => void
 
 /** Without `init`, as on a shared store, the gate is always open. */
@@ -41,8 +44,9 @@ export function createWriteGate(
   function readMarker({ partition, journal }: Leadership): StopMarker | undefined {
     if (init === undefined) return undefined
     const log = init.logOf(partition)
+    const head = journal.commits?.index() ?? 0
     try {
-      for (let index = journal.commits?.index() ?? 0; index > 0; index -= 1) {
+      for (let index = head; index > Math.max(0, head - markerSearchMax); index -= 1) {
         const [entry] = log.entries(index, index, 1)
         if (entry === undefined || entry.kind === 'removed') break
         const record = entry.kind === 'command' ? decodeRecord(entry.payload) : undefined
