@@ -1,4 +1,4 @@
-// Decides whether a projection that has no checkpoint has committed events before, according to its consumer.
+// Decides whether a projection has committed events beyond its checkpoint, according to its consumer.
 import type { Clock } from '../../core/clock.ts'
 import type { EventFilter } from '../../core/events/event-filter.ts'
 import { linkSignal } from '../../time/linked-signal.ts'
@@ -9,12 +9,13 @@ export interface KnownProgressNeeds extends SubscriptionsApi {
 }
 
 /**
- * A consumer skips unwanted entries on its own, so its position proves progress only if a wanted event precedes it. If
- * the search does not end in time, the answer is yes, because a needless warning is better than a missing one.
+ * A consumer skips unwanted entries on its own, so its position proves progress only if a wanted event lies
+ * between `from` and it. If the search does not end in time, the answer is yes, because a needless warning is better
+ * than a missing one.
  */
 export async function hasPassedEvents(
   { subscribe, clock }: KnownProgressNeeds,
-  { filter, token }: { readonly filter: EventFilter; readonly token: string },
+  { filter, token, from }: { readonly filter: EventFilter; readonly token: string; readonly from?: string },
   { timeoutMs, signal }: { readonly timeoutMs: number; readonly signal?: AbortSignal | undefined },
 ): Promise<boolean> {
   if (token === '') return false
@@ -23,7 +24,7 @@ export async function hasPassedEvents(
   const ended = linkSignal([late.signal, signal])
   try {
     for await (const _event of subscribe({
-      from: 'start',
+      from: from || 'start',
       until: token,
       order: 'partition',
       filter,

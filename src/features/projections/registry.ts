@@ -19,7 +19,7 @@ const levelForProjections = 5
 export type Deadline = ReadOptions & { readonly timeoutMs: number }
 
 export interface RegistryNeeds extends KnownProgressNeeds {
-  readonly state: () => Pick<ClusterState, 'level'>
+  readonly state: () => Pick<ClusterState, 'level' | 'writes'>
   readonly list: ConsumerList
   readonly leaders: Pick<ConsumerLeaders, 'askAll'>
   readonly listConsumers: ConsumersApi['list']
@@ -38,7 +38,7 @@ export interface Registry {
   checkLevel(name: string): void
   /** Returns true if a projection of this name has reported handled events. Throws UNAVAILABLE if that is not known. */
   knowsProgress(name: string, options: Deadline): Promise<boolean>
-  /** Afterwards the consumer has these settings and is not ahead of `from`. */
+  /** Afterwards the consumer has these settings and has passed no wanted event beyond `from`. */
   register(registration: Registration, options: Deadline): Promise<void>
   /** Throws ENTITY_NOT_FOUND unless the projection is registered with this filter. Permissions were checked for that one. */
   find(name: string, filter: EventFilter, options: Deadline): Promise<ProjectionSettings>
@@ -60,7 +60,15 @@ export function createRegistry({ clock, subscribe, state, list, listConsumers }:
     if (known.projection?.needsEnded !== wanted.needsEnded || !isSameFilter(known.filter, wanted.filter))
       return false
     const token = await tokenOf(wanted.name, options)
-    return token !== undefined && hasPassed(wanted.from, parseToken(token))
+    if (token === undefined) return false
+    if (hasPassed(wanted.from, parseToken(token))) return true
+    // A stopped cluster cannot replace the consumer. That is needless if the consumer has only skipped unwanted entries.
+    if (state().writes.stop === null) return false
+    const range = { filter: known.filter, token, from: formatToken(wanted.from) }
+    return !(await hasPassedEvents({ clock, subscribe }, range, {
+      ...options,
+      timeoutMs: options.timeoutMs / 2,
+    }))
   }
 
   return {
