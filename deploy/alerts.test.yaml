@@ -257,7 +257,13 @@ tests:
     interval: 1m
     input_series:
       - { series: 'glyn_promise_lost{instance="a",promise="writes",severity="warning"}', values: 1x30 0x10 }
+      - { series: 'glyn_reaction_waiting{instance="b",name="mail",reason="paused"}', values: 1x30 0x10 }
+      - { series: 'glyn_reaction_lag_seconds{instance="b",name="mail"}', values: 0+60x30 0x10 }
+      - { series: 'glyn_consumer_lag_seconds{instance="a",name="ledger"}', values: 0+60x30 0x10 }
     alert_rule_test:
+      - { eval_time: 25m, alertname: GlynHandlerPaused, exp_alerts: [] }
+      - { eval_time: 25m, alertname: GlynReactionBehind, exp_alerts: [] }
+      - { eval_time: 25m, alertname: GlynConsumerBehind, exp_alerts: [] }
       - { eval_time: 4m, alertname: GlynWritesStopped, exp_alerts: [] }
       - eval_time: 10m
         alertname: GlynWritesStopped

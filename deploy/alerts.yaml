@@ -144,14 +144,14 @@ groups:
           summary: "The reaction {{ $labels.name }} on {{ $labels.instance }} is in the state {{ $labels.state }}"
           description: "`glyn-node status` shows the last error and the fix. See docs/runbooks/troubleshooting.md#a-handler-or-process-manager-is-stalled"
       - alert: GlynHandlerPaused
-        expr: max by (name) (glyn_reaction_waiting{reason="paused"}) == 1
+        expr: max by (name) (glyn_reaction_waiting{reason="paused"}) == 1 unless on () glyn_promise_lost{promise="writes"} > 0
         for: 2m
         labels: { severity: warning }
         annotations:
           summary: "The reaction {{ $labels.name }} is paused"
           description: "An operator, a restore or a recovery has paused it. `glyn-node status` shows which. Resume it with `glyn-node handlers resume {{ $labels.name }}`, or a process manager with `processes resume`. See docs/runbooks/troubleshooting.md#a-handler-or-process-manager-is-stalled"
       - alert: GlynReactionBehind
-        expr: glyn_reaction_lag_seconds > 300
+        expr: glyn_reaction_lag_seconds > 300 unless on () glyn_promise_lost{promise="writes"} > 0
         for: 10m
         labels: { severity: warning }
         annotations:
@@ -172,7 +172,7 @@ groups:
           summary: "The process manager {{ $labels.name }} has {{ $value }} refused commands or parked events"
           description: "List them with `glyn-node processes refused {{ $labels.name }}`. Fix the cause, and then retry or drop them. See docs/runbooks/failed-events.md#refused-commands"
       - alert: GlynConsumerBehind
-        expr: max by (name) (glyn_consumer_lag_seconds) > 300
+        expr: max by (name) (glyn_consumer_lag_seconds) > 300 unless on () glyn_promise_lost{promise="writes"} > 0
         for: 10m
         labels: { severity: warning }
         annotations:

@@ -43,11 +43,12 @@ export const describeResume = ({ kind, name }: Pick<Reaction, 'kind' | 'name'>):
 /** What events wait for, and what an operator can do if they wait for too long. */
 export function describeWait(
   reason: WaitReason,
-  { name, kind, waitsForServer }: Reaction,
+  { name, kind, waitsForServer, pausedBy }: Reaction,
 ): { readonly what: string; readonly todo: string } {
   switch (reason) {
     case 'paused':
       if (waitsForServer) return { what: 'a confirmed database server', todo: 'see glyn-node store status' }
+      if (pausedBy === undefined) return { what: 'the end of stop-writes', todo: 'see glyn-node status' }
       return { what: 'the end of the pause', todo: describeResume({ kind, name }) }
     case 'level':
       return { what: "the cluster's level", todo: 'upgrade all members; the level rises an hour later' }

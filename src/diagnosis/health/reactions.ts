@@ -34,8 +34,10 @@ function checkReactionHealth(sources: StatusSources): Finding[] {
     if (waiting !== null) return [{ id: `${kind} ${name}`, ...waiting }]
     // The check of the database reports this pause, which `resume` cannot end.
     if (reaction.waitsForServer && !['failed', 'stopped'].includes(state)) return []
-    // A fault that stops all instances matters more than the backlog of one.
     const { orderWait, pausedBy } = reaction
+    // The check `writes` reports the cause of this lag.
+    if (state === 'running' && pausedBy === undefined && sources.state.writes.stop !== null) return []
+    // A fault that stops all instances matters more than the backlog of one.
     const isAllWaiting =
       orderWait?.isFault === true && orderWait.instance === undefined && pausedBy === undefined
     const ofCalls =

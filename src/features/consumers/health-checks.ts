@@ -12,20 +12,27 @@ import {
 import { counted } from '../../core/text/counted.ts'
 import { formatDuration } from '../../core/text/format.ts'
 
-export interface ConsumerHealthSources extends Pick<ClusterSources, 'nowMs' | 'running'> {
+export interface ConsumerHealthSources extends Pick<ClusterSources, 'nowMs' | 'running' | 'state'> {
   readonly consumers: readonly ConsumerStatus[]
 }
 
 /** A consumer with pending events is reported if no client has polled it for this long. */
 const silentSecondsMax = 300
 
-const checkConsumerHealth = ({ consumers, nowMs, running }: ConsumerHealthSources): Finding[] =>
+const checkConsumerHealth = ({
+  consumers,
+  nowMs,
+  running,
+  state: cluster,
+}: ConsumerHealthSources): Finding[] =>
   consumers.flatMap(consumer => {
     const { name, state, lag, lagSeconds, parked, silentSeconds, lastError, projection } = consumer
     const problems: Finding[] = []
     const waiting = archiveWaitOf({ state, lag, lastError }, `consumer ${name}`, { running, nowMs })
+    // While writes are stopped, only a projection can catch up. The check `writes` reports the stop.
+    const canCatchUp = projection !== undefined || cluster.writes.stop === null
     if (waiting !== null) problems.push({ id: name, ...waiting })
-    else if (lag > 0 && silentSeconds >= silentSecondsMax)
+    else if (canCatchUp && lag > 0 && silentSeconds >= silentSecondsMax)
       problems.push({
         id: name,
         what: `consumer ${name} is ${counted(lag, 'entry', 'entries')} behind, and no worker has polled it for ${formatDuration(silentSeconds * 1000)}`,
@@ -43,7 +50,7 @@ const checkConsumerHealth = ({ consumers, nowMs, running }: ConsumerHealthSource
             ? `fix the worker. Later events wait until this one is parked, after ${counted(consumer.maxAttempts, 'attempt')}; a consumer that is created with a lower maxAttempts lets them pass sooner`
             : 'fix the projection or its database; later events wait',
       })
-    else if (lagSeconds > secondsBehindMax)
+    else if (canCatchUp && lagSeconds > secondsBehindMax)
       problems.push({
         id: name,
         what: `consumer ${name} is ${describeReaderLag(lagSeconds, lag)}`,
