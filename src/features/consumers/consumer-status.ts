@@ -23,11 +23,17 @@ export interface ConsumerStatusNeeds {
   readonly leaders: Pick<ConsumerLeaders, 'ask' | 'peers'>
 }
 
+export interface ConsumerProgress {
+  readonly status: ConsumerStatus
+  /** Whether the consumer has finished events beyond its `token`, after a regrouping. */
+  readonly hasMarks: boolean
+}
+
 /** The partitions of a leader that does not answer in time are listed as `unknown`. */
-export async function listStatuses(
+export async function listProgress(
   needs: ConsumerStatusNeeds,
   timeoutMs: number,
-): Promise<readonly ConsumerStatus[]> {
+): Promise<readonly ConsumerProgress[]> {
   const { log, list, leaders } = needs
   const { byName, generation } = await list.known()
   const all = Object.values(byName)
@@ -51,14 +57,15 @@ export async function listStatuses(
   const isOrdered = all.some(one => one.order !== undefined) && needs.state().settings?.cuts !== undefined
   const order = isOrdered ? await needs.order?.name() : ''
   return all
-    .map(consumer =>
-      toStatus(
-        consumer,
-        found.flatMap(reports => reports[consumer.name] ?? []).filter(one => one.partitions.length > 0),
-        { partitions: needs.dataPartitions(), order: consumer.order === undefined ? '' : (order ?? '') },
-      ),
-    )
     .sort((a, b) => (a.name < b.name ? -1 : 1))
+    .map(consumer => {
+      const reports = found.flatMap(one => one[consumer.name] ?? []).filter(one => one.partitions.length > 0)
+      const status = toStatus(consumer, reports, {
+        partitions: needs.dataPartitions(),
+        order: consumer.order === undefined ? '' : (order ?? ''),
+      })
+      return { status, hasMarks: reports.some(({ hasMarks }) => hasMarks === true) }
+    })
 }
 
 const withOlderFaults = (reports: Answer<'report'>): Answer<'report'> =>

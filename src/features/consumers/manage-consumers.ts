@@ -25,7 +25,7 @@ import {
   type WantedConsumer,
 } from './check-consumer.ts'
 import type { ConsumerList } from './consumer-list.ts'
-import { type ConsumerStatusNeeds, listStatuses } from './consumer-status.ts'
+import { type ConsumerProgress, type ConsumerStatusNeeds, listProgress } from './consumer-status.ts'
 
 const callTimeoutMs = 10_000
 
@@ -43,9 +43,11 @@ export function createManagementApi(
 ): Pick<ConsumersApi, 'list' | 'create' | 'reset' | 'confirmRebuild' | 'remove'> {
   const { clock, partitions, list } = needs
 
-  async function statusOf(name: string): Promise<ConsumerStatus> {
+  const statusOf = async (name: string): Promise<ConsumerStatus> => (await progressOf(name)).status
+
+  async function progressOf(name: string): Promise<ConsumerProgress> {
     await list.find(name)
-    const found = (await listStatuses(needs, callTimeoutMs)).find(status => status.name === name)
+    const found = (await listProgress(needs, callTimeoutMs)).find(({ status }) => status.name === name)
     if (found === undefined)
       throw new GlynError('ENTITY_NOT_FOUND', `consumer ${name} was removed during the call`)
     return found
@@ -63,10 +65,18 @@ export function createManagementApi(
   }
 
   /**
-   * Returns the position from which a consumer continues with a new filter. Such a reset would discard parked events.
+   * Returns the position from which a consumer continues with a new filter. Such a reset would discard parked events
+   * and marks.
    */
   async function currentTokenOf(name: string): Promise<string> {
-    const { token, parked, unknown } = await statusOf(name)
+    const { status, hasMarks } = await progressOf(name)
+    const { token, parked, unknown, projection } = status
+    // A projection decides by its own checkpoint what it has handled.
+    if (hasMarks && projection === undefined)
+      throw new GlynError(
+        'INVALID_ARGUMENT',
+        `consumer ${name} has not caught up since the regrouping, so the reset would redeliver events that it had finished. Let it catch up first, or set from to choose a new start`,
+      )
     if (parked > 0)
       throw new GlynError(
         'INVALID_ARGUMENT',
@@ -112,7 +122,7 @@ export function createManagementApi(
 
   return {
     async list({ timeoutMs = callTimeoutMs } = {}) {
-      return await listStatuses(needs, checkPositive('timeoutMs', timeoutMs))
+      return (await listProgress(needs, checkPositive('timeoutMs', timeoutMs))).map(({ status }) => status)
     },
     async create(name, definition = {}, options = {}) {
       checkReactionName('consumer', name)

@@ -30,12 +30,15 @@ const orderedTopic = ''
  * Covers the partitions that this node leads. For a globally ordered consumer, the leader of partition 1 reports on all
  * of them.
  */
-export interface ConsumerReport extends Omit<ConsumerPartitionStatus, 'isLeased' | 'lagMs' | 'places'> {
+export interface ConsumerReport
+  extends Omit<ConsumerPartitionStatus, 'isLeased' | 'lagMs' | 'places' | 'hasMarks'> {
   /** The largest lag of any partition. Earlier releases omit it. */
   readonly lagMs?: number
   readonly partitions: readonly number[]
   /** The position in each of `partitions`, or null if it is unknown. Earlier releases omit it. */
   readonly places?: readonly (number | null)[]
+  /** Earlier releases omit it. */
+  readonly hasMarks?: boolean
   /** The number of leased partitions. */
   readonly leased: number
 }
@@ -195,6 +198,7 @@ export function createConsumerHost(init: {
       return {
         partitions: positions.map(([id]) => id),
         places: positions.map(([, position]) => position),
+        hasMarks: found.some(({ hasMarks }) => hasMarks),
         lag: found.reduce((sum, { lag }) => sum + lag, 0),
         lagMs: Math.max(0, ...found.map(({ lagMs }) => lagMs)),
         leased: found.filter(({ isLeased }) => isLeased).length,

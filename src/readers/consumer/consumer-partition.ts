@@ -76,6 +76,8 @@ export interface ConsumerPartitionStatus {
    * none.
    */
   readonly places: Positions | null
+  /** True while it has finished entries beyond `places`, after a regrouping. */
+  readonly hasMarks: boolean
   /** The age of the oldest unhandled event, or 0 if there is none. */
   readonly lagMs: number
   readonly isLeased: boolean
@@ -389,6 +391,7 @@ export function createConsumerPartition(init: {
       return {
         lag,
         places: isOpen ? reader.positions() : null,
+        hasMarks: reader.hasMarks(),
         lagMs: lag === 0 ? 0 : Math.max(0, clock.wallTime() - (waitingSinceMs() ?? clock.wallTime())),
         isLeased: leases.isActive,
         isRetrying: retries.failing !== undefined || isProjectionFailing,
@@ -459,6 +462,7 @@ export const emptyConsumerPartition = (consumer: StoredConsumer): ConsumerPartit
   status: async () => ({
     lag: 0,
     places: new Map(),
+    hasMarks: false,
     lagMs: 0,
     isLeased: false,
     isRetrying: false,

@@ -48,6 +48,8 @@ export interface ConsumerReader {
   lag(): number
   /** Returns the index up to which each partition is handled or skipped. */
   positions(): Positions
+  /** Whether it has finished entries beyond those positions, which only a regrouping can cause. */
+  hasMarks(): boolean
   /** Returns the number of the last restore before this event, if any. */
   restoreBefore(row: StoredEvent): number | undefined
   /** When to poll again, by the clock's `now`, if later events exist but none can be handed out yet. */
@@ -135,6 +137,8 @@ export function createConsumerReader(init: {
     !(row.index === doneInEntry.index && !isBefore(doneInEntry, row)) &&
     !parked.holds(row)
 
+  const hasMarks = (): boolean => (position ?? 0) < marks.through
+
   function skipUnwanted(): void {
     if (position === undefined) return
     const index = init.route.skip(position)
@@ -178,6 +182,7 @@ export function createConsumerReader(init: {
     },
     lag: () => Math.max(0, commitIndex() - (position ?? 0)),
     positions: () => new Map([[partition, position ?? 0]]),
+    hasMarks,
     restoreBefore: ({ index }) => init.restores.before(index),
     nextPollMs: 0,
     get foundMs() {
@@ -186,10 +191,9 @@ export function createConsumerReader(init: {
     async find(max) {
       const from = position ?? 0
       // Marks cover the events behind a parked one, so its aggregate stays on the list until the position has passed them.
-      const released =
-        from < marks.through
-          ? undefined
-          : await findReleased(parked, { max, suspects, passes, throughIndex: from })
+      const released = hasMarks()
+        ? undefined
+        : await findReleased(parked, { max, suspects, passes, throughIndex: from })
       if (released !== undefined) return released
       const { released: suspected, last } = suspects ?? {}
       const isSingly = last !== undefined && suspected === undefined && from < last.index

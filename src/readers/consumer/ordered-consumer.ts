@@ -166,15 +166,15 @@ export function createOrderedConsumerReader(init: {
     }
   }
 
+  const hasMarks = (): boolean =>
+    [...marks].some(([partition, { through }]) => (positions.get(partition) ?? 0) < through)
+
   async function find(max: number): Promise<ConsumerBatch | undefined> {
     if (revision !== all.revision()) await begin()
     const throughIndex = Number.POSITIVE_INFINITY
-    const isPastMarks = [...marks].every(
-      ([partition, { through }]) => (positions.get(partition) ?? 0) >= through,
-    )
-    const released = isPastMarks
-      ? await findReleased(init.parked(), { max, suspects, passes, throughIndex })
-      : undefined
+    const released = hasMarks()
+      ? undefined
+      : await findReleased(init.parked(), { max, suspects, passes, throughIndex })
     if (released !== undefined) return released
     const { released: suspected, last } = suspects ?? {}
     const isSingly = last !== undefined && suspected === undefined && buffered.includes(last)
@@ -204,6 +204,7 @@ export function createOrderedConsumerReader(init: {
       ),
     positions: () =>
       new Map([...all.heads().keys()].map(partition => [partition, positions.get(partition) ?? 0])),
+    hasMarks,
     restoreBefore: ({ partition, index }) => restores.get(partition)?.before(index),
     get nextPollMs() {
       return nextPollMs

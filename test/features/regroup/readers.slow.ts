@@ -47,6 +47,21 @@ async function appendTo(world, name: string, partition: number, record): Promise
   })
 }
 
+/** Stops the old node, whose consumer has then finished only partition 2. `home` is the partition that stores this position. */
+async function finishPartition2(world, home: 1 | 2): Promise<void> {
+  await world.stop('old')
+  const positions =
+    home === 1 ? { 'consumer/mail/1': 0, 'consumer/mail/1/2': 1000 } : { 'consumer/mail/1': 1000 }
+  await appendTo(world, 'old', home, {
+    aggregate: checkpointPartKey(home, 2),
+    commandId: 'c',
+    firstSequence: 1,
+    timeMs: 1,
+    metadata: '{}',
+    events: [{ type: 'Checkpointed', version: 1, data: JSON.stringify({ positions, whole: true }) }],
+  })
+}
+
 test('the marks beside a backlog are kept', async (t, world) => {
   const carrier = recorder('carrier', { concurrency: 4, rateLimit: '5/s' })
   const old = await world.start(
@@ -202,21 +217,30 @@ for (const order of [undefined, 'cluster'])
     t.same(byAggregate([...done, ...(await consume(node, 'mail'))]), byAggregate(sorted(all)))
   })
 
+for (const order of [undefined, 'cluster'])
+  test(`a new filter does not redeliver what a consumer had finished (order: ${order})`, async (t, world) => {
+    const old = await world.start('old', codeWith(2))
+    await old.consumers.create('mail', { from: 'start', filter: only('Placed'), ...(order && { order }) })
+    await emit(world, old, idsOf(12), 'Placed')
+    await finishPartition2(world, order === undefined ? 2 : 1)
+    const { node } = await regroup(world, await deploy(world, 'old', codeWith(2)), 'new', codeWith(1))
+    const change = { filter: only('Placed', 'Paid') }
+    await t.rejects(node.consumers.reset('mail', change), {
+      code: 'INVALID_ARGUMENT',
+      message: /has not caught up since the regrouping/,
+    })
+    await consume(node, 'mail')
+    await node.consumers.reset('mail', change)
+    await emit(world, node, ['t0/o0'], 'Paid')
+    t.same(await consume(node, 'mail'), ['order/t0/o0/2'])
+  })
+
 test('a consumer in the global order continues although an outage had changed that order', async (t, world) => {
   let node = await world.start('old', codeWith(2))
   await node.consumers.create('mail', { from: 'start', order: 'cluster' })
   await emit(world, node, idsOf(12), 'Placed')
   const events = await Array.fromAsync(node.subscribe({ from: 'start', until: 'now' }))
-  await world.stop('old')
-  const data = JSON.stringify({ positions: { 'consumer/mail/1': 0, 'consumer/mail/1/2': 1000 }, whole: true })
-  const checkpoint = {
-    aggregate: checkpointPartKey(1, 2),
-    commandId: 'c',
-    firstSequence: 1,
-    timeMs: 1,
-    metadata: '{}',
-  }
-  await appendTo(world, 'old', 1, { ...checkpoint, events: [{ type: 'Checkpointed', version: 1, data }] })
+  await finishPartition2(world, 1)
   node = (await regroup(world, await deploy(world, 'old', codeWith(2)), 'new', codeWith(3))).node
   t.same(
     await consume(node, 'mail'),
