@@ -47,12 +47,16 @@ export class MovedRetention {
   /** Takes a copied entry with its new position. */
   take(from: OldEntry, partition: number, index: number): void {
     const { record } = from
-    for (const { key, mayMatch, waiting } of this.#rules.get(record.aggregate.type) ?? []) {
+    for (const { key, matches, mayMatchOthers, waiting } of this.#rules.get(record.aggregate.type) ?? []) {
       const { ageMs = 0, rules = {} } = this.#old.partitions[from.partition - 1]?.state.retention ?? {}
       const { through = 0, seen = [] } = rules[key] ?? {}
-      if (from.index <= through || !record.events.some(mayMatch)) continue
+      if (from.index <= through) continue
+      const isMatch = record.events.some(matches)
+      if ((isMatch || mayMatchOthers) && !waiting.has(partition))
+        waiting.set(partition, { through: index - 1, samples: [] })
+      // No sample was taken for other events, so their short waiting time would become that of all later ones.
+      if (!isMatch) continue
       const [, seenMs = ageMs] = seen.find(([head]) => head >= from.index) ?? []
-      if (!waiting.has(partition)) waiting.set(partition, { through: index - 1, samples: [] })
       addSample(waiting.get(partition) as Waiting, index, ageMs - seenMs)
     }
   }

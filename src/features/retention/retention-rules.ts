@@ -47,23 +47,23 @@ export interface RetentionRulesNeeds extends RetentionActionNeeds {
 /** The events for which a rule waits. */
 export interface RuleTarget {
   readonly type: string
-  mayMatch(event: RecordedEvent): boolean
+  matches(event: RecordedEvent): boolean
+  /** Without the type's code, any of its events may be an end under a former name. */
+  readonly mayMatchOthers: boolean
 }
 
-/** Reads the key of a rule below. Without a type's code, any of its events may be an end under a former name. */
+/** Reads the key of a rule below. */
 export function targetOfRule(key: string, aggregates: readonly AnyAggregate[]): RuleTarget {
   const [, kind, type = '', ends = ''] = /^([^/]*)\/([^/]*)\/?(.*)$/s.exec(key) ?? []
   const definition = aggregates.find(one => one.type === type)
-  const mayMatch = (event: RecordedEvent): boolean => {
+  const matches = (event: RecordedEvent): boolean => {
     if (kind !== 'ends')
       return event.type === removedEventType && (JSON.parse(event.data) as Removed).reason === kind
     if (isSystemType(type)) return isLastStep(event)
-    return (
-      definition === undefined ||
-      currentTypes(definition, event.type).some(now => `,${ends},`.includes(`,${now},`))
-    )
+    const names = definition === undefined ? [event.type] : currentTypes(definition, event.type)
+    return names.some(now => `,${ends},`.includes(`,${now},`))
   }
-  return { type, mayMatch }
+  return { type, matches, mayMatchOthers: kind === 'ends' && !isSystemType(type) && definition === undefined }
 }
 
 const isLastStep = ({ type, data }: RecordedEvent): boolean =>

@@ -137,6 +137,21 @@ test('retention keeps the time that each event has waited', async (t, world) => 
   }
 })
 
+test('without code, the events of open aggregates do not restart the waiting times', async (t, world) => {
+  const aggregates = [plain('order', { ends: { events: ['Delivered'], keepFor: '100s' } })]
+  const old = await world.start('old', { partitions: 4, aggregates })
+  for (const id of idsOf(8)) await run(old, 'order', id, 'Placed')
+  await run(old, 'order', 't0/o0', 'Delivered')
+  await world.advance(80_000)
+  await regroupInto(world, 'new', old.backup(), { partitions: 1 })
+  world.kill('old')
+  const node = await world.start('new', { partitions: 1, aggregates, bootstrap: [] })
+  await world.advance(15_000)
+  t.equal(await typesOf(node, 'order', 't0/o0'), 'Placed Delivered')
+  await world.advance(25_000)
+  t.equal(await typesOf(node, 'order', 't0/o0'), 'glyn.Removed')
+})
+
 test('a rejected command of a workflow is not decided again', async (t, world) => {
   const code = { isBroken: true }
   const careful = {
