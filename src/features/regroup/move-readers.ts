@@ -10,6 +10,7 @@ import {
 } from '../../readers/reactions/checkpoint-aggregate.ts'
 import { parseCheckpointKey, readerOfKey } from '../../readers/reactions/checkpoint-keys.ts'
 import { timerChangesMax } from '../../readers/reactions/checkpoint-writer.ts'
+import { processKeys } from '../../readers/reactions/names.ts'
 import { Boundaries } from './boundaries.ts'
 import { cannotRegroup, locate } from './layout.ts'
 import type { OldEntry } from './merge-history.ts'
@@ -18,6 +19,7 @@ import { backfillIsRunning, moveFacts } from './move-facts.ts'
 import { MovedParked } from './move-parked.ts'
 import { MovedProgress } from './move-progress.ts'
 import type { NewLogs } from './new-logs.ts'
+import { QueuedRejections } from './queued-rejections.ts'
 import type { OldHistory } from './read-history.ts'
 import { progressOf, readersByType } from './reader-progress.ts'
 
@@ -41,6 +43,7 @@ export function moveReaders(old: OldHistory, logs: NewLogs): MovedReaders {
   const facts = moveFacts(states, boundaries)
   const writeConsumers = moveConsumers(old, boundaries, logs)
   const parked = new MovedParked(old)
+  const rejections = new QueuedRejections()
   const readers = progressOf(states, old.consumers).map(one => new MovedProgress(one))
   const readersOf = readersByType(readers)
   const current = new Set(
@@ -58,6 +61,7 @@ export function moveReaders(old: OldHistory, logs: NewLogs): MovedReaders {
       if (!isSystemType(type)) boundaries.take(entry, partition, index)
       const [holder] = parked.take(entry.record, index)
       if (holder !== undefined && !keepsRestore) throw otherRestore(holder)
+      rejections.take(entry.record, keepsRestore)
       for (const reader of readersOf(type)) {
         if (reader.take(entry, partition, index)) continue
         if (!keepsRestore && current.has(reader.key)) throw otherRestore(reader.key)
@@ -74,6 +78,8 @@ export function moveReaders(old: OldHistory, logs: NewLogs): MovedReaders {
         .some(({ kind, name }) => kind === 'handler' && name === handler)
     },
     write(end) {
+      const waiting = rejections.processes.map(name => processKeys(name).out).find(key => current.has(key))
+      if (waiting !== undefined) throw otherRestore(waiting)
       boundaries.end()
       const checkpoints = new Map(logs.partitions.map(partition => [partition, emptyCheckpoint()]))
       const checkpointOf = (partition: number): Checkpoint => checkpoints.get(partition) as Checkpoint
@@ -110,7 +116,7 @@ function supersedes(newer: string, older: string): boolean {
 function otherRestore(reader: string): Error {
   const { kind, name } = readerOfKey(reader)
   return cannotRegroup(
-    `${kind} ${name} has unfinished or parked events whose idempotency keys would change: the partitions were restored or recovered at different times`,
-    'Let it finish those events in the old cluster, or remove it there, and make a new backup',
+    `${kind} ${name} has unfinished or parked events whose idempotency keys would change: the partitions were restored, recovered or continued on another database server at different times`,
+    'In the old cluster, let it finish, retry or drop its parked events, or remove it. Then run stop-writes, and make a new backup',
   )
 }

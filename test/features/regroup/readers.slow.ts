@@ -9,7 +9,7 @@ import { encodeRecord } from '../../../src/store/record-codec.ts'
 import { withLimits } from '../../readers/owners/jobs.ts'
 import { onVirtualTime } from '../../support/virtual-cluster.ts'
 import { regroup, regroupInto } from './regrouping.ts'
-import { byAggregate, consume, idsOf, plain, recorder, run } from './shop.ts'
+import { account, byAggregate, consume, idsOf, payment, plain, recorder, run, stateOf } from './shop.ts'
 
 const test = (name: string, body) =>
   t.test(name, t => onVirtualTime(t, world => body(t, world), { engine: 'raft' }))
@@ -287,9 +287,9 @@ test('events keep their idempotency keys across earlier restores', async (t, wor
   t.same([sorted(mail.calls), mail.keys.size], [sorted(eventIds(idsOf(12))), 12])
 })
 
-test('an unfinished event that would get another restore number is refused', async (t, world) => {
-  const mail = recorder('mail')
-  await world.start('old', codeWith(2, mail))
+/** Each leader marks a failover of the database with its own time. */
+async function startAfterFailover(world, code) {
+  await world.start('old', code)
   await world.advance(2000)
   await world.stop('old')
   for (const partition of [1, 2])
@@ -299,7 +299,39 @@ test('an unfinished event that would get another restore number is refused', asy
       partition,
       restoredRecord(partition, { before: 0, timeMs: 1000 + partition }),
     )
-  const old = await deploy(world, 'old', codeWith(2, mail))
+  return await deploy(world, 'old', code)
+}
+
+test('a rejection that waits behind a parked event, and would get another restore number, is refused', async (t, world) => {
+  const react = (state, event) => (event.type === 'Withdrawn' ? JSON.parse('') : payment.react(state, event))
+  const code = {
+    partitions: 2,
+    aggregates: [plain('order'), account()],
+    processes: [{ ...payment, attempts: 1, correlate: ({ aggregate }) => aggregate.id, react }],
+  }
+  const old = await startAfterFailover(world, code)
+  await old.processes.pause('payment')
+  for (const id of idsOf(8)) {
+    await run(old, 'order', id, 'Placed', { account: 'empty' })
+    await run(old, 'order', id, 'Withdrawn')
+  }
+  await old.processes.resume('payment')
+  await world.advance(5000)
+  await old.stopWrites()
+  await t.rejects(regroupInto(world, 'refused', old.backup(), { partitions: 3 }), {
+    message: /process payment has unfinished or parked events/,
+  })
+  await old.resumeWrites()
+  await old.processes.dropRefused('payment', { all: true })
+  await world.advance(5000)
+  await old.stopWrites()
+  const { node } = await regroup(world, old, 'new', { ...code, partitions: 3 })
+  for (const id of idsOf(8)) t.match(await stateOf(node, 'order', id), { Failed: 1 })
+})
+
+test('an unfinished event that would get another restore number is refused', async (t, world) => {
+  const mail = recorder('mail')
+  const old = await startAfterFailover(world, codeWith(2, mail))
   await old.handlers.pause('mail')
   await emit(world, old, idsOf(12), 'Placed')
   await t.rejects(regroupInto(world, 'refused', old.backup(), codeWith(1)), {
