@@ -58,7 +58,7 @@ export class NewLogs {
   /** Returns the new index. The entries of a command that stays whole share their stamp. */
   copy(
     partition: number,
-    { record, payload }: OldEntry,
+    { record, payload }: Pick<OldEntry, 'record' | 'payload'>,
     run = { isWithPrevious: false, isWithNext: false },
   ): number {
     if (!run.isWithPrevious) this.#stamp = Math.max(this.#stamp + 1, record.stamp ?? 0)

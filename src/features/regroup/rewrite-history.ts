@@ -7,6 +7,7 @@ import { wasRegrouped } from '../../core/history/history-identity.ts'
 import type { Positions } from '../../core/history/position.ts'
 import { restoredAggregate, restoredKey } from '../../readers/reactions/restores.ts'
 import type { KeyReader } from '../../store/key-store.ts'
+import { decodeRecord } from '../../store/record-codec.ts'
 import { shortDigestIn } from '../../store/removed-entry.ts'
 import type { BackupPart } from '../backup/index.ts'
 import { retentionAggregate } from '../retention/index.ts'
@@ -42,8 +43,8 @@ export class HistoryRewriter {
   readonly #old: OldHistory
   readonly #keys: KeyReader
   readonly #retention: MovedRetention
-  /** By id: the outcomes whose target was unknown in their turn. */
-  readonly #lateOutcomes = new Map<string, OldEntry[]>()
+  /** The outcomes whose target was unknown in their turn. They stay encoded, because retention leaves many of them. */
+  readonly #lateOutcomes = { ids: new Set<string>(), payloads: [] as Uint8Array[] }
   /** By new partition. Only an earlier regrouping can have made several copies of a placeholder. */
   readonly #placeholders: ReadonlyMap<number, Set<string>> | undefined
   /** By old partition: its restore markers that precede its next entry, and the number of its last restore. */
@@ -69,7 +70,10 @@ export class HistoryRewriter {
       if (this.logs.isFull) yield this.logs.flush()
     }
     for (const partition of this.#restores.keys()) this.#writeRestores(partition)
-    this.#placeLateOutcomes()
+    for (const payload of this.#lateOutcomes.payloads) {
+      this.#placeLateOutcome(payload)
+      if (this.logs.isFull) yield this.logs.flush()
+    }
     this.historyEnds = this.logs.heads()
     const end = (partition: number): number => this.historyEnds.get(partition) ?? 0
     this.#retention.write(end)
@@ -135,30 +139,27 @@ export class HistoryRewriter {
   #homeOf(entry: OldEntry): number | undefined {
     const { aggregate } = entry.record
     if (aggregate.type !== keptOutcomeType) return locate(this.#old.settings, aggregate)
-    const late = this.#lateOutcomes.get(aggregate.id)
-    const target = late === undefined ? this.#old.outcomes.targetOf(aggregate.id) : undefined
+    const { ids, payloads } = this.#lateOutcomes
+    const target = ids.has(aggregate.id) ? undefined : this.#old.outcomes.targetOf(aggregate.id)
     if (target !== undefined) return locate(this.#old.settings, target)
+    ids.add(aggregate.id)
     // The copy lets go of the piece that the entry was read from.
-    this.#lateOutcomes.set(aggregate.id, [
-      ...(late ?? []),
-      { ...entry, payload: Uint8Array.from(entry.payload) },
-    ])
+    payloads.push(Buffer.from(entry.payload))
     return undefined
   }
 
   /** An outcome whose step is removed or erased is never asked for again, so any partition will do. */
-  #placeLateOutcomes(): void {
+  #placeLateOutcome(payload: Uint8Array): void {
     const { outcomes, settings } = this.#old
-    for (const [id, entries] of this.#lateOutcomes) {
-      const target = outcomes.targetOf(id)
-      const activity = outcomes.unreadableSenderOf(id)
-      if (target === undefined && activity !== undefined && this.readers.hasWork(activity))
-        throw cannotRegroup(
-          `activity ${activity} has unfinished work, and the keys of its results are missing`,
-          'Name the key copy with --keys',
-        )
-      for (const entry of entries) this.logs.copy(locate(settings, target ?? entry.record.aggregate), entry)
-    }
+    const record = decodeRecord(payload)
+    const target = outcomes.targetOf(record.aggregate.id)
+    const activity = outcomes.unreadableSenderOf(record.aggregate.id)
+    if (target === undefined && activity !== undefined && this.readers.hasWork(activity))
+      throw cannotRegroup(
+        `activity ${activity} has unfinished work, and the keys of its results are missing`,
+        'Name the key copy with --keys',
+      )
+    this.logs.copy(locate(settings, target ?? record.aggregate), { record, payload })
   }
 
   /** Every new partition gets each restore once, before the first entry that followed it. */
