@@ -12,7 +12,6 @@ import type { OldHistory } from './read-history.ts'
 
 /** The number of parked events in one log entry. */
 const changesMax = 100
-const none: readonly string[] = []
 
 interface Listed {
   /** The checkpoint key of the reader. */
@@ -41,11 +40,15 @@ export class MovedParked {
     return this.#all.map(({ owner }) => owner)
   }
 
-  /** Takes an entry with its new index. Returns the readers for which it is parked, or held back behind a parked event. */
-  take({ aggregate, firstSequence, events }: CommandRecord, index: number): readonly string[] {
+  /** Returns the parked events that are in this entry, or hold it back. */
+  holding({ aggregate, firstSequence, events }: CommandRecord): readonly Listed[] {
     const listed = this.#all.length === 0 ? undefined : this.#byAggregate.get(aggregateName(aggregate))
-    if (listed === undefined) return none
-    const holding = listed.filter(({ event }) => firstSequence + events.length > event.sequence)
+    return listed?.filter(({ event }) => firstSequence + events.length > event.sequence) ?? []
+  }
+
+  /** Takes an entry with its new index. Returns the readers for which it is parked or held back. */
+  take(record: CommandRecord, index: number): readonly string[] {
+    const holding = this.holding(record)
     for (const one of holding) one.index ??= index
     return holding.map(({ owner }) => owner)
   }

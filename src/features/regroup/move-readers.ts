@@ -24,6 +24,8 @@ import type { OldHistory } from './read-history.ts'
 import { progressOf, readersByType } from './reader-progress.ts'
 
 export interface MovedReaders {
+  /** Whether the next entry is parked, or unfinished for any reader. */
+  isOpen(entry: OldEntry): boolean
   /** Takes a copied entry with its new position. Throws INVALID_ARGUMENT if it is unfinished, and cannot continue there. */
   take(
     entry: OldEntry,
@@ -56,6 +58,12 @@ export function moveReaders(old: OldHistory, logs: NewLogs): MovedReaders {
   )
 
   return {
+    isOpen: ({ partition, index, record }) =>
+      parked.holding(record).length > 0 ||
+      readersOf(record.aggregate.type).some(
+        ({ key, partitions }) =>
+          current.has(key) && partitions[partition - 1]?.finishedUnder(index, record) === undefined,
+      ),
     take(entry, { partition, index, keepsRestore }) {
       const { type } = entry.record.aggregate
       if (!isSystemType(type)) boundaries.take(entry, partition, index)

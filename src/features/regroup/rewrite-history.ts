@@ -5,7 +5,7 @@ import { isSystemType } from '../../core/aggregate/system-types.ts'
 import { cutsAggregate } from '../../core/history/event-order.ts'
 import { wasRegrouped } from '../../core/history/history-identity.ts'
 import type { Positions } from '../../core/history/position.ts'
-import { restoredAggregate, restoredKey } from '../../readers/reactions/restores.ts'
+import { restoredAggregate } from '../../readers/reactions/restores.ts'
 import type { KeyReader } from '../../store/key-store.ts'
 import { decodeRecord } from '../../store/record-codec.ts'
 import { shortDigestIn } from '../../store/removed-entry.ts'
@@ -14,6 +14,7 @@ import { retentionAggregate } from '../retention/index.ts'
 import { cannotRegroup, type Layout, locate } from './layout.ts'
 import { mergeHistory, type OldCommand, type OldEntry } from './merge-history.ts'
 import { type MovedReaders, moveReaders } from './move-readers.ts'
+import { MovedRestores } from './move-restores.ts'
 import { MovedRetention } from './move-retention.ts'
 import { NewLogs } from './new-logs.ts'
 import { OldEnds } from './old-ends.ts'
@@ -47,10 +48,7 @@ export class HistoryRewriter {
   readonly #lateOutcomes = { ids: new Set<string>(), payloads: [] as Uint8Array[] }
   /** By new partition. Only an earlier regrouping can have made several copies of a placeholder. */
   readonly #placeholders: ReadonlyMap<number, Set<string>> | undefined
-  /** By old partition: its restore markers that precede its next entry, and the number of its last restore. */
-  readonly #restores = new Map<number, { readonly due: OldEntry[]; readonly last: number }>()
-  /** The numbers of the restores that the new logs have, in their order. */
-  readonly #written: number[] = []
+  readonly #restores: MovedRestores
 
   constructor(old: OldHistory, { aggregates }: Layout, keys: KeyReader) {
     this.#old = old
@@ -58,6 +56,7 @@ export class HistoryRewriter {
     this.logs = new NewLogs(old)
     this.readers = moveReaders(old, this.logs)
     this.#retention = new MovedRetention(old, this.logs, aggregates)
+    this.#restores = new MovedRestores(this.logs)
     this.events = this.logs.partitions.map(() => 0)
     if (wasRegrouped(old.summary.cluster))
       this.#placeholders = new Map(this.logs.partitions.map(one => [one, new Set()]))
@@ -69,7 +68,7 @@ export class HistoryRewriter {
       this.#take(command)
       if (this.logs.isFull) yield this.logs.flush()
     }
-    for (const partition of this.#restores.keys()) this.#writeRestores(partition)
+    this.#restores.end()
     for (const payload of this.#lateOutcomes.payloads) {
       this.#placeLateOutcome(payload)
       if (this.logs.isFull) yield this.logs.flush()
@@ -90,14 +89,10 @@ export class HistoryRewriter {
     }
     for (const entry of command.entries) this.oldEnds.take(entry)
     const [first] = command.entries
-    const { aggregate, timeMs } = first.record
+    const { aggregate } = first.record
     if (!partitionTypes.has(aggregate.type)) this.#copyCommand(command.entries)
     else if (aggregate.type === retentionAggregate.type) this.#retention.divide(first.record)
-    else if (aggregate.type === restoredAggregate.type)
-      this.#restores.set(first.partition, {
-        due: [...(this.#restores.get(first.partition)?.due ?? []), first],
-        last: timeMs,
-      })
+    else if (aggregate.type === restoredAggregate.type) this.#restores.take(first.partition, first.record)
   }
 
   #copyPlaceholder(partition: number, payload: Uint8Array): void {
@@ -111,9 +106,15 @@ export class HistoryRewriter {
   /** A command stays one run of entries if its members stay together. */
   #copyCommand(entries: readonly [OldEntry, ...OldEntry[]]): void {
     const source = entries[0].partition
-    this.#writeRestores(source)
-    const keepsRestore = this.#restores.get(source)?.last === this.#written.at(-1)
+    this.#restores.writeDue(source)
     const homes = entries.map(entry => this.#homeOf(entry))
+    for (const [at, home] of homes.entries())
+      if (
+        home !== undefined &&
+        !this.#restores.isKept(source, home) &&
+        this.readers.isOpen(entries[at] as OldEntry)
+      )
+        this.#restores.keep(source, home)
     const isWhole = homes.every(home => home === homes[0])
     if (!isWhole) this.counts.splitCommands += 1
     for (const [at, entry] of entries.entries()) {
@@ -126,7 +127,7 @@ export class HistoryRewriter {
       })
       if (record.aggregate.type === keptOutcomeType) continue
       this.#old.outcomes.take(record, this.#keys)
-      this.readers.take(entry, { partition, index, keepsRestore })
+      this.readers.take(entry, { partition, index, keepsRestore: this.#restores.isKept(source, partition) })
       this.#retention.take(entry, partition, index)
       this.order.addRecord(record)
       if (isSystemType(record.aggregate.type)) continue
@@ -160,15 +161,5 @@ export class HistoryRewriter {
         'Name the key copy with --keys',
       )
     this.logs.copy(locate(settings, target ?? record.aggregate), { record, payload })
-  }
-
-  /** Every new partition gets each restore once, before the first entry that followed it. */
-  #writeRestores(source: number): void {
-    for (const { record } of this.#restores.get(source)?.due.splice(0) ?? []) {
-      if (this.#written.includes(record.timeMs)) continue
-      const firstSequence = this.#written.push(record.timeMs)
-      for (const partition of this.logs.partitions)
-        this.logs.add(partition, { ...record, aggregate: restoredKey(partition), firstSequence })
-    }
   }
 }

@@ -329,17 +329,39 @@ test('a rejection that waits behind a parked event, and would get another restor
   for (const id of idsOf(8)) t.match(await stateOf(node, 'order', id), { Failed: 1 })
 })
 
-test('an unfinished event that would get another restore number is refused', async (t, world) => {
+test('parked and unfinished events keep their idempotency keys after a failover of the database', async (t, world) => {
+  const [parks, stuck] = [
+    recorder('parks', { onError: 'park', attempts: 1 }),
+    recorder('stuck', { concurrency: 8 }),
+  ]
+  for (const id of idsOf(12).filter((_, at) => at % 3 > 0))
+    for (const { failing } of [parks, stuck]) failing.add(id)
+  let node = await startAfterFailover(world, codeWith(2, parks, stuck))
+  await emit(world, node, idsOf(12), 'Placed')
+  for (const partitions of [1, 3])
+    node = (await regroup(world, node, `new-${partitions}`, codeWith(partitions, parks, stuck))).node
+  for (const { failing } of [parks, stuck]) failing.clear()
+  await node.handlers.retryParked('parks', { all: true })
+  await world.advance(120_000)
+  for (const { calls, keys } of [parks, stuck])
+    t.same([sorted(calls), keys.size], [sorted(eventIds(idsOf(12))), 12])
+})
+
+test('a long backlog that would get other restore numbers is refused', async (t, world) => {
   const mail = recorder('mail')
   const old = await startAfterFailover(world, codeWith(2, mail))
   await old.handlers.pause('mail')
-  await emit(world, old, idsOf(12), 'Placed')
+  const events = await Promise.all(idsOf(8).map(id => run(old, 'order', id, 'Placed')))
+  const pair = [1, 2].map(
+    partition => events.find(({ position }) => position.partition === partition).aggregate.id,
+  )
+  for (let count = 0; count < 1000; count += 1) for (const id of pair) await run(old, 'order', id, 'Shipped')
   await t.rejects(regroupInto(world, 'refused', old.backup(), codeWith(1)), {
     message: /handler mail has unfinished or parked events whose idempotency keys would change/,
   })
   await old.handlers.resume('mail')
   await world.advance(2000)
-  t.match(await regroupInto(world, 'new', old.backup(), codeWith(1)), { eventsPerPartition: [12] })
+  t.match(await regroupInto(world, 'new', old.backup(), codeWith(1)), { eventsPerPartition: [2008] })
 })
 
 test('a checkpoint with an unknown key is refused', async (t, world) => {
