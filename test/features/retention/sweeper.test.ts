@@ -6,7 +6,10 @@ import { startSweeper } from '../../../src/features/retention/sweeper.ts'
 import { createManualClock } from '../../mesh/manual-clock.ts'
 
 /** The store has five entries. `broken`: what of the host fails. */
-function sweep(t: Test, partition: { broken?: string; commitIndex: number; events: readonly object[] }) {
+function sweep(
+  t: Test,
+  partition: { broken?: string; commitIndex: number; events: readonly object[]; stop?: object },
+) {
   const clock = createManualClock()
   const closing = new AbortController()
   t.teardown(() => closing.abort())
@@ -19,7 +22,7 @@ function sweep(t: Test, partition: { broken?: string; commitIndex: number; event
     clock,
     log: silentLog,
     closed: closing.signal,
-    state: () => ({ level: levelForRemovals, writes: { stop: null } }),
+    state: () => ({ level: levelForRemovals, writes: { stop: partition.stop ?? null } }),
     dataPartitions: () => [7],
     engine: { status: () => ({ role: 'leader', canServe: true, term: 1, commitIndex, durableIndex: 5 }) },
     host: {
@@ -52,6 +55,12 @@ for (const broken of ['load', 'execute']) {
 
 t.test('a leader that writes later than its followers is no failure', async t => {
   const { clock, heldUp } = sweep(t, { commitIndex: 6, events: [] })
+  await clock.advance(5000)
+  t.same(heldUp(), [])
+})
+
+t.test('it attempts no write while writes are stopped, and so reports no failure', async t => {
+  const { clock, heldUp } = sweep(t, { broken: 'execute', commitIndex: 5, events: [{ index: 5 }], stop: {} })
   await clock.advance(5000)
   t.same(heldUp(), [])
 })
