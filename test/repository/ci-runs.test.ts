@@ -99,16 +99,20 @@ t.test('each run starts its scripts, and counts their results', onLinux, async t
   })
   t.hasStrict(run(['--all']), {
     status: 0,
-    calls: ['test --shard 1/1', 'test:system --shard 1/1', 'upgrade'],
-    last: '5 passed, 0 failed',
+    calls: ['test --shard 1/1', 'test:system --shard 1/1', 'upgrade', 'windows'],
+    last: '6 passed, 0 failed',
   })
-  t.strictSame(run(['--omitted', '--shard=1/3']).calls, ['test:system --shard 1/3 --omitted', 'upgrade'])
+  t.strictSame(run(['--omitted', '--shard=1/3']).calls, [
+    'test:system --shard 1/3 --omitted',
+    'upgrade',
+    'windows',
+  ])
   t.strictSame(run(['--shard', '2/3', '--all']).calls, ['test --shard 2/3', 'test:system --shard 2/3'])
 })
 
 t.test('any script that fails fails the run', onLinux, async t => {
   const run = copyScript(t)
-  for (const script of ['test', 'test:system', 'upgrade'])
+  for (const script of ['test', 'test:system', 'upgrade', 'windows'])
     t.match(run(['--all'], script), {
       status: 1,
       stdout: `npm run ${script} ended with 7`,
