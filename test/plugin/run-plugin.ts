@@ -1,7 +1,9 @@
 // Runs a plugin file in a real thread, in a process of its own, because a fault in these tests aborts the process.
+
 import { execFile } from 'node:child_process'
 import { createRequire } from 'node:module'
 import { join } from 'node:path'
+import { pathToFileURL } from 'node:url'
 import { promisify } from 'node:util'
 import type { Test } from 'tap'
 
@@ -26,7 +28,7 @@ export async function runPlugin(t: Test, run: PluginRun): Promise<string> {
   const directory = t.testdir({
     plugins: {
       'plugin.mjs': `
-        import Sqlite from ${JSON.stringify(sqlite)}
+        import Sqlite from ${JSON.stringify(pathToFileURL(sqlite))}
         const db = new Sqlite(':memory:')
         const terminateMe = () => console.log('now')
         ${run.plugin}`,

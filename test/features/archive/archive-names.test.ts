@@ -1,6 +1,7 @@
 // The names of an archive's objects: which one holds an increment, where the chain ends, and what is joined with what.
 
 import { deepStrictEqual } from 'node:assert'
+import { pathToFileURL } from 'node:url'
 import t from 'tap'
 import { isArchiveLocation } from '../../../src/api/history/archive-location.ts'
 import { type ArchiveObject, objectName } from '../../../src/features/archive/format/archive-names.ts'
@@ -166,9 +167,10 @@ t.test('a busy year is some hundred objects', async t => {
 })
 
 t.test('a folder is one that can have such a path', async t => {
-  t.ok(isArchiveLocation('file:///mnt/my archive'))
-  t.notOk(isArchiveLocation('file:///mnt/100%'))
-  t.notOk(isArchiveLocation('file:///mnt%2Farchive'))
+  const folder = pathToFileURL('/mnt').href
+  t.ok(isArchiveLocation(`${folder}/my archive`))
+  t.notOk(isArchiveLocation(`${folder}/100%`))
+  t.notOk(isArchiveLocation(`${folder}%2Farchive`))
 })
 
 t.test('a place says no password', async t => {

@@ -13,25 +13,31 @@ t.setTimeout(300_000)
 t.test('a round of offloading reads as many objects in a large archive as in a small one', async t => {
   const costs = []
   for (const events of [80, 240]) {
-    let throughIndex = events - 30
-    const node = await nodeWithArchive(t, { events, boundOf: async () => ({ throughIndex, heldUpBy: null }) })
-    await node.leaving.work()
-    const { read } = node.reading
-    let reads = 0
-    node.reading.read = (...input) => {
-      reads += 1
-      return read(...input)
-    }
-    const readsOfRound = async () => {
-      reads = 0
+    // Each node needs the folder of its own test.
+    await t.test(`${events} events`, async t => {
+      let throughIndex = events - 30
+      const node = await nodeWithArchive(t, {
+        events,
+        boundOf: async () => ({ throughIndex, heldUpBy: null }),
+      })
       await node.leaving.work()
-      return reads
-    }
-    const idle = await readsOfRound()
-    const before = archivedIn(node.store)
-    throughIndex = events
-    costs.push({ idle, working: await readsOfRound() })
-    t.ok(archivedIn(node.store) > before, 'the last round has offloaded more')
+      const { read } = node.reading
+      let reads = 0
+      node.reading.read = (...input) => {
+        reads += 1
+        return read(...input)
+      }
+      const readsOfRound = async () => {
+        reads = 0
+        await node.leaving.work()
+        return reads
+      }
+      const idle = await readsOfRound()
+      const before = archivedIn(node.store)
+      throughIndex = events
+      costs.push({ idle, working: await readsOfRound() })
+      t.ok(archivedIn(node.store) > before, 'the last round has offloaded more')
+    })
   }
   t.ok(costs[0].working > costs[0].idle)
   t.same(costs[1], costs[0])
