@@ -221,17 +221,19 @@ export function createOrderedConsumerReader(init: {
       const last = rows.at(-1)
       if (last !== undefined) suspects = { released, last }
     },
-    done(rows) {
+    done(rows, next) {
       const last = rows.at(-1)
       const at = last === undefined ? -1 : buffered.indexOf(last)
       if (last === undefined || at === -1) return
-      const passed = buffered.splice(0, at + 1)
-      const [next] = buffered
-      const isWhole = next?.index !== last.index || next.partition !== last.partition
+      const isInEntry = (row: StoredEvent): boolean =>
+        row.index === last.index && row.partition === last.partition
+      // The position must pass the entry of a parked event, because a retry reads only up to the position.
+      const isWhole = next === undefined || !isInEntry(next)
+      const passed = buffered.splice(0, (isWhole ? buffered.findLastIndex(isInEntry) : at) + 1)
       const moved = new Map(positions)
       for (const { partition, index } of passed) moved.set(partition, index)
       if (!isWhole) moved.set(last.partition, last.index - 1)
-      positions = next === undefined ? afterBuffered : moved
+      positions = buffered.length === 0 ? afterBuffered : moved
     },
     async keep(performed) {
       note({ performed, passed: 0 })
