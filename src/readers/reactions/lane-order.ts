@@ -90,7 +90,9 @@ export function createLaneOrder(init: {
   const { members, clock, closedHeads } = init
   const processes = new Map<string, { readonly rows: EarlierRows; readonly notices: OrderNotices }>()
   let leftOutSinceMs = new Map<number, number>()
+  /** Never the only partition: nothing runs without it, and it stays left out for a moment after its return. */
   const isGivenUp = (partition: number): boolean =>
+    init.dataPartitions().length > 1 &&
     clock.now() - (leftOutSinceMs.get(partition) ?? clock.now()) >= giveWayMs - unavailableWaitMs
 
   /** The events of one partition are in order already. */
