@@ -50,6 +50,7 @@ export async function createServedWorld(t: Test) {
       await drive(world.stop(name))
     },
     advance: (ms: number): Promise<void> => drive(pause(world.clock, ms)),
+    network: world.network,
     cwd,
     cli: (line: string, options?: Parameters<typeof runCli>[2]): Promise<CliResult> =>
       runCli(cwd, line.split(' '), options),

@@ -95,7 +95,9 @@ async function claimAll(client: ControlClient, type: string, signal: AbortSignal
     aggregates += ids.length
     ids = []
   }
-  const events = client.subscribe({ from: 'start', until: 'now', filter: { aggregateTypes: [type] }, signal })
+  // `now` would end at what this node knows, which may be far less after an import.
+  const until = await client.heads({ signal })
+  const events = client.subscribe({ from: 'start', until, filter: { aggregateTypes: [type] }, signal })
   // Do not rely on each aggregate's first event, which `carry` may have removed.
   const seen = new Set<string>()
   for await (const { aggregate, type: eventType } of events) {
