@@ -44,7 +44,9 @@ export function createResolveAfter(needs: ResolveAfterNeeds): ResolveAfter {
     const text = `after is "now", but the leaders of the partitions did not all confirm their positions within ${timeoutMs} ms. Retry, or leave out after to accept an older answer`
     const late = (): GlynError => new GlynError('UNAVAILABLE', text)
     const token = await withHardDeadline(clock, timeoutMs, () => sharedHeads(), { late, outer: signal })
-    return { after: parseToken(token), leftMs: leftMs() }
+    const confirmed = parseToken(token)
+    feed.expect?.(confirmed)
+    return { after: confirmed, leftMs: leftMs() }
   }
 }
 

@@ -192,3 +192,74 @@ onRaft('a node that does not know the head fails, and follows the log once it do
   t.same(await read(q, (await write(a)).token), [1, 2])
   t.equal(sent.rounds, 0)
 })
+
+onRaft(
+  'a replica that starts without a quorum serves what it has, and follows the log later',
+  async (t, world) => {
+    const { start, nodes, leader } = await startScene(world)
+    for (const _ of upTo(2)) await write(leader)
+    await world.advance(1000)
+    for (const { peerId } of nodes) await world.stop(peerId)
+    const a = await start('a')
+    t.same(await sequencesUntilNow(a), [1], 'the last commit index is stored only with the next entry')
+    t.same((await a.status()).cluster.causalOrder.leftOut, [1])
+
+    await Promise.all([start('b'), start('c')])
+    await settle(world)
+    t.same(await read(a, (await write(a)).token), upTo(3))
+    t.same(await sequencesUntilNow(a), upTo(3))
+    t.same((await a.status()).cluster.causalOrder.leftOut, [])
+  },
+)
+
+onRaft('the last commit reaches the streams of all nodes, even if gossip is lost', async (t, world) => {
+  const { start, nodes, leader } = await startScene(world)
+  const readers = [...nodes, await start('q', { role: 'query' })]
+  const streams = readers.map(node => node.subscribe({ from: 'start' })[Symbol.asyncIterator]())
+  world.network.setFate(({ kind }) => (kind === 'gossip' ? 'lost' : linkMs))
+  for (const sequence of upTo(3)) {
+    const received = []
+    for (const stream of streams) void stream.next().then(({ value }) => received.push(value?.sequence))
+    await world.advance(3000)
+    await write(leader)
+    await world.advance(10)
+    t.ok(received.length >= nodes.length, 'replicas do not depend on gossip')
+    await world.advance(1000)
+    t.same(received, Array(readers.length).fill(sequence))
+  }
+  for (const stream of streams) await stream.return()
+})
+
+onRaft("`after: 'now'` on a node without a replica does not wait for gossip", async (t, world) => {
+  const { start, leader } = await startScene(world)
+  const q = await start('q', { role: 'query' })
+  await read(q, 'now')
+  world.network.setFate(({ kind }) => (kind === 'gossip' ? 'lost' : linkMs))
+  for (const count of upTo(3)) {
+    await write(leader)
+    const beganMs = world.clock.now()
+    t.same(await read(q, 'now'), upTo(count))
+    t.ok(world.clock.now() - beganMs <= 10, `${world.clock.now() - beganMs} ms`)
+  }
+})
+
+onRaft('a follower that acknowledges after the quorum also gets the commit at once', async (t, world) => {
+  const { leader, followers } = await startScene(world)
+  const [far] = followers
+  world.network.setFate(({ from, to }) => ([from, to].includes(far.peerId) ? 2 : 1))
+  for (const _ of upTo(10)) {
+    const { token } = await write(leader)
+    const beganMs = world.clock.now()
+    await read(far, token)
+    t.ok(world.clock.now() - beganMs <= 4, `${world.clock.now() - beganMs} ms`)
+  }
+})
+
+onRaft('a question on an idle follower asks for no commit', async (t, world) => {
+  const { sent, leader, followers } = await startScene(world)
+  await write(leader)
+  await world.advance(100)
+  t.same(await read(followers[0]), [1])
+  await world.advance(100)
+  t.equal(sent.requests, 0)
+})
