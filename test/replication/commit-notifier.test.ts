@@ -91,3 +91,22 @@ t.test('while appends carry the commits, none gets a frame of its own', async t 
   }
   t.same(told, ['1 alone'], 'except the first')
 })
+
+t.test('a request for a commit outlasts earlier commits, and ends with its own', async t => {
+  const sent: number[] = []
+  const notifier = createCommitIndexNotifier({
+    clock: createManualClock(),
+    outbox: { receivers: () => [], post: (_partition, [{ commit }]) => sent.push(commit) },
+    guard: action => action(),
+    schedule() {},
+  })
+  const raft = { commit: 0, commitUpdateFor: to => ({ type: 'commit-news', to, commit: raft.commit }) }
+  const group = { partition: 1, raft }
+  notifier.expedite(group, 'b/s', 2)
+  for (const commit of [1, 2, 3]) {
+    raft.commit = commit
+    notifier.notifySoon(group)
+    notifier.piggyback()
+  }
+  t.same(sent, [1, 2])
+})
