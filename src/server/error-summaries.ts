@@ -52,7 +52,8 @@ export const errorSummaries: Readonly<Record<ErrorCode, ErrorSummary>> = {
     action: 'Check the type, the id or the name.',
   },
   UNAVAILABLE: {
-    meaning: 'The call needs a quorum, the shared store or another resource that is not available now.',
+    meaning:
+      'The call needs a quorum, the shared store or another resource that is not available now. After `stop-writes`, `details.isWriteStop` is true.',
     action: 'Retry. If the error persists, run `glyn-node status`.',
     see: '[Loss of quorum](../runbooks/quorum-loss.md)',
   },

@@ -11,8 +11,8 @@ export const plantedForkBugs: readonly PlantedBug[] = [
     changes: [
       {
         file: 'src/client/subscribe-resuming.ts',
-        find: 'source.open(cursor, signal, subscription.history)',
-        replace: 'source.open(cursor, signal)',
+        find: 'cursor, signal, subscription.history)',
+        replace: 'cursor, signal)',
       },
     ],
   },

@@ -2,7 +2,7 @@
 // tracks how far everything is done. A failed event blocks only its own lane. Other lanes and reading continue, within
 // limits.
 
-import { eventIdOf, type StoredEvent } from '../../core/events/record.ts'
+import type { StoredEvent } from '../../core/events/record.ts'
 import type { LastError } from '../../plugin/error-text.ts'
 import { Alarm } from '../../time/alarm.ts'
 import { skippingClock } from '../../time/skipping-clock.ts'
@@ -374,7 +374,7 @@ export function createCursor(init: CursorInit): Cursor {
     isWorking: () => lanes.all.some(lane => isCalling(lane) || (isActive() && endsEntry(lane))),
     async logAll() {
       const repeated = lanes.all.filter(lane => isCalling(lane) || (lane.isInEntry && !lane.released))
-      const events = isHandler ? repeated.flatMap(({ rows }) => rows.slice(0, 1).map(eventIdOf)) : []
+      const events = isHandler ? repeated.flatMap(lane => lane.repeatedEvents) : []
       await progress.markAll()
       return events
     },

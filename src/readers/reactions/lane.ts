@@ -10,6 +10,8 @@ export class Lane {
   rows: StoredEvent[] = []
   #state: LaneState
   #finishedIndex = 0
+  /** The ids of the finished events of that entry. */
+  #finishedEvents: string[] = []
   #cancelBackoff: Cancel | undefined
   /** Set during a wait that a drop should end. */
   #onDrop: (() => void) | undefined
@@ -40,8 +42,17 @@ export class Lane {
     return this.rows[0]?.index === this.#finishedIndex
   }
 
+  /** The ids of the events that the next leader would begin with: the current one, and the finished ones of its entry. */
+  get repeatedEvents(): readonly string[] {
+    return [...(this.isInEntry ? this.#finishedEvents : []), ...this.rows.slice(0, 1).map(eventIdOf)]
+  }
+
   send(input: LaneInput): void {
-    if (input.type === 'finish') this.#finishedIndex = this.#state.index
+    if (input.type === 'finish') {
+      if (this.#finishedIndex !== this.#state.index) this.#finishedEvents = []
+      this.#finishedIndex = this.#state.index
+      if (this.attempts.event !== undefined) this.#finishedEvents.push(this.attempts.event)
+    }
     this.#state = nextLaneState(this.#state, input)
     if (this.phase !== 'backing-off') this.cancelTimer()
     if (input.type === 'request' && input.action === 'drop') this.#onDrop?.()

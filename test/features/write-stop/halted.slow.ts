@@ -31,20 +31,24 @@ t.test('a timer that becomes due does not fire', t =>
   }),
 )
 
-t.test('a call that fails within a command is not repeated, and its event is named', t =>
-  onVirtualTime(t, async world => {
-    const calls = []
-    async function handle({ sequence }) {
-      calls.push(sequence)
-      await world.advance(1000)
-      if (sequence === 2) throw new Error('no')
-    }
-    const node = await startMember(world, 'a', optionsWith({ handlers: [mail(handle)] }))
-    await pay(node, 'a', 3)
-    await world.advance(500)
-    t.match(await node.stopWrites(), { unfinished: [{ name: 'mail', events: ['order/a/2'] }] })
-    t.same(calls, [1, 2])
-  }),
+t.test(
+  "a call that fails within a command is not repeated, and the command's earlier events are named with it",
+  t =>
+    onVirtualTime(t, async world => {
+      const calls = []
+      async function handle({ sequence }) {
+        calls.push(sequence)
+        await world.advance(1000)
+        if (sequence === 2) throw new Error('no')
+      }
+      const node = await startMember(world, 'a', optionsWith({ handlers: [mail(handle)] }))
+      await pay(node, 'a', 3)
+      await world.advance(500)
+      t.match(await node.stopWrites(), {
+        unfinished: [{ name: 'mail', count: 2, events: ['order/a/1', 'order/a/2'] }],
+      })
+      t.same(calls, [1, 2])
+    }),
 )
 
 t.test('a failure that a worker reports counts no attempt', t =>

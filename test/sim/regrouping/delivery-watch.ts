@@ -22,8 +22,6 @@ export function createDeliveryWatch({ violated }: Run) {
   /** The deliveries that were recorded as finished at a stop. */
   const settled = new Set<string>()
   const keys = new Map<string, string>()
-  /** The first event of each entry that has two, by the id of the second. */
-  const firstEvents = new Map<string, string>()
 
   function checkRepeat(reader: string, eventId: string, key?: string): void {
     const delivery = deliveryOf(reader, eventId)
@@ -37,8 +35,7 @@ export function createDeliveryWatch({ violated }: Run) {
 
   return {
     checkRepeat,
-    begin(reader: string, { id, aggregate, sequence, data }, key?: string): void {
-      if (data.hasNote) firstEvents.set(`${aggregate.type}/${aggregate.id}/${sequence + 1}`, id)
+    begin(reader: string, { id, aggregate, sequence }, key?: string): void {
       checkRepeat(reader, id, key)
       const previous = `${aggregate.type}/${aggregate.id}/${sequence - 1}`
       if (sequence > 1 && !finished.has(deliveryOf(reader, previous)))
@@ -59,7 +56,7 @@ export function createDeliveryWatch({ violated }: Run) {
         unfinished.some(({ name, count, events }) =>
           count > events.length
             ? delivery.startsWith(deliveryOf(name, ''))
-            : events.some(id => [id, firstEvents.get(id)].some(one => deliveryOf(name, one) === delivery)),
+            : events.some(id => deliveryOf(name, id) === delivery),
         )
       for (const [delivery, proof] of proofs) {
         const keptLeader =
