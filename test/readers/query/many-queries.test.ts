@@ -34,6 +34,7 @@ function createQueries(count: number) {
       turns,
       isServing: true,
       claim: () => ({ path: ':memory:', nextPath: null }),
+      oldClosed: () => undefined,
       parkedAlongside: () => null,
       onChange: none,
       source,

@@ -50,6 +50,7 @@ export class ScriptedRunner {
       isServing: true,
       count: () => 1,
       claim: () => ({ path: '/paid.db', nextPath: null }),
+      oldClosed: () => undefined,
       parkedAlongside: () => null,
       onChange() {},
       onAnswer() {},

@@ -32,6 +32,7 @@ async function supervised() {
     turns: null,
     isServing: true,
     claim: () => ({ path: ':memory:', nextPath: null }),
+    oldClosed: () => undefined,
     parkedAlongside: () => null,
     onChange() {},
     source,

@@ -76,9 +76,10 @@ t.test('a new version whose thread ends in the middle of the swap keeps its read
   const { host, status, end, count } = await inTheMiddle(t)
   host.deliver({ id: '1', type: 'End', data: {}, aggregate: null, time: '', publisher: '' })
   await until(() => status('count').state !== 'running')
-  await until(() => status('count').state === 'running', { see: host.status })
+  // The restarted thread opens its read model only when the old version has closed.
+  const asked = count()
   t.equal(await end(), 'ended')
-  const answers = new Set<unknown>()
+  const answers = new Set<unknown>([await asked])
   for (let i = 0; i < 50; i += 1) answers.add(await count())
   t.strictSame([...answers], [100])
 })

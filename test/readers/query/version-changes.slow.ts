@@ -153,6 +153,34 @@ for (const [step, fields, thread, message] of steps) {
   })
 }
 
+t.test(
+  'a new version that restarts during the swap replaces the old file only after it is closed',
+  async t => {
+    const world = await steeredHost(t)
+    const close = world.block(0, 'close')
+    await world.change({ factor: 10 })
+    world.threads[1].crash()
+    await world.advance(500)
+    t.same([world.running(), world.hasFile('sum.next.db')], [[1, 10], true])
+    const asked = track(world.host.ask('sum', 'sum', {}, { timeoutMs: 60_000 }))
+    await close()
+    await world.advance(100)
+    t.same([asked.value, world.started(), world.hasFile('sum.next.db')], [200, [1, 10, 10], false])
+  },
+)
+
+t.test('a serving version that restarts leaves the file of a cancelled build until it is closed', async t => {
+  const world = await steeredHost(t)
+  world.throwing.add(10)
+  const close = world.block(1, 'close')
+  for (const factor of [10, 1]) await world.change({ factor })
+  world.threads[0].crash()
+  await world.advance(500)
+  t.same([await world.sum(), world.running(), world.hasFile('sum.next.db')], [20, [10, 1], true])
+  await close()
+  t.notOk(world.hasFile('sum.next.db'))
+})
+
 t.test('closing does not wait for the deadline of a swap', async t => {
   const world = await steeredHost(t)
   const catchUp = await waitInSwap(world)

@@ -18,6 +18,7 @@ type VersionOption =
   | 'isOtherAnswering'
   | 'meter'
   | 'claim'
+  | 'oldClosed'
   | 'parkedAlongside'
   | 'onChange'
   | 'onAnswer'

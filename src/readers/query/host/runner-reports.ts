@@ -237,6 +237,15 @@ export class RunnerReports {
     failures.setPolicy(declaration)
     asks.setQuestions(declaration.name, questionNamesOf(declaration))
     messages.setWanted(declaration.takesMessages)
+    const oldClosed = this.#init.oldClosed()
+    if (oldClosed !== undefined) {
+      // A thread that restarts during a swap replaces the old file when it opens its read model.
+      void thread.postResult(async ended => {
+        await oldClosed
+        return ended.aborted ? null : this.#open(paths, declaration)
+      })
+      return
+    }
     const seed = this.#seed(declaration, paths)
     if (seed === undefined) {
       thread.post(this.#open(paths, declaration))

@@ -58,6 +58,8 @@ export interface SupervisorInit {
   count(): number
   /** Returns the paths of the read model for these names. Throws if another query has one of them. */
   claim(names: QueryNames): ClaimedPaths
+  /** Returns a promise while the version that this one replaces still has the read model open. */
+  oldClosed(): Promise<void> | undefined
   /** False while this version is being built alongside the serving one. It accepts no questions then. */
   readonly isServing: boolean
   /** The number of parked entries in the read model that this one is built alongside, or null if there is none. */

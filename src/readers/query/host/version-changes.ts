@@ -17,6 +17,9 @@ export class VersionChanges {
   #queue: Promise<void> = Promise.resolve()
   /** Defined while a swap waits for the next version. */
   #recheck: (() => void) | undefined
+  #oldClosed: Promise<void> | undefined
+  /** The cancelled builds whose read model has not been deleted yet. */
+  readonly #cancelled = new Set<QueryVersion | null>()
 
   constructor(host: VersionHost, serving: QueryVersion, onSettled: () => void) {
     this.#host = host
@@ -26,6 +29,16 @@ export class VersionChanges {
 
   get state(): LifecycleState {
     return this.#state
+  }
+
+  /** Defined from the moment that a version takes over until the old one has closed its read model. Never rejects. */
+  get oldClosed(): Promise<void> | undefined {
+    return this.#oldClosed
+  }
+
+  /** Whether a build may have its read model open, even if it was cancelled. */
+  isNextPathInUse(): boolean {
+    return [this.#state.next, ...this.#cancelled].some(version => version?.hasNextPath === true)
   }
 
   supervisors(): readonly QuerySupervisor[] {
@@ -48,8 +61,10 @@ export class VersionChanges {
   cancelBuild(): void {
     const { next } = this.#state
     this.#apply({ type: 'cancel-build' })
+    this.#cancelled.add(next)
     this.enqueue(async () => {
       await next?.supervisor.close()
+      this.#cancelled.delete(next)
       this.#host.removeNext(this.#state.serving.supervisor)
     })
   }
@@ -165,9 +180,16 @@ export class VersionChanges {
   }
 
   async #handOver(old: QuerySupervisor, next: QuerySupervisor): Promise<void> {
-    old.handOver(next)
-    await within(this.#host.clock, this.#host.limits.closeMsMax, old.whenAnswered())
-    await old.close('a new version has replaced it; retry the call')
+    const closed = Promise.withResolvers<void>()
+    this.#oldClosed = closed.promise
+    try {
+      old.handOver(next)
+      await within(this.#host.clock, this.#host.limits.closeMsMax, old.whenAnswered())
+      await old.close('a new version has replaced it; retry the call')
+    } finally {
+      this.#oldClosed = undefined
+      closed.resolve()
+    }
   }
 
   #apply(input: LifecycleInput): void {

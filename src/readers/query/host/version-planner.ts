@@ -135,6 +135,7 @@ export class VersionPlanner {
         isOtherAnswering: () => !this.changes.state.serving.supervisor.completion.isBuilding,
         meter,
         claim: names => this.#claim(version, names),
+        oldClosed: () => this.changes.oldClosed,
         parkedAlongside: () => {
           const { serving, next } = this.changes.state
           return version === next ? serving.supervisor.completion.parkedAllowed() : null
@@ -160,7 +161,7 @@ export class VersionPlanner {
     const { serving, next } = this.changes.state
     if (version !== next) {
       // The file at `nextPath` is either left over from an earlier process, or in use by another version.
-      const isAlone = version === serving && !version.isStored && next?.hasNextPath !== true
+      const isAlone = version === serving && !version.isStored && !this.changes.isNextPathInUse()
       return isAlone ? paths : { ...paths, nextPath: null }
     }
     const { name, formerly } = serving.supervisor
