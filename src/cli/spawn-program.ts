@@ -7,7 +7,8 @@ import {
 } from 'node:child_process'
 import { existsSync } from 'node:fs'
 import { basename, delimiter, resolve } from 'node:path'
-import { quoted } from '../machine/shell-syntax.ts'
+import { GlynError } from '../core/errors.ts'
+import { quotedForBatch } from '../machine/shell-syntax.ts'
 
 type Options = SpawnOptionsWithoutStdio & { readonly cwd: string; readonly signal: AbortSignal }
 
@@ -20,11 +21,16 @@ export function spawnProgram(
 ): ChildProcessWithoutNullStreams {
   const file = process.platform === 'win32' ? findOnWindows(program, options) : undefined
   if (file === undefined || !/\.(?:cmd|bat)$/i.test(file)) return spawn(program, args, options)
+  if (args.some(word => /[\r\n]/.test(word)))
+    throw new GlynError(
+      'INVALID_ARGUMENT',
+      `${file} is a batch file, and cmd.exe would cut its arguments at the line break. Write them on one line`,
+    )
   // Killing only cmd.exe would leave the program running. This listener must come first, while cmd.exe still exists.
   const killTree = (): void =>
     void spawnSync('taskkill', ['/f', '/t', '/pid', `${child.pid}`], { timeout: killMsMax })
   options.signal.addEventListener('abort', killTree)
-  const child = spawn([file, ...args].map(quoted).join(' '), { ...options, shell: true })
+  const child = spawn([file, ...args].map(quotedForBatch).join(' '), { ...options, shell: true })
   child.once('exit', () => options.signal.removeEventListener('abort', killTree))
   return child
 }

@@ -5,14 +5,24 @@ const isWindows = (): boolean => process.platform === 'win32'
 /** Quotes a word of a command line, so that the shell passes it on unchanged. */
 export function quoted(word: string): string {
   if (!isWindows()) return /^[\w@%+=:,./-]+$/.test(word) ? word : `'${word.replaceAll("'", `'\\''`)}'`
-  if (/^[\w@+=:,./\\-]+$/.test(word)) return word
+  return /^[\w@+=:,./\\-]+$/.test(word) ? word : inDoubleQuotes(word)
+}
+
+/** Quotes the path of a batch file, or one of its arguments, which cmd.exe also splits at `=` and `,`. */
+export const quotedForBatch = (word: string): string =>
+  /[=,]/.test(word) ? inDoubleQuotes(word) : quoted(word)
+
+function inDoubleQuotes(word: string): string {
   // Backslashes are special only before a quote. A doubled quote, unlike `\"`, keeps cmd.exe inside the quotes.
   const inQuotes = (part: string): string => `"${part.replace(/\\+(?="|$)/g, '$&$&').replaceAll('"', '""')}"`
   return word.split(variableStart).map(inQuotes).join('%')
 }
 
-/** cmd.exe expands `%NAME%` even inside quotes, unless a quote splits the name. The `%20` and `%C3%A4` of a URL name no variable, but `%CD%` does. */
-const variableStart = /%(?!\d|(?!cd)[a-f][\da-f]%)(?=[^%]+%)/i
+/**
+ * cmd.exe expands `%NAME%` even inside quotes, unless a quote splits the name. `%NAME:a=b%` can even end in a later word.
+ * The `%20` and `%C3%A4` of a URL name no variable, but `%CD%` and `%DB%` may.
+ */
+const variableStart = /%(?!\d|[a-f]\d%)(?=[^%]+[%:])/i
 
 /** Joins commands that run in turn. On Windows each gets its own line, which begins with `indent`. */
 export const inTurn = (commands: readonly string[], indent = '  '): string =>

@@ -3,15 +3,20 @@ import { delimiter, dirname } from 'node:path'
 import { text } from 'node:stream/consumers'
 import t from 'tap'
 import { spawnProgram } from '../../src/cli/spawn-program.ts'
+import { onPlatform } from '../support/on-platform.ts'
 
 const skip = process.platform !== 'win32' && 'only Windows runs batch files'
 const cwd = t.testdir({
-  bin: { 'tool.cmd': '@node "%~dp0..\\tool.cjs" %*\r\n' },
+  bin: { 'tool.cmd': '@node "%~dp0..\\tool.cjs" %*\r\n', 'first.cmd': '@echo %~1\r\n' },
   'tool.cjs': `console.log(JSON.stringify(process.argv.slice(2))); if (process.argv[2] === 'hang') setTimeout(() => {}, 60_000)`,
 })
 const others = Object.entries(process.env).filter(([name]) => name.toUpperCase() !== 'PATH')
-const env = { ...Object.fromEntries(others), Path: ['bin', dirname(process.execPath)].join(delimiter) }
-const words = ['my file', '{"a":"b & c"}', '%PATH%', '']
+const env = {
+  ...Object.fromEntries(others),
+  DB: 'a variable',
+  Path: ['bin', dirname(process.execPath)].join(delimiter),
+}
+const words = ['my file', '{"a":"b & c"}', '%PATH%', '%DB%', 'a!OS!^b', '']
 
 for (const [program, first, options] of [
   [process.execPath, ['tool.cjs'], {}],
@@ -29,6 +34,19 @@ for (const [program, first, options] of [
       t.same(JSON.parse(await text(child.stdout)), words)
     },
   )
+
+t.test('a batch file receives an argument with = or a comma as one parameter', { skip }, async t => {
+  const child = spawnProgram('first', ['a=b,c'], { cwd, env, signal: new AbortController().signal })
+  t.equal(await text(child.stdout), 'a=b,c\r\n')
+})
+
+t.test('an argument with a line break is refused for a batch file', async t => {
+  onPlatform(t, 'win32')
+  t.throws(() => spawnProgram('tool', ['a\nb', 'c'], { cwd, env, signal: new AbortController().signal }), {
+    code: 'INVALID_ARGUMENT',
+    message: /tool\.cmd is a batch file.*line break/,
+  })
+})
 
 t.test('an abort also ends the program that a batch file has started', { skip }, async t => {
   const stop = new AbortController()

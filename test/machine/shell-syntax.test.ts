@@ -1,4 +1,5 @@
 import { execSync } from 'node:child_process'
+import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
 import { asCalled } from '../../src/cli/output/as-called.ts'
@@ -19,6 +20,8 @@ const wordsForCmd: readonly (readonly [string, string])[] = [
   ['a\\"b', '"a\\\\""b"'],
   ['%PATH%', '""%"PATH%"'],
   ['x%CD%y', '"x"%"CD%y"'],
+  ['%DB%', '""%"DB%"'],
+  ['%OS:a=', '""%"OS:a="'],
   ['100%', '"100%"'],
   ['file:///C:/my%20app/%C3%A4', '"file:///C:/my%20app/%C3%A4"'],
 ]
@@ -43,9 +46,11 @@ t.test('on Windows, words get double quotes, and a script is run by node', async
 
 t.test('on Windows, init prints each command on its own line', async t => {
   onPlatform(t, 'win32')
-  const { out } = await runCli(await createFolder(t), ['init', 'my bank'])
+  const cwd = await createFolder(t)
+  const { out } = await runCli(cwd, ['init', 'my bank'])
   t.match(out, '\n  cd "my bank"\n  npm install\n  npm run check\n  npm test\n  npm run dev\n')
   t.notMatch(out, '&&')
+  t.match(readFileSync(join(cwd, 'my bank', 'AGENTS.md'), 'utf8'), '\nnpm run check\nnpm test\n')
 })
 
 t.test('on Windows, the examples of the help are spelt for cmd.exe', async t => {

@@ -1,6 +1,7 @@
 // The AGENTS.md that `init` writes: the main rules for coding assistants, and an index of the installed manual.
 import { existsSync } from 'node:fs'
 import { dirname, join, relative, sep } from 'node:path'
+import { inTurn } from '../../machine/shell-syntax.ts'
 import { writeNewFile } from '../../platform/write-new-file.ts'
 
 export const agentsFileName = 'AGENTS.md'
@@ -12,25 +13,25 @@ npx glyn-node events bank_account acc-1
 npx glyn-node query balance get id=acc-1`
 
 /** `bank` is the example in an existing project, and `newBank` in one whose scripts `init` has written. */
-const commands = {
+const commandsWith = (checks: string) => ({
   bank: `npx glyn-node dev                     # runs a node, and reloads files when they are saved
 ${bankCommands}`,
   newBank: `npm run dev                           # runs a node, and reloads files when they are saved
-npm run check && npm test
+${checks}
 ${bankCommands}`,
   web: `npm run dev                           # runs a node and the page in web/, and reloads files when they are saved
-npm run check && npm test
+${checks}
 npx glyn-node send-command organisation acme Add user=ann role=admin   # key=string, key:=JSON
 npx glyn-node events organisation acme
 npx glyn-node query portal members org=acme`,
   minimal: `npm run dev                           # runs a node that serves the page in web/, and reloads files when they are saved
-npm run check && npm test
+${checks}
 npx glyn-node send-command show premiere Reserve seat:=7   # key=string, key:=JSON
 npx glyn-node events show premiere
 npx glyn-node query seats list show=premiere`,
-}
+})
 
-type Template = keyof typeof commands
+type Template = keyof ReturnType<typeof commandsWith>
 
 /** Writes the guide into a project. Returns false, and changes nothing, if the project already has such a file. */
 export async function writeAgentsGuide(project: string, template: Template): Promise<boolean> {
@@ -50,6 +51,7 @@ function findPackage(directory: string): string | null {
 
 function guide(packagePath: string, template: Template): string {
   const page = (title: string, path: string): string => `[${title}](${packagePath}/docs/${path})`
+  const commands = commandsWith(inTurn(['npm run check', 'npm test'], ''))[template]
   return `# Working on this project
 
 This project uses glyn-node, an event-sourcing runtime for Node.js. A command goes to an aggregate, which decides on events. The events are
@@ -74,7 +76,7 @@ Settings are in \`config/glyn.yaml\`. Start the name of a shared module in these
 ## Commands
 
 \`\`\`sh
-${commands[template]}
+${commands}
 npx glyn-node status                  # says what is wrong, and what to do
 \`\`\`
 
