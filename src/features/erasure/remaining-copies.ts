@@ -13,6 +13,7 @@ import type { AggregateKey } from '../../core/aggregate/command.ts'
 import { forgottenEventType, removedEventType } from '../../core/aggregate/system-types.ts'
 import { isGlynError, messageOf } from '../../core/errors.ts'
 import type { EventFilter } from '../../core/events/event-filter.ts'
+import { quoted } from '../../machine/shell-syntax.ts'
 import { instanceType } from '../../readers/process/process-aggregate.ts'
 import { isQueryStalled } from '../../readers/query/host/version-status.ts'
 import type { QueryDeclaration } from '../../readers/query/query-declaration.ts'
@@ -187,7 +188,7 @@ async function describeKept(
   }
   return [...new Set(parked.map(aggregateName))].map(
     aggregate =>
-      `query ${name} has parked entries of ${aggregate}, and keeps the data of that aggregate until you retry or drop them: glyn-node queries retry ${name} ${aggregate}`,
+      `query ${name} has parked entries of ${aggregate}, and keeps the data of that aggregate until you retry or drop them: glyn-node queries retry ${name} ${quoted(aggregate)}`,
   )
 }
 

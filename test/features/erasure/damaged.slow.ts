@@ -61,8 +61,8 @@ t.test('a dead letter forgets with the key, and what that does not reach is name
   })
   if (keeper === undefined) throw new Error('one node')
   const { node } = keeper
-  await tell(node, '1', 'Register', { name: 'Grace' })
-  await tell(node, '1', 'Move', { city: 'Paris' })
+  await tell(node, 'no 1', 'Register', { name: 'Grace' })
+  await tell(node, 'no 1', 'Move', { city: 'Paris' })
   await tell(node, '2', 'Register', { name: 'Ada' })
   const database = new Database(join(keeper.directory, 'queries', 'picky.db'), { readonly: true })
   t.teardown(() => database.close())
@@ -71,12 +71,12 @@ t.test('a dead letter forgets with the key, and what that does not reach is name
   t.same((await node.forgetStatus('nobody')).notReached, [])
   await node.queries.pause('resting')
   writeFileSync(join(keeper.directory, 'queries', 'gone.db'), '')
-  const { notReached } = await node.forget('person-1', { timeoutMs: 60_000 })
+  const { notReached } = await node.forget('person-no 1', { timeoutMs: 60_000 })
   t.ok(notReached.every(({ nodes }) => nodes.join() === 'node-0'))
   const expected = [
     /^query audit is a function: it must delete the data that it wrote/,
     /^the read model of query deaf keeps its data, because the filter excludes glyn\.Forgotten/,
-    /^query picky has parked entries of customer\/1, .*: glyn-node queries retry picky customer\/1$/,
+    /^query picky has parked entries of customer\/no 1, .*: glyn-node queries retry picky ['"]customer\/no 1['"]$/,
     /^the read model of query resting keeps its data until the query continues: it is paused$/,
     /^read models of told: each query receives glyn\.Forgotten/,
     /queries\/gone\.db, the read model of a query that is not loaded: delete the file/,
