@@ -14,11 +14,18 @@ const node = spawn(process.execPath, [executable, 'dev', ...flags], {
 const exited = once(node, 'close')
 if (node.stderr) createInterface(node.stderr).on('line', line => console.error(readable(line)))
 
+let isStopping = false
 /** A second signal would make the node exit at once. */
-const stop = () => void (node.killed || node.kill())
+function stop(): void {
+  if (!isStopping) node.kill()
+  isStopping = true
+}
 for (const event of ['SIGTERM', 'exit']) process.on(event, stop)
 // On Windows, Ctrl-C also reaches the node, and `kill` would cut its orderly stop short.
-process.on('SIGINT', () => process.platform === 'win32' || stop())
+process.on('SIGINT', () => {
+  if (process.platform === 'win32') isStopping = true
+  else stop()
+})
 // npm passes a signal only to its shell, which exits without passing it on.
 const parent = process.ppid
 setInterval(() => hasParentExited() && stop(), 500).unref()
