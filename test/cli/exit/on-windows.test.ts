@@ -3,8 +3,9 @@ import { spawnSync } from 'node:child_process'
 import { resolve } from 'node:path'
 import t from 'tap'
 import { reachSocket } from '../../../src/api/http/control-socket.ts'
-import { runsCommand } from '../../../src/cli/exit/watch-parent.ts'
+import { parentVariable, runsCommand, watchParent } from '../../../src/cli/exit/watch-parent.ts'
 import { hasParentExited } from '../../../src/machine/has-parent-exited.ts'
+import { executable } from '../../support/executable.ts'
 import { onPlatform } from '../../support/on-platform.ts'
 
 t.test('the exit of the parent is noticed although process.ppid stays the same', async t => {
@@ -15,6 +16,17 @@ t.test('the exit of the parent is noticed although process.ppid stays the same',
   t.teardown(() => Object.defineProperty(process, 'ppid', real))
   Object.defineProperty(process, 'ppid', { value: exited })
   t.equal(hasParentExited(exited), true)
+  process.env[parentVariable] = `${exited}`
+  t.teardown(() => delete process.env[parentVariable])
+  let poll = (): void => {}
+  t.capture(globalThis, 'setInterval', (callback: () => void) => {
+    poll = callback
+    return { unref() {} }
+  })
+  let isGone = false
+  watchParent(() => (isGone = true))
+  poll()
+  t.ok(isGone, 'a command that watches its parent is notified')
 })
 
 t.test('a long path of the control socket needs no symbolic link', async t => {
@@ -42,4 +54,12 @@ t.test('a command exits through its empty event loop, and by force only if that 
   }
   t.equal(exitAfter(''), 4)
   t.equal(exitAfter('setInterval(() => {}, 1000);'), 5)
+})
+
+t.test('the executable exits in that way', async t => {
+  const script = `Object.defineProperty(process, 'platform', { value: 'win32' })
+    process.on('beforeExit', () => console.log('drained'))
+    require(process.argv[1])`
+  const { status, stdout } = spawnSync(process.execPath, ['-e', script, executable, '--version'])
+  t.match({ status, stdout: String(stdout) }, { status: 0, stdout: /drained\n$/ })
 })
