@@ -20,7 +20,7 @@ import { createTurns, type Turns } from '../../time/turns.ts'
 import { createWaker } from '../../time/waker.ts'
 import type { OrderSource } from '../ordering/index.ts'
 import { CatchUpReader, type Paging } from './catch-up-reader.ts'
-import { closeNow } from './close-now.ts'
+import { type AskLeader, closeNow } from './close-now.ts'
 import type { ExportGuard, ExportRange } from './export-guard.ts'
 import { type RangeRequest, resolveRange, restrictTo, translateRange, truncatedError } from './feed-range.ts'
 import { TailConnection } from './tail-connection.ts'
@@ -31,6 +31,7 @@ const retryMs = 500
 export interface FollowInit extends RangeRequest {
   /** Refuses a token from before a regrouping that came without `history`. */
   readonly confirmStart?: (start: Positions, signal: AbortSignal) => Promise<void>
+  readonly askLeader?: AskLeader
   /** Holds the filter of each active reader. */
   readonly followed?: Set<SubscriptionFilter> | undefined
   /** Holds it too if the reader has no end and sent no `history`. */
@@ -86,7 +87,7 @@ export function followFeed(feed: Feed, init: FollowInit): FollowedFeed {
   const closing =
     causal !== undefined && init.until === 'now'
       ? withLinkedSignal([init.signal, init.closed], signal =>
-          closeNow(causal.merged.closedHeads, heads, { clock, signal }),
+          closeNow(causal.merged.closedHeads, heads, { clock, signal, askLeader: init.askLeader }),
         )
       : undefined
   const batches = interruptible(

@@ -19,6 +19,7 @@ import { createLiveTail, type LiveTail } from '../../pubsub/live-tail.ts'
 import { createMergedFeed } from '../../pubsub/merged-feed.ts'
 import { decryptingFeed } from '../../readers/decrypt-events.ts'
 import { type EventUpcaster, upcastingFeed } from '../../readers/upcast-events.ts'
+import type { PartitionEngine } from '../../replication/partition-engine.ts'
 import type { SubjectCipher } from '../../store/subject-cipher.ts'
 import type { ReadBudget } from '../../time/read-budget.ts'
 import { createTurns } from '../../time/turns.ts'
@@ -32,6 +33,7 @@ export interface SubscriptionsNeeds extends ExportGuardNeeds, ConfirmTokenNeeds 
   readonly clock: Clock
   readonly feed: Feed
   readonly pubsub: { readonly closedHeads: ClosedHeads }
+  readonly engine: Pick<PartitionEngine, 'status'>
   readonly readBudget: ReadBudget
   readonly host: Pick<AggregateHost, 'pendingCount'>
   readonly erasure: { readonly cipher: SubjectCipher; onForgotten(listener: () => void): void }
@@ -121,6 +123,7 @@ export function createSubscriptionsApi(needs: SubscriptionsNeeds): Subscriptions
         paging,
         currentHistory: needs.history(),
         regrouped: needs.settings.regrouped,
+        askLeader: (known, signal) => askLeader(needs, known, signal),
         confirmStart: (start, signal) => confirmToken(needs, start, { signal }),
         causal: order === undefined ? causal : undefined,
         inOrder: orderFor(order, ordered),
@@ -133,4 +136,19 @@ export function createSubscriptionsApi(needs: SubscriptionsNeeds): Subscriptions
       })
     },
   }
+}
+
+async function askLeader(
+  { engine, feed, logCopy }: SubscriptionsNeeds,
+  known: Positions,
+  signal: AbortSignal,
+): Promise<Positions> {
+  const [partition = 1] = known.keys()
+  // A shared store has no log to ask for.
+  if (feed.refresh !== undefined || engine.status(partition)?.canServe === true) return known
+  // Whatever the failure is, the subscription ends at what this node has. It reports an abort itself.
+  const head = await logCopy.head(partition, signal).catch(() => undefined)
+  if (head === undefined) return known
+  feed.updateHead(partition, head)
+  return new Map([[partition, head]])
 }

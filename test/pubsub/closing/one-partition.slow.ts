@@ -175,6 +175,17 @@ onRaft('readers of a cut-off leader never see what an election discards', async 
   t.equal(sent.rounds, 0)
 })
 
+onRaft('until now includes the last write, also on a node that lags', async (t, world) => {
+  const { start, leader } = await startScene(world)
+  const q = await start('q', { role: 'query', queries: [] })
+  await world.advance(5000)
+  for (const count of [2, 4, 6]) {
+    for (const _ of upTo(2)) await write(q)
+    await write(leader)
+    t.equal((await sequencesUntilNow(q)).length, count * 1.5)
+  }
+})
+
 onRaft('a node that does not know the head fails, and follows the log once it does', async (t, world) => {
   const { start, sent, nodes, leader } = await startScene(world)
   await start('q', { role: 'query', queries: [] })
