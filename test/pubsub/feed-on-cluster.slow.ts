@@ -96,14 +96,15 @@ t.test('a subscription has no gap when its node gains or loses a replica', t =>
     const followers = membersOf(world).map(node => follow(node))
     const ofOne = ids.map(id => follow(fourth, { aggregateTypes: ['counter'], aggregateId: id }))
     count += await addRounds(world, 10)
+    const { parts } = fourth
+    await world.until(
+      () => parts.dataPartitions().some(one => parts.isLocal(one)),
+      'the newcomer holds replicas',
+    )
     await startMember(world, 'node-5')
     count += await addRounds(world, 10)
     await settle(world)
     count += await addRounds(world, 2)
-    t.ok(
-      fourth.parts.dataPartitions().some(partition => fourth.parts.isLocal(partition)),
-      'the newcomer holds replicas',
-    )
     for (const [index, followed] of followers.entries()) {
       await world.until(() => followed.events.length >= count, `subscription ${index} has seen all`)
       checkWhole(t, followed, `subscription ${index}`, count)

@@ -56,8 +56,9 @@ export async function awaitEarlierEvents(
       const instance = await environment.load(partition, { type, id: lane })
       const queued = (instance?.state as InstanceState | undefined)?.waiting?.length ?? 0
       if (queued >= environment.backlogs.limits.queuedInputs) return 'full'
+      // Within one partition, the search names no row, and only waits for the cursor to read that far.
+      if ((found?.count ?? 0) === 0 && isDeadlocked()) return 'full'
       if (found !== undefined) return found
-      if (isDeadlocked()) return 'full'
     }
   }
 }

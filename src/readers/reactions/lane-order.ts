@@ -144,7 +144,10 @@ export function createLaneOrder(init: {
       if (cursor === undefined) return null
       const finished = cursor.readIndex >= index && (cursor.rows?.whenFinished(lane, place) ?? true)
       const isFinished = finished instanceof Promise ? await within(clock, holdMs, finished) : finished
-      return isFinished === true || init.causeOf(process, partition, lane)
+      // What keeps the cursor from reading that far concerns the whole partition.
+      return (
+        isFinished === true || init.causeOf(process, partition, cursor.readIndex < index ? undefined : lane)
+      )
     },
   )
 
