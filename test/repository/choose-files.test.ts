@@ -35,6 +35,26 @@ t.test('a source folder also chooses its mirrored folder, and each file only onc
   t.strictSame(choose('quick', 'src/time/', 'src/time/turns.ts').files, names.slice(0, 2))
 })
 
+t.test('a source file also chooses the tests of its name, which may not import it', async t => {
+  const named = {
+    quick: ['test/cluster/imports.test.ts', 'test/time/turns.test.ts', 'test/time/turns-other.test.ts'],
+    system: ['test/time/turns.slow.ts'],
+    sourcesOf: file => new Set(sources[file]),
+  }
+  t.strictSame(chooseFiles('quick', [join(checkout, 'src/time/turns.ts')], named), {
+    files: ['test/cluster/imports.test.ts', 'test/time/turns.test.ts'],
+    notes: ['Left out 1 slower file: npm run test:system -- src/time/turns.ts'],
+  })
+})
+
+t.test('two sources with the same nearest folder name its slower files once', async t => {
+  const { notes } = choose('quick', 'src/time/waiting.ts', 'src/time/alarm.ts')
+  t.strictSame(
+    notes.filter(note => note.startsWith('Left out')),
+    ['Left out 2 slower files: npm run test:system -- src/time'],
+  )
+})
+
 t.test('a source that no test imports chooses the nearest tests', async t => {
   t.strictSame(choose('quick', 'src/time/waiting.ts'), {
     files: names.slice(0, 2),

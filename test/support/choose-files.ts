@@ -42,16 +42,18 @@ export function chooseFiles(suite: string, args: readonly string[], tests = find
     }
     return found
   })
-  return { files: [...new Set(files)], notes }
+  return { files: [...new Set(files)], notes: [...new Set(notes)] }
 }
 
 function testsOf(path: string, files: readonly string[], tests: Tests): readonly string[] {
   if (!isInside(path, 'src')) return files.filter(file => isInside(file, path))
-  // The tests in the mirrored folder often reach its code only through a whole node.
+  // The tests at the mirrored path often reach its code only through a whole node.
   const mirror = path.replace('src', 'test')
+  const isMirrored = (file: string): boolean =>
+    isInside(file, mirror) || file.replace(/\.\w+\.ts$/, '.ts') === mirror
   const importsIt = (file: string): boolean =>
     [...tests.sourcesOf(file)].some(source => isInside(source, path))
-  return files.filter(file => isInside(file, mirror) || importsIt(file))
+  return files.filter(file => isMirrored(file) || importsIt(file))
 }
 
 /** For a source without tests, `nearest` is the closest folder above it that has some. */
