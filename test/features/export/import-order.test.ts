@@ -69,7 +69,7 @@ for (const [what, engine, source] of [
   ['an export keeps its order with the log in a database', 'database', { gapMs: 0 }],
   ['an export by partition is sorted by time', 'raft', { order: 'partition', gapMs: 2 }],
 ])
-  t.test(`${what}, beside commands and live queries`, async t => {
+  t.test(`${what}, beside commands and running queries`, async t => {
     const text = await exportOf(t, source)
     await onVirtualTime(
       t,

@@ -29,7 +29,7 @@ const unrouted = head => ({ ...head, routed: undefined })
 for (const isFunction of [false, true])
   for (const read of ['hangs', 'fails'])
     t.test(
-      `a live ${isFunction ? 'function' : 'query'} waits four seconds for a read that ${read}, once`,
+      `a caught-up ${isFunction ? 'function' : 'query'} waits four seconds for a read that ${read}, once`,
       async t => {
         const { clock, send, commit, names, failRead, serveRead, late, reports } = await open(t, {
           isFunction,
@@ -75,7 +75,7 @@ for (const [isLive, outageMs] of [
   [false, 600_000],
 ])
   t.test(
-    `${isLive ? 'a live query' : 'a build'} keeps the order through an outage of ${outageMs} ms`,
+    `${isLive ? 'a caught-up query' : 'a build'} keeps the order through an outage of ${outageMs} ms`,
     async t => {
       const { clock, send, commit, names, failRead, serveRead, late } = await open(t, { isLive })
       await send(heads(unrouted(commit(2, 'customer')), commit(1, 'order')))
@@ -224,7 +224,7 @@ t.test('a runner receives only closed heads, and asks for them only for events t
 })
 
 t.test(
-  'a build waits for a partition of which the node knows nothing, and a live query does not',
+  'a build waits for a partition of which the node knows nothing, and a caught-up query does not',
   async t => {
     for (const [mark, count] of [
       [{ parkedAllowed: null }, 0],

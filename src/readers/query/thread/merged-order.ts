@@ -1,5 +1,6 @@
 // Decides what a query in the causal or the global order handles next, and how long it waits for a partition that it
-// cannot read. A live query in the causal order waits once, and then leaves that partition out. All others keep waiting.
+// cannot read. A query in the causal order that has caught up waits once, and then leaves that partition out. All others
+// keep waiting.
 
 import type { Cancel } from '../../../core/clock.ts'
 import { type EntryRef, entryRefOf } from '../../../core/events/record.ts'
@@ -64,7 +65,7 @@ export class MergedOrder implements BatchOrder {
   /** The partitions that back off through no known fault of their events, as on a full disk. Nothing may overtake them. */
   readonly #blameless = new Set<number>()
   readonly #failureWait: FailureWait
-  /** Defined while a live query waits for reads or retries. */
+  /** Defined while a query that has caught up waits for reads or retries. */
   #cancelDeadline: Cancel | undefined
   #waitMs = unavailableWaitMs
   /** When the last wait ended, until an event overtakes the partitions that it left out. */

@@ -87,7 +87,7 @@ export class Replay {
     this.#init = init
     this.#thread = init.spawn({
       onMessage: report => this.#receive(report),
-      // The live query has printed the same lines already.
+      // The running query has printed the same lines already.
       onOutput() {},
       onExit: error => {
         this.#fail(error ?? { message: 'its thread exited', stack: null })

@@ -302,7 +302,7 @@ function prepare(
     let tune: ReturnType<typeof useBuildSettings> | undefined
     /** The size limit from before the build, which the query may have set. */
     let ownPagesMax: number | undefined
-    // `immediate` would also lock the attached files, which the live query may write.
+    // `immediate` would also lock the attached files, which the running query may write.
     const begin = statement(db, refusesAttachedWrites ? 'begin' : 'begin immediate')
     const rollBack = statement(db, 'rollback')
     const rollBackToGroup = statement(db, 'rollback to glyn_group')
