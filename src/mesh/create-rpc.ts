@@ -181,6 +181,7 @@ export function createRpc(init: RpcInit): Rpc {
     return isQueued
   }
   const answer = (to: string, id: number, frame: Uint8Array): void => {
+    if (!mesh.isConnected(to)) return
     if (sendAnswer(to, frame) || !mesh.isConnected(to)) return
     // The queue to the peer is full. A short error may still fit, and otherwise the caller times out.
     const refusal = new GlynError('OUTCOME_UNKNOWN', 'the send queue for responses is full')
