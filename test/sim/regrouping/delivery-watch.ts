@@ -17,6 +17,8 @@ export const deliveryOf = (reader: string, eventId: string): string => `${reader
 
 export function createDeliveryWatch({ violated }: Run) {
   const finished = new Set<string>()
+  /** These also include the deliveries that a crash makes a reader repeat. */
+  const everFinished = new Set<string>()
   /** The finished deliveries of the current cluster that may have been recorded. */
   const proofs = new Map<string, Proof>()
   /** The deliveries that were recorded as finished at a stop. */
@@ -38,10 +40,14 @@ export function createDeliveryWatch({ violated }: Run) {
     begin(reader: string, { id, aggregate, sequence }, key?: string): void {
       checkRepeat(reader, id, key)
       const previous = `${aggregate.type}/${aggregate.id}/${sequence - 1}`
-      if (sequence > 1 && !finished.has(deliveryOf(reader, previous)))
+      // A waiting retry continues at once, without waiting for the repeats of its aggregate's earlier events.
+      const done = reader === 'plain' ? finished : everFinished
+      if (sequence > 1 && !done.has(deliveryOf(reader, previous)))
         violated(`${reader} receives ${id}, but has not finished ${previous}`)
     },
-    finish: (reader: string, eventId: string) => void finished.add(deliveryOf(reader, eventId)),
+    finish(reader: string, eventId: string): void {
+      for (const set of [finished, everFinished]) set.add(deliveryOf(reader, eventId))
+    },
     prove: (reader: string, eventId: string, proof: Proof) =>
       void proofs.set(deliveryOf(reader, eventId), proof),
     /** Returns the deliveries of these events that no reader has finished. */

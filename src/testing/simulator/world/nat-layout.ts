@@ -31,8 +31,15 @@ export function createNatLayout(run: SimulationRun, fleet: () => Fleet): NatLayo
     )
   }
 
-  /** Without the public node, the sites may be separated for good. */
-  const hasPublicNode = (): boolean => fleet().present()[0] === fleet().nodes[0]
+  /** Without the public node, the sites may be separated for good. No member dials a removed node, so it may not know of its removal. */
+  function hasPublicNode(): boolean {
+    const present = fleet().present()
+    const [first] = present
+    if (first === undefined || first !== fleet().nodes[0]) return false
+    return !present.some(
+      ({ parts }) => parts?.controller.state().nodes.get(first.peerId)?.state === 'removed',
+    )
+  }
 
   function findWrongLink(): string | null {
     for (const { peerId: a, parts } of fleet().present())
