@@ -59,7 +59,7 @@ export function createCodeNotes({ clock, store, state }: CodeNotesNeeds, markers
     if (code !== unnoted) await keep({ [unnotedPrefix + type]: code })
     const isNoted = await markers.update(type, marker => {
       const { sequence, result } = marker
-      const isForked = result.aggregateCode !== undefined && result.history !== state().settings?.history
+      const isForked = sequence > 0 && result.history !== state().settings?.history
       const isDue = (hasRunOther || isForked) && claims !== undefined
       const fields = isDue ? { aggregateCode, dueAt: sequence } : noteOf(binding, marker)
       // No pass could run while the type had no `claims`, so that time does not count as a delay.

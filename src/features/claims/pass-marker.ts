@@ -92,7 +92,7 @@ export function createMarkers(parts: {
     const { key, sequence } = marker
     const history = parts.history()
     // A recovery or a restore may have lost reservations, so the first write after it makes a pass due.
-    const isForked = marker.result.aggregateCode !== undefined && marker.result.history !== history
+    const isForked = sequence > 0 && marker.result.history !== history
     const dueAt = isForked && isTwice ? sequence : result.dueAt
     const dueSinceMs = dueAt === undefined ? undefined : (result.dueSinceMs ?? parts.wallTime())
     const fields = Object.entries({ ...key, ...result, history, dueAt, dueSinceMs })

@@ -1,6 +1,7 @@
 // A changed rule is noticed wherever the change is, although a sample finds nothing.
 import { createHash, createHmac } from 'node:crypto'
 import t from 'tap'
+import { forkHistory } from '../../../src/core/history/history-identity.ts'
 import { partitionOf } from '../../../src/core/partitions/partition-of.ts'
 import { startMember } from '../../support/steering.ts'
 import { onVirtualTime, type World } from '../../support/virtual-cluster.ts'
@@ -135,11 +136,12 @@ t.test('a cluster that has never had claims stores nothing about them', t =>
   }),
 )
 
-for (const [count, passes] of [
-  [0, 0],
-  [1, 1],
+for (const [what, count, isForked, passes] of [
+  ['has recorded no duplicates', 0, false, 0],
+  ['has recorded a duplicate', 1, false, 1],
+  ['has written the marker before a recovery or a restore', 0, true, 1],
 ])
-  t.test(`an upgrade starts ${passes} passes if 0.11.0 has recorded ${count} duplicates`, t =>
+  t.test(`an upgrade starts ${passes} passes if 0.11.0 ${what}`, t =>
     onVirtualTime(t, async world => {
       const start = () =>
         startMember(world, 'a', { partitions: 2, aggregates: [withClaims] }, {}, () => ({
@@ -163,6 +165,8 @@ for (const [count, passes] of [
           metadata: {},
         })
       }
+      const history = forkHistory(node.parts.controller.state().settings.clusterId, 'restored', new Map())
+      if (isForked) await node.parts.controller.submit({ type: 'fork-history', history }, { timeoutMs: 1000 })
       world.kill('a')
       const before = passesIn(world)
       await setEmail(await start(), 'newcomer', 'free')
