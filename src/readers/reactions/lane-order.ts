@@ -34,7 +34,9 @@ export interface Search {
 }
 
 export interface LaneOrder {
-  /** Returns undefined if the event need not wait. */
+  /** Whether the order is on, and all events of the process lie in one partition. They need no search then. */
+  isLocal(id: Omit<OrderedLaneId, 'lane'>): boolean
+  /** Returns undefined if the order is off. */
   ofEvent(id: OrderedLaneId, place: Place, signal: AbortSignal): Search | undefined
   /** The same for a rejection from this partition, which has an index if it is stored. `first` may reject. */
   ofRejection(
@@ -96,7 +98,7 @@ export function createLaneOrder(init: {
     clock.now() - (leftOutSinceMs.get(partition) ?? clock.now()) >= giveWayMs - unavailableWaitMs
 
   /** The events of one partition are in order already. */
-  function onlyPartitionOf({ aggregateTypes }: OrderedLaneId): number | undefined {
+  function onlyPartitionOf({ aggregateTypes }: Pick<OrderedLaneId, 'aggregateTypes'>): number | undefined {
     const partitions = init.dataPartitions()
     return partitions.length === 1 ? partitions[0] : init.onlyPartitionOf(aggregateTypes)
   }
@@ -226,8 +228,9 @@ export function createLaneOrder(init: {
     processOf(process).rows.find({ lane, ...question })
 
   return {
+    isLocal: id => init.isOn() && onlyPartitionOf(id) !== undefined,
     ofEvent(id, place, signal) {
-      if (!init.isOn() || onlyPartitionOf(id) !== undefined) return undefined
+      if (!init.isOn()) return undefined
       return search(id, signal, sinceMs => findBefore(id, { place, signal, sinceMs }))
     },
     ofRejection(id, position, signal) {

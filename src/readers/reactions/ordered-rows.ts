@@ -68,7 +68,7 @@ export class OrderedRows {
       if (turn === undefined) break
       if (turn.isDue) continue
       const search = this.#search(turn)
-      // The order is off, but a search that began earlier still runs to its end.
+      // The row needs no search, but one that began earlier still runs to its end.
       if (search === undefined) return turn === turns[0] || turns[0]?.isDue !== false
       turn.ahead ??= search.first.then(earlier => this.#sendAhead(turn, earlier, search.signal))
     }
@@ -90,10 +90,8 @@ export class OrderedRows {
 
   #search(turn: Turn): Turn['search'] {
     if (turn.search?.signal.aborted === false) return turn.search
-    const { laneOrder, order, halt } = this.#init
-    const { lane, place } = turn.open
-    const signal = halt()
-    const search = laneOrder.ofEvent({ ...order.id, lane }, place, signal)
+    const signal = this.#init.halt()
+    const search = this.#begin(turn.open, signal)
     if (search === undefined) return undefined
     turn.search = { ...search, signal }
     turn.ahead = undefined
@@ -101,13 +99,21 @@ export class OrderedRows {
     return turn.search
   }
 
+  /** Within one partition, the lane is the order. Only the row of a busy instance then needs its predecessor. */
+  #begin({ lane, place }: OpenRow, signal: AbortSignal): Search | undefined {
+    const { laneOrder, order } = this.#init
+    if (!laneOrder.isLocal(order.id)) return laneOrder.ofEvent({ ...order.id, lane }, place, signal)
+    const earlier = this.rows.lastBefore(lane, place)
+    if (earlier === null || earlier.count < busyRows) return undefined
+    return { first: Promise.resolve(earlier), next: () => Promise.resolve(null) }
+  }
+
   async #sendAhead(turn: Turn, found: Earlier | null, signal: AbortSignal): Promise<void> {
     if (found === null || (found.count >= 0 && found.count < busyRows)) return
-    const { row, lane, place } = turn.open
-    const { order, laneOrder, restores, isLate } = this.#init
+    const { row } = turn.open
+    const { order, restores, isLate } = this.#init
     // The predecessor may have been in a tail when this row was read, and has probably left it since.
-    const earlier =
-      found.count > 0 ? found : await laneOrder.ofEvent({ ...order.id, lane }, place, signal)?.first
+    const earlier = found.count > 0 ? found : await this.#begin(turn.open, signal)?.first
     if (earlier === null) turn.isDue ||= !signal.aborted
     else if (
       earlier !== undefined &&
