@@ -3,6 +3,7 @@
 import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { dirname, join, resolve } from 'node:path'
 import t, { type Test } from 'tap'
+import { listAdditions } from '../../../src/cli/init/project-files.ts'
 import { inTurn } from '../../../src/machine/shell-syntax.ts'
 import { createFolder, runCli } from '../../support/memory-io.ts'
 import { checkout } from '../../support/test-files.ts'
@@ -77,6 +78,12 @@ t.test('an existing project gets advice for what it lacks, instead of files', as
     readdirSync((await initWith(t, { 'server.js': '' })).cwd).includes('package.json'),
     'code is a project too',
   )
+})
+
+t.test('a project without a tsconfig.json is not told to install TypeScript', async t => {
+  const cwd = await createFolder(t)
+  writeFileSync(join(cwd, 'package.json'), '{}')
+  t.same(listAdditions(cwd, t.fail), ['npm pkg set scripts.dev="glyn-node dev" scripts.test="node --test"'])
 })
 
 t.test('code in any subfolder keeps its module format', async t => {

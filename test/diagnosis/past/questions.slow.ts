@@ -6,6 +6,8 @@ import Database from 'better-sqlite3'
 import t from 'tap'
 import { run } from '../../../src/cli/main.ts'
 import { silentLog } from '../../../src/core/log.ts'
+import { fromNode } from '../../../src/diagnosis/check/read-history.ts'
+import { answerAt } from '../../../src/diagnosis/past/answer-at.ts'
 import { createControlServer } from '../../../src/server/control-server.ts'
 import { createFolder, createMemoryIo, runCli } from '../../support/memory-io.ts'
 import { createServedWorld } from '../../support/served-world.ts'
@@ -57,6 +59,18 @@ t.test('a question at a past time', async t => {
     t.strictSame(readdirSync(cwd, { recursive: true }), before)
     t.match(await ask(), { code: 0, out: /^bin +name +count\na +Mug +7\n/, err: /^$/ })
     t.equal((await ask('--json at=noon', 'echo')).out, '{"at":"noon"}\n')
+  })
+
+  await t.test('reports the question as its last step, because that may take long too', async t => {
+    const steps: string[] = []
+    await answerAt({
+      ...{ config: join(cwd, 'config'), name: 'stock', question: 'levels', parameters: {} },
+      ...{ atMs: Date.parse(at), allowsPartial: false, stallMs: 60_000 },
+      readHistory: fromNode('a', node),
+      signal: new AbortController().signal,
+      onProgress: step => steps.push(step),
+    })
+    t.equal(steps.at(-1), 'asking stock')
   })
 
   await t.test('keeps its tables with --save, and overwrites nothing', async t => {

@@ -3,6 +3,7 @@ import { createHash, createHmac } from 'node:crypto'
 import t from 'tap'
 import { forkHistory } from '../../../src/core/history/history-identity.ts'
 import { partitionOf } from '../../../src/core/partitions/partition-of.ts'
+import { defineAggregate } from '../../../src/index.ts'
 import { startMember } from '../../support/steering.ts'
 import { onVirtualTime, type World } from '../../support/virtual-cluster.ts'
 import {
@@ -121,6 +122,30 @@ t.test('new claims are reserved before the first claim, although few aggregates 
     await setEmail(before, 'z-ann', 'ann')
     await addEmpty(70, 10)
     t.equal(await setEmail(await deploy(world, 'a', withClaims), 'newcomer', 'ann'), 'claimed')
+  }),
+)
+
+t.test('a pass that commands wait for is repeated if it began during a rollout', t =>
+  onVirtualTime(t, async world => {
+    const lowerCase = defineAggregate({
+      ...withClaims,
+      claims: ({ email }) => [`email:${email.toLowerCase()}`],
+    })
+    for (const name of ['a', 'b', 'c']) await deploy(world, name, withClaims)
+    await world.untilVoters(world.nodes()[0], 3)
+    await addHidden(world.nodes()[0], ['Ann'])
+    await world.advance(20_000)
+    const before = passesIn(world)
+    const node = await deploy(world, 'a', lowerCase)
+    await deploy(world, 'b', lowerCase)
+    await world.advance(20_000)
+    const outcomes = Promise.all(['x', 'y', 'z', 'v', 'w'].map(id => setEmail(node, id, id)))
+    await world.until(() => waitsIn(world) > 0, 'the pass has begun', { everyMs: 1 })
+    world.kill('c')
+    await outcomes
+    await world.advance(60_000)
+    t.equal(passesIn(world) - before, waitsIn(world) + 1)
+    t.equal(await setEmail(node, 'newcomer', 'ann'), 'claimed')
   }),
 )
 

@@ -33,10 +33,14 @@ const tokenFor = async (...may) => (await next.tokens.create(may.join('-'), { ma
 
 for (const id of ['ann', 'bob']) await old.execute('customer', id, { type: 'Register', data: { name: id } })
 const first = JSON.parse((await cli(old, 'export first.ndjson --json')).out)
-await cli(next, 'import first.ndjson')
+const firstImport = await cli(next, 'import first.ndjson')
 await old.forget('customer-ann')
 await old.deleteAggregate('customer', 'bob')
 await cli(old, `export last.ndjson --from ${first.token}`)
+
+t.test('an import without erasures reports none', async t => {
+  t.match(firstImport.out, /2 commands written\nhash /)
+})
 
 t.test('without the flag, the import fails and lists what is still readable', async t => {
   const { code, err } = await cli(next, 'import last.ndjson', await tokenFor('append'))

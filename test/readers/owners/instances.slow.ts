@@ -111,6 +111,21 @@ t.test('status quotes the id of a parked instance, and calls nothing parked whil
   }),
 )
 
+t.test('an instance counts as parked only if its queue is still full at the second attempt', t =>
+  onVirtualTime(t, async world => {
+    const { node } = await start(world, 1, {}, withLimits({ queuedInputs: 20 }))
+    await emit(node, 'job', 'Poison')
+    void emit(node, 'job', 'Done', 200)
+    const seen = new Set()
+    async function isParked(): Promise<boolean> {
+      for (const reason of Object.keys((await node.processes.list())[0].waits ?? {})) seen.add(reason)
+      return seen.has('parked-event')
+    }
+    await world.until(isParked, 'it waits behind the parked event', { everyMs: 10 })
+    t.same([...seen].slice(-2), ['earlier-event', 'parked-event'])
+  }),
+)
+
 for (const partitions of [1, 4])
   t.test(`a stuck and a busy instance keep their order across failovers, with ${partitions} partitions`, t =>
     onVirtualTime(t, async world => {
