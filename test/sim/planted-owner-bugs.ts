@@ -25,7 +25,7 @@ export const ownerBugs: readonly PlantedBug[] = [
     changes: [
       {
         file: `${folder}/open-rows.ts`,
-        find: 'left && { place: placeOf(left), ...inTail }',
+        find: 'left && { place: placeOf(left), ...noCommand }',
         replace: 'null',
       },
     ],

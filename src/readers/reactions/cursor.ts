@@ -116,6 +116,7 @@ export function createCursor(init: CursorInit): Cursor {
       partition: init.partition,
       tails: window.tails,
       restores: init.restores,
+      laneOf: row => reaction.laneOf(row),
       isLate: row => isLate(init, row),
       halt: () => halt.signal,
     })

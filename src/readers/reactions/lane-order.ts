@@ -36,7 +36,7 @@ export interface Search {
 export interface LaneOrder {
   /** Whether the order is on, and all events of the process lie in one partition. They need no search then. */
   isLocal(id: Omit<OrderedLaneId, 'lane'>): boolean
-  /** Returns undefined if the order is off. */
+  /** Returns undefined if the event need not wait. */
   ofEvent(id: OrderedLaneId, place: Place, signal: AbortSignal): Search | undefined
   /** The same for a rejection from this partition, which has an index if it is stored. `first` may reject. */
   ofRejection(
@@ -230,7 +230,7 @@ export function createLaneOrder(init: {
   return {
     isLocal: id => init.isOn() && onlyPartitionOf(id) !== undefined,
     ofEvent(id, place, signal) {
-      if (!init.isOn()) return undefined
+      if (!init.isOn() || onlyPartitionOf(id) !== undefined) return undefined
       return search(id, signal, sinceMs => findBefore(id, { place, signal, sinceMs }))
     },
     ofRejection(id, position, signal) {

@@ -17,12 +17,12 @@ export interface Earlier {
   readonly place: Place
   /** The id of the command that delivers it. */
   readonly commandId: string
-  /** The number of unfinished rows up to this one. It is negative if a tail has one of them. */
+  /** The number of unfinished rows up to this one. It is negative if no row may be sent ahead behind them, as in a tail. */
   readonly count: number
 }
 
-/** The command id of a row in a tail is unknown. This count also keeps release 0.11.0 from sending a row ahead behind it. */
-const inTail = { commandId: '', count: -(2 ** 40) } as const
+/** For a row whose command id is unknown, as in a tail. This count also keeps release 0.11.0 from sending a row ahead behind it. */
+const noCommand = { commandId: '', count: -(2 ** 40) } as const
 
 /** Combines what two partitions know about one lane. */
 export function lastOf(one: Earlier | null, other: Earlier | null | undefined): Earlier | null {
@@ -41,7 +41,8 @@ export interface OpenRowsInit {
   readonly partition: number
   /** The unfinished rows that are not in memory, by lane. */
   readonly tails: ReadonlyMap<string, Tail>
-  readonly commandIdOf: (row: StoredEvent) => string
+  /** Returns undefined if no row can follow this one. */
+  readonly commandIdOf: (open: OpenRow) => string | undefined
 }
 
 const waitName = (lane: string, { index, rank }: TailRow): string => `${index}.${rank}.${lane}`
@@ -103,11 +104,14 @@ export class OpenRows {
     const rows = this.#byLane.get(lane) ?? []
     const count = countWhile(rows.length, at => comparePlaces((rows[at] as OpenRow).place, place) < 0)
     const last = rows[count - 1]
+    const commandId = last && commandIdOf(last)
     const inMemory =
-      last === undefined ? null : { place: last.place, commandId: commandIdOf(last.row), count }
+      last === undefined
+        ? null
+        : { place: last.place, ...(commandId === undefined ? noCommand : { commandId, count }) }
     const placeOf = ({ key, index, rank }: TailRow): Place => [key, partition, index, rank]
     const left = lastWhile(tails.get(lane), row => comparePlaces(placeOf(row), place) < 0)
-    return lastOf(inMemory, left && { place: placeOf(left), ...inTail })
+    return lastOf(inMemory, left && { place: placeOf(left), ...noCommand })
   }
 
   /** Returns undefined if the lane has no unfinished row up to this one. Its key does not count, because leaders can disagree on that. */

@@ -20,7 +20,7 @@ interface Turn {
   readonly open: OpenRow
   isDue: boolean
   /** It ends with its signal, and is then replaced. */
-  search?: Search & { readonly signal: AbortSignal }
+  search?: (Search & { readonly signal: AbortSignal }) | undefined
   /** Settles when the attempt to send the row ahead is over. */
   ahead?: Promise<void> | undefined
 }
@@ -34,9 +34,8 @@ export class OrderedRows {
 
   constructor(init: OrderedRowsInit) {
     this.#init = init
-    const { partition, tails, order, restores } = init
-    const commandIdOf = (row: StoredEvent): string => order.commandIdOf(row, restores.before(row.index))
-    this.rows = new OpenRows({ partition, tails, commandIdOf })
+    const { partition, tails } = init
+    this.rows = new OpenRows({ partition, tails, commandIdOf: open => this.#commandIdOf(open) })
   }
 
   get waits(): Waits {
@@ -68,17 +67,22 @@ export class OrderedRows {
       if (turn === undefined) break
       if (turn.isDue) continue
       const search = this.#search(turn)
-      // The row needs no search, but one that began earlier still runs to its end.
-      if (search === undefined) return turn === turns[0] || turns[0]?.isDue !== false
+      if (search === undefined) {
+        // The row needs no search, but one that began earlier still runs to its end.
+        if (turn !== turns[0] && turns[0]?.isDue === false) return false
+        if (rows.length >= busyRows) this.#chain(turns)
+        return turn !== turns[0] || turn.ahead === undefined
+      }
       turn.ahead ??= search.first.then(earlier => this.#sendAhead(turn, earlier, search.signal))
     }
     return turns[0]?.isDue !== false
   }
 
-  /** Resolves when a row that was not due has become so, or after a halt. */
+  /** Resolves when a row that was not due has become so, or after a halt. Without a search, it only awaits its own attempt. */
   async whenDue(row: StoredEvent): Promise<void> {
     const turn = this.#turns.get(row) as Turn
-    const search = turn.search as NonNullable<Turn['search']>
+    const { search } = turn
+    if (search === undefined) return await turn.ahead
     this.#waiting.set(turn, 'other-partitions')
     let earlier = await search.first
     if (earlier !== null) this.#waiting.set(turn, 'earlier-event')
@@ -92,43 +96,66 @@ export class OrderedRows {
     if (turn.search?.signal.aborted === false) return turn.search
     const signal = this.#init.halt()
     const search = this.#begin(turn.open, signal)
-    if (search === undefined) return undefined
+    if (search === undefined) {
+      if (turn.search !== undefined) [turn.search, turn.ahead] = [undefined, undefined]
+      return undefined
+    }
     turn.search = { ...search, signal }
     turn.ahead = undefined
     void search.first.then(earlier => (turn.isDue ||= earlier === null && !signal.aborted))
     return turn.search
   }
 
-  /** Within one partition, the lane is the order. Only the row of a busy instance then needs its predecessor. */
   #begin({ lane, place }: OpenRow, signal: AbortSignal): Search | undefined {
-    const { laneOrder, order } = this.#init
-    if (!laneOrder.isLocal(order.id)) return laneOrder.ofEvent({ ...order.id, lane }, place, signal)
-    const earlier = this.rows.lastBefore(lane, place)
-    if (earlier === null || earlier.count < busyRows) return undefined
-    return { first: Promise.resolve(earlier), next: () => Promise.resolve(null) }
+    return this.#init.laneOrder.ofEvent({ ...this.#init.order.id, lane }, place, signal)
+  }
+
+  /** Within one partition, the lane is the order, so each row follows the one before it. */
+  #chain(turns: readonly (Turn | undefined)[]): void {
+    const { laneOrder, order, halt } = this.#init
+    if (!laneOrder.isLocal(order.id)) return
+    for (const [at, turn] of turns.entries()) {
+      // The lane behind an event without an instance can have rows of several instances.
+      if (turn === undefined || turn.open.lane !== turns[0]?.open.lane) return
+      const before = turns[at - 1]
+      if (before === undefined || turn.isDue || turn.ahead !== undefined) continue
+      const follows = this.#commandIdOf(before.open)
+      if (follows === undefined) return
+      turn.ahead = this.#send(turn, follows, halt()).then(() => {
+        turn.ahead = undefined
+      })
+    }
   }
 
   async #sendAhead(turn: Turn, found: Earlier | null, signal: AbortSignal): Promise<void> {
     if (found === null || (found.count >= 0 && found.count < busyRows)) return
-    const { row } = turn.open
-    const { order, restores, isLate } = this.#init
     // The predecessor may have been in a tail when this row was read, and has probably left it since.
     const earlier = found.count > 0 ? found : await this.#begin(turn.open, signal)?.first
     if (earlier === null) turn.isDue ||= !signal.aborted
-    else if (
-      earlier !== undefined &&
-      earlier.count > 0 &&
-      this.#aheadCount < aheadMax.cursor &&
-      !signal.aborted
-    ) {
-      const context = { signal, restore: restores.before(row.index), isLate: isLate(row) }
-      this.#aheadCount += 1
-      const isDelivered = await order.sendAhead(row, earlier.commandId, context)
-      this.#aheadCount -= 1
-      turn.isDue ||= isDelivered
-    }
+    else if (earlier !== undefined && earlier.count > 0) await this.#send(turn, earlier.commandId, signal)
     // The row gets another attempt when its lane has advanced.
     turn.ahead = undefined
+  }
+
+  async #send(turn: Turn, follows: string, signal: AbortSignal): Promise<void> {
+    if (this.#aheadCount >= aheadMax.cursor || signal.aborted || this.#hasMoved(turn.open)) return
+    const { row } = turn.open
+    const { order, restores, isLate } = this.#init
+    const context = { signal, restore: restores.before(row.index), isLate: isLate(row) }
+    this.#aheadCount += 1
+    const isDelivered = await order.sendAhead(row, follows, context)
+    this.#aheadCount -= 1
+    turn.isDue ||= isDelivered
+  }
+
+  #commandIdOf(open: OpenRow): string | undefined {
+    const { order, restores } = this.#init
+    return this.#hasMoved(open) ? undefined : order.commandIdOf(open.row, restores.before(open.row.index))
+  }
+
+  /** After a change of `correlate`, a row stays in its lane, but reaches another instance or none. A chain would wait for it in vain. */
+  #hasMoved({ row, lane }: OpenRow): boolean {
+    return this.#init.laneOf(row) !== lane
   }
 }
 
@@ -136,6 +163,7 @@ interface OrderedRowsInit extends Omit<OpenRowsInit, 'commandIdOf'> {
   readonly order: ReactionOrder
   readonly laneOrder: LaneOrder
   readonly restores: Restores
+  readonly laneOf: (row: StoredEvent) => string | null | undefined
   /** Whether the row is being backfilled. */
   readonly isLate: (row: StoredEvent) => boolean
   /** Returns a signal that is aborted while no row may be performed. */

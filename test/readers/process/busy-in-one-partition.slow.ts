@@ -64,3 +64,78 @@ t.test('it queues its events in order behind one that is parked', t =>
     t.same(await sequencesOf(world, node, ['all'], types.length), [types.join(' ')])
   }),
 )
+
+const record = ({ inputs }, { type }) => ({ state: { inputs: [...inputs, type] } })
+
+t.test('no event overtakes its aggregate by following one that a failure of correlate has diverted', t =>
+  onVirtualTime(t, async world => {
+    const failing = new Set(['Odd', 'E-0', 'E-16'])
+    const { options } = createApp({
+      onError: 'retry',
+      correlate({ type, data }) {
+        if (type === 'Odd' && failing.has(type)) throw new Error('not yet')
+        return data.trip
+      },
+      react(state, event) {
+        const { type } = event
+        if (type === 'E-16' ? failing.delete(type) : failing.has(type)) throw new Error('not yet')
+        return record(state, event)
+      },
+    })
+    const [node] = await startCluster(world, 1, { ...options, partitions: 1 })
+    const [before, after] = [tripsOf('E', 20), tripsOf('F', 5)]
+    for (const type of before) await emit(node, 'trip', type, 'all', 'main')
+    await emit(node, 'trip', 'Odd', 'other', 'side')
+    await emit(node, 'trip', 'X', 'all', 'side')
+    for (const type of after) await emit(node, 'trip', type, 'all', 'main')
+    failing.delete('Odd')
+    await world.advance(10_000)
+    failing.delete('E-0')
+    const [sequence] = await sequencesOf(world, node, ['all'], 26)
+    t.same(
+      sequence.split(' ').filter(type => type !== 'X'),
+      [...before, ...after],
+    )
+  }),
+)
+
+const corrections = [
+  { change: 'other ids', partitions: 1, count: 200, correlate: ({ type }) => type },
+  { change: 'other ids', partitions: 6, count: 200, correlate: ({ type }) => type },
+  {
+    change: 'no id for every second event',
+    partitions: 1,
+    count: 100,
+    correlate: ({ type, data }) => (/[13579]$/.test(type) ? null : data.trip),
+  },
+]
+
+for (const { change, partitions, count, correlate } of corrections)
+  t.test(`a backlog ends soon after correlate was changed to ${change} (partitions: ${partitions})`, t =>
+    onVirtualTime(t, async world => {
+      const { options, saga } = createApp({
+        onError: 'retry',
+        react() {
+          throw new Error('a bug')
+        },
+      })
+      const [node] = await startCluster(world, 1, { ...options, processes: [], partitions })
+      node.parts.reactions.reloadProcess({ definition: saga, file: 'saga' })
+      await world.advance(3000)
+      for (const type of events.slice(0, 200)) await emit(node, 'trip', type, 'all', type)
+      await world.advance(1000)
+
+      const seen = new Set()
+      const corrected = createApp({
+        onError: 'retry',
+        correlate,
+        react(state, event) {
+          seen.add(event.type)
+          return record(state, event)
+        },
+      })
+      node.parts.reactions.reloadProcess({ definition: corrected.saga, file: 'saga', name: 'saga' })
+      await world.advance(5000)
+      t.equal(seen.size, count)
+    }),
+  )
