@@ -16,7 +16,7 @@ const waitMsMax = 800
 const unstoredMax = 16
 
 export interface Predecessors {
-  /** Restarts the attempt when its predecessor is decided. After a short wait, it fails with SEQUENCE_CONFLICT. */
+  /** Restarts the attempt when a predecessor is decided. After a short wait, it fails with SEQUENCE_CONFLICT. */
   require(leadership: Leadership, actor: AggregateActor, envelope: CommandEnvelope): void
   /** Must be called when a command was accepted, and its events are proposed. */
   decided(actor: AggregateActor, commandId: string, hasEvents: boolean): void
@@ -32,22 +32,27 @@ export function createPredecessors({
   const awaited = new Map<string, PromiseWithResolvers<true>>()
   const unstored = new WeakMap<AggregateActor, readonly string[]>()
 
+  function requireOne(leadership: Leadership, actor: AggregateActor, commandId: string): void {
+    if (unstored.get(actor)?.includes(commandId) === true) return
+    if (proposals.find(leadership, actor, { commandId }) !== undefined) return
+    const stored = leadership.journal.eventsOf(actor, commandId)
+    if (!(stored instanceof Promise) && stored.length > 0) return
+    // The wait is registered at once, because the predecessor may be next in this turn.
+    const decision = awaited.get(commandId) ?? Promise.withResolvers<true>()
+    awaited.set(commandId, decision)
+    const why = `it follows the command ${commandId}, which has not been decided`
+    throw new TryAgain(why, async () => {
+      const [isDecided] = await Promise.all([within(clock, waitMsMax, decision.promise), stored]).finally(
+        () => awaited.delete(commandId),
+      )
+      if (isDecided !== true) throw new GlynError('SEQUENCE_CONFLICT', why)
+    })
+  }
+
   return {
-    require(leadership, actor, { follows: commandId }) {
-      if (commandId === undefined || unstored.get(actor)?.includes(commandId) === true) return
-      if (proposals.find(leadership, actor, { commandId }) !== undefined) return
-      const stored = leadership.journal.eventsOf(actor, commandId)
-      if (!(stored instanceof Promise) && stored.length > 0) return
-      // The wait is registered at once, because the predecessor may be next in this turn.
-      const decision = awaited.get(commandId) ?? Promise.withResolvers<true>()
-      awaited.set(commandId, decision)
-      const why = `it follows the command ${commandId}, which has not been decided`
-      throw new TryAgain(why, async () => {
-        const [isDecided] = await Promise.all([within(clock, waitMsMax, decision.promise), stored]).finally(
-          () => awaited.delete(commandId),
-        )
-        if (isDecided !== true) throw new GlynError('SEQUENCE_CONFLICT', why)
-      })
+    require(leadership, actor, { follows, alsoFollows = [] }) {
+      if (follows !== undefined)
+        for (const one of [follows, ...alsoFollows]) requireOne(leadership, actor, one)
     },
     decided(actor, commandId, hasEvents) {
       if (!isSystemType(actor.key.type)) return

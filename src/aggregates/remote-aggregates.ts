@@ -254,12 +254,20 @@ function serveStoreLookups(
 }
 
 /** Refuses the names and fields that are reserved for the reactions of nodes, and for users. */
-function refuseWhatNodesSend({ aggregate, commandId, keepsOutcome, user, follows }: CommandEnvelope): void {
+function refuseWhatNodesSend({
+  aggregate,
+  commandId,
+  keepsOutcome,
+  user,
+  follows,
+  alsoFollows,
+}: CommandEnvelope): void {
   checkAggregateKey(aggregate)
   checkName('command id', commandId)
   refuseOwnNames({ type: aggregate.type, commandId })
   const [field] =
-    Object.entries({ user, keepsOutcome, follows }).find(([, value]) => value !== undefined) ?? []
+    Object.entries({ user, keepsOutcome, follows, alsoFollows }).find(([, value]) => value !== undefined) ??
+    []
   if (field === undefined) return
   throw new GlynError(
     'INVALID_ARGUMENT',

@@ -77,6 +77,7 @@ const ofNodes: Readonly<Record<string, Partial<CommandEnvelope>>> = {
   'command id is "glyn:out/x/1.0/a"': { commandId: 'glyn:out/x/1.0/a' },
   'keepsOutcome is set': { keepsOutcome: true },
   'follows is set': { follows: 'glyn:in/x/a' },
+  'alsoFollows is set': { alsoFollows: ['glyn:in/x/a'] },
 }
 
 for (const [what, command] of Object.entries(ofNodes)) {

@@ -167,6 +167,8 @@ export interface CommandEnvelope extends CommandOptions {
   readonly behind?: string
   /** The id of a command to the same process instance that must be decided first. Releases before 0.11.0 ignore it. */
   readonly follows?: string
+  /** More such commands, because `follows` may have been decided before them, under another leader. Releases before 0.12.0 ignore it. */
+  readonly alsoFollows?: readonly string[]
 }
 
 /**

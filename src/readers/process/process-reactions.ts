@@ -23,6 +23,7 @@ import { Postponed } from '../reactions/lane-turn.ts'
 import { processKeys } from '../reactions/names.ts'
 import {
   canPark,
+  type EarlierCommands,
   mayReactTo,
   mayWantKind,
   type PerformContext,
@@ -126,7 +127,7 @@ export function processReactions(
   const order: ReactionOrder = {
     id: { process: process.name, aggregateTypes: process.filter?.aggregateTypes },
     commandIdOf: (row, restore) => inputId(process.name, eventIdOf(row), restore),
-    sendAhead: (row, follows, context) => sendAhead(processContext, sentAhead, { row, follows }, context),
+    sendAhead: (row, before, context) => sendAhead(processContext, sentAhead, { row, before }, context),
   }
 
   return [
@@ -255,7 +256,7 @@ type SentAhead = WeakMap<StoredEvent, Promise<Outcome>>
 async function sendAhead(
   context: ProcessContext,
   sentAhead: SentAhead,
-  { row, follows }: { readonly row: StoredEvent; readonly follows: string },
+  { row, before }: { readonly row: StoredEvent; readonly before: EarlierCommands },
   performing: Pick<PerformContext, 'signal' | 'restore' | 'isLate'>,
 ): Promise<boolean> {
   // Only `deliver` can tell whether a later part of a split event is still needed.
@@ -267,7 +268,7 @@ async function sendAhead(
     await environment.whenReached(row, signal)
     const delivery = deliveryOf(context, row, performing)
     if (delivery === null) return false
-    sent = environment.send({ ...delivery.envelope, follows }, { timeoutMs: sendTimeoutMs, signal })
+    sent = environment.send({ ...delivery.envelope, ...before }, { timeoutMs: sendTimeoutMs, signal })
     await sent
     sentAhead.set(row, sent)
     return true

@@ -25,11 +25,20 @@ interface Turn {
   ahead?: Promise<void> | undefined
 }
 
+/** An attempt to send a row ahead. `turns` are the first rows of its lane. */
+interface Attempt {
+  readonly turn: Turn
+  readonly turns: readonly (Turn | undefined)[]
+  readonly signal: AbortSignal
+}
+
 export class OrderedRows {
   readonly rows: OpenRows
   readonly #init: OrderedRowsInit
   readonly #turns = new Map<StoredEvent, Turn>()
   readonly #waiting = new Map<Turn, 'other-partitions' | 'earlier-event'>()
+  /** The last results of `#hasMoved`, which runs the application's code. */
+  readonly #moved = new WeakSet<OpenRow>()
   #aheadCount = 0
 
   constructor(init: OrderedRowsInit) {
@@ -73,7 +82,9 @@ export class OrderedRows {
         if (rows.length >= busyRows) this.#chain(turns)
         return turn !== turns[0] || turn.ahead === undefined
       }
-      turn.ahead ??= search.first.then(earlier => this.#sendAhead(turn, earlier, search.signal))
+      turn.ahead ??= search.first.then(earlier =>
+        this.#sendAhead({ turn, turns, signal: search.signal }, earlier),
+      )
     }
     return turns[0]?.isDue !== false
   }
@@ -121,29 +132,35 @@ export class OrderedRows {
       if (before === undefined || turn.isDue || turn.ahead !== undefined) continue
       const follows = this.#commandIdOf(before.open)
       if (follows === undefined) return
-      turn.ahead = this.#send(turn, follows, halt()).then(() => {
+      turn.ahead = this.#send({ turn, turns, signal: halt() }, follows).then(() => {
         turn.ahead = undefined
       })
     }
   }
 
-  async #sendAhead(turn: Turn, found: Earlier | null, signal: AbortSignal): Promise<void> {
+  async #sendAhead(attempt: Attempt, found: Earlier | null): Promise<void> {
+    const { turn, signal } = attempt
     if (found === null || (found.count >= 0 && found.count < busyRows)) return
     // The predecessor may have been in a tail when this row was read, and has probably left it since.
     const earlier = found.count > 0 ? found : await this.#begin(turn.open, signal)?.first
     if (earlier === null) turn.isDue ||= !signal.aborted
-    else if (earlier !== undefined && earlier.count > 0) await this.#send(turn, earlier.commandId, signal)
+    else if (earlier !== undefined && earlier.count > 0) await this.#send(attempt, earlier.commandId)
     // The row gets another attempt when its lane has advanced.
     turn.ahead = undefined
   }
 
-  async #send(turn: Turn, follows: string, signal: AbortSignal): Promise<void> {
+  async #send({ turn, turns, signal }: Attempt, follows: string): Promise<void> {
     if (this.#aheadCount >= aheadMax.cursor || signal.aborted || this.#hasMoved(turn.open)) return
-    const { row } = turn.open
+    const { row, lane } = turn.open
     const { order, restores, isLate } = this.#init
+    // An earlier leader may have delivered the predecessor out of turn, after a failure or a change of `correlate`.
+    const alsoFollows = (turns.slice(0, turns.indexOf(turn)) as Turn[])
+      .filter(({ open }) => this.#turns.has(open.row) && open.lane === lane && !this.#moved.has(open))
+      .map(({ open }) => order.commandIdOf(open.row, restores.before(open.row.index)))
+      .filter(commandId => commandId !== follows)
     const context = { signal, restore: restores.before(row.index), isLate: isLate(row) }
     this.#aheadCount += 1
-    const isDelivered = await order.sendAhead(row, follows, context)
+    const isDelivered = await order.sendAhead(row, { follows, alsoFollows }, context)
     this.#aheadCount -= 1
     turn.isDue ||= isDelivered
   }
@@ -154,8 +171,11 @@ export class OrderedRows {
   }
 
   /** After a change of `correlate`, a row stays in its lane, but reaches another instance or none. A chain would wait for it in vain. */
-  #hasMoved({ row, lane }: OpenRow): boolean {
-    return this.#init.laneOf(row) !== lane
+  #hasMoved(open: OpenRow): boolean {
+    const hasMoved = this.#init.laneOf(open.row) !== open.lane
+    if (hasMoved) this.#moved.add(open)
+    else this.#moved.delete(open)
+    return hasMoved
   }
 }
 

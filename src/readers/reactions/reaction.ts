@@ -113,17 +113,19 @@ export interface Reaction {
   onReleased?(row: StoredEvent, attempts: number, context: Pick<PerformContext, 'signal'>): Promise<void>
 }
 
+export type EarlierCommands = Required<Pick<CommandEnvelope, 'follows' | 'alsoFollows'>>
+
 export interface ReactionOrder {
   readonly id: Omit<OrderedLaneId, 'lane'>
   /** Returns the id of the command that delivers the row. */
   commandIdOf(row: StoredEvent, restore: number | undefined): string
   /**
-   * Delivers the row before its turn, provided that the command `follows` is decided first. Resolves with true if that has
+   * Delivers the row before its turn, provided that the commands `before` are decided first. Resolves with true if that has
    * succeeded, so that `perform` only has to record it. Never rejects.
    */
   sendAhead(
     row: StoredEvent,
-    follows: string,
+    before: EarlierCommands,
     context: Pick<PerformContext, 'signal' | 'restore' | 'isLate'>,
   ): Promise<boolean>
 }

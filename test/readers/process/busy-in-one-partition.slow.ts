@@ -139,3 +139,39 @@ for (const { change, partitions, count, correlate } of corrections)
       t.equal(seen.size, count)
     }),
   )
+
+for (const partitions of [1, 6])
+  t.test(
+    `no event overtakes its aggregate by following one of an earlier leader (partitions: ${partitions})`,
+    t =>
+      onVirtualTime(t, async world => {
+        const code = { isCorrected: false, failuresLeft: 1 }
+        const { options } = createApp({
+          onError: 'retry',
+          correlate: ({ data }) => (code.isCorrected ? data.trip.toLowerCase() : data.trip),
+          react(state, event) {
+            const fails = code.isCorrected
+              ? event.type === 'A-0' && code.failuresLeft-- > 0
+              : event.data.trip === 'ALL'
+            if (fails) throw new Error('not yet')
+            return record(state, event)
+          },
+        })
+        const nodes = await startCluster(world, 3, { ...options, partitions })
+        const leader = leaderOf(world, 1)
+        const node = nodes.find(one => one !== leader)
+        const stuck = tripsOf('A', 6)
+        for (const [at, type] of stuck.entries()) {
+          await emit(node, 'trip', type, 'ALL', 'a')
+          await emit(node, 'trip', `B-${at}`, 'all', 'b')
+        }
+        await world.advance(3000)
+        world.kill(leader.peerId)
+        code.isCorrected = true
+        await world.advance(15_000)
+        t.same(
+          (await inputsOf(node, 'all')).filter(type => stuck.includes(type)),
+          stuck,
+        )
+      }),
+  )
