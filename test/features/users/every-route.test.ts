@@ -2,7 +2,7 @@
 import t from 'tap'
 import { operations } from '../../../src/api/operations/operations.ts'
 import { startMemoryNode } from '../../support/memory-node.ts'
-import { ann, application, eve } from './help-desk.ts'
+import { ann, application, eve, withoutClaims } from './help-desk.ts'
 import { provider, type Sent, serveUsers } from './served-users.ts'
 
 const secret = 'the-secret-of-acme'
@@ -39,13 +39,13 @@ const requests: Readonly<Record<string, Sent & { readonly path: string }>> = {
 const open = ['GET /healthz', 'GET /readyz', 'GET /']
 
 t.test('no route lets a user read or change anything of another tenant', async t => {
-  const node = await startMemoryNode(t, application)
+  const node = await startMemoryNode(t, withoutClaims)
   const { ask, follow } = await serveUsers(t, node, { limits: { burst: 1000 } })
   const [owner, stranger] = [await provider.sign(ann), await provider.sign(eve)]
   await node.execute('ticket', id, { type: 'Open', data: { text: secret } })
   const { paths } = (await ask('GET /openapi.json', { as: 'master' })).json
   // The document repeats the routes of commands and questions for each loaded type and question.
-  const general = Object.entries<object>(paths).filter(([path]) => !/\/(ticket|handle|desk)\//.test(path))
+  const general = Object.entries<object>(paths).filter(([path]) => !/\/(ticket|desk)\//.test(path))
   const routes = general.flatMap(([path, methods]) =>
     Object.entries(methods).map(([method, { requestBody }]) => ({
       method: method.toUpperCase(),

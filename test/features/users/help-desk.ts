@@ -81,6 +81,8 @@ export const rules = defineUsers({
 })
 
 export const application = { aggregates: [ticket, handle], queries: [desk] }
+/** For tests that compare heads. A type with `claims` writes its marker in the background, seconds after the start. */
+export const withoutClaims = { ...application, aggregates: [ticket] }
 
 export const ann = { sub: 'ann', org: 'acme', role: 'admin' }
 export const bob = { sub: 'bob', org: 'acme', role: 'member' }

@@ -7,7 +7,7 @@ import { createTestCluster, givenUser } from '../../../src/testing/index.ts'
 import { protocols } from '../../server/web/visitor.ts'
 import { eventually } from '../../support/eventually.ts'
 import { startMemoryNode } from '../../support/memory-node.ts'
-import { ann, application, desk, eve, rules, ticket } from './help-desk.ts'
+import { ann, application, desk, eve, rules, ticket, withoutClaims } from './help-desk.ts'
 import { httpAt, provider, type Sent, serveUsers, startSeconds } from './served-users.ts'
 
 t.setTimeout(300_000)
@@ -18,7 +18,7 @@ const grants = allow => [
   allow.query(desk, 'broken'),
   allow.query(desk, 'raw'),
 ]
-const node = await startMemoryNode(t, application)
+const node = await startMemoryNode(t, withoutClaims)
 await node.execute('ticket', 'acme/1', { type: 'Open', data: { text: secret } })
 await node.execute('ticket', 'open/1', { type: 'Open', data: { text: 'welcome' } })
 await node.query('desk', 'everything', {}, { after: 'now' })
@@ -62,7 +62,7 @@ for (const protocol of protocols)
     let count = 0
     for (const [path, methods] of Object.entries<object>(paths))
       for (const [verb, { description, requestBody }] of Object.entries(methods)) {
-        if (/\/(ticket|handle|desk)\//.test(path)) continue
+        if (/\/(ticket|desk)\//.test(path)) continue
         count += 1
         const route = `${verb.toUpperCase()} ${path}`
         const request = requests[route]
