@@ -25,7 +25,8 @@ async function busyShop(world: World) {
   const reads = { events: 0, onRead() {} }
   store.readPartition = (partition, range) => {
     const page = readPartition(partition, range)
-    if (range.filter?.aggregateTypes?.includes('order')) {
+    // The check of `grouped` reads one event, to see whether the type has any.
+    if (range.filter?.aggregateTypes?.includes('order') && range.limit !== 1) {
       reads.events += page.events.length
       reads.onRead()
     }

@@ -49,7 +49,7 @@ for (const before of groupings)
           if (grouped === false) await note(node, 'ledger')
           t.match(await (grouped === false ? note(node, 'account') : noteBoth(node)), { sequence: at + 1 })
           t.match(await node.loadAggregate('ledger', 'acme/1'), { sequence: at + 1 })
-          t.equal(recordOf(node.parts.state().settings), grouped)
+          await untilRecorded(world, grouped)
           t.same((await node.status()).problems, [])
         }
       }),
