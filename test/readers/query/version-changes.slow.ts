@@ -1,4 +1,6 @@
 // A query changes its version while files change again, operators intervene, the store loses events or the node stops.
+import { join } from 'node:path'
+import Database from 'better-sqlite3'
 import t from 'tap'
 import { queryLimits } from '../../../src/readers/query/query-limits.ts'
 import { SteeredHost, steeredHost, track } from './steered-host.ts'
@@ -387,3 +389,22 @@ t.test('a stopped query keeps its name, and restarts when its file changes', asy
   await world.change({ factor: 10 })
   t.equal(await world.sum(), 210)
 })
+
+t.test(
+  'a rebuild is resumed each time that its thread crashes before it has replaced the old rows',
+  async t => {
+    const world = await steeredHost(t)
+    new Database(join(world.directory, 'queries', 'sum.db')).exec('delete from added').close()
+    const crashing = [1, 3, 5]
+    for (const index of crashing) world.block(index, 'adopt')
+    world.host.rebuild('sum')
+    for (const index of crashing) {
+      await world.advance(500)
+      t.same([world.threads.length, world.logged(/was rebuilt/)], [index + 1, 0])
+      world.threads[index]?.crash()
+    }
+    await world.advance(500)
+    t.same([await world.sum(), world.hasFile('sum.next.db'), world.running()], [20, false, [1]])
+    t.same([world.logged(/resuming/), world.logged(/was rebuilt/)], [3, 1])
+  },
+)

@@ -33,8 +33,9 @@ export class VersionPlanner {
   #latest: { readonly plugin: QueryPlugin; readonly disk: Disk } | undefined
   /** The code that was stored last. */
   #savedCode: object | null = null
-  /** What a restart may require. Each is done at most once. */
-  readonly #afterRestart = new Set(['resume-rebuild', 'explain-build'] as const)
+  /** The versions that have found an interrupted rebuild. Each resumes it once, so that it can still be cancelled. */
+  readonly #resumedBy = new WeakSet<QueryVersion>()
+  #isBuildExplained = false
   readonly #buildEnded = Promise.withResolvers<void>()
 
   constructor(host: VersionHost, meters: Meters, isResumable: () => boolean) {
@@ -225,10 +226,12 @@ export class VersionPlanner {
     this.rebuild(version)
   }
 
+  /** A restart of the node interrupts a rebuild. So does a crash of its thread just before the file is replaced. */
   #maybeResumeRebuild(version: QueryVersion): void {
     const { serving, next } = this.changes.state
     if (version !== serving || !version.supervisor.hasNext || next !== null) return
-    if (!this.#afterRestart.delete('resume-rebuild')) return
+    if (this.#resumedBy.has(version)) return
+    this.#resumedBy.add(version)
     this.changes.log('info', 'resuming the interrupted rebuild')
     this.rebuild(version, this.#isResumable)
   }
@@ -273,7 +276,8 @@ export class VersionPlanner {
 
   /** Logs why a restart rebuilds the read model, because that delays the deployment. */
   #explainBuild({ supervisor, isStored }: QueryVersion, next: QueryVersion): void {
-    if (!isStored || !this.#afterRestart.delete('explain-build')) return
+    if (!isStored || this.#isBuildExplained) return
+    this.#isBuildExplained = true
     const why = whyRebuilt(supervisor.identity.fingerprint(), next.supervisor.identity.fingerprint())
     if (why !== null) this.changes.log('warn', `${why}; the read model is rebuilt from the first event`)
   }
