@@ -51,13 +51,13 @@ function compare(rows: readonly Row[]): string {
   if (ours === undefined || theirs.length === 0) return ''
   const verdicts = Map.groupBy(theirs, ({ figures }) => {
     const wins = Object.entries(ours.figures).map(([load, { value }]) => value > (figures[load]?.value ?? 0))
-    if (wins.every(Boolean)) return 'faster than'
-    return wins.some(Boolean) ? 'faster only at some loads than' : 'slower than'
+    if (wins.every(Boolean)) return 'faster'
+    return wins.some(Boolean) ? 'mixed' : 'slower'
   })
-  const clauses = [...verdicts].map(
-    ([verdict, systems]) =>
-      `${verdict} ${list.format(systems.map(({ label }) => label.replace(/, .+/, '')))}`,
-  )
+  const clauses = [...verdicts].map(([verdict, systems]) => {
+    const names = list.format(systems.map(({ label }) => label.replace(/, .+/, '')))
+    return verdict === 'mixed' ? `faster than ${names} only at some loads` : `${verdict} than ${names}`
+  })
   return `On one node, glyn-node is ${clauses.join(', and ')}.`
 }
 

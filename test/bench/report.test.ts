@@ -48,7 +48,7 @@ t.test("the README's table has throughput and failover, and says where a peer is
     '| NATS JetStream, one node | 2,000 | 3,000 | – | – |',
     '| NATS JetStream, three nodes | 499 | 3,900 | – | – |',
     '',
-    'On one node, glyn-node is faster than Emmett on PostgreSQL, and faster only at some loads than NATS JetStream.',
+    'On one node, glyn-node is faster than Emmett on PostgreSQL, and faster than NATS JetStream only at some loads.',
   ])
 })
 
