@@ -12,8 +12,13 @@ import type { Leadership } from './leaderships.ts'
 import type { Proposals } from './proposals.ts'
 
 const waitMsMax = 800
-/** A command without events leaves no record, so each actor remembers this many of them. */
-const unstoredMax = 16
+/**
+ * A command without events leaves no record, so the node remembers at least this many of them. A command can name one
+ * that lies eight decisions back for each partition.
+ */
+const unstoredMin = 10_000
+
+type Unstored = WeakMap<AggregateActor, Set<string>>
 
 export interface Predecessors {
   /** Restarts the attempt when a predecessor is decided. After a short wait, it fails with SEQUENCE_CONFLICT. */
@@ -29,21 +34,34 @@ export function createPredecessors({
   readonly clock: Clock
   readonly proposals: Pick<Proposals, 'find'>
 }): Predecessors {
-  const awaited = new Map<string, PromiseWithResolvers<true>>()
-  const unstored = new WeakMap<AggregateActor, readonly string[]>()
+  const awaited = new Map<string, PromiseWithResolvers<boolean>>()
+  /** When the first of these has `unstoredMin` commands, the second is dropped. */
+  let unstored: readonly [Unstored, Unstored] = [new WeakMap(), new WeakMap()]
+  let unstoredCount = 0
+
+  function remember(actor: AggregateActor, commandId: string): void {
+    const [newer] = unstored
+    newer.set(actor, (newer.get(actor) ?? new Set<string>()).add(commandId))
+    unstoredCount += 1
+    if (unstoredCount % unstoredMin === 0) unstored = [new WeakMap(), newer]
+  }
 
   function requireOne(leadership: Leadership, actor: AggregateActor, commandId: string): void {
-    if (unstored.get(actor)?.includes(commandId) === true) return
+    if (unstored.some(one => one.get(actor)?.has(commandId))) return
     if (proposals.find(leadership, actor, { commandId }) !== undefined) return
     const stored = leadership.journal.eventsOf(actor, commandId)
     if (!(stored instanceof Promise) && stored.length > 0) return
     // The wait is registered at once, because the predecessor may be next in this turn.
-    const decision = awaited.get(commandId) ?? Promise.withResolvers<true>()
+    const decision = awaited.get(commandId) ?? Promise.withResolvers<boolean>()
     awaited.set(commandId, decision)
     const why = `it follows the command ${commandId}, which has not been decided`
     throw new TryAgain(why, async () => {
       const [isDecided] = await Promise.all([within(clock, waitMsMax, decision.promise), stored]).finally(
-        () => awaited.delete(commandId),
+        () => {
+          // The others that wait for this decision would no longer learn of it.
+          decision.resolve(false)
+          if (awaited.get(commandId) === decision) awaited.delete(commandId)
+        },
       )
       if (isDecided !== true) throw new GlynError('SEQUENCE_CONFLICT', why)
     })
@@ -56,7 +74,7 @@ export function createPredecessors({
     },
     decided(actor, commandId, hasEvents) {
       if (!isSystemType(actor.key.type)) return
-      if (!hasEvents) unstored.set(actor, [...(unstored.get(actor) ?? []), commandId].slice(-unstoredMax))
+      if (!hasEvents) remember(actor, commandId)
       awaited.get(commandId)?.resolve(true)
     },
   }
