@@ -79,6 +79,7 @@ export class OrderedRows {
       if (search === undefined) {
         // The row needs no search, but one that began earlier still runs to its end.
         if (turn !== turns[0] && turns[0]?.isDue === false) return false
+        if (turn === turns[0] && this.#earlierInPartition(turn) !== null) return false
         if (rows.length >= busyRows) this.#chain(turns)
         return turn !== turns[0] || turn.ahead === undefined
       }
@@ -89,11 +90,11 @@ export class OrderedRows {
     return turns[0]?.isDue !== false
   }
 
-  /** Resolves when a row that was not due has become so, or after a halt. Without a search, it only awaits its own attempt. */
+  /** Resolves when a row that was not due may have become so. A halt ends a search, but not a wait within the partition. */
   async whenDue(row: StoredEvent): Promise<void> {
     const turn = this.#turns.get(row) as Turn
     const { search } = turn
-    if (search === undefined) return await turn.ahead
+    if (search === undefined) return await this.#whenDueInPartition(turn)
     this.#waiting.set(turn, 'other-partitions')
     let earlier = await search.first
     if (earlier !== null) this.#waiting.set(turn, 'earlier-event')
@@ -101,6 +102,21 @@ export class OrderedRows {
     while (earlier !== null && !turn.isDue && !search.signal.aborted) earlier = await search.next(earlier)
     this.#waiting.delete(turn)
     turn.isDue ||= !search.signal.aborted
+  }
+
+  async #whenDueInPartition(turn: Turn): Promise<void> {
+    await turn.ahead
+    const earlier = turn.isDue ? null : this.#earlierInPartition(turn)
+    if (earlier === null) return
+    this.#waiting.set(turn, 'earlier-event')
+    await this.rows.whenFinished(turn.open.lane, earlier.place)
+    this.#waiting.delete(turn)
+  }
+
+  /** It can be in another lane, because an aggregate's rows stay behind one whose instance is unknown. */
+  #earlierInPartition({ open }: Turn): Earlier | null {
+    const { laneOrder, order } = this.#init
+    return laneOrder.isLocal(order.id) ? this.rows.lastBefore(open.lane, open.place) : null
   }
 
   #search(turn: Turn): Turn['search'] {
@@ -121,18 +137,16 @@ export class OrderedRows {
     return this.#init.laneOrder.ofEvent({ ...this.#init.order.id, lane }, place, signal)
   }
 
-  /** Within one partition, the lane is the order, so each row follows the one before it. */
+  /** Within one partition, each row follows the one before it in its lane, unless another lane has a row between them. */
   #chain(turns: readonly (Turn | undefined)[]): void {
-    const { laneOrder, order, halt } = this.#init
-    if (!laneOrder.isLocal(order.id)) return
     for (const [at, turn] of turns.entries()) {
       // The lane behind an event without an instance can have rows of several instances.
       if (turn === undefined || turn.open.lane !== turns[0]?.open.lane) return
       const before = turns[at - 1]
       if (before === undefined || turn.isDue || turn.ahead !== undefined) continue
-      const follows = this.#commandIdOf(before.open)
-      if (follows === undefined) return
-      turn.ahead = this.#send({ turn, turns, signal: halt() }, follows).then(() => {
+      const earlier = this.#earlierInPartition(turn)
+      if (earlier?.place !== before.open.place || earlier.count < 0) return
+      turn.ahead = this.#send({ turn, turns, signal: this.#init.halt() }, earlier.commandId).then(() => {
         turn.ahead = undefined
       })
     }

@@ -1,5 +1,6 @@
 // The events of one partition need no search, but those of a busy instance must still share their commits.
 import t from 'tap'
+import { end } from '../../../src/index.ts'
 import { hangDeadlineMs } from '../../support/hang-deadline.ts'
 import { leaderOf, startCluster } from '../../support/steering.ts'
 import { onVirtualTime } from '../../support/virtual-cluster.ts'
@@ -91,12 +92,51 @@ t.test('no event overtakes its aggregate by following one that a failure of corr
     failing.delete('Odd')
     await world.advance(10_000)
     failing.delete('E-0')
-    const [sequence] = await sequencesOf(world, node, ['all'], 26)
-    t.same(
-      sequence.split(' ').filter(type => type !== 'X'),
-      [...before, ...after],
-    )
+    t.same(await sequencesOf(world, node, ['all'], 26), [[...before, 'X', ...after].join(' ')])
   }),
+)
+
+for (const [layout, optionsOf] of Object.entries(layouts))
+  for (const count of [60, 300])
+    t.test(`with ${layout}, a failure of correlate moves only its own event among ${count}`, t =>
+      onVirtualTime(t, async world => {
+        const [types, odd] = [events.slice(0, count), `E-${count - 20}`]
+        const failing = new Set([odd])
+        const correlate = ({ type, data }) => {
+          if (failing.delete(type)) throw new Error('not yet')
+          return data.trip
+        }
+        const [node] = await startCluster(world, 1, optionsOf({ correlate }))
+        await node.processes.pause('saga')
+        for (const type of types) await emit(node, 'trip', type, 'all')
+        await node.processes.resume('saga')
+        const [sequence] = await sequencesOf(world, node, ['all'], count)
+        const isOther = (type: string) => type !== odd
+        t.same([failing.size, sequence.split(' ').filter(isOther)], [0, types.filter(isOther)])
+      }),
+    )
+
+t.test(
+  'an instance that has ended ignores a backlog of many partitions as fast as another takes it',
+  async t => {
+    const elapsedMs = []
+    for (const first of ['Start', 'End'])
+      await onVirtualTime(t, async world => {
+        const { options } = createApp({
+          react: (state, event) => (event.type === 'End' ? [end()] : record(state, event)),
+        })
+        const [node] = await startCluster(world, 3, { ...options, partitions: 12 })
+        await emit(node, 'trip', first, 'all')
+        await world.advance(2000)
+        await storeBacklog(node, events.slice(0, 240))
+        const startMs = world.clock.now()
+        const isDone = async () => (await node.status()).reactions.every(({ lag }) => lag === 0)
+        await world.until(isDone, 'the backlog is gone', { everyMs: 20 })
+        elapsedMs.push(world.clock.now() - startMs)
+      })
+    const [running, ended] = elapsedMs
+    t.ok(ended < 2 * running, `${ended} against ${running} ms`)
+  },
 )
 
 const corrections = [
