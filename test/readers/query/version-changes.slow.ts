@@ -1,4 +1,6 @@
 // A query changes its version while files change again, operators intervene, the store loses events or the node stops.
+import fs from 'node:fs'
+import { syncBuiltinESMExports } from 'node:module'
 import { join } from 'node:path'
 import Database from 'better-sqlite3'
 import t from 'tap'
@@ -390,21 +392,44 @@ t.test('a stopped query keeps its name, and restarts when its file changes', asy
   t.equal(await world.sum(), 210)
 })
 
+/** Empties the read model, so that an answer shows whether a rebuild has replaced it. */
+const loseRows = (world: SteeredHost) =>
+  new Database(join(world.directory, 'queries', 'sum.db')).exec('delete from added').close()
+
 t.test(
-  'a rebuild is resumed each time that its thread crashes before it has replaced the old rows',
+  'each rebuild is resumed once after a crash in its swap, and then says that it has failed',
   async t => {
     const world = await steeredHost(t)
-    new Database(join(world.directory, 'queries', 'sum.db')).exec('delete from added').close()
-    const crashing = [1, 3, 5]
-    for (const index of crashing) world.block(index, 'adopt')
-    world.host.rebuild('sum')
-    for (const index of crashing) {
+    loseRows(world)
+    async function rebuildCrashing(threads: readonly number[]) {
+      for (const index of threads) world.block(index, 'adopt')
+      world.host.rebuild('sum')
+      for (const index of threads) {
+        await world.advance(500)
+        world.threads[index].crash()
+      }
       await world.advance(500)
-      t.same([world.threads.length, world.logged(/was rebuilt/)], [index + 1, 0])
-      world.threads[index]?.crash()
+      const logged = [/resuming/, /failed twice.*queries rebuild sum/, /was rebuilt/].map(world.logged)
+      return [await world.sum(), world.running(), logged]
     }
-    await world.advance(500)
-    t.same([await world.sum(), world.hasFile('sum.next.db'), world.running()], [20, false, [1]])
-    t.same([world.logged(/resuming/), world.logged(/was rebuilt/)], [3, 1])
+    t.same(await rebuildCrashing([1, 3]), [0, [1], [1, 1, 0]])
+    t.same(await rebuildCrashing([5]), [20, [1], [2, 1, 1]])
   },
 )
+
+t.test('a query returns to its old rows if their file cannot be replaced', async t => {
+  const world = await steeredHost(t)
+  const { renameSync } = fs
+  const setRename = rename => {
+    fs.renameSync = rename
+    syncBuiltinESMExports()
+  }
+  t.teardown(() => setRename(renameSync))
+  setRename((from, to) => {
+    if (from.endsWith('sum.next.db')) throw Object.assign(new Error('busy'), { code: 'EBUSY' })
+    renameSync(from, to)
+  })
+  world.host.rebuild('sum')
+  for (let step = 0; step < 6; step += 1) await world.advance(queryLimits.loadBackoffMs)
+  t.same([await world.sum(), [/resuming/, /failed twice/, /was rebuilt/].map(world.logged)], [20, [1, 1, 0]])
+})

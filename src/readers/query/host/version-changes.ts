@@ -105,8 +105,8 @@ export class VersionChanges {
       if (!old.completion.isBuilding && !old.isTruncated) next.completion.complete()
       await this.#handOver(old, next)
       await next.takeOver()
-      // Its thread has restarted on the old read model, and the planner resumes the rebuild.
-      if (next.hasNext) return
+      // Its thread has failed to move the file, or has restarted on the old one. Both are logged elsewhere.
+      if (!next.isOpen() || next.hasNext) return
       const what = isRebuild ? 'the read model was rebuilt' : 'the new version answers'
       this.log('info', `${what}, after ${((clock.now() - startedAtMs) / 1000).toFixed(1)} s`)
     })

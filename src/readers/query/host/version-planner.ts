@@ -33,8 +33,10 @@ export class VersionPlanner {
   #latest: { readonly plugin: QueryPlugin; readonly disk: Disk } | undefined
   /** The code that was stored last. */
   #savedCode: object | null = null
-  /** The versions that have found an interrupted rebuild. Each resumes it once, so that it can still be cancelled. */
-  readonly #resumedBy = new WeakSet<QueryVersion>()
+  /** The versions that have found an interrupted rebuild. Each reacts once, so that the rebuild can still be cancelled. */
+  readonly #foundBy = new WeakSet<QueryVersion>()
+  /** A rebuild is resumed only once, because each swap that fails keeps the query from answering. */
+  #isResumed = false
   #isBuildExplained = false
   readonly #buildEnded = Promise.withResolvers<void>()
 
@@ -85,6 +87,7 @@ export class VersionPlanner {
   rebuild({ plugin }: QueryVersion, isWanted?: () => boolean): void {
     const version = this.#create(plugin, 'rebuild')
     version.isWanted = isWanted
+    this.#isResumed = false
     this.changes.build(version)
   }
 
@@ -226,14 +229,23 @@ export class VersionPlanner {
     this.rebuild(version)
   }
 
-  /** A restart of the node interrupts a rebuild. So does a crash of its thread just before the file is replaced. */
+  /** A restart of the node interrupts a rebuild. So does a failure of its thread to replace the file. */
   #maybeResumeRebuild(version: QueryVersion): void {
     const { serving, next } = this.changes.state
     if (version !== serving || !version.supervisor.hasNext || next !== null) return
-    if (this.#resumedBy.has(version)) return
-    this.#resumedBy.add(version)
+    if (this.#foundBy.has(version)) return
+    this.#foundBy.add(version)
+    if (this.#isResumed) {
+      const advice = `Run \`glyn-node queries rebuild ${version.supervisor.name}\` on this node to try again.`
+      this.changes.log(
+        'warn',
+        `the rebuild has failed twice to replace the read model, so the old rows remain. ${advice}`,
+      )
+      return
+    }
     this.changes.log('info', 'resuming the interrupted rebuild')
     this.rebuild(version, this.#isResumable)
+    this.#isResumed = true
   }
 
   #maybeFinishBuild(): void {
