@@ -5,4 +5,5 @@ export { confirmFailover, type DatabaseStatus, readDatabaseStatus } from './data
 export type { Databases } from './databases.ts'
 export { createMemoryLogAdmin } from './memory-log-admin.ts'
 export { withDatabases } from './open-databases.ts'
+export { createRowLogAdmin } from './row-log-admin.ts'
 export { checkUploadTarget, uploadDirectory } from './upload.ts'

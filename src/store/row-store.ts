@@ -1,0 +1,47 @@
+// The public interface of a database that holds the log: ordered rows of text, which change atomically and conditionally.
+
+export interface Row {
+  /** Printable ASCII without spaces, at most 255 bytes. Upper and lower case differ. */
+  readonly key: string
+  /** Well-formed Unicode without NUL, at most 4 MiB in UTF-8. The store must return the identical string. */
+  readonly value: string
+}
+
+export interface RowChange {
+  readonly key: string
+  /** Null deletes the row, whether or not it exists. */
+  readonly value: string | null
+  /** The value that the row must have, or null if it must not exist. If omitted, the change has no condition. */
+  readonly expected?: string | null
+}
+
+/** The first `limit` rows with `from` <= key < `to`. The limit is between 1 and 1,000. */
+export interface RowRange {
+  readonly from: string
+  readonly to: string
+  readonly limit: number
+}
+
+/**
+ * A database that holds the log of a cluster, with every feature. Each node has its own object, calls it concurrently,
+ * and gives up on a call after 10 seconds. Test an implementation with `checkStore` of `glyn-node/testing`.
+ */
+export interface Store {
+  /** The display name, without secrets. */
+  readonly location: string
+  /** The SQLite file that the store opens in the node's process, if any. The node protects its locks. */
+  readonly file?: string
+  /**
+   * Returns the rows of the range, ordered by the bytes of their keys. It shows every write that has resolved, on any
+   * node, and none that can still be lost.
+   */
+  read(range: RowRange): Promise<readonly Row[]>
+  /**
+   * Makes all changes, and resolves with true once they are durable. If a condition fails, it makes none and resolves
+   * with false. If it throws, the result counts as unknown, but must still be all or nothing. There is at least one
+   * change, and no key occurs twice.
+   */
+  write(changes: readonly RowChange[]): Promise<boolean>
+  /** The node calls it once, when it stops. */
+  close(): Promise<void>
+}
