@@ -4,7 +4,7 @@ import { ownIdPrefix } from '../core/aggregate/system-types.ts'
 import { GlynError } from '../core/errors.ts'
 import type { Rpc } from '../mesh/rpc.ts'
 import type { LeaderWait } from '../registry/leader-wait.ts'
-import type { Append } from '../store/shared-store.ts'
+import type { Append } from '../store/append.ts'
 import type { AggregateHost } from './aggregate-host.ts'
 import {
   decodeAppendAnswers,

@@ -9,6 +9,7 @@ import type { AnyHandler, AnyHandlerFunction } from '../readers/handler/define-h
 import type { AnyProcess } from '../readers/process/define-process.ts'
 import type { AnyQuery, AnyQueryFunction } from '../readers/query/define-query.ts'
 import type { TlsFiles } from '../server/tls-files.ts'
+import type { Store } from '../store/row-store.ts'
 
 /** The options of `createNode`. `topic` and `dataDirectory` are required unless the store supplies them. */
 export interface NodeOptions {
@@ -18,15 +19,14 @@ export interface NodeOptions {
   readonly scope?: string
   /**
    * The directory for the identity, the history and the read models. Null keeps everything in memory. Optional if
-   * `sqliteStore` or `memoryStore` supplies it. With a shared store, it holds the node's identity, votes and read
-   * models, but no events.
+   * `sqliteStore` or `memoryStore` supplies it.
    */
   readonly dataDirectory?: string | null
   /**
    * Where events are stored. Defaults to SQLite in the data directory.
    * - `sqliteStore({ path })` or `memoryStore()`: the nodes replicate the events.
-   * - `postgresLog(options)`: PostgreSQL commits the log, and the data directory is only a cache.
-   * - A shared store (`postgresStore` or your own): all nodes connect to it. The node opens and closes it.
+   * - `postgresLog(options)`, `sharedSqliteStore({ path })` or your own `Store`: that database commits the log, and the data
+   *   directory is only a cache. The node closes a `Store` when it stops or fails to start.
    * - Any of these, wrapped in a `glynStore`.
    */
   readonly store?: InnerStore | GlynStore
@@ -91,12 +91,12 @@ export interface NodeOptions {
    */
   readonly keysTo?: string
   /**
-   * The PostgreSQL database for the encryption keys, if `store` is a `postgresLog`: `postgres://user:password@host/database`,
+   * The database for the encryption keys, if a database commits the log: a `Store`, or `postgres://user:password@host/database`
    * with `?schema=name` for a schema other than `glyn`. An aggregate with a `subject` requires it. It may be the log's
-   * database, but a separate server with short backup retention is safer, because a backup holds keys that are forgotten
-   * later. Use the same value on all nodes.
+   * database, but a separate one with short backup retention is safer, because a backup holds keys that are forgotten
+   * later. Use the same database on all nodes.
    */
-  readonly keysStore?: string
+  readonly keysStore?: Store | string
   /**
    * Offloads compressed events older than this to the archive, from which readers then fetch them. The local copy is
    * deleted only when this node has verified the archived copy, all readers have processed the events, and another

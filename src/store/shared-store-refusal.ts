@@ -1,19 +1,18 @@
 // Refuses the shared stores of releases up to 0.12.0, which must never open as an empty cluster.
 import { GlynError } from '../core/errors.ts'
 
-export const moveGuide = 'docs/operate/stores.md#move-from-a-shared-store'
-
-/**
- * Returns the STORE_FORMAT error with the commands that move the data. `found` says what was opened, and `source` is the
- * argument that names the old store: a quoted path, or a placeholder for a URL, which may hold a password.
- */
-export const sharedStoreRefusal = (found: string, source: string, topic = '<topic>'): GlynError =>
+/** `found` says what was opened, and `backup` is the step that turns it into `moved.backup`. */
+export const refusalWith = (found: string, backup: string): GlynError =>
   new GlynError(
     'STORE_FORMAT',
     [
       `${found} a shared store of glyn-node 0.12.0 or earlier, which this release cannot run on. Stop all its nodes, and move it:`,
-      `  glyn-node backup moved.backup --from-shared-store ${source} --topic ${topic}`,
+      `  ${backup}`,
       '  glyn-node restore moved.backup --data-dir <new directory> --store <new store>',
-      `The old store is only read. See ${moveGuide}.`,
+      'The old store is only read. See docs/operate/stores.md#move-from-a-shared-store.',
     ].join('\n'),
   )
+
+/** `source` is the argument that names the old store: a quoted path, or a placeholder for a URL, which may hold a password. */
+export const sharedStoreRefusal = (found: string, source: string, topic = '<topic>'): GlynError =>
+  refusalWith(found, `glyn-node backup moved.backup --from-shared-store ${source} --topic ${topic}`)

@@ -29,6 +29,9 @@ Examples:
   # The same, with your own file name
   $ glyn-node backup 'bank-{date}.backup' --keep 14
 
+  # Turn a shared store of glyn-node 0.12.0 or earlier into a backup
+  $ glyn-node backup moved.backup --from-shared-store ./history.db --topic bank_events
+
   # Verify a backup, and restore it; neither needs a running node
   $ glyn-node backup verify bank.backup
   $ glyn-node restore bank.backup --data-dir ./new
@@ -40,6 +43,8 @@ docs/operate/backups.md#backup-files.`
 
 interface BackupFlags extends TargetFlags {
   readonly keep?: string
+  readonly fromSharedStore?: string
+  readonly topic?: string
   readonly json?: boolean
 }
 
@@ -52,9 +57,18 @@ export function createBackupCommand(context: CommandContext): Command {
       '--keep <count>',
       'keep only this many backups of this cluster with the same name pattern; older ones are deleted after the new one is complete',
     )
+    .option(
+      '--from-shared-store <source>',
+      'read this shared store of glyn-node 0.12.0 or earlier instead: a postgres:// URL, or a SQLite file',
+    )
+    .option('--topic <topic>', 'with --from-shared-store: the topic of its cluster')
     .option('--json', 'print the summary as JSON (to stderr if the backup goes to stdout)')
     .addHelpText('after', examples)
   addTargetOptions(command).action(async (path: string, flags: BackupFlags) => {
+    if (flags.fromSharedStore !== undefined)
+      return await moveSharedStore(io, path, flags.fromSharedStore, flags)
+    if (flags.topic !== undefined)
+      throw new GlynError('INVALID_ARGUMENT', '--topic needs --from-shared-store')
     const name = path === '-' ? null : nameBackup(resolve(io.cwd, path), Date.now())
     const problems: string[] = []
     const keep = checkKeep(flags.keep, name)
@@ -105,6 +119,31 @@ export function createBackupCommand(context: CommandContext): Command {
     for (const problem of [...problems, ...pruned.problems]) await writeLine(io.stderr, `warning: ${problem}`)
   })
   return command.addCommand(createVerifyCommand(context))
+}
+
+async function moveSharedStore(io: Io, path: string, source: string, flags: BackupFlags): Promise<void> {
+  const { topic } = flags
+  if (topic === undefined)
+    throw new GlynError(
+      'INVALID_ARGUMENT',
+      '--from-shared-store needs --topic, because the store does not record it',
+    )
+  if (path === '-' || (flags.keep ?? flags.url ?? flags.dataDir) !== undefined)
+    throw new GlynError(
+      'INVALID_ARGUMENT',
+      '--from-shared-store writes one file and needs no node. Name a file, and omit --keep, --url and --data-dir',
+    )
+  const { withSharedStore } = await import('../../features/backup/open-shared-store.ts')
+  const { encodeSharedStore } = await import('../../features/backup/encode-shared-store.ts')
+  const { file } = nameBackup(resolve(io.cwd, path), Date.now())
+  const { onPhase, onProgress, stop } = createReadProgress(io, 'backup', { isJson: flags.json })
+  onPhase('reading the shared store')
+  const summary = await untilStopped(io, 'the backup was not completed', signal =>
+    withSharedStore(source, io.cwd, (store, binding) =>
+      saveBackup(encodeSharedStore(store, { ...binding, topic }, signal), file, { onProgress, signal }),
+    ),
+  ).finally(stop)
+  await printSummary(io, resolve(io.cwd, path) === file ? path : file, { flags, summary, what: 'saved' })
 }
 
 function createVerifyCommand({ io }: CommandContext): Command {

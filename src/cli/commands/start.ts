@@ -52,12 +52,12 @@ Examples:
   $ glyn-node start --topic bank_events --users --web 0.0.0.0:3000 --web-static dist
 
   # Keep the log in PostgreSQL; the same command starts the next node
-  $ GLYN_STORE='postgres://bank:secret@db.example/bank?mode=log' glyn-node start --topic bank_events
+  $ GLYN_STORE='postgres://bank:secret@db.example/bank' glyn-node start --topic bank_events
 
 With an empty data directory, the node forms a new cluster, unless you pass
 --bootstrap or --expect. With --bootstrap, it retries until it has joined. A
-data directory that belongs to a cluster always rejoins that cluster. With
-mode=log, the node finds its cluster in the database, or forms it there.
+data directory that belongs to a cluster always rejoins that cluster. With a
+database in --store, the node finds its cluster there, or forms it there.
 
 Stop the node with Ctrl-C or SIGTERM. It transfers its leaderships first.
 
@@ -169,7 +169,7 @@ async function runNode(
   let served: ServedNode<NodeApi> | null = null
   try {
     const options: NodeOptions = {
-      ...(await optionsWithStore(run.loaded)),
+      ...(await optionsWithStore(io, run.loaded)),
       dataDirectory: settings.store === 'memory' ? null : dataDirectory,
       configDirectory,
       ...(tls === undefined ? {} : { listenTls: { cert: tls.cert, key: tls.key } }),
@@ -231,7 +231,7 @@ async function runNode(
       web: served.web,
       token: generated,
       isJson: run.isJson,
-      isLog: isLog(options.store),
+      isLog: options.store !== undefined,
     })
     notifySystemd(io, log)
     // Otherwise the compile cache would be saved only when the process exits normally.
@@ -298,20 +298,25 @@ async function warnOfIgnoredSettings(
     )
 }
 
-async function optionsWithStore({ settings, explicit, fromFile }: StartSettings): Promise<NodeOptions> {
+async function optionsWithStore(
+  { cwd }: Io,
+  { settings, explicit, fromFile }: StartSettings,
+): Promise<NodeOptions> {
   const options = optionsFromSettings(settings)
-  if (!settings.store.includes('://')) return options
-  const store = (await import('../../node/store-from-url.ts')).storeFromUrl(settings.store)
+  if (settings.store === 'sqlite' || settings.store === 'memory') return options
+  const { openStore, parseStoreUrl } = await import('../../platform/open-store.ts')
+  const { postgresLog } = await import('../../log-engine/postgres/postgres-log.ts')
+  const named = await openStore(settings.store, cwd)
+  const store = typeof named === 'string' ? postgresLog(parseStoreUrl(named)) : named
+  const keys =
+    settings['keys-store'] === undefined ? {} : { keysStore: await openStore(settings['keys-store'], cwd) }
   // A log refuses `replicas`, so its default must not count as a choice. `init` writes that default into glyn.yaml.
   const isChosen = fromFile.includes('replicas')
     ? settings.replicas !== nodeDefaults.replicas
     : explicit.includes('replicas')
   const { replicas: _, ...withoutReplicas } = options
-  return { ...(isLog(store) && !isChosen ? withoutReplicas : options), store }
+  return { ...(isChosen ? options : withoutReplicas), store, ...keys }
 }
-
-const isLog = (store: NodeOptions['store']): boolean =>
-  store !== undefined && 'kind' in store && store.kind === 'log'
 
 interface End {
   /** Aborted by the first stop signal or by a failure. */

@@ -1,4 +1,4 @@
-// `store` operates a PostgreSQL database that holds the log. It connects directly, because no node may be running.
+// `store` operates a database that holds the log. It connects directly, because no node may be running.
 
 import { Command } from 'commander'
 import { GlynError } from '../../core/errors.ts'
@@ -21,7 +21,7 @@ const adopting = { what: 'adopting a database', done: 'adopted' }
 
 const examples = `
 Examples:
-  $ export GLYN_STORE='postgres://bank:secret@db.example/bank?mode=log'
+  $ export GLYN_STORE='postgres://bank:secret@db.example/bank'
 
   # Show whether the cluster is halted, or waits after a failover
   $ glyn-node store status
@@ -62,7 +62,7 @@ interface StoreFlags {
 
 export function createStoreCommand(context: CommandContext): Command {
   return new Command('store')
-    .description('Operates a PostgreSQL database that holds the log (mode=log). Needs no running node.')
+    .description('Operates a database that holds the log. Needs no running node.')
     .addHelpText('after', examples)
     .addCommand(createStatusCommand(context))
     .addCommand(createConfirmCommand(context))
@@ -71,7 +71,7 @@ export function createStoreCommand(context: CommandContext): Command {
 
 const subcommand = (name: string): Command =>
   new Command(name)
-    .option('--store <url>', 'the database, as in `start` (default: GLYN_STORE)')
+    .option('--store <store>', 'the database, as in `start` (default: GLYN_STORE)')
     .option('--json', 'print the result as JSON')
 
 async function connect<Result>(
@@ -84,7 +84,10 @@ async function connect<Result>(
 ): Promise<Result> {
   if (store === undefined || store === '')
     throw new GlynError('INVALID_ARGUMENT', 'name the database with --store or GLYN_STORE')
-  return await withDatabases({ store, keysStore, log: createStderrLog(io, { level: 'warn' }) }, action)
+  return await withDatabases(
+    { store, keysStore, cwd: io.cwd, log: createStderrLog(io, { level: 'warn' }) },
+    action,
+  )
 }
 
 const print = (io: Io, lines: readonly string[]): Promise<void> =>
@@ -145,7 +148,7 @@ function createConfirmCommand({ io }: CommandContext): Command {
 function createAdoptCommand({ io }: CommandContext): Command {
   return subcommand('adopt')
     .description('Accepts a restored or cloned database as it is, and starts a new cluster on it.')
-    .option('--keys-store <url>', 'the key store of the new cluster (default: GLYN_KEYS_STORE)')
+    .option('--keys-store <store>', 'the key store of the new cluster (default: GLYN_KEYS_STORE)')
     .option('--yes', 'skip the confirmation prompt')
     .addHelpText('after', adoptDetails)
     .action(async (flags: StoreFlags) => {

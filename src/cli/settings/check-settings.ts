@@ -55,15 +55,20 @@ function sharesThreads(io: Io, flags: { readonly config?: string }): boolean {
   }
 }
 
-/** Returns the database that commits the log, if the settings name one. Throws INVALID_CONFIGURATION for a wrong URL. */
+/** Returns the database that commits the log, if the settings name one. Throws INVALID_CONFIGURATION for a wrong URL or module. */
 export async function configuredDatabase(
   io: Io,
   flags: { readonly config?: string },
 ): Promise<DoctorOptions['database']> {
   const { store } = loadSettings(['store'], sourcesOf(io, flags)).settings
-  if (!store.includes('://')) return undefined
-  const choice = (await import('../../node/store-from-url.ts')).storeFromUrl(store)
-  return 'kind' in choice && choice.kind === 'log' ? choice : undefined
+  if (store === 'sqlite' || store === 'memory') return undefined
+  const { openStore, parseStoreUrl } = await import('../../platform/open-store.ts')
+  const named = await openStore(store, io.cwd)
+  if (typeof named === 'string')
+    return (await import('../../log-engine/postgres/postgres-log.ts')).postgresLog(parseStoreUrl(named))
+  const { createRowLogStore } = await import('../../log-engine/rows/row-log-store.ts')
+  const { rowsOf } = await import('../../log-engine/rows/rows.ts')
+  return { kind: 'log', open: async ({ clock }) => createRowLogStore(rowsOf(named, clock)) }
 }
 
 const complaintsOf = (error: GlynError): readonly Complaint[] =>

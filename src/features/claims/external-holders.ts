@@ -1,6 +1,6 @@
 // An external append decides nothing and reserves nothing, so it can make an aggregate hold a value that no register knows.
 import type { AggregateBinding, AggregateHost } from '../../aggregates/aggregate-host.ts'
-import type { Append } from '../../store/shared-store.ts'
+import type { Append } from '../../store/append.ts'
 
 /**
  * Calls `onAppend` for each type with `claims`, before and after its appends. The appends wait for the first call, so that

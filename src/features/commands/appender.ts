@@ -12,7 +12,7 @@ import type { Clock } from '../../core/clock.ts'
 import { GlynError, isGlynError, isWriteStop } from '../../core/errors.ts'
 import { limits } from '../../core/limits.ts'
 import type { Router } from '../../registry/router.ts'
-import type { Append } from '../../store/shared-store.ts'
+import type { Append } from '../../store/append.ts'
 import { pause } from '../../time/waiting.ts'
 import type { WriteOrdered } from './ordered-batches.ts'
 

@@ -14,7 +14,7 @@ import type { MemberCalls } from '../../cluster/member-calls.ts'
 import type { Cancel, Clock } from '../../core/clock.ts'
 import { GlynError } from '../../core/errors.ts'
 import type { Log } from '../../core/log.ts'
-import type { Append } from '../../store/shared-store.ts'
+import type { Append } from '../../store/append.ts'
 
 /** A leader drops a batch whose sender has not continued for this long. */
 const preparedMsMax = 30_000

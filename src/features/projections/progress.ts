@@ -4,7 +4,7 @@ import type { CallOptions } from '../../cluster/member-calls.ts'
 import { GlynError } from '../../core/errors.ts'
 import type { EventEnvelope } from '../../core/events/event.ts'
 import type { Positions } from '../../core/history/position.ts'
-import { type EntryHashes, isSameEntry } from './entry-hashes.ts'
+import type { EntryHashes } from './entry-hashes.ts'
 
 /**
  * Returns the progress from which the projection can continue. If the cluster has lost only entries that the projection
@@ -18,9 +18,7 @@ export async function verifyProgress(
   async function verify(one: PartitionProgress): Promise<PartitionProgress> {
     const { partition, handledIndex, handledHash } = one
     const exists = async (index: number, hash: string): Promise<boolean> =>
-      partition >= 1 &&
-      partition <= partitions &&
-      isSameEntry(hash, await hashes.of({ partition, index }, options))
+      partition >= 1 && partition <= partitions && (await hashes.has({ partition, index }, hash, options))
     if (await exists(one.index, one.hash)) return one
     if (await exists(handledIndex, handledHash)) return { ...one, index: handledIndex, hash: handledHash }
     throw new GlynError(

@@ -4,6 +4,7 @@ import type { Connections, Session } from '../../store/postgres/connections.ts'
 import { codeOf, isNameConflict } from '../../store/postgres/postgres-errors.ts'
 import { quoteSchema } from '../../store/postgres/postgres-options.ts'
 import { findStore, occupiedError } from '../../store/postgres/postgres-schema.ts'
+import { sharedStoreRefusal } from '../../store/shared-store-refusal.ts'
 import { confirmsWhatItRead } from './durable-statements.ts'
 
 import { lockingFormat, updatingFormat } from './log-format.ts'
@@ -75,19 +76,15 @@ const neededPrivileges: Readonly<Record<string, readonly string[]>> = {
 }
 
 /**
- * Returns whether the schema has the tables of the log, and changes nothing. Throws STORE_FORMAT for the other mode, a
+ * Returns whether the schema has the tables of the log, and changes nothing. Throws STORE_FORMAT for a shared store, a
  * newer format or foreign tables, and STORE_READ_ONLY if a node could not write.
  */
 export async function checkLogSchema(connections: Connections, schemaName: string): Promise<boolean> {
   const { location } = connections
   async function check(session: Session): Promise<boolean> {
     const found = await findStore(session, { schemaName, location })
-    if (found !== null && found.mode !== 'log') {
-      throw new GlynError(
-        'STORE_FORMAT',
-        `store ${location}: the schema ${schemaName} holds a shared store, not a log. Remove mode=log from the URL (in a program, use postgresStore), or name an empty schema and move the events with export and import`,
-      )
-    }
+    if (found !== null && found.mode !== 'log')
+      throw sharedStoreRefusal(`store ${location}: the schema ${schemaName} holds`, '<the same URL>')
     if (found !== null && found.format > lockingFormat) {
       throw new GlynError(
         'STORE_FORMAT',

@@ -12,6 +12,9 @@ const codeTimeoutMsMax = 3600_000
 
 const lateEntryModes = ['report', 'verify', 'rebuild'] as const
 
+/** The pattern of a PostgreSQL URL, or of the path of a module. */
+const database = String.raw`postgres(ql)?://.+|(?!.*://).+\.[cm]?[jt]s`
+
 export const nodeRows = {
   store: {
     inputs: [
@@ -19,14 +22,15 @@ export const nodeRows = {
         group: 'Node',
         flag: [
           '--store <store>',
-          'where events are stored: sqlite, memory (lost when the node stops), or a postgres:// URL that all nodes share; with ?mode=log, the database holds everything and the data directory is only a cache; without it, you get the frozen shared store, which lacks erasure, unique values, groups, retention, the global order and backups; the URL also takes poolSize, connectTimeoutMs and statementTimeoutMs; set a URL with a password in GLYN_STORE (default: sqlite)',
+          'where events are stored: sqlite, memory (lost when the node stops), or a database that all nodes share, of which the data directory is only a cache: a postgres:// URL, or a module that exports a Store, such as ./store.ts; the URL also takes poolSize, connectTimeoutMs and statementTimeoutMs; set a URL with a password in GLYN_STORE (default: sqlite)',
         ],
         value: ({ z }) => ({
           schema: z
             .string()
-            .regex(/^(sqlite|memory|postgres(ql)?:\/\/.+)$/)
+            .regex(new RegExp(`^(sqlite|memory|${database})$`))
             .default('sqlite'),
-          allowed: 'sqlite, memory, postgres://user:password@host:5432/database',
+          allowed:
+            'sqlite, memory, postgres://user:password@host:5432/database, or a module such as ./store.ts',
           hasSecret: true,
         }),
       },
@@ -36,15 +40,15 @@ export const nodeRows = {
     setting: {
       group: 'Node',
       flag: [
-        '--keys-store <url>',
-        'with --store …?mode=log: the PostgreSQL database for the encryption keys, which an aggregate with a subject requires; set a URL with a password in GLYN_KEYS_STORE',
+        '--keys-store <store>',
+        'with a database in --store: the postgres:// URL or the module of the database for the encryption keys, which an aggregate with a subject requires; set a URL with a password in GLYN_KEYS_STORE',
       ],
       value: ({ z }) => ({
         schema: z
           .string()
-          .regex(/^postgres(ql)?:\/\/.+$/)
+          .regex(new RegExp(`^(${database})$`))
           .optional(),
-        allowed: 'postgres://user:password@host:5432/database',
+        allowed: 'postgres://user:password@host:5432/database, or a module such as ./store.ts',
         hasSecret: true,
       }),
     },

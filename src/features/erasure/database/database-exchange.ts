@@ -116,5 +116,5 @@ export function createDatabaseExchange(init: DatabaseExchangeInit, { sync }: Ext
 export const keysStoreMissing = (reason: string): GlynError =>
   new GlynError(
     'INVALID_CONFIGURATION',
-    `${reason}, because --keys-store is missing. With the log in PostgreSQL, a data directory is only a cache, so name a database for the keys: --keys-store postgres://…`,
+    `${reason}, because --keys-store is missing. With the log in a database, a data directory is only a cache, so name a database for the keys: --keys-store postgres://…, a module, or keysStore in a program`,
   )

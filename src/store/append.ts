@@ -1,0 +1,31 @@
+// Events that were decided elsewhere, and the result of appending them.
+import type { AggregateKey } from '../core/aggregate/command.ts'
+import type { RecordedEvent, StoredEvent } from '../core/events/record.ts'
+
+/** The events of one command for one aggregate. They are appended atomically. */
+export interface Append {
+  /** The partition to which the aggregate hashes. */
+  readonly partition: number
+  readonly aggregate: AggregateKey
+  /** The sequence of the aggregate's last event before these, or 0 if it has none. */
+  readonly expectedSequence: number
+  readonly commandId: string
+  /** Milliseconds since 1970 UTC. */
+  readonly timeMs: number
+  /** A flat JSON object of strings, or `{}` if there is no metadata. */
+  readonly metadata: string
+  /** Never empty. `data` is JSON. */
+  readonly events: readonly RecordedEvent[]
+}
+
+/** The result of one append. */
+export type AppendResult =
+  /** The events are durable at this index of the partition. */
+  | { readonly type: 'appended'; readonly index: number }
+  /** The aggregate is at `sequence` instead of the expected one. Nothing was written. */
+  | { readonly type: 'conflict'; readonly sequence: number }
+  /**
+   * The aggregate already has these events for this command id. Nothing was written. This takes precedence over
+   * `conflict`.
+   */
+  | { readonly type: 'duplicate'; readonly events: readonly StoredEvent[] }
