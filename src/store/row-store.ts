@@ -3,7 +3,7 @@
 export interface Row {
   /** Printable ASCII without spaces, at most 255 bytes. Upper and lower case differ. */
   readonly key: string
-  /** Well-formed Unicode without NUL, at most 4 MiB in UTF-8. The store must return the identical string. */
+  /** Well-formed Unicode without NUL, at most 8 MiB in UTF-8. The store must return the identical string. */
   readonly value: string
 }
 
@@ -11,7 +11,10 @@ export interface RowChange {
   readonly key: string
   /** Null deletes the row, whether or not it exists. */
   readonly value: string | null
-  /** The value that the row must have, or null if it must not exist. If omitted, the change has no condition. */
+  /**
+   * The exact value that the row must have, or null if it must not exist. If omitted, the change has no condition. A
+   * change with a condition never deletes.
+   */
   readonly expected?: string | null
 }
 
@@ -33,13 +36,14 @@ export interface Store {
   readonly file?: string
   /**
    * Returns the rows of the range, ordered by the bytes of their keys. It shows every write that has resolved, on any
-   * node, and none that can still be lost.
+   * node, none that can still be lost, and never a part of one.
    */
   read(range: RowRange): Promise<readonly Row[]>
   /**
    * Makes all changes, and resolves with true once they are durable. If a condition fails, it makes none and resolves
-   * with false. If it throws, the result counts as unknown, but must still be all or nothing. There is at least one
-   * change, and no key occurs twice.
+   * with false. It may also do that after a conflict with a concurrent write. If it throws, the result counts as
+   * unknown, but must still be all or nothing. There is at least one change. The keys are distinct and sorted, so locking
+   * the rows in this order cannot deadlock.
    */
   write(changes: readonly RowChange[]): Promise<boolean>
   /** The node calls it once, when it stops. */

@@ -1,101 +1,67 @@
-// The thread of a shared SQLite store. It groups queued appends into one transaction and runs other calls individually.
+// The thread of a shared SQLite file. The writes that wait together share one transaction.
 import { workerData } from 'node:worker_threads'
-import { GlynError, isGlynError } from '../../../core/errors.ts'
+import { GlynError, hasCode, isGlynError } from '../../../core/errors.ts'
 import { parentChannel } from '../../../threads/own-messages.ts'
-import { sqliteCodeOf, toErrorMessage, toStoreError } from '../sqlite-errors.ts'
+import type { RowChange, RowRange } from '../../row-store.ts'
+import { type ErrorMessage, isLocked, toErrorMessage, toStoreError } from '../sqlite-errors.ts'
 import { openSharedFile, type SharedFile } from './shared-file.ts'
-import type { FromSharedFile, SharedFileInit, ToSharedFile } from './shared-file-messages.ts'
 
-/** The limit on appends per transaction, for which other calls and processes must wait. */
-const groupAppendsMax = 2000
+export type FileCall =
+  | { readonly type: 'read'; readonly range: RowRange }
+  | { readonly type: 'write'; readonly changes: readonly RowChange[] }
+  | { readonly type: 'close' }
 
-type AppendMessage = Extract<ToSharedFile, { readonly type: 'append' }>
+type ToSharedFile = FileCall & { readonly number: number }
+
+export type FromSharedFile = { readonly number: number } & (
+  | { readonly value: unknown }
+  | { readonly error: ErrorMessage }
+)
+
+/** The limit on the calls of one turn, for whose transaction other processes must wait. */
+const turnCallsMax = 64
 
 const port = parentChannel<ToSharedFile, FromSharedFile>()
-const { path } = workerData as SharedFileInit
+const path = workerData as string
 
 let file: SharedFile | null = null
 /** After a disk failure the file's state is unknown, so all further calls fail. */
 let failure: Error | null = null
 
-const send = port.post
-const receive = port.receive
-
-function opened(): SharedFile {
-  if (failure !== null) throw failure
-  file ??= openSharedFile(path)
-  return file
-}
-
 /** Returns the error for the caller, and records it if it is fatal. */
 function explain(error: unknown): Error {
-  if (sqliteCodeOf(error)?.startsWith('SQLITE_BUSY')) {
-    return new GlynError(
-      'UNAVAILABLE',
-      `store ${path}: other processes kept it locked; nothing was written`,
-      {
-        cause: error,
-      },
-    )
-  }
   const explained = toStoreError(error, path)
-  const isCertain =
-    isGlynError(error) ||
-    (isGlynError(explained) && ['STORE_FULL', 'STORE_READ_ONLY'].includes(explained.code))
-  if (!isCertain) failure ??= explained
+  if (isLocked(error)) return new GlynError('UNAVAILABLE', explained.message)
+  if (!isGlynError(error) && !hasCode(explained, 'STORE_FULL') && !hasCode(explained, 'STORE_READ_ONLY'))
+    failure ??= explained
   return explained
 }
 
-const fail = (number: number, error: unknown): void =>
-  send({ type: 'failed', number, error: toErrorMessage(explain(error)) })
-
-/** Commits a group of appends. Returns the next message, which is not an append or did not fit. */
-function append(first: AppendMessage): ToSharedFile | undefined {
-  const group = [first]
-  let appends = first.call.appends.length
-  let next = receive()
-  while (next?.type === 'append' && appends + next.call.appends.length <= groupAppendsMax) {
-    group.push(next)
-    appends += next.call.appends.length
-    next = receive()
-  }
+/** `action` returns one value for each call. */
+function answer(calls: readonly ToSharedFile[], action: (file: SharedFile) => readonly unknown[]): void {
   try {
-    const results = opened().append(group.map(({ call }) => call))
-    for (const [at, { number }] of group.entries()) {
-      const result = results[at]
-      if (result instanceof GlynError) fail(number, result)
-      else send({ type: 'done', number, value: result })
-    }
-  } catch (error) {
-    for (const { number } of group) fail(number, error)
-  }
-  return next
-}
-
-function call(message: Extract<ToSharedFile, { readonly type: 'call' }>): void {
-  const { number, method } = message
-  try {
-    const run = opened()[method] as (...values: readonly unknown[]) => unknown
-    send({ type: 'done', number, value: run(...message.arguments) })
-  } catch (error) {
-    fail(number, error)
+    if (failure !== null) throw failure
+    file ??= openSharedFile(path)
+    const values = action(file)
+    for (const [at, { number }] of calls.entries()) port.post({ number, value: values[at] })
+  } catch (thrown) {
+    const error = toErrorMessage(explain(thrown))
+    for (const { number } of calls) port.post({ number, error })
   }
 }
 
-port.onMessage((first: ToSharedFile) => {
-  let next: ToSharedFile | undefined = first
-  while (next !== undefined) {
-    if (next.type === 'close') {
-      file?.close()
-      send({ type: 'closed' })
-      port.close()
-      return
-    }
-    if (next.type === 'append') {
-      next = append(next)
-    } else {
-      call(next)
-      next = receive()
-    }
+port.onMessage(first => {
+  const calls = [first]
+  while (calls.length < turnCallsMax) {
+    const next = port.receive()
+    if (next === undefined) break
+    calls.push(next)
+  }
+  for (const call of calls) if (call.type === 'read') answer([call], ({ read }) => [read(call.range)])
+  const writes = calls.filter(call => call.type === 'write')
+  if (writes.length > 0) answer(writes, ({ write }) => write(writes.map(({ changes }) => changes)))
+  if (calls.some(({ type }) => type === 'close')) {
+    file?.close()
+    port.close()
   }
 })
