@@ -25,7 +25,6 @@ export const excludedFiles: Readonly<Record<string, readonly string[]>> = {
     'features/archive/keep-local',
     'cli/cluster/full-copy-warning',
   ],
-  'They bring a store of their own, so they would run on Raft again.': ['features/shared-store/'],
 }
 
 /** Single tests: the file without its ending, and the beginning of the test's name. */

@@ -1,4 +1,4 @@
-// The tests that start whole nodes on virtual time run here once more, with a database instead of Raft. Arguments select
+// The tests that start whole nodes on virtual time run here once more, with a Store instead of Raft. Arguments select
 // folders or files.
 // Runs in its own process: it chooses the engine of every node.
 import { readFileSync } from 'node:fs'

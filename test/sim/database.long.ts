@@ -61,7 +61,7 @@ t.test('erasures, removals and unique values hold through wipes, and a run repea
 
 t.test('options of the other engine are refused by name', async t => {
   for (const [options, message] of [
-    [{ engine: 'paxos' }, /engine is paxos; allowed: raft, database/],
+    [{ engine: 'paxos' }, /engine is paxos; allowed: raft, database, store/],
     [{ databaseFaults: ['wipe'] }, /databaseFaults is set/],
     [{ engine: 'database', databaseFaults: ['rain'] }, /a database fault is rain/],
     [{ engine: 'database', replicas: 3 }, /replicas is 3/],

@@ -20,6 +20,7 @@ const names = [
   'stamps-lag-by-partition',
   'fresh-heads-count-as-closed',
   'regroups-without-marks',
+  'head-without-a-condition',
 ]
 
 t.test('the simulator finds the planted bugs', async t => {

@@ -1,8 +1,9 @@
 // Planted bugs for the invariants of a cluster whose log is in a database. The fences are statements of the adapter, so
-// their bugs are in the memory adapter.
+// their bugs are in the memory adapter, and in the adapter for a Store.
 import type { PlantedBug } from './planted-bugs.ts'
 
 const adapter = 'src/log-engine/memory/memory-log-store.ts'
+const rowAdapter = 'src/log-engine/rows/row-log-store.ts'
 const committer = 'src/log-engine/committer.ts'
 
 const small = {
@@ -31,6 +32,38 @@ export const plantedDatabaseBugs: readonly PlantedBug[] = [
     seedsMax: 50,
     world: { ...late, reacts: true },
     changes: [{ file: adapter, find: 'fenced(fence)', replace: 'tables.partitions[fence.partition]' }],
+  },
+  {
+    name: 'head-without-a-condition',
+    what: 'a commit on a Store replaces the head although it has changed since the leader read it',
+    seedsMax: 20,
+    world: { ...late, engine: 'store' },
+    changes: [
+      {
+        file: rowAdapter,
+        find: 'changes.push(change)',
+        replace: 'changes.push({ ...change, expected: undefined })',
+      },
+    ],
+  },
+  {
+    name: 'head-of-another-term',
+    what: 'a commit on a Store compares only the end of the log, and not the term and the leader',
+    seedsMax: 50,
+    world: {
+      ...small,
+      engine: 'store',
+      faults: ['pause'],
+      databaseFaults: ['slow-statements', 'late-statements'],
+    },
+    changes: [{ file: rowAdapter, find: '!holds(head.value, { term, leader })', replace: 'term < 0' }],
+  },
+  {
+    name: 'late-note-on-a-store',
+    what: "a deposed leader's note arrives late, and overwrites the handlers' checkpoints",
+    seedsMax: 50,
+    world: { ...late, engine: 'store', reacts: true },
+    changes: [{ file: rowAdapter, find: 'replace(key, row, {}).change, ', replace: '' }],
   },
   {
     name: 'read-after-takeover',

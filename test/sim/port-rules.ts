@@ -137,9 +137,8 @@ virtualNodes.start = (world, options, tuning, ports) => {
   // The timers of a simulated connection are not the node's.
   const open = async context => watch('database', await store.open({ ...context, clock: ports.clock }))
   const database = store?.kind === 'log' && { store: { ...store, open } }
-  const shared = store?.append && !store.inner && { store: watch('sharedStore', store) }
   let hasStarted = false
-  const starting = startNode({ ...options, ...database, ...shared }, tuning, {
+  const starting = startNode({ ...options, ...database }, tuning, {
     ...ports,
     clock,
     // However a node ends, it closes its data directory last.

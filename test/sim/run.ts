@@ -17,7 +17,7 @@ const freshSeeds = { min: 1_000_000, max: 2_000_000_000 }
 
 const usage = `  npm run sim -- --seed 123 [--quiet]                one seed, told as it happens
   npm run sim -- --seeds 1000 [--from 1] [--jobs 2]   many, so many at a time
-  npm run sim -- --minutes 30 [--seeds 2000]          fresh seeds of all worlds and both engines, until either limit is reached
+  npm run sim -- --minutes 30 [--seeds 2000]          fresh seeds of all worlds and all engines, until either limit is reached
   npm run sim -- --seeds 2000 --world order           small clusters with one order of all events, and all that could disturb it
   npm run sim -- --seeds 200 --world causal           small clusters whose faults are mostly too short to excuse a late entry
   npm run sim -- --seeds 2000 --world activities      small clusters whose activities call a fake payment provider
@@ -35,7 +35,8 @@ const usage = `  npm run sim -- --seed 123 [--quiet]                one seed, to
   npm run sim -- --seeds 200 --world regroupings      small clusters that are stopped, and continue with other groups and partitions
   npm run sim -- --seeds 200 --world erasure          small clusters that encrypt personal data and forget subjects
   npm run sim -- --seeds 200 --world one-partition    the worlds that have several partitions, with one
-  npm run sim -- --seeds 200 --engine database        a database commits the log; it works with every world but forks`
+  npm run sim -- --seeds 200 --engine database        a database commits the log; it works with every world but forks
+  npm run sim -- --seeds 200 --engine store           the same on a Store, with lost, late and repeated writes`
 
 const values = parseFlags(usage, {
   seed: { type: 'string' },
@@ -52,10 +53,13 @@ const world =
     ? values.world
     : exitWithUsageError(`--world is ${values.world}; allowed: ${Object.keys(worlds).join(', ')}`)
 const engine =
-  values.engine === undefined || values.engine === 'raft' || values.engine === 'database'
+  values.engine === undefined ||
+  values.engine === 'raft' ||
+  values.engine === 'database' ||
+  values.engine === 'store'
     ? values.engine
-    : exitWithUsageError(`--engine is ${values.engine}; allowed: raft, database`)
-if (engine === 'database' && world !== undefined && raftWorlds[world] !== undefined)
+    : exitWithUsageError(`--engine is ${values.engine}; allowed: raft, database, store`)
+if (engine !== undefined && engine !== 'raft' && world !== undefined && raftWorlds[world] !== undefined)
   exitWithUsageError(`--world ${world} needs --engine raft: ${raftWorlds[world]}`)
 if (values.seed !== undefined && values.minutes !== undefined)
   exitWithUsageError('--seed replays one seed, and --minutes draws many. Use one of them.')
@@ -73,7 +77,7 @@ else if (values.minutes !== undefined) {
   const settings = settingsOf({ world, engine })
   const endMs = performance.now() + minutes * 60_000
   print(
-    `seeds from ${from} for ${minutes} min, ${jobs} at a time; worlds: ${world ?? 'all'}; engines: ${engine ?? 'both'}`,
+    `seeds from ${from} for ${minutes} min, ${jobs} at a time; worlds: ${world ?? 'all'}; engines: ${engine ?? 'all'}`,
   )
   await runMany(seedRuns({ settings, from, count, isTimeUp: () => performance.now() >= endMs }))
 } else if (values.seeds !== undefined) {

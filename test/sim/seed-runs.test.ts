@@ -17,7 +17,7 @@ t.test('one round runs every world on each engine that it supports', async t => 
 })
 
 t.test('a world or an engine narrows the draw', async t => {
-  t.match(settingsOf({ world: 'ends' }), [{ engine: 'raft' }, { engine: 'database' }])
+  t.match(settingsOf({ world: 'ends' }), [{ engine: 'raft' }, { engine: 'database' }, { engine: 'store' }])
   t.strictSame(settingsOf({ world: 'ends', engine: 'database' }), [{ world: 'ends', engine: 'database' }])
 })
 

@@ -14,7 +14,7 @@ export interface SeedRun extends Setting {
 /** Returns every valid pair of a world and an engine, or those that match `only`. */
 export function settingsOf(only: Partial<Setting>): Setting[] {
   return (Object.keys(worlds) as WorldName[])
-    .flatMap(world => (['raft', 'database'] as const).map(engine => ({ world, engine })))
+    .flatMap(world => (['raft', 'database', 'store'] as const).map(engine => ({ world, engine })))
     .filter(({ world, engine }) => engine === 'raft' || raftWorlds[world] === undefined)
     .filter(({ world, engine }) => world === (only.world ?? world) && engine === (only.engine ?? engine))
 }

@@ -1,7 +1,8 @@
-// Runs tests that were written for Raft on the log engine. `ENGINE=database node FILE` does that for one file.
+// Runs tests that were written for Raft on the log engine, with a Store. `ENGINE=database node FILE` does that for one file.
 import { readClusterSettings } from '../../src/cluster/node-settings.ts'
 import type { VirtualWorld } from '../../src/testing/cluster/virtual-world.ts'
-import { createVirtualDatabase, keysStore, type VirtualDatabase } from './virtual-database.ts'
+import { keysStore } from './virtual-database.ts'
+import { createVirtualStore, type VirtualStore } from './virtual-store.ts'
 
 export const isSecondEngineRun = (): boolean => process.env['ENGINE'] === 'database'
 
@@ -9,27 +10,26 @@ export const isSecondEngineRun = (): boolean => process.env['ENGINE'] === 'datab
 const neverRemoved = { removedBeats: Number.POSITIVE_INFINITY, stoppedBeats: Number.POSITIVE_INFINITY }
 
 /**
- * Returns a `start` that gives each cluster a database of its own, beginning with `first`. A node with a `store` option
+ * Returns a `start` that gives each cluster a database of its own. A node with a `store` option
  * keeps it, and a restored directory forms a Raft cluster, as it does in production.
  */
-export function startInsteadOfRaft(world: VirtualWorld, first: VirtualDatabase): VirtualWorld['start'] {
-  const databases: VirtualDatabase[] = []
-  const databaseOfNode = new Map<string, VirtualDatabase | undefined>()
+export function startInsteadOfRaft(world: VirtualWorld): VirtualWorld['start'] {
+  const databases: VirtualStore[] = []
+  const databaseOfNode = new Map<string, VirtualStore | undefined>()
 
-  function databaseFor(name: string, bootstrap: readonly string[] | undefined): VirtualDatabase | undefined {
+  function databaseFor(name: string, bootstrap: readonly string[] | undefined): VirtualStore | undefined {
     const disk = world.findDisk(name)
     const nodes = world.nodes()
     const contact = nodes.find(
       node => bootstrap === undefined || node.addresses().some(one => bootstrap.includes(one)),
     )
     const clusterId = (disk && readClusterSettings(disk.store)?.clusterId) ?? contact?.clusterId
-    if (clusterId !== undefined)
-      return databases.find(({ tables }) => tables.cluster?.settings.clusterId === clusterId)
+    if (clusterId !== undefined) return databases.find(database => database.clusterId() === clusterId)
     // Nodes that start together form one cluster.
     const forming = [...world.machines].find(([, { node }]) => node === undefined)
     const shared = forming && databaseOfNode.get(forming[0])
     if (shared !== undefined) return shared
-    databases.push(databases.length === 0 ? first : createVirtualDatabase(world.clock))
+    databases.push(createVirtualStore(world.clock))
     return databases.at(-1)
   }
 

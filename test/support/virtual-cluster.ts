@@ -86,7 +86,7 @@ function createWorld(seed: number, engine: 'raft' | 'database' | 'instead of raf
   const start = {
     raft: base.start,
     database: onDatabase,
-    'instead of raft': startInsteadOfRaft(base, database),
+    'instead of raft': startInsteadOfRaft(base),
   }[engine]
 
   const world = {

@@ -26,7 +26,7 @@ export const base64 = (bytes: Uint8Array): string =>
 
 export const logPrefix = (partition: number): string => `log/${padded(partition, 4)}/`
 export const entryKey = (partition: number, index: number): string => logPrefix(partition) + padded(index)
-const largeKey = (key: string): string => key.replace('log/', 'large/')
+export const largeKey = (key: string): string => key.replace('log/', 'large/')
 
 function contentOf(partition: number, { kind, payload }: Entry): Partial<EntryJson> {
   if (kind === 'command' && partition !== controllerPartition) {

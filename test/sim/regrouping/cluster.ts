@@ -1,8 +1,7 @@
 // One cluster of a seed, from its restore until the next one replaces it.
 import { isGlynError } from '../../../src/core/errors.ts'
 import { fillStore } from '../../../src/features/backup/restore-backup.ts'
-import { createMemoryKeyDatabase } from '../../../src/features/erasure/index.ts'
-import { createMemoryLogAdmin, uploadDirectory } from '../../../src/features/log-admin/index.ts'
+import { uploadDirectory } from '../../../src/features/log-admin/index.ts'
 import { createRegrouping, memorySpool } from '../../../src/features/regroup/index.ts'
 import type { KnownKeys } from '../../../src/store/key-store.ts'
 import type { VirtualWorld } from '../../../src/testing/cluster/virtual-world.ts'
@@ -11,6 +10,7 @@ import type { Dice } from '../../../src/testing/simulator/world/seeded-random.ts
 import { exportKeys } from '../../../src/testing/simulator/world/simulated-keys.ts'
 import { pause, within } from '../../../src/time/waiting.ts'
 import { createVirtualDatabase, keysStore } from '../../support/virtual-database.ts'
+import { createVirtualStore } from '../../support/virtual-store.ts'
 import { applicationWith, type Layout, type Service } from './application.ts'
 
 export interface Run {
@@ -30,7 +30,7 @@ export interface ClusterPlan {
   readonly name: string
   readonly layout: Layout
   readonly nodes: number
-  readonly engine: 'raft' | 'database'
+  readonly engine: 'raft' | 'database' | 'store'
   serviceOf(node: string): Service
 }
 
@@ -45,7 +45,10 @@ export function createCluster({ world, dice, trace, violated }: Run, plan: Clust
   const { clock } = world
   const { layout } = plan
   const names = Array.from({ length: plan.nodes }, (_, at) => `${plan.name}-${at + 1}`)
-  const database = plan.engine === 'database' ? createVirtualDatabase(clock) : undefined
+  const database =
+    plan.engine === 'raft'
+      ? undefined
+      : { database: createVirtualDatabase, store: createVirtualStore }[plan.engine](clock)
   const running = () => names.filter(name => world.machines.get(name)?.node !== undefined)
   let isEnded = false
 
@@ -87,9 +90,7 @@ export function createCluster({ world, dice, trace, violated }: Run, plan: Clust
         ...(database !== undefined && { engine: 'database' }),
       })
       if (database !== undefined) {
-        const admin = createMemoryLogAdmin(database.tables)
-        const keys = createMemoryKeyDatabase(database.keyTables(), keysStore)
-        const databases = { admin, keys, clock, createId: () => `keys of ${plan.name}` }
+        const databases = { ...database.forOperator(), clock, createId: () => `keys of ${plan.name}` }
         await uploadDirectory(databases, disk, { hasEncryptedEvents: true, signal })
       }
       return regrouping?.report()

@@ -2,7 +2,7 @@
 import { defaultLogTiming } from '../../../log-engine/log-timing.ts'
 import type { Dice } from '../world/seeded-random.ts'
 
-/** The faults that the simulator can inject with `engine: 'database'`, in addition to those of nodes and of the mesh. */
+/** The faults that the simulator can inject with `engine: 'database'` or `'store'`, in addition to those of nodes and of the mesh. */
 export const databaseFaultKinds = [
   'slow-statements',
   /** Statements take effect, and their replies are lost. */
@@ -28,6 +28,8 @@ export type DatabaseFaultKind = (typeof databaseFaultKinds)[number]
 
 /** How a simulation uses the database that commits its log. */
 export interface DatabasePlan {
+  /** Set with `engine: 'store'`. */
+  readonly isStore?: true
   readonly faults: readonly DatabaseFaultKind[]
   /** The average virtual time between two of these faults. */
   readonly paceMs: number

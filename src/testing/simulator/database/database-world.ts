@@ -1,6 +1,6 @@
 // Gives a simulated cluster a database that commits its log, together with its faults and invariants.
 import { createMemoryKeyDatabase, createMemoryKeyTables } from '../../../features/erasure/index.ts'
-import { createMemoryLogAdmin, uploadDirectory } from '../../../features/log-admin/index.ts'
+import { createMemoryLogAdmin, type Databases, uploadDirectory } from '../../../features/log-admin/index.ts'
 import { defaultLogTiming } from '../../../log-engine/log-timing.ts'
 import { createMemoryLogStore, createMemoryLogTables } from '../../../log-engine/memory/memory-log-store.ts'
 import type { KnownKeys } from '../../../store/key-store.ts'
@@ -17,9 +17,18 @@ import { createDatabaseFaults, type DatabaseFaults } from './database-faults.ts'
 import type { DatabasePlan } from './database-plan.ts'
 import { createLogWatch, type LogWatch } from './log-watch.ts'
 import { createSimulatedConnections } from './simulated-connections.ts'
+import { createSimulatedStore } from './simulated-store.ts'
 
 const startMsMax = 2000
 const haltMsMax = 10_000
+
+/** How the nodes and an operator reach the tables. */
+export interface DatabaseAdapters
+  extends Pick<Databases, 'admin' | 'keys'>,
+    Omit<SimulatedDatabase, 'timing'> {
+  /** Called when the partition's log in the tables has been cut. */
+  truncated(partition: number): Promise<void>
+}
 
 export interface DatabaseWorld extends DatabaseFaults {
   /** What the nodes need to use the database. */
@@ -68,6 +77,20 @@ export function createDatabaseWorld(
     deadlineMs: plan.deadlineMs,
   })
   const { heartbeatMs, removedBeats } = plan
+  const adapters: DatabaseAdapters = plan.isStore
+    ? createSimulatedStore(run, { tables, keyTables, connections, watch, dice: dice.apart('driver') })
+    : {
+        admin: createMemoryLogAdmin(tables),
+        keys: createMemoryKeyDatabase(keyTables),
+        openKeys: client => connections.connect(createMemoryKeyDatabase(keyTables), client),
+        openLog: ({ peerId, storageId, process }) =>
+          connections.connect(createMemoryLogStore(tables), {
+            peerId,
+            process,
+            observer: watch.observerOf(storageId),
+          }),
+        async truncated() {},
+      }
 
   function wipe(): void {
     trace.record('all machines are lost, with their disks')
@@ -99,15 +122,8 @@ export function createDatabaseWorld(
         removedBeats,
         stoppedBeats: Math.min(removedBeats, defaultLogTiming.stoppedBeats),
       },
-      openKeys: hasSubjects
-        ? client => connections.connect(createMemoryKeyDatabase(keyTables), client)
-        : undefined,
-      openLog: ({ peerId, storageId, process }) =>
-        connections.connect(createMemoryLogStore(tables), {
-          peerId,
-          process,
-          observer: watch.observerOf(storageId),
-        }),
+      openKeys: hasSubjects ? adapters.openKeys : undefined,
+      openLog: adapters.openLog,
     },
     knowsKey(id) {
       const known = keyTables.keys.get(id)?.key
@@ -123,8 +139,8 @@ export function createDatabaseWorld(
       const directory = { store: createMemoryStore(), keys: createMemoryKeyStore() }
       await fillDirectory(directory, backup, { peerId: 'operator', engine: 'database' })
       const databases = {
-        admin: createMemoryLogAdmin(tables),
-        keys: hasSubjects ? createMemoryKeyDatabase(keyTables) : undefined,
+        admin: adapters.admin,
+        keys: hasSubjects ? adapters.keys : undefined,
         clock: {
           now: time.now,
           wallTime: time.now,
@@ -152,6 +168,7 @@ export function createDatabaseWorld(
       trace.record(`the database loses the entries after ${kept}`, { partition })
       hasLostCommits = true
       tables.partitions[partition]?.log.splice(kept)
+      await adapters.truncated(partition)
       if (dice.chance(0.5)) tables.currentServer = 'memory/2'
       for (const node of stopped) fleet().start(node)
       const cancel = time.after(haltMsMax, () =>

@@ -55,7 +55,7 @@ export function createLogWatch(init: {
           { partition },
         )
       if (old !== undefined && note !== old.note) checkWriter('a note', args[0] as Fence)
-      if (method === 'commit')
+      if (method === 'commit' && old !== undefined)
         for (const entry of added)
           checkWriter(`entry ${entry.index}`, { partition, term: entry.term, leader: args[0] as ReplicaId })
       oracle.committed(partition, added, { term, by: 'the database' })
