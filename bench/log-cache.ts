@@ -50,7 +50,7 @@ await runPart(async (settings, cleanUp) => {
     const file = join(folder, 'bank.backup')
     await runCommand('backup', file, '--data-dir', join(folder, 'library-node'))
     await source.signal('SIGTERM')
-    const store = `${await createDatabase(server, `events_${events}`)}?mode=log`
+    const store = await createDatabase(server, `events_${events}`)
     await runCommand('restore', file, '--data-dir', join(folder, 'uploaded'), '--store', store)
 
     const [restoreSeconds] = await timed(() =>

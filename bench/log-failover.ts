@@ -11,7 +11,7 @@ const departures = [
 ] as const
 
 await runPart(async (settings, cleanUp) => {
-  const store = `${await startPostgres(settings.folder, cleanUp)}?mode=log`
+  const store = await startPostgres(settings.folder, cleanUp)
   // Each round takes seconds, so each of the three nodes departs only once.
   const failovers = Math.min(settings.failovers, 3)
   return await measureFailover({ ...settings, failovers }, cleanUp, {

@@ -15,7 +15,7 @@ const shares = [0.05, 0.1, 0.25, 0.5, 0.75, 1]
 await runPart(async (settings, cleanUp) => {
   const { folder, durationMs, snapshotMs } = settings
   const server = await startPostgres(folder, cleanUp)
-  const flags = ['--store', `${server}?mode=log`]
+  const flags = ['--store', server]
   const { bank } = await startHttpCluster(folder, cleanUp, { nodes: 1, queries: ['balance.ts'], flags })
   const driver = createDriver(bank, settings)
   await driver.warmUp()

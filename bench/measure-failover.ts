@@ -1,6 +1,7 @@
 // Measures failover on three nodes. One node is killed, frozen or stopped, while an account in each partition that it
 // leads receives one deposit after the other. A sample is the longest pause between two acknowledgements of one account.
-import { storeFromUrl } from '../src/node/store-from-url.ts'
+import { postgresLog } from '../src/log-engine/postgres/postgres-log.ts'
+import { parseStoreUrl } from '../src/platform/open-store.ts'
 import { libraryBank } from './load/glyn-bank.ts'
 import { percentile } from './measure.ts'
 import {
@@ -49,7 +50,7 @@ export async function measureFailover(
   const client = await startLibraryNode(folder, cleanUp, {
     role: 'query',
     bootstrap: first.addresses,
-    ...(store !== undefined && { store: storeFromUrl(store) }),
+    ...(store !== undefined && { store: postgresLog(parseStoreUrl(store)) }),
   })
   /** Waits until all nodes are connected, and every partition has its preferred leader. */
   async function allSettled(): Promise<void> {

@@ -1,6 +1,6 @@
-// Compares one node whose log is in PostgreSQL with Emmett and with the shared store. All three have one read model, get
-// their commands over HTTP, and use the same server. They take turns, so that a change in the machine's speed affects all.
-// With `--against`, the log of the other checkout takes the place of the other two.
+// Compares one node whose log is in PostgreSQL with Emmett. Both have one read model, get
+// their commands over HTTP, and use the same server. They take turns, so that a change in the machine's speed affects both.
+// With `--against`, the log of the other checkout takes the place of Emmett.
 import { join } from 'node:path'
 import { executable } from '../../test/support/executable.ts'
 import { type Bank, createDriver, warmUpTogether } from '../load/driver.ts'
@@ -12,28 +12,26 @@ import { runPart } from '../run-part.ts'
 import { startEmmett } from './emmett-bank.ts'
 
 const log = 'glyn-node, log in PostgreSQL'
-const shared = 'glyn-node, shared store'
 const other = 'the log of the other checkout'
 
 /** The least ratio of the log to each other system, by the number of commands in flight. */
 const goals: Readonly<Record<string, Readonly<Record<number, number>>>> = {
   [labels.emmett]: { 32: 2, 256: 4 },
-  [shared]: { 32: 0.7 },
   [other]: { 1: 0.9, 32: 0.9, 256: 0.9 },
 }
 
 await runPart(async (settings, cleanUp) => {
   const server = await startPostgres(settings.folder, cleanUp)
-  async function startGlyn(name: string, query: string, program = executable): Promise<Bank> {
-    const flags = ['--store', `${await createDatabase(server, name)}${query}`]
+  async function startGlyn(name: string, program = executable): Promise<Bank> {
+    // Release 0.12.0, which `--against` may name, needs the mode.
+    const flags = ['--store', `${await createDatabase(server, name)}?mode=log`]
     const options = { nodes: 1, queries: ['balance.ts'], flags, executable: program }
     return (await startHttpCluster(join(settings.folder, name), cleanUp, options)).bank
   }
-  const banks = new Map([[log, await startGlyn('log', '?mode=log')]])
-  if (settings.otherPackage === null) {
-    banks.set(shared, await startGlyn('shared', ''))
+  const banks = new Map([[log, await startGlyn('log')]])
+  if (settings.otherPackage === null)
     banks.set(labels.emmett, await startEmmett(await createDatabase(server, 'emmett'), cleanUp))
-  } else banks.set(other, await startGlyn('other', '?mode=log', join(settings.otherPackage, 'bin/glyn-node.js')))
+  else banks.set(other, await startGlyn('other', join(settings.otherPackage, 'bin/glyn-node.js')))
   const drivers = new Map([...banks].map(([label, bank]) => [label, createDriver(bank, settings)]))
   await warmUpTogether([...drivers.values()], settings.compileMs)
   // Two versions differ by less than the noise of three turns.

@@ -19,6 +19,7 @@ export const tableHeadings = {
   'overload-curve': 'offered load ÷ capacity',
   failover: 'the leader of a partition',
   log: 'commands per second on one PostgreSQL',
+  store: 'commands per second on one PostgreSQL, by adapter',
   'log-failover': 'with the log in PostgreSQL, the leader of a partition',
   'log-cache': 'history of an empty node',
   'log-snapshot': 'age of the oldest snapshot',

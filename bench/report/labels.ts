@@ -12,7 +12,6 @@ export const labels = {
   restate: 'Restate, one node',
   nats: 'NATS JetStream, one node',
   natsCluster: 'NATS JetStream, three nodes',
-  onPostgres: 'HTTP, one node on a shared store in PostgreSQL',
   meshClient: 'libp2p client, three nodes, no read model',
   inProcess: 'in-process (no network), one node, no read model',
   rawLimit: 'SQLite alone: the same rows in group commits',

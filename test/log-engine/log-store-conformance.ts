@@ -1,4 +1,4 @@
-// What every adapter of LogStore must do. It runs on the memory adapter and on PostgreSQL.
+// What every adapter of LogStore must do. It runs on the memory adapter, on a Store and on PostgreSQL.
 import type { Test } from 'tap'
 import type { ClusterSettings } from '../../src/cluster/cluster-state.ts'
 import type { Append, LogStore, NodeReport } from '../../src/log-engine/log-store.ts'
@@ -50,7 +50,11 @@ const shown = (entries: readonly Entry[] = []) =>
 export const logOf = async (store: LogStore, partition: number): Promise<readonly Entry[]> =>
   (await store.read([{ partition, after: 0, through: 1000 }], 2 ** 30)).get(partition) ?? []
 
-export async function checkLogStore(t: Test, createDatabase: CreateDatabase): Promise<void> {
+export async function checkLogStore(
+  t: Test,
+  createDatabase: CreateDatabase,
+  { knowsServer = true } = {},
+): Promise<void> {
   async function formed(t: Test): Promise<LogStore> {
     const store = createDatabase(t)()
     await store.form(settings, first)
@@ -258,23 +262,24 @@ export async function checkLogStore(t: Test, createDatabase: CreateDatabase): Pr
     t.match(await store.confirm(), { halt: 'first', nodes: [{ id: 'a' }] })
   })
 
-  await t.test(
-    'the server is recorded at formation and on request, and the first key store stays',
-    async t => {
-      const store = await formed(t)
-      const { recorded, current } = (await store.confirm()).server
-      t.match(current, /^\w+\/1$/)
-      t.equal(recorded, current)
-      await store.confirmServer('another/2')
-      t.same((await store.heartbeat(clusterId, 'a', reportOf('a'))).server, {
-        recorded: 'another/2',
-        current,
-      })
-      t.equal((await store.cluster())?.keyStore, null)
-      t.same([await store.bindKeyStore('one'), await store.bindKeyStore('two')], ['one', 'one'])
-      t.equal((await store.cluster())?.keyStore, 'one')
-    },
-  )
+  await t.test('the server is recorded at formation and on request, if it is known', async t => {
+    const store = await formed(t)
+    const { recorded, current } = (await store.confirm()).server
+    t.match(`${current}`, knowsServer ? /^\w+\/1$/ : 'null')
+    t.equal(recorded, current)
+    await store.confirmServer('another/2')
+    t.strictSame((await store.heartbeat(clusterId, 'a', reportOf('a'))).server, {
+      recorded: knowsServer ? 'another/2' : null,
+      current,
+    })
+  })
+
+  await t.test('the first key store stays', async t => {
+    const store = await formed(t)
+    t.equal((await store.cluster())?.keyStore, null)
+    t.same([await store.bindKeyStore('one'), await store.bindKeyStore('two')], ['one', 'one'])
+    t.equal((await store.cluster())?.keyStore, 'one')
+  })
 
   await t.test('a closed store rejects calls', async t => {
     const store = await formed(t)
