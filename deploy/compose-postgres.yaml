@@ -23,7 +23,7 @@ services:
     environment:
       GLYN_TOPIC: bank_events
       GLYN_SECRET_FILE: /run/secrets/swarm.key
-      GLYN_STORE: postgres://bank@postgres/bank?mode=log
+      GLYN_STORE: postgres://bank@postgres/bank
       PGPASSWORD: ${POSTGRES_PASSWORD:?set it as the first lines of this file say}
     # This mounts only your code. The cache in /data needs no named volume.
     volumes: ["../config:/app/config:ro"]

@@ -5,7 +5,7 @@
 # Then create the cluster secret, the token of the HTTP API, the URL of the database, and config maps with your aggregates and queries:
 #   glyn-node keygen swarm.key
 #   kubectl create secret generic glyn --from-file=swarm.key --from-literal=http-token="$(openssl rand -hex 32)"
-#   kubectl create secret generic glyn-database --from-literal=store='postgres://bank:secret@db.example/bank?mode=log&sslmode=verify-full'
+#   kubectl create secret generic glyn-database --from-literal=store='postgres://bank:secret@db.example/bank?sslmode=verify-full'
 #   kubectl create configmap glyn-aggregates --from-file=config/aggregates
 #   kubectl create configmap glyn-queries --from-file=config/queries
 #   kubectl apply -f deploy/kubernetes-postgres.yaml

@@ -61,7 +61,6 @@ export function createAggregateReads(init: {
       checkAggregateKey(aggregate)
       return await calls.run(partition, async leadership => {
         const { journal } = leadership
-        if (journal.sequenceOf !== undefined) return await journal.sequenceOf(aggregate)
         const binding = findBindingOrOpaque(aggregates, aggregate.type)
         return (await actors.use(leadership, aggregate, binding, journal.read)).sequence
       })

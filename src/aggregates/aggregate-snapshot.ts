@@ -39,9 +39,7 @@ export const createTakeSnapshot =
     const { definition, definitionId, snapshotSequence: from, committedSequence: to } = actor
     if (!isSnapshotDue(definition.snapshotEvery, { from, to })) return
     actor.snapshotSequence = to
-    // A snapshot's time never precedes that of its last event, even with clock skew. That is how a load detects that a
-    // shared store lost the event and reused its sequence.
-    const stamp = { definition: definitionId, timeMs: Math.max(init.clock.wallTime(), actor.committedTimeMs) }
+    const stamp = { definition: definitionId, timeMs: init.clock.wallTime() }
     const snapshot = snapshotOf(actor, stamp, init.log, init.cipher)
     if (snapshot === undefined) return
     actor.stateBytes = snapshot.state.length

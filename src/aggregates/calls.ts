@@ -8,7 +8,7 @@ import type { Leadership, Leaderships } from './leaderships.ts'
 
 /** How long a call waits for something that is not ready. Its caller may time out earlier. */
 const waitMsMax = 10_000
-/** The maximum number of attempts when other writers cause conflicts. */
+/** The maximum number of attempts on state that was discarded meanwhile. */
 const attemptsMax = 6
 
 export interface Calls {

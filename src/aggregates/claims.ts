@@ -145,7 +145,6 @@ function includesAll(all: readonly WantedClaim[], some: readonly WantedClaim[]):
   return some.every(one => names.has(nameOf(one)))
 }
 
-/** `init` is undefined where a deposed leader can still write, as on a shared store. */
 export function createClaims(init: ClaimsInit | undefined, wallTime: () => number): Claims {
   /** The inner map is keyed by aggregate and claim. */
   const marks = new WeakMap<Leadership, Map<string, Mark>>()

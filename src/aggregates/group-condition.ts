@@ -8,7 +8,6 @@ import type { Decided } from '../core/aggregate/decide.ts'
 import { type Grouping, groupingOf, showGrouping } from '../core/aggregate/grouping.ts'
 import { removedEventType } from '../core/aggregate/system-types.ts'
 import { checkUnless, indexAfter } from '../core/aggregate/unless.ts'
-import { invariant } from '../core/assert.ts'
 import type { Clock } from '../core/clock.ts'
 import { GlynError } from '../core/errors.ts'
 import { currentTypes, misfitOf } from '../core/events/upcast.ts'
@@ -100,7 +99,6 @@ export function createGroupCondition({
     const isNamed = grouping !== true
     const { unless = envelope.unless } = checkUnless(envelope.unless, isNamed ? undefined : key.id)
     const { partition, journal, pendingProposals } = leadership
-    invariant(journal.scan !== undefined, 'a grouped type where a deposed leader can still write')
     const { eventTypes, aggregateIds } = unless
     const types = typesOf(unless, grouping)
     if (eventTypes !== undefined) warnOfUnknownTypes(eventTypes, types)

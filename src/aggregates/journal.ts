@@ -1,9 +1,5 @@
-// The port between the aggregate host and event storage. Its adapters are the replicated Raft logs (raft-journal.ts)
-// and a shared store (shared-journal.ts). Both accept proposals in order and report the results later, so the next
-// command can be decided at once.
-//
-// The main difference is that a shared store may have other writers. It then reports `conflict`, and the command is
-// decided again.
+// What the aggregate host needs of the partition logs, which raft-journal.ts implements. It accepts proposals in order and
+// reports the results later, so the next command can be decided at once.
 
 import { aggregateName } from '../core/aggregate/aggregate-name.ts'
 import type { AggregateKey } from '../core/aggregate/command.ts'
@@ -11,15 +7,13 @@ import { GlynError } from '../core/errors.ts'
 import type { StoredEvent } from '../core/events/record.ts'
 import { limits } from '../core/limits.ts'
 import type { ConfirmedRead } from '../raft/raft.ts'
-import type { Append, AppendResult } from '../store/append.ts'
+import type { AppendResult } from '../store/append.ts'
 import type { Snapshot } from '../store/store.ts'
 import type { SubjectCipher } from '../store/subject-cipher.ts'
 import type { ActorInit, AggregateActor, Proposal } from './aggregate-actor.ts'
 
 export interface Journal {
   readonly cipher: SubjectCipher
-  /** Whether the journal can store the outcomes of retries that produced no events. */
-  readonly keepsRetries: boolean
   /** Opens the journal of a partition that this node has begun to lead. */
   lead(partition: number, term: number): PartitionJournal
   /** Returns the size of pending appends across all partitions. */
@@ -30,8 +24,6 @@ export interface Journal {
   committed(partition: number, range: { readonly from: number; readonly to: number }): void
   /** Called when Raft has confirmed a read. */
   read(partition: number, read: ConfirmedRead): void
-  /** Stops all writing. */
-  stop(): void
 }
 
 /** An aggregate's state and position. It includes everything committed up to `index`. */
@@ -57,23 +49,21 @@ export interface PartitionJournal {
   load(actor: ActorInit): AggregateActor | Promise<AggregateActor | undefined>
   /**
    * Accepts a proposal on top of the aggregate's earlier ones, and settles them in order. A proposal that builds on an
-   * unwritten one is not written either. Returns its future index, or 0 if that is unknown. Throws if it is not
-   * accepted.
+   * unwritten one is not written either. Returns its future index. Throws if it is not accepted.
    */
   append(proposal: Proposal): number
   /**
    * Appends proposals of several aggregates atomically, with `last` at the end. Returns the index of the first; the
-   * rest follow it. Omitted if unsupported.
+   * rest follow it.
    */
-  appendTogether?(others: readonly Proposal[], last: Proposal): number
-  /** Resolves an append that does not match the actor's sequence. It is most likely a conflict or a duplicate. */
-  resolveMismatch(actor: AggregateActor, append: Append): Promise<AppendResult>
+  appendTogether(others: readonly Proposal[], last: Proposal): number
+  /** Returns the conflict of an append that does not match the actor's sequence. */
+  resolveMismatch(actor: AggregateActor): Promise<AppendResult>
   /**
    * Scans committed events of these types after an index, up to `throughIndex`, which is as far as one turn allows.
-   * `isAll` means that the scan reached the commit index. With `aggregateIds`, other aggregates may be left out. Omitted on a
-   * shared store.
+   * `isAll` means that the scan reached the commit index. With `aggregateIds`, other aggregates may be left out.
    */
-  scan?(
+  scan(
     afterIndex: number,
     aggregateTypes: readonly string[],
     aggregateIds?: readonly string[],
@@ -84,29 +74,21 @@ export interface PartitionJournal {
     /** The last index of the log, including proposals. */
     readonly lastIndex: number
   }
-  /**
-   * Returns the events that a command id produced, if they must be known before deciding. {@link append} detects other
-   * duplicates.
-   */
-  eventsOf(actor: AggregateActor, commandId: string): readonly StoredEvent[] | Promise<readonly StoredEvent[]>
-  /** Returns the stored outcome of a command without events, if it must be known before deciding. */
+  /** Returns the committed events that a command id produced. */
+  eventsOf(actor: AggregateActor, commandId: string): readonly StoredEvent[]
+  /** Returns the stored outcome of a command without events. */
   keptOutcomeOf(
     actor: AggregateActor,
     command: { readonly commandId: string; readonly keepsOutcome?: boolean },
   ): readonly StoredEvent[]
   /**
    * Confirms a decision without events. Resolves once the actor's proposals are committed and its state was current at
-   * some moment after the call. `index` is the partition's position, and `events` are earlier events of this command id
-   * that were only found now. Throws {@link Conflict}.
+   * some moment after the call. Returns the partition's position.
    */
-  confirm(
-    actor: AggregateActor,
-    commandId: string,
-  ): Promise<{ readonly index: number; readonly events: readonly StoredEvent[] }>
+  confirm(actor: AggregateActor): Promise<number>
   /** Returns the committed state, including everything acknowledged before the call. Throws {@link Conflict}. */
   read(actor: AggregateActor): Promise<LoadedState>
-  /** Returns the last event's sequence without loading an actor. This and the reads below are linearizable. */
-  sequenceOf?(aggregate: AggregateKey): Promise<number>
+  /** This and the reads below are linearizable. */
   readStream(
     aggregate: AggregateKey,
     range: { readonly fromSequence: number; readonly limit: number },
@@ -115,8 +97,7 @@ export interface PartitionJournal {
   readCommand(aggregate: AggregateKey, commandId: string): Promise<readonly StoredEvent[]>
   /** Returns a committed index that covers everything acknowledged before the call. */
   head(): Promise<number>
-  /** Omitted on a shared store. */
-  readonly commits?: {
+  readonly commits: {
     /** Returns a committed index that covers everything this leader has acknowledged. */
     index(): number
     /** Resolves once everything proposed before the call is committed. */
@@ -142,7 +123,7 @@ export class Conflict extends Error {
   override readonly name = 'Conflict'
 
   constructor(actor: AggregateActor) {
-    super(`${aggregateName(actor.key)}: concurrent writers keep changing it before this node can commit`)
+    super(`${aggregateName(actor.key)}: its state keeps being discarded before this node can use it`)
     actor.isStale = true
   }
 }

@@ -36,7 +36,7 @@ export const markerSearchMax = 1000
 
 export type CheckWrite = (leadership: Leadership, aggregateType: string, commandType: string) => void
 
-/** Without `init`, as on a shared store, the gate is always open. */
+/** Without `init`, the gate is always open. */
 export function createWriteGate(
   init: WriteGateInit | undefined,
   leaderships: Leaderships,
@@ -44,7 +44,7 @@ export function createWriteGate(
   function readMarker({ partition, journal }: Leadership): StopMarker | undefined {
     if (init === undefined) return undefined
     const log = init.logOf(partition)
-    const head = journal.commits?.index() ?? 0
+    const head = journal.commits.index()
     try {
       for (let index = head; index > Math.max(0, head - markerSearchMax); index -= 1) {
         const [entry] = log.entries(index, index, 1)
@@ -88,7 +88,7 @@ export function createWriteGate(
     async close(partition, epoch) {
       const leadership = leaderships.serving(partition)
       leadership.stop = { epoch, stage: 'closed' }
-      await leadership.journal.commits?.settled()
+      await leadership.journal.commits.settled()
       return () => {
         if (!leaderships.isCurrent(leadership)) throw leaderships.notLeader(partition)
         leadership.stop = { epoch, stage: 'sealed' }

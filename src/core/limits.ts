@@ -18,5 +18,5 @@ export const limits = {
   replicasMax: 7,
 } as const
 
-/** The defaults of a new cluster. An import into an empty shared store needs them too, and runs without a node. */
+/** The defaults of a new cluster. */
 export const clusterDefaults = { scope: 'default', partitions: 32 } as const

@@ -36,7 +36,7 @@ export function findFilterNameIssues(
   readers: readonly FilterReader[],
   known: {
     readonly aggregates: ReadonlyMap<string, { readonly definition: AnyAggregate }>
-    readonly kinds: (() => readonly EventKind[]) | null
+    readonly kinds: () => readonly EventKind[]
   },
 ): readonly FilterNameIssues[] {
   const definitions = [...known.aggregates.values()].map(({ definition }) => definition)
@@ -45,16 +45,14 @@ export function findFilterNameIssues(
   const renamed = renamedTypes(definitions)
   let history: readonly EventKind[] | undefined
   const kinds = (): readonly EventKind[] => {
-    history ??= known.kinds?.() ?? []
+    history ??= known.kinds()
     return history
   }
   const isDefined = (type: string): boolean => isSystemType(type) || known.aggregates.has(type)
   const isAggregate = (type: string): boolean =>
-    isDefined(type) || known.kinds === null || kinds().some(({ aggregateType }) => aggregateType === type)
+    isDefined(type) || kinds().some(({ aggregateType }) => aggregateType === type)
 
   function unknownEvents({ aggregateTypes, eventTypes = [] }: EventFilter): FilterNameIssues['unknown'] {
-    // Only the history could confirm these names, and this node cannot list it.
-    if (known.kinds === null && aggregateTypes?.every(isDefined) !== true) return []
     const isSelected = (type: string): boolean => aggregateTypes?.includes(type) ?? true
     const own = definitions.filter(({ type }) => isSelected(type))
     const isEvent = (type: string): boolean =>

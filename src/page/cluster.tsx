@@ -45,9 +45,9 @@ export function ClusterView({ status }: { readonly status: NodeStatus }): JSX.El
   )
 }
 
-function describeStorage({ node, store, database }: NodeStatus): string {
+function describeStorage({ node, database }: NodeStatus): string {
   if (database !== undefined) return `log in ${database.location}, cache in ${node.dataDirectory ?? 'memory'}`
-  return store.type === 'shared' ? `events in ${store.location}` : (node.dataDirectory ?? 'all in memory')
+  return node.dataDirectory ?? 'all in memory'
 }
 
 function Problems({ status }: { readonly status: NodeStatus }): JSX.Element | null {

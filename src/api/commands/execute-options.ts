@@ -36,7 +36,7 @@ export const executeOptions: {
   },
   retry: {
     description:
-      'Set it if the command was sent before with this `commandId` and got no response. A rejection is then final: the earlier attempt, which may still arrive, has no effect. On a shared store, no rejection is final.',
+      'Set it if the command was sent before with this `commandId` and got no response. A rejection is then final: the earlier attempt, which may still arrive, has no effect.',
     schema: { type: 'boolean' },
     check: (value, name) => expect(typeof value === 'boolean', name, value, 'true or false'),
     flag: [

@@ -155,7 +155,6 @@ export interface Responses {
   readonly Removed: { readonly removed: string }
   readonly RemovedConsumer: { readonly removed: string }
   readonly ReportedProjection: { readonly reported: string }
-  readonly Resumed: { readonly resumed: true }
   readonly RevokedToken: { readonly revoked: string }
   readonly SnapshotRebuildLine: Responses['SnapshotRebuildProgress' | 'SnapshotRebuildSummary' | 'Error']
   readonly Staying: { readonly staying: string }

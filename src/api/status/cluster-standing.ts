@@ -29,7 +29,7 @@ export function nameCluster(settings: ClusterSettings, isMistaken: boolean): str
   const { clusterId, restoredFrom } = settings
   const ids = isMistaken
     ? [mistakenMark, clusterId]
-    : [...clustersOf(identifyHistory(settings) ?? clusterId), restoredFrom?.clusterId ?? clusterId]
+    : [...clustersOf(identifyHistory(settings)), restoredFrom?.clusterId ?? clusterId]
   return concealIdentity([...new Set(ids)].join(' '))
 }
 

@@ -93,7 +93,7 @@ export interface PartitionStatus {
   /** Peer ids. */
   readonly voters: readonly string[]
   readonly learners: readonly string[]
-  /** On a shared store: the last index of the partition there, as far as this node knows. @count */
+  /** @count */
   readonly commitIndex: number
 }
 
@@ -158,9 +158,9 @@ export interface NodeStatus {
       }[]
     }
   }
-  /** Where events are stored: on the nodes or in a shared store. Contains no secrets. */
+  /** This node's own copy of the events, which is a cache if there is a `database`. */
   readonly store: {
-    readonly type: 'local' | 'shared'
+    readonly type: 'local'
     readonly location: string
     /** The size of the database in this node's data directory. @count */
     readonly bytes: number
@@ -215,7 +215,7 @@ export interface NodeStatus {
      * none.
      */
     readonly levelHeldBy?: readonly string[]
-    /** The state of the causal order. Omitted on a shared store, and by releases before 0.10.0. */
+    /** The state of the causal order. Omitted by releases before 0.10.0. */
     readonly causalOrder?: {
       /**
        * Since when this cluster stamps its entries, in ISO 8601. Null until it has reached level 10. A restored history

@@ -147,11 +147,10 @@ function formatDatabase({ database }: NodeStatus): string {
 }
 
 function formatStore({ store, database }: NodeStatus): string {
-  const shared = store.type === 'shared' ? ', shared by all nodes' : ''
   const saved = Math.round((store.savesBytes ?? 0) / 1024 ** 2)
   const advice =
     saved === 0 ? '' : `; --compress-after 1000000 would free about ${saved} MiB of it for new events`
-  return `${database === undefined ? 'store' : 'cache'}      ${store.location}${shared}${advice}\n`
+  return `${database === undefined ? 'store' : 'cache'}      ${store.location}${advice}\n`
 }
 
 /** A node of the first release does not report its disk. */

@@ -37,7 +37,8 @@ export function serveAdmission(init: {
           `${request[field]}. Start it with --${field} ${settings[field]}, or let it form its own cluster`,
       )
     }
-    if (request.store !== settings.store) throw otherStore(settings)
+    // A node of 0.12.0 or earlier names its shared store, on which it would keep another history.
+    if ('store' in request) throw otherStore(settings)
     const { node } = request
     const listed = controller.state().nodes.get(node.peerId)
     if (listed?.state === 'removed') throw removedError(node.peerId, settings.clusterId)
@@ -93,10 +94,8 @@ export function serveAdmission(init: {
   })
 }
 
-const otherStore = ({ clusterId, store }: ClusterSettings): GlynError =>
+const otherStore = ({ clusterId }: ClusterSettings): GlynError =>
   new GlynError(
     'CLUSTER_MISMATCH',
-    store === 'shared'
-      ? `cluster ${clusterId} keeps its events in a shared store. Start the joining node with the same --store as the members`
-      : `cluster ${clusterId} keeps its events on the disks of its nodes. Start the joining node without a shared --store`,
+    `cluster ${clusterId} does not use a shared store. Start the joining node with the same release and --store as the members`,
   )

@@ -118,10 +118,9 @@ export function createGatherings(init: {
         record,
         topic: wanted.topic,
         scope: wanted.scope,
-        store: wanted.store,
       })
       const recordReport = (report: WaitingReport): void => {
-        if (report.topic !== wanted.topic || report.store !== wanted.store) return
+        if (report.topic !== wanted.topic || 'store' in report) return
         const last = reports.get(report.peerId)
         if (last !== undefined && last.record.version > report.record.version) return
         reports.set(report.peerId, report)
@@ -182,7 +181,7 @@ export function createGatherings(init: {
               return
             }
             // A peer that was not configured, such as one found by mDNS, may belong to an unrelated cluster.
-            const fits = found.settings.topic === wanted.topic && found.settings.store === wanted.store
+            const fits = found.settings.topic === wanted.topic && found.settings.store === undefined
             if (fits || named.includes(peerId)) members.push({ peerId, cluster: found })
           }
           await Promise.all(mesh.connectedPeers().map(queryPeer))

@@ -57,10 +57,10 @@ export function createJoin(init: {
   /** Asks this member, and follows its redirect to the controller's leader. */
   async function askToJoin(
     member: string,
-    { topic, scope, store }: WantedCluster,
+    { topic, scope }: WantedCluster,
     signal: AbortSignal,
   ): Promise<ClusterDescription> {
-    const body = encodeJson({ topic, scope, store, node: init.self() } satisfies JoinRequest)
+    const body = encodeJson({ topic, scope, node: init.self() } satisfies JoinRequest)
     let peerId = member
     for (let redirect = 0; ; redirect += 1) {
       try {

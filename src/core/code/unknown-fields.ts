@@ -91,7 +91,7 @@ export const withMore = (
 const dropped = Symbol.for('glyn-node.droppedFields')
 
 /**
- * Records on `result` which fields of its input a function has dropped. Functions such as `every` and `postgresStore`
+ * Records on `result` which fields of its input a function has dropped. Functions such as `every` and `postgresLog`
  * have no log, so the node that receives their result reports the fields. The record is invisible to JSON and to
  * comparisons.
  */

@@ -2,7 +2,6 @@
 
 import { aggregateName } from '../aggregate/aggregate-name.ts'
 import type { AggregateKey } from '../aggregate/command.ts'
-import { hash32 } from '../partitions/hash.ts'
 
 /** One event inside a record. `data` is JSON text, exactly as it is hashed, stored and sent. */
 export interface RecordedEvent {
@@ -43,7 +42,7 @@ export interface StoredEvent {
   readonly metadata: string
   readonly commandId: string
   readonly timeMs: number
-  /** The entry's place in the causal order. Absent in the history of earlier releases, and on a shared store. */
+  /** The entry's place in the causal order. Absent in the history of earlier releases. */
   readonly stamp?: number | undefined
   /** Present if the command continues in the next entry, for another aggregate. Only reads of a partition report it. */
   readonly isWithNext?: true
@@ -143,17 +142,3 @@ export function toStoredEvents(
     ),
   )
 }
-
-/** Identifies a log entry. A shared store that lost entries reuses their indexes, so the hash distinguishes them. */
-export interface EntryRef {
-  readonly index: number
-  readonly hash: number
-}
-
-/** All events of an entry give the same result. */
-export const entryRefOf = (
-  event: Pick<StoredEvent, 'index' | 'aggregateType' | 'aggregateId' | 'commandId' | 'timeMs'>,
-): EntryRef => ({
-  index: event.index,
-  hash: hash32(`${event.aggregateType}\n${event.aggregateId}\n${event.commandId}\n${event.timeMs}`),
-})

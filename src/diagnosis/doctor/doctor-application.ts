@@ -38,7 +38,7 @@ export async function checkApplication(options: DoctorOptions): Promise<readonly
       ],
     )
   } catch (error) {
-    // The events are in a shared store, the node has no cluster yet, or the scratch disk is full.
+    // The node has no cluster yet, or the scratch disk is full.
     if (!isGlynError(error)) throw error
     return [skipped(allNames, error.message)]
   } finally {

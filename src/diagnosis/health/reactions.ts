@@ -9,7 +9,6 @@ import {
   healthCheckIntervalMs,
 } from '../../api/status/health-check.ts'
 import { counted } from '../../core/text/counted.ts'
-import { formatIds } from '../../core/text/format.ts'
 import { remedyOr } from '../../machine/machine-faults.ts'
 import { describeLosses } from '../../readers/process/silent-losses.ts'
 import { abbreviationText } from '../../readers/process/time-zone.ts'
@@ -26,9 +25,8 @@ function describeFailingHandler(lag: number, event: string): string {
 
 function checkReactionHealth(sources: StatusSources): Finding[] {
   const { reactions } = sources
-  const lost = reactions.filter(reaction => reaction.lost.length > 0)
   const findStall = (reaction: StatusSources['reactions'][number]): Finding[] => {
-    const { kind, name, state, lag, lagSeconds, lastError, lost } = reaction
+    const { kind, name, state, lag, lagSeconds, lastError } = reaction
     const who = `${describeKind(reaction)} ${name}`
     const waiting = archiveWaitOf({ state, lag, lastError }, who, sources)
     if (waiting !== null) return [{ id: `${kind} ${name}`, ...waiting }]
@@ -43,7 +41,7 @@ function checkReactionHealth(sources: StatusSources): Finding[] {
     const ofCalls =
       (isAllWaiting && findOrderWait(reaction)) || (findCallProblem(reaction) ?? findOrderWait(reaction))
     if (ofCalls !== undefined) return [ofCalls]
-    if (state === 'running' && lost.length === 0 && lagSeconds > secondsBehindMax) {
+    if (state === 'running' && lagSeconds > secondsBehindMax) {
       const [reason = 'call'] = waitsOf(reaction)
       const { what, todo } = describeWait(reason, reaction)
       const because = reason === 'call' ? undefined : `it waits for ${what}`
@@ -56,7 +54,7 @@ function checkReactionHealth(sources: StatusSources): Finding[] {
         },
       ]
     }
-    if (state === 'running' || state === 'loading' || lost.length > 0) return []
+    if (state === 'running' || state === 'loading') return []
     const fault = lastError?.fault
     const blocker = describeBlocker(reaction)
     const [what, todo] =
@@ -102,18 +100,7 @@ function checkReactionHealth(sources: StatusSources): Finding[] {
   )
   others.push(...parked, ...reactions.flatMap(findUnhandledRejections), ...renamed)
   others.push(...reactions.flatMap(findOrderExceptions))
-  if (lost.length === 0) return others
-  const stopped = lost.map(reaction => `${describeKind(reaction)} ${reaction.name}`).join(', ')
-  const partitions = formatIds([...new Set(lost.flatMap(reaction => reaction.lost))])
-  return [
-    {
-      id: 'lost',
-      what: `handlers or process managers are stopped on partition ${partitions}, because the store has lost events that they may have acted on`,
-      because: stopped,
-      todo: 'glyn-node resume-reactions lets them continue with the events that were stored after the loss',
-    },
-    ...others,
-  ]
+  return others
 }
 
 /** Checks that all nodes that can lead run the same handlers and process managers. */

@@ -21,5 +21,5 @@ export const forkedSettings = (
   ...source,
   clusterId,
   restoredFrom: { clusterId: source.clusterId, takenAt, restoredAt: new Date(timeMs).toISOString() },
-  history: forkHistory(identifyHistory(source) ?? source.clusterId, clusterId, forkPoint),
+  history: forkHistory(identifyHistory(source), clusterId, forkPoint),
 })

@@ -35,9 +35,7 @@ import {
 } from './erasure-notices.ts'
 import { type ImportCommand, probeSequence, type SendAppends } from './import-batch.ts'
 
-export type ErasureTarget = Partial<
-  Pick<NodeApi, 'loadEvents' | 'findSubject' | 'forget' | 'deleteAggregate'>
->
+export type ErasureTarget = Pick<NodeApi, 'loadEvents' | 'findSubject' | 'forget' | 'deleteAggregate'>
 
 export interface ErasureCounts {
   /** The number of aggregates whose personal data this import has erased. */
@@ -67,7 +65,6 @@ const reasons = {
     'its subject was forgotten, but the events were imported unencrypted. Import everything into a new cluster that has loaded its `subject`, or finish the import with --apply-erasures and then delete the aggregate',
   differs:
     'it was deleted, but has events here that the old cluster never had. Run glyn-node delete for it, and import again',
-  needsNode: 'it was deleted, and a shared store cannot delete events',
 }
 const listedMax = 20
 const probesMax = 2000
@@ -131,8 +128,7 @@ export function createImportErasures(init: {
 
   /** Whether the target has an event before this one that passes the test. Undefined if it cannot be asked. */
   async function hasBefore(event: EventEnvelope, test: (one: EventEnvelope) => boolean) {
-    const loadEvents = target.loadEvents?.bind(target)
-    if (loadEvents === undefined) return undefined
+    const loadEvents = target.loadEvents.bind(target)
     const load: LoadEvents = ({ aggregate: { type, id } }, range) =>
       retry(own => loadEvents(type, id, { ...own, ...range }))
     try {
@@ -224,8 +220,6 @@ export function createImportErasures(init: {
   /** Returns the reason to stop, if any. */
   async function remove(deletion: EventEnvelope): Promise<string | undefined> {
     const { type, id } = deletion.aggregate
-    const deleteAggregate = target.deleteAggregate?.bind(target)
-    if (deleteAggregate === undefined) return reasons.needsNode
     // Imported events keep their times. The deleted events themselves are gone, so nothing else can be compared.
     const hasNewer = await hasBefore(
       deletion,
@@ -236,7 +230,7 @@ export function createImportErasures(init: {
     if (hasNewer === undefined) return reasons.needsEvents
     if (stoppedAt !== null) return 'it was deleted, and the import has stopped before that'
     try {
-      const { isDeleted, waitsFor } = await retry(own => deleteAggregate(type, id, own))
+      const { isDeleted, waitsFor } = await retry(own => target.deleteAggregate(type, id, own))
       if (!isDeleted) {
         const why = waitsFor.map(({ text }) => text).join('; ') || 'it keeps receiving commands'
         throw new GlynError('UNAVAILABLE', why)
@@ -305,7 +299,7 @@ export function createImportErasures(init: {
 
   /** Returns the aggregates to which `forget` would append a notice that the source does not have at that sequence. */
   async function findUnnotified(key: string): Promise<readonly AggregateKey[]> {
-    const found = await retry(async own => target.findSubject?.(`${keySubjectPrefix}${key}`, own))
+    const found = await retry(async own => target.findSubject(`${keySubjectPrefix}${key}`, own))
     if (found?.isForgotten) return []
     if (!found?.aggregates.some(one => one.keys.includes(key)))
       throw new GlynError(
@@ -331,7 +325,7 @@ export function createImportErasures(init: {
           `its subject was forgotten, but also has events without a notice in ${firstOf(lacking).join(', ')}. Import the files of other types. If no file has the notice, ${forgetLater}`,
         )
       const result = await retry(async own =>
-        target.forget?.(subject, { ...own, timeoutMs: Math.min(own.timeoutMs, confirmMsMax) }),
+        target.forget(subject, { ...own, timeoutMs: Math.min(own.timeoutMs, confirmMsMax) }),
       )
       for (const { text } of result?.notReached ?? []) notReached.add(text)
       if (result?.complete !== true)

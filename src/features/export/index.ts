@@ -11,7 +11,6 @@ export {
   type ExportContents,
   type ImportOptions,
   type ImportSummary,
-  type ImportTarget,
   importCommands,
   runImport,
 } from './run-import.ts'

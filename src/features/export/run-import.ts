@@ -31,7 +31,6 @@ const appendBytes = 4 * 1024 * 1024
 /** The maximum number of conflicts that an error lists. */
 const listedConflictsMax = 10
 
-/** A node, or a store that is accessed directly. */
 export type ImportTarget = Pick<NodeApi, 'append'> & ErasureTarget
 
 export interface ImportOptions {

@@ -113,7 +113,7 @@ async function findKeyStore({ admin, keys }: Databases, cluster: ClusterRow): Pr
   const owner = await keys.owner()
   if (owner === undefined) return null
   const { clusterId } = cluster.settings
-  const related = clustersOf(identifyHistory(cluster.settings) ?? clusterId)
+  const related = clustersOf(identifyHistory(cluster.settings))
   if (owner.id === cluster.keyStore || related.includes(owner.clusterId)) return owner.id
   throw new GlynError(
     'CLUSTER_MISMATCH',

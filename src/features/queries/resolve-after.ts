@@ -36,7 +36,7 @@ export function createResolveAfter(needs: ResolveAfterNeeds): ResolveAfter {
     if (after !== 'now') {
       const positions = parseAfter(after)
       const isRegrouped = needs.settings.regrouped !== undefined
-      feed.expect?.(isRegrouped ? positions : checkPartitions(positions, partitions))
+      feed.expect(isRegrouped ? positions : checkPartitions(positions, partitions))
       if (!isRegrouped) return { after: positions, leftMs: timeoutMs }
       await confirmToken(needs, positions, { timeoutMs: timeoutMs / 2, signal })
       return { after: checkPartitions(positions, partitions), leftMs: leftMs() }
@@ -45,7 +45,7 @@ export function createResolveAfter(needs: ResolveAfterNeeds): ResolveAfter {
     const late = (): GlynError => new GlynError('UNAVAILABLE', text)
     const token = await withHardDeadline(clock, timeoutMs, () => sharedHeads(), { late, outer: signal })
     const confirmed = parseToken(token)
-    feed.expect?.(confirmed)
+    feed.expect(confirmed)
     return { after: confirmed, leftMs: leftMs() }
   }
 }

@@ -3,7 +3,6 @@
 
 import { isSystemType } from '../../core/aggregate/system-types.ts'
 import type { EventFilter } from '../../core/events/event-filter.ts'
-import { entryRefOf } from '../../core/events/record.ts'
 import type { StoredPage } from '../../pubsub/event-router.ts'
 import type { EventKind } from '../../pubsub/kind-table.ts'
 
@@ -38,5 +37,5 @@ export function untilUnclear<Page extends StoredPage>(
     throw new Error(
       `the current name of ${unclear.type} of ${unclear.aggregateType} cannot be determined: ${files.aggregateProblems()[0]}`,
     )
-  return { ...page, events, throughIndex: last.index, last: page.last && entryRefOf(last) }
+  return { ...page, events, throughIndex: last.index }
 }

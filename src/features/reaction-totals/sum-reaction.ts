@@ -43,7 +43,7 @@ export function sumReaction(
     timers: sum(all(status => status.timers)),
     parked: sum(all(status => status.parked)),
     passedOver: sum(all(status => status.passedOver)),
-    lost: statuses.flatMap(({ lost }) => lost).sort((a, b) => a - b),
+    lost: [],
     ...sumCallStatus(statuses),
     ...(isPartlyPaused && { pausedPartitions: paused }),
     eventsPerSecond: sum(all(status => status.eventsPerSecond)),

@@ -1,7 +1,6 @@
 // The public way to keep the partition logs in PostgreSQL.
 
 import { findUnknownFields, noteDroppedFields } from '../../core/code/unknown-fields.ts'
-import { GlynError } from '../../core/errors.ts'
 import {
   checkPostgresOptions,
   type PostgresOptions,
@@ -25,12 +24,6 @@ const defaults = { poolSize: 3 }
  */
 export function postgresLog(options: PostgresOptions): LogStoreChoice {
   const settings = checkPostgresOptions(options, defaults)
-  if (!settings.needsPrimary) {
-    throw new GlynError(
-      'INVALID_CONFIGURATION',
-      `store ${settings.location}: a log needs the primary; remove target_session_attrs=any from the connection string`,
-    )
-  }
   const choice: LogStoreChoice = {
     kind: 'log',
     open: async ({ log }) => (await import('./postgres-log-store.ts')).createPostgresLogStore(settings, log),

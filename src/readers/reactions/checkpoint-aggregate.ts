@@ -5,7 +5,6 @@
 import type { AnyAggregate } from '../../core/aggregate/aggregate.ts'
 import type { AggregateKey, Command } from '../../core/aggregate/command.ts'
 import { systemPrefix } from '../../core/aggregate/system-types.ts'
-import type { DomainEvent } from '../../core/events/event.ts'
 import type { CheckpointPositions } from './checkpoint-keys.ts'
 import type { ReactionLog } from './reaction.ts'
 
@@ -33,17 +32,6 @@ export interface PendingTimer {
   readonly dated?: true
 }
 
-/** Events of this partition that the shared store has lost, and that reactions may have acted on. */
-export interface Loss {
-  /** The last entry that survived. */
-  readonly keptIndex: number
-  readonly lostIndex: number
-  /** The wall-clock time at which the loss was detected. */
-  readonly timeMs: number
-  /** The number of {@link resumedAggregate} events at that time. The next one resumes the reactions. */
-  readonly resumed: number
-}
-
 /** The state that a part's changes produce. It is mutated in place, because there may be a million timers. */
 export interface Checkpoint {
   /** The index up to which each reaction is done, and other facts. See `checkpoint-keys.ts`. */
@@ -55,26 +43,19 @@ export interface Checkpoint {
    * has no initial entries.
    */
   isWhole: boolean
-  /** The last loss. Nothing runs until an operator resumes the reactions. */
-  lost?: Loss
-  /** The epoch of the last leader that wrote to a shared store. See {@link CheckpointChange}. */
-  epoch?: number
 }
 
-/** The changes since the last checkpoint. Timers and positions advance together. */
+/**
+ * The changes since the last checkpoint. Timers and positions advance together. Those of a moved shared store have
+ * further fields, which are ignored.
+ */
 export interface CheckpointChange {
   readonly positions?: CheckpointPositions
   readonly set?: readonly PendingTimer[]
   /** The keys of removed timers. */
   readonly gone?: readonly string[]
-  readonly lost?: Loss
   /** Marks the entry that completes the part's initial state. */
   readonly whole?: true
-  /**
-   * A fencing token for shared stores, where Raft cannot block a deposed leader's late write. A change with an earlier
-   * epoch than the part's last entry is ignored.
-   */
-  readonly epoch?: number
 }
 
 export const timerKey = ({
@@ -88,32 +69,26 @@ export const emptyCheckpoint = (): Checkpoint => ({ positions: {}, timers: new M
 export function applyChange(checkpoint: Checkpoint, change: CheckpointChange): void {
   checkpoint.positions = { ...checkpoint.positions, ...change.positions }
   checkpoint.isWhole ||= change.whole === true
-  if (change.epoch !== undefined) checkpoint.epoch = change.epoch
-  if (change.lost !== undefined) checkpoint.lost = change.lost
   for (const key of change.gone ?? []) checkpoint.timers.delete(key)
   for (const timer of change.set ?? []) checkpoint.timers.set(timerKey(timer), timer)
 }
 
-/** Deciding a change needs only the epoch. A new leader reads the changes themselves; see {@link readPart}. */
+/** Deciding a change needs no state. A new leader reads the changes themselves; see {@link readPart}. */
 export const checkpointAggregate: AnyAggregate = {
   type: checkpointType,
   emptyState: {},
   snapshotEvery: 100,
-  handle: (state: Pick<Checkpoint, 'epoch'>, { data }: Command<'Checkpoint', CheckpointChange>) =>
-    data.epoch !== undefined && data.epoch < (state.epoch ?? 0) ? [] : { type: 'Checkpointed', data },
-  apply: (state: Pick<Checkpoint, 'epoch'>, { data }: DomainEvent<string, CheckpointChange>) =>
-    data.epoch === undefined ? state : { epoch: data.epoch },
-}
-
-/** A cluster-wide aggregate. Each event resumes the reactions despite all earlier losses of events. */
-export const resumedAggregate: AnyAggregate = {
-  type: `${systemPrefix}resumed`,
-  emptyState: {},
-  handle: () => ({ type: 'Resumed', data: {} }),
+  handle: (_, { data }: Command<'Checkpoint', CheckpointChange>) => ({ type: 'Checkpointed', data }),
   apply: state => state,
 }
 
-export const resumedKey: AggregateKey = { type: resumedAggregate.type, id: 'reactions' }
+/** Only a moved shared store has events of this aggregate. Each resumed the reactions after a loss of events. */
+export const resumedAggregate: AnyAggregate = {
+  type: `${systemPrefix}resumed`,
+  emptyState: {},
+  handle: () => [],
+  apply: state => state,
+}
 
 /**
  * Splits a change into pieces of at most `timersMax` timer changes, with the positions last. If only some pieces
@@ -133,7 +108,7 @@ export function changesOf(change: CheckpointChange, timersMax: number): readonly
  * last one commits. The state must not change meanwhile.
  */
 export function* beginningOf(
-  { positions, timers, lost }: Checkpoint,
+  { positions, timers }: Checkpoint,
   timersMax: number,
 ): Generator<CheckpointChange> {
   let set: PendingTimer[] = []
@@ -144,7 +119,7 @@ export function* beginningOf(
     set = []
   }
   if (set.length > 0) yield { set }
-  yield { positions, ...(lost === undefined ? {} : { lost }), whole: true }
+  yield { positions, whole: true }
 }
 
 /** The number of entries read at a time. Each may hold hundreds of timers. */

@@ -2,7 +2,7 @@
 // has them. If the server restarts or the wait is cancelled (`pg_cancel_backend`), they become visible without being
 // replicated. A row that was read is therefore known to be durable only once a later commit completes, since that
 // commit follows it in the WAL.
-import { GlynError, hasCode } from '../../core/errors.ts'
+import { GlynError } from '../../core/errors.ts'
 import { realTimers, withHardDeadline } from '../../time/waiting.ts'
 import type { Connections } from './connections.ts'
 import { durableCommitSettings } from './durable-commit.ts'
@@ -24,11 +24,6 @@ export interface Confirmations {
    * proxy that drops the server's warning.
    */
   watch<T>(append: Promise<T>): Promise<T>
-  /**
-   * Returns true if an append is slow or the last one failed. Successful reads then do not prove that the database
-   * accepts writes.
-   */
-  isInDoubt(): boolean
 }
 
 /**
@@ -43,9 +38,6 @@ interface Probe {
 export function createConfirmations(connections: Connections): Confirmations {
   const { location } = connections
   let currentProbe: Probe | undefined
-  /** The start time of each append in flight, oldest first. */
-  const begun = new Set<{ readonly atMs: number }>()
-  let hasFailed = false
 
   function startProbe(): Probe {
     const { promise: sent, resolve: send } = Promise.withResolvers<void>()
@@ -58,7 +50,6 @@ export function createConfirmations(connections: Connections): Confirmations {
           },
           { isRepeatable: true },
         )
-        hasFailed = false
       } finally {
         currentProbe = undefined
         send()
@@ -83,31 +74,16 @@ export function createConfirmations(connections: Connections): Confirmations {
     }
     await end(currentProbe ?? startProbe())
   }
-  const isSlow = ({ atMs }: { readonly atMs: number }): boolean => performance.now() - atMs > slowAppendMs
-
   return {
     confirm,
     async watch(append) {
-      const one = { atMs: performance.now() }
-      begun.add(one)
-      try {
-        const result = await append
-        if (isSlow(one))
-          await confirm().catch((error: unknown) => {
-            throw toUnknownOutcome(error, location)
-          })
-        hasFailed = false
-        return result
-      } catch (error) {
-        if (hasCode(error, 'UNAVAILABLE')) hasFailed = true
-        throw error
-      } finally {
-        begun.delete(one)
-      }
-    },
-    isInDoubt() {
-      const [oldest] = begun
-      return hasFailed || (oldest !== undefined && isSlow(oldest))
+      const startedMs = performance.now()
+      const result = await append
+      if (performance.now() - startedMs > slowAppendMs)
+        await confirm().catch((error: unknown) => {
+          throw toUnknownOutcome(error, location)
+        })
+      return result
     },
   }
 }

@@ -156,7 +156,7 @@ export function createConnections(settings: PostgresSettings): Connections {
       try {
         const { rows } = await client.query({ ...nameOf(text, values), text, values: [...values] })
         if (isUnconfirmed) throw cancelledWaitError(location)
-        if (settings.needsPrimary && rows[0]?.isStandby === true) throw standbyError(location)
+        if (rows[0]?.isStandby === true) throw standbyError(location)
         return rows as Row[]
       } catch (error) {
         isGood &&= isUnconfirmed || leavesConnectionGood(error)

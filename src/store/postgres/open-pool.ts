@@ -15,7 +15,7 @@ import { warnOfIgnoredParameters } from './url-parameters.ts'
 export interface ServerInfo {
   /** The server's start time, which identifies both the server and its current run. */
   readonly started: string
-  /** True if the server was read-only at the handshake, by configuration or because it is a permitted standby. */
+  /** True if the server was read-only at the handshake. */
   readonly isReadOnly: boolean
   /** True behind a pooler. The next transaction may get another session, so session settings must not be changed. */
   readonly isPooled: boolean
@@ -49,7 +49,7 @@ const closeTimeoutMs = 1000
 
 /** Creates the pool without connecting. */
 export async function openPool(settings: PostgresSettings): Promise<ServerPool> {
-  const { hosts, needsPrimary, location, poolSize, connectTimeoutMs, statementTimeoutMs } = settings
+  const { hosts, location, poolSize, connectTimeoutMs, statementTimeoutMs } = settings
   const { Client, Pool } = await loadDriver()
   const warnings = new Set<string>()
   const warn = (message: string): void => {
@@ -87,7 +87,7 @@ export async function openPool(settings: PostgresSettings): Promise<ServerPool> 
     try {
       const { rows } = await client.query<ServerInfo & { readonly isStandby: boolean }>(handshakeQuery)
       const [row] = rows
-      if (row === undefined || (row.isStandby && needsPrimary)) throw standbyError(location)
+      if (row === undefined || row.isStandby) throw standbyError(location)
       infos.set(client, row)
       return row
     } catch (error) {

@@ -17,14 +17,14 @@ export interface PostgresOptions {
   /**
    * For example, `postgres://user:password@host:5432/database?sslmode=verify-full`. Omitted parts come from the
    * environment (PGHOST, PGUSER, PGPASSWORD and others) and from ~/.pgpass. `?host=/var/run/postgresql` selects a Unix
-   * socket. With several hosts (`@db-1,db-2:5433/`), the current primary is used. A standby is refused unless
-   * `target_session_attrs=any` allows reading from it. The three numbers below can also be parameters of the URL, as in
+   * socket. With several hosts (`@db-1,db-2:5433/`), the current primary is used. A standby is refused.
+   * The three numbers below can also be parameters of the URL, as in
    * `?poolSize=5`. An option takes precedence.
    */
   readonly connectionString: string
   /** The schema for the tables, one per scope. It is created if missing. Defaults to `glyn`. */
   readonly schema?: string
-  /** The maximum number of connections per node. Defaults to 10, and to 3 for a log, which has one more for heartbeats. */
+  /** The maximum number of connections per node. Defaults to 3. A node has one more for its heartbeats. */
   readonly poolSize?: number
   /** How long a call waits for a connection before it fails with UNAVAILABLE. Defaults to 5,000. */
   readonly connectTimeoutMs?: number
@@ -44,11 +44,7 @@ export const postgresOptionFields: FieldNames<PostgresOptions> = {
 export interface PostgresSettings {
   /** Never empty. */
   readonly hosts: readonly PostgresHost[]
-  /** True if the store needs fresh reads and writes, which only the primary provides. */
-  readonly needsPrimary: boolean
   readonly location: string
-  /** The location even of an ambiguous URL. It may be used once a connection has shown that it holds no password. */
-  readonly provenLocation: string
   readonly schema: string
   readonly poolSize: number
   readonly connectTimeoutMs: number
@@ -57,7 +53,7 @@ export interface PostgresSettings {
 
 const defaultSchema = 'glyn'
 
-/** Apart from reserved words, these names need no quotes, so people can write `select * from glyn.events` in psql. */
+/** Apart from reserved words, these names need no quotes, so people can write `select * from glyn.history` in psql. */
 const schemaName = /^[a-z_][a-z0-9_]{0,62}$/
 
 /** Returns a validated schema name as an SQL identifier. The name may be a reserved word, such as `order` or `user`. */
@@ -85,14 +81,15 @@ export function checkPostgresOptions(
   checkNumber('poolSize', poolSize, 500)
   checkNumber('connectTimeoutMs', connectTimeoutMs, 600_000)
   checkNumber('statementTimeoutMs', statementTimeoutMs, 3_600_000)
-  const needsPrimary = !url.pairs.includes('target_session_attrs=any')
-  const provenLocation = locationOf(hosts, schema)
-  const location = url.isAmbiguous ? hiddenLocation : provenLocation
+  const location = url.isAmbiguous ? hiddenLocation : locationOf(hosts, schema)
+  if (url.pairs.includes('target_session_attrs=any'))
+    throw new GlynError(
+      'INVALID_CONFIGURATION',
+      `store ${location}: a log needs the primary; remove target_session_attrs=any from the connection string`,
+    )
   return {
     hosts,
-    needsPrimary,
     location,
-    provenLocation,
     schema,
     poolSize,
     connectTimeoutMs,

@@ -16,7 +16,7 @@ export const isReadParameter = (name: string): boolean => readNames.has(name)
 /** The command line takes `schema` and `mode` out of the URL, so only a program can pass them on. */
 const remedies: readonly (readonly [name: RegExp, remedy: string])[] = [
   [/^schema$/, 'Pass the option schema'],
-  [/^mode$/, 'In a program, postgresLog() selects the log, and postgresStore() the shared store'],
+  [/^mode$/, 'Remove it'],
   [/statement.?timeout/i, 'Use statementTimeoutMs'],
   [/(connect|pool).*timeout/i, 'Use connectTimeoutMs'],
   [/^max$|pool|connection.?limit/i, 'Use poolSize'],

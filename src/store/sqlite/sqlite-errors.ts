@@ -60,7 +60,7 @@ const explanations: readonly (readonly [prefix: string, code: ErrorCode, explana
   [
     'SQLITE_CORRUPT',
     'STORE_CORRUPT',
-    'the file is damaged; keep it, and restore its content from another replica, or with mode=log start an empty node',
+    'the file is damaged; keep it, and restore its content from another replica, or start an empty node if a database holds the log',
   ],
   [
     'SQLITE_IOERR',

@@ -151,12 +151,8 @@ export class QueryCompletion {
   }
 
   #hasReached(target: ReadonlyMap<number, number>): boolean {
-    const { source, progress } = this.#init
-    for (const [partition, index] of target) {
-      const position = progress.checkpointOf(partition)
-      // A head falls if a shared store loses entries.
-      if (position < index && position < (source.heads().get(partition) ?? 0)) return false
-    }
+    const { progress } = this.#init
+    for (const [partition, index] of target) if (progress.checkpointOf(partition) < index) return false
     return true
   }
 }

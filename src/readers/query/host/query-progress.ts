@@ -34,8 +34,6 @@ export interface QueryProgress {
   skipRange(partition: number, range: { readonly afterIndex: number; readonly throughIndex: number }): void
   /** Advances all positions over the ranges that can be skipped now. */
   skipAll(): void
-  /** Returns the position to the checkpoint, because the store has lost entries. */
-  forgetSkipped(partition: number): void
   /** Whether the query has caught up at least once since it was opened. */
   readonly hasCaughtUp: boolean
   /** Sets the positions from the checkpoints of a newly opened read model. */
@@ -128,7 +126,6 @@ export function createQueryProgress({
       if (!isHeld() && known >= afterIndex && known < throughIndex) positions.set(partition, throughIndex)
     },
     skipAll: () => void currentPositions(),
-    forgetSkipped: partition => void positions.set(partition, checkpointOf(partition)),
     get hasCaughtUp() {
       return hasCaughtUp
     },

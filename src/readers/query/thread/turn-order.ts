@@ -30,7 +30,6 @@ export function createTurnOrder(init: TurnOrderInit): BatchOrder {
         readable: partitions.readableOf(partition),
         head: partitions.headOf(partition),
         limit: partitions.limitOf(partition),
-        last: model.lastEntryOf(partition),
       })
     } catch (cause) {
       init.onUnreadable(partition, unreadable(partition, cause))
