@@ -1,4 +1,6 @@
 // The limits of the data model. Other limits are defined next to the mechanism that they bound.
+import { aggregateName } from './aggregate/aggregate-name.ts'
+import { GlynError } from './errors.ts'
 
 export const limits = {
   /** UTF-8 bytes of an aggregate type, an aggregate id, a command type, an event type, a command id. */
@@ -7,16 +9,30 @@ export const limits = {
   dataBytesMax: 1024 * 1024,
   /** Bytes of one entry: all events of one command. */
   entryBytesMax: 2 * 1024 * 1024,
-  /** Events that one command may yield. */
+  /** Events that one command may yield for one aggregate. A row of `glyn.db` has 10 bits for their offset. */
   eventsPerCommandMax: 1000,
   /** The number of other aggregates in its group that one command may read or change. */
   aggregatesPerCommandMax: 100,
   /** UTF-8 bytes of the JSON of one message to queries. Signed gossip is meant for small payloads. */
   messageBytesMax: 64 * 1024,
   metadataEntriesMax: 64,
+  /** UTF-8 bytes of a command's metadata, times its events. Rows and readers hold a copy for each event. */
+  storedMetadataBytesMax: 16 * 1024 * 1024,
   partitionsMax: 1024,
   replicasMax: 7,
 } as const
+
+/** Throws MESSAGE_TOO_LARGE if the command `what` yields too many events for one aggregate. */
+export function checkEventCount(
+  what: string,
+  count: number,
+  aggregate?: { readonly type: string; readonly id: string },
+): void {
+  if (count <= limits.eventsPerCommandMax) return
+  const target = aggregate === undefined ? '' : ` for ${aggregateName(aggregate)}`
+  const text = `${what} yields ${count} events${target}; allowed: ${limits.eventsPerCommandMax}`
+  throw new GlynError('MESSAGE_TOO_LARGE', text)
+}
 
 /** The defaults of a new cluster. An import into an empty shared store needs them too, and runs without a node. */
 export const clusterDefaults = { scope: 'default', partitions: 32 } as const

@@ -181,6 +181,11 @@ export interface LogStore {
    * logs a failure instead of rejecting. An adapter with only one format omits it.
    */
   useLevel?(clusterId: string, level: number): Promise<void>
+  /**
+   * Splits the entries after `afterIndex` that have too many events for a cache. An adapter omits it if no release could
+   * commit such an entry to it.
+   */
+  splitLargeEntries?(range: { readonly partition: number; readonly afterIndex: number }): Promise<void>
   /** Says in a sentence what the nodes' statements wait for on the server, such as a lock. Returns null if nothing is visible. */
   findObstacle(): Promise<string | null>
   /** Rejects the pending calls, and closes the connections. It is idempotent. */

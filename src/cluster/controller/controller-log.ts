@@ -1,5 +1,7 @@
 // This node's view of the controller's log. It folds committed entries into the cluster state, and accepts new
 // commands.
+
+import { invariant } from '../../core/assert.ts'
 import type { Clock } from '../../core/clock.ts'
 import { type ErrorCode, GlynError, hasCode } from '../../core/errors.ts'
 import { encodeJson } from '../../core/json/json.ts'
@@ -9,7 +11,8 @@ import { peerIdOf } from '../../core/partitions/replica-id.ts'
 import type { Rpc } from '../../mesh/rpc.ts'
 import type { RoleChange } from '../../raft/raft.ts'
 import type { PartitionGroup } from '../../replication/partition-engine.ts'
-import { decodeRecord, encodeRecord } from '../../store/record-codec.ts'
+import { encodeCommand } from '../../store/encode-command.ts'
+import { decodeRecord } from '../../store/record-codec.ts'
 import { pause, withHardDeadline } from '../../time/waiting.ts'
 import {
   applyControllerCommand,
@@ -187,14 +190,16 @@ export function createControllerLog(init: ControllerLogInit): ControllerLog {
     const group = init.group()
     if (group === undefined || !isLeader()) throw notLeader()
     const firstSequence = sequence + pending.size + 1
-    const payload = encodeRecord({
+    const record = {
       aggregate: controllerAggregate,
       commandId: `${term}-${firstSequence}`,
       firstSequence,
       timeMs: clock.wallTime(),
       metadata: '{}',
       events: [{ type: command.type, version: 1, data: JSON.stringify(command) }],
-    })
+    }
+    const [payload] = encodeCommand([record], command.type)
+    invariant(payload !== undefined, 'a record has a payload')
     const result = group.propose(payload)
     if (result.type === 'refused' && result.reason === 'overloaded') {
       throw new GlynError('OVERLOADED', 'controller: too many bytes are waiting to be committed')

@@ -3,7 +3,7 @@
 
 import { GlynError, messageOf } from '../errors.ts'
 import type { RecordedEvent } from '../events/record.ts'
-import { limits } from '../limits.ts'
+import { checkEventCount, limits } from '../limits.ts'
 import { groupOf } from '../partitions/partition-of.ts'
 import { accessFor, onCopies, type StateAccess } from '../state/state-access.ts'
 import type { AnyAggregate, Rejection } from './aggregate.ts'
@@ -164,7 +164,10 @@ export function decideInGroup(
     )
   }
   // An aggregate may have received several commands, so check their events together.
-  for (const other of changed) checkCarried(other.definition, other.events, other.state)
+  for (const other of changed) {
+    checkEventCount(`${definition.type}: ${command.type}`, other.events.length, other.aggregate)
+    checkCarried(other.definition, other.events, other.state)
+  }
   return { ...decided, others: changed }
 }
 

@@ -20,6 +20,7 @@ import {
   type ViewColumns,
 } from './log-statements.ts'
 import { createSnapshotAge, isFunctionRefused, serverIdentitySql } from './server-facts.ts'
+import { splitLargeEntries } from './split-entries.ts'
 
 /** A heartbeat that hangs on a dead connection delays the next one, so it gets less time than other statements. */
 const heartbeatTimeoutMsMax = 5000
@@ -195,6 +196,7 @@ export function createPostgresLogStore(settings: PostgresSettings, log: Log): Lo
       return keyStore
     },
     useLevel: formatRaise.useLevel,
+    splitLargeEntries: range => splitLargeEntries({ connections, schema, log }, range),
     findObstacle: () => connections.run(session => findObstacle(session, statementMarker(schemaName))),
     async close() {
       await Promise.all([pool.abandon(), heartbeatConnection.abandon()])
