@@ -208,8 +208,7 @@ export async function processOf(control: string): Promise<Usage> {
   return {
     cpuSeconds: read('process_cpu_seconds_total'),
     memoryBytes: read('process_resident_memory_bytes'),
-    // A node without a data directory does not have this metric.
-    syncs: metrics.includes(syncsMetric) ? read(syncsMetric) : 0,
+    syncs: read(syncsMetric),
   }
 }
 

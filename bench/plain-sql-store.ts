@@ -25,7 +25,7 @@ const columnsOf = (changes: readonly RowChange[]) => [keysOf(changes), changes.m
 export async function plainSqlStore(connectionString: string): Promise<Store> {
   // A plan that was made for the empty table must not scan the full one.
   const pool = new Pool({ connectionString, options: '-c enable_seqscan=off' })
-  pool.on('error', error => console.error(`an idle connection has failed: ${error.message}`))
+  pool.on('error', error => process.emitWarning(error))
   await pool.query(createTable)
   return {
     location: 'the table glyn',

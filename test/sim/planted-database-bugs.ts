@@ -63,7 +63,7 @@ export const plantedDatabaseBugs: readonly PlantedBug[] = [
     what: "a deposed leader's note arrives late, and overwrites the handlers' checkpoints",
     seedsMax: 50,
     world: { ...late, engine: 'store', reacts: true },
-    changes: [{ file: rowAdapter, find: 'replace(key, row, {}).change, ', replace: '' }],
+    changes: [{ file: rowAdapter, find: 'replace(key, row, {}).change', replace: '{ key, value: text }' }],
   },
   {
     name: 'read-after-takeover',

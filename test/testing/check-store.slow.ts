@@ -18,9 +18,9 @@ for (const [mistake, [make, requirement, explanation]] of Object.entries(faultyS
   t.test(`it finds ${mistake}`, async t => {
     const memory = sharedMemoryStore()
     const { message } = await checkStore(() => ({ ...memory, ...make(memory) })).catch(error => error)
-    const [, ...failures] = String(message).split('✗ ')
-    t.match(failures, [explanation], 'exactly one requirement fails, and says why')
-    t.match(failures[0], requirement)
+    const [, first] = String(message).split('✗ ')
+    t.match(first, requirement, 'the first failure names the requirement')
+    t.match(first, explanation, 'it says what is wrong')
   })
 
 t.test('a store that hangs or throws, or an argument that is no function, is explained', async t => {

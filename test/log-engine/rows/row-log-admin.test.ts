@@ -4,6 +4,7 @@ import { adoptDatabase, createRowLogAdmin } from '../../../src/features/log-admi
 import { createRowLogStore } from '../../../src/log-engine/rows/row-log-store.ts'
 import { restoredKey, restoredRecord } from '../../../src/readers/reactions/restores.ts'
 import { decodeRecord, encodeRecord } from '../../../src/store/record-codec.ts'
+import { realTimers } from '../../../src/time/waiting.ts'
 import { createChain } from '../../store/entries.ts'
 import { clusterId, first, logOf, reportOf, settings } from '../log-store-conformance.ts'
 import { createWatchedStore } from './watched-store.ts'
@@ -63,7 +64,7 @@ t.test('of two uploads, the later one wins whole', async t => {
   t.equal((await logOf(later, 1)).length, 3)
 })
 
-const instant = { wallTime: () => 5, now: () => 0, after: (_, action) => (queueMicrotask(action), () => {}) }
+const instant = { wallTime: () => 5, now: () => 0, after: (_, action) => realTimers.after(0, action) }
 const adopt = (admin, approve = async () => {}) =>
   adoptDatabase({ admin, keys: undefined, clock: instant, createId: () => 'adopted' }, approve)
 

@@ -14,7 +14,15 @@ import type { MemoryLogTables } from '../../../log-engine/memory/memory-log-stor
 import { type EntryJson, entryKey, entryOf, largeKey } from '../../../log-engine/rows/entry-rows.ts'
 import { createRowLogStore } from '../../../log-engine/rows/row-log-store.ts'
 import { rowsOf } from '../../../log-engine/rows/rows.ts'
-import { clusterKey, type Head, headPrefix, newHead, noteKey } from '../../../log-engine/rows/state-rows.ts'
+import {
+  clusterKey,
+  type FenceJson,
+  fenceKey,
+  type Head,
+  headPrefix,
+  newHead,
+  noteKey,
+} from '../../../log-engine/rows/state-rows.ts'
 import { sharedMemoryStore } from '../../../store/memory/shared-memory-store.ts'
 import type { RowChange, Store } from '../../../store/row-store.ts'
 import type { SimulationRun } from '../simulation-run.ts'
@@ -75,7 +83,7 @@ export function createSimulatedStore(
     else {
       const leader = replicaId({ peerId: client.peerId(), storageId: client.storageId })
       const partition = tables.partitions.findIndex((_, at) => changes.some(({ key }) => key === noteKey(at)))
-      const fence = { partition, leader, term: tables.partitions[partition]?.term }
+      const fence = { ...parse<FenceJson>(fenceKey(partition)), partition }
       const observer = watch.observerOf(client.storageId)
       await (partition < 0
         ? observer.execute('commit', [leader], decodeAll)
