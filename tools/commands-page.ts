@@ -43,7 +43,6 @@ const repeatedParagraphs: Readonly<Record<string, string>> = {
   '--deep reads only': 'runbooks/troubleshooting.md#check-an-installation-with-doctor',
   "The node's replicas and leaderships move": 'runbooks/node-and-disk-faults.md#replace-a-node',
   'replicas is the maximum': 'operate/routine-operations.md',
-  'A shared store loses its newest events': 'operate/shared-stores.md#when-the-database-loses-events',
   'When the database server changes': 'runbooks/database.md#after-a-failover',
   'Stop all nodes first. The history': 'runbooks/database.md#after-a-restore-of-the-database',
 }

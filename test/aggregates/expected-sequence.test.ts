@@ -2,8 +2,6 @@
 import t, { type Test } from 'tap'
 import { defineAggregate, reject } from '../../src/core/aggregate/aggregate.ts'
 import type { Command, CommandContext, CommandEnvelope } from '../../src/core/aggregate/command.ts'
-import { createSharedMemory } from '../../src/store/memory/memory-shared-store.ts'
-import { openMemory, startSharedHost } from './shared-hosts.ts'
 import { partition, type SingleHost, startSingleHost } from './single-host.ts'
 
 async function withHost(t: Test, options?: Parameters<typeof startSingleHost>[0]): Promise<SingleHost> {
@@ -60,20 +58,6 @@ t.test('a retry keeps the first answer', async t => {
     details: { sequence: 2, expectedSequence: 3 },
   })
   t.match(await host.execute(partition, adding(3, { commandId: 'another' })), { sequence: 4 })
-})
-
-t.test('on a shared store the sequence counts that others wrote', async t => {
-  const memory = createSharedMemory()
-  const one = await startSharedHost({ store: await openMemory(memory) })
-  const other = await startSharedHost({ store: await openMemory(memory), term: 2 })
-  await one.add('a', 1)
-  await other.add('a', 1)
-  // Its actor is at sequence 1 and knows nothing of the second event: only the store can tell.
-  await t.rejects(one.host.execute(partition, adding(1)), {
-    code: 'SEQUENCE_CONFLICT',
-    details: { sequence: 2 },
-  })
-  t.match(await one.host.execute(partition, adding(2)), { sequence: 3 })
 })
 
 t.test('handle knows the id, the time and the metadata, and the events have the same', async t => {

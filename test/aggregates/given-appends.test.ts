@@ -1,11 +1,9 @@
 // Events that were decided elsewhere, on the leader: the expected sequence is kept, an id counts once, commands go on from them.
 import t from 'tap'
-import { createSharedMemory } from '../../src/store/memory/memory-shared-store.ts'
+import type { Append } from '../../src/store/append.ts'
 import { createMemoryStore } from '../../src/store/memory/memory-store.ts'
-import type { Append } from '../../src/store/shared-store.ts'
 import { noCipher } from '../../src/store/subject-cipher.ts'
 import { eventually } from '../support/eventually.ts'
-import { openMemory, startSharedHost } from './shared-hosts.ts'
 import { counterAggregate, holdable, partition, startSingleHost } from './single-host.ts'
 
 const given = (
@@ -209,23 +207,4 @@ t.test('an append that waited for its keys longer than the leadership lasted is 
   t.match(await late, [{ type: 'failed', error: { code: 'NOT_LEADER' } }])
   t.equal((await solo.add('a', 1)).sequence, 2)
   t.same(solo.failures, [])
-})
-
-t.test('a prepared append that builds on one which another writer has overtaken can be retried', async t => {
-  const memory = createSharedMemory()
-  const { host } = await startSharedHost({ store: await openMemory(memory) })
-  const other = await startSharedHost({ store: await openMemory(memory) })
-  const prepared = await host.prepareAppends(partition, [
-    given('a', 0, 'c1'),
-    given('a', 1, 'c2'),
-    given('b', 0, 'c3'),
-  ])
-  t.teardown(prepared.release)
-  await other.add('a', 1)
-  prepared.hold()
-  t.match(await prepared.write([]), [
-    { type: 'conflict', sequence: 1 },
-    { type: 'failed', error: { code: 'UNAVAILABLE', retryable: true } },
-    { type: 'appended' },
-  ])
 })

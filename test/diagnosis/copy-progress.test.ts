@@ -16,7 +16,6 @@ t.test('it counts the partitions that were missing, until all have arrived', asy
       heads: () => new Map([1, 2, 3, 4].map(partition => [partition, 5000])),
       readableThrough: partition => copied.get(partition) ?? 0,
     },
-    sharedFeed: undefined,
   })
   t.strictSame(progress(), { done: 0, total: 10_000, leftMs: null })
   now = 2000

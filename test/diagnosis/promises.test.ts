@@ -11,7 +11,6 @@ const losses: Readonly<Record<string, Parameters<typeof sources>[0]>> = {
   resources: { shortages: [{ of: 'memory', text: 'too little memory is left' }] },
   'disk-space': { disk: { path: '/data', freeBytes: 1, totalBytes: 1024 ** 3, daysLeft: 0 } },
   'disk-speed': { slowDisk: { sinceMs: nowMs - 60_000, syncMs: 1300 } },
-  'shared-store': { store: { type: 'shared', location: 'postgres://', bytes: 1, problem: 'it is away' } },
   database: {
     database: {
       location: 'db',

@@ -53,7 +53,6 @@ function watch(t: Test, store = createMemoryStore()) {
     served: partitions,
     connected: ['a', 'b', 'c', 'new'],
     unknownHeads: 0,
-    isStoreAway: false,
     engineHealth: raftHealth,
     /** How often somebody asked who leads a partition. */
     looks: 0,
@@ -86,7 +85,6 @@ function watch(t: Test, store = createMemoryStore()) {
     queries: () => facts.queries.map((state, place) => ({ name: `q${place}`, state, lag: 7 }) as never),
     unknownHeads: () => facts.unknownHeads,
     isServing: () => facts.isServing,
-    isStoreDown: () => facts.isStoreAway,
     members: { self: 'new', method: () => ({}) as never },
     undeployedQueries: () => [],
     unloadedFiles: () => 0,
@@ -157,16 +155,6 @@ t.test('a node that holds no replicas awaits none', t => {
   facts.seats = new Map()
   t.ok(readiness().isReady)
   t.end()
-})
-
-t.test('while the shared store is away it is not ready, also if it was', async t => {
-  const { clock, facts, readiness } = watch(t)
-  await clock.advance(1000)
-  t.ok(readiness().isReady)
-  facts.isStoreAway = true
-  t.match(readiness(), { isReady: false, reason: 'it cannot write to the shared store' })
-  facts.isStoreAway = false
-  t.ok(readiness().isReady)
 })
 
 t.test('a node that is catching up with the database is not ready', async t => {

@@ -230,20 +230,6 @@ const cases: readonly (readonly [
     /^backup\.sh has it locked$/,
   ],
   [
-    'a shared store lost entries, today and the week before',
-    {
-      truncations: [0, 7].map(days => ({
-        partition: 1,
-        keptIndex: 3,
-        lostIndex: 5,
-        events: [],
-        knownMs: 0,
-        timeMs: nowMs - days * 86_400_000,
-      })),
-    },
-    /^the store lost entries 4 to 5 of partition 1, detected at .* send them again$/,
-  ],
-  [
     'the store failed',
     { failure: new Error('the disk is full') },
     /^this node is stopping, because its store failed: the disk is full\. Fix the disk and restart the node/,

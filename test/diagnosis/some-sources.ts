@@ -122,7 +122,6 @@ export function sources(
       : raftHealth,
     keyStoreProblem: null,
     diskProblems: [],
-    truncations: [],
     slowDisk: null,
     shortages: [],
     slowCpuPeers: [],

@@ -7,7 +7,7 @@ import {
   createPeerClient,
   type GlynNode,
   type NodeOptions,
-  postgresStore,
+  postgresLog,
   sharedSqliteStore,
   sqliteStore,
 } from '../../src/index.ts'
@@ -108,9 +108,8 @@ t.test('each store passes its unknown options on to the node', async t => {
   t.strictSame(namesOf(sqliteStore(untyped({ path, wal: true }))), ['sqliteStore() wal'])
   t.strictSame(namesOf(sharedSqliteStore(untyped({ path, wal: true }))), ['sharedSqliteStore() wal'])
   // The store connects only when it is opened.
-  const postgres = postgresStore(untyped({ connectionString: 'postgres://127.0.0.1:1/glyn', ssl: true }))
-  t.teardown(() => postgres.close())
-  t.strictSame(namesOf(postgres), ['postgresStore() ssl'])
+  const postgres = postgresLog(untyped({ connectionString: 'postgres://127.0.0.1:1/glyn', ssl: true }))
+  t.strictSame(namesOf(postgres), ['postgresLog() ssl'])
 })
 
 t.test('a mesh client logs its unknown options', async t => {

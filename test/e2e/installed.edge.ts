@@ -231,7 +231,7 @@ t.test('the packed tarball works in an empty directory', async t => {
         await node.close()
       }
       await count({ ...counter, subject: () => 'ann' }, { dataDirectory: 'encrypted' })
-      for (const store of [${stores}]) await count(counter, { dataDirectory: null, store })`
+      for (const store of [${stores}]) await count(counter, { dataDirectory: null, store, mdns: false })`
     writeFileSync(join(home, 'stores.js'), script)
     const { stdout } = await run(process.execPath, ['stores.js'], { cwd: home })
     t.equal(stdout, '1\n'.repeat(1 + stores.length))

@@ -65,7 +65,7 @@ async function checkManifest(t: Test, name: string) {
   const text = readDeployed(name)
   const { spec } = objectsOf(text).at(-1).spec.template
   const address = `127.0.0.1:${await freePort()}`
-  const store = `${postgres.connectionString}?mode=log`
+  const store = `${postgres.connectionString}`
   const secrets = { 'swarm.key': readFileSync(swarmKey), 'http-token': 'a'.repeat(64), store }
   const pod = await createPod(t, text, spec, { secrets, variables: { GLYN_HTTP: address } })
   await pod.start(pod.command)

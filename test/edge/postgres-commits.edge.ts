@@ -1,12 +1,11 @@
-// The store acknowledges only what the synchronous standbys have, and every unknown outcome is retryable.
+// The log acknowledges only what the synchronous standbys have, and every unknown outcome is retryable.
 import { once } from 'node:events'
 import { type AddressInfo, connect, createServer } from 'node:net'
 import { Client } from 'pg'
 import t, { type Test } from 'tap'
-import { postgresStore } from '../../src/store/postgres/postgres-store.ts'
-import type { SharedStore } from '../../src/store/shared-store.ts'
-import { binding, deposit } from '../store/shared-appends.ts'
+import { logOf } from '../log-engine/log-store-conformance.ts'
 import { eventually } from '../support/eventually.ts'
+import { newSchema, openLeader } from '../support/postgres-log.ts'
 import { startPostgres } from '../support/postgres-server.ts'
 
 t.setTimeout(600_000)
@@ -26,14 +25,9 @@ const waiting = `from pg_stat_activity where wait_event = 'SyncRep'`
 const isWaiting = async (): Promise<boolean> => (await admin.query(`select ${waiting}`)).rowCount === 1
 const cancelWait = (): Promise<unknown> => admin.query(`select pg_cancel_backend(pid) ${waiting}`)
 
-let schemas = 0
 async function openStore(t: Test, connectionString: string) {
-  schemas += 1
-  const schema = `s${schemas}`
-  const store = postgresStore({ connectionString, schema, connectTimeoutMs: 60_000 })
-  t.teardown(() => store.close())
-  await store.open(binding)
-  return { store, schema }
+  const schema = newSchema()
+  return { ...(await openLeader(t, { connectionString, schema })), schema }
 }
 
 /** The checkpointer publishes the setting, so a checkpoint shows that it has taken effect. */
@@ -61,7 +55,7 @@ async function startPooler(t: Test) {
     near.on('error', () => far.destroy()).on('close', () => far.destroy())
     far.on('error', () => near.destroy())
     near.on('data', data => {
-      if (next !== undefined && data.includes('Deposited')) [replacement, next] = [next, undefined]
+      if (next !== undefined && data.includes('acc-1')) [replacement, next] = [next, undefined]
       far.write(data)
     })
     far.on('data', (data: Buffer) => {
@@ -92,37 +86,25 @@ async function checkCancelled(t: Test, call: Promise<unknown>, name: string): Pr
 
 t.test('a commit waits for the standby, and a cancelled wait is not acknowledged', async t => {
   const pooler = await startPooler(t)
-  const stores = new Map<string, SharedStore>()
-  stores.set('settings that change later', (await openStore(t, server.connectionString)).store)
+  const stores = new Map()
+  stores.set('settings that change later', await openStore(t, server.connectionString))
   for (const [route, url] of [
     ['direct', server.connectionString],
     ['pooled', pooler.url],
   ])
     for (const level of ['off', 'local']) {
       const options = encodeURIComponent(`-c synchronous_commit=${level} -c client_min_messages=error`)
-      stores.set(`${route}, ${level}`, (await openStore(t, `${url}?options=${options}`)).store)
+      stores.set(`${route}, ${level}`, await openStore(t, `${url}?options=${options}`))
     }
   await configure('synchronous_commit', 'local')
   await configure('client_min_messages', 'error')
   await configure('synchronous_standby_names', 'absent')
-  const append = deposit('a', 0, 'c')
-  for (const [name, store] of stores) {
-    await checkCancelled(t, store.append([append]), `${name}: an append`)
-    await checkCancelled(t, store.append([append]), `${name}: its retry`)
+  for (const [name, { store, next, commit }] of stores) {
+    await checkCancelled(t, commit(next()), `${name}: a commit`)
+    await checkCancelled(t, store.confirm(), `${name}: the view that would show it`)
   }
-
-  const [store] = [...stores.values()] as [SharedStore]
-  let isSettled = false
-  const lookup = store.readCommand(append.aggregate, 'c').catch((error: unknown) => error)
-  void lookup.finally(() => (isSettled = true))
-  await eventually(async () => {
-    await cancelWait()
-    return isSettled
-  }, 'the lookup gives up')
-  t.match(await lookup, unavailable, 'a cancelled confirmation confirms nothing')
-
   await configure('synchronous_standby_names', '')
-  for (const one of stores.values()) t.match(await one.append([append]), [{ type: 'duplicate' }])
+  for (const { store } of stores.values()) t.equal((await store.confirm()).partitions[1].end.index, 2)
 })
 
 t.test('every level below `on` is raised, and `remote_apply` is kept', async t => {
@@ -131,16 +113,16 @@ t.test('every level below `on` is raised, and `remote_apply` is kept', async t =
       $$ begin insert into public.levels values (current_setting('synchronous_commit')); return null; end $$`)
   for (const level of ['remote_write', 'remote_apply']) {
     const url = `${server.connectionString}?options=-c%20synchronous_commit%3D${level}`
-    const { store, schema } = await openStore(t, url)
-    await admin.query(`create trigger note after insert on ${schema}.events execute function note_level()`)
-    await store.append([deposit('a', 0, 'c')])
+    const { write, schema } = await openStore(t, url)
+    await admin.query(`create trigger note after insert on ${schema}.log execute function note_level()`)
+    await write()
   }
   t.same((await admin.query('table levels')).rows, [{ level: 'on' }, { level: 'remote_apply' }])
 })
 
 t.test('an append whose result is lost fails with a retryable error', async t => {
   const pooler = await startPooler(t)
-  const { store } = await openStore(t, pooler.url)
+  const { store, next, commit } = await openStore(t, pooler.url)
   for (const [severity, code] of [
     ['FATAL', 'XX000'],
     ['ERROR', 'XX000'],
@@ -150,35 +132,10 @@ t.test('an append whose result is lost fails with a retryable error', async t =>
     ['PANIK', '58030'],
     ['FATAL', 'P0001'],
   ] as const) {
-    const append = deposit(`${severity}-${code}`, 0, 'c')
+    const append = next()
     pooler.replaceNext(protocolError(severity, code))
     const expected = { ...unavailable, message: /may have been written/, details: { postgres: code } }
-    await t.rejects(store.append([append]), expected, `${severity} ${code}`)
-    t.match(await store.append([append]), [{ type: 'duplicate' }], 'the retry finds it')
+    await t.rejects(commit(append), expected, `${severity} ${code}`)
+    t.equal((await logOf(store, 1)).at(-1)?.index, append.entries[0].index, 'it was written')
   }
-})
-
-t.test('a refusal is final only if nothing of the call was written', async t => {
-  const { store, schema } = await openStore(t, server.connectionString)
-  await admin.query(`alter table ${schema}.events add check (aggregate_id <> 'refused')`)
-  const refused = deposit('refused', 0, 'c')
-  await t.rejects(store.append([refused]), { code: 'EVENT_STORE_ERROR', retryable: false })
-  const fillsOneStatement = [0, 1].map(number => deposit(`a${number}`, 0, 'c', { events: 1000 }))
-  await t.rejects(store.append([...fillsOneStatement, refused]), unavailable)
-  t.equal((await store.statistics()).events, 2000)
-})
-
-t.test('a stored command whose confirmation is refused has an unknown outcome', async t => {
-  const overloads = server.sql(
-    `select string_agg(oid::regprocedure::text, ', ') from pg_proc where proname = 'pg_logical_emit_message'`,
-  )
-  await admin.query(`create role app login; grant create on database postgres to app;
-    revoke execute on function ${overloads} from public`)
-  const { store } = await openStore(t, server.url({ user: 'app' }))
-  const append = deposit('a', 0, 'c')
-  await store.append([append])
-  await t.rejects(store.readCommand(append.aggregate, 'c'), {
-    ...unavailable,
-    message: /grant execute on function pg_logical_emit_message/,
-  })
 })

@@ -19,7 +19,7 @@ t.teardown(async () => {
 
 const application = ['--config', join(repository, 'examples/erasure/config'), '--partitions', '2']
 const keyCopy = `file://${join(workplace.folder, 'key-copy')}`
-const storeOf = (server: PostgresServer): string[] => ['--store', `${server.url({ user: 'shop' })}?mode=log`]
+const storeOf = (server: PostgresServer): string[] => ['--store', `${server.url({ user: 'shop' })}`]
 const storesOf = (server: PostgresServer): string[] => [
   ...storeOf(server),
   '--keys-store',
@@ -73,7 +73,7 @@ await t.test('a Raft cluster moves in with its keys', async t => {
   await raft.kill('SIGTERM')
 
   const url = primary.url({ user: 'shop' })
-  const trial = ['--store', `${url}?mode=log&schema=trial`, '--keys-store', `${url}?schema=trial`]
+  const trial = ['--store', `${url}?schema=trial`, '--keys-store', `${url}?schema=trial`]
   await cli(['restore', archive, '--keys', keyCopy, '--data-dir', 'trial', ...trial])
   t.equal(
     primary.sql('select count(secret) from trial.subject_keys'),

@@ -3,7 +3,7 @@ import pg from 'pg'
 import t from 'tap'
 import { openKeyDatabase } from '../../src/features/erasure/index.ts'
 import { createNode, defineHandler, postgresLog, postgresStore } from '../../src/index.ts'
-import { storeFromUrl } from '../../src/node/store-from-url.ts'
+import { storeFromText } from '../../src/node/store-from-text.ts'
 import { hashEntry } from '../../src/store/hash-entry.ts'
 import { keyOf } from '../features/erasure/key-database-conformance.ts'
 import { clusterId, first, logOf, reportOf, settings, takeOver } from '../log-engine/log-store-conformance.ts'
@@ -32,10 +32,11 @@ for (const [parameter, most] of [
   ['', 4],
   ['&poolSize=1', 2],
 ] as const)
-  t.test(`a busy node with "mode=log${parameter}" holds at most ${most} connections`, async t => {
+  t.test(`a busy node with "${parameter}" holds at most ${most} connections`, async t => {
     const schema = newSchema()
-    const store = storeFromUrl(
-      `${connectionString}?mode=log&schema=${schema}&application_name=${schema}${parameter}`,
+    const store = await storeFromText(
+      `${connectionString}?schema=${schema}&application_name=${schema}${parameter}`,
+      '.',
     )
     const handlers = [defineHandler({ name: 'nothing', handle() {} })]
     const node = await createNode({ ...options, partitions: 16, store, handlers })
@@ -93,7 +94,7 @@ t.test('the URL sets the timeouts, and calls that wait for a connection fail wit
   await admin.query('rollback')
   t.match(errors[0], { code: 'UNAVAILABLE', message: /timed out/ })
   t.equal(new Set(errors).size, 1, 'only one of them was sent')
-  t.throws(() => storeFromUrl(`${connectionString}?mode=log&poolSize=few`), {
+  await t.rejects(storeFromText(`${connectionString}?poolSize=few`, '.'), {
     message: /poolSize .* allowed: a whole number/,
   })
 })
@@ -101,7 +102,7 @@ t.test('the URL sets the timeouts, and calls that wait for a connection fail wit
 t.test('a node warns once of each parameter that nothing reads', async t => {
   const warnings = t.capture(process, 'emitWarning')
   const url = `${connectionString}?mode=log&schema=warned&sslmode=disable&connection_limit=3&sslmod=secret&poolSize=2`
-  await (await createNode({ ...options, store: storeFromUrl(url), keysStore: url })).close()
+  await (await createNode({ ...options, store: await storeFromText(url, '.'), keysStore: url })).close()
   t.same(
     warnings.args().map(([text]) => text.replace(/^store \S+ /, '')),
     [

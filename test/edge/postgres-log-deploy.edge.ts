@@ -22,7 +22,7 @@ await runHere(['keygen', join(secrets, 'swarm.key')])
 writeFileSync(join(secrets, 'http-token'), 'a'.repeat(64), { mode: 0o600 })
 
 const read = (name: string): string => readFileSync(join(repository, 'deploy', name), 'utf8')
-const store = `${server.connectionString}?mode=log`
+const store = `${server.connectionString}`
 
 /** Replaces what differs outside a container: the paths of the secrets, and the address of the database. */
 const throughEnv = (variables: Readonly<Record<string, string>>): string[] => [

@@ -2,7 +2,7 @@
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t, { type Test } from 'tap'
-import { createNode, postgresLog, postgresStore } from '../../src/index.ts'
+import { createNode, postgresLog } from '../../src/index.ts'
 import { createWorkplace, type Run, run, runHere } from '../e2e/real-node.ts'
 import { checkOut, hasRelease } from '../released/check-out.ts'
 import { counter } from '../support/counter.ts'
@@ -29,16 +29,15 @@ const contents = (): string =>
     select query_to_xml(format('select xmin, * from %I.%I', schemaname, tablename), true, true, '')
     from pg_tables where schemaname not in ('pg_catalog', 'information_schema') order by schemaname, tablename`)
 
-async function formCluster(schema: string, store: typeof postgresLog | typeof postgresStore): Promise<void> {
+async function formCluster(schema: string): Promise<void> {
   const node = await createNode({
     ...nodeOptions,
-    store: store({ connectionString: server.connectionString, schema }),
+    store: postgresLog({ connectionString: server.connectionString, schema }),
   })
   await node.execute('counter', 'c', { type: 'Add', data: { by: 1 } }, { timeoutMs: 60_000 })
   await node.close()
 }
-await formCluster('log', postgresLog)
-await formCluster('shared', postgresStore)
+await formCluster('log')
 
 let directories = 0
 const startArguments = (url: string, ...flags: string[]): string[] => [
@@ -68,19 +67,18 @@ const checkStart = (t: Test, name: string, url: string, message: RegExp): Promis
   checkRefused(t, name, () => runHere(startArguments(url), place.folder), message)
 
 t.test('a wrong URL', async t => {
-  await checkStart(t, 'a mistyped mode', urlOf('glyn', 'mode=logs'), /mode .* allowed: \?mode=log/)
-  await checkStart(t, 'a second question mark', urlOf('glyn', 'sslmode=disable?mode=log'), /&mode=log after/)
-  await checkStart(t, 'no such database', urlOf('glyn', 'mode=log', 'absent'), /database does not exist/)
-  await checkStart(t, 'no such role', urlOf('absent', 'mode=log'), /check the user .*connection string/)
-  await checkStart(t, 'a bad schema', urlOf('glyn', 'mode=log&schema=A-b'), /schema is "A-b"; allowed/)
-  await checkStart(t, 'any server', urlOf('glyn', 'mode=log&target_session_attrs=any'), /needs the primary/)
-  const cut = `postgres://glyn:${password}/x@127.0.0.1:${server.port}/postgres?mode=log`
+  await checkStart(t, 'a mistyped mode', urlOf('glyn', 'mode=logs'), /unknown mode/)
+  await checkStart(t, 'no such database', urlOf('glyn', '', 'absent'), /database does not exist/)
+  await checkStart(t, 'no such role', urlOf('absent', ''), /check the user .*connection string/)
+  await checkStart(t, 'a bad schema', urlOf('glyn', 'schema=A-b'), /schema is "A-b"; allowed/)
+  await checkStart(t, 'any server', urlOf('glyn', 'target_session_attrs=any'), /needs the primary/)
+  const cut = `postgres://glyn:${password}/x@127.0.0.1:${server.port}/postgres`
   await checkStart(t, 'a password that is not escaped', cut, /special characters of user and password/)
 })
 
 t.test('missing privileges', async t => {
   server.sql('create role guest login')
-  const [empty, existing] = [urlOf('guest', 'mode=log'), urlOf('guest', 'mode=log&schema=log')]
+  const [empty, existing] = [urlOf('guest', ''), urlOf('guest', 'schema=log')]
   await checkStart(t, 'to create the tables', empty, /create schema "glyn" authorization <role>/)
   await checkStart(t, 'to use the schema', existing, /lacks a privilege.*permission denied for schema log/)
   server.sql(`grant usage on schema log to guest; grant select, insert, update on all tables in schema log to guest;
@@ -132,23 +130,13 @@ t.test('a password that changes while a node runs', async t => {
   await node.close()
   t.match(problem, /restart it if its connection string must change/)
   t.notMatch(problem, /privilege|hunter2/)
-  await checkStart(
-    t,
-    'at the next start',
-    urlOf('rotated', 'mode=log&schema=rotated'),
-    /user or password is wrong/,
-  )
+  await checkStart(t, 'at the next start', urlOf('rotated', 'schema=rotated'), /user or password is wrong/)
 })
 
 t.test('a read-only server', async t => {
   server.sql('create role reader login superuser; alter role reader set default_transaction_read_only = on')
   for (const schema of ['empty', 'log'])
-    await checkStart(
-      t,
-      schema,
-      urlOf('reader', `mode=log&schema=${schema}`),
-      /database is read-only.*Turn that/,
-    )
+    await checkStart(t, schema, urlOf('reader', `schema=${schema}`), /database is read-only.*Turn that/)
 })
 
 // These may pass by themselves, so a start reports them at once and then waits for a minute.
@@ -180,18 +168,11 @@ t.test('a standby, and an address at which nothing listens', async t => {
 })
 
 t.test('a schema that holds something else', async t => {
-  await checkStart(
-    t,
-    'a shared store',
-    urlOf('glyn', 'schema=shared&mode=log'),
-    /holds a shared store.*Remove mode=log/,
-  )
-  await checkStart(t, 'a log', urlOf('glyn', 'schema=log'), /holds a log, not a shared store.*mode=log/)
   server.sql('create schema other; create table other.log (line text)')
-  await checkStart(t, 'foreign tables', urlOf('glyn', 'mode=log&schema=other'), /tables of another program/)
-  await formCluster('newer', postgresLog)
+  await checkStart(t, 'foreign tables', urlOf('glyn', 'schema=other'), /tables of another program/)
+  await formCluster('newer')
   server.sql('update newer.store set format = 4; alter table newer.nodes rename to members')
-  const newer = urlOf('glyn', 'mode=log&schema=newer')
+  const newer = urlOf('glyn', 'schema=newer')
   await checkStart(t, 'a newer format', newer, /format 4; this version reads format 3. Use a newer glyn-node/)
   server.sql(
     'update newer.store set format = 2; alter table newer.members rename to nodes; delete from newer.cluster',
@@ -199,23 +180,8 @@ t.test('a schema that holds something else', async t => {
   await checkStart(t, 'an interrupted restore', newer, /table cluster is empty.*restore --store again/)
 })
 
-t.test('commands that cannot use a log', async t => {
-  const file = join(place.folder, 'events.ndjson')
-  const url = urlOf('glyn', 'mode=log&schema=log')
-  await runHere(['export', file, '--store', urlOf('glyn', 'schema=shared')])
-  for (const command of [
-    ['export', `${file}.2`],
-    ['import', file],
-  ]) {
-    const withStore = (store: string) => () => runHere([...command, '--store', store])
-    await checkRefused(
-      t,
-      `${command[0]} with mode=log`,
-      withStore(url),
-      /name the node with --data-dir or --url/,
-    )
-    await checkRefused(t, `${command[0]} without it`, withStore(urlOf('glyn', 'schema=log')), /holds a log/)
-  }
+t.test('options that a log cannot use', async t => {
+  const url = urlOf('glyn', 'schema=log')
   const withReplicas = () => runHere(startArguments(url, '--replicas', '3'), place.folder)
   await checkRefused(t, 'start --replicas', withReplicas, /--replicas\) cannot be used/)
 })

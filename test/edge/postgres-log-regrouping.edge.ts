@@ -10,7 +10,7 @@ t.teardown(() => server.stop())
 
 t.test('with the log in PostgreSQL', { timeout: 900_000 }, t =>
   tellRegroupingStory(t, cluster => [
-    ...['--store', `${server.connectionString}?mode=log&schema=log${cluster}`],
+    ...['--store', `${server.connectionString}?schema=log${cluster}`],
     ...['--keys-store', `${server.connectionString}?schema=keys${cluster}`],
   ]),
 )

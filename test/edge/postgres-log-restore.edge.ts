@@ -74,7 +74,7 @@ writeFileSync(
   })`,
 )
 
-const store = ['--store', `${server.url({ user: 'shop' })}?mode=log`]
+const store = ['--store', `${server.url({ user: 'shop' })}`]
 const start = (name: string): Promise<RealNode> =>
   workplace.start(name, ['--config', config, '--partitions', '2', ...store])
 

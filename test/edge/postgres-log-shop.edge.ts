@@ -59,7 +59,7 @@ t.teardown(async () => {
 const secretFile = join(place.folder, 'swarm.key')
 await askInWords(['keygen', secretFile])
 const flags = [
-  ...['--store', `postgres://shop@127.0.0.1:${primary.port},127.0.0.1:${standby.port}/postgres?mode=log`],
+  ...['--store', `postgres://shop@127.0.0.1:${primary.port},127.0.0.1:${standby.port}/postgres`],
   ...['--config', join(repository, 'examples/shop/config'), '--secret-file', secretFile, '--partitions', '8'],
 ]
 

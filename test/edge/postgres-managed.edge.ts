@@ -2,8 +2,7 @@
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
-import { silentLog } from '../../src/core/log.ts'
-import { createNode, defineAggregate, postgresLog, postgresStore } from '../../src/index.ts'
+import { createNode, defineAggregate, postgresLog } from '../../src/index.ts'
 import { runHere } from '../e2e/real-node.ts'
 import { clusterId, first, reportOf, settings } from '../log-engine/log-store-conformance.ts'
 import { eventually } from '../support/eventually.ts'
@@ -54,7 +53,7 @@ t.test('a server that refuses a WAL function, as Aurora does, runs nodes and can
   t.match(await register(node, 'ann'), { type: 'accepted' })
   t.match((await node.status()).notes.join(), /would not notice a restore.*store adopt/)
   await node.close()
-  t.match(await runHere(['store', 'adopt', '--yes', '--store', `${url}?mode=log`, '--keys-store', url]), {
+  t.match(await runHere(['store', 'adopt', '--yes', '--store', `${url}`, '--keys-store', url]), {
     code: 0,
   })
 })
@@ -83,10 +82,7 @@ t.test('a required function is named with a grant that works', async t => {
     `select oid::regprocedure from pg_proc where prosrc = 'pg_logical_emit_message_text'`,
   )
   server.sql(`revoke execute on function ${name} from public`, 'narrow')
-  const { code, stderr } = await runHere(
-    ['start', '--topic', 'bank', '--store', `${url}?mode=log`],
-    t.testdir(),
-  )
+  const { code, stderr } = await runHere(['start', '--topic', 'bank', '--store', `${url}`], t.testdir())
   t.equal(code, 6)
   t.match(stderr, /grant execute on function pg_logical_emit_message\(boolean, text, text\) to <role>/)
   t.notMatch(stderr, /directory writable/)
@@ -117,19 +113,3 @@ for (const [role, setUp, isLogged] of [
       t.equal(JSON.stringify(await node.forget('ann')).includes(advice), isLogged, 'forget')
     },
   )
-
-t.test('a node that creates the frozen store says what it lacks, once', async t => {
-  const connectionString = createDatabase('frozen')
-  const dataDirectory = t.testdir()
-  const warnings: string[] = []
-  const log = { ...silentLog, warn: (_, text) => void warnings.push(text) }
-  for (const _ of ['forms', 'restarts'])
-    await (
-      await createNode({ ...options, dataDirectory, log, store: postgresStore({ connectionString }) })
-    ).close()
-  t.equal(warnings.filter(text => /frozen shared store, which lacks erasure.*mode=log/.test(text)).length, 1)
-  t.match(
-    (await runHere(['start', '--help'])).stdout.replace(/\s+/g, ' '),
-    /mode=log.*frozen shared store, which lacks/,
-  )
-})

@@ -42,8 +42,8 @@ t.test('a node and the database are killed under a batch; every deposit counts o
   const store = database.url({ password: 'unseen-secret' })
   const shared = ['--config', join(repository, 'config'), '--store', store, '--partitions', '8']
   const a = await place.start('a', shared)
-  const b = await place.start('b', [...shared, '--bootstrap', a.ready.addresses[0] ?? ''])
-  const c = await place.start('c', [...shared, '--bootstrap', b.ready.addresses[0] ?? ''])
+  const b = await place.start('b', shared)
+  const c = await place.start('c', shared)
   const nodes = [a, b, c]
   await settled(a, 3)
   const clients = nodes.map(node => createControlClient({ socketPath: node.ready.control }))
@@ -53,9 +53,7 @@ t.test('a node and the database are killed under a batch; every deposit counts o
     return client
   }
   const statusOf = (node: RealNode): Promise<NodeStatus> => clientOf(node).status()
-  const { store: told } = await statusOf(b)
-  t.equal(told.type, 'shared')
-  t.match(told.location, `postgres://127.0.0.1:${database.port}/postgres`)
+  t.match((await statusOf(b)).database?.location, `postgres://127.0.0.1:${database.port}/postgres`)
 
   const open = { type: 'bank_account', command: 'OpenAccount', data: {} }
   const opening = lines(accounts, n => ({ ...open, id: `acc-${n}`, commandId: `open-${n}` }))
@@ -77,7 +75,7 @@ t.test('a node and the database are killed under a batch; every deposit counts o
     }),
   )
   await eventually(
-    async () => Number(database.sql('select count(*) from glyn.events')) > deposits / 10,
+    async () => Number(database.sql('select count(*) from glyn.history')) > deposits / 10,
     'deposits are on their way',
   )
   const dead = c.ready.peerId
@@ -99,10 +97,10 @@ t.test('a node and the database are killed under a batch; every deposit counts o
     'every deposit was accepted',
   )
 
-  const stored = `select count(*), count(distinct (aggregate_id, command_id)), sum((data::json->>'amount')::numeric) from glyn.events where type = 'CustomerDepositedCash'`
+  const stored = `select count(*), count(distinct (aggregate_id, command_id)), sum((data::json->>'amount')::numeric) from glyn.history where type = 'CustomerDepositedCash'`
   const amount = all.reduce((sum, _, n) => sum + 1 + (n % 7), 0)
   t.equal(database.sql(stored), `${deposits}|${deposits}|${amount}`, 'each is stored once')
-  const gaps = `select count(*) from (select sequence, row_number() over (partition by aggregate_type, aggregate_id order by sequence) as place from glyn.events) as s where sequence <> place`
+  const gaps = `select count(*) from (select sequence, row_number() over (partition by aggregate_type, aggregate_id order by sequence) as place from glyn.history) as s where sequence <> place`
   t.equal(database.sql(gaps), '0', 'sequences have no gaps')
   for (const node of nodes) {
     let counted = 0
@@ -131,7 +129,7 @@ t.test('a node and the database are killed under a batch; every deposit counts o
   t.equal(refused.code, 8)
   t.match(
     refused.stderr,
-    /which keeps its events in a shared store\. Start it with the same --store as the other nodes/,
+    /whose log is in a database\. Start the node with the same --store as the other nodes/,
   )
   const alone = [
     'start',
@@ -145,7 +143,7 @@ t.test('a node and the database are killed under a batch; every deposit counts o
     'other',
   ]
   const mismatched = await run(alone)
-  t.match(mismatched.stderr, /belongs to scope default with 8 partitions/)
+  t.match(mismatched.stderr, /scope default/)
   for (const node of nodes)
     t.notMatch(
       `${node.log()}${refused.stderr}${mismatched.stderr}`,

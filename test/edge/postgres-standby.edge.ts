@@ -1,11 +1,11 @@
 // A synchronous standby is away. Whatever is answered as accepted has been confirmed, also when the primary was restarted meanwhile and
 // shows rows that no standby has; and a node says that nothing is taken.
 import t from 'tap'
-import { createNode } from '../../src/index.ts'
-import { postgresStore } from '../../src/store/postgres/postgres-store.ts'
-import { binding, deposit } from '../store/shared-appends.ts'
+import { createNode, postgresLog } from '../../src/index.ts'
+import { logOf } from '../log-engine/log-store-conformance.ts'
 import { counter } from '../support/counter.ts'
 import { eventually } from '../support/eventually.ts'
+import { openLeader } from '../support/postgres-log.ts'
 import { type PostgresServer, startPostgres } from '../support/postgres-server.ts'
 
 t.setTimeout(600_000)
@@ -25,50 +25,30 @@ async function restart(server: PostgresServer): Promise<void> {
   await server.start()
 }
 
-t.test('rows that no standby has are no answer to a command that comes again', async t => {
+t.test('rows that no standby has are not confirmed after a restart of the primary', async t => {
   const server = await startPostgres()
   t.teardown(() => server.stop())
   server.sql('create role bank login; grant create on database postgres to bank')
-  const store = postgresStore({
+  const { store, next, commit, write } = await openLeader(t, {
     connectionString: server.url({ user: 'bank' }),
-    connectTimeoutMs: 60_000,
   })
-  t.teardown(() => store.close())
-  await store.open(binding)
-  const [first, second] = [deposit('a', 0, 'first'), deposit('a', 1, 'second')]
-  await store.append([first])
+  await write()
   await setStandbys(server, 'away')
-  const appended = store.append([second])
+  const committed = commit(next()).catch(error => error)
   const isWaiting = `select count(*) from pg_stat_activity where wait_event = 'SyncRep'`
   await eventually(() => server.sql(isWaiting) === '1', 'a commit waits')
-  t.match(await store.readCommand(second.aggregate, 'second'), [], 'and until then nobody sees it')
-  const isDoubted = async (): Promise<boolean> =>
-    await store.heads().then(
-      () => false,
-      () => true,
-    )
-  await eventually(isDoubted, 'after a while it is asked whether anything is confirmed')
-  await t.rejects(store.heads(), {
-    ...unavailable,
-    message: /has not confirmed a commit for 5000 ms.*standby/,
-  })
-
-  server.sql(`select pg_cancel_backend(pid) from pg_stat_activity where wait_event = 'SyncRep'`)
-  await t.rejects(appended, unavailable, 'that somebody ended the wait by hand confirms nothing')
+  t.equal((await logOf(store, 1)).length, 2, 'and until then it is invisible')
 
   await restart(server)
-  t.match(await store.sequences([second.aggregate]), [2], 'now everybody sees it')
-  const answers: string[] = []
-  const again = store.append([second]).finally(() => answers.push('append'))
-  const claimed = store.cluster('c').finally(() => answers.push('claim'))
-  await t.rejects(store.readCommand(second.aggregate, 'second'), unavailable)
-  t.same(answers, [], 'nobody was told anything meanwhile')
+  t.match(await committed, unavailable)
+  t.equal((await logOf(store, 1)).length, 3, 'now it is visible')
+  let isConfirmed = false
+  const view = store.confirm().finally(() => (isConfirmed = true))
+  await eventually(() => server.sql(isWaiting) === '1', 'the view waits for the standby')
+  t.notOk(isConfirmed)
 
   await setStandbys(server, '')
-  t.match(await store.readCommand(second.aggregate, 'second'), [{ sequence: 2 }])
-  t.match(await again, [{ type: 'duplicate' }])
-  t.equal(await claimed, 'c')
-  t.equal((await store.heads()).get(second.partition), 2)
+  t.equal((await view).partitions[1].end.index, 3)
 })
 
 t.test('a node whose database is away, or takes nothing, is not ready, and says why', async t => {
@@ -77,9 +57,10 @@ t.test('a node whose database is away, or takes nothing, is not ready, and says 
   const node = await createNode({
     topic: 'standby',
     dataDirectory: null,
-    store: postgresStore({ connectionString: server.connectionString, connectTimeoutMs: 1000 }),
+    store: postgresLog({ connectionString: server.connectionString, connectTimeoutMs: 1000 }),
     aggregates: [counter],
     partitions: 2,
+    mdns: false,
   })
   t.teardown(() => node.close())
   const add = (commandId: string) =>
@@ -90,17 +71,15 @@ t.test('a node whose database is away, or takes nothing, is not ready, and says 
 
   server.signal('SIGSTOP')
   await eventually(() => !isReady(), 'a database that stands still')
-  t.match(node.readiness(), { reason: 'it cannot write to the shared store' })
+  t.match(node.readiness(), { reason: /database/ })
   server.signal('SIGCONT')
   await eventually(isReady, 'it is back')
 
   await setStandbys(server, 'away')
   const waiting = add('second')
-  // The last failure is told, and in between that is the deadline of the append.
-  const saysWhy = async (): Promise<boolean> =>
-    /has not confirmed a commit/.test((await node.status()).problems.join())
+  const saysWhy = async (): Promise<boolean> => /standby/.test((await node.status()).problems.join())
   await eventually(saysWhy, 'a database that answers, and takes nothing')
-  t.match(node.readiness(), { isReady: false, reason: 'it cannot write to the shared store' })
+  await eventually(() => !isReady(), 'it is not ready')
   await setStandbys(server, '')
   t.match(await waiting, { type: 'accepted', sequence: 2 })
   await eventually(isReady, 'it takes commands again')

@@ -1,12 +1,10 @@
 // The primary changes: the store goes on with the new one, by an address that follows it or by a list of all servers.
 import { connect, createServer } from 'node:net'
 import t from 'tap'
-import { hasCode } from '../../src/core/errors.ts'
-import { postgresStore } from '../../src/store/postgres/postgres-store.ts'
-import type { SharedStore } from '../../src/store/shared-store.ts'
-import { binding, deposit } from '../store/shared-appends.ts'
+import { logOf } from '../log-engine/log-store-conformance.ts'
 import { eventually } from '../support/eventually.ts'
-import { type PostgresServer, startPostgres } from '../support/postgres-server.ts'
+import { openLeader } from '../support/postgres-log.ts'
+import { startPostgres } from '../support/postgres-server.ts'
 
 /** An address whose new connections lead where `to` says, as those of a name that moves; old ones stay. */
 async function startAddress(to: () => number): Promise<{ readonly port: number; close(): void }> {
@@ -26,6 +24,8 @@ async function startAddress(to: () => number): Promise<{ readonly port: number; 
   return { port: typeof address === 'object' ? (address?.port ?? 0) : 0, close: () => server.close() }
 }
 
+t.setTimeout(600_000)
+
 t.test('a planned switchover, and a failover', async t => {
   const one = await startPostgres({ settings: ['wal_log_hints = on'] })
   t.teardown(() => one.stop())
@@ -40,36 +40,16 @@ t.test('a planned switchover, and a failover', async t => {
   t.teardown(() => address.close())
   const both = `postgres://glyn@127.0.0.1:${one.port},127.0.0.1:${two.port}/postgres`
   const statementTimeoutMs = 60_000
-  const byAddress = postgresStore({
-    connectionString: `postgres://glyn@127.0.0.1:${address.port}/postgres`,
-    statementTimeoutMs,
-  })
+  const connectionString = `postgres://glyn@127.0.0.1:${address.port}/postgres`
+  const byAddress = await openLeader(t, { connectionString, connectTimeoutMs: 5000, statementTimeoutMs }, 1)
   // Each server of a list has a fifth of the time to answer.
-  const byList = postgresStore({ connectionString: both, connectTimeoutMs: 50_000, statementTimeoutMs })
-  t.teardown(() => Promise.all([byAddress.close(), byList.close()]))
-  await byAddress.open(binding)
-  await byList.open(binding)
-
-  /** As a node does it: again, until the store says what became of it. */
-  async function write(store: SharedStore, id: string, sequence: number): Promise<void> {
-    await eventually(
-      async () => {
-        try {
-          const [result] = await store.append([deposit(id, sequence, `c${sequence}`)])
-          return result?.type === 'appended' || result?.type === 'duplicate'
-        } catch (error) {
-          if (!hasCode(error, 'UNAVAILABLE')) throw error
-          return false
-        }
-      },
-      `event ${sequence + 1} of ${id} is written`,
-    )
-  }
-  const hasEverything = (standby: PostgresServer): boolean =>
-    standby.sql('select count(*) from glyn.events') === one.sql('select count(*) from glyn.events')
-
-  await write(byAddress, 'address', 0)
-  await write(byList, 'list', 0)
+  const byList = await openLeader(
+    t,
+    { connectionString: both, connectTimeoutMs: 50_000, statementTimeoutMs },
+    2,
+  )
+  await byAddress.write()
+  await byList.write()
 
   await t.test('a standby is refused until the address leads to the primary', async t => {
     // Only a standby that is connected is given everything at a shutdown.
@@ -80,31 +60,24 @@ t.test('a planned switchover, and a failover', async t => {
     one.follow(two)
     await one.start()
     const refused = { code: 'UNAVAILABLE', retryable: true, message: /the server is a standby/ }
-    await t.rejects(byAddress.append([deposit('address', 1, 'c1')]), refused)
-    await t.rejects(byAddress.heads(), refused, 'nor is it read: it may lag')
-    await write(byList, 'list', 1)
+    const append = byAddress.next()
+    await t.rejects(byAddress.commit(append), refused)
+    await t.rejects(logOf(byAddress.store, 1), refused, 'nor is it read: it may lag')
+    await byList.write()
     target = two.port
-    await write(byAddress, 'address', 1)
-    t.strictSame(await byAddress.sequences([{ type: 'bank_account', id: 'address' }]), [2])
-  })
-
-  await t.test('who wants to may read from a standby, and cannot write there', async t => {
-    await eventually(() => hasEverything(two), 'the standby has everything')
-    const reader = postgresStore({ connectionString: `${one.connectionString}?target_session_attrs=any` })
-    t.teardown(() => reader.close())
-    await reader.open(binding)
-    t.equal((await reader.statistics()).events, 4)
-    await t.rejects(reader.append([deposit('reader', 0, 'c')]), { code: 'STORE_READ_ONLY' })
+    await byAddress.write(append)
+    t.equal((await logOf(byAddress.store, 1)).length, 3)
+    await eventually(() => one.sql('select count(*) from glyn.history') === '4', 'the standby has everything')
   })
 
   await t.test('a primary that says nothing more does not hold up who can reach the new one', async t => {
-    await byAddress.heads()
+    await logOf(byAddress.store, 1)
     two.signal('SIGSTOP')
     t.teardown(() => two.signal('SIGCONT'))
     target = one.port
     const before = connections
     const started = performance.now()
-    const pending = Promise.all([write(byList, 'list', 2), write(byAddress, 'address', 2)])
+    const pending = Promise.all([byList.write(), byAddress.write()])
     // A failover takes its time.
     await eventually(
       () => connections >= before + 2,
@@ -114,6 +87,6 @@ t.test('a planned switchover, and a failover', async t => {
     one.sql('select pg_promote()')
     await pending
     t.ok(performance.now() - started < statementTimeoutMs, 'before the deadline of the statement')
-    t.strictSame(await byList.sequences([{ type: 'bank_account', id: 'list' }]), [3])
+    t.equal((await logOf(byList.store, 2)).length, 4)
   })
 })

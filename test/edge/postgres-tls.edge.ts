@@ -5,8 +5,8 @@ import { join } from 'node:path'
 import { promisify } from 'node:util'
 import t from 'tap'
 import { messageOf } from '../../src/core/errors.ts'
-import { postgresStore } from '../../src/store/postgres/postgres-store.ts'
-import { binding } from '../store/shared-appends.ts'
+import { silentLog } from '../../src/core/log.ts'
+import { postgresLog } from '../../src/log-engine/postgres/postgres-log.ts'
 import { startPostgres } from '../support/postgres-server.ts'
 import { withoutTapHooks } from '../support/without-tap-hooks.ts'
 
@@ -44,12 +44,12 @@ type User = 'plain' | 'encrypted' | 'certified'
 /** Returns `connected`, or the error's message. */
 async function open(user: User, query: string, variables: Variables = {}): Promise<string> {
   Object.assign(process.env, variables)
-  const store = postgresStore({
+  const store = await postgresLog({
     connectionString: `${server.url({ user })}?${query}`,
     connectTimeoutMs: 60_000,
-  })
+  }).open({ log: silentLog })
   try {
-    return await store.open(binding).then(() => 'connected', messageOf)
+    return await store.cluster().then(() => 'connected', messageOf)
   } finally {
     await store.close()
     for (const name of Object.keys(variables)) delete process.env[name]
@@ -59,9 +59,9 @@ async function open(user: User, query: string, variables: Variables = {}): Promi
 /** Node.js reads the system's certificates and NODE_EXTRA_CA_CERTS only once, so these cases need a new process. */
 async function openInProcess(query: string, variables: Variables): Promise<string> {
   const program = `
-    const { postgresStore } = await import(${JSON.stringify(import.meta.resolve('../../src/store/postgres/postgres-store.ts'))})
-    const store = postgresStore({ connectionString: process.env.URL, connectTimeoutMs: 60000 })
-    console.log(await store.open(${JSON.stringify(binding)}).then(() => 'connected', error => error.message))
+    const { postgresLog } = await import(${JSON.stringify(import.meta.resolve('../../src/log-engine/postgres/postgres-log.ts'))})
+    const store = await postgresLog({ connectionString: process.env.URL, connectTimeoutMs: 60000 }).open({ log: console })
+    console.log(await store.cluster().then(() => 'connected', error => error.message))
     await store.close()`
   const env = { ...process.env, ...variables, URL: `${server.url({ user: 'encrypted' })}?${query}` }
   const command = withoutTapHooks(process.execPath, ['--input-type=module', '-e', program])

@@ -13,7 +13,7 @@ const server = await startPostgres()
 t.teardown(() => server.stop())
 server.sql('create role shop login; grant create on database postgres to shop')
 const bytes = await bytesOf()
-const store = `${server.url({ user: 'shop' })}?mode=log`
+const store = `${server.url({ user: 'shop' })}`
 const restore = (input, directory) =>
   runCli(cwd, ['restore', '-', '--data-dir', directory, '--store', store, '--json'], {
     stdin: Readable.from([input]),

@@ -72,7 +72,7 @@ t.test(
     await world.stop('cache')
     await t.rejects(start(world, 'cache', { store: undefined, keysStore: undefined }), {
       code: 'CLUSTER_MISMATCH',
-      message: /mode=log/,
+      message: /with the same --store/,
     })
     await t.rejects(start(world, 'raft'), { code: 'CLUSTER_MISMATCH', message: /belongs to cluster/ })
   }),

@@ -1,31 +1,25 @@
-// The URL of `--store` selects the log or the shared store.
+// The URL of `--store` always means the log.
 import t from 'tap'
-import { parseStoreUrl } from '../../src/platform/store-from-text.ts'
+import { parseStoreUrl } from '../../src/platform/open-store.ts'
 
-const base = 'postgres://bank:secret@db-1,db-2/bank'
+const base = 'postgres://bank:secret@db.example/bank'
 
-t.test('the driver gets every parameter except the mode and the schema', async t => {
-  t.strictSame(parseStoreUrl(`${base}?mode=log`), { mode: 'log', options: { connectionString: base } })
-  t.strictSame(parseStoreUrl(`${base}?sslmode=require&mode=log&schema=eu&port=1`), {
-    mode: 'log',
-    options: { connectionString: `${base}?sslmode=require&port=1`, schema: 'eu' },
-  })
-  for (const url of [base, `${base}?sslmode=require`])
-    t.strictSame(parseStoreUrl(url), { mode: 'shared', options: { connectionString: url } })
-})
+t.test(
+  'the driver gets every parameter except the schema, and the mode that earlier releases need',
+  async t => {
+    for (const url of [base, `${base}?mode=log`]) t.strictSame(parseStoreUrl(url), { connectionString: base })
+    t.strictSame(parseStoreUrl(`${base}?sslmode=require&mode=log&schema=eu&port=1`), {
+      connectionString: `${base}?sslmode=require&port=1`,
+      schema: 'eu',
+    })
+  },
+)
 
-t.test('a mistyped mode does not select the shared store', async t => {
-  for (const query of [
-    'mode=',
-    'mode=Log',
-    'Mode=log',
-    'mode=log&mode=x',
-    'schema=a?mode=log',
-    'a=b;mode=log',
-  ])
+t.test('another mode is refused', async t => {
+  for (const query of ['mode=', 'mode=shared', 'mode=log&mode=x'])
     t.throws(
       () => parseStoreUrl(`${base}?${query}`),
-      { code: 'INVALID_CONFIGURATION', message: /\?mode=log/ },
+      { code: 'INVALID_CONFIGURATION', message: /Remove that/ },
       query,
     )
 })

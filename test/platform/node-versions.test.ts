@@ -75,7 +75,7 @@ t.test('a Node.js that cannot list root certificates is named, and not the conne
   const server = createServer(socket => socket.destroy())
   await once(server.listen(0, '127.0.0.1'), 'listening')
   t.teardown(() => server.close())
-  const url = `postgres://127.0.0.1:${server.address().port}/shop?mode=log&sslmode=verify-full&sslrootcert=system`
+  const url = `postgres://127.0.0.1:${server.address().port}/shop?sslmode=verify-full&sslrootcert=system`
   t.match(
     (await runCli(folder, ['store', 'status', '--store', url])).err,
     /Node\.js \S+ cannot list its root/,

@@ -9,16 +9,17 @@ import { inspect } from 'node:util'
 import * as fc from 'fast-check'
 import t from 'tap'
 import { isArchiveLocation } from '../../src/api/history/archive-location.ts'
+import { silentLog } from '../../src/core/log.ts'
 import { withoutLogin } from '../../src/core/text/without-secrets.ts'
 import { openObjectStore } from '../../src/features/archive/locations/open-object-store.ts'
 import { openKeyDatabase } from '../../src/features/erasure/index.ts'
-import { connect, postgresStore } from '../../src/index.ts'
+import { connect } from '../../src/index.ts'
+import { createPostgresLogStore } from '../../src/log-engine/postgres/postgres-log-store.ts'
 import { parseContactAddress } from '../../src/mesh/listen-address.ts'
 import { nodeFlags } from '../../src/options/node-settings.ts'
 import { connectionValues } from '../../src/options/text-values.ts'
-import { provenLocationOf } from '../../src/platform/store-from-text.ts'
 import { readTlsFiles } from '../../src/server/tls-files.ts'
-import { binding } from '../store/shared-appends.ts'
+import { checkPostgresOptions } from '../../src/store/postgres/postgres-options.ts'
 import { directoryOf } from '../support/directory-of.ts'
 import { runCli } from '../support/memory-io.ts'
 import { property } from './property.ts'
@@ -77,7 +78,7 @@ const loggedInOrAdvised = /the database does not exist|special characters of use
 function checkServerOf(connectionString: string): string {
   let location = `postgres://${database}/`
   try {
-    location = postgresStore({ connectionString }).location
+    location = checkPostgresOptions({ connectionString }).location
   } catch (error) {
     assert.equal(error.code, 'INVALID_CONFIGURATION')
   }
@@ -87,16 +88,17 @@ function checkServerOf(connectionString: string): string {
 
 const usesOfUrl = {
   GLYN_STORE: (url: string) => cli(['store', 'status', '--json'], { GLYN_STORE: url }),
-  'export --store': (url: string) => cli(['export', '-', '--store', url.replace('mode=log', 'schema=a')]),
+  'backup --from-shared-store': (url: string) =>
+    cli(['backup', 'moved.backup', '--topic', 'bank', '--from-shared-store', url]),
   'keys-store': (url: string) =>
     failureOf(async () => {
       const keys = await openKeyDatabase(url)
       await keys.owner().finally(() => keys.close())
     }),
-  'postgresStore()': (connectionString: string) =>
+  'postgresLog()': (connectionString: string) =>
     failureOf(async () => {
-      const store = postgresStore({ connectionString })
-      await store.open(binding).finally(() => store.close())
+      const store = createPostgresLogStore(checkPostgresOptions({ connectionString }), silentLog)
+      await store.cluster().finally(() => store.close())
     }),
 }
 
@@ -128,7 +130,9 @@ property(
   secrets,
   async secret => {
     const connectionString = `postgres://bank:${secret}@db`
-    assertHidden(await Promise.try(() => postgresStore({ connectionString }).location).catch(error => error))
+    assertHidden(
+      await Promise.try(() => checkPostgresOptions({ connectionString }).location).catch(error => error),
+    )
   },
   { runs: 1000, examples },
 )
@@ -152,7 +156,7 @@ t.test('an @ that belongs to a name or a parameter still works', async t => {
     ['postgres://bank:a@db/bank?application_name=me@host:1', 'postgres://db:5432/bank'],
     ['postgres://bank:a@db:7/bank?owner=me@host', 'postgres://db:7/bank'],
   ])
-    t.equal(provenLocationOf(connectionString), location)
+    t.match(location, `//${checkPostgresOptions({ connectionString }).hosts[0]?.name}/`)
   t.equal(withoutLogin('http://gateway:8080/me@corp'), 'http://gateway:8080/me@corp')
 })
 
@@ -265,7 +269,7 @@ property(
     password = secret
     process.env = { ...env, PGPASSWORD: secret, PGSSLKEY: secret }
     try {
-      const open = usesOfUrl['postgresStore()']
+      const open = usesOfUrl['postgresLog()']
       assert.match(await open(`postgres://bank@${database}/bank`), loggedIn)
       assert.match(await open(`postgres://bank@${database}/bank?sslmode=verify-full`), /SSL/)
     } finally {

@@ -7,13 +7,12 @@ import { KindTable } from '../../src/pubsub/kind-table.ts'
 import { createManualClock } from '../mesh/manual-clock.ts'
 
 /** One partition whose entries have one event each. */
-function setUp({ isLocal = true, canLose = false } = {}) {
+function setUp({ isLocal = true } = {}) {
   const clock = createManualClock()
   const rows: StoredEvent[] = []
   const renamed = new Map<string, ReadonlyMap<string, readonly string[]>>()
   const state = { opened: 0, reads: 0, isHanging: false, hasKeys: true }
   let onAdvance: (() => void) | undefined
-  let onTruncated: Parameters<NonNullable<RouterSource['onTruncated']>>[0] | undefined
   const pageAfter = (index: number) => {
     state.reads += 1
     return { events: rows.slice(index), throughIndex: rows.length }
@@ -29,11 +28,6 @@ function setUp({ isLocal = true, canLose = false } = {}) {
     readLocal: (_partition, afterIndex) => (isLocal ? pageAfter(afterIndex) : undefined),
     fetch: async (_partition, end) => (state.isHanging ? new Promise(() => {}) : pageAfter(end.throughIndex)),
   }
-  if (canLose)
-    source.onTruncated = listener => {
-      onTruncated = listener
-      return () => {}
-    }
   const router = createEventRouter({
     source,
     decrypt(row) {
@@ -59,10 +53,6 @@ function setUp({ isLocal = true, canLose = false } = {}) {
         rows.push({ ...common, ...content, index: rows.length + 1, sequence: 1, type })
       onAdvance?.()
       await clock.advance(0)
-    },
-    loseAfter(index: number) {
-      rows.length = index
-      onTruncated?.({ partition: 1 })
     },
     subscribe(type: string, more: Partial<RoutedReader> = {}) {
       const seen: string[] = []
@@ -145,20 +135,6 @@ t.test('a long backlog and a fetch that hangs are gaps for all readers', async t
   t.same(seen, ['6000-6000:', '6001-6001:', '6001-6002:6002'])
 })
 
-t.test(
-  'on a store that can lose entries, a reader verifies its checkpoint at first and after a loss',
-  async t => {
-    const { commit, subscribe, loseAfter } = setUp({ isLocal: false, canLose: true })
-    const { seen } = subscribe('Paid')
-    await commit('Placed')
-    await commit('Placed', 'Paid')
-    loseAfter(1)
-    await commit('Placed')
-    await commit('Paid')
-    t.same(seen, ['1-1:', '1-3:3', 'discard', '1-1:', '2-2:', '2-3:3'])
-  },
-)
-
 t.test('a flush from within a delivery does not overtake the deliveries to other readers', async t => {
   const { commit, subscribe, router, clock } = setUp()
   subscribe('Paid', {
@@ -225,17 +201,6 @@ for (const [problem, reads] of Object.entries({
     await commit('Paid')
     t.same(seen, ['1-1:'])
   })
-
-t.test('a loss discards the fetch in flight, and notifies the listeners', async t => {
-  const { commit, subscribe, loseAfter, router } = setUp({ isLocal: false, canLose: true })
-  const { seen } = subscribe('Paid')
-  const routed = []
-  router.onRouted(() => routed.push(router.endOf(1).throughIndex))
-  const committing = commit('Paid', 'Paid')
-  loseAfter(1)
-  await committing
-  t.same([seen, routed], [['discard', '1-1:'], [1]])
-})
 
 t.test('the table of kinds starts over after 10,000 kinds', async t => {
   let asked = 0

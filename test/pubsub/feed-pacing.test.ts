@@ -8,7 +8,6 @@ import { createEventRouter } from '../../src/pubsub/event-router.ts'
 import { createFeed, toPage } from '../../src/pubsub/feed.ts'
 import { learnHeads } from '../../src/pubsub/learn-heads.ts'
 import { RecentEntries } from '../../src/pubsub/recent-entries.ts'
-import { createSharedFeed } from '../../src/pubsub/shared-feed.ts'
 import { encodeEntries } from '../../src/pubsub/topic-message.ts'
 import { pause } from '../../src/time/waiting.ts'
 import { createManualClock } from '../mesh/manual-clock.ts'
@@ -188,70 +187,6 @@ t.test('a leader is asked for its head once a second, until a stop or a permanen
     await clock.advance(5000)
     t.same(asked, isRefused ? [0] : [0, 1000, 2000, 3000])
   }
-})
-
-function withSharedFeed() {
-  const clock = createManualClock()
-  const source = { polls: [], reads: 0, saves: 0, isDown: false }
-  const store = {
-    async heads() {
-      source.polls.push(clock.now())
-      return new Map([[1, 1]])
-    },
-    async readLog() {
-      source.reads += 1
-      if (source.isDown) throw outage
-      return toPage(1, [entryAt(1)], firstPage).events
-    },
-  }
-  const saveNewestRead = () => (source.saves += 1)
-  const feed = createSharedFeed({
-    store,
-    clock,
-    log,
-    partitions: () => [1],
-    onHead() {},
-    newestRead: new Map(),
-    saveNewestRead,
-  })
-  return { clock, feed, source }
-}
-
-t.test('a shared store is polled once a second and once for several hints, until the stop', async t => {
-  const { clock, feed, source } = withSharedFeed()
-  const hint = index => feed.receive({ heads: [{ partition: 1, index }] })
-  feed.start()
-  for (const [atMs, index] of [
-    [100, 1],
-    [200, 2],
-    [202, 2],
-    [300, 2],
-  ])
-    clock.after(atMs, () => hint(index))
-  await clock.advance(2500)
-  t.equal(source.saves, 1, 'an unchanged position is not stored again')
-  await feed.read(1, firstPage, { signal })
-  hint(2)
-  feed.stop()
-  await clock.advance(5000)
-  t.same([source.polls, source.saves], [[0, 205, 305, 1000, 2000], 2])
-})
-
-t.test('readers of a shared store share recent pages, but not a failure, which is delayed', async t => {
-  const { clock, feed, source } = withSharedFeed()
-  const read = (limit = 1) => feed.read(1, { afterIndex: 0, limit }, { signal })
-  await read()
-  feed.appended(1, 1)
-  await t.rejects(feed.read(1, firstPage, { signal: AbortSignal.abort(outage) }), outage)
-  source.isDown = true
-  const [failedAt] = await Promise.all([read().catch(clock.now), clock.advance(1000)])
-  source.isDown = false
-  await Promise.all([read(), read()])
-  t.same([failedAt, source.reads], [100, 2])
-  feed.appended(1, 2)
-  for (let limit = 1; limit <= 33; limit += 1) await read(limit)
-  await read()
-  t.equal(source.reads, 36, 'a new head and 32 other pages each evict a page')
 })
 
 /** A fetch takes 10 ms. Each page has one entry. */

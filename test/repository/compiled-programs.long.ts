@@ -32,7 +32,6 @@ const documents = [
   'docs/build/queries.md',
   'docs/build/retention.md',
   'docs/operate/stores.md',
-  'docs/operate/shared-stores.md',
   'docs/build/testing.md',
   'docs/start/tutorial.md',
   'docs/start/designing-an-application.md',

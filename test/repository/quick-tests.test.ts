@@ -34,7 +34,6 @@ const testOfFeature = {
   retention: 'features/retention/delete',
   routes: 'features/routes/routes',
   seeding: 'features/seeding/new-node',
-  'shared-store': 'features/shared-store/shared-cluster',
   subscriptions: 'features/subscriptions/history-forks',
   users: 'features/users/commands',
   'write-stop': 'features/write-stop/commands',

@@ -5,10 +5,9 @@ import { join } from 'node:path'
 import t from 'tap'
 import type { ErrorCode } from '../../src/core/errors.ts'
 import type { PostgresOptions } from '../../src/store/postgres/postgres-options.ts'
-import { postgresStore } from '../../src/store/postgres/postgres-store.ts'
+import { openLeader } from '../support/postgres-log.ts'
 import { startPostgres } from '../support/postgres-server.ts'
 import { errorOf, openError, password } from './postgres-open-error.ts'
-import { binding, deposit } from './shared-appends.ts'
 
 t.test('each refusal of a real server has a code and advice', async t => {
   const server = await startPostgres()
@@ -40,13 +39,8 @@ t.test('each refusal of a real server has a code and advice', async t => {
       /does not exist; create it with createdb/,
     ],
     [server.url({ database: 'latin' }), {}, 'INVALID_CONFIGURATION', /encoding SQL_ASCII, .*allowed: UTF8/],
-    [server.url({ database: 'readonly' }), {}, 'STORE_READ_ONLY', /name the primary/],
-    [
-      server.url({ user: 'guest', database: 'bank' }),
-      {},
-      'STORE_READ_ONLY',
-      /lacks a privilege; .*grant create/,
-    ],
+    [server.url({ database: 'readonly' }), {}, 'STORE_READ_ONLY', /database is read-only/],
+    [server.url({ user: 'guest', database: 'bank' }), {}, 'STORE_READ_ONLY', /may not create the tables/],
     [`${server.connectionString}?sslmode=verify-full`, {}, 'INVALID_CONFIGURATION', /does not support TLS/],
   ]
   for (const [connectionString, options, code, message] of cases) {
@@ -58,24 +52,14 @@ t.test('each refusal of a real server has a code and advice', async t => {
   }
 
   t.test('a right that is missing later, a table that is gone', async t => {
-    const owner = postgresStore({ connectionString: server.connectionString })
-    t.teardown(() => owner.close())
-    await owner.open(binding)
-    server.sql('grant usage on schema glyn to guest; grant select on all tables in schema glyn to guest')
-    const guest = postgresStore({ connectionString: server.url({ user: 'guest' }) })
-    t.teardown(() => guest.close())
-    await guest.open(binding)
-    t.strictSame(await guest.heads(), new Map(), 'who may only read can read')
-    t.match(await errorOf(() => guest.append([deposit('a', 0, 'c')])), {
-      code: 'STORE_READ_ONLY',
-      message: /lacks a privilege/,
-    })
-    server.sql('drop table glyn.snapshots')
-    t.match(await errorOf(() => owner.latestSnapshot({ type: 'a', id: 'b' })), {
+    server.sql('create schema glyn authorization guest')
+    const { store, next, commit } = await openLeader(t, { connectionString: server.url({ user: 'guest' }) })
+    server.sql('revoke insert on glyn.log from guest')
+    t.match(await errorOf(() => commit(next())), { code: 'STORE_READ_ONLY', message: /lacks a privilege/ })
+    server.sql('drop table glyn.partitions')
+    t.match(await errorOf(() => store.note(1)), {
       code: 'EVENT_STORE_ERROR',
       message: /tables of the store are missing/,
     })
-    await owner.append([deposit('a', 0, 'c')])
-    t.equal(server.sql('select count(*) from glyn.events'), '1', 'and the rest goes on')
   })
 })

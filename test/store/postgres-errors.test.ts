@@ -2,10 +2,8 @@ import { createServer } from 'node:net'
 import t from 'tap'
 import type { ErrorCode } from '../../src/core/errors.ts'
 import { toStoreError } from '../../src/store/postgres/postgres-errors.ts'
-import type { PostgresOptions } from '../../src/store/postgres/postgres-options.ts'
-import { postgresStore } from '../../src/store/postgres/postgres-store.ts'
+import { checkPostgresOptions, type PostgresOptions } from '../../src/store/postgres/postgres-options.ts'
 import { errorOf, openError, password } from './postgres-open-error.ts'
-import { binding } from './shared-appends.ts'
 
 t.test('options that are not allowed are named', async t => {
   const connectionString = `postgres://bank:${password}@db.example/bank`
@@ -21,19 +19,17 @@ t.test('options that are not allowed are named', async t => {
     [{ connectionString, schema: 'Bank' }, /schema is "Bank"; allowed: 1 to 63 lower-case letters/],
     [{ connectionString, schema: 'pg_bank' }, /schema is "pg_bank"/],
     [{ connectionString, schema: 'a; drop table events' }, /schema is "a; drop table events"/],
+    [{ connectionString: `${connectionString}?target_session_attrs=any` }, /needs the primary/],
     [{ connectionString, poolSize: 0 }, /poolSize is 0; allowed: a whole number from 1 to 500/],
     [{ connectionString, statementTimeoutMs: 1.5 }, /statementTimeoutMs is 1.5/],
     [{ connectionString, connectTimeoutMs: Number.NaN }, /connectTimeoutMs is NaN/],
   ]
   for (const [options, message] of cases) {
-    const error = await errorOf(() => postgresStore(options))
+    const error = await errorOf(() => checkPostgresOptions(options))
     t.equal(error.code, 'INVALID_CONFIGURATION', String(message))
     t.match(error.message, message)
     t.notMatch(error.message, new RegExp(password))
   }
-  const unusable = postgresStore({ connectionString: `${connectionString}?sslrootcert=/no/such/file` })
-  await t.rejects(unusable.open(binding), { code: 'INVALID_CONFIGURATION' })
-  await t.resolves(unusable.close(), 'a store that never opened can be closed')
   const missing = await openError({ connectionString: `${connectionString}?sslrootcert=/no/such/file` })
   t.match(missing, { code: 'INVALID_CONFIGURATION', message: /ENOENT.*files for sslrootcert/ })
   t.notMatch(missing.message, new RegExp(password))
@@ -49,7 +45,7 @@ t.test('the location names host, port, database and schema, and no secret', asyn
     [`postgres://b:${password}@one,[::1]:7/bank?sslmode=require`, 'glyn', 'postgres://one:5432,[::1]:7/bank'],
     ['postgres://b@/bank?host=one,two&port=7', 'two', 'postgres://one:7,two:7/bank?schema=two'],
   ] as const) {
-    t.equal(postgresStore({ connectionString, schema }).location, location)
+    t.equal(checkPostgresOptions({ connectionString, schema }).location, location)
   }
 })
 

@@ -1,8 +1,9 @@
 // Captures the errors of the PostgreSQL store.
 import type { GlynError } from '../../src/core/errors.ts'
+import { silentLog } from '../../src/core/log.ts'
+import { postgresLog } from '../../src/log-engine/postgres/postgres-log.ts'
 import type { PostgresOptions } from '../../src/store/postgres/postgres-options.ts'
-import { postgresStore } from '../../src/store/postgres/postgres-store.ts'
-import { binding } from './shared-appends.ts'
+import { first, settings } from '../log-engine/log-store-conformance.ts'
 
 export const password = 'geheim-4711'
 
@@ -17,9 +18,9 @@ export async function errorOf(action: () => unknown): Promise<GlynError> {
 
 export async function openError(options: PostgresOptions): Promise<GlynError> {
   return errorOf(async () => {
-    const store = postgresStore({ connectTimeoutMs: 2000, ...options })
+    const store = await postgresLog({ connectTimeoutMs: 2000, ...options }).open({ log: silentLog })
     try {
-      await store.open(binding)
+      await store.form(settings, first)
     } finally {
       await store.close()
     }

@@ -304,10 +304,8 @@ async function optionsWithStore(
 ): Promise<NodeOptions> {
   const options = optionsFromSettings(settings)
   if (settings.store === 'sqlite' || settings.store === 'memory') return options
-  const { openStore, parseStoreUrl } = await import('../../platform/open-store.ts')
-  const { postgresLog } = await import('../../log-engine/postgres/postgres-log.ts')
-  const named = await openStore(settings.store, cwd)
-  const store = typeof named === 'string' ? postgresLog(parseStoreUrl(named)) : named
+  const { openStore } = await import('../../platform/open-store.ts')
+  const store = await (await import('../../node/store-from-text.ts')).storeFromText(settings.store, cwd)
   const keys =
     settings['keys-store'] === undefined ? {} : { keysStore: await openStore(settings['keys-store'], cwd) }
   // A log refuses `replicas`, so its default must not count as a choice. `init` writes that default into glyn.yaml.

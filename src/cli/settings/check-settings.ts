@@ -62,13 +62,7 @@ export async function configuredDatabase(
 ): Promise<DoctorOptions['database']> {
   const { store } = loadSettings(['store'], sourcesOf(io, flags)).settings
   if (store === 'sqlite' || store === 'memory') return undefined
-  const { openStore, parseStoreUrl } = await import('../../platform/open-store.ts')
-  const named = await openStore(store, io.cwd)
-  if (typeof named === 'string')
-    return (await import('../../log-engine/postgres/postgres-log.ts')).postgresLog(parseStoreUrl(named))
-  const { createRowLogStore } = await import('../../log-engine/rows/row-log-store.ts')
-  const { rowsOf } = await import('../../log-engine/rows/rows.ts')
-  return { kind: 'log', open: async ({ clock }) => createRowLogStore(rowsOf(named, clock)) }
+  return await (await import('../../node/store-from-text.ts')).logFromText(store, io.cwd)
 }
 
 const complaintsOf = (error: GlynError): readonly Complaint[] =>

@@ -7,7 +7,7 @@ import { createFolder, runCli } from '../../support/memory-io.ts'
 t.test('only a chosen number of replicas is refused', async t => {
   const cwd = await createFolder(t)
   mkdirSync(join(cwd, 'config'))
-  const store = `postgres://${encodeURIComponent(cwd)}/bank?mode=log`
+  const store = `postgres://${encodeURIComponent(cwd)}/bank`
   // `--replace-after` is refused next, so no case needs a database.
   const start = ['start', '--store', store, '--replace-after', '1h']
   for (const [yaml, flags, refused] of [

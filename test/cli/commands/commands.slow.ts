@@ -550,17 +550,6 @@ t.test('left-behind lists what has no file, and says what it cannot find', async
   t.match(await cli('left-behind all'), { code: 2, err: /allowed: drop, hand-over/ })
 })
 
-t.test('resume-reactions asks the node', async t => {
-  const { node, cli } = await setUp(t)
-  t.match(await cli('resume-reactions'), { code: 2, err: /does not use a shared store/ })
-  node.resumeReactions = async () => {}
-  t.match(await cli('resume-reactions'), {
-    code: 0,
-    out: 'reactions will resume within seconds\n',
-  })
-  t.strictSame(JSON.parse((await cli('resume-reactions --json')).out), { resumed: true })
-})
-
 t.test('consumers are listed, made and removed, and what they have parked is handled', async t => {
   const { cli, node } = await setUp(t)
   /** Fails the only event, which the consumer then parks. */

@@ -200,7 +200,7 @@ t.test('a definition says what is wrong with it', async t => {
     t.throws(() => checkAggregate({ ...order, upcast }), { code: 'INVALID_ARGUMENT', message })
 })
 
-t.test('a page of an aggregate is empty only at its end, from a disk as from a shared store', async t => {
+t.test('a page of an aggregate is empty only at its end, whether or not its reads wait', async t => {
   const count = 200_000
   const isThere = (sequence: number): boolean => sequence === 4 || sequence === count
   const upcaster = { upcast: (page: readonly StoredEvent[]) => page.filter(one => isThere(one.sequence)) }

@@ -45,7 +45,6 @@ t.test('a malformed identity is refused', async t => {
 t.test('a cluster that 0.5.0 has restored does not keep the identity of its original', async t => {
   t.equal(identifyHistory({ clusterId: 'second', history: restored }), restored)
   t.equal(identifyHistory({ clusterId: 'third', history: restored }), 'third')
-  t.equal(identifyHistory({ clusterId: 'second', store: 'shared' }), undefined)
 })
 
 t.test('an identity stays short enough for a URL, and always knows its parent', async t => {

@@ -8,12 +8,9 @@ import { fromNode } from '../../../src/diagnosis/check/read-history.ts'
 import type { DoctorCheck } from '../../../src/diagnosis/doctor/doctor.ts'
 import { defineAggregate } from '../../../src/index.ts'
 import { createNode } from '../../../src/node/create-node.ts'
-import { createMemorySharedStore } from '../../../src/store/memory/memory-shared-store.ts'
-import { loadApplication } from '../../../src/testing/cluster/load-application.ts'
 import { given } from '../../../src/testing/given.ts'
 import { eventually } from '../../support/eventually.ts'
 import { createFolder, runCli } from '../../support/memory-io.ts'
-import { createServedWorld } from '../../support/served-world.ts'
 import { testTiming } from '../../support/test-timing.ts'
 import {
   createConfigs,
@@ -490,19 +487,6 @@ t.test('a running node decrypts the events', async t => {
   const { check } = await runShop(t, encrypted)
   const report = await check(doubled(encrypted))
   t.match([textsOf(report, 'failed'), report.isComplete], [[/3 of 3 states differ/], true])
-})
-
-t.test('on a shared store, everything but the waiting timers is checked', async t => {
-  const write = createConfigs(await createFolder(t))
-  const world = await createServedWorld(t)
-  const { aggregates } = await loadApplication({ configDirectory: write(shop) })
-  await openOrders(
-    await world.start('data', { aggregates, partitions: 2, store: createMemorySharedStore() }),
-    3,
-  )
-  const { out } = await world.cli(`check --config ${write(doubled(shop))} --against ${write(shop)}`)
-  t.match(out, '3 of 3 states differ')
-  t.match(out, '? process hold: not checked: its waiting timers')
 })
 
 t.test('a data directory, a backup and an archive give the same result', async t => {

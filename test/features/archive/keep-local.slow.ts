@@ -7,7 +7,6 @@ import type { OffloadLimit } from '../../../src/features/archive/offload/offload
 import { createNode } from '../../../src/node/create-node.ts'
 import type { NodeOptions } from '../../../src/options/node-options.ts'
 import { openBlock } from '../../../src/store/block.ts'
-import { createMemorySharedStore } from '../../../src/store/memory/memory-shared-store.ts'
 import { readWithFetch } from '../../../src/store/read-with-fetch.ts'
 import { archivedIn, fetchedOf, nodeWithArchive, until } from './node-with-archive.ts'
 import { clusterId, growingLog, startArchiver } from './some-archive.ts'
@@ -192,7 +191,6 @@ t.test('a node from which nothing could ever leave is refused, with what to do',
     [{ ...whole, compressAfter: 0 }, /is 24 h, but there is no archive.*--archive file:/],
     [{ ...whole, archive }, /only compressed events can be offloaded\. Add.*--compress-after/],
     [{ ...whole, archive, compressAfter: 0, dataDirectory: null }, /are kept in memory/],
-    [{ ...whole, store: createMemorySharedStore() }, /in the shared store .*\. Omit keepLocalMs/],
     [{ ...whole, keepLocalMs: 0 }, /keepLocalMs is 0; allowed: a whole number of milliseconds above 0/],
     [{ ...whole, keepLocalMs: '30d' as unknown as number }, /keepLocalMs is "30d"; allowed/],
     [{ ...whole, archiveAlone: 'false' as unknown as boolean }, /archiveAlone is "false"; allowed/],

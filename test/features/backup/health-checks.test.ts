@@ -41,12 +41,6 @@ t.test('a missing or single old backup is reported only for a cluster on several
   t.same(checkBackupAge(sources({ state: { ...stateOf(machines, []), backups: [] } })), [], 'of no known age')
 })
 
-t.test('a shared store has backups of its own', async t => {
-  const store = { type: 'shared' as const, location: 'postgres://', bytes: 0, problem: null }
-  const state = { ...stateOf(machines, []), backups: [at(9 * dayMs)] }
-  t.same(checkBackupAge(sources({ state, store })), [])
-})
-
 t.test('an old backup is not reported if the cluster has an archive', async t => {
   const state = { ...stateOf(machines, []), backups: [at(9 * dayMs)] }
   t.same(checkBackupAge(sources({ state, running: [archiving('a')] })), [])

@@ -31,6 +31,6 @@ t.test('the URL names a schema, and its password is never shown', async t => {
   await t.rejects(openKeyDatabase('s3://hunter2'), {
     code: 'INVALID_CONFIGURATION',
     message:
-      /^--keys-store is not a PostgreSQL URL; allowed: postgres:\/\/user:password@host:5432\/database$/,
+      /^--keys-store is not a PostgreSQL URL; allowed: postgres:\/\/user:password@host:5432\/database, or a module/,
   })
 })

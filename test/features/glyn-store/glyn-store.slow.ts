@@ -1,11 +1,11 @@
-// glynStore: any store, distributed – and an event store itself, as the conformance kit sees it through a running node.
+// glynStore: it distributes any store, and is an event store itself while its node runs.
 
 import t from 'tap'
 import { glynStore } from '../../../src/features/glyn-store/glyn-store.ts'
 import { type InnerStore, memoryStore, sqliteStore } from '../../../src/features/glyn-store/inner-store.ts'
 import { createNode } from '../../../src/node/create-node.ts'
 import { defineQuery } from '../../../src/readers/query/define-query.ts'
-import { createMemorySharedStore, createSharedMemory } from '../../../src/store/memory/memory-shared-store.ts'
+import { sharedMemoryStore } from '../../../src/store/memory/shared-memory-store.ts'
 import { counter } from '../../support/counter.ts'
 import { onVirtualTime } from '../../support/virtual-cluster.ts'
 
@@ -48,7 +48,7 @@ const given = (id: string, partition: number, expectedSequence: number, commandI
   events: [{ type: 'Added', version: 1, data: '{"by":2}' }],
 })
 
-for (const kind of ['memory', 'sqlite', 'shared'] as const) {
+for (const kind of ['memory', 'sqlite', 'a custom store'] as const) {
   t.test(
     `over ${kind}: what is appended is decided on, published and seen; what is executed can be read`,
     async t => {
@@ -57,7 +57,7 @@ for (const kind of ['memory', 'sqlite', 'shared'] as const) {
           ? memoryStore()
           : kind === 'sqlite'
             ? sqliteStore({ path: t.testdir({}) })
-            : createMemorySharedStore()
+            : sharedMemoryStore()
       const { store, node } = await runOn(inner)
       t.teardown(() => node.close())
       const outcome = await node.execute('counter', 'a', { type: 'Add', data: { by: 1 } })
@@ -102,8 +102,6 @@ for (const kind of ['memory', 'sqlite', 'shared'] as const) {
       t.equal((await store.heads()).get(partition), first.index)
       t.match(await store.aggregates({ limit: 10 }), [{ type: 'counter', id: 'a', sequence: 2 }])
       t.match(await store.statistics(), { events: 2, aggregates: 1 })
-      const { store: told } = await node.status()
-      t.equal(told.type, kind === 'shared' ? 'shared' : 'local')
       await t.rejects(createNode({ store, dataDirectory: kind === 'sqlite' ? undefined : null } as never), {
         code: /ALREADY_RUNNING|CLUSTER_MISMATCH|SHUTTING_DOWN|UNAVAILABLE/,
       })
@@ -113,8 +111,8 @@ for (const kind of ['memory', 'sqlite', 'shared'] as const) {
   )
 }
 
-t.test('what no reader could read is not written, also where all or none of it is', async t => {
-  const { store, node } = await runOn(createMemorySharedStore(), { partitions: 1 })
+t.test('a call with an unreadable append writes nothing', async t => {
+  const { store, node } = await runOn(sharedMemoryStore(), { partitions: 1 })
   t.teardown(() => node.close())
   const good = given('a', 1, 0, 'x1')
   const bad = given('b', 1, 0, 'x2')
@@ -124,17 +122,51 @@ t.test('what no reader could read is not written, also where all or none of it i
     [{ ...bad, aggregate: { type: 'glyn.reactions', id: '1.1' } }, /^append 1: aggregate type/],
   ] as const
   for (const [append, message] of cases)
-    await t.rejects(store.append([good, append], { isAtomic: true }), { code: 'INVALID_ARGUMENT', message })
+    await t.rejects(store.append([good, append]), { code: 'INVALID_ARGUMENT', message })
   t.same(await store.statistics(), { events: 0, aggregates: 0 })
-  t.match(await store.append([good, bad], { isAtomic: true }), [{ type: 'appended' }, { type: 'appended' }])
 })
+
+t.test('an atomic call takes one append, and throws if that is refused', async t => {
+  const { store, node } = await runOn(sharedMemoryStore(), { partitions: 1 })
+  t.teardown(() => node.close())
+  const atomically = (...appends) => store.append(appends, { isAtomic: true })
+  await t.rejects(atomically(given('a', 1, 0, 'x'), given('b', 1, 0, 'x')), { code: 'TRANSACTION_FAILED' })
+  t.match(await atomically(given('a', 1, 0, 'x')), [{ type: 'appended' }])
+  await t.rejects(atomically(given('a', 1, 0, 'y')), {
+    code: 'TRANSACTION_ROLLED_BACK',
+    details: { result: { type: 'conflict', sequence: 1 } },
+  })
+  t.same(await store.statistics(), { events: 1, aggregates: 1 })
+})
+
+t.test(
+  'aggregates are listed in pages, streams are read in ranges, and an abort rejects with its reason',
+  async t => {
+    const { store, node } = await runOn(sharedMemoryStore(), { partitions: 1 })
+    t.teardown(() => node.close())
+    await store.append([
+      ...['é', 'b', 'B'].map(id => given(id, 1, 0, 'x')),
+      given('b', 1, 1, 'y'),
+      given('b', 1, 2, 'z'),
+    ])
+    t.match(await store.aggregates({ limit: 2 }), [{ id: 'B' }, { id: 'b', sequence: 3 }])
+    t.match(await store.aggregates({ after: { type: 'counter', id: 'b' }, limit: 2 }), [{ id: 'é' }])
+    t.same(await store.aggregates({ type: 'other', limit: 2 }), [])
+    t.match(await store.readStream({ type: 'counter', id: 'b' }, { fromSequence: 2, limit: 1 }), [
+      { commandId: 'y' },
+    ])
+    t.equal(await store.cluster('another'), node.clusterId)
+    const reason = new Error('enough')
+    await t.rejects(store.append([given('c', 1, 0, 'x')], { signal: AbortSignal.abort(reason) }), reason)
+  },
+)
 
 t.test('what does not go together is refused', async t => {
   const refused = (options: object, message: RegExp): Promise<unknown> =>
     t.rejects(createNode(options as never), { code: 'INVALID_ARGUMENT', message })
   await refused({ dataDirectory: null }, /topic is missing/)
   await refused({ topic: 'a' }, /dataDirectory is missing/)
-  await refused({ topic: 'a', store: createMemorySharedStore() }, /dataDirectory is missing/)
+  await refused({ topic: 'a', store: sharedMemoryStore() }, /dataDirectory is missing/)
   await refused(
     { topic: 'a', store: memoryStore(), dataDirectory: 'x' },
     /dataDirectory is "x"; allowed: the value of the store, null/,
@@ -146,20 +178,8 @@ t.test('what does not go together is refused', async t => {
   )
   await refused(
     { topic: 'a', dataDirectory: null, store: { location: 'x', append() {} } },
-    /store lacks open, cluster, readStream/,
+    /store lacks read, write, close/,
   )
-  const person = { type: 'person', emptyState: null, handle: () => [], apply: (state: null) => state }
-  for (const [more, message] of [
-    [{ subject: () => 'x' }, /aggregate person has a subject, .*kept encrypted in a shared store/],
-    [{ grouped: true }, /aggregate person is grouped, .* in a shared store/],
-    [{ claims: () => ['x'] }, /aggregate person has claims, .*kept unique in a shared store/],
-  ] as const) {
-    const options = { topic: 'a', dataDirectory: null, store: createMemorySharedStore() }
-    await t.rejects(createNode({ ...options, aggregates: [{ ...person, ...more }] }), {
-      code: 'INVALID_CONFIGURATION',
-      message,
-    })
-  }
   t.throws(() => glynStore({ topic: 'a', scope: 'b' }, wrapped as never), {
     message: /inner store is a glynStore/,
   })
@@ -195,30 +215,3 @@ t.test('over three nodes: what one has acknowledged, the log of each other one h
     }
   }),
 )
-
-t.test('a cluster keeps its kind of store', async t => {
-  const path = t.testdir({})
-  const shared = createMemorySharedStore({ memory: createSharedMemory() })
-  const first = await createNode({ topic: 'a', dataDirectory: path, store: shared, timing, partitions: 2 })
-  const second = createNode({
-    topic: 'a',
-    store: memoryStore(),
-    bootstrap: first.addresses(),
-    timing,
-  })
-  await t.rejects(second, {
-    code: 'CLUSTER_MISMATCH',
-    message: /keeps its events in a shared store\. Start the joining node with/,
-  })
-  await first.close()
-  await t.rejects(createNode({ topic: 'a', store: sqliteStore({ path }) }), {
-    code: 'CLUSTER_MISMATCH',
-    message: /which keeps its events in a shared store\. Start it with the same --store as the other nodes/,
-  })
-  const other = t.testdir({ other: {} })
-  await (await createNode({ topic: 'a', store: sqliteStore({ path: other }), timing, partitions: 2 })).close()
-  await t.rejects(createNode({ topic: 'a', dataDirectory: other, store: createMemorySharedStore() }), {
-    code: 'CLUSTER_MISMATCH',
-    message: /which keeps its events on its nodes, not in memory\. Start it without --store/,
-  })
-})

@@ -4,7 +4,6 @@
 import t from 'tap'
 import { toCut } from '../../../src/core/history/event-order.ts'
 import { defineQuery } from '../../../src/readers/query/define-query.ts'
-import { createMemorySharedStore } from '../../../src/store/memory/memory-shared-store.ts'
 import { counter } from '../../support/counter.ts'
 import {
   add,
@@ -142,13 +141,5 @@ t.test('while a member cannot read cuts, none are written, and the query says wh
       /^`order: 'cluster'` is new, and .* still runs a release that does not support it/,
     )
     t.equal(node.parts.state().settings?.cuts, undefined)
-  }),
-)
-
-t.test('a shared store has no global order, so the query does not load', t =>
-  onVirtualTime(t, async world => {
-    const node = await startMember(world, 'a', { queries: [seen], store: createMemorySharedStore() })
-    await world.until(async () => (await statusOf(node))?.state === 'failed', 'the query is refused')
-    t.match((await statusOf(node))?.reason, /needs a local store/)
   }),
 )

@@ -4,7 +4,6 @@ import t from 'tap'
 import type { GlynNode } from '../../../src/api/glyn-node.ts'
 import type { PulledEvents } from '../../../src/api/readers/consumers-api.ts'
 import type { NodeOptions } from '../../../src/options/node-options.ts'
-import { createMemorySharedStore } from '../../../src/store/memory/memory-shared-store.ts'
 import { startMember } from '../../support/steering.ts'
 import { onVirtualTime, type World } from '../../support/virtual-cluster.ts'
 
@@ -140,16 +139,6 @@ t.test('its checkpoints in other partitions do not block offloading old events o
       return done === 20
     }, 'the consumer has handled all events')
     t.ok((parts.reactions.lastReader(1)?.position ?? 0) > 20)
-  }),
-)
-
-t.test('a shared store refuses ordered consumers and subscriptions', t =>
-  onVirtualTime(t, async world => {
-    const node = await start(world, { store: createMemorySharedStore() })
-    const refusal = { code: 'INVALID_ARGUMENT', message: /needs a local store/ }
-    await t.rejects(node.consumers.create('ledger', { order: 'cluster' }), refusal)
-    await t.rejects(inOrder(node), refusal)
-    t.strictSame(await node.consumers.list(), [])
   }),
 )
 

@@ -1,12 +1,12 @@
-// Placed queries together with other features: a shared store, the global order and a restore.
+// Placed queries together with other features: a custom store, the global order and a restore.
 import t from 'tap'
-import { createMemorySharedStore } from '../../../src/store/memory/memory-shared-store.ts'
+import { sharedMemoryStore } from '../../../src/store/memory/shared-memory-store.ts'
 import { onVirtualTime } from '../../support/virtual-cluster.ts'
 import { add, reader } from '../live-queries/totals.ts'
 import { placedCluster } from './placed-cluster.ts'
 
 const variants = {
-  'on a shared store': () => ({ fields: {}, options: { store: createMemorySharedStore() } }),
+  'on a custom store': () => ({ fields: {}, options: { store: sharedMemoryStore() } }),
   'in the global order': () => ({ fields: { order: 'cluster' }, options: {} }),
 }
 

@@ -5,15 +5,11 @@ import { countRunning, describeRunning } from '../../../src/cli/history/count-ru
 import { connect } from '../../../src/client/connect.ts'
 import { GlynError } from '../../../src/core/errors.ts'
 import { silentLog } from '../../../src/core/log.ts'
-import { countStored } from '../../../src/features/process-instances/count-stored.ts'
-import { sharedSteps } from '../../../src/features/process-instances/local-instances.ts'
 import { createNode } from '../../../src/index.ts'
 import { createControlServer } from '../../../src/server/control-server.ts'
-import { createMemorySharedStore, createSharedMemory } from '../../../src/store/memory/memory-shared-store.ts'
 import { eventually } from '../../support/eventually.ts'
 import { createFolder, runCli } from '../../support/memory-io.ts'
 import { createServedWorld } from '../../support/served-world.ts'
-import { onVirtualTime } from '../../support/virtual-cluster.ts'
 import { input, running } from './orders.ts'
 
 t.test('the command line', async t => {
@@ -130,17 +126,3 @@ t.test('a count that fails or takes too long gives a lower bound', async t => {
   t.match(await describe(false), [/^at least 2 running instances .* and 1 timer \(no leader\)/])
   t.match(await describe(true), [/^at least 2 running instances .*longer than the export/])
 })
-
-t.test('a shared store is counted without a node', t =>
-  onVirtualTime(t, async world => {
-    const store = createMemorySharedStore({ memory: createSharedMemory() })
-    const node = await world.start('a', { ...running(), store })
-    await node.execute('counter', 'a', input.begin)
-    await node.execute('counter', 'b', input.finish)
-    await world.advance(2000)
-    t.same(await Array.fromAsync(countStored(sharedSteps(store))), [
-      { instances: 1, timers: 1 },
-      { instances: 0, timers: 0 },
-    ])
-  }),
-)

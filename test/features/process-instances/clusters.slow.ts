@@ -2,7 +2,6 @@
 import t from 'tap'
 import { GlynError } from '../../../src/core/errors.ts'
 import { fillStore } from '../../../src/features/backup/restore-backup.ts'
-import { createMemorySharedStore, createSharedMemory } from '../../../src/store/memory/memory-shared-store.ts'
 import {
   atLevel,
   leaderOf,
@@ -19,18 +18,12 @@ t.setTimeout(120_000)
 
 const key = { type: 'glyn.process.orders', id: 'a' }
 
-for (const store of ['raft', 'database', 'shared'] as const) {
-  const engine = store === 'database' ? store : 'raft'
-  t.test(`a wait sees an end that a failover and a restart follow (${store})`, t =>
+for (const engine of ['raft', 'database'] as const) {
+  t.test(`a wait sees an end that a failover and a restart follow (${engine})`, t =>
     onVirtualTime(
       t,
       async world => {
-        const memory = createSharedMemory()
-        for (const name of ['a', 'b', 'c'])
-          await startMember(world, name, {
-            ...running(),
-            ...(store === 'shared' && { store: createMemorySharedStore({ memory }) }),
-          })
+        for (const name of ['a', 'b', 'c']) await startMember(world, name, running())
         await world.advance(30_000)
         const leader = required(leaderOf(world, world.partsOf('a').partitionOf(key)))
         const [caller, other] = world.nodes().filter(node => node !== leader)

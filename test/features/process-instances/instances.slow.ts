@@ -4,7 +4,6 @@ import type { GlynNode } from '../../../src/api/glyn-node.ts'
 import { GlynError } from '../../../src/core/errors.ts'
 import { after, end, send } from '../../../src/readers/process/actions.ts'
 import { type AnyProcess, defineProcess } from '../../../src/readers/process/define-process.ts'
-import { createMemorySharedStore, createSharedMemory } from '../../../src/store/memory/memory-shared-store.ts'
 import { counter } from '../../support/counter.ts'
 import { createServedWorld } from '../../support/served-world.ts'
 import { add, required, settle, startCluster, startMember } from '../../support/steering.ts'
@@ -154,46 +153,40 @@ t.test('pages hold each instance once, although the leaders store different part
   }),
 )
 
-for (const isShared of [false, true])
-  t.test(`nothing is migrated before the activation, on a ${isShared ? 'shared' : 'local'} store`, t =>
-    onVirtualTime(t, async world => {
-      const memory = createSharedMemory()
-      const start = (name: string, process: AnyProcess) =>
-        startMember(world, name, {
-          ...running(process),
-          ...(isShared ? { store: createMemorySharedStore({ memory }) } : {}),
-        })
-      async function release(name: string): Promise<GlynNode> {
-        await world.stop(name)
-        const node = await start(name, second())
-        await world.advance(3000)
-        return node
-      }
-      for (const name of ['a', 'b', 'c']) await start(name, fees())
-      await settle(world)
-      await addTo(required(world.nodes()[0]), idsOf(12), 1)
-      await world.advance(1000)
-      const a = await release('a')
-      await release('b')
-      await t.rejects(a.processes.migrateInstances('fees'), {
-        code: 'UNAVAILABLE',
-        message: 'version 2 of process fees is not active yet; deploy it to c first',
-      })
-      await world.advance(10_000)
-      t.match(await a.processes.list(), [{ version: 1, activeVersion: 1 }], 'c leads, so nothing is held')
-      await release('c')
-      t.match(await a.processes.migrateInstances('fees'), { version: 2, migrated: 12, next: null })
-      // The steps after the migration name no version, and the instance gets a snapshot.
-      for (let step = 0; step < 60; step += 1) await addTo(a, ['c-0'], 2)
-      await world.advance(2000)
-      t.same(await a.processes.countInstances('fees'), {
-        activeVersion: 2,
-        versions: [{ version: 2, instances: 12 }],
-        ended: 0,
-        next: null,
-      })
-    }),
-  )
+t.test('nothing is migrated before the activation', t =>
+  onVirtualTime(t, async world => {
+    const start = (name: string, process: AnyProcess) => startMember(world, name, running(process))
+    async function release(name: string): Promise<GlynNode> {
+      await world.stop(name)
+      const node = await start(name, second())
+      await world.advance(3000)
+      return node
+    }
+    for (const name of ['a', 'b', 'c']) await start(name, fees())
+    await settle(world)
+    await addTo(required(world.nodes()[0]), idsOf(12), 1)
+    await world.advance(1000)
+    const a = await release('a')
+    await release('b')
+    await t.rejects(a.processes.migrateInstances('fees'), {
+      code: 'UNAVAILABLE',
+      message: 'version 2 of process fees is not active yet; deploy it to c first',
+    })
+    await world.advance(10_000)
+    t.match(await a.processes.list(), [{ version: 1, activeVersion: 1 }], 'c leads, so nothing is held')
+    await release('c')
+    t.match(await a.processes.migrateInstances('fees'), { version: 2, migrated: 12, next: null })
+    // The steps after the migration name no version, and the instance gets a snapshot.
+    for (let step = 0; step < 60; step += 1) await addTo(a, ['c-0'], 2)
+    await world.advance(2000)
+    t.same(await a.processes.countInstances('fees'), {
+      activeVersion: 2,
+      versions: [{ version: 2, instances: 12 }],
+      ended: 0,
+      next: null,
+    })
+  }),
+)
 
 t.test(
   "a leader's temporary error is reported as UNAVAILABLE with its name, and any other error unchanged",

@@ -2,7 +2,6 @@
 import t from 'tap'
 import type { NodeApi } from '../../../src/api/node-api.ts'
 import { fillStore } from '../../../src/features/backup/restore-backup.ts'
-import { createMemorySharedStore, createSharedMemory } from '../../../src/store/memory/memory-shared-store.ts'
 import { orderKeptFor } from '../../node/shop.ts'
 import { gather } from '../../support/gather.ts'
 import { onVirtualTime, type World } from '../../support/virtual-cluster.ts'
@@ -97,25 +96,6 @@ t.test('a checkpoint among removed entries, which have no hash, is verified by t
     for (let n = 0; n < 20; n += 1) await restored.execute('till', 'ann', pay(1))
     dropHashes('new')
     await t.rejects(catchUp(restored, database), truncated)
-  }),
-)
-
-t.test('on a shared store, a projection continues, and notices when the store has lost its events', t =>
-  onVirtualTime(t, async world => {
-    const start = (name: string, memory = createSharedMemory()) =>
-      world.start(name, { aggregates: [till], partitions: 1, store: createMemorySharedStore({ memory }) })
-    const node = await start('a')
-    const database = createMemoryDatabase()
-    for (const cents of [1, 10]) {
-      await node.execute('till', 'ann', pay(cents, cents))
-      await catchUp(node, database)
-    }
-    t.equal(database.cents(), 22)
-    world.kill('a')
-    const other = await start('b')
-    await t.rejects(catchUp(other, database), truncated)
-    for (let n = 0; n < 10; n += 1) await other.execute('till', 'ann', pay(100))
-    await t.rejects(catchUp(other, database), truncated)
   }),
 )
 

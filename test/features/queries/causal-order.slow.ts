@@ -5,7 +5,6 @@ import t from 'tap'
 import { defineAggregate } from '../../../src/core/aggregate/aggregate.ts'
 import { thisRelease } from '../../../src/core/level.ts'
 import { defineQuery } from '../../../src/readers/query/define-query.ts'
-import { createMemorySharedStore, createSharedMemory } from '../../../src/store/memory/memory-shared-store.ts'
 import { add, atLevel, idIn, isolate, leaderOf, startCluster, startMember } from '../../support/steering.ts'
 import { onVirtualTime } from '../../support/virtual-cluster.ts'
 
@@ -159,20 +158,6 @@ for (const engine of ['raft', 'database']) {
     ),
   )
 }
-
-t.test('a shared store, which has no causal order, gets no such note', t =>
-  onVirtualTime(t, async world => {
-    const shared = () => ({ ...options, store: createMemorySharedStore({ memory }) })
-    const memory = createSharedMemory()
-    await world.start('a', shared(), atLevel(9))
-    await world.stop('a')
-    const node = await world.start('a', shared(), { release: { ...thisRelease, wayBackMs: 20_000 } })
-    await world.advance(2000)
-    const { cluster, notes } = await node.status()
-    t.equal(cluster.level, 9)
-    t.notMatch(notes.join(), 'not yet causal')
-  }),
-)
 
 for (const engine of ['raft', 'database']) {
   t.test(`a leader that falls silent just after a commit causes no late entry (${engine})`, t =>

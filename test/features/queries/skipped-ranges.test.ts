@@ -3,9 +3,7 @@ import t, { type Test } from 'tap'
 import type { GlynNode } from '../../../src/api/glyn-node.ts'
 import { coversToken } from '../../../src/core/history/token.ts'
 import type { AnyQuery } from '../../../src/readers/query/define-query.ts'
-import { createMemorySharedStore, createSharedMemory } from '../../../src/store/memory/memory-shared-store.ts'
 import { counter } from '../../support/counter.ts'
-import { loseEntries } from '../../support/lose-entries.ts'
 import { onVirtualTime, type World } from '../../support/virtual-cluster.ts'
 import { add, reader, record, totals } from '../live-queries/totals.ts'
 
@@ -89,30 +87,6 @@ t.test('after a crash, a query continues from its checkpoint and repeats nothing
     await world.kill('a')
     const again = await world.start('a', { aggregates, queries: [totals({}, { filter })], partitions: 4 })
     t.equal(await again.query('totals', 'of', { id: 'c-1' }, { after: 'now' }), 2)
-  }),
-)
-
-t.test('a shared store reuses the indexes of lost entries that a query had skipped', t =>
-  onVirtualTime(t, async world => {
-    const memory = createSharedMemory()
-    const store = createMemorySharedStore({ memory })
-    const node = await world.start('a', {
-      aggregates,
-      queries: [totals({}, { filter })],
-      partitions: 1,
-      store,
-    })
-    await add(node, 'c-1')
-    await world.advance(6000)
-    const keptIndex = memory.logs.get(1)?.length ?? 0
-    for (const id of ['u-1', 'u-2']) await addUnread(node, id)
-    await world.advance(1)
-    t.match(await node.queries.list(), [{ positions: { 1: keptIndex + 2 } }])
-    loseEntries(memory, 1, keptIndex)
-    await world.advance(1500)
-    await add(node, 'c-2', 5)
-    t.equal(await node.query('totals', 'of', { id: 'c-2' }, { after: 'now' }), 5)
-    t.match(await node.queries.list(), [{ state: 'running', lastError: null }], 'nothing is rebuilt')
   }),
 )
 

@@ -3,7 +3,6 @@
 import t from 'tap'
 import { inList } from '../../../src/api/commands/append-list.ts'
 import { archiveAsBackup } from '../../../src/features/archive/restore/read-archive.ts'
-import { createMemorySharedStore, createSharedMemory } from '../../../src/store/memory/memory-shared-store.ts'
 import { gather } from '../../support/gather.ts'
 import { atLevel, startCluster, startMember } from '../../support/steering.ts'
 import { onVirtualTime } from '../../support/virtual-cluster.ts'
@@ -83,20 +82,6 @@ t.test('it names the open subscriptions that sent no history', t =>
     ending.abort()
     await Promise.all(readers)
     t.same((await node.stopWrites()).subscriptionsWithoutHistory, [])
-  }),
-)
-
-t.test('a shared store refuses it', t =>
-  onVirtualTime(t, async world => {
-    const node = await startMember(world, 'a', {
-      ...options,
-      store: createMemorySharedStore({ memory: createSharedMemory() }),
-    })
-    await t.rejects(node.stopWrites(), {
-      code: 'INVALID_ARGUMENT',
-      message: /does not work on a shared store/,
-    })
-    t.match(await pay(node, 'a'), { type: 'accepted' })
   }),
 )
 

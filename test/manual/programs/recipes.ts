@@ -1,11 +1,10 @@
 // Uses the examples that are modules, and that no page runs. recipes.system.ts copies this file into a project.
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { defineAggregate, sharedSqliteStore } from 'glyn-node'
+import { defineAggregate } from 'glyn-node'
 import { createTestCluster } from 'glyn-node/testing'
 import { chargeOrders } from '../../../examples/once/charge-once.ts'
 import { toKafka } from '../../../examples/outbox/kafka.ts'
-import { start } from '../../../examples/store/shared-node.ts'
 
 const order = defineAggregate({
   type: 'order',
@@ -46,12 +45,6 @@ test('examples/outbox sends an event to a Kafka producer', async () => {
   }
   await placeOrder(toKafka(producer, 'events'))
   assert.deepEqual(sent, [['events', 'order/o-1', 'OrderPlaced']])
-})
-
-test('examples/store/shared-node.ts reads the event of its command from the store', async () => {
-  const { node, events } = await start(sharedSqliteStore({ path: 'shared.db' }), null, [])
-  await node.close()
-  assert.partialDeepStrictEqual(events, [{ type: 'Deposited', sequence: 1, data: '{"amount":5}' }])
 })
 
 test('examples/retention removes a closed account and the bookings of a closed year', async () => {

@@ -1,7 +1,6 @@
 // An activity's result is recorded once, and each of its commands takes effect once or is rejected once.
 import t from 'tap'
 import { defineAggregate, defineProcess, send } from '../../../src/index.ts'
-import { createMemorySharedStore, createSharedMemory } from '../../../src/store/memory/memory-shared-store.ts'
 import {
   atLevel,
   healAll,
@@ -250,25 +249,6 @@ t.test('each part of a split event gets its own result, also after it was deferr
       await untilSeen(world, node, 'ledger', 3),
       ['', '#2', '#3'].map(part => `Record charge:order/o1/1${part}`),
     )
-  }),
-)
-
-t.test('on a shared store, a result is recorded once across a crash', t =>
-  onVirtualTime(t, async world => {
-    const memory = createSharedMemory()
-    let calls = 0
-    const activity = charge({ handle: () => [record('o1', ++calls), record('o1', undefined, 'Refuse')] })
-    const start = () => startShop(world, activity, { store: createMemorySharedStore({ memory }) })
-    let node = await start()
-    await world.advance(1000)
-    await pay(node, 'o1')
-    await untilSeen(world, node, 'o1', 2)
-    world.kill('a')
-    node = await start()
-    await pay(node, 'o1')
-    t.same(await untilSeen(world, node, 'o1', 4), ['Pay', 'Record 1', 'Pay', 'Record 2'])
-    await world.advance(1000)
-    t.equal((await node.processes.refused('charge')).length, 2)
   }),
 )
 

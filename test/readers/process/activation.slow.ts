@@ -7,7 +7,6 @@ import type { NodeTuning } from '../../../src/node/node-tuning.ts'
 import type { NodeOptions } from '../../../src/options/node-options.ts'
 import { after, send } from '../../../src/readers/process/actions.ts'
 import { type AnyProcess, defineProcess } from '../../../src/readers/process/define-process.ts'
-import { createMemorySharedStore, createSharedMemory } from '../../../src/store/memory/memory-shared-store.ts'
 import { add, required, settle, startMember } from '../../support/steering.ts'
 import { onVirtualTime, type World } from '../../support/virtual-cluster.ts'
 
@@ -249,25 +248,6 @@ t.test('a reloaded version becomes active, and the held events are then delivere
     await orderAll(a)
     await world.advance(1000)
     t.same(await totals(a, 'seen'), [3])
-  }),
-)
-
-t.test('a new cluster on a used store learns the active version from the instances', t =>
-  onVirtualTime(t, async world => {
-    const memory = createSharedMemory()
-    const shared = () => ({ store: createMemorySharedStore({ memory }) })
-    await orderAll(await start(world, 'old', billing(3), shared()))
-    await world.advance(2000)
-    await world.stop('old')
-    memory.cluster = null
-    const a = await start(world, 'a', billing(2), shared())
-    await orderAll(a)
-    await world.advance(5000)
-    t.match(await statusOf(a), { version: 2, activeVersion: 3 })
-    t.same(await totals(a, 'seen'), [3])
-    const fixed = await restart(world, 'a', billing(3), shared())
-    await world.advance(5000)
-    t.same(await totals(fixed, 'seen'), [6])
   }),
 )
 

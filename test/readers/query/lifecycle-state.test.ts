@@ -71,7 +71,6 @@ for (let seed = firstSeed; seed < firstSeed + 4 * Number(process.env.RUNS ?? 1);
       () => world.advance(pick([100, 3000])),
       () => pick([world.throwing, world.unloadable]).add(factor()),
       () => world.threads.at(pick([-1, -2]))?.crash(),
-      () => world.reportLoss({ partition: 1, keptIndex: 5 }),
       () => void world.host.pause(name()),
       () => world.status(name()).state === 'running' && world.host.rebuild(name()),
       async () => {

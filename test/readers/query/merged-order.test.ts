@@ -261,18 +261,3 @@ t.test(
     t.same(names, ['customer', 'order'])
   },
 )
-
-t.test('on a store that can lose entries, the checkpoint ends at an entry that can be verified', async t => {
-  const { send, reports, seen } = await open(t)
-  await send(heads({ partition: 1, index: 100, readable: 0 }))
-  await send({
-    type: 'events',
-    id: reports('read')[0].id,
-    events: [],
-    throughIndex: 103,
-    last: { index: 103, hash: 7 },
-  })
-  t.same(seen.databases[0].prepare('select position, hash from glyn_last_entry').all(), [
-    { position: 103, hash: 7 },
-  ])
-})

@@ -131,10 +131,9 @@ t.test('a renamed query shows its first name, and a scan does not cancel its reb
   t.match(world.status('total'), { formerly: 'sum', building: { contentHash: /^[0-9a-f]{64}$/ } })
 })
 
-t.test('the host reports loaded and deleted files, and stops listening when it closes', async t => {
+t.test('the host reports loaded and deleted files', async t => {
   const world = new SteeredHost(t)
-  const [loaded, changed, unsubscribe] = [1, 2, 3].map(() => t.captureFn(() => {}))
-  world.source.onTruncated = () => unsubscribe
+  const [loaded, changed] = [1, 2].map(() => t.captureFn(() => {}))
   const load = world.block(0, 'load')
   await world.start({ factor: 1 })
   world.host.onLoaded(loaded)
@@ -143,7 +142,7 @@ t.test('the host reports loaded and deleted files, and stops listening when it c
   world.host.onChange(changed)
   await world.remove()
   await world.stop()
-  t.same([loaded.calls.length > 1, changed.calls.length > 0, unsubscribe.calls.length], [true, true, 1])
+  t.same([loaded.calls.length > 1, changed.calls.length > 0], [true, true])
 })
 
 t.test(

@@ -2,7 +2,6 @@
 import { getEventListeners } from 'node:events'
 import { join } from 'node:path'
 import t from 'tap'
-import { GlynError } from '../../../src/core/errors.ts'
 import { queryLimits } from '../../../src/readers/query/query-limits.ts'
 import { directoryOf } from '../../support/directory-of.ts'
 import { error, idleRunner, ScriptedRunner } from './scripted-runner.ts'
@@ -225,22 +224,6 @@ t.test('failed messages are counted once each, and logged at most every ten seco
   await runner.supervisor.close()
   t.has(runner.status(), { messages: { handled: 0, failed: 3, dropped: 0 }, lastError: error })
   t.equal(runner.lines.length, 2)
-})
-
-t.test('lost events are noticed by a read and on opening, and are reported once', async t => {
-  for (const step of [
-    runner => runner.report('read', { partition: 1 }),
-    runner => runner.open({ index: 5 }),
-  ]) {
-    const runner = idleRunner()
-    runner.source.onTruncated = () => () => {}
-    runner.source.read = () => Promise.reject(new GlynError('HISTORY_TRUNCATED', 'lost'))
-    step(runner)
-    step(runner)
-    await runner.clock.advance(0)
-    t.same([runner.supervisor.isTruncated, runner.lines.length], [true, 1])
-    t.match(runner.status().lastError.message, /the store has lost events/)
-  }
 })
 
 t.test(

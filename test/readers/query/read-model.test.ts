@@ -149,16 +149,6 @@ t.test('a replacement may park as many entries as the complete read model of the
   }
 })
 
-t.test('the last entry is stored, and counts only while it is at the checkpoint', async t => {
-  const model = open(t)
-  const stored = () =>
-    open(t, 'sum.db', {}, { connect: () => new Sqlite(model.db.serialize()) }).lastEntryOf(1)
-  model.writeCheckpoint(1, 5, { index: 5, hash: 9 })
-  t.same(stored(), { index: 5, hash: 9 })
-  model.writeCheckpoint(1, 6)
-  t.equal(stored(), undefined)
-})
-
 t.test('a build never shrinks the cache, and its settings end with it', async t => {
   for (const [own, during] of [
     [-100, -4096],

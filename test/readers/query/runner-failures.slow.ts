@@ -2,7 +2,6 @@
 import { existsSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
-import { entryRefOf } from '../../../src/core/events/record.ts'
 import { decodeJson } from '../../../src/core/json/json.ts'
 import { directoryOf } from '../../support/directory-of.ts'
 import { ask, close, failOn, heads, openRunner, park, raise, routeEach, sqliteError } from './open-runner.ts'
@@ -92,27 +91,6 @@ t.test('a function query that fails keeps the checkpoint of its last successful 
     t.match(reports('failed'), [{ error: { message } }])
   }
 })
-
-t.test(
-  'after a partial batch, a read names the entry at the checkpoint, so that the source can detect its loss',
-  async t => {
-    const handle = id => id === 'b' && raise(new Error('broken'))
-    for (const hasGap of [false, true]) {
-      const { clock, send, source, reports } = await openRunner(t, { query: { handle } })
-      const head = routeEach(source, [...'aab'])
-      const [, second, third] = source.all().map(entryRefOf)
-      if (hasGap) head.routed.events.splice(1, 1)
-      await send(heads({ ...head, routed: { ...head.routed, last: third } }))
-      // The page stays in memory while the other partitions wait.
-      await clock.advance(4000)
-      await send({ type: 'retry', partition: 1 })
-      t.same(
-        reports('read').map(({ afterIndex, last }) => [afterIndex, last]),
-        [[2, hasGap ? undefined : second]],
-      )
-    }
-  },
-)
 
 t.test('a damaged read model is replaced, and the events are not blamed', async t => {
   for (const path of [':memory:', join(directoryOf(t), 'counts.db')]) {

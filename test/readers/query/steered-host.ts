@@ -47,18 +47,12 @@ export class SteeredHost {
   /** The threads of the current host, in the order of their starts. */
   threads = []
   lines: string[] = []
-  /** Reports that the store has lost the entries after an index. */
-  reportLoss: (loss: { partition: number; keptIndex: number }) => void
   readonly #plugins = new Map()
   readonly #codeByText = new Map<string, Code>()
   readonly #blocks = new Set<string>()
 
   constructor(t: Test) {
     for (let count = 0; count < 20; count += 1) this.append()
-    this.source.onTruncated = listener => {
-      this.reportLoss = listener
-      return () => {}
-    }
     t.teardown(async () => {
       await this.stop()
       rmSync(this.directory, { recursive: true })

@@ -8,7 +8,6 @@ import { queryLimits } from '../../../src/readers/query/query-limits.ts'
 import { SteeredHost, steeredHost, track } from './steered-host.ts'
 
 const sameModel = { rebuildOn: 'version' } as const
-const loss = { partition: 1, keptIndex: 5 }
 
 /** Leaves the old version held at 21 events, and the new one at 20. Returns what lets the new one continue. */
 async function waitInSwap(world: SteeredHost) {
@@ -297,42 +296,6 @@ t.test('a pause waits for the thread, but only until a deadline', async t => {
   t.notOk(pausing.isSettled)
   await world.advance(1)
   t.match(pausing.value, { state: 'paused' })
-})
-
-t.test('lost events cause one rebuild, which waits while the query is paused', async t => {
-  const world = await steeredHost(t)
-  world.reportLoss({ partition: 1, keptIndex: 20 })
-  t.equal(world.status().building, null, 'the query had processed none of them')
-  await world.host.pause('sum')
-  world.reportLoss(loss)
-  t.equal(world.status().building, null)
-  const read = world.block(1, 'events')
-  world.host.resume('sum')
-  world.append()
-  await world.advance(200)
-  await read()
-  t.same([await world.sum(), world.started(), world.logged(/was rebuilt/)], [21, [1, 1], 1])
-})
-
-t.test('a build that has processed lost events starts over', async t => {
-  const world = await steeredHost(t)
-  const catchUp = await waitInSwap(world)
-  world.throwing.add(10)
-  await catchUp()
-  world.throwing.clear()
-  world.reportLoss(loss)
-  await world.advance()
-  t.same([await world.sum(), world.started(), world.running()], [210, [1, 10, 10], [10]])
-})
-
-t.test('events that are lost during a swap cause a rebuild after it', async t => {
-  const world = await steeredHost(t)
-  const hold = world.block(0, 'hold')
-  await world.change({ factor: 10 })
-  world.reportLoss(loss)
-  await hold()
-  t.same([await world.sum(), world.started(), world.running()], [200, [1, 10, 10], [10]])
-  t.same([world.logged(/the new version answers/), world.logged(/was rebuilt/)], [1, 1])
 })
 
 t.test('operators see and retry the parked entries that block a new version', async t => {

@@ -200,16 +200,3 @@ t.test('timers are written in bounded entries before the positions, and a new pa
   await checkpointer.flush()
   t.strictSame(sizes(), [timerChangesMax, 1, { positions: {} }])
 })
-
-t.test('leaders of a shared store use distinct command ids, even if a term repeats', async t => {
-  const ids = new Set()
-  const execute = async (_partition, { commandId }) => ids.add(commandId)
-  const environment = { ...scriptedSteps(), checkpointScope: () => '', execute }
-  for (const epoch of [1, 2]) {
-    const known = { state: { positions: {}, timers: new Map(), epoch }, part: 1, sequence: 0, lastPart: 1 }
-    const { checkpointer, note } = setUp({ environment, known })
-    note()
-    await checkpointer.flush()
-  }
-  t.equal(ids.size, 2)
-})

@@ -69,18 +69,17 @@ t.test('a delivery is taken only if it is new and at most a page', async t => {
 })
 
 const paid = { eventTypes: ['Paid'] }
-for (const [what, isShared, reaction, steps] of [
-  ['with a filter', undefined, { filter: () => paid }, 'background filtered background filtered turn'],
-  ['without a filter', undefined, {}, 'background all background all turn'],
-  ['of timers', undefined, { isAwaited: true }, 'awaited all awaited all turn'],
-  ['on a shared store', true, { filter: () => paid }, 'all turn all'],
+for (const [what, reaction, steps] of [
+  ['with a filter', { filter: () => paid }, 'background filtered background filtered turn'],
+  ['without a filter', {}, 'background all background all turn'],
+  ['of timers', { isAwaited: true }, 'awaited all awaited all turn'],
 ])
   t.test(`a backlog ${what} is paced by either the budget or the event loop`, async t => {
     function readPartition(_partition, { afterIndex, filter, entriesMax }) {
       world.steps.push(filter || entriesMax ? 'filtered' : 'all')
       return { events: [], throughIndex: afterIndex + 150 }
     }
-    const environment = { store: { isShared, readPartition }, budget: { nextPage: name => world.step(name) } }
+    const environment = { store: { readPartition }, budget: { nextPage: name => world.step(name) } }
     const world = scriptedCursor({ history: 'a- '.repeat(300), reaction, environment })
     world.clock.soon(() => world.steps.push('turn'))
     t.equal((await world.start()).steps.join(' '), `load ${steps}`)

@@ -106,7 +106,7 @@ export function scriptedCursor(options = {}) {
         const end = Math.min(throughIndex, afterIndex + limit)
         return { events: await read('read', rows.slice(afterIndex, end)), throughIndex: end }
       },
-      // Like a shared store, it ignores `throughIndex`.
+      // It ignores `throughIndex`.
       readAggregate({ id }, { fromSequence, limit }) {
         const found = rowsOf(id).filter(({ sequence }) => sequence >= fromSequence)
         return read('refill', found.slice(0, limit))
