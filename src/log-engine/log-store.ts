@@ -1,5 +1,5 @@
 // The internal port for a database that commits the partition logs and decides who leads. Its adapters are for
-// PostgreSQL and for memory.
+// PostgreSQL, for a Store and for memory.
 import type { ClusterNode, ClusterSettings } from '../cluster/cluster-state.ts'
 import { hasCode } from '../core/errors.ts'
 import type { ReplicaId } from '../core/partitions/replica-id.ts'
@@ -116,7 +116,8 @@ export interface EntryRange {
 
 /**
  * Every method is atomic, and settles within the adapter's deadline. A method that writes resolves only when its commit
- * is durable. No method resends a write.
+ * is durable. No method resends a write. On a Store, the deadline
+ * is that of each read and write, and a halt reaches the partitions one by one.
  *
  * Methods reject with a GlynError. UNAVAILABLE is transient, and leaves the result of a write unknown: the write may
  * even take effect later. Any other code is permanent, such as a missing privilege or table: nothing was written, and

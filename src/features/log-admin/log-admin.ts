@@ -1,5 +1,5 @@
 // The port for an operator's changes to a database that commits the log. No node runs while they are made. Its adapters
-// are for PostgreSQL and for memory.
+// are for PostgreSQL, for a Store and for memory.
 import type { ClusterSettings } from '../../cluster/cluster-state.ts'
 import type { AggregateKey } from '../../core/aggregate/command.ts'
 import { GlynError } from '../../core/errors.ts'
@@ -25,7 +25,7 @@ export interface Adoption extends NewCluster {
   readonly pages: readonly LogPage[]
 }
 
-/** Each change is one durable transaction. It records the current server, and leaves no leader, node or halt. */
+/** One durable transaction publishes each change. It records the current server, and leaves no leader, node or halt. */
 export interface LogAdmin
   extends Pick<LogStore, 'location' | 'cluster' | 'confirm' | 'read' | 'confirmServer' | 'close'> {
   /** Reads all entries of a short aggregate in order, except removed ones. */

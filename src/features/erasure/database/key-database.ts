@@ -1,5 +1,5 @@
 // The port for the database that holds the keys of a cluster whose nodes are disposable (`--keys-store`). Its adapters
-// are for PostgreSQL and for memory.
+// are for PostgreSQL, for a Store and for memory.
 import { GlynError } from '../../../core/errors.ts'
 import type { KnownKeys } from '../../../store/key-store.ts'
 
@@ -42,7 +42,8 @@ export interface KeyDatabase {
   transfer(clusterId: string): Promise<void>
   /**
    * Merges keys and erasures by the rules of `KeyStore.join`. All calls are ordered, so a key that races with the
-   * erasure of its subject is either destroyed by that erasure or stored without its bytes.
+   * erasure of its subject is either destroyed by that erasure or stored without its bytes. On a Store, a
+   * large call is atomic only page by page.
    */
   join(clusterId: string, known: KnownKeys): Promise<JoinedKeys>
   /**
