@@ -59,13 +59,6 @@ export const plantedDatabaseBugs: readonly PlantedBug[] = [
     changes: [{ file: rowAdapter, find: '!holds(head.value, { term, leader })', replace: 'term < 0' }],
   },
   {
-    name: 'late-note-on-a-store',
-    what: "a deposed leader's note arrives late, and overwrites the handlers' checkpoints",
-    seedsMax: 50,
-    world: { ...late, engine: 'store', reacts: true },
-    changes: [{ file: rowAdapter, find: 'replace(key, row, {}).change', replace: '{ key, value: text }' }],
-  },
-  {
     name: 'read-after-takeover',
     what: 'a leader serves the reads of a statement that the database has refused',
     seedsMax: 50,

@@ -25,7 +25,7 @@ function pagesWith(count: number, data?: string) {
 }
 
 t.test('an interrupted upload keeps nodes out, and the next one leaves nothing of it', async t => {
-  const { connect, all, changedByRepeats } = createWatchedStore()
+  const { connect, store, all, changedByRepeats } = createWatchedStore()
   const [admin, log] = [createRowLogAdmin(connect()), createRowLogStore(connect())]
   await admin.reserve()
   await t.rejects(log.form(settings, first), { code: 'STORE_FORMAT', message: /run restore --store again/ })
@@ -35,8 +35,16 @@ t.test('an interrupted upload keeps nodes out, and the next one leaves nothing o
   }
   await t.rejects(admin.upload(cluster, interrupted), { message: 'interrupted' })
   t.equal(await log.cluster(), undefined)
-  await admin.upload(cluster, () => pagesWith(2))
-  t.strictSame(await changedByRepeats(), [])
+  const changed: string[] = []
+  async function write(changes) {
+    changed.push(...(await changedByRepeats()))
+    return store.write(changes)
+  }
+  await createRowLogAdmin(connect({ write })).upload(
+    { ...cluster, settings: { ...settings, clusterId: 'second' } },
+    () => pagesWith(2),
+  )
+  t.strictSame(changed, [], 'no earlier write takes effect again')
   t.notOk(JSON.stringify(await all()).includes('first backup'))
   t.match((await log.confirm()).partitions[1], { leader: null, end: { index: 4 } })
   t.equal((await logOf(log, 1)).length, 4)
