@@ -1,20 +1,28 @@
-// Follows the examples of the pages about event stores. Their other commands need PostgreSQL.
+// Follows the page about stores. `stores-postgres.edge.ts` follows the steps that need PostgreSQL.
+import { cpSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
 import t from 'tap'
 import { follow } from './support/follow.ts'
 import { stepsOf } from './support/page.ts'
-import { createProject } from './support/project.ts'
 import { createBankProject } from './support/prose.ts'
 
 t.setTimeout(900_000)
 
-t.test('docs/operate/shared-stores.md', async t => {
-  const project = await createBankProject(t, 'docs/operate/shared-stores.md')
-  await follow(t, project, stepsOf('docs/operate/shared-stores.md', 'SQLite for the nodes of one machine'))
+t.test('docs/operate/stores.md#run-on-another-database', async t => {
+  const project = await createBankProject(t, 'docs/operate/stores.md')
+  await follow(t, project, stepsOf('docs/operate/stores.md#run-on-another-database'))
+  await follow(t, project, stepsOf('docs/operate/stores.md#write-your-own-store'))
 })
 
-t.test('docs/operate/shared-stores.md#write-your-own-store', async t => {
-  const project = await createProject(t)
-  // The example leaves its databases in the temporary folder. Some Node.js releases warn that `node:sqlite` is experimental.
-  await project.succeed('export TMPDIR="$PWD" NODE_OPTIONS=--disable-warning=ExperimentalWarning')
-  await follow(t, project, stepsOf('docs/operate/shared-stores.md#write-your-own-store'))
+t.test('docs/operate/stores.md#move-from-a-shared-store', async t => {
+  const project = await createBankProject(t, 'docs/operate/stores.md')
+  const recorded = join(import.meta.dirname, '../released/shared/0.12.0')
+  cpSync(join(recorded, 'store.db'), join(project.folder, 'history.db'))
+  cpSync(join(recorded, 'node'), join(project.folder, 'data'), { recursive: true })
+  // The recorded store has events of this type.
+  writeFileSync(
+    join(project.folder, 'config/aggregates/order.ts'),
+    "export default { type: 'order', emptyState: null, handle: () => [], apply: state => state }",
+  )
+  await follow(t, project, stepsOf('docs/operate/stores.md#move-from-a-shared-store'))
 })

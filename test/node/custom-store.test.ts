@@ -43,12 +43,18 @@ t.test('the keys go only to the store that keysStore names, and an empty node fi
     await first.forget('bob')
     await world.stop('a')
     t.same([stores.store.closes, stores.keysStore.closes], [1, 1])
-    t.same(await Promise.all([has(log, 'keys/'), has(keys, 'keys/'), has(keys, 'log/')]), [false, true, false])
+    t.same(await Promise.all([has(log, 'keys/'), has(keys, 'keys/'), has(keys, 'log/')]), [
+      false,
+      true,
+      false,
+    ])
 
     const store = glynStore({ topic: 'test', scope: 'default' }, log)
     const second = await world.start('b', { ...options, store, keysStore: keys })
     t.match(await add(second, 'ann'), { sequence: 2 })
-    t.match(await store.readStream({ type: 'counter', id: 'ann' }, { fromSequence: 1, limit: 1 }), [{ data: '{"by":1}' }])
+    t.match(await store.readStream({ type: 'counter', id: 'ann' }, { fromSequence: 1, limit: 1 }), [
+      { data: '{"by":1}' },
+    ])
     await t.rejects(add(second, 'bob'), { code: 'SUBJECT_FORGOTTEN' })
   }),
 )

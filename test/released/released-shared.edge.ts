@@ -17,12 +17,18 @@ for (const [number, release] of sharedReleases.entries())
     const database = `shop${number}`
     server.sql(`create database ${database}`)
     server.sql(readFileSync(recordedPath(release, 'store.sql'), 'utf8'), database)
-    server.sql('grant usage on schema glyn to reader; grant select on all tables in schema glyn to reader', database)
+    server.sql(
+      'grant usage on schema glyn to reader; grant select on all tables in schema glyn to reader',
+      database,
+    )
     const url = server.url({ database, password: 'hunter2' })
-    const tables = (): string => server.sql(`select tablename from pg_tables where schemaname = 'glyn' order by 1`, database)
+    const tables = (): string =>
+      server.sql(`select tablename from pg_tables where schemaname = 'glyn' order by 1`, database)
     const before = tables()
-    const backUp = (source: string) => runCli(folder, ['backup', 'moved.backup', '--from-shared-store', source, '--topic', 'shop'])
-    const restore = (store: string) => runCli(folder, ['restore', 'moved.backup', '--data-dir', 'new', '--store', store])
+    const backUp = (source: string) =>
+      runCli(folder, ['backup', 'moved.backup', '--from-shared-store', source, '--topic', 'shop'])
+    const restore = (store: string) =>
+      runCli(folder, ['restore', 'moved.backup', '--data-dir', 'new', '--store', store])
 
     t.match(await backUp(`${url}?schema=absent`), { code: 1, err: /holds no shared store/ })
     t.match(await backUp(server.url({ user: 'reader', database })), { code: 0 }, 'reading suffices')
@@ -32,7 +38,10 @@ for (const [number, release] of sharedReleases.entries())
       await restore(url),
     ]) {
       t.not(code, 0)
-      t.match(err, /holds a shared store.*glyn-node backup moved.backup --from-shared-store <the same URL>.*glyn-node restore/s)
+      t.match(
+        err,
+        /holds a shared store.*glyn-node backup moved.backup --from-shared-store <the same URL>.*glyn-node restore/s,
+      )
       t.notMatch(err, 'hunter2')
     }
     t.equal(tables(), before)

@@ -17,7 +17,8 @@ const options = orderOptions(glyn, () => {})
 
 async function copyOf(t: Test, release: string): Promise<string> {
   const folder = await createFolder(t)
-  for (const name of ['store.db', 'node']) cpSync(recordedPath(release, name), join(folder, name), { recursive: true })
+  for (const name of ['store.db', 'node'])
+    cpSync(recordedPath(release, name), join(folder, name), { recursive: true })
   return folder
 }
 
@@ -28,19 +29,26 @@ for (const release of sharedReleases) {
   t.test(`the file of ${release} moves to a node's own disk`, async t => {
     const folder = await copyOf(t, release)
     const { code, out } = await runCli(folder, [...backUp, '--json'])
-    t.match([code, JSON.parse(out)], [0, { file: 'moved.backup', events: 14, warnings: [], cluster: { partitions: 2 } }])
+    t.match(
+      [code, JSON.parse(out)],
+      [0, { file: 'moved.backup', events: 14, warnings: [], cluster: { partitions: 2 } }],
+    )
     t.ok(isUnchanged(folder, release))
-    t.match(await runCli(folder, restore), { code: 0 })
+    t.match(await runCli(folder, [...restore, '--tokens-from', 'node']), { code: 0 })
     await checkMovedStore(t, readRecorded(release, 'sqlite'), () => ({ dataDirectory: join(folder, 'new') }))
   })
 
   t.test(`the file and the data directory of ${release} are refused with the commands`, async t => {
     const folder = await copyOf(t, release)
     const path = join(folder, 'store.db')
-    await t.rejects(glyn.createNode({ ...options, dataDirectory: null, store: glyn.sharedSqliteStore({ path }) }), {
-      code: 'STORE_FORMAT',
-      message: /glyn-node backup moved.backup --from-shared-store \S*store.db\S* --topic <topic>\n.*glyn-node restore moved.backup/,
-    })
+    await t.rejects(
+      glyn.createNode({ ...options, dataDirectory: null, store: glyn.sharedSqliteStore({ path }) }),
+      {
+        code: 'STORE_FORMAT',
+        message:
+          /glyn-node backup moved.backup --from-shared-store \S*store.db\S* --topic <topic>\n.*glyn-node restore moved.backup/,
+      },
+    )
     t.ok(isUnchanged(folder, release))
     const empty = glyn.sharedMemoryStore()
     for (const store of [{}, { store: empty }])
@@ -49,8 +57,16 @@ for (const release of sharedReleases) {
         message: /--from-shared-store <its URL or file> --topic shop\n/,
       })
     t.same(await empty.read({ from: '', to: '~', limit: 1 }), [], 'no cluster was formed')
-    for (const command of [['export', 'events.ndjson'], ['recover', '--yes']])
-      t.match(await runCli(folder, [...command, '--data-dir', 'node']), { code: 1, err: /--from-shared-store/ }, command[0])
+    t.match((await runCli(folder, ['doctor', '--data-dir', 'node', '--json'])).out, '--from-shared-store')
+    for (const command of [
+      ['export', 'events.ndjson'],
+      ['recover', '--i-accept-data-loss'],
+    ])
+      t.match(
+        await runCli(folder, [...command, '--data-dir', 'node']),
+        { code: 1, err: /--from-shared-store/ },
+        command[0],
+      )
   })
 }
 
@@ -79,12 +95,17 @@ t.test('a moved store can get another number of partitions', async t => {
   t.same(await seenBy(node, 'paid'), ['Place', 'Price', 'Confirm', 'Pay', 'Ship'])
 })
 
-t.test('the checkpoint of a projection is refused by a cluster with other events at its positions', async t => {
-  const node = await glyn.createNode({ ...options, dataDirectory: null, partitions: 2 })
-  t.teardown(() => node.close())
-  for (let count = 0; count < 80; count += 1) await place(node, `other-${count}`)
-  await t.rejects(projectOrders(node, readRecorded('0.12.0', 'sqlite').projection), { code: 'HISTORY_TRUNCATED' })
-})
+t.test(
+  'the checkpoint of a projection is refused by a cluster with other events at its positions',
+  async t => {
+    const node = await glyn.createNode({ ...options, dataDirectory: null, partitions: 2 })
+    t.teardown(() => node.close())
+    for (let count = 0; count < 80; count += 1) await place(node, `other-${count}`)
+    await t.rejects(projectOrders(node, readRecorded('0.12.0', 'sqlite').projection), {
+      code: 'HISTORY_TRUNCATED',
+    })
+  },
+)
 
 t.test('a wrong source or flag is named, and leaves no file', async t => {
   const folder = await copyOf(t, '0.12.0')

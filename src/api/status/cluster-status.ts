@@ -78,7 +78,7 @@ export interface SharedSettings {
   readonly replicas: number
   /** How long a member may be down before its replicas are reassigned. 0 disables reassignment. @count */
   readonly replaceAfterMs: number
-  /** How replicas are placed. A change moves data, and the first one ends a rollback to 0.8.0, which omits this field. */
+  /** How replicas are placed. A change moves data. */
   readonly placement?: 'hash' | 'ring'
 }
 
@@ -370,7 +370,7 @@ export interface PlacementStatus {
   }[]
   /** True if every replica and leader is on its assigned node. */
   readonly asWanted: boolean
-  /** The setting `placement`. It is absent if a database holds the log, and up to 0.8.0. */
+  /** The setting `placement`. It is absent if a database holds the log. */
   readonly strategy?: 'hash' | 'ring'
   /** The number of replicas that a switch to the other strategy would copy. @count */
   readonly copiesToSwitch?: number

@@ -2,7 +2,7 @@
 // commit index; only the cluster knows about later ones.
 import { join } from 'node:path'
 import { foldController } from '../../cluster/controller/fold-controller.ts'
-import { readClusterSettings } from '../../cluster/node-settings.ts'
+import { readClusterSettings, refuseSharedStore } from '../../cluster/node-settings.ts'
 import { GlynError, hasCode } from '../../core/errors.ts'
 import { type StoredEvent, toStoredEvents } from '../../core/events/record.ts'
 import { identifyHistory } from '../../core/history/history-identity.ts'
@@ -46,6 +46,7 @@ export function openStoppedSource(directory: string): EventSource & { store: Sto
   try {
     if (hasKeyFiles(directory)) keys = openSqliteKeyReader(directory)
     const settings = readClusterSettings(store)
+    refuseSharedStore(directory, settings)
     if (settings === undefined)
       throw new GlynError('ENTITY_NOT_FOUND', `${directory} belongs to no cluster yet: it has no events`)
     const replicas = new Map(store.recover().map(recovered => [recovered.partition, recovered]))

@@ -7,7 +7,12 @@
 // because it has forgotten votes and entries.
 import { type ClusterNode, type ClusterState, replicaIdOfNode } from '../../cluster/cluster-state.ts'
 import { foldController } from '../../cluster/controller/fold-controller.ts'
-import { readClusterSettings, readCommitted, readSeenArchive } from '../../cluster/node-settings.ts'
+import {
+  readClusterSettings,
+  readCommitted,
+  readSeenArchive,
+  refuseSharedStore,
+} from '../../cluster/node-settings.ts'
 import { GlynError } from '../../core/errors.ts'
 import { controllerPartition } from '../../core/partitions/partition-of.ts'
 import { peerIdOf, replicaId } from '../../core/partitions/replica-id.ts'
@@ -175,6 +180,7 @@ function checkedCluster(survivors: readonly Survivor[]): { clusterId: string; pa
   if (first === undefined) throw new GlynError('INVALID_ARGUMENT', 'no data directory was specified')
   const found = survivors.map(survivor => ({ survivor, settings: readClusterSettings(survivor.store) }))
   for (const { survivor, settings } of found) {
+    refuseSharedStore(survivor.path, settings)
     if (settings === undefined)
       throw new GlynError(
         'INVALID_ARGUMENT',

@@ -12,7 +12,10 @@ t.test('start, store status, store adopt and doctor work on a module', async t =
   t.teardown(() => place.close())
   const module = join(place.folder, 'store.mts')
   const path = JSON.stringify(join(place.folder, 'log.db'))
-  writeFileSync(module, `import { sharedSqliteStore } from 'glyn-node'\nexport default sharedSqliteStore({ path: ${path} })`)
+  writeFileSync(
+    module,
+    `import { sharedSqliteStore } from 'glyn-node'\nexport default sharedSqliteStore({ path: ${path} })`,
+  )
   const stores = ['--store', module, '--keys-store', module]
   const flags = [...stores, '--config', join(repository, 'config'), '--partitions', '2']
   const account = ['bank_account', 'acc-1']
@@ -21,7 +24,9 @@ t.test('start, store status, store adopt and doctor work on a module', async t =
   t.match(await run(['store', 'status', '--store', module]), { code: 0, stdout: first.ready.clusterId })
   t.equal(await first.kill('SIGTERM'), 0)
 
-  const doctor = await run(['doctor', '--data-dir', first.dataDir], { through: ['env', `GLYN_STORE=${module}`] })
+  const doctor = await run(['doctor', '--data-dir', first.dataDir], {
+    through: ['env', `GLYN_STORE=${module}`],
+  })
   t.match(doctor.stdout, `is reachable, and holds cluster ${first.ready.clusterId}`)
   t.match(await run(['store', 'adopt', '--yes', ...stores]), { code: 0, stdout: /log.db is adopted/ })
   const second = await place.start('b', flags)
@@ -34,11 +39,22 @@ t.test('a module that is missing, throws or exports something else is named', as
   for (const [name, source, message] of [
     ['absent.mjs', undefined, /absent.mjs does not exist/],
     ['throws.mjs', 'throw new Error("DATABASE_URL is not set")', /throws.mjs: DATABASE_URL is not set/],
-    ['named.mjs', 'export const store = {}', /named.mjs: its default export lacks location, read, write, close/],
+    [
+      'named.mjs',
+      'export const store = {}',
+      /named.mjs: its default export lacks location, read, write, close/,
+    ],
     ['old.mjs', 'export default { location: "old", readLog() {} }', /is a shared store.*backUpSharedStore/s],
   ] as const) {
     if (source !== undefined) writeFileSync(join(folder, name), source)
-    for (const command of [['store', 'status'], ['start', '--topic', 'bank']])
-      t.match(await runHere([...command, '--store', name], folder), { code: 2, stderr: message }, `${command[0]} ${name}`)
+    for (const command of [
+      ['store', 'status'],
+      ['start', '--topic', 'bank'],
+    ])
+      t.match(
+        await runHere([...command, '--store', name], folder),
+        { code: 2, stderr: message },
+        `${command[0]} ${name}`,
+      )
   }
 })

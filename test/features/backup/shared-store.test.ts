@@ -31,7 +31,8 @@ const eventAt = (index: number, more: Partial<StoredEvent> = {}): StoredEvent =>
 const storeOf = (events: readonly StoredEvent[]): OldSharedStore => ({
   cluster: async () => null,
   heads: async () => new Map(events.slice(-1).map(({ index }) => [1, index])),
-  readLog: async (_, { afterIndex, limit }) => events.filter(({ index }) => index > afterIndex).slice(0, limit),
+  readLog: async (_, { afterIndex, limit }) =>
+    events.filter(({ index }) => index > afterIndex).slice(0, limit),
 })
 
 const range = (count: number): StoredEvent[] => Array.from({ length: count }, (_, at) => eventAt(at + 1))
@@ -50,7 +51,11 @@ async function move(t: Test, store: OldSharedStore, more: object = {}) {
 t.test('all pages are saved, with progress', async t => {
   const progress = new Set<string>()
   const onProgress = (done: number, total: number) => progress.add(`${done} of ${total}`)
-  t.match(await move(t, storeOf(range(250)), { onProgress }), { events: 250, token: '1:250', cluster: settings })
+  t.match(await move(t, storeOf(range(250)), { onProgress }), {
+    events: 250,
+    token: '1:250',
+    cluster: settings,
+  })
   t.same([...progress], ['0 of 250', '100 of 250', '200 of 250', '250 of 250'])
 })
 
@@ -60,20 +65,23 @@ t.test('an empty store, and a page that exceeds a frame, are saved', async t => 
   t.match(await move(t, storeOf(range(24).map(event => ({ ...event, data })))), { events: 24 })
 })
 
-t.test('a page is read only when the previous one is written, so memory does not grow with the store', async t => {
-  let reads = 0
-  const endless: OldSharedStore = {
-    cluster: async () => null,
-    heads: async () => new Map([[1, 1e9]]),
-    async readLog(_, { afterIndex, limit }) {
-      reads += 1
-      return Array.from({ length: limit }, (_, at) => eventAt(afterIndex + at + 1))
-    },
-  }
-  const frames = encodeSharedStore(endless, settings, new AbortController().signal)
-  for (let count = 0; count < 4; count += 1) await frames.next()
-  t.equal(reads, 3, 'the header, and three pages')
-})
+t.test(
+  'a page is read only when the previous one is written, so memory does not grow with the store',
+  async t => {
+    let reads = 0
+    const endless: OldSharedStore = {
+      cluster: async () => null,
+      heads: async () => new Map([[1, 1e9]]),
+      async readLog(_, { afterIndex, limit }) {
+        reads += 1
+        return Array.from({ length: limit }, (_, at) => eventAt(afterIndex + at + 1))
+      },
+    }
+    const frames = encodeSharedStore(endless, settings, new AbortController().signal)
+    for (let count = 0; count < 4; count += 1) await frames.next()
+    t.equal(reads, 3, 'the header, and three pages')
+  },
+)
 
 t.test('a missing entry is named', async t => {
   const store = storeOf(range(5).filter(({ index }) => index !== 3))
@@ -96,7 +104,10 @@ t.test('an aggregate in the wrong partition is refused, and so is a partition to
 t.test('a store that changes meanwhile is refused', async t => {
   const events = range(150)
   const onProgress = (done: number) => done === 100 && events.push(eventAt(151))
-  await t.rejects(move(t, storeOf(events), { onProgress }), { code: 'ALREADY_RUNNING', message: /Stop all nodes/ })
+  await t.rejects(move(t, storeOf(events), { onProgress }), {
+    code: 'ALREADY_RUNNING',
+    message: /Stop all nodes/,
+  })
 })
 
 t.test('a loss of events blocks the move until the reactions were resumed after it', async t => {
