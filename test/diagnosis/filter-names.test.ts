@@ -83,9 +83,3 @@ t.test('a former name is known, with the one of now', async t => {
     'another aggregate has it now',
   )
 })
-
-t.test('where the history cannot be listed, files alone can say that nothing has a name', async t => {
-  t.equal(oddOf({ aggregateTypes: ['account'], eventTypes: ['Opnened'] }, null), 'Opnened?Opened')
-  t.equal(oddOf({ eventTypes: ['Opnened'] }, null), '')
-  t.equal(oddOf({ aggregateTypes: ['acount'] }, null), '')
-})

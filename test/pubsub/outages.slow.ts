@@ -3,12 +3,12 @@ import t from 'tap'
 import { GlynError } from '../../src/core/errors.ts'
 import { silentLog } from '../../src/core/log.ts'
 import { CutPlanner } from '../../src/features/ordering/cut-planner.ts'
-import { openHeads } from '../../src/pubsub/closed-heads.ts'
 import { createMergedFeed, positionsAfter } from '../../src/pubsub/merged-feed.ts'
 import { createTurns } from '../../src/time/turns.ts'
 import { pause } from '../../src/time/waiting.ts'
 import { createManualClock } from '../mesh/manual-clock.ts'
 import { heads, openRunner } from '../readers/query/open-runner.ts'
+import { openHeads } from '../support/open-heads.ts'
 
 const tickMs = 100
 

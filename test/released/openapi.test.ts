@@ -55,7 +55,10 @@ t.test('what the first release promised is still there', async t => {
   const now = (await (await fetch(`${server.url}/openapi.json`)).json()) as Json
   const released = readFileSync(join(import.meta.dirname, '0.1.0/openapi.json'), 'utf8')
   const before = JSON.parse(released) as { readonly [key: string]: Json }
-  t.strictSame(lossesOf(before, now, ''), [])
+  // No node reports the store type `shared` any more.
+  t.strictSame(lossesOf(before, now, ''), [
+    '/components/schemas/NodeStatus/properties/store/properties/type/enum',
+  ])
 
   const schemas = (document: Json): { readonly [key: string]: Json } =>
     (document as unknown as { components: { schemas: { readonly [key: string]: Json } } }).components.schemas

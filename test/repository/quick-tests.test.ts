@@ -16,7 +16,7 @@ const testOfFeature = {
   'dead-letters': 'features/dead-letters/failures',
   erasure: 'features/erasure/forget',
   export: 'features/export/sqlite-export',
-  'glyn-store': 'features/glyn-store/glyn-store-conformance',
+  'glyn-store': 'node/custom-store',
   handlers: 'features/dead-letters/one-bad-event',
   'left-behind': 'diagnosis/timers-without-file',
   'live-queries': 'features/live-queries/watch',

@@ -149,7 +149,7 @@ function watchLosses(): { take(partition: number, event: StoredEvent): void; che
       const [partition] = [...resumedBefore].find(([, before]) => before >= resumed) ?? []
       if (partition === undefined) return
       throw refusal(
-        `it has lost events of partition ${partition}, whose handlers and process managers are stopped. Start the old release, check what they did with those events, and run glyn-node resume-reactions`,
+        `it has lost events of partition ${partition}, whose handlers and process managers are stopped. Start the old release, check what they did with those events, and run its command resume-reactions`,
       )
     },
   }

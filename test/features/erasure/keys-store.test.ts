@@ -219,7 +219,7 @@ t.test('a Raft cluster refuses a key store', t =>
       const options = { aggregates: [customer], keysStore: 'postgres://keys' }
       await t.rejects(world.start('a', options), {
         code: 'INVALID_ARGUMENT',
-        message: /needs a store that holds the log/,
+        message: /needs a database that holds the log/,
       })
     },
     { engine: 'raft' },

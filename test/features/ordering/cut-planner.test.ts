@@ -4,12 +4,12 @@ import { cutsAggregate } from '../../../src/core/history/event-order.ts'
 import { silentLog } from '../../../src/core/log.ts'
 import { CutPlanner } from '../../../src/features/ordering/cut-planner.ts'
 import { createCutWriter } from '../../../src/features/ordering/cut-writer.ts'
-import { openHeads } from '../../../src/pubsub/closed-heads.ts'
 import { createOrderedReader } from '../../../src/store/ordered-reader.ts'
 import { inCausalOrder } from '../../../src/testing/simulator/checks/order-watch.ts'
 import { createDice } from '../../../src/testing/simulator/world/seeded-random.ts'
 import { pause } from '../../../src/time/waiting.ts'
 import { createManualClock } from '../../mesh/manual-clock.ts'
+import { openHeads } from '../../support/open-heads.ts'
 
 /** `keyOf` returns the time or the stamp of the nth event. */
 function historyOf(count, dice, keyOf) {

@@ -3,9 +3,9 @@ import type { Clock } from '../../../src/core/clock.ts'
 import type { StoredEvent } from '../../../src/core/events/record.ts'
 import { silentLog } from '../../../src/core/log.ts'
 import { systemClock } from '../../../src/platform/system-clock.ts'
-import { openHeads } from '../../../src/pubsub/closed-heads.ts'
 import { createEventRouter } from '../../../src/pubsub/event-router.ts'
 import type { EventSource, LocalLog } from '../../../src/readers/query/query.ts'
+import { openHeads } from '../../support/open-heads.ts'
 
 export interface MemorySource extends EventSource {
   /** Commits one entry. Returns its index. */

@@ -186,8 +186,7 @@ t.test('positions that are kept early leave no timer beyond the leadership', asy
 })
 
 t.test('timers are written in bounded entries before the positions, and a new part repeats them', async t => {
-  const lost = { keptIndex: 3 }
-  const state = { positions: {}, timers: new Map(), lost }
+  const state = { positions: {}, timers: new Map() }
   const { checkpointer, written } = setUp({ known: { state, part: 1, sequence: 500, lastPart: 1 } })
   const timers = Array.from({ length: timerChangesMax + 1 }, (_, at) => timerOf(`t${at}`))
   const sizes = () => written.log.splice(0).map(change => (change.set ?? change.gone)?.length ?? change)
@@ -195,7 +194,7 @@ t.test('timers are written in bounded entries before the positions, and a new pa
   await checkpointer.flush()
   t.strictSame(sizes(), [timerChangesMax, 1, { positions: {} }])
   await checkpointer.drop(() => true)
-  t.strictSame(sizes(), [timerChangesMax, 1, { positions: {}, lost, whole: true }])
+  t.strictSame(sizes(), [timerChangesMax, 1, { positions: {}, whole: true }])
   for (const timer of timers) checkpointer.gone(timerKey(timer))
   await checkpointer.flush()
   t.strictSame(sizes(), [timerChangesMax, 1, { positions: {} }])

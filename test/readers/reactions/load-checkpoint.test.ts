@@ -5,7 +5,7 @@ import { loadCheckpoint } from '../../../src/readers/reactions/load-checkpoint.t
 import { serverChangeRecord } from '../../../src/readers/reactions/restores.ts'
 import { createPromptClock } from './one-partition.ts'
 
-/** Takes the data of each aggregate's events by its id. `reactions` has one event for each resume. */
+/** Takes the data of each aggregate's events by its id. */
 const storeOf = aggregates => ({
   readAggregate: ({ id }, { fromSequence, limit }) =>
     (aggregates[id] ?? [])
@@ -13,17 +13,15 @@ const storeOf = aggregates => ({
       .slice(fromSequence - 1, fromSequence - 1 + limit),
 })
 
-async function load(aggregates, { truncation, ...services } = {}) {
-  const written = []
+async function load(aggregates, services = {}) {
   const environment = {
     clock: createPromptClock(),
     store: storeOf(aggregates),
     async load() {},
-    execute: async (_partition, { command }) => written.push(command.data.positions),
     ...services,
   }
-  const init = { environment, partition: 1, firstIndex: 99, commitIndex: () => 99, truncation }
-  return { ...(await loadCheckpoint(init)), written }
+  const init = { environment, partition: 1, firstIndex: 99, commitIndex: () => 99 }
+  return await loadCheckpoint(init)
 }
 
 t.test('the last complete part counts, with the kept positions that are ahead of it', async t => {
@@ -36,18 +34,14 @@ t.test('nothing is concluded until the entries of earlier leaders are readable',
   t.rejects(load({}, { load: () => Promise.reject(new Error('not yet')) }), /not yet/),
 )
 
-for (const [what, resumes, knownMs, keptIndex, written] of [
-  ['stays open until a resume', [], undefined, 7, []],
-  ['is resolved by a resume', [{}], undefined, undefined, []],
-  ['is not reopened by a node that noticed it too', [{}], 50, undefined, []],
-  ['is followed by a later one, which moves the positions back', [{}], 51, 3, [{ a: 2, b: 3 }]],
-])
-  t.test(`a loss of events ${what}`, async t => {
-    const change = { positions: { a: 2, b: 9 }, lost: { keptIndex: 7, timeMs: 10, resumed: 0 } }
-    const truncation = knownMs && { knownMs, keptIndex: 3, lostIndex: 9, timeMs: 60 }
-    const found = await load({ '1.1': [change, {}], reactions: resumes }, { truncation })
-    t.same([found.loss?.keptIndex, found.written], [keptIndex, written])
+t.test('the loss and the epoch in the checkpoint of a moved shared store are ignored', async t => {
+  const change = { positions: { a: 2 }, epoch: 7, lost: { keptIndex: 1, timeMs: 10, resumed: 0 } }
+  t.same((await load({ '1.1': [change] })).known.state, {
+    positions: { a: 2 },
+    timers: new Map(),
+    isWhole: false,
   })
+})
 
 t.test("a reaction's first position is found in any part, with pauses between pages", async t => {
   const timers = Array.from({ length: 25 }, () => ({ set: [] }))
@@ -72,12 +66,6 @@ t.test("a part that a leader left unfinished does not hide a reaction's first po
   })
   const find = key => firstPosition(store, key, { partition: 1, throughIndex: 99 }, async () => {})
   t.same([await find('a'), await find('b'), await find('c')], [1, 3, 0])
-})
-
-t.test('the first loss of events is recorded', async t => {
-  const truncation = { knownMs: 1, keptIndex: 3, lostIndex: 9, timeMs: 60 }
-  const { loss, written } = await load({ '1.1': [{ positions: { a: 9 } }] }, { truncation })
-  t.same([loss, written], [{ keptIndex: 3, lostIndex: 9, timeMs: 60, resumed: 0 }, [{ a: 3 }]])
 })
 
 t.test('a long part is read with pauses between pages', async t => {

@@ -197,5 +197,6 @@ t.test('every table that the node creates in a read model is left out', async t 
   const created = source.flatMap(text =>
     [...text.matchAll(/create table (?:if not exists )?(glyn_\w+)/g)].map(match => match[1]),
   )
-  t.same([...new Set(created)].sort(), [...ownTables].sort())
+  // Only earlier releases created `glyn_last_entry`.
+  t.same([...new Set(created), 'glyn_last_entry'].sort(), [...ownTables].sort())
 })
