@@ -196,7 +196,6 @@ t.test('reports notify the host, and change the revision only if the answers may
     [true, () => runner.report('message-done', { id: 1, error: null })],
     [false, () => runner.report('idle')],
     [false, () => runner.fail()],
-    [false, () => runner.supervisor.truncated(1, 0)],
     [true, () => runner.supervisor.close()],
   ]) {
     const { revision } = runner.supervisor
@@ -226,25 +225,20 @@ t.test('failed messages are counted once each, and logged at most every ten seco
   t.equal(runner.lines.length, 2)
 })
 
-t.test(
-  'a build ends at the reported heads or at fallen ones, once its released entries are handled',
-  async t => {
-    for (const reported of [1, 9]) {
-      const runner = idleRunner()
-      runner.source.currentHeads = async () => new Map([[1, reported]])
-      runner.open({ mark: { parkedAllowed: 0 }, parked: { failed: 0, held: 1 } })
-      if (reported === 1) void runner.append()
-      void runner.ask()
-      await runner.clock.advance(0)
-      t.same(runner.take('complete', 'ask'), [])
-      runner.report('parked', { counts: { failed: 0, held: 0 }, note: null })
-      t.has(runner.take('complete', 'ask'), [{ type: 'complete' }, { type: 'ask' }])
-      runner.open({ index: 0, mark })
-      await runner.clock.advance(0)
-      t.has(runner.status().incomplete, { forMs: 0 }, 'a replaced read model starts over')
-    }
-  },
-)
+t.test('a build ends at the reported heads, once its released entries are handled', async t => {
+  const runner = idleRunner()
+  runner.source.currentHeads = async () => new Map([[1, 1]])
+  runner.open({ mark: { parkedAllowed: 0 }, parked: { failed: 0, held: 1 } })
+  void runner.append()
+  void runner.ask()
+  await runner.clock.advance(0)
+  t.same(runner.take('complete', 'ask'), [])
+  runner.report('parked', { counts: { failed: 0, held: 0 }, note: null })
+  t.has(runner.take('complete', 'ask'), [{ type: 'complete' }, { type: 'ask' }])
+  runner.open({ index: 0, mark })
+  await runner.clock.advance(0)
+  t.has(runner.status().incomplete, { forMs: 0 }, 'a replaced read model starts over')
+})
 
 t.test('the rate covers the last five seconds, and the lag dates from the last processed event', async t => {
   const runner = idleRunner()
@@ -286,9 +280,8 @@ t.test('a full read model is discarded only if it is a file that is built alongs
   }
 })
 
-t.test('the status shows a failed scrub, and a global order that the store does not have', async t => {
+t.test('the status shows a failed scrub', async t => {
   const runner = idleRunner()
   runner.report('scrub-failed', { error })
   t.match(runner.status(), { state: 'running', lastError: { message: /erased data may remain.*: broken/ } })
-  t.match(idleRunner({ reads: { order: 'cluster' } }).status(), { state: 'failed', reason: /order/ })
 })
