@@ -104,6 +104,10 @@ t.test('a part waits if its number means another type to the other release', t =
     const reversed = { Placed: { ...split.upcast.Placed, split: data => toParts(data).reverse() } }
     await startCluster(world, 3, application(split))
     await restart(world, ['node-1'], application({ ...split, upcast: reversed }))
+    await world.until(
+      async () => (await world.nodes()[0].status()).partitions.some(({ leader }) => leader === 'node-1'),
+      'the restarted node leads again',
+    )
     await placeOrders(world)
     t.match((await world.nodes()[0].status()).problems.join(), /split Placed differently/)
   }),
