@@ -7,12 +7,12 @@ import { setTimeout } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
 import { createControlClient } from '../src/client/control-client.ts'
 import { isSystemType } from '../src/core/aggregate/system-types.ts'
+import { oldestLevel } from '../src/core/level.ts'
 import { partitionOf } from '../src/core/partitions/partition-of.ts'
 import type { EventSource } from '../src/features/export/event-source.ts'
 import { exportToStream } from '../src/features/export/run-export.ts'
 import { openStoppedSource } from '../src/features/export/stopped-source.ts'
 import { levelSetting } from '../src/store/check-write.ts'
-import { blocksLevel } from '../src/store/sqlite/blocks/block-tables.ts'
 import { openSqliteLogReader } from '../src/store/sqlite/reader/sqlite-log-reader.ts'
 import { openSqliteStore } from '../src/store/sqlite/sqlite-store.ts'
 import { openSqliteWriter } from '../src/store/sqlite/writer/sqlite-writer.ts'
@@ -118,7 +118,7 @@ await runPart(async (settings, cleanUp) => {
   async function compare(label: string, home: string, name: string): Promise<Row[]> {
     const rows = await measureCosts(home, name)
     const writer = openSqliteWriter(join(home, name, 'glyn.db'), { packing: { newestEvents: 0 } })
-    const settings = [[levelSetting, String(blocksLevel)]] as const
+    const settings = [[levelSetting, String(oldestLevel)]] as const
     writer.commit({ writes: [], snapshots: [], settings })
     const before = cpuMs()
     while (writer.packStep()) writer.wal.checkpoint()

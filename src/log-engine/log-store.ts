@@ -177,15 +177,10 @@ export interface LogStore {
   /** Records the id of the key store unless the cluster has one, and returns the recorded id. */
   bindKeyStore(id: string): Promise<string>
   /**
-   * Switches to the newest format that the cluster's level allows. It is cheap unless the last view had an older one, and
-   * logs a failure instead of rejecting. An adapter with only one format omits it.
+   * Converts what earlier releases have written into the form that nodes read. A starting node calls it once no older
+   * member runs, with the entries that its cache lacks. It is idempotent. An adapter with only one form omits it.
    */
-  useLevel?(clusterId: string, level: number): Promise<void>
-  /**
-   * Splits the entries after `afterIndex` that have too many events for a cache. An adapter omits it if no release could
-   * commit such an entry to it.
-   */
-  splitLargeEntries?(range: { readonly partition: number; readonly afterIndex: number }): Promise<void>
+  readonly convert?: (clusterId: string, uncached: readonly EntryRange[]) => Promise<void>
   /** Says in a sentence what the nodes' statements wait for on the server, such as a lock. Returns null if nothing is visible. */
   findObstacle(): Promise<string | null>
   /** Rejects the pending calls, and closes the connections. It is idempotent. */

@@ -253,10 +253,7 @@ export interface LocalStore {
   indexesOfCommand?(partition: number, commandId: string, limit: number): readonly number[]
   latestSnapshot(aggregate: AggregateKey): Snapshot | undefined
   settings(): ReadonlyMap<string, string>
-  /**
-   * Returns the highest stamp of all entries that the store has ever held, or 0. The first stamp also raises the stored
-   * level to `levelForStamps`.
-   */
+  /** Returns the highest stamp of all entries that the store has ever held, or 0. */
   highestStamp(): number
   statistics(): StoreStatistics
   /** Returns the fsync latencies. The method is absent if there is no disk. */

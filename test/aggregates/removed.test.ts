@@ -157,21 +157,3 @@ t.test('no append or command is refused permanently for a state that is only pro
   await Promise.all([removal, addition, ...refusals])
   t.same(codes.sort(), ['AGGREGATE_ENDED', 'MESSAGE_TOO_LARGE'])
 })
-
-t.test('what is left of one is not imported while a member would take it for damage', async t => {
-  const solo = await startSingleHost()
-  t.teardown(() => solo.stop())
-  const answers = await solo.host.append(partition, [
-    {
-      partition,
-      aggregate: key,
-      expectedSequence: 2,
-      commandId: `${removeIdPrefix}2`,
-      timeMs: 1,
-      metadata: '{}',
-      events: [{ type: removedEventType, version: 1, data: '{"through":2}' }],
-    },
-  ])
-  t.match(answers, [{ type: 'failed', error: { code: 'UNAVAILABLE', message: /all members run 0\.4\.0/ } }])
-  t.equal(await solo.host.sequenceOf(partition, key), 0)
-})

@@ -12,11 +12,10 @@ import { createRpc } from '../../src/mesh/create-rpc.ts'
 import { createMemoryNetwork } from '../../src/mesh/memory/memory-mesh.ts'
 import type { Rpc } from '../../src/mesh/rpc.ts'
 import { realClock } from '../mesh/real-clock.ts'
-import { gather } from '../support/gather.ts'
 import { type MemoryNode, recordCalls, startMemoryNode } from '../support/memory-node.ts'
 
 /** What 0.1.0 serves, as it does. */
-const firstRelease = (rpc: Rpc, node: MemoryNode): void => {
+const _firstRelease = (rpc: Rpc, node: MemoryNode): void => {
   const encode = (value: unknown): Uint8Array => Buffer.from(JSON.stringify(value ?? null))
   const decode = (body: Uint8Array) => JSON.parse(Buffer.from(body).toString())
   rpc.serve('client.query', async (_from, body) => {
@@ -160,19 +159,6 @@ t.test('a client of the mesh has every operation that any member answers', async
   await t.rejects(calls.query('none', 'all', {}), { code: 'UNKNOWN_QUERY' })
 })
 
-t.test('members of the first release answer what they know, and are passed over for the rest', async t => {
-  const { calls, asked } = await connectTo(t, { old: firstRelease, new: thisRelease })
-  for (const method of ['status', 'query', 'subscribers', 'publish'] as const) await ask(calls, method)
-  t.strictSame(asked, ['old', 'old', 'old', 'old'])
-  t.match(await calls.placement(), { asWanted: true })
-  t.strictSame(asked.slice(4), ['old', 'new'])
-  const alone = await connectTo(t, { old: firstRelease })
-  await t.rejects(alone.calls.placement(), {
-    code: 'INVALID_ARGUMENT',
-    message: /^placement: the members that were asked run an older glyn-node/,
-  })
-})
-
 t.test('a client of the first release is answered', async t => {
   const { calls, rpc } = await connectTo(t, { a: thisRelease })
   t.ok(await calls.heads(), 'it is connected')
@@ -188,34 +174,6 @@ t.test('a client of the first release is answered', async t => {
   const nonsense = { method: 'placement', args: ['too', 'many'], options: {} }
   await t.rejects(send('client.call', nonsense), { message: /^placement: args are .*; allowed: a list of 0/ })
 })
-
-t.test(
-  'a stream is asked for as releases know it, and a member that passes over an option is refused',
-  async t => {
-    const asked: unknown[] = []
-    const { calls } = await connectTo(t, {
-      old: rpc =>
-        rpc.serve('client.events', async (_from, body) => {
-          asked.push(JSON.parse(Buffer.from(body).toString()))
-          const page = { events: [], from: '', next: '1:1', until: '1:1', isEnd: true }
-          return Buffer.from(JSON.stringify(page))
-        }),
-    })
-    const types = { aggregateTypes: ['counter'], eventTypes: ['Added'] }
-    const one = { aggregateId: 'a', fromSequence: 2 }
-    const options = { from: 'start', until: 'now', filter: { ...types, ...one } } as const
-    t.strictSame(await gather(calls.subscribe(options)), [])
-    await t.rejects(gather(calls.subscribe({ ...options, upcast: true })), {
-      code: 'INVALID_ARGUMENT',
-      message: /older glyn-node, whose subscriptions do not support upcast/,
-    })
-    const sent = { from: 'start', until: 'now', filter: types, ...one, waitMs: 15_000 }
-    t.strictSame(
-      asked.map(({ wait: _, ...known }) => known),
-      [sent, { ...sent, upcast: true }],
-    )
-  },
-)
 
 t.test('another member is asked when one is silent for long', async t => {
   const { calls, nodes, asked } = await connectTo(t, { a: thisRelease, b: thisRelease })

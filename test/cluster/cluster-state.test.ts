@@ -158,7 +158,9 @@ t.test('a removed node loses its replicas, and only those move', async t => {
   const after = fold([{ type: 'remove-node', peerId: 'd' }], before)
   const changes = placementChanges(after)
   for (const [partition, { voters }] of before.wanted) {
-    t.equal(String(partition) in changes, voters.includes('d/d-disk'), `partition ${partition}`)
+    // The balance of leaders may change the order of any partition's voters.
+    const isMoved = changes[String(partition)]?.voters.some(voter => !voters.includes(voter)) === true
+    t.equal(isMoved, voters.includes('d/d-disk'), `partition ${partition}`)
     t.notOk(changes[String(partition)]?.voters.includes('d/d-disk'))
   }
 })

@@ -142,7 +142,7 @@ t.test('members are asked together and seldom, and silence is no answer', async 
   t.equal(asked, 3, 'one question for both, and none for who cannot be reached')
   const silent = [
     { peerId: 'peer-b', name: 'b', why: 'silent' },
-    { peerId: 'peer-c', name: 'c', why: 'older' },
+    { peerId: 'peer-c', name: 'c', why: 'starting' },
     { peerId: 'peer-d', name: 'd', why: 'starting' },
   ]
   t.same(first, { reports: [], silent })

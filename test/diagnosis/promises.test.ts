@@ -19,7 +19,7 @@ const losses: Readonly<Record<string, Parameters<typeof sources>[0]>> = {
       oldestSnapshotMs: 0,
     },
   },
-  'database-snapshots': { database: { location: 'db', problem: null, oldestSnapshotMs: 600_000 } },
+  'database-snapshots': { database: { location: 'db', problem: null, oldestSnapshotMs: 7_200_000 } },
   commands: { gone: 'bc' },
   members: { gone: 'b' },
   addresses: { undialable: { here: ['peer-b'], there: [] } },

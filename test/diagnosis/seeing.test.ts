@@ -62,7 +62,7 @@ const cases: readonly (readonly [
   [
     'a node that others reach is not to be removed',
     { gone: 'b', lostLinks: [['peer-a', 'peer-b']], isThere: () => true },
-    /^this node and node b \(peer-b\) cannot reach each other, although they are running: check the firewalls.* Do not remove these nodes\. .* other members relay their calls\. If .* NAT, upgrade a, b, c: .* need 0\.8\.0/,
+    /^this node and node b \(peer-b\) cannot reach each other, although they are running: check the firewalls.* Do not remove these nodes\. .* other members relay their calls$/,
   ],
   [
     'two others do not reach each other, and neither does a fourth',

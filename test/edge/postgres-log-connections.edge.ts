@@ -9,7 +9,7 @@ import { keyOf } from '../features/erasure/key-database-conformance.ts'
 import { clusterId, first, logOf, reportOf, settings, takeOver } from '../log-engine/log-store-conformance.ts'
 import { counter } from '../support/counter.ts'
 import { eventually } from '../support/eventually.ts'
-import { inNewestFormat, newSchema, openLogStore } from '../support/postgres-log.ts'
+import { newSchema, openLogStore } from '../support/postgres-log.ts'
 import { startPostgres } from '../support/postgres-server.ts'
 
 t.setTimeout(600_000)
@@ -114,7 +114,7 @@ t.test('a node warns once of each parameter that nothing reads', async t => {
 t.test('racing takeovers and commits leave one chain, with exactly the acknowledged entries', async t => {
   const schema = newSchema()
   const [old, next] = [1, 2].map(() => openLogStore(t, { connectionString, schema }))
-  await inNewestFormat(old).form(settings, first)
+  await old.form(settings, first)
   let row = (await old.confirm()).partitions[1]
   for (let round = 0; round < 40; round += 1) {
     const { term, end } = await old.assign({ clusterId, partition: 1, term: row.term, leader: 'a' })

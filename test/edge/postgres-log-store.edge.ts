@@ -4,7 +4,7 @@ import { decodeRecord } from '../../src/store/record-codec.ts'
 import { removedEntry } from '../../src/store/removed-entry.ts'
 import { checkLogStore, first, settings, takeOver } from '../log-engine/log-store-conformance.ts'
 import { startPgBouncer } from '../support/pgbouncer.ts'
-import { inNewestFormat, newSchema, openLogStore } from '../support/postgres-log.ts'
+import { newSchema, openLogStore } from '../support/postgres-log.ts'
 import { startPostgres } from '../support/postgres-server.ts'
 
 t.setTimeout(600_000)
@@ -19,7 +19,7 @@ for (const [route, { connectionString }] of Object.entries({ directly: server, '
   t.test(route, t =>
     checkLogStore(t, t => {
       const schema = newSchema()
-      return () => inNewestFormat(openLogStore(t, { connectionString, schema }))
+      return () => openLogStore(t, { connectionString, schema })
     }),
   )
 
@@ -31,7 +31,7 @@ t.test('in the format of release 0.6.0', t =>
 )
 
 t.test('commits and notes leave no old versions of the row that commits read', async t => {
-  const store = inNewestFormat(openLogStore(t, { connectionString: server.connectionString, schema: 'flat' }))
+  const store = openLogStore(t, { connectionString: server.connectionString, schema: 'flat' })
   await store.form(settings, first)
   const leader = await takeOver(store, 1)
   const version = (): string => server.sql('select xmin, ctid from flat.partitions where partition = 1')

@@ -9,7 +9,7 @@ import { readPages } from '../../src/log-engine/read-pages.ts'
 import { clusterId, first, logOf, reportOf, settings, takeOver } from '../log-engine/log-store-conformance.ts'
 import { eventually } from '../support/eventually.ts'
 import { startPgBouncer } from '../support/pgbouncer.ts'
-import { inNewestFormat, newSchema, openLogStore } from '../support/postgres-log.ts'
+import { newSchema, openLogStore } from '../support/postgres-log.ts'
 import { startPostgres } from '../support/postgres-server.ts'
 
 t.setTimeout(600_000)
@@ -38,7 +38,7 @@ const failure = (call: Promise<unknown>): Promise<unknown> =>
 async function formed(t: Test, connectionString: string, log?: Log) {
   const schema = newSchema()
   const store = openLogStore(t, { connectionString, schema }, log)
-  await inNewestFormat(store).form(settings, first)
+  await store.form(settings, first)
   return { store, schema }
 }
 

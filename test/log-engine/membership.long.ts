@@ -49,7 +49,7 @@ t.test(
       [{ replaceAfterMs: 0 }, { code: 'INVALID_ARGUMENT', message: /--replace-after/ }],
     ] as const
     for (const [options, error] of refusals) await t.rejects(start(world, 'b', options), error)
-    await t.rejects(start(world, 'old', {}, atLevel(5)), { code: 'STORE_FORMAT' })
+    await t.rejects(start(world, 'old', {}, atLevel(11)), { code: 'STORE_FORMAT' })
     t.equal(world.database.tables.nodes.size, 1)
     const [node] = world.nodes()
     await t.rejects(required(node).changeSettings({ placement: 'ring' }), { code: 'INVALID_ARGUMENT' })

@@ -39,7 +39,7 @@ export function memoryScene() {
       return method?.(...args)
     }
   const database = createMemoryLogStore(tables)
-  for (const name of ['assign', 'commit', 'confirm', 'findObstacle', 'halt', 'heartbeat', 'read', 'useLevel'])
+  for (const name of ['assign', 'commit', 'confirm', 'findObstacle', 'halt', 'heartbeat', 'read'])
     database[name] = observed(name, database[name])
   const store = createMemoryStore({ storageId: '1' })
   for (const name of ['write', 'setWriteMode']) store[name] = observed(name, store[name])
@@ -75,7 +75,7 @@ export function memoryScene() {
         peerId: 'a',
         wanted: { topic: 'bank', scope: 'eu', partitions: 1, replicas: 3 },
         createClusterId: () => 'c',
-        understood: 7,
+        understood: 13,
         signal: cancel.signal,
         onProgress: text => progress.push(text),
         ...more,

@@ -49,11 +49,11 @@ t.test('neither a query node nor a used directory forms a cluster', async t => {
 
 t.test('a release that is too old reads no data partition', async t => {
   const { open, submit, extend, written } = await withCache()
-  submit({ type: 'raise-level', level: 8 })
+  submit({ type: 'raise-level', level: 14 })
   extend(1)
   await t.rejects(open(), { code: 'STORE_FORMAT' })
   t.same(written(), [])
-  await open({ understood: 8 })
+  await open({ understood: 14 })
   t.same(written(), [1])
 })
 

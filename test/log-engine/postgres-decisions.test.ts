@@ -5,7 +5,6 @@ import { silentLog } from '../../src/core/log.ts'
 import { createDurableStatements } from '../../src/log-engine/postgres/durable-statements.ts'
 import { decodePage, entryValues } from '../../src/log-engine/postgres/entry-rows.ts'
 import { findObstacle } from '../../src/log-engine/postgres/find-obstacle.ts'
-import { createFormatRaise } from '../../src/log-engine/postgres/log-format.ts'
 import { openLogSchema } from '../../src/log-engine/postgres/log-schema.ts'
 import { postgresLog } from '../../src/log-engine/postgres/postgres-log.ts'
 import { createSnapshotAge, serverIdentitySql } from '../../src/log-engine/postgres/server-facts.ts'
@@ -54,27 +53,6 @@ t.test('a write is repeated only after a lock timeout, for about five seconds', 
     const { code } = await statements.write({ select: '1' }, []).catch(error => error)
     t.same([code, seen.join(' ')], [expected, sent])
   }
-})
-
-t.test('an old format is raised from level 7 on, with at most one attempt a minute', async t => {
-  const time = manualTime(t)
-  const attempts = []
-  const raise = createFormatRaise(async () => {
-    attempts.push(time.ms)
-    throw failure('42501')
-  }, silentLog)
-  for (const [ms, format, level] of [
-    [0, 2, 6],
-    [1, 2, 7],
-    [60_000, 2, 7],
-    [60_001, 2, 7],
-    [200_000, 3, 7],
-  ]) {
-    time.ms = ms
-    raise.observe(format)
-    await raise.useLevel('c', level)
-  }
-  t.same(attempts, [1, 60_001])
 })
 
 t.test('a snapshot whose start is hidden is as old as its first sighting', async t => {

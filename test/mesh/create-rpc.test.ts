@@ -100,17 +100,6 @@ t.test('an unknown method is refused by name', async t => {
   )
 })
 
-t.test('the list of methods that release 0.4.0 adds to that error is removed', async t => {
-  const { client, server, outcome } = await twoNodes()
-  server.serve('old', () => {
-    throw new GlynError('INVALID_ARGUMENT', 'rpc method is "old"; served here: one, two, three')
-  })
-  t.equal(
-    await outcome(client.request('b', 'old', bytes(''), { timeoutMs })),
-    'INVALID_ARGUMENT: rpc method is "old"; that member does not serve it: it is still starting, or runs another release',
-  )
-})
-
 t.test('after its deadline a request fails with TIMEOUT, and its late answer is ignored', async t => {
   const { client, server, clock, outcome } = await twoNodes()
   server.serve('wait', () => new Promise(resolve => clock.after(2000, () => resolve(bytes('late')))))

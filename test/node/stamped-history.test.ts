@@ -1,55 +1,14 @@
 // Stamps stay with their events, and files say whether their history has them.
 import t from 'tap'
-import { thisRelease } from '../../src/core/level.ts'
-import { readBackup } from '../../src/features/backup/read-backup.ts'
-import { runningSource } from '../../src/features/export/index.ts'
 import { recover } from '../../src/features/recovery/recover.ts'
 import { planRecovery } from '../../src/features/recovery/recovery-plan.ts'
 import { defineAggregate, defineQuery } from '../../src/index.ts'
 import { counter } from '../support/counter.ts'
 import { gather } from '../support/gather.ts'
-import { add, startCluster } from '../support/steering.ts'
+import { startCluster } from '../support/steering.ts'
 import { onVirtualTime } from '../support/virtual-cluster.ts'
 
 const readAll = (node, options) => gather(node.subscribe({ from: 'start', until: 'now', ...options }))
-
-async function startBelowLevel(world) {
-  const release = { ...thisRelease, needed: 6, wayBackMs: 0 }
-  const node = await world.start('a', { aggregates: [counter], partitions: 2 }, { release })
-  await node.execute('counter', 'c', add(1))
-  async function raise() {
-    release.needed = 10
-    await world.advance(2000)
-    await node.execute('counter', 'c', add(1))
-  }
-  return { node, raise }
-}
-
-t.test('only a backup with stamps has the version that 0.9.0 refuses', t =>
-  onVirtualTime(t, async world => {
-    const { node, raise } = await startBelowLevel(world)
-    const summary = async () => (await gather(readBackup(node.backup(), 'backup'))).at(-1).summary
-    t.has(await summary(), { version: 1, events: 1 })
-    await raise()
-    t.has(await summary(), { version: 2, events: 2 })
-  }),
-)
-
-for (const hasOldCuts of [true, false])
-  t.test(
-    `an export in the global order is ${hasOldCuts ? 'not causal with' : 'causal without'} old cuts`,
-    t =>
-      onVirtualTime(t, async world => {
-        const { node, raise } = await startBelowLevel(world)
-        const global = { order: 'cluster' }
-        t.equal((await runningSource(node, global)).isCausal, false)
-        if (hasOldCuts) await readAll(node, global)
-        await raise()
-        await readAll(node, global)
-        t.equal((await runningSource(node, global)).isCausal, !hasOldCuts)
-        t.equal((await runningSource(node)).isCausal, true)
-      }),
-  )
 
 t.test('stamps survive encryption, an upcast that splits events, and a recovery', t =>
   onVirtualTime(

@@ -16,14 +16,13 @@ const batchOf = (rows, more) =>
   })
 
 t.test('a position token passes an entry only with its last event', async t => {
-  for (const [what, rows, places, hasParts] of [
+  for (const [what, rows, places] of [
     ['two entries', [{}, { index: 6 }], ['1:5,2:4', '1:6,2:4']],
     ['the same index in two partitions', [{}, { partition: 2 }], ['1:5,2:4', '1:5,2:5']],
     ['two events of an entry', [{}, { offset: 1 }], ['1:4,2:4+1:5:1', '1:5,2:4']],
-    ['two parts of an event', [{ part: 1 }, { part: 2 }], ['1:4,2:4+1:5:0.1', '1:5,2:4'], true],
-    ['parts beside older members', [{ part: 1 }, { part: 2 }], ['1:4,2:4+1:5:0', '1:5,2:4']],
+    ['two parts of an event', [{ part: 1 }, { part: 2 }], ['1:4,2:4+1:5:0.1', '1:5,2:4']],
   ])
-    t.same(batchOf(rows, { hasParts }).places, places, what)
+    t.same(batchOf(rows).places, places, what)
 })
 
 t.test('a selection is shared, and its position tokens count the other events', async t => {

@@ -8,8 +8,6 @@ import { thisRelease } from '../../src/core/level.ts'
 import { silentLog } from '../../src/core/log.ts'
 import { startNode } from '../../src/node/start-node.ts'
 import { createControlServer } from '../../src/server/control-server.ts'
-import { levelSetting } from '../../src/store/check-write.ts'
-import { blocksLevel } from '../../src/store/sqlite/blocks/block-tables.ts'
 import { eventually, repository } from '../e2e/real-node.ts'
 import { directoryOf } from '../support/directory-of.ts'
 import { gather } from '../support/gather.ts'
@@ -76,15 +74,6 @@ for (const release of releases)
         if ((await Promise.all(all)).some(({ type }) => type !== 'accepted')) t.fail('a command was refused')
       }
       t.ok(count('select count(*) from events') > 15)
-      // A restored cluster is new, so no member can be downgraded. Releases from 0.4.0 on read blocks anyway.
-      const level = count(`select max(value) from settings where name = '${levelSetting}'`)
-      if (kind !== 'backup' && level < blocksLevel) {
-        const { node, close } = await start(thisRelease.wayBackMs)
-        await deposit(node)
-        await close()
-        t.equal(count('select count(*) from blocks'), 0, 'within the hour, the release can come back')
-      }
-
       const { node, close } = await start(1000)
       await eventually(async () => {
         await deposit(node)

@@ -17,7 +17,7 @@ const mebibyte = 1024 ** 2
 const expected: Readonly<Record<string, readonly number[]>> = {
   'the data of a command': [limits.dataBytesMax / mebibyte],
   'the events of one command': [limits.eventsPerCommandMax, limits.entryBytesMax / mebibyte],
-  'the metadata': [limits.metadataEntriesMax],
+  'the metadata': [limits.metadataEntriesMax, limits.storedMetadataBytesMax / 1024 ** 2],
   'ids, names': [limits.nameBytesMax],
   'the other aggregates': [limits.aggregatesPerCommandMax],
   'one call of `handle`': [queryLimits.batchMsMax / 1000],

@@ -1,12 +1,14 @@
 // Readers of all partitions in their one order: wherever they begin, stop and go on, and however little they read at once, each has the events that the
 // definition gives, in that order.
+
 import t from 'tap'
 import type { StoredEvent } from '../../src/core/events/record.ts'
-import { cutsAggregate, cutsPartition, markEvery, newReaches } from '../../src/core/history/event-order.ts'
+import { cutsAggregate, cutsPartition, markEvery } from '../../src/core/history/event-order.ts'
 import type { Positions } from '../../src/core/history/position.ts'
 import { findPassed } from '../../src/store/find-passed.ts'
 import { createOrderedReader, type OrderedReader } from '../../src/store/ordered-reader.ts'
 import { createDice, type Dice } from '../../src/testing/simulator/world/seeded-random.ts'
+import { newReaches } from './reaches.ts'
 
 const partitions = [1, 2, 3, 4]
 

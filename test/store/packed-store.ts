@@ -1,11 +1,12 @@
 // The SQLite store without threads: after each write, all that may be packed is in blocks before anybody reads.
+
 import { inflateSync } from 'node:zlib'
 import type { Database } from 'better-sqlite3'
 import { GlynError } from '../../src/core/errors.ts'
 import { HistoryOffloaded } from '../../src/core/history/history-offloaded.ts'
+import { oldestLevel } from '../../src/core/level.ts'
 import type { ArchivableBlocks, BlockText } from '../../src/store/archivable.ts'
 import { levelSetting } from '../../src/store/check-write.ts'
-import { blocksLevel } from '../../src/store/sqlite/blocks/block-tables.ts'
 import { openReadConnection } from '../../src/store/sqlite/reader/sqlite-connection.ts'
 import { createSqliteReader } from '../../src/store/sqlite/reader/sqlite-reader.ts'
 import { toStoreError } from '../../src/store/sqlite/sqlite-errors.ts'
@@ -18,7 +19,7 @@ import type { LocalStore } from '../../src/store/store.ts'
 
 /** What the cluster of this database has reached lets it have blocks. */
 export function allowBlocks(writer: SqliteWriter): void {
-  writer.commit({ writes: [], snapshots: [], settings: [[levelSetting, String(blocksLevel)]] })
+  writer.commit({ writes: [], snapshots: [], settings: [[levelSetting, String(oldestLevel)]] })
 }
 
 /** The function of `sqlite3` that the view `events` needs. */

@@ -99,19 +99,14 @@ t.test('a row does not hold a stamped payload twice', async t => {
   t.equal(select(store, 'select group_concat(idx) from log where length(payload) > 8'), '5')
 })
 
-t.test('bulk copies keep the stamps, and lock out earlier releases like any stamp', async t => {
+t.test('bulk copies keep the stamps', async t => {
   const [source, ofBlocks, ofEntries] = [open('source', { packing }), open('b', { packing }), open('e')]
-  const level = "select value from settings where name = 'level'"
-  t.equal(select(source, level), '4')
   await source.write(batch)
   await ofBlocks.takeBlocks?.(1, source.readBlocks?.(1, { afterIndex: 0, bytesMax: 1e6 }).blocks ?? [])
   await ofEntries.takeEntries?.(1, encodeSentEntries({ term: 1, previousTerm: 0, entries }))
   t.strictSame(ofEntries.readPartition(1, range).events, marked)
   t.equal(select(source, 'select count(*) from events'), events.length, 'SQL still reads the blocks')
-  for (const store of [source, ofBlocks, ofEntries]) {
-    await store.write(batchOf({ settings: { level: '6' } }))
-    t.strictSame([store.highestStamp(), select(store, level)], [highest, '10'])
-  }
+  for (const store of [source, ofBlocks, ofEntries]) t.equal(store.highestStamp(), highest)
 })
 
 t.test('the local part of an offloaded block keeps its stamps', async t => {

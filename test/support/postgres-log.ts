@@ -12,17 +12,6 @@ export function newSchema(): string {
   return `log_${schemas}`
 }
 
-/** Returns a store that raises the format after it has formed a cluster, as the first node does. */
-export const inNewestFormat = (store: LogStore): LogStore => ({
-  ...store,
-  async form(...input) {
-    const row = await store.form(...input)
-    await store.confirm()
-    await store.useLevel(row.settings.clusterId, Number.POSITIVE_INFINITY)
-    return row
-  },
-})
-
 /** The store is closed when the test ends. Its default timeout for connecting suits a slow machine. */
 export function openLogStore(t: Test, options: PostgresOptions, log: Log = silentLog): LogStore {
   const store = createPostgresLogStore(checkPostgresOptions({ connectTimeoutMs: 60_000, ...options }), log)

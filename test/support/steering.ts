@@ -100,6 +100,12 @@ export const atLevel = (level: number): NodeTuning => ({
   release: { understood: level, needed: level, wayBackMs: 0 },
 })
 
+/** Makes the node write entries without stamps until it stops, as the releases before 0.10.0 did. */
+export function withoutStamps(node: Member): Member {
+  node.parts.pubsub.closing.stamper.next = () => undefined
+  return node
+}
+
 /** Waits until all replicas and leaders are where placement wants them. Every member of the cluster must be running. */
 export async function settle(world: World, nodes?: readonly Member[]): Promise<void> {
   const pending = (): string | null => pendingMove(nodes ?? membersOf(world))

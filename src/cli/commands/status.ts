@@ -7,7 +7,7 @@ import type { QueryStatus } from '../../api/readers/queries-api.ts'
 import { describeNotes, describeProblems } from '../../api/status/describe-problems.ts'
 import { isBuildNote } from '../../core/foreign-texts/older-releases.ts'
 import { clustersOf } from '../../core/history/history-identity.ts'
-import { levelForStamps, levelOf } from '../../core/level.ts'
+import { levelOf } from '../../core/level.ts'
 import { controllerPartition } from '../../core/partitions/partition-of.ts'
 import { counted } from '../../core/text/counted.ts'
 import { formatDuration, formatIds } from '../../core/text/format.ts'
@@ -238,10 +238,8 @@ function formatUpgrade({ cluster, members }: NodeStatus): string {
 }
 
 function formatOrder({ cluster: { causalOrder, id, history } }: NodeStatus): string {
-  if (causalOrder === undefined) return ''
+  if (causalOrder?.since == null) return ''
   const { since, leftOut } = causalOrder
-  if (since === null)
-    return `order      by time; entries get stamps once the upgrade has raised the level to ${levelForStamps}\n`
   const without = leftOut.length === 0 ? '' : `; readers continue without partition ${formatIds(leftOut)}`
   const isRestored = history !== undefined && clustersOf(history).some(cluster => cluster !== id)
   const earlier = isRestored ? '; the restored history keeps any stamps that it had' : ''

@@ -17,6 +17,7 @@ export function serveAdmission(init: {
   readonly self: () => ClusterNode
   /** Undefined until this node belongs to a cluster. */
   readonly settings: () => ClusterSettings | undefined
+  readonly levels: () => NonNullable<ClusterDescription['levels']>
   /** Whether this node formed a second cluster by mistake. */
   readonly isMistaken: () => boolean
 }): void {
@@ -88,6 +89,7 @@ export function serveAdmission(init: {
     return encodeJson({
       settings: current(settings),
       nodes: [...controller.state().nodes.values()],
+      levels: init.levels(),
       ...(init.isMistaken() && { isMistaken: true }),
     } satisfies ClusterDescription)
   })

@@ -1,5 +1,6 @@
 // Joins a cluster: discovers members, and asks them until one admits this node. A node that knows how many nodes
 // form the cluster also waits for the other empty nodes.
+
 import type { Clock } from '../../core/clock.ts'
 import { GlynError, messageOf } from '../../core/errors.ts'
 import { decodeJson, encodeJson } from '../../core/json/json.ts'
@@ -8,6 +9,7 @@ import type { Rpc } from '../../mesh/rpc.ts'
 import { pause, withDeadline } from '../../time/waiting.ts'
 import type { ClusterDescription, ClusterNode, WantedCluster } from '../cluster-state.ts'
 import { isTransientClusterError } from '../controller/controller-log.ts'
+import { checkPeerLevel } from '../versions/older-cluster.ts'
 import { createFinder } from './finder.ts'
 import type { FormingOptions, Gatherings } from './gathering.ts'
 
@@ -61,6 +63,7 @@ export function createJoin(init: {
     signal: AbortSignal,
   ): Promise<ClusterDescription> {
     const body = encodeJson({ topic, scope, store, node: init.self() } satisfies JoinRequest)
+    await checkPeerLevel(member, { rpc, self: init.self(), signal })
     let peerId = member
     for (let redirect = 0; ; redirect += 1) {
       try {

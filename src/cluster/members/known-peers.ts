@@ -10,6 +10,7 @@ import type { Rpc } from '../../mesh/rpc.ts'
 import type { ClusterNode } from '../cluster-state.ts'
 import type { ControllerLog } from '../controller/controller-log.ts'
 
+export const helloMethod = 'cluster.hello'
 export const describeMethod = 'cluster.describe'
 const vouchTimeoutMs = 1000
 /** The minimum interval between inquiries about one unknown peer. */

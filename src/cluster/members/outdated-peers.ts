@@ -2,7 +2,7 @@
 // They would ignore entries that they cannot read and diverge from the others. The answer to their hello explains this,
 // and they are then disconnected. They are readmitted periodically, to check whether they were upgraded.
 import type { Clock } from '../../core/clock.ts'
-import { levelOf, releaseTooOld } from '../../core/level.ts'
+import { levelOf, oldestLevel, releaseTooOld } from '../../core/level.ts'
 import type { Log } from '../../core/log.ts'
 import type { Mesh } from '../../mesh/mesh.ts'
 import type { ClusterNode } from '../cluster-state.ts'
@@ -36,9 +36,10 @@ export function createOutdatedPeers(init: {
   const understood = new Map<string, number>()
   const readmitAt = new Map<string, number>()
 
+  const neededLevel = (): number => Math.max(controller.state().level, oldestLevel)
   const has = (peerId: string): boolean => {
     const level = understood.get(peerId)
-    return level !== undefined && level < controller.state().level
+    return level !== undefined && level < neededLevel()
   }
   const mayConnect = (peerId: string): boolean => clock.now() >= (readmitAt.get(peerId) ?? 0)
 
@@ -46,7 +47,7 @@ export function createOutdatedPeers(init: {
     if (!has(peerId) || !mayConnect(peerId)) return
     readmitAt.set(peerId, clock.now() + readmitAfterMs)
     log.warn(
-      { peer: peerId, understands: understood.get(peerId), level: controller.state().level },
+      { peer: peerId, understands: understood.get(peerId), level: neededLevel() },
       'cluster: a member runs an older release, which cannot read what this cluster writes; it is refused until it is upgraded',
     )
     init.onChange()
@@ -66,7 +67,7 @@ export function createOutdatedPeers(init: {
       else readmitAt.delete(node.peerId)
     },
     check(node) {
-      const { level } = controller.state()
+      const level = neededLevel()
       if (levelOf(node) >= level) return
       throw releaseTooOld(`node ${node.name} (${node.peerId})`, { level, understood: levelOf(node) })
     },

@@ -5,8 +5,7 @@ import { codeOf, isNameConflict } from '../../store/postgres/postgres-errors.ts'
 import { quoteSchema } from '../../store/postgres/postgres-options.ts'
 import { findStore, occupiedError } from '../../store/postgres/postgres-schema.ts'
 import { confirmsWhatItRead } from './durable-statements.ts'
-
-import { lockingFormat, updatingFormat } from './log-format.ts'
+import { logFormat } from './log-format.ts'
 
 const tablesOf = (schema: string): readonly string[] => [
   // `scope` and `partitions` stay null. Older releases select them, and would otherwise report foreign tables.
@@ -63,7 +62,7 @@ const tablesOf = (schema: string): readonly string[] => [
       lateral (select l.record::json as record) r,
       lateral json_array_elements(r.record -> 4) with ordinality as e (event, number)
     where l.aggregate_id is not null`,
-  `insert into ${schema}.store (id, format, mode) values (1, ${updatingFormat}, 'log')`,
+  `insert into ${schema}.store (id, format, mode) values (1, ${logFormat}, 'log')`,
 ]
 
 /** What a node does with each table. */
@@ -88,11 +87,11 @@ export async function checkLogSchema(connections: Connections, schemaName: strin
         `store ${location}: the schema ${schemaName} holds a shared store, not a log. Remove mode=log from the URL (in a program, use postgresStore), or name an empty schema and move the events with export and import`,
       )
     }
-    if (found !== null && found.format > lockingFormat) {
+    if (found !== null && found.format > logFormat) {
       throw new GlynError(
         'STORE_FORMAT',
-        `store ${location}: it has format ${found.format}; this version reads format ${lockingFormat}. Use a newer glyn-node`,
-        { details: { found: found.format, newest: lockingFormat } },
+        `store ${location}: it has format ${found.format}; this version reads format ${logFormat}. Use a newer glyn-node`,
+        { details: { found: found.format, newest: logFormat } },
       )
     }
     await checkWritable(session, location)

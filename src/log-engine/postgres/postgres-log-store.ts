@@ -10,7 +10,7 @@ import { noClusterError } from '../no-cluster-error.ts'
 import { createDurableStatements, type DurableStatements, statementMarker } from './durable-statements.ts'
 import { decodePage, entryValues, numberArray, readPagesSql } from './entry-rows.ts'
 import { findObstacle } from './find-obstacle.ts'
-import { createFormatRaise, settingsSql } from './log-format.ts'
+import { convertFormat, settingsSql } from './log-format.ts'
 import { checkLogSchema, openLogSchema } from './log-schema.ts'
 import {
   logStatements,
@@ -49,7 +49,6 @@ export function createPostgresLogStore(settings: PostgresSettings, log: Log): Lo
   }
   const readPages = readPagesSql(schema)
   const snapshotAge = createSnapshotAge()
-  const formatRaise = createFormatRaise(clusterId => write('raiseFormat', [clusterId]), log)
   /** Undefined until the first write, because the statements depend on the role's privileges. */
   let sql: ReturnType<typeof logStatements> | undefined
 
@@ -86,7 +85,6 @@ export function createPostgresLogStore(settings: PostgresSettings, log: Log): Lo
     const columns = await write<ViewColumns>(name, [asksForSnapshot, ...values])
     const { clusterId, halt, partitions, nodes } = columns
     if (clusterId === null) throw noClusterError(location)
-    formatRaise.observe(columns.format)
     if (asksForSnapshot) snapshotAge.update(columns.oldestSnapshot)
     return {
       clusterId,
@@ -125,15 +123,13 @@ export function createPostgresLogStore(settings: PostgresSettings, log: Log): Lo
       await write('deleteNodes', [ids])
     },
     async commit(leader, appends) {
-      const ends = appends.map(({ after, entries }) => ({ after, last: entries.at(-1) ?? after }))
       const { advanced } = await write<{ advanced: readonly number[] | null }>('commit', [
         ...entryValues(appends),
         leader,
         numberArray(appends.map(({ partition }) => partition)),
         numberArray(appends.map(({ term }) => term)),
-        numberArray(ends.map(({ after }) => after.index)),
-        numberArray(ends.map(({ last }) => last.index)),
-        Buffer.concat(ends.flatMap(({ after, last }) => [after.hash, last.hash])),
+        numberArray(appends.map(({ after }) => after.index)),
+        Buffer.concat(appends.map(({ after }) => after.hash)),
       ])
       return new Set(advanced)
     },
@@ -171,7 +167,7 @@ export function createPostgresLogStore(settings: PostgresSettings, log: Log): Lo
     async note(partition) {
       const [row] = await select<{ note: string | null }>(
         `select note, pg_is_in_recovery() as "isStandby" from ${schema}.partitions
-         where partition in ($1, ${noteRow}) order by partition limit 1`,
+         where partition = ${noteRow}`,
         [partition],
       )
       return row?.note ?? null
@@ -195,8 +191,12 @@ export function createPostgresLogStore(settings: PostgresSettings, log: Log): Lo
       if (keyStore === null) throw noClusterError(location)
       return keyStore
     },
-    useLevel: formatRaise.useLevel,
-    splitLargeEntries: range => splitLargeEntries({ connections, schema, log }, range),
+    async convert(clusterId, uncached) {
+      await connections.run(session => session.transaction(() => convertFormat(session, schema, clusterId)), {
+        isRepeatable: true,
+      })
+      for (const range of uncached) await splitLargeEntries({ connections, schema, log }, range)
+    },
     findObstacle: () => connections.run(session => findObstacle(session, statementMarker(schemaName))),
     async close() {
       await Promise.all([pool.abandon(), heartbeatConnection.abandon()])

@@ -10,6 +10,7 @@ import type { Entry } from '../../raft/entry.ts'
 import { hashEntry } from '../../store/hash-entry.ts'
 import type { Connections, Session } from '../../store/postgres/connections.ts'
 import { countEvents, decodeRecord, encodeRecord, isWithNext } from '../../store/record-codec.ts'
+import type { EntryRange } from '../log-store.ts'
 import { decodePage, entryValues, insertEntriesSql, readPagesSql } from './entry-rows.ts'
 
 /** The most events of one entry that `glyn.db` has ever held. */
@@ -26,10 +27,10 @@ export interface SplitContext {
   readonly log: Log
 }
 
-/** Searches the entries after `afterIndex`. Several nodes may call it at once. */
+/** Searches the entries after `after`. Several nodes may call it at once. */
 export async function splitLargeEntries(
   { connections, schema, log }: SplitContext,
-  { partition, afterIndex }: { readonly partition: number; readonly afterIndex: number },
+  { partition, after }: EntryRange,
 ): Promise<void> {
   async function find(session: Session): Promise<number | undefined> {
     const [row] = await session.query<{ index: string | null }>(
@@ -39,7 +40,7 @@ export async function splitLargeEntries(
        ) last
        where case when bytes > ${payloadBytesMin} and total <= ${searched.bytesMax}
          then json_array_length(record::json -> 4) > ${cachedEventsMax} end`,
-      [partition, afterIndex],
+      [partition, after],
     )
     return row?.index == null ? undefined : Number(row.index)
   }

@@ -12,7 +12,6 @@ import {
   type StoredEvent,
   toStoredEvents,
 } from '../../core/events/record.ts'
-import { levelForStamps } from '../../core/level.ts'
 import { controllerPartition } from '../../core/partitions/partition-of.ts'
 import { decodeConfiguration } from '../../raft/configuration.ts'
 import { type Entry, genesisHash, isKnownHash } from '../../raft/entry.ts'
@@ -254,9 +253,7 @@ export function createMemoryStore(options: MemoryStoreOptions = {}): LocalStore 
     kinds.count(toStoredEvents(record, location).filter(isLeft), 1)
     if (!stream.commands.has(record.commandId)) stream.commands.set(record.commandId, location.index)
     statistics.events += record.events.length
-    if (record.stamp === undefined) return
-    raise(highestStampSetting, record.stamp)
-    raise(levelSetting, levelForStamps)
+    if (record.stamp !== undefined) raise(highestStampSetting, record.stamp)
   }
 
   function forget(partition: number, { entry, record }: Row): void {

@@ -1,16 +1,13 @@
 // Commands warn before they take away the last node that keeps all events, and scripts continue without a question.
 import t, { type Test } from 'tap'
-import { thisRelease } from '../../../src/core/level.ts'
 import { createServedWorld } from '../../support/served-world.ts'
 
 /** The node `a` offloads old events, and `keeper` keeps all of them. */
-async function startPair(t: Test, { archiveAlone = false, keeperLevel = thisRelease.understood } = {}) {
+async function startPair(t: Test, { archiveAlone = false } = {}) {
   const { start, advance, cli } = await createServedWorld(t)
   const options = { partitions: 1, archive: 's3://archive', compressAfter: 0 }
-  // The cluster must stay at a level that the keeper can join.
-  const release = { ...thisRelease, needed: keeperLevel }
-  await start('a', { ...options, keepLocalMs: 60_000, archiveAlone }, { release })
-  const keeper = await start('keeper', options, { release: { ...release, understood: keeperLevel } })
+  await start('a', { ...options, keepLocalMs: 60_000, archiveAlone })
+  const keeper = await start('keeper', options)
   await advance(15_000)
   return { cli, keeperId: keeper.peerId }
 }
@@ -30,14 +27,4 @@ t.test('--archive-alone needs no warning', async t => {
   const { code, err } = await cli('leave --data-dir keeper')
   t.equal(code, 0)
   t.notMatch(err, /keeps all events/)
-})
-
-t.test('lowering replicas warns while a member runs an older release', async t => {
-  const { cli } = await startPair(t, { keeperLevel: 4 })
-  t.match(await cli('settings replicas=5 --data-dir a'), { code: 0, err: /^$/ })
-  t.match(await cli('settings replicas=1 --data-dir a'), {
-    code: 0,
-    out: /replicas +1/,
-    err: /warning: with fewer replicas, a partition can lose the only voter that keeps all events/,
-  })
 })

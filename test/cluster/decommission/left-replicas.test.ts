@@ -93,9 +93,6 @@ t.test('the log of one that rests is deleted when nobody needs it any more', asy
   }
   t.same(await givenUpAt(0), [], 'it rests from now on')
   t.same(await givenUpAt(15_999), [], 'a message may be under way')
-  world.level = 1
-  t.same(await givenUpAt(20_000), [], 'a member may step back to the first release')
-  world.level = 2
   world.configuration = { voters: ['a/s'], learners: [] }
   t.same(await givenUpAt(21_000), [], 'the move is not over')
   world.configuration = away

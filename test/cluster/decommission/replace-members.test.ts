@@ -192,8 +192,6 @@ t.test('a name identifies the member to replace only if it is unique and was cho
   )
   const twins = after(three, { type: 'put-node', node: node('c', { peerId: 'twin' }) })
   t.equal(replacedBy(twins, { name: 'c' }), undefined)
-  for (const level of [1, 2])
-    t.equal(replacedBy({ ...three, level }, { name: 'c' }), undefined, 'an older leader would not know')
   // The new one has lost its disk, too.
   const twice = join(three, 'c', 'c2')
   t.equal(replacedBy(twice, { name: 'c' }), idOf('c2'))

@@ -202,12 +202,3 @@ t.test('a member that was away meets the others one by one, and has lost none of
   await clock.advance(5000)
   for (const name of 'abc') t.same(lossesAt(name), [0, 0, 0], name)
 })
-
-t.test('whom members of an older release miss for a while, they have lost', async t => {
-  const { clock, lossesAt, cut } = start('abc', { older: 'ab' })
-  cut('a', 'b')
-  await clock.advance(1500)
-  t.same(lossesAt('c'), [0, 0, 0])
-  await clock.advance(1500)
-  t.same(lossesAt('c'), [1, 1, 0])
-})

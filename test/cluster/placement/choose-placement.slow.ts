@@ -47,24 +47,6 @@ t.test('a switch copies what it has announced, loses no command, and survives a 
   }),
 )
 
-t.test('a member that may need a rollback prevents the switch, and an upgrade moves nothing', t =>
-  onRaft(t, async world => {
-    const [node] = await startCluster(world, 3, { partitions: 4 }, { release })
-    const refuses = (code: string, message: RegExp) =>
-      t.rejects(node.changeSettings({ placement: 'ring', replicas: 1 }), { code, message })
-    await startMember(world, 'late', {}, { release: { ...release, understood: 8 } })
-    await settle(world)
-    const before = await replicasOf(node)
-    await refuses('INVALID_ARGUMENT', /late runs an older release/)
-    world.kill('late')
-    await refuses('UNAVAILABLE', /late does not answer/)
-    await startMember(world, 'late', { holdLevel: true })
-    await settle(world)
-    await refuses('INVALID_ARGUMENT', /late holds the level/)
-    t.same([await levelOf(node), await replicasOf(node)], [release.needed, before])
-  }),
-)
-
 t.test('the CLI says what a switch costs, and explains the result', async t => {
   const { start, cli, advance } = await createServedWorld(t)
   for (const name of ['data', 'b', 'c', 'd', 'e'])

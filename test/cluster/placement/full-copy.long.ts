@@ -2,7 +2,6 @@
 import t from 'tap'
 import type { GlynNode } from '../../../src/api/glyn-node.ts'
 import { defineAggregate } from '../../../src/core/aggregate/aggregate.ts'
-import { thisRelease } from '../../../src/core/level.ts'
 import type { NodeOptions } from '../../../src/options/node-options.ts'
 import { onVirtualTime, type World } from '../../support/virtual-cluster.ts'
 
@@ -15,7 +14,6 @@ const note = defineAggregate({
 const keeping = { aggregates: [note], partitions: 4, archive: 's3://archive', compressAfter: 0 }
 const offloading = { ...keeping, keepLocalMs: 5000 }
 const pace = { blocks: { charactersMin: 300 }, newestEntries: 2 }
-const olderPace = { ...pace, release: { ...thisRelease, understood: 4, needed: 4 } }
 
 /** Starts offloading nodes with these names, and the node `keeper`, which keeps all events. */
 async function startCluster(world: World, names: readonly string[], options: Partial<NodeOptions> = {}) {
@@ -135,28 +133,5 @@ t.test('while it is missing, others take its votes, but its replicas stay', t =>
       world.logs.join('\n'),
       /keeper info cluster: deleted the log of a replica that moved to another node/,
     )
-  }),
-)
-
-t.test('placement stays that of the older release until its last member is upgraded', t =>
-  onVirtualTime(t, async world => {
-    await world.start('a', offloading, olderPace)
-    await world.stop('a')
-    const a = await world.start('a', offloading, pace)
-    await world.start('b', offloading, olderPace)
-    await world.start('keeper', keeping, pace)
-    await settle(world, a)
-    await offload(world, a)
-    await a.changeSettings({ replicas: 1 })
-    await settle(world, a)
-    t.notOk(await votesEverywhere(a, 'keeper'))
-    t.not((await fullCopyProblems(a)).length, 0)
-
-    await world.stop('b')
-    await world.start('b', offloading, pace)
-    await world.until(() => votesEverywhere(a, 'keeper'), 'the full copies are restored')
-    await settle(world, a)
-    t.strictSame(await fullCopyProblems(a), [])
-    t.equal((await a.status()).cluster.level, 4, 'members can still be downgraded')
   }),
 )

@@ -10,14 +10,12 @@ import {
   members,
 } from '../../../src/cluster/cluster-state.ts'
 import { createLevelRaiser } from '../../../src/cluster/versions/raise-level.ts'
-import { packedLevel } from '../../../src/core/history/token.ts'
-import { levelOf, type ReleaseLevels, thisRelease } from '../../../src/core/level.ts'
+import { levelOf, oldestLevel, type ReleaseLevels, thisRelease } from '../../../src/core/level.ts'
 import { silentLog } from '../../../src/core/log.ts'
 import { migrations } from '../../../src/store/sqlite/tables/sqlite-schema.ts'
 import { createManualClock } from '../../mesh/manual-clock.ts'
 import { createRandom } from '../../store/random.ts'
 import { counter } from '../../support/counter.ts'
-import { gather } from '../../support/gather.ts'
 import {
   add,
   atLevel,
@@ -88,7 +86,7 @@ t.test('the level stays safe for any order of upgrades, downgrades, joins and re
 const hour = 3_600_000
 
 /** A controller that this node leads, and members that answer with the level of the release that they run. */
-function lead(listed: readonly ClusterNode[], running: Readonly<Record<string, number | null>>) {
+function lead(listed: readonly ClusterNode[], running: Record<string, number | null>) {
   const clock = createManualClock()
   const release: ReleaseLevels = { understood: 2, needed: 2, wayBackMs: hour }
   let state = fold(...listed.map((node): ControllerCommand => ({ type: 'put-node', node })))
@@ -107,7 +105,6 @@ function lead(listed: readonly ClusterNode[], running: Readonly<Record<string, n
         state = applyControllerCommand(state, command)
       },
     },
-    reportedLevel: peerId => running[peerId] ?? undefined,
     async ask(peerId) {
       const level = running[peerId] ?? null
       return level === null ? null : { level }
@@ -116,6 +113,11 @@ function lead(listed: readonly ClusterNode[], running: Readonly<Record<string, n
   raiser.start()
   return {
     submitted,
+    /** Restarts a member with another release, which updates its record. */
+    restart(peerId: string, level: number) {
+      running[peerId] = level
+      state = applyControllerCommand(state, put(peerId, level))
+    },
     state: () => state,
     run: (ms: number) => clock.advance(ms),
   }
@@ -123,16 +125,15 @@ function lead(listed: readonly ClusterNode[], running: Readonly<Record<string, n
 
 t.test('members can be downgraded until an hour after the last upgrade', async t => {
   const running: Record<string, number | null> = { b: 2, c: 1 }
-  // The first release leaves its record alone when it comes back after a step back.
-  const all = [nodeOf('a', 2), nodeOf('b', 2), nodeOf('c', 2)]
+  const all = [nodeOf('a', 2), nodeOf('b', 2), nodeOf('c', 1)]
   const cluster = lead(all, running)
   await cluster.run(2 * hour)
-  t.same([cluster.state().level, cluster.submitted], [1, ['put-node']], 'the log is corrected, once')
-  running['c'] = 2
+  t.same([cluster.state().level, cluster.submitted], [1, []])
+  cluster.restart('c', 2)
   await cluster.run(hour - 10_000)
-  running['b'] = 1
+  cluster.restart('b', 1)
   await cluster.run(2000)
-  running['b'] = 2
+  cluster.restart('b', 2)
   await cluster.run(hour - 10_000)
   t.equal(cluster.state().level, 1, 'a downgrade restarts the hour')
   running['c'] = null
@@ -147,14 +148,7 @@ t.test('members can be downgraded until an hour after the last upgrade', async t
 })
 
 t.test('this release needs the highest level that any of its features waits for', async t => {
-  // The choice of a placement raises the level itself.
-  const { 'choose-placement': chosen, ...waiting } = commandLevels
-  t.ok(chosen <= thisRelease.understood)
-  const written = [
-    ...Object.values(waiting),
-    ...migrations.filter(({ sql }) => sql !== '').map(levelOf),
-    packedLevel,
-  ]
+  const written = [oldestLevel, ...Object.values(commandLevels), ...migrations.map(levelOf)]
   t.equal(thisRelease.needed, Math.max(...written, thisRelease.needed))
   t.ok(thisRelease.needed <= thisRelease.understood)
 })
@@ -162,22 +156,15 @@ t.test('this release needs the highest level that any of its features waits for'
 t.test('the level rises after the last member is upgraded, and older releases are then refused', t =>
   onVirtualTime(t, async world => {
     const options = { partitions: 9 }
-    for (const peerId of ['a', 'b', 'c']) await startMember(world, peerId, options, atLevel(1))
+    for (const peerId of ['a', 'b', 'c']) await startMember(world, peerId, options, atLevel(12))
     await settle(world)
-    /** The position token at the end of a subscription. A client may pass it to any member. */
-    const position = async (): Promise<string | undefined> => {
-      const node = required(membersOf(world).find(({ peerId }) => peerId === 'a'))
-      const batches = await gather(required(node.subscribe({ from: 'start', until: 'now' }).batches?.()))
-      return batches.at(-1)?.end
-    }
     const restart = async (peerId: string, level: number): Promise<void> => {
       world.kill(peerId)
       await startMember(world, peerId, {}, atLevel(level))
     }
-    await t.rejects(required(membersOf(world)[0]).tokens.create('a', { may: ['metrics'] }), {
+    await t.rejects(required(membersOf(world)[0]).parts.controller.requireLevel(13, 'this'), {
       code: 'INVALID_ARGUMENT',
-      message:
-        /create-token is new, and a \(a\), b \(b\), c \(c\) still runs a release that does not support/,
+      message: /this is new, and a \(a\), b \(b\), c \(c\) still runs a release that does not support/,
     })
     const levels = (): string =>
       membersOf(world)
@@ -186,39 +173,37 @@ t.test('the level rises after the last member is upgraded, and older releases ar
     const recorded = (): string =>
       required(membersOf(world)[0]).parts.state().nodes.values().map(levelOf).toArray().join()
     for (const [peerId, level, expected] of [
-      ['a', 2, '2,1,1'],
-      ['b', 2, '2,2,1'],
-      ['b', 1, '2,1,1'],
-      ['c', 2, '2,1,2'],
+      ['a', 13, '13,12,12'],
+      ['b', 13, '13,13,12'],
+      ['b', 12, '13,12,12'],
+      ['c', 13, '13,12,13'],
     ] as const) {
       await restart(peerId, level)
       await world.until(
         () => recorded() === expected,
         () => `${expected} is known, not ${recorded()}`,
       )
-      t.equal(levels(), '1,1,1')
+      t.equal(levels(), '12,12,12')
       t.match(await required(membersOf(world)[0]).execute(counter, 'one', add(1)), { type: 'accepted' })
-      t.match(await position(), /^(\d+:\d+,?){9,}$/, 'the first release reads it')
     }
-    await restart('b', 2)
+    await restart('b', 13)
     await world.until(
-      () => levels() === '2,2,2',
+      () => levels() === '13,13,13',
       () => `the level rises: ${levels()}`,
     )
     await world.until(
-      () => membersOf(world).every(({ store }) => store.settings().get('level') === '2'),
+      () => membersOf(world).every(({ store }) => store.settings().get('level') === '13'),
       'every store knows it',
     )
-    t.match(await position(), /^p:/)
 
-    await t.rejects(startMember(world, 'd', {}, atLevel(1)), {
+    await t.rejects(startMember(world, 'd', {}, atLevel(12)), {
       code: 'STORE_FORMAT',
       message:
-        /node d \(d\) runs a release that reads level 1, but the cluster has written level 2.*start it with/,
+        /node d \(d\) runs a release that reads level 12, but the cluster has written level 13.*start it with/,
     })
     world.kill('c')
     t.match(
-      await startUntilExit(world, 'c', atLevel(1)),
+      await startUntilExit(world, 'c', atLevel(12)),
       { code: 'STORE_FORMAT' },
       'a member that is downgraded now exits',
     )
@@ -228,20 +213,20 @@ t.test('the level rises after the last member is upgraded, and older releases ar
 t.test('the level stays while any member runs with --hold-level, and the hour starts when none does', t =>
   onVirtualTime(t, async world => {
     const options = { partitions: 1 }
-    const upgraded = { release: { ...thisRelease, wayBackMs: 10_000 } }
+    const upgraded = { release: { ...thisRelease, needed: 13, wayBackMs: 10_000 } }
     const restart = async (name: string, holdLevel: boolean, tuning = upgraded) => {
       await world.stop(name)
       return await startMember(world, name, { ...options, holdLevel }, tuning)
     }
-    const previous = { release: { understood: 5, needed: 5, wayBackMs: 0 } }
+    const previous = atLevel(12)
     for (const name of ['a', 'b', 'c']) await startMember(world, name, options, previous)
     await settle(world)
     await restart('c', true)
     await restart('b', false)
     const a = await restart('a', false)
     await world.advance(30_000)
-    t.match((await a.status()).cluster, { level: 5, levelRisesInMs: null, levelHeldBy: ['c'] })
-    await t.rejects(a.parts.controller.requireLevel(6, 'this'), {
+    t.match((await a.status()).cluster, { level: 12, levelRisesInMs: null, levelHeldBy: ['c'] })
+    await t.rejects(a.parts.controller.requireLevel(13, 'this'), {
       code: 'UNAVAILABLE',
       message: /restart c without --hold-level/,
     })
@@ -252,22 +237,21 @@ t.test('the level stays while any member runs with --hold-level, and the hour st
     await restart('c', false)
     await world.advance(5000)
     const { cluster } = await a.status()
-    t.same([cluster.level, cluster.levelHeldBy], [5, undefined])
+    t.same([cluster.level, cluster.levelHeldBy], [12, undefined])
     await world.advance(20_000)
-    t.equal((await a.status()).cluster.level, thisRelease.needed)
+    t.equal((await a.status()).cluster.level, 13)
   }),
 )
 
 t.test('no hour is counted down while a member lacks the level that this release needs', async t => {
   const clock = createManualClock()
-  const state = fold(put('a', 10), put('b', 9), raise(6))
+  const state = fold(put('a', 13), put('b', 12), raise(12))
   const raiser = createLevelRaiser({
     self: 'a',
-    release: { understood: 10, needed: 10, wayBackMs: 3_600_000 },
+    release: { understood: 13, needed: 13, wayBackMs: 3_600_000 },
     clock,
     log: silentLog,
     controller: { state: () => state, isLeader: () => true },
-    reportedLevel: () => undefined,
   })
   raiser.start()
   await clock.advance(60_000)

@@ -5,7 +5,6 @@ import Sqlite from 'better-sqlite3'
 import t from 'tap'
 import { fromErrorBody, GlynError, toErrorBody } from '../../../src/core/errors.ts'
 import { faultOf } from '../../../src/core/failures/faults.ts'
-import { fromPeerBody, olderSubjectOf, toPeerBody } from '../../../src/core/foreign-texts/older-releases.ts'
 import { toError, toErrorText } from '../../../src/plugin/error-text.ts'
 import { fromErrorMessage, toErrorMessage } from '../../../src/store/sqlite/sqlite-errors.ts'
 import { needsLinux } from '../../support/platforms.ts'
@@ -73,36 +72,7 @@ t.test('the fault survives each way between threads and nodes', async t => {
   const error = new GlynError('EVENT_STORE_ERROR', 'a neutral text', { cause: systemError('EROFS') })
   const sent = value => JSON.parse(JSON.stringify(value))
   t.equal(faultOf(fromErrorBody(sent(toErrorBody(error)))), 'readOnly')
-  t.equal(faultOf(fromErrorBody(fromPeerBody(sent(toPeerBody(error))))), 'readOnly')
+  t.equal(faultOf(fromErrorBody(sent(toErrorBody(error)))), 'readOnly')
   t.equal(faultOf(toError(sent(toErrorText(error)))), 'readOnly')
   t.equal(faultOf(fromErrorMessage(sent(toErrorMessage(error)))), 'readOnly')
-})
-
-t.test('only an error of an older release is classified by its first words', async t => {
-  const threw = '$process.refund: handle(React) threw: '
-  for (const [message, fault] of [
-    [`${threw}the instance waits for another version of the code: version 2 is active`, 'version'],
-    ['the instance waits for another version of the code: its leader has version 1', 'version'],
-    [`${threw}on: ['last'] waits for the cluster's level: it needs level 5`, 'level'],
-    [`${threw}the stored instance does not fit the code: it is at version 1`, 'misfit'],
-    ['old events rest in the archive s3://a only, and cannot be read there now: EMFILE', 'archive'],
-    ['store /data/glyn.db: the disk is full (SQLITE_FULL: database or disk is full)', 'space'],
-    [`${threw}no team for "the instance waits for another version of the code: "`, undefined],
-    ['ticket: handle(Open) threw: the disk is full', undefined],
-  ]) {
-    const error = new GlynError('AGGREGATE_FAILED', message)
-    t.equal(fromPeerBody(toErrorBody(error)).fault, fault, message)
-    t.equal(fromPeerBody(toPeerBody(error)).fault, undefined)
-  }
-})
-
-t.test('the subject of a problem of an older release is read from its sentence', async t => {
-  for (const [what, kind, hasFailures] of [
-    ['query mails has parked 2 failed entries', 'query', true],
-    ['query mails is 2000 entries behind', 'query', false],
-    ['activity mails is failing', 'handler', true],
-    ['3 commands or events of process mails were refused', 'process', true],
-  ])
-    t.same(olderSubjectOf(what), { kind, name: 'mails', hasFailures })
-  t.equal(olderSubjectOf('node node-3 cannot be reached'), undefined)
 })

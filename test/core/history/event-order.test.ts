@@ -1,16 +1,10 @@
 // Random logs with cuts of leaders that knew more or less: whoever reads them, in whatever pieces, reads one order, which is the one that
 // the definition gives.
+
 import t from 'tap'
-import {
-  cutsPartition,
-  newReaches,
-  orderByTime,
-  type Reach,
-  type Stretch,
-  stagesOf,
-  toCut,
-} from '../../../src/core/history/event-order.ts'
+import { cutsPartition, type Reach, stagesOf, toCut } from '../../../src/core/history/event-order.ts'
 import { createDice, type Dice } from '../../../src/testing/simulator/world/seeded-random.ts'
+import { newReaches } from '../../store/reaches.ts'
 
 type Cut = { readonly index: number; readonly reaches: readonly Reach[] }
 
@@ -115,57 +109,4 @@ t.test('a merged cut covers itself only if it leaves out no entry of partition 1
   const data = '{"stages":[[[1,6]]],"end":6}'
   t.same(toCut({ index: 7, data }).stages, [[[1, 6]], [[1, 7]]])
   t.same(toCut({ index: 8, data }).stages, [[[1, 6]]])
-})
-
-const day = (number: number): number => Date.UTC(2026, 0, number)
-const stretch = (partition: number, throughIndex: number, timeMs: number | null): Stretch => ({
-  partition,
-  throughIndex,
-  timeMs,
-})
-
-t.test('history from before the first cut goes by time', async t => {
-  const cases: Record<string, { stretches: readonly Stretch[]; wanted: readonly Reach[] }> = {
-    'between partitions': {
-      stretches: [stretch(1, 1, day(1)), stretch(1, 2, day(3)), stretch(2, 1, day(2))],
-      wanted: [
-        [1, 1],
-        [2, 1],
-        [1, 2],
-      ],
-    },
-    'a clock that went back changes nothing within its partition': {
-      stretches: [stretch(1, 1, day(5)), stretch(1, 2, day(1)), stretch(2, 1, day(3))],
-      wanted: [
-        [2, 1],
-        [1, 1],
-        [1, 2],
-      ],
-    },
-    'one date in the future does not keep what comes after it': {
-      stretches: [
-        stretch(1, 1, day(1)),
-        stretch(1, 2, day(99)),
-        stretch(1, 3, day(2)),
-        stretch(2, 1, day(4)),
-      ],
-      wanted: [
-        [1, 1],
-        [1, 2],
-        [1, 3],
-        [2, 1],
-      ],
-    },
-    'what has no events comes with what was before': {
-      stretches: [stretch(1, 1, day(4)), stretch(1, 2, null), stretch(2, 1, null), stretch(2, 2, day(5))],
-      wanted: [
-        [2, 1],
-        [1, 1],
-        [1, 2],
-        [2, 2],
-      ],
-    },
-  }
-  for (const [name, { stretches, wanted }] of Object.entries(cases))
-    t.same(orderByTime(stretches, day(10)), wanted, name)
 })

@@ -92,25 +92,19 @@ t.test('a broad --accept still covers renames and losses', { timeout: 120_000 },
       t.equal((await check(files, `${taught} --accept ${broad}`)).code, 0)
 })
 
-t.test(
-  'the check shows how far timers move, and fails if a member is too old',
-  { timeout: 120_000 },
-  async t => {
-    const { check } = await runRental(t, { release: { understood: 7, needed: 6, wayBackMs: 0 } })
-    const report = await check(variant('correct the time zone of a timer').right, taught)
-    t.match(
-      textsOf(report, 'warning').join('\n'),
-      'the migration moves 2 waiting timers: 2 h earlier to 60 min earlier',
-    )
-    t.match(textsOf(report, 'failed'), [/moving a timer needs level 8/])
-    const renamed = await check(variant('rename a timer').right, taught)
-    t.notMatch(JSON.stringify(renamed), /moves|level 8/)
-  },
-)
+t.test('the check shows how far timers move', { timeout: 120_000 }, async t => {
+  const { check } = await runRental(t)
+  const report = await check(variant('correct the time zone of a timer').right, taught)
+  t.match(
+    textsOf(report, 'warning').join('\n'),
+    'the migration moves 2 waiting timers: 2 h earlier to 60 min earlier',
+  )
+  const renamed = await check(variant('rename a timer').right, taught)
+  t.notMatch(JSON.stringify(renamed), /moves/)
+})
 
-t.test('the check counts added timers, and fails if a member is too old', { timeout: 120_000 }, async t => {
-  const { check } = await runRental(t, { release: { understood: 10, needed: 10, wayBackMs: 0 } })
+t.test('the check counts added timers', { timeout: 120_000 }, async t => {
+  const { check } = await runRental(t)
   const report = await check(variant('add a timer').right, taught)
   t.match(textsOf(report, 'warning').join('\n'), 'the migration adds 2 timers')
-  t.match(textsOf(report, 'failed'), [/adding a timer needs level 11/])
 })

@@ -304,40 +304,6 @@ t.test('timers that have fired and aggregates that were deleted do not count', a
   ])
 })
 
-t.test('features that the level of the cluster does not allow yet fail', async t => {
-  const { check } = await runShop(t, shop, {
-    tuning: { release: { understood: 3, needed: 3, wayBackMs: 0 } },
-  })
-  const next = edited(
-    shop,
-    ['aggregates', 'events:', "ends: { events: ['Expired'], keepFor: '1d' }, events:"],
-    ['queries', "'orders',", "'orders', order: 'cluster',"],
-    ['processes', 'after(', 'every('],
-  )
-  t.match(textsOf(await check(next), 'failed'), [
-    /^aggregate order: `ends` needs cluster level 4, and the cluster is at level 3$/,
-    /^query orders: `order: 'cluster'` needs cluster level 4/,
-    /^process hold: `?every\(.*needs cluster level 4/,
-  ])
-})
-
-t.test('a new kind of timer fails while a member may still run 0.4.0', async t => {
-  const next = edited(shop, ['processes', "{ name: 'hold' })]", "{ name: 'hold', skipAfter: '1h' })]"])
-  const old = await runShop(t, shop, { tuning: { release: { understood: 4, needed: 4, wayBackMs: 0 } } })
-  t.same(textsOf(await old.check(next), 'failed'), [
-    'process hold: `skipAfter` needs cluster level 5, and the cluster is at level 4',
-  ])
-  t.equal((await (await runShop(t)).check(next, '--strict')).code, 0)
-})
-
-t.test('an activity fails while a member may still run 0.4.0', async t => {
-  const activity = "export default { kind: 'activity', name: 'charge', handle() {} }"
-  const old = await runShop(t, shop, { tuning: { release: { understood: 4, needed: 4, wayBackMs: 0 } } })
-  t.same(textsOf(await old.check({ ...shop, 'handlers/charge.js': activity }), 'failed'), [
-    'handler charge: `defineActivity` needs cluster level 5, and the cluster is at level 4',
-  ])
-})
-
 t.test('the name of a group cannot be added, changed or removed once the type has events', async t => {
   const grouped = (value: string) => edited(shop, ['aggregates', 'events:', `grouped: ${value}, events:`])
   const ungrouped = await runShop(t)
@@ -350,7 +316,7 @@ t.test('the name of a group cannot be added, changed or removed once the type ha
     ])
 })
 
-t.test('with one partition, any change of `grouped` passes from level 12 on', async t => {
+t.test('with one partition, any change of `grouped` passes', async t => {
   const grouped = (value: string) => edited(shop, ['aggregates', 'events:', `grouped: ${value}, events:`])
   const { check, node, folder, write } = await runShop(t, grouped("'shop'"), { partitions: 1 })
   const backup = join(folder, 'shop.backup')
@@ -361,11 +327,6 @@ t.test('with one partition, any change of `grouped` passes from level 12 on', as
   t.equal((await runCli(folder, ['check', ...flags])).code, 0, 'with a restored directory')
   for (const value of ["'store'", 'true', 'false'])
     t.equal((await check(grouped(value), '--strict')).code, 0, value)
-  const tuning = { release: { understood: 11, needed: 11, wayBackMs: 0 } }
-  const old = await runShop(t, shop, { partitions: 1, tuning })
-  t.same(textsOf(await old.check(grouped("'shop'")), 'failed'), [
-    'aggregate order: a change of `grouped` needs cluster level 12, and the cluster is at level 11',
-  ])
 })
 
 t.test('other broken releases', async t => {

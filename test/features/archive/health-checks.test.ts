@@ -45,13 +45,6 @@ t.test('a member that could not take over the archive is reported', async t => {
     /node a copies to the archive .* finds 200 increments .* node b sees 5000/,
   )
   t.match(found({ problem: 'there is no folder' }), /node b could not continue .* there is no folder/)
-  const silent = [{ peerId: 'peer-b', name: 'b', why: 'older' as const }]
-  t.match(checkArchiveLocations(sources({ state, silent, running: [archiving('a', { isWriter: false })] })), [
-    { what: /^nothing is copied to the archive .* node b runs an earlier release/ },
-  ])
-  t.same(checkArchiveLocations(sources({ state, silent, running: [archiving('a')] })), [])
-  const older = { peerId: 'peer-b', name: 'b', runs: [] }
-  t.same(checkArchiveLocations(sources({ state, running: [archiving('a'), older] })), [])
   t.same(checkArchiveLocations(sources({ state, running: [archiving('a', null), archiving('b', null)] })), [])
 })
 

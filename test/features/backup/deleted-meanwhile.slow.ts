@@ -11,7 +11,7 @@ import { systemClock } from '../../../src/platform/system-clock.ts'
 import { noConsumers } from '../../../src/readers/consumer/consumer.ts'
 import { gather } from '../../support/gather.ts'
 import { membersOver, viewOver } from '../../support/reader-stubs.ts'
-import { atLevel, startMember } from '../../support/steering.ts'
+import { startMember } from '../../support/steering.ts'
 import { onVirtualTime, type World } from '../../support/virtual-cluster.ts'
 
 const settings = { clusterId: 'old', topic: 'test', scope: 'default', partitions: 1, replicas: 1 }
@@ -41,8 +41,8 @@ async function copyInGap<Part>(
   const closed = new AbortController()
   const options = { partitions: 1, replicas: 1 }
   const nodes = [
-    await startMember(world, 'a', options, atLevel(4)),
-    await startMember(world, 'b', { ...options, role: 'query' }, atLevel(4)),
+    await startMember(world, 'a', options),
+    await startMember(world, 'b', { ...options, role: 'query' }),
   ]
   await world.until(() => nodes.every(({ parts }) => parts.state().level >= 4), 'the level has risen')
   // More than an export reads at once.

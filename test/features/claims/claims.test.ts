@@ -7,7 +7,7 @@ import type { Outcome } from '../../../src/core/aggregate/outcome.ts'
 import { silentLog } from '../../../src/core/log.ts'
 import { partitionOf } from '../../../src/core/partitions/partition-of.ts'
 import { defineAggregate } from '../../../src/index.ts'
-import { atLevel, type Member, membersOf, startCluster, startMember } from '../../support/steering.ts'
+import { type Member, membersOf, startCluster, startMember } from '../../support/steering.ts'
 import { onVirtualTime, type World } from '../../support/virtual-cluster.ts'
 
 const member = defineAggregate({
@@ -103,16 +103,6 @@ t.test('only one aggregate holds a claim, whichever node gets the command', t =>
     )
     t.match(logs, /glyn\.claim"/)
     t.notMatch(logs, /email:/, 'no log tells what was claimed')
-  }),
-)
-
-t.test('nothing is claimed until all members are upgraded, and the error names them', t =>
-  onVirtualTime(t, async world => {
-    const node = await startMember(world, 'a', { aggregates: [member] }, atLevel(2))
-    await t.rejects(setEmail(node, '1', 'ann', { timeoutMs: 500 }), {
-      code: 'UNAVAILABLE',
-      message: /taking claims is new.*a \(a\)/,
-    })
   }),
 )
 

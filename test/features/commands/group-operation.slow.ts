@@ -3,7 +3,7 @@ import t from 'tap'
 import { reasonNotKept } from '../../../src/core/aggregate/outcome.ts'
 import { defineAggregate, reject } from '../../../src/index.ts'
 import { counter } from '../../support/counter.ts'
-import { add, atLevel } from '../../support/steering.ts'
+import { add } from '../../support/steering.ts'
 import { onVirtualTime, type World } from '../../support/virtual-cluster.ts'
 
 const account = defineAggregate({
@@ -117,9 +117,3 @@ for (const grouped of [true, 'shop']) {
     }),
   )
 }
-
-t.test('a named group that waits for its level does not stop a rollout', t =>
-  onVirtualTime(t, async world => {
-    t.ok((await rollOutTo(world, 'shop', { hasEvents: false, tuning: atLevel(10) })).seen.at(-1))
-  }),
-)

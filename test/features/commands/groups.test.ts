@@ -7,7 +7,7 @@ import type { Accepted, Outcome } from '../../../src/core/aggregate/outcome.ts'
 import { partitionOf } from '../../../src/core/partitions/partition-of.ts'
 import { purse } from '../../sim/purses.ts'
 import { counter } from '../../support/counter.ts'
-import { atLevel, type Member, startMember } from '../../support/steering.ts'
+import { type Member, startMember } from '../../support/steering.ts'
 import { onVirtualTime } from '../../support/virtual-cluster.ts'
 
 const partitions = 8
@@ -137,22 +137,6 @@ t.test('a type that already has events cannot become grouped', t =>
     await t.rejects(again.loadAggregate('counter', 'new'), refused)
     const aggregate = { type: 'counter', id: 'ann/rent' }
     t.equal(again.parts.partitionOf(aggregate), partitionOf(aggregate, partitions))
-  }),
-)
-
-t.test('while a member runs an older release, nothing is written that it would not understand', t =>
-  onVirtualTime(t, async world => {
-    // Upgraded only when the other one is there: alone it would raise the level within a second.
-    const before = await startMember(world, 'a', { aggregates: [purse] }, atLevel(2))
-    await startMember(world, 'old', { aggregates: [purse], role: 'query' }, atLevel(2))
-    await world.until(() => before.parts.state().nodes.has('old'), 'it is a member')
-    world.kill('a')
-    const node = await startMember(world, 'a', { aggregates: [purse] }, atLevel(3))
-    await world.until(() => node.parts.state().nodes.get('a')?.level === 3, 'the upgrade is known')
-    await t.rejects(send(node, 'ann', give(['ann/rent'], 1)), {
-      code: 'INVALID_ARGUMENT',
-      message: /group-type is new, and old \(old\) still runs a release that does not support it/,
-    })
   }),
 )
 

@@ -9,7 +9,6 @@ import { createTestCluster, given } from '../../../src/testing/index.ts'
 import { counter } from '../../support/counter.ts'
 import {
   add,
-  atLevel,
   healAll,
   isolate,
   leaderOf,
@@ -152,11 +151,11 @@ t.test('a leader without a quorum does not refuse a position that its successor 
   ),
 )
 
-t.test('a restored cluster finds the group, and 0.10.0 refuses the backup', t =>
+t.test('a restored cluster finds the group', t =>
   onVirtualTime(
     t,
     async world => {
-      const old = await world.start('old', library, atLevel(11))
+      const old = await world.start('old', library)
       await join(old, 'ann')
       await lend(old, 'dune', 'ann')
       const summary = await fillStore(old.backup(), 'backup', {
@@ -166,7 +165,7 @@ t.test('a restored cluster finds the group, and 0.10.0 refuses the backup', t =>
         timeMs: world.clock.wallTime(),
         signal: new AbortController().signal,
       })
-      t.equal(summary.version, 3)
+      t.equal(summary.version, 4)
       world.kill('old')
       const node = await world.start('new', library)
       await lend(node, 'emma', 'ann')

@@ -4,7 +4,7 @@ import { recordedGrouping } from '../../../src/cluster/cluster-state.ts'
 import { checkGrouping } from '../../../src/diagnosis/doctor/doctor-history.ts'
 import { fillStore } from '../../../src/features/backup/restore-backup.ts'
 import { defineAggregate } from '../../../src/index.ts'
-import { atLevel, leaderOf, membersOf, settle, startCluster, startMember } from '../../support/steering.ts'
+import { leaderOf, membersOf, settle, startCluster, startMember } from '../../support/steering.ts'
 import { onVirtualTime } from '../../support/virtual-cluster.ts'
 
 /** An account passes a note on to the `ledger` that the command names. */
@@ -159,24 +159,6 @@ t.test('a story shows the whole command of a group that no longer exists', t =>
     const node = await deploy(world, 'a', codeWith(false))
     await untilRecorded(world, false)
     t.match(JSON.stringify(await node.story('account/acme/1')), 'ledger/acme/1/1')
-  }),
-)
-
-t.test('below level 12 the change is refused, and it takes effect when the level rises', t =>
-  onVirtualTime(t, async world => {
-    await note(await deploy(world, 'a', codeWith(false), atLevel(11)), 'ledger')
-    const upgraded = { release: { understood: 12, needed: 12, wayBackMs: 60_000 } }
-    const node = await deploy(world, 'a', codeWith('bank'), upgraded)
-    const message = /already has ungrouped events.* when `glyn-node status` shows cluster level 12/
-    await t.rejects(noteBoth(node), { code: 'INVALID_ARGUMENT', message })
-    t.match((await node.status()).problems, [message])
-    t.match(doctorOf(node, codeWith('bank')), [{ remedy: /cluster level 12/ }])
-
-    await world.advance(70_000)
-    t.equal(recordOf(node.parts.state().settings), 'bank')
-    t.match(await noteBoth(node), { type: 'accepted' })
-    t.same((await node.status()).problems, [])
-    t.same(doctorOf(node, codeWith('shop')), [])
   }),
 )
 

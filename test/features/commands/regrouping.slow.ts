@@ -5,9 +5,9 @@ import { partitionOf } from '../../../src/core/partitions/partition-of.ts'
 import { exportToStream, runImport, runningSource } from '../../../src/features/export/index.ts'
 import { defineAggregate } from '../../../src/index.ts'
 import { counter } from '../../support/counter.ts'
-import { add, atLevel, leaderOf, settle, startCluster, startMember } from '../../support/steering.ts'
+import { add, settle, startCluster, startMember } from '../../support/steering.ts'
 import { onVirtualTime } from '../../support/virtual-cluster.ts'
-import { book, join, lend, library, member } from './library.ts'
+import { join, lend, library, member } from './library.ts'
 
 const partitions = 8
 const key = { type: 'counter', id: 'c-1' }
@@ -55,16 +55,12 @@ for (const [before, after] of changes) {
   )
 }
 
-for (const [grouped, level] of [
-  [true, 11],
-  ['shop', 11],
-  ['shop', 10],
-])
-  t.test(`readers get the tombstone after a refused change to ${grouped} at level ${level}`, t =>
+for (const grouped of [true, 'shop'])
+  t.test(`readers get the tombstone after a refused change to ${grouped}`, t =>
     onVirtualTime(t, async world => {
       const start = declared => {
         const person = defineAggregate({ ...counter, grouped: declared, subject: (_event, id) => id })
-        return startMember(world, 'a', { partitions, aggregates: [person] }, atLevel(level))
+        return startMember(world, 'a', { partitions, aggregates: [person] })
       }
       const { position } = await (await start(false)).execute('counter', 'ann', add(1))
       t.not(position.partition, partitionOf({ type: 'counter', id: 'ann' }, partitions, grouped))
@@ -136,63 +132,4 @@ t.test('export and import move a history into a named group', t =>
     },
     { engine: 'raft' },
   ),
-)
-
-t.test('a named group waits for level 11, and says so', t =>
-  onVirtualTime(t, async world => {
-    await startMember(world, 'a', { partitions }, atLevel(10))
-    await startMember(world, 'old', { role: 'query' }, atLevel(10))
-    await world.stop('a')
-    const upgraded = { release: { understood: 11, needed: 11, wayBackMs: 60_000 } }
-    const node = await startMember(world, 'a', { partitions, aggregates: [book, member] }, upgraded)
-    await t.rejects(join(node, 'ann'), {
-      code: 'UNAVAILABLE',
-      message:
-        /`grouped: 'library'` of member is new, and old \(old\) still runs a release that does not support it/,
-    })
-    t.match(
-      (await node.status()).problems.join('\n'),
-      /member .* accepts no commands before the cluster reaches level 11/,
-    )
-
-    await world.stop('old')
-    await startMember(world, 'old', { role: 'query' }, upgraded)
-    await t.rejects(join(node, 'ann'), {
-      code: 'UNAVAILABLE',
-      message: /becomes available when no member can be downgraded/,
-    })
-    t.equal(node.parts.state().settings.groupNames, undefined, 'nothing is written')
-    await world.advance(70_000)
-    t.match(await join(node, 'ann'), { type: 'accepted' })
-    t.notMatch((await node.status()).problems.join('\n'), /level 11/)
-  }),
-)
-
-t.test('a type with `grouped: true` is not reported as waiting for level 11', t =>
-  onVirtualTime(t, async world => {
-    const node = await startMember(world, 'a', codeWith(true), atLevel(10))
-    t.same((await node.status()).problems, [], 'before its first command')
-    t.match(await node.execute(counter, key.id, add(1)), { type: 'accepted' })
-  }),
-)
-
-t.test('the wait for level 11 is also reported if the leader of the group lacks the code', t =>
-  onVirtualTime(t, async world => {
-    const nodes = await startCluster(world, 3, { partitions }, atLevel(10))
-    const old = leaderOf(world, partitionOf(key, partitions, 'library'))
-    const upgraded = []
-    for (const { peerId } of nodes.filter(node => node.peerId !== old.peerId)) {
-      await world.stop(peerId)
-      upgraded.push(await startMember(world, peerId, library, atLevel(10)))
-      await settle(world)
-    }
-    const [asked, other] = upgraded
-    const id = Array.from({ length: 50 }, (_, at) => `m-${at}`).find(
-      id => leaderOf(world, partitionOf({ type: 'member', id }, partitions)).peerId === other.peerId,
-    )
-    await t.rejects(join(asked, id), {
-      code: 'UNAVAILABLE',
-      message: /`grouped: 'library'` of member is new/,
-    })
-  }),
 )

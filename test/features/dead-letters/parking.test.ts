@@ -220,15 +220,8 @@ t.test('a new version has what was parked handed to it, and what was held back',
   }
 })
 
-t.test('nothing is parked before all members know of it, nor when there is no room', async t => {
+t.test('nothing is parked when there is no room', async t => {
   const facts = factsOf('a1 b1 a2', ['a1'])
-  facts.level = 3
-  const { settle, cursor } = lead(facts)
-  await settle()
-  await settle(100)
-  t.equal(await settle(200), '')
-  t.match(cursor.status(), { state: 'retrying', parked: 0 })
-  facts.level = 4
   const [one] = facts.rows
   facts.parked = Array.from({ length: parkedMax }, (_, place) => ({
     aggregate: { type: 'order', id: `x${place}` },
@@ -254,12 +247,10 @@ t.test('nothing is parked before all members know of it, nor when there is no ro
   t.equal(await full.settle(400), 'a1 a2')
 })
 
-t.test('an instance is put aside when all members know of it, and not before', async t => {
+t.test('an instance is put aside at its last attempt', async t => {
   const sent: string[] = []
-  let level = 3
   const environment = {
     ...plainEnvironment,
-    level: () => level,
     async send({ command: { type } }: CommandEnvelope) {
       sent.push(type)
       if (type === 'React') throw new GlynError('AGGREGATE_FAILED', 'react threw')
@@ -280,8 +271,6 @@ t.test('an instance is put aside when all members know of it, and not before', a
     const context = { partition: 3, signal: new AbortController().signal, attempt, restore: undefined }
     if (row !== undefined) await input?.perform(row, context)
   }
-  for (const attempt of [1, 2, 3]) await t.rejects(perform(attempt), { code: 'AGGREGATE_FAILED' })
-  level = 4
   await t.rejects(perform(1), { code: 'AGGREGATE_FAILED' }, 'each event has its attempts')
   t.notOk(sent.includes('PutAside'))
   await perform(4)

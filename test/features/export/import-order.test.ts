@@ -14,7 +14,7 @@ import { counter } from '../../support/counter.ts'
 import { directoryOf } from '../../support/directory-of.ts'
 import { gather } from '../../support/gather.ts'
 import { runCli } from '../../support/memory-io.ts'
-import { add, startCluster } from '../../support/steering.ts'
+import { add, settle, startCluster } from '../../support/steering.ts'
 import { onVirtualTime } from '../../support/virtual-cluster.ts'
 import { serveNode } from '../backup/served-node.ts'
 
@@ -134,6 +134,7 @@ t.test('a held partition resumes if the sender of the batch dies', t =>
 t.test('a list keeps its order although each round trip takes 800 ms', t =>
   onVirtualTime(t, async world => {
     const [node] = await startCluster(world, 3, { ...code, partitions: 7 })
+    await settle(world)
     world.network.setFate(() => 400)
     await node.append(upTo(50).map(appendOf), { [inList]: {}, timeoutMs: 15_000 })
     world.network.setFate(() => 1)

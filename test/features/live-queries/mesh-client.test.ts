@@ -94,18 +94,3 @@ t.test('a member stops running the watch of a client that has left or is gone', 
     client.close()
   }),
 )
-
-t.test('a member of an older release is skipped, or reported if there is no other', t =>
-  onVirtualTime(t, async world => {
-    await world.start('a', options)
-    await joinMesh(world, 'old')
-    const mixed = await connectTo(world, ['old', 'a'])
-    t.match(await reader(mixed.watch('totals', 'of', { id: 'c-1' }))(), { answer: 0 })
-    mixed.close()
-    const alone = await connectTo(world, ['old'], 'other-client')
-    await t.rejects(reader(alone.watch('totals', 'of', {}))(), {
-      code: 'INVALID_ARGUMENT',
-      message: /0\.4\.0 or older, which has no live queries/,
-    })
-  }),
-)

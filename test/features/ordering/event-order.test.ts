@@ -2,13 +2,10 @@
 // and for events from before the order was turned on.
 
 import t from 'tap'
-import { toCut } from '../../../src/core/history/event-order.ts'
 import { defineQuery } from '../../../src/readers/query/define-query.ts'
 import { createMemorySharedStore } from '../../../src/store/memory/memory-shared-store.ts'
-import { counter } from '../../support/counter.ts'
 import {
   add,
-  atLevel,
   leaderOf,
   type Member,
   required,
@@ -95,28 +92,6 @@ t.test('nodes and rebuilds see one order, including earlier events and across a 
   }),
 )
 
-/** Turns the order on. */
-async function firstCutOf(world: World, { parts }: Member): Promise<readonly (readonly [number, number])[]> {
-  const read = async () => (await parts.order?.readCuts(0, new AbortController()))?.events[0]
-  await world.until(async () => (await read()) !== undefined, 'there is a cut')
-  const first = await read()
-  return first === undefined ? [] : toCut(first).stages.flat()
-}
-
-t.test('the first cut names a command once, however many events it has: it has to fit into one entry', t =>
-  onVirtualTime(t, async world => {
-    const many = {
-      ...counter,
-      handle: () => Array.from({ length: 100 }, () => ({ type: 'Added', data: { by: 1 } })),
-    }
-    const one = await startMember(world, 'a', { aggregates: [many] }, atLevel(9))
-    for (const id of 'abcd') await one.execute('counter', id, { type: 'Add', data: {} })
-    const reaches = (await firstCutOf(world, one)).map(String)
-    t.ok(reaches.length >= 4)
-    t.equal(reaches.length, new Set(reaches).size)
-  }),
-)
-
 t.test(
   'a node that has the order in its log, and does not know yet that it is committed, waits for cuts',
   t =>
@@ -131,18 +106,6 @@ t.test(
         code: 'QUERY_LAGGING',
       })
     }),
-)
-
-t.test('while a member cannot read cuts, none are written, and the query says why it waits', t =>
-  onVirtualTime(t, async world => {
-    const node = await startMember(world, 'a', { queries: [seen] }, atLevel(3))
-    await world.until(async () => (await statusOf(node))?.state === 'retrying', 'the query waits')
-    t.match(
-      (await statusOf(node))?.reason,
-      /^`order: 'cluster'` is new, and .* still runs a release that does not support it/,
-    )
-    t.equal(node.parts.state().settings?.cuts, undefined)
-  }),
 )
 
 t.test('a shared store has no global order, so the query does not load', t =>

@@ -1,10 +1,8 @@
 // The global order is never weaker than the default: each reader gets commands in the order in which one client sent them.
 import t from 'tap'
-import { levelForStamps } from '../../../src/core/level.ts'
 import { defineQuery } from '../../../src/readers/query/define-query.ts'
 import {
   add,
-  atLevel,
   idIn,
   leaderOf,
   type Member,
@@ -71,29 +69,6 @@ t.test('the history before the first cut follows the client, although its times 
     const node = await startMember(world, 'a', { partitions })
     const sent = await send(node)
     t.same(await subscribed(node), sent)
-  }),
-)
-
-t.test('cuts from below the level keep their order, and merged cuts continue them', t =>
-  onVirtualTime(t, async world => {
-    const old = await startMember(world, 'a', { partitions, queries: [seen] }, atLevel(levelForStamps - 1))
-    await queried(old)
-    const sentBefore = await send(old)
-    const before = await queried(old)
-    t.notSame(before, sentBefore, 'those cuts take one partition after the other')
-    const cuts = await old.parts.order.readCuts(0, new AbortController())
-    t.same(
-      [...new Set(cuts.events.flatMap(({ data }) => Object.keys(JSON.parse(data))))],
-      ['reaches'],
-      '0.9.0 reads them',
-    )
-
-    await world.stop('a')
-    const node = await startMember(world, 'a', { partitions, queries: [seen] }, atLevel(levelForStamps))
-    await world.until(() => node.parts.state().level === levelForStamps, 'the level has risen')
-    const all = [...before, ...(await send(node))]
-    t.same(await queried(node), all)
-    t.same(await subscribed(node), all)
   }),
 )
 

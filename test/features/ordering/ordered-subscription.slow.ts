@@ -12,7 +12,6 @@ import { createTurns } from '../../../src/time/turns.ts'
 import { counter } from '../../support/counter.ts'
 import {
   add,
-  atLevel,
   type Member,
   membersOf,
   required,
@@ -224,15 +223,5 @@ t.test('a position in an order that has ended is refused, and the error says how
     await write(one, 'b', 20)
     const rest = await gather(follow(one, { from: token.replace(/@.*/, ''), until: endOf(world) }))
     t.equal(rest.length, 20)
-  }),
-)
-
-t.test('the subscription fails while a member runs a release without the global order', t =>
-  onVirtualTime(t, async world => {
-    const one = await startMember(world, 'a', {}, atLevel(3))
-    await t.rejects(gather(follow(one, { until: 'now' })), {
-      code: 'INVALID_ARGUMENT',
-      message: /^`order: 'cluster'` is new, and .* does not support it/,
-    })
   }),
 )

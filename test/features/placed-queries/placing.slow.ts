@@ -5,7 +5,7 @@ import t from 'tap'
 import { defineQuery } from '../../../src/index.ts'
 import { orderKeptFor } from '../../node/shop.ts'
 import { directoryOf } from '../../support/directory-of.ts'
-import { atLevel, exitOf } from '../../support/steering.ts'
+import { exitOf } from '../../support/steering.ts'
 import { onVirtualTime } from '../../support/virtual-cluster.ts'
 import { add, totals } from '../live-queries/totals.ts'
 import { placedCluster } from './placed-cluster.ts'
@@ -141,21 +141,6 @@ t.test('changing the number keeps the read models that stay, and deletes the oth
     await deploy(undefined)
     await world.until(() => cluster.placement() === undefined, 'the placement is removed')
     t.same([await cluster.running(), files()], [names, names])
-  }),
-)
-
-t.test('every node runs the query until all members understand placements', t =>
-  onVirtualTime(t, async world => {
-    const cluster = placedCluster(world, { copies: 1 })
-    const a = await cluster.start('a', {}, atLevel(5))
-    await cluster.start('b', {}, atLevel(6))
-    await cluster.start('c', {}, atLevel(6))
-    await world.advance(10_000)
-    t.same([await cluster.running(), cluster.placement()], [['a', 'b', 'c'], undefined])
-    t.match(await a.queries.list(), [{ copies: { wanted: 1, nodes: [] } }])
-    await world.stop('a')
-    await cluster.start('a', {}, atLevel(6))
-    await cluster.settled(1)
   }),
 )
 

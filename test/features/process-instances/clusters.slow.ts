@@ -3,15 +3,7 @@ import t from 'tap'
 import { GlynError } from '../../../src/core/errors.ts'
 import { fillStore } from '../../../src/features/backup/restore-backup.ts'
 import { createMemorySharedStore, createSharedMemory } from '../../../src/store/memory/memory-shared-store.ts'
-import {
-  atLevel,
-  leaderOf,
-  nextLeader,
-  required,
-  settle,
-  startCluster,
-  startMember,
-} from '../../support/steering.ts'
+import { leaderOf, nextLeader, required, startCluster, startMember } from '../../support/steering.ts'
 import { onVirtualTime } from '../../support/virtual-cluster.ts'
 import { input, running } from './orders.ts'
 
@@ -126,24 +118,6 @@ t.test('a node without a replica lists, ends and awaits every instance', t =>
       (await waiting).map(({ reason }) => reason),
       ids,
     )
-  }),
-)
-
-t.test('the calls are refused until every member understands them', t =>
-  onVirtualTime(t, async world => {
-    await startMember(world, 'old', running(), atLevel(9))
-    const node = await startMember(world, 'new', running())
-    await settle(world)
-    await node.execute('counter', 'a', input.begin)
-    await world.advance(1000)
-    const refusal = { code: 'UNAVAILABLE', message: /is new, and old .* upgrade all members first/ }
-    await t.rejects(node.processes.endInstance('orders', 'a', 'why'), refusal)
-    await t.rejects(node.processes.listInstances('orders'), refusal)
-    await t.rejects(node.processes.waitForEnd('orders', 'a'), refusal)
-    await world.stop('old')
-    await startMember(world, 'old', running())
-    await world.advance(10_000)
-    t.match(await node.processes.endInstance('orders', 'a', 'why'), { endedBy: 'operator', sequence: 2 })
   }),
 )
 

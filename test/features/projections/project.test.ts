@@ -5,7 +5,7 @@ import { createProject } from '../../../src/client/projection/run-projection.ts'
 import { defineAggregate } from '../../../src/core/aggregate/aggregate.ts'
 import { silentLog } from '../../../src/core/log.ts'
 import { createTestCluster } from '../../../src/testing/cluster/create-test-cluster.ts'
-import { atLevel, isolate, required, startCluster, startMember } from '../../support/steering.ts'
+import { isolate, required, startCluster, startMember } from '../../support/steering.ts'
 import { onVirtualTime } from '../../support/virtual-cluster.ts'
 import { catchUp, createMemoryDatabase, pay, startInstance, till } from './memory-database.ts'
 
@@ -288,20 +288,6 @@ t.test('a node that does not confirm the verification is refused', t =>
     await t.rejects(catchUp({ project }, database), { code: 'INVALID_ARGUMENT', message: /did not confirm/ })
     t.equal(database.commits, 0)
   }),
-)
-
-t.test(
-  'a projection waits until the cluster can no longer be downgraded to a release without projections',
-  t =>
-    onVirtualTime(t, async world => {
-      const node = await world.start('a', options, atLevel(4))
-      const instance = startInstance(node, createMemoryDatabase())
-      await world.advance(1000)
-      t.match(instance.errors[0], { code: 'UNAVAILABLE', message: /until all members run 0.5.0/ })
-      t.same(await node.consumers.list(), [])
-      await node.close()
-      await t.resolves(instance.running, 'closing the node ends it')
-    }),
 )
 
 t.test('the test cluster waits for a projection whose database does real I/O', async t => {

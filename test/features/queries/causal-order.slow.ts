@@ -3,10 +3,8 @@
 import Sqlite from 'better-sqlite3'
 import t from 'tap'
 import { defineAggregate } from '../../../src/core/aggregate/aggregate.ts'
-import { thisRelease } from '../../../src/core/level.ts'
 import { defineQuery } from '../../../src/readers/query/define-query.ts'
-import { createMemorySharedStore, createSharedMemory } from '../../../src/store/memory/memory-shared-store.ts'
-import { add, atLevel, idIn, isolate, leaderOf, startCluster, startMember } from '../../support/steering.ts'
+import { add, idIn, isolate, leaderOf, startCluster, startMember } from '../../support/steering.ts'
 import { onVirtualTime } from '../../support/virtual-cluster.ts'
 
 const aggregates = ['customer', 'order'].map(type =>
@@ -138,39 +136,6 @@ t.test('a parked event that is retried is late, and status says so until a rebui
     t.match(await notes(), [/has handled 1 entry out of order.*queries verify shop/])
     await rebuild(world, node)
     t.match([await notes(), (await rowsOn(node))[0]], [[], [{ name: 'Ada' }]])
-  }),
-)
-
-for (const engine of ['raft', 'database']) {
-  t.test(`status says that the order is not causal until the level has risen (${engine})`, t =>
-    onVirtualTime(
-      t,
-      async world => {
-        await world.start('a', options, atLevel(9))
-        await world.stop('a')
-        const node = await world.start('a', options, { release: { ...thisRelease, wayBackMs: 20_000 } })
-        const notes = async () => (await node.status()).notes.filter(note => note.includes('not yet causal'))
-        await world.advance(2000)
-        t.match(await notes(), [/Only then run `glyn-node queries verify`/])
-        await world.until(() => world.partsOf('a').state().level >= 10, 'the level has risen')
-        t.same(await notes(), [])
-      },
-      { engine },
-    ),
-  )
-}
-
-t.test('a shared store, which has no causal order, gets no such note', t =>
-  onVirtualTime(t, async world => {
-    const shared = () => ({ ...options, store: createMemorySharedStore({ memory }) })
-    const memory = createSharedMemory()
-    await world.start('a', shared(), atLevel(9))
-    await world.stop('a')
-    const node = await world.start('a', shared(), { release: { ...thisRelease, wayBackMs: 20_000 } })
-    await world.advance(2000)
-    const { cluster, notes } = await node.status()
-    t.equal(cluster.level, 9)
-    t.notMatch(notes.join(), 'not yet causal')
   }),
 )
 

@@ -1,9 +1,6 @@
 // `handlers` and `processes` report on the whole cluster from any node, and say when their figures lack a part of it.
 import t from 'tap'
 import type { GlynNode } from '../../../src/api/glyn-node.ts'
-import { listReactions } from '../../../src/cli/readers/reaction-list.ts'
-import type { ControlClient } from '../../../src/client/control-client.ts'
-import { GlynError } from '../../../src/core/errors.ts'
 import { defineHandler } from '../../../src/readers/handler/define-handler.ts'
 import { after, send } from '../../../src/readers/process/actions.ts'
 import { defineProcess } from '../../../src/readers/process/define-process.ts'
@@ -125,18 +122,5 @@ t.test('a node that leads nothing shows the failure of another, and the pause', 
     ])
     await a.handlers.pause('mail')
     t.match(await reader.handlers.list(), [{ pausedBy: 'operator', isComplete: true }])
-  }),
-)
-
-t.test('the command line says that a node of an earlier release shows only itself', t =>
-  onVirtualTime(t, async world => {
-    const node = required((await startCluster(world, 2, options))[0])
-    const noRoute = 'there is no GET /v1/processes; GET /openapi.json lists the routes'
-    const processes = { list: () => Promise.reject(new GlynError('INVALID_ARGUMENT', noRoute)) }
-    t.match(await listReactions({ ...node, processes } as unknown as ControlClient, 'process'), {
-      hasTotals: false,
-      json: [{ name: 'dunning', cluster: null }],
-      notes: [/^node-1 runs an earlier release, so this covers only the partitions that it leads/],
-    })
   }),
 )

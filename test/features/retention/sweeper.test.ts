@@ -1,6 +1,5 @@
 // The sweeper on a partition that is in trouble. `ends.test.ts` covers it with real nodes.
 import t, { type Test } from 'tap'
-import { levelForRemovals } from '../../../src/cluster/cluster-state.ts'
 import { silentLog } from '../../../src/core/log.ts'
 import { startSweeper } from '../../../src/features/retention/sweeper.ts'
 import { createManualClock } from '../../mesh/manual-clock.ts'
@@ -22,7 +21,7 @@ function sweep(
     clock,
     log: silentLog,
     closed: closing.signal,
-    state: () => ({ level: levelForRemovals, writes: { stop: partition.stop ?? null } }),
+    state: () => ({ writes: { stop: partition.stop ?? null } }),
     dataPartitions: () => [7],
     engine: { status: () => ({ role: 'leader', canServe: true, term: 1, commitIndex, durableIndex: 5 }) },
     host: {

@@ -1,16 +1,14 @@
 // The user holds on the node to which a command or a question is forwarded, and users wait for the cluster level.
 import t from 'tap'
 import { serveAggregates } from '../../../src/aggregates/remote-aggregates.ts'
-import { type UserSession, usersOf } from '../../../src/api/access/users-api.ts'
+import type { UserSession } from '../../../src/api/access/users-api.ts'
 import { sentBy } from '../../../src/core/access/user.ts'
 import { encodeJson } from '../../../src/core/json/json.ts'
 import { applyRules } from '../../../src/features/users/index.ts'
 import { callerOfSession } from '../../../src/server/users/user-caller.ts'
 import { grantQuestion } from '../../../src/server/users/user-questions.ts'
-import { atLevel } from '../../support/steering.ts'
 import { onVirtualTime } from '../../support/virtual-cluster.ts'
 import { ann, application, desk, issuer, rules } from './help-desk.ts'
-import { provider } from './served-users.ts'
 
 const { user, rights } = applyRules(rules, { ...ann, iss: issuer })
 const open = { type: 'Open', data: { text: 'hello' } }
@@ -77,20 +75,3 @@ t.test('a libp2p client cannot name a user', async t => {
   t.equal(String(await sendFrom('member')), '"executed"')
   await t.rejects(sendFrom('client'), /user is set; allowed: only in requests from members/)
 })
-
-t.test('users are refused until no member can be of a release without users', t =>
-  onVirtualTime(t, async world => {
-    const users = { ...rules, jwt: { ...rules.jwt, jwks: { keys: [provider.jwk] } } }
-    const jwt = await world.outside(() => provider.sign(ann))
-    await world.start('old', application, atLevel(5))
-    const node = await world.start('new', { ...application, users }, atLevel(6))
-    const isReported = async (): Promise<boolean> =>
-      (await node.status()).problems.some(problem => problem.includes('members that do not know users'))
-    t.throws(() => usersOf(node)?.sessionOf(jwt), { code: 'UNAVAILABLE', message: /level 6/ })
-    t.ok(await isReported())
-    await world.stop('old')
-    await world.start('old', application, atLevel(6))
-    await world.until(async () => !(await isReported()), 'the level has risen')
-    t.equal((await world.outside(async () => await usersOf(node)?.sessionOf(jwt)))?.subject, 'ann')
-  }),
-)

@@ -6,7 +6,6 @@ import {
   createLocalIssuer,
   findRules,
   keyTimes,
-  levelForUsers,
   loadUsers,
   startUsers,
   userRulesCheck,
@@ -32,7 +31,6 @@ function start(t, { may = () => [], jwt, ...needs } = {}) {
     {
       clock,
       log,
-      state: () => ({ level: levelForUsers }),
       loaded: { type: 'loaded', definition, parts: [] },
       tenants: { load, definitionOf() {}, onForgotten() {} },
       directory: null,
@@ -46,15 +44,6 @@ function start(t, { may = () => [], jwt, ...needs } = {}) {
   const signIn = async fields => await api.sessionOf(await sign(fields))
   return { api, health, clock, logged, closed, provider, fetch, load, sign, signIn }
 }
-
-t.test('users are refused until the cluster has reached their level', async t => {
-  let level = levelForUsers - 1
-  const { signIn, health } = start(t, { state: () => ({ level }) })
-  await t.rejects(signIn(), { code: 'UNAVAILABLE', message: /has reached level 6/ })
-  t.match(userRulesCheck.find({ self: 'a', users: health() }), [{ id: 'a level' }])
-  level += 1
-  t.equal((await signIn()).subject, 'ann')
-})
 
 t.test('the refusal of a JWT has a reason, and follows a fetch only if a key could help', async t => {
   for (const [fields, jwt, message, fetches] of [

@@ -5,7 +5,7 @@ import { inList } from '../../../src/api/commands/append-list.ts'
 import { archiveAsBackup } from '../../../src/features/archive/restore/read-archive.ts'
 import { createMemorySharedStore, createSharedMemory } from '../../../src/store/memory/memory-shared-store.ts'
 import { gather } from '../../support/gather.ts'
-import { atLevel, startCluster, startMember } from '../../support/steering.ts'
+import { startCluster, startMember } from '../../support/steering.ts'
 import { onVirtualTime } from '../../support/virtual-cluster.ts'
 import { examine, moveToBackup, order, pay, refusal } from './stops.ts'
 
@@ -100,10 +100,9 @@ t.test('a shared store refuses it', t =>
   }),
 )
 
-t.test('it needs level 12, and a wait that fits into its timeout', t =>
+t.test('it needs a wait that fits into its timeout', t =>
   onVirtualTime(t, async world => {
-    const node = await startMember(world, 'a', options, atLevel(11))
-    await t.rejects(node.stopWrites(), { code: 'INVALID_ARGUMENT', message: /stop-writes/ })
+    const node = await startMember(world, 'a', options)
     for (const waitMs of [-1, 1.5, 90_000])
       await t.rejects(node.stopWrites({ waitMs }), { code: 'INVALID_ARGUMENT', message: /^waitMs is/ })
     t.match(await pay(node, 'a'), { type: 'accepted' })

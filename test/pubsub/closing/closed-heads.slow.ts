@@ -1,6 +1,6 @@
 import t from 'tap'
 import { decodeRpcFrame } from '../../../src/mesh/rpc-frame.ts'
-import { healAll, isolate, leaderOf, nextLeader, settle } from '../../support/steering.ts'
+import { healAll, isolate, leaderOf, nextLeader } from '../../support/steering.ts'
 import { onVirtualTime } from '../../support/virtual-cluster.ts'
 import {
   closedOf,
@@ -125,34 +125,6 @@ for (const engine of ['raft', 'database'] as const) {
     )
     const { index } = await write(a, 1)
     t.ok(stampsOf(world, 1)[index - 1] > stamp)
-  })
-
-  test('an upgraded cluster stamps from its new level on, and no unstamped command follows a stamped one', async (t, world, scene) => {
-    const old = { release: { understood: 9, needed: 6, wayBackMs: 0 } }
-    const current = { release: { understood: 10, needed: 10, wayBackMs: 5000 } }
-    await scene.start('c', {}, old)
-    const a = await scene.start('a', {}, current)
-    const b = await scene.start('b', {}, current)
-    await settle(world)
-    await write(a, 1)
-    t.same(closedOf(a).heads(), a.parts.feed.heads(), 'until then, the heads are open')
-    t.same(stampsOf(world, 1).filter(Boolean), [])
-    await world.stop('c')
-    const c = await scene.start('c', {}, current)
-    await settle(world)
-    // One leader never applies the new level.
-    const late = [a, b, c].find(node => !node.parts.controller.isLeader())
-    late.parts.pubsub.closing.stateChanged = () => {}
-    await scene.underLoad([a, b, c], async () => {
-      await world.until(() => a.parts.state().level === 10, 'the level')
-      await world.advance(1000)
-    })
-    const logs = partitions.map(partition => stampsOf(world, partition))
-    for (const sent of scene.clients)
-      t.match(
-        sent.map(({ partition, index }) => (logs[partition - 1][index - 1] ? 's' : '-')).join(''),
-        /^-+s+$/,
-      )
   })
 }
 

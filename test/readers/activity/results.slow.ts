@@ -2,15 +2,7 @@
 import t from 'tap'
 import { defineAggregate, defineProcess, send } from '../../../src/index.ts'
 import { createMemorySharedStore, createSharedMemory } from '../../../src/store/memory/memory-shared-store.ts'
-import {
-  atLevel,
-  healAll,
-  isolate,
-  leaderOf,
-  nextLeader,
-  startCluster,
-  startMember,
-} from '../../support/steering.ts'
+import { healAll, isolate, leaderOf, nextLeader, startCluster, startMember } from '../../support/steering.ts'
 import { onVirtualTime } from '../../support/virtual-cluster.ts'
 import {
   charge,
@@ -213,22 +205,6 @@ t.test('a command to an unknown type is listed after a while, without another ca
       [calls, await seenBy(node, 'o1'), await node.handlers.parked('charge')],
       [1, ['Pay', 'Record'], []],
     )
-  }),
-)
-
-t.test('an activity calls nothing below level 5, and continues when the level rises', t =>
-  onVirtualTime(t, async world => {
-    let calls = 0
-    const options = optionsOf(charge({ handle: () => record('o1', ++calls) }))
-    let node = await startMember(world, 'a', options, atLevel(4))
-    await pay(node, 'o1')
-    await world.advance(6000)
-    t.same([calls, (await statusOf(node)).waitsFor], [0, 'level'])
-    t.match(await problemsOf(node), /makes no calls until the cluster's level/)
-    await t.rejects(node.handlers.pause('charge'), { code: 'UNAVAILABLE' })
-    await world.stop('a')
-    node = await startMember(world, 'a', options, atLevel(5))
-    t.same(await untilSeen(world, node, 'o1', 2), ['Pay', 'Record 1'])
   }),
 )
 

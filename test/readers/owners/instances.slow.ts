@@ -1,6 +1,6 @@
 // A busy or stuck instance of a process manager delays only itself, and `status` names it.
 import t from 'tap'
-import { atLevel, moveLeader, startCluster } from '../../support/steering.ts'
+import { moveLeader, startCluster } from '../../support/steering.ts'
 import { onVirtualTime } from '../../support/virtual-cluster.ts'
 import {
   countsOf,
@@ -154,25 +154,6 @@ for (const partitions of [1, 4])
         t.same((await stateOf(node, id)).state, { count: 150, misplaced: 0 }, id)
     }),
   )
-
-t.test("the causal order needs no level, and order: 'partition' waits for it", async t => {
-  for (const [order, level, counts] of [
-    [undefined, 11, [1]],
-    ['partition', 11, [0]],
-    ['partition', 12, [1]],
-  ])
-    await onVirtualTime(t, async world => {
-      const { node } = await start(world, 1, { onError: 'retry', ...(order && { order }) }, atLevel(level))
-      await emit(node, 'stuck', 'Poison')
-      await emit(node, 'stuck', 'Done', 1300)
-      await emit(node, 'busy', 'Done', 1100)
-      await emitAll(node, healthy)
-      await world.advance(5000)
-      t.same(await countsOf(node, healthy), counts, `${order ?? 'causal'} at level ${level}`)
-      const hasMarks = node.store.eventKinds().some(({ aggregateType }) => aggregateType === 'glyn.done')
-      t.equal(hasMarks, level === 12, 'marks wait for their level')
-    })
-})
 
 t.test('status says that all instances wait if stuck ones fill the window', t =>
   onVirtualTime(t, async world => {

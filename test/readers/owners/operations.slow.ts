@@ -1,29 +1,10 @@
 // Backups with marks, and pauses that reach only some partitions.
 import t from 'tap'
-import { readBackup } from '../../../src/features/backup/read-backup.ts'
 import { fillStore } from '../../../src/features/backup/restore-backup.ts'
 import { defineHandler } from '../../../src/index.ts'
-import { atLevel, leaderOf, required, startCluster, startMember } from '../../support/steering.ts'
+import { leaderOf, required, startCluster, startMember } from '../../support/steering.ts'
 import { onVirtualTime } from '../../support/virtual-cluster.ts'
 import { aggregates, createWork, emit, emitAll, named, problemsOf, withLimits } from './jobs.ts'
-
-async function versionOf(node): Promise<number> {
-  const parts = await Array.fromAsync(readBackup(node.backup(), 'backup'))
-  return parts[0].header.version
-}
-
-t.test('a backup has version 4 from level 12 on, which 0.11.0 refuses', async t => {
-  for (const [tuning, version] of [
-    [atLevel(11), 2],
-    [{ release: { understood: 12, needed: 11, wayBackMs: 0 } }, 2],
-    [atLevel(12), 4],
-  ])
-    await onVirtualTime(t, async world => {
-      const node = await startMember(world, 'a', { aggregates, partitions: 1 }, tuning)
-      await emit(node, 'one')
-      t.equal(await versionOf(node), version)
-    })
-})
 
 t.test('a restored cluster starts at level 12, and repeats no call beyond a backlog', t =>
   onVirtualTime(t, async world => {

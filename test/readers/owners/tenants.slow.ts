@@ -3,7 +3,7 @@ import t from 'tap'
 import { defineActivity, defineHandler } from '../../../src/index.ts'
 import { doneKey } from '../../../src/readers/reactions/backlogs/done-records.ts'
 import { checkpointPartKey } from '../../../src/readers/reactions/checkpoint-aggregate.ts'
-import { atLevel, leaderOf, required, startCluster, startMember } from '../../support/steering.ts'
+import { leaderOf, required, startCluster, startMember } from '../../support/steering.ts'
 import { onVirtualTime } from '../../support/virtual-cluster.ts'
 import { aggregates, emit, emitAll, named, problemsOf, withLimits } from './jobs.ts'
 
@@ -277,18 +277,6 @@ t.test('dropping a checkpoint voids its marks', t =>
     await node.leftBehind.drop('handler', 'carrier')
     await world.stop('a')
     t.equal((await restart(world)).repeated.length, 301)
-  }),
-)
-
-t.test('below level 12, a long backlog of a tenant stops the partition, and nothing is marked', t =>
-  onVirtualTime(t, async world => {
-    const { calls, options } = createCarrier(defineHandler, { rateLimit: '10/s' })
-    const [node] = await startCluster(world, 1, { ...options, partitions: 1 }, atLevel(11))
-    await Promise.all(named(150, 'big/o').map(id => emit(node, id, 'Done', 10)))
-    await emit(node, 'small/o')
-    await world.advance(5000)
-    t.notOk(calls.includes('small/o 1'))
-    t.notOk(node.store.eventKinds().some(({ aggregateType }) => aggregateType === 'glyn.done'))
   }),
 )
 

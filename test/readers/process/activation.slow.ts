@@ -223,20 +223,6 @@ t.test('a version waits for the cluster level, and its parked events are retried
   }),
 )
 
-t.test('members with release 0.5.0 are told not to return leaderships while a version is held', t =>
-  onVirtualTime(t, async world => {
-    const previous = { release: { understood: 5, needed: 5, wayBackMs: 0 } }
-    const a = await start(world, 'a', billing(1), { partitions: 1 }, previous)
-    const b = await startMember(world, 'b', { partitions: 1 })
-    b.parts.reactions.reloadProcess({ definition: billing(2), file: 'billing.ts' })
-    await world.advance(2500)
-    t.notOk(a.parts.slowDisks.mayLead('b'))
-    b.parts.reactions.reloadProcess({ definition: billing(1), file: 'billing.ts' })
-    await world.advance(2500)
-    t.ok(a.parts.slowDisks.mayLead('b'))
-  }),
-)
-
 t.test('a reloaded version becomes active, and the held events are then delivered', t =>
   onVirtualTime(t, async world => {
     const a = await startMember(world, 'a', { partitions: 2 })

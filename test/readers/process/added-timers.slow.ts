@@ -1,6 +1,5 @@
 // A migration adds timers: to one instance, and in a cluster on virtual time.
 import t from 'tap'
-import { thisRelease } from '../../../src/core/level.ts'
 import { after, again, at, cancel, defineProcess, every, send } from '../../../src/index.ts'
 import { eventsOf, givenProcess } from '../../../src/testing/index.ts'
 import { counter } from '../../support/counter.ts'
@@ -140,26 +139,5 @@ t.test('status asks for the migration of idle instances, whose added timers surv
       t.strictSame(await ringsOf(node, id), [200, 300], id)
       t.match((await node.loadEvents('counter', `bell-${id}`))[0], { metadata: { tenant: id } })
     }
-  }),
-)
-
-t.test('adding a timer waits until all members understand level 11', t =>
-  onVirtualTime(t, async world => {
-    const [id] = ids
-    const previous = { release: { ...thisRelease, understood: 10, needed: 10 } }
-    const first = await startMember(world, 'a', { partitions: 1, processes: [v1] }, previous)
-    await startMember(world, 'old', { role: 'query' }, previous)
-    await first.execute('counter', id, add(1))
-    await world.advance(1000)
-    const node = await restart(world, 'a', v2)
-    await world.advance(3000)
-    const message = /addTimers waits for the cluster's level: every member must understand level 11/
-    t.match(await node.processes.migrateInstances('offers'), { migrated: 0, failed: [{ message }] })
-    await world.stop('old')
-    await startMember(world, 'old', { role: 'query' })
-    await world.advance(3000)
-    t.match(await node.processes.migrateInstances('offers'), { migrated: 1 })
-    await world.advance(310_000)
-    t.strictSame(await ringsOf(node, id), [200, 300])
   }),
 )

@@ -1,7 +1,6 @@
 // Schedules for invoices: the scheduled date of a firing, catchUp, since, and days that a month lacks.
 import t from 'tap'
 import type { GlynNode } from '../../../src/api/glyn-node.ts'
-import { thisRelease } from '../../../src/core/level.ts'
 import {
   after,
   again,
@@ -261,21 +260,4 @@ t.test('a schedule whose timing changes reports the part of a backlog that excee
     t.same(result, { billedSeconds: [10, 20, 30], droppedFromSecond: 40, timers: 1 })
   }),
 )
-
-for (const [feature, options] of [
-  ['catchUp', { catchUp: true }],
-  ['on: [31]', { on: [31] }],
-] as const) {
-  t.test(`${feature} waits while a member can still return to 0.5.0`, t =>
-    onVirtualTime(t, async world => {
-      const plan = optionsWith(() => [every('08:00', tick('a'), { name: 'a', ...options })])
-      const release = { ...thisRelease, needed: 5 }
-      const node = await world.start('a', plan, { release })
-      await add(node, 'input')
-      await world.advance(10_000)
-      const status = await reactionOf(node, 'plan')
-      t.equal(status?.timers, 0)
-      t.match(JSON.stringify(status), `${feature} waits for the cluster's level: it needs level 6`)
-    }),
-  )
 }

@@ -1,6 +1,6 @@
 // An instance of a process manager receives causes before their effects.
 import t from 'tap'
-import { atLevel, startCluster, startMember } from '../../support/steering.ts'
+import { startCluster, startMember, withoutStamps } from '../../support/steering.ts'
 import { onVirtualTime } from '../../support/virtual-cluster.ts'
 import { bookAll, createApp, emit, inputsOf, sequencesOf, tripsOf } from './order-app.ts'
 
@@ -41,7 +41,7 @@ t.test('a new process manager reads the history in order, and the part without s
   onVirtualTime(t, async world => {
     const { options } = createApp({ startFrom: 'beginning' })
     const trips = tripsOf('old', 12)
-    let node = await startMember(world, 'a', { ...options, processes: [] }, atLevel(9))
+    let node = withoutStamps(await startMember(world, 'a', { ...options, processes: [] }))
     for (const [type, event] of [
       ['trip', 'Booked'],
       ['voucher', 'Redeemed'],
@@ -50,11 +50,10 @@ t.test('a new process manager reads the history in order, and the part without s
       await world.advance(5)
     }
     await world.stop('a')
-    node = await startMember(world, 'a', { ...options, processes: [] }, atLevel(11))
-    await world.until(() => node.parts.state().level === 11, 'the level rises')
+    node = await startMember(world, 'a', { ...options, processes: [] })
     await bookAll(node, trips)
     await world.stop('a')
-    node = await startMember(world, 'a', options, atLevel(11))
+    node = await startMember(world, 'a', options)
     t.same(await sequencesOf(world, node, trips, 4), ['Booked Redeemed Booked Redeemed'])
   }),
 )
@@ -128,26 +127,5 @@ t.test('a busy instance queues its events in order behind one that is parked', t
     code.isBroken = false
     await node.processes.retryRefused('saga', { all: true })
     t.same(await sequencesOf(world, node, ['all'], events.length), [events.join(' ')])
-  }),
-)
-
-t.test('the order starts when all members understand it, and a member can still be rolled back', t =>
-  onVirtualTime(t, async world => {
-    const { options } = createApp()
-    await startCluster(world, 3, options, atLevel(10))
-    async function restart(name: string, level: number) {
-      await world.stop(name)
-      const release = { understood: level, needed: level, wayBackMs: 3_600_000 }
-      const node = await startMember(world, name, options, { release })
-      await world.advance(5000)
-      return node
-    }
-    const node = await restart('node-1', 11)
-    await restart('node-2', 11)
-    t.same(await afterPause(world, node, 'mixed'), inAnyOrder)
-    await restart('node-3', 11)
-    t.same(await afterPause(world, node, 'upgraded'), inOrder)
-    await restart('node-3', 10)
-    t.same(await afterPause(world, node, 'rolled-back'), inAnyOrder)
   }),
 )

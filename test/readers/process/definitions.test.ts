@@ -1,7 +1,6 @@
 // The definitions and actions that a process manager may have, and the messages for all others.
 import t from 'tap'
 import { findActionFields, watchActionFields } from '../../../src/readers/process/action-fields.ts'
-import { levelNeededBy } from '../../../src/readers/process/action-level.ts'
 import {
   after,
   again,
@@ -98,20 +97,6 @@ t.test('an action has fields only for the options that were set', async t => {
   const moment = { atMs: Date.parse(time), lateMs: 0 }
   t.strictSame(daily(), { ...timer, every: { time: '08:00', timeZone: 'UTC' } })
   t.strictSame(at(time, bill, { name, timeZone: 'Asia/Tokyo' }), { ...timer, moment })
-})
-
-t.test('an action needs the level of its newest feature', async t => {
-  for (const [action, level] of [
-    [bill, undefined],
-    [at(time, bill), undefined],
-    [after('1m', again(), { name }), 4],
-    [daily({ on: [28, 'monday'] }), 4],
-    [daily({ on: ['last'] }), 5],
-    [daily({ skipAfter: '1m' }), 5],
-    [daily({ on: ['last', 29] }), 6],
-    [daily({ skipAfter: '1m', catchUp: true }), 6],
-  ])
-    t.equal(levelNeededBy(action)?.level, level)
 })
 
 t.test('unknown fields are reported only for valid actions that have some', async t => {

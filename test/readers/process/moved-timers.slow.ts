@@ -1,6 +1,5 @@
 // A migration moves waiting timers: on one instance, and in a cluster on virtual time.
 import t from 'tap'
-import { thisRelease } from '../../../src/core/level.ts'
 import { after, again, at, cancel, defineProcess, every, send } from '../../../src/index.ts'
 import { instanceType } from '../../../src/readers/process/process-aggregate.ts'
 import { eventsOf, givenProcess } from '../../../src/testing/index.ts'
@@ -209,31 +208,6 @@ t.test(
       await world.advance(160_000)
       for (const id of [idle, busy, parked]) t.strictSame(await remindersOf(node, id), [150], id)
     }),
-)
-
-t.test('a move waits until all members understand its level, and nothing fires meanwhile', t =>
-  onVirtualTime(t, async world => {
-    const previous = { release: { ...thisRelease, understood: 7, needed: 6 } }
-    await startMember(world, 'a', { partitions: 1, processes: [v1] }, previous)
-    await startMember(world, 'old', { role: 'query' }, previous)
-    const [idle, busy] = ids
-    for (const id of [idle, busy]) await world.nodes()[0].execute('counter', id, add(1))
-    await world.advance(1000)
-    const node = await restart(world, 'a', moving(100_000))
-    await node.execute('counter', busy, add(1))
-    await world.advance(120_000)
-    const reason = /moving a timer waits for the cluster's level: every member must understand level 8/
-    t.match(await node.processes.migrateInstances('reminders'), {
-      migrated: 0,
-      failed: [{ message: reason }, {}],
-    })
-    t.match((await node.status()).problems.join('\n'), reason)
-    t.strictSame(await node.processes.refused('reminders'), [], 'the event is not parked')
-    await world.stop('old')
-    await startMember(world, 'old', { role: 'query' })
-    await world.advance(100_000)
-    for (const id of [idle, busy]) t.strictSame(await remindersOf(node, id), [200], id)
-  }),
 )
 
 t.test('the step of a migration records a timer that it moves beyond its late limit', t =>

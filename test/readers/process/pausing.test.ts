@@ -1,12 +1,10 @@
 // A paused process manager does nothing, and treats the pause as downtime when it is resumed.
 
 import t from 'tap'
-import { thisRelease } from '../../../src/core/level.ts'
 import { partitionOf } from '../../../src/core/partitions/partition-of.ts'
 import { after, cancel, defineAggregate, defineHandler, defineProcess, send } from '../../../src/index.ts'
 import { createTestCluster } from '../../../src/testing/index.ts'
 import { createServedWorld } from '../../support/served-world.ts'
-import { atLevel, startCluster, startMember } from '../../support/steering.ts'
 import { onVirtualTime } from '../../support/virtual-cluster.ts'
 
 const order = defineAggregate({
@@ -108,20 +106,6 @@ t.test('after a partial resume, a timer waits for the events of a paused partiti
     await node.processes.resume('deadline')
     await world.advance(3000)
     t.same(await seenBy(node, id), ['Placed', 'Paid', 'Shipped'])
-  }),
-)
-
-t.test('pausing is refused while a member runs a release that would ignore it', t =>
-  onVirtualTime(t, async world => {
-    const [node] = await startCluster(world, 3, application, { release: { ...thisRelease, needed: 6 } })
-    await world.stop('node-3')
-    await startMember(world, 'node-3', application, atLevel(7))
-    await world.advance(5000)
-    await t.rejects(node.processes.pause('deadline'), {
-      code: 'UNAVAILABLE',
-      message: /node-3 .* still runs a release that does not support it/,
-    })
-    t.same(await node.processes.resume('deadline'), { name: 'deadline', isPaused: false })
   }),
 )
 

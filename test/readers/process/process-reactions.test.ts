@@ -129,21 +129,14 @@ t.test('an event at which correlate fails is parked only with an entry on the li
 })
 
 t.test('an instance parks an event only if its code fails, at the last attempt or on request', async t => {
-  const tooEarly = new GlynError('AGGREGATE_FAILED', 'too early', { fault: 'level' })
-  for (const [error, context, expected, level = 7] of [
+  for (const [error, context, expected] of [
     [broken, { attempt: 4 }, 'React AGGREGATE_FAILED'],
     [broken, { attempt: 5 }, 'React PutAside'],
     [broken, { isParkRequested: true }, 'React PutAside'],
-    [broken, { attempt: 5 }, 'React AGGREGATE_FAILED', 3],
     [unavailable, { attempt: 5 }, 'React UNAVAILABLE'],
-    [tooEarly, { attempt: 5 }, 'React AGGREGATE_FAILED'],
     [failure(wrongVersion('2')), { attempt: 5 }, 'React AGGREGATE_FAILED'],
   ])
-    t.equal(
-      await setUp({ answers: { React: error }, level: () => level }).perform('inputs', placed, context),
-      expected,
-    )
-  t.strictSame([tooEarly, broken, 'text'].map(setUp().inputs.blockerOf), ['level', undefined, undefined])
+    t.equal(await setUp({ answers: { React: error } }).perform('inputs', placed, context), expected)
   t.equal(await setUp({ answers: { React: rejected('NO') } }).perform('inputs', placed), 'React INTERNAL')
 })
 

@@ -56,7 +56,6 @@ t.test('a command is listed after ten faults of its target in a row, and never f
 
 for (const [what, options, expected] of [
   ['is recorded in its instance', {}, 'Ship Refuse Unlisted'],
-  ['is retried while an older member runs', { level: 3 }, 'Ship Refuse throws'],
   ['is not recorded twice', { isLast: true, brokenSince: new Map() }, 'Ship Refuse throws'],
 ])
   t.test(`a command that does not fit on the list ${what}`, async t => {
@@ -114,17 +113,6 @@ t.test('a rejection is listed once its instance has used up its attempts', async
   t.equal(await send(5), 'Ship Rejected Refuse throws')
   fail('Refuse', new GlynError('UNKNOWN_AGGREGATE_TYPE', 'an earlier release'))
   t.equal(await send(5), 'Ship Rejected Refuse')
-})
-
-t.test('a rejection is not delivered if the leadership ends while it waits for the global order', async t => {
-  const position = { partition: 1, index: 1 }
-  const { send, hold, release, after, leadership } = setUp({ Ship: rejected('SOLD_OUT', { position }) })
-  hold('order')
-  const sending = send()
-  await after()
-  leadership.abort()
-  await release('order')
-  t.equal(await sending, 'Ship order throws')
 })
 
 t.test('a queued rejection that did not fit on the list is listed once there is space', async t => {

@@ -107,11 +107,4 @@ t.test('a process is told of each turn, once for those that it missed', async t 
   t.match(aggregate.handle(state, fire, asked('2025-01-01T06:00:00Z')), {
     data: { timers: [{ name: 'report', delayMs: hourMs }] },
   })
-  const older = processAggregate(reports, { level: () => 3 })
-  t.throws(
-    () => older.handle(older.emptyState, { type: 'React', data: { event } }, asked('2026-01-01T00:00:00Z')),
-    {
-      message: /every\(…\) waits for the cluster's level: it needs level 4, and the cluster is at level 3/,
-    },
-  )
 })

@@ -1,7 +1,6 @@
 // The options of timers and schedules on whole nodes: keep, late, skipAfter, the last day of the month and time zones.
 import t from 'tap'
 import type { GlynNode } from '../../../src/api/glyn-node.ts'
-import { thisRelease } from '../../../src/core/level.ts'
 import { after, at, defineProcess, every, type ProcessAction, send } from '../../../src/index.ts'
 import { counter } from '../../support/counter.ts'
 import { onVirtualTime, type World } from '../../support/virtual-cluster.ts'
@@ -131,37 +130,5 @@ t.test('a schedule stops sending to a deleted aggregate, and nothing is listed a
     t.match(await reactionOf(node, 'plan'), { refused: 0, timers: 1 })
     t.equal(await ticksOf(node, 'alive'), 4)
     t.equal(world.logs.filter(line => line.includes('to counter/deleted, which has ended')).length, 2)
-  }),
-)
-
-for (const [feature, action] of [
-  ['skipAfter', after('1h', tick('later'), { skipAfter: '1m' })],
-  ["on: ['last']", every('08:00', tick('later'), { name: 'month', on: ['last'] })],
-] as const)
-  t.test(`${feature} waits for the cluster's level, and continues without an operator`, t =>
-    onVirtualTime(t, async world => {
-      const options = optionsWith(() => [action])
-      await world.start('a', options, { release: { understood: 4, needed: 4, wayBackMs: 0 } })
-      await world.stop('a')
-      const node = await world.start('a', options, { release: { ...thisRelease, wayBackMs: 15_000 } })
-      await trigger(world, node)
-      await world.advance(8000)
-      t.match(await reactionOf(node, 'plan'), { timers: 0, refused: 0, state: 'retrying' })
-      t.match(await problemsOf(node), `${feature} waits for the cluster's level: it needs level 5`)
-      await world.until(async () => (await reactionOf(node, 'plan'))?.timers === 1, 'the timer is set')
-    }),
-  )
-
-t.test('keep, late and the time zone of a date work while an older release may still return', t =>
-  onVirtualTime(t, async world => {
-    const options = optionsWith(() => [
-      every('1h', tick('kept'), { name: 'kept', keep: true }),
-      at('2001-02-03T04:05', tick('deadline'), { late: 'forever', timeZone: 'Europe/Berlin' }),
-    ])
-    const node = await world.start('a', options, { release: { ...thisRelease, needed: 4 } })
-    await trigger(world, node)
-    t.equal((await node.status()).cluster.level, 4)
-    t.equal(await ticksOf(node, 'deadline'), 1)
-    t.equal((await reactionOf(node, 'plan'))?.timers, 1)
   }),
 )

@@ -251,17 +251,16 @@ t.test('a leader holds its answer briefly, and only a missing answer is requeste
   )
 })
 
-t.test('a leader that lacks the method blocks timers, unless it may run a release before 0.4.0', async t => {
+t.test('a leader that lacks the method blocks timers', async t => {
   const error = new GlynError('INVALID_ARGUMENT', 'rpc method is "reactions.told"')
   const method = () => ({
     tryOn: async () => ({ failure: 'unsupported' }),
     onLeader: () => Promise.reject(error),
   })
   const cluster = { members: { method }, dataPartitions: () => [1], leaderOf: () => 'a' }
-  const readAt = level =>
-    createProgressReader({ ...cluster, level: () => level })('p', new AbortController().signal)
-  t.same(await readAt(3), [{ partition: 1, position: 0, commitIndex: 0 }])
-  t.same(await readAt(4), [{ partition: 1, obstacle: { text: error.message, isFault: true } }])
+  t.same(await createProgressReader(cluster)('p', new AbortController().signal), [
+    { partition: 1, obstacle: { text: error.message, isFault: true } },
+  ])
 })
 
 t.test('a skipped timer is logged each time, and an abbreviated time zone once', async t => {

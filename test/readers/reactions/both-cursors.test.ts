@@ -225,18 +225,6 @@ test('the next event waits for the checkpoint', async (t, setUp) => {
   t.equal(world.calls(), 'a1 a2')
 })
 
-test('a call waits for the global order, and obeys a pause that began meanwhile', async (t, setUp) => {
-  const world = await setUp({ environment: { whenReached: () => world.step('order') } }).start()
-  world.hold('order')
-  await world.commit('a')
-  t.same(world.cursor.status().waits, { 'global-order': 1 })
-  await world.setPaused(true)
-  await world.release('order')
-  t.same([world.calls(), world.logged], ['', []])
-  await world.setPaused(false)
-  t.same([world.calls(), world.contexts.a1.attempt], ['a1', 1])
-})
-
 test('a backfill performs only the missed events of its range, and marks them as late', async (t, setUp) => {
   const fill = { through: 2, isMissed: ({ index }) => index === 1 }
   const world = await setUp({ history: 'a a a', init: { fill } }).start()
@@ -260,18 +248,6 @@ test('an operator ends the backoff of the chosen event only, and a new event end
   t.equal(world.calls(), 'a1 b1 c1 a1')
   await world.after(1)
   t.same([world.calls(), world.list], ['a1 b1 c1 a1 b1', []])
-})
-
-test('an event is parked only once all members know the list', async (t, setUp) => {
-  const world = await setUp({ onError: 'park' }).start()
-  world.level = 3
-  world.fail('a1')
-  await world.commit('a')
-  await world.after(1000)
-  t.same([world.list, world.position], [[], 0])
-  world.level = 4
-  await world.after(1000)
-  t.same([world.listed(), world.position], [['a1 parked'], 1])
 })
 
 test('nothing is read if the leadership ends during the wait for the budget', async (t, setUp) => {

@@ -329,29 +329,7 @@ t.test('while the list is full, nothing is read, and entries that are being writ
   t.same([world.calls(), world.cursor.status().waitsFor], ['a1 b1 c1', undefined])
 })
 
-t.test('below its level, a cursor only checks the level once per second', async t => {
-  const world = resumed('a', { reaction: { level: 8 } })
-  await world.start()
-  await world.commit('b')
-  t.same(world.steps, [])
-  t.match(world.cursor.status(), { waitsFor: 'level', waits: { level: 0 } })
-  world.level = 8
-  await world.after(1000)
-  t.same([world.count('a1'), world.count('b1')], [1, 1])
-})
-
-t.test('below its level, a cursor calls nothing even if an operator has loaded its list', async t => {
-  const world = resumed('a', { reaction: { level: 8 } })
-  await world.cursor.parked()
-  await world.commit('b')
-  t.same(world.steps, ['load'])
-  world.level = 8
-  await world.after(1000)
-  t.equal(world.count('b1'), 1)
-})
-
 for (const [blocker, waitsFor] of [
-  ['level', 'level'],
   ['refused-list', 'refused-list'],
   ['giving-up', undefined],
 ])

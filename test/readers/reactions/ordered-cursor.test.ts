@@ -37,21 +37,17 @@ t.test('a held cursor neither reads, releases nor performs anything', async t =>
   t.same([world.steps, world.cursor.status().waits], [['load', 'b1', 'write'], { version: 1 }])
 })
 
-t.test('a call waits for the rate limit, and a paused one uses none of it', async t => {
-  const environment = { whenReached: () => world.step('order') }
+t.test('a call waits for the rate limit', async t => {
   const reaction = { whenAllowed: () => world.step('limit'), limitReached: () => 'rate-limit' }
-  const world = ordered({ history: 'a a', environment, reaction })
-  world.hold('order', 'limit', 'a1')
+  const world = ordered({ history: 'a a', reaction })
+  world.hold('limit', 'a1')
   await world.start()
-  await world.setPaused(true)
-  await world.release('order')
-  await world.setPaused(false)
   t.same([world.count('limit'), world.cursor.status().waits], [1, { 'rate-limit': 1 }])
   await world.release('limit')
   t.same(world.cursor.status().waits, { call: 1 })
   await world.setPaused(true)
   await world.release('a1')
-  t.equal(world.count('order'), 2)
+  t.equal(world.count('limit'), 1, 'a paused reaction uses none of it')
 })
 
 t.test('a system event does not wait for the global order', async t => {

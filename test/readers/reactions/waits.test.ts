@@ -1,21 +1,9 @@
 // Every wait of a handler, an activity or a process manager has a reason in the status.
 import t from 'tap'
 import { describeWork, isRoutineRetry } from '../../../src/api/readers/describe-calls.ts'
-import { thisRelease } from '../../../src/core/level.ts'
 import { defineHandler } from '../../../src/index.ts'
-import { startMember } from '../../support/steering.ts'
 import { onVirtualTime } from '../../support/virtual-cluster.ts'
-import {
-  charge,
-  hang,
-  ids,
-  optionsOf,
-  pay,
-  payAll,
-  problemsOf,
-  startShop,
-  statusOf,
-} from '../activity/orders.ts'
+import { charge, hang, ids, pay, payAll, problemsOf, startShop, statusOf } from '../activity/orders.ts'
 
 const filter = { eventTypes: ['Pay'] }
 const kinds = {
@@ -93,15 +81,5 @@ t.test('calls that wait for a slot are told apart from the rate limit', t =>
       '2 calls in progress',
       /^3 events waiting for a free slot.*raise its concurrency/,
     ])
-  }),
-)
-
-t.test("an activity reports that it waits for the cluster's level", t =>
-  onVirtualTime(t, async world => {
-    const node = await startMember(world, 'a', optionsOf(charge()), {
-      release: { ...thisRelease, needed: 4 },
-    })
-    await world.advance(1000)
-    t.strictSame((await statusOf(node)).waits, { level: 0 })
   }),
 )

@@ -80,21 +80,7 @@ export interface ArchivedBlocks {
   hadCommand: ArchivableBlocks['hadCommand']
 }
 
-const nothingArchived: ArchivedBlocks = {
-  blocksPerPartition: () => 0,
-  locationOf: () => undefined,
-  fetched: () => undefined,
-  last: () => undefined,
-  ends: () => [],
-  hadCommand: () => false,
-}
-
-/** Returns false for a database that only older releases have written. */
-export const hasArchivedBlocks = (database: Database): boolean =>
-  database.prepare("select 1 from sqlite_schema where name = 'fetched_blocks'").get() !== undefined
-
 export function readArchivedBlocks(database: Database, commandBits = commandBitsDefault): ArchivedBlocks {
-  if (!hasArchivedBlocks(database)) return nothingArchived
   const readLocation = database.prepare<[number], ArchivedBlockLocation>(
     'select series, increment from archived_blocks where block = ?',
   )

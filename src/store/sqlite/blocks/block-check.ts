@@ -4,8 +4,7 @@ import type { Database, Statement } from 'better-sqlite3'
 import { aggregateName } from '../../../core/aggregate/aggregate-name.ts'
 import type { StoredEvent } from '../../../core/events/record.ts'
 import { type Block, openBlock } from '../../block.ts'
-import { hasArchivedBlocks } from './archived-blocks.ts'
-import { commandBitsDefault, commandHash, hasBlockTables, hashOfDigest } from './block-tables.ts'
+import { commandBitsDefault, commandHash, hashOfDigest } from './block-tables.ts'
 import { streamsIn } from './block-writer.ts'
 
 interface Row extends Omit<Block, 'terms'> {
@@ -19,9 +18,8 @@ const faultsMax = 20
 export function* checkBlockIndexes(
   database: Database,
 ): Generator<{ readonly done: number; readonly total: number }, readonly string[], void> {
-  if (!hasBlockTables(database)) return []
   // Offloaded blocks were verified in the archive before they were offloaded.
-  const isLocal = hasArchivedBlocks(database) ? 'not in (select block from archived_blocks)' : 'is not null'
+  const isLocal = 'not in (select block from archived_blocks)'
   const one = <Parameters extends unknown[]>(sql: string): Statement<Parameters, number> =>
     database.prepare<Parameters, number>(sql).pluck() as Statement<Parameters, number>
   const readNext = database.prepare<[number, number], Row>(

@@ -20,7 +20,7 @@ import { corrupt, plainBytes } from '../tables/log-entries.ts'
 import { readRemovals } from '../tables/removals.ts'
 import { readArchivedBlocks } from './archived-blocks.ts'
 import { readStreams, scatteredMin } from './block-streams.ts'
-import { commandBitsDefault, commandHash, hasBlockTables } from './block-tables.ts'
+import { commandBitsDefault, commandHash } from './block-tables.ts'
 
 /** A page ends after this much text. A sparse filter would otherwise scan all blocks and block other work. */
 const pageBytesMax = 2 * 1024 * 1024
@@ -115,7 +115,6 @@ const columns =
 
 /** The reader throws SQLite errors, and STORE_CORRUPT for a damaged block. */
 export function createBlockReader(database: Database, options: BlockReaderOptions): BlockReader {
-  if (!hasBlockTables(database)) return noBlocks
   const { location, openMax, commandBits = commandBitsDefault } = options
   const readStream = readStreams(database, options.onDamage)
   const readLast = database
@@ -476,19 +475,4 @@ export function createBlockReader(database: Database, options: BlockReaderOption
       return null
     },
   }
-}
-
-const noBlocks: BlockReader = {
-  lastIndex: () => 0,
-  readBlocks: () => ({ lastIndex: 0, blocks: [] }),
-  readPartition: () => null,
-  readAggregate: () => [],
-  readCommand: () => [],
-  remembers: () => false,
-  *entries() {},
-  term: () => undefined,
-  hash: () => undefined,
-  configurations: () => [],
-  nextAggregate: () => undefined,
-  committedSequence: () => null,
 }

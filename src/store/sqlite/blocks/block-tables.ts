@@ -53,9 +53,6 @@ union all
 select * from recent_events
 `
 
-/** From this cluster level on, no release without block support can open the database. */
-export const blocksLevel = 4
-
 export const blockTables = `
 create table if not exists blocks (
   number integer primary key autoincrement,
@@ -137,10 +134,6 @@ export function showRemovals(database: Database): void {
   if (!events.includes('blocks') && !events.includes('recent_events'))
     database.exec('drop view events; create view events as select * from recent_events;')
 }
-
-/** Returns false for a database that only older releases have written. */
-export const hasBlockTables = (database: Database): boolean =>
-  database.prepare("select 1 from sqlite_schema where name = 'block_streams'").get() !== undefined
 
 /** The bits of the hash that indexes commands. Collisions are resolved by reading the block. */
 export const commandBitsDefault = 48

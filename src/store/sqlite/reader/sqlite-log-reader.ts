@@ -1,4 +1,5 @@
 // Lets query workers read committed history from a log that another thread writes.
+
 import type { Database, Statement } from 'better-sqlite3'
 import { GlynError } from '../../../core/errors.ts'
 import { type EventFilter, passesStored } from '../../../core/events/event-filter.ts'
@@ -8,6 +9,7 @@ import type { EventPage } from '../../event-page.ts'
 import { type BlockReader, createBlockReader } from '../blocks/block-reader.ts'
 import { toStoreError, unlessCorrupt } from '../sqlite-errors.ts'
 import { uncountedKind } from '../tables/event-kinds.ts'
+import { standInForLaterTables } from '../tables/later-tables.ts'
 import { type Removals, readRemovals } from '../tables/removals.ts'
 import { boundedIndex, rowIndexMax, rowOffsetMax, rowsBetween } from '../tables/row-id.ts'
 import { isColumnWithNext, type PayloadColumn, payloadColumn, stampInColumn } from '../tables/row-stamps.ts'
@@ -63,13 +65,14 @@ export function openSqliteLogReader(path: string): SqliteLogReader {
   }
 }
 
-/** Throws STORE_FORMAT unless this is a glyn-node database with a supported format and level. */
+/** Throws STORE_FORMAT unless this is a glyn-node database with a supported format and level, and prepares it for reading. */
 export function checkFormat(database: Database, path: string): void {
   const found = Number(database.pragma('user_version', { simple: true }))
   const { oldest, newest } = formatsOf(migrations)
   const isOurs = Number(database.pragma('application_id', { simple: true })) === applicationId
   if (isOurs && found >= oldest && found <= newest) {
     readLevel(database, path)
+    standInForLaterTables(database)
     return
   }
   throw new GlynError(

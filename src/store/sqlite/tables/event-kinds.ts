@@ -5,7 +5,6 @@ import type { StoredEvent } from '../../../core/events/record.ts'
 import { beginnings } from '../../removed-events.ts'
 import type { EventKind } from '../../store.ts'
 import { unlessCorrupt } from '../sqlite-errors.ts'
-import { hasRemovals } from './removals.ts'
 import { rowIndexMax, rowsBetween } from './row-id.ts'
 
 /**
@@ -149,20 +148,13 @@ export function createKindsOfLog(database: Database): KindsOfLog {
  * and version. While the table is damaged, it returns the last result and {@link uncountedKind}.
  */
 export function prepareEventKinds(database: Database, onDamage?: () => void): () => readonly EventKind[] {
-  const unfolded = hasRemovals(database)
-    ? {
-        aggregates: countAggregates('tail'),
-        isLeft,
-        join: 'left join removals using (aggregate_type, aggregate_id)',
-      }
-    : { aggregates: 'sum(sequence = 1)', isLeft: 'true', join: '' }
   // SQLite takes the bare columns from the row that supplies min(), which is in the lowest partition.
   const read = database.prepare<[], KindRow>(
     `with unfolded as (
        select tail.partition as partition, aggregate_type, event_type, event_version, count(*) as events,
-         ${unfolded.aggregates} as aggregates, min(idx) as first_idx
-       from tail cross join partitions on partitions.partition = tail.partition ${unfolded.join}
-       where idx > last_idx and kind = 'command' and ${unfolded.isLeft}
+         ${countAggregates('tail')} as aggregates, min(idx) as first_idx
+       from tail cross join partitions on partitions.partition = tail.partition left join removals using (aggregate_type, aggregate_id)
+       where idx > last_idx and kind = 'command' and ${isLeft}
        group by tail.partition, aggregate_type, event_type, event_version
      ), everywhere as (
        select partition, aggregate_type, event_type, event_version, events, aggregates, first_idx from event_kinds

@@ -5,11 +5,9 @@
 // and the others hold the magnitude of the difference from the time.
 import type { Database } from 'better-sqlite3'
 import type { CommandRecord } from '../../../core/events/record.ts'
-import { levelForStamps } from '../../../core/level.ts'
-import { highestStampSetting, levelSetting } from '../../check-write.ts'
+import { highestStampSetting } from '../../check-write.ts'
 import { isEncodingOf, isWithNext, stampIn } from '../../record-codec.ts'
 import { fromStampDelta, toStampDelta } from '../../stamp-delta.ts'
-import { keepOlderReleasesOut } from './sqlite-schema.ts'
 
 const negativeFlag = 1
 const withNextFlag = 2
@@ -48,10 +46,7 @@ export const isColumnWithNext = (column: PayloadColumn): boolean =>
 
 const hasFlag = (packed: string, flag: number): boolean => (Number(packed[0]) & flag) !== 0
 
-/**
- * Returns a function that records the highest stamp, and must be called in the transaction that stores the entries. It
- * also locks out the releases that would misread them, because a follower can receive a stamp before the level.
- */
+/** Returns a function that records the highest stamp, and must be called in the transaction that stores the entries. */
 export function prepareNoteStamps(
   database: Database,
 ): (stored: readonly (Pick<CommandRecord, 'stamp'> | null)[]) => void {
@@ -61,9 +56,6 @@ export function prepareNoteStamps(
   )
   return stored => {
     const highest = stored.reduce((most, one) => Math.max(most, one?.stamp ?? -1), -1)
-    if (highest < 0) return
-    raise.run(highestStampSetting, String(highest))
-    if (raise.run(levelSetting, String(levelForStamps)).changes > 0)
-      keepOlderReleasesOut(database, levelForStamps)
+    if (highest >= 0) raise.run(highestStampSetting, String(highest))
   }
 }
