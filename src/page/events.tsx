@@ -1,6 +1,7 @@
 // An expandable event, and the live event list with its filters.
 import type { JSX } from 'preact'
 import { useEffect, useRef, useState } from 'preact/hooks'
+import { readServerSentEvents } from '../client/server-sent-events.ts'
 import type { EventEnvelope } from '../core/events/event.ts'
 import { type EventLocator, parseEventId } from '../core/events/record.ts'
 import { packToken, parseToken } from '../core/history/token.ts'
@@ -8,6 +9,7 @@ import { CallError, call, send } from './calls.ts'
 import { AggregateLink, Failure, Section, Time } from './elements.tsx'
 import { loadEvent } from './failures.tsx'
 import { formatCount, formatJson, shorten } from './format.ts'
+import { readChunks } from './read-chunks.ts'
 import { useMay } from './rights.ts'
 import { hrefOf, hrefOfAggregate, hrefOfEvent, hrefOfStory, type Route } from './routes.ts'
 
@@ -83,8 +85,8 @@ const shownMax = 50
 const entriesBefore = 1000
 /** A filtered list starts further back, because few events match. */
 const entriesBeforeFiltered = 50_000
-/** Only this many events are parsed per chunk, because a user cannot read thousands per second. */
-const readMax = 200
+/** Only this many events are parsed for each drawing. It exceeds the backlog at the start, which is not in order of time. */
+const readMax = 5000
 const drawMs = 250
 const reopenMs = 2000
 
@@ -220,9 +222,14 @@ export function useLiveEvents({ aggregateType, aggregateId, eventType }: Filter)
     const stop = new AbortController()
     const { signal } = stop
     const known = new Map<string, EventEnvelope>()
+    const unread: string[] = []
     let drawing: ReturnType<typeof setTimeout> | undefined
     const draw = (): void => {
       drawing = undefined
+      for (const data of unread.splice(0).slice(-readMax)) {
+        const event = JSON.parse(data) as EventEnvelope
+        known.set(event.id, event)
+      }
       const newest = [...known.values()]
         .sort((a, b) => b.time.localeCompare(a.time) || b.sequence - a.sequence)
         .slice(0, shownMax)
@@ -240,8 +247,10 @@ export function useLiveEvents({ aggregateType, aggregateId, eventType }: Filter)
             signal,
           })
           setError(null)
-          for await (const some of readMessages(response)) {
-            for (const event of some) known.set(event.id, event)
+          for await (const { event, data } of readServerSentEvents(readChunks(response))) {
+            if (event !== 'message') continue
+            // Timers rarely fire in a hidden tab.
+            if (unread.push(data) > 2 * readMax) unread.splice(0, readMax)
             drawing ??= setTimeout(draw, drawMs)
           }
         } catch (failure) {
@@ -270,22 +279,4 @@ async function findStart(entries: number, signal: AbortSignal): Promise<string> 
   const heads = parseToken(token)
   const back = Math.ceil(entries / Math.max(1, heads.size))
   return packToken(new Map([...heads].map(([id, index]) => [id, Math.max(0, index - back)])))
-}
-
-/** Parses a body of server-sent events. */
-async function* readMessages({ body }: Response): AsyncGenerator<readonly EventEnvelope[]> {
-  if (body === null) return
-  const reader = body.pipeThrough(new TextDecoderStream()).getReader()
-  let rest = ''
-  for (;;) {
-    const { done, value } = await reader.read()
-    if (done) return
-    const messages = (rest + value).split('\n\n')
-    rest = messages.pop() ?? ''
-    yield messages.slice(-readMax).flatMap(message => {
-      // biome-ignore lint/plugin: This is a server-sent event, and not an error.
-      const data = /^id: .*\ndata: (.*)$/.exec(message)?.[1]
-      return data === undefined ? [] : [JSON.parse(data) as EventEnvelope]
-    })
-  }
 }

@@ -1,9 +1,11 @@
 // Watches the answer to a question on the node that serves this page.
 import { streamHeartbeatMs } from '../api/http/media-types.ts'
 import type { WatchUpdate } from '../api/streams/watch-api.ts'
+import { readServerSentEvents } from '../client/server-sent-events.ts'
 import { toWatchMessages, watchPath, watchResuming } from '../client/watch-resuming.ts'
 import { GlynError, isErrorCode, isGlynError, messageOf } from '../core/errors.ts'
 import { CallError, send } from './calls.ts'
+import { readChunks } from './read-chunks.ts'
 
 const silenceMsMax = 2 * streamHeartbeatMs
 
@@ -36,7 +38,7 @@ export function watchAnswer(watched: WatchedQuestion): AsyncIterable<WatchUpdate
           const path = watchPath(query, question, parameters, connection).slice(1)
           const response = await send(path, { signal: AbortSignal.any([connection.signal, silence.signal]) })
           onConnection(true)
-          yield* toWatchMessages(readEvents(response, expectData))
+          yield* toWatchMessages(readServerSentEvents(readChunks(response, expectData)))
         } catch (error) {
           if (isGlynError(error)) throw error
           const code = error instanceof CallError && isErrorCode(error.code) ? error.code : 'UNAVAILABLE'
@@ -50,23 +52,4 @@ export function watchAnswer(watched: WatchedQuestion): AsyncIterable<WatchUpdate
     },
     { signal },
   )
-}
-
-/** Parses server-sent events as the node writes them, with one line for each field. */
-async function* readEvents({ body }: Response, onData: () => void) {
-  if (body === null) return
-  const reader = body.pipeThrough(new TextDecoderStream()).getReader()
-  let rest = ''
-  for (let read = await reader.read(); !read.done; read = await reader.read()) {
-    onData()
-    const messages = (rest + read.value).split('\n\n')
-    rest = messages.pop() ?? ''
-    for (const message of messages) {
-      const lines = message.split('\n')
-      const field = (name: string): string | undefined =>
-        lines.find(line => line.startsWith(`${name}: `))?.slice(name.length + 2)
-      const data = field('data')
-      if (data !== undefined) yield { event: field('event') ?? 'message', id: field('id') ?? '', data }
-    }
-  }
 }
