@@ -310,7 +310,7 @@ const desk = defineAggregate({
 })
 same<CodeOf<typeof desk>, 'closed' | (string & {})>()
 // Code for 0.10.0 may read the field into a boolean.
-same<typeof chair.grouped, boolean | undefined>()
+same<typeof chair.grouped, boolean | string | undefined>()
 defineAggregate<object>({
   type: 'lamp',
   grouped: 'office',

@@ -71,45 +71,36 @@ t.test('the error for a function above `handle` says what to move', { timeout: 1
     )
 })
 
-t.test(
-  'a mistake gets the same error in the short form as in the long one',
-  { timeout: 120_000 },
-  async t => {
-    const forms = {
-      short: 'events: { Deposited: money }',
-      long: "events: ['Deposited'], eventSchemas: { Deposited: money }, typesFromSchemas: true",
-    }
-    const handle = "handle: (_state, { data }) => ({ type: 'Deposited', data })"
-    const apply = 'apply: (state, { data }) => state + data.cents'
-    const mistakes = {
-      type: [handle.replace('Deposited', 'Depsoited'), apply],
-      data: [handle.replace("', data", "', data: { cents: 'five' }"), apply],
-      field: [handle, apply.replace('cents', 'cent')],
-      state: [handle, "apply: () => 'five'"],
-    }
-    const directory = directoryOf(t)
-    const files = Object.entries(forms).flatMap(([form, events]) =>
-      Object.entries(mistakes).map(([mistake, fields]) => {
-        writeFileSync(
-          join(directory, `${form}-${mistake}.ts`),
-          `import { z } from 'zod'
-        import { defineAggregate } from 'glyn-node'
-        const money = z.object({ cents: z.int() })
-        defineAggregate({ type: 'account', emptyState: 0, commands: { Deposit: money }, ${events},
-        ${fields.join(',\n')} })`,
-        )
-        return `${form}-${mistake}.ts`
-      }),
+t.test('the error of a mistake in the short form names that mistake', { timeout: 120_000 }, async t => {
+  const handle = "handle: (_state, { data }) => ({ type: 'Deposited', data })"
+  const apply = 'apply: (state, { data }) => state + data.cents'
+  const mistakes = {
+    type: [handle.replace('Deposited', 'Depsoited'), apply, /'"Depsoited"' is not assignable/],
+    data: [
+      handle.replace("', data", "', data: { cents: 'five' }"),
+      apply,
+      /'string' is not assignable to type 'number'/,
+    ],
+    field: [handle, apply.replace('cents', 'cent'), /Property 'cent' does not exist/],
+    state: [handle, "apply: () => 'five'", /'string' is not assignable to type 'number'/],
+  } as const
+  const directory = directoryOf(t)
+  const files = Object.entries(mistakes).map(([mistake, [handle, apply]]) => {
+    writeFileSync(
+      join(directory, `wrong-${mistake}.ts`),
+      `import { z } from 'zod'
+      import { defineAggregate } from 'glyn-node'
+      const money = z.object({ cents: z.int() })
+      defineAggregate({ type: 'account', emptyState: 0, commands: { Deposit: money }, events: { Deposited: money },
+      ${handle},
+      ${apply} })`,
     )
-    const project = { extends: join(checkout, 'tsconfig.json'), include: [], files }
-    writeFileSync(join(directory, 'tsconfig.json'), JSON.stringify(project))
+    return `wrong-${mistake}.ts`
+  })
+  const project = { extends: join(checkout, 'tsconfig.json'), include: [], files }
+  writeFileSync(join(directory, 'tsconfig.json'), JSON.stringify(project))
 
-    const errors = compile(directory).stdout.split(/\n(?=\S)/)
-    const errorsOf = (file: string) =>
-      errors.filter(error => error.includes(file)).map(error => error.split(file)[1]?.trim())
-    for (const mistake of Object.keys(mistakes)) {
-      t.not(errorsOf(`short-${mistake}.ts`).length, 0, mistake)
-      t.strictSame(errorsOf(`short-${mistake}.ts`), errorsOf(`long-${mistake}.ts`), mistake)
-    }
-  },
-)
+  const errors = compile(directory).stdout.split(/\n(?=\S)/)
+  for (const [mistake, [, , expected]] of Object.entries(mistakes))
+    t.match(errors.filter(error => error.includes(`wrong-${mistake}.ts`)).join('\n'), expected, mistake)
+})

@@ -129,18 +129,15 @@ export type Declared<
   Event extends DomainEvent,
   Code extends string,
   Upcasters extends Upcasts,
-> = Omit<Aggregate<State, Cmd, Event, Code>, 'handle' | 'grouped'> & {
-  /** See {@link Aggregate.grouped}. */
-  readonly grouped?: boolean | string
+> = Omit<Aggregate<State, Cmd, Event, Code>, 'handle'> & {
   handle(state: State, command: Cmd, context: CommandContext): Decision<Event, Code>
 } & { readonly upcast?: Upcasters } & Upcasting<Event, Upcasters> &
   InfersFromApply<State, Event, Upcasters> &
   Receives<Cmd, Upcasters> &
   Whole<State>
 
-export type NoSchemaTypes = { readonly typesFromSchemas?: false }
-export type WithRetention = NoSchemaTypes & ({ readonly ends: object } | { readonly carry: object })
-export type WithSubject = NoSchemaTypes & { readonly subject: object }
+export type WithRetention = { readonly ends: object } | { readonly carry: object }
+export type WithSubject = { readonly subject: object }
 
 /** Requires that the stored form of each event that `handle` returns is one of `Allowed`. */
 export type Writes<Yielded, Allowed> = [JsonForm<Yielded>] extends [Allowed]

@@ -55,10 +55,8 @@ export interface Aggregate<
    * Lets `handle` read and change several aggregates atomically, through `group` in its context. All types with the same
    * name, such as `'library'`, form one group. With `true`, the part of an id before its first slash names the group, so
    * each tenant can have one (`acme/invoice-7`). With several partitions, changing it for a type with events needs `glyn-node restore --regroup`.
-   *
-   * `defineAggregate` accepts a name, and leaves it in this field. The field keeps its released type, so test it only for truth.
    */
-  readonly grouped?: boolean
+  readonly grouped?: boolean | string
   /** Schemas by command type. If set, other command types are refused before they reach `handle`. */
   readonly commands?: { readonly [Type in Cmd['type']]?: StandardSchemaV1 }
   /**

@@ -1,4 +1,4 @@
-// Derives an aggregate's events from the schemas in `events`, or in `eventSchemas` with `typesFromSchemas`.
+// Derives an aggregate's events from the schemas in `events`.
 import type { StandardSchemaV1 } from '@standard-schema/spec'
 import type { DomainEvent } from '../events/event.ts'
 import type { JsonForm } from '../json/json-form.ts'
@@ -15,14 +15,6 @@ type Stored<Input> = [Input, string] extends [Record<string, never>, keyof Input
   ? Record<never, never>
   : JsonForm<Input>
 
-/** The events that keep their inferred type. There are none if each name in `events` has a schema. */
-export type WithoutSchema<Event, Schemas, Listed> = [Allowed<Listed>] extends [keyof Schemas]
-  ? never
-  : Exclude<Event, { readonly type: keyof Schemas }>
-
-/** The event types that `handle` may return. `Listed` is `never` if `events` is omitted. */
-type Allowed<Listed> = [Listed] extends [never] ? string : Listed
-
 /** The versions that a chain converts: 1 and 2 for `[v1ToV2, v2ToV3]` and for `{ 1: v1ToV2, 2: v2ToV3 }`. */
 type OlderVersions<Chain> = Chain extends readonly unknown[]
   ? Exclude<Partial<Chain>['length'], 0>
@@ -37,21 +29,19 @@ type OlderEvents<Upcasters, Type> = Type extends keyof Upcasters
  * The stored forms of the events that `handle` may return. `Event` is what it does return, and `Versioned` has the keys
  * of `Upcasters`, which the compiler knows before it has typed the upcasters.
  */
-export type Writable<Event, Schemas, Listed, Upcasters, Versioned> =
+export type Writable<Event, Schemas, Upcasters, Versioned> =
   | SchemaEvents<Schemas>
   | OlderEvents<Upcasters, Versioned>
-  | JsonForm<Unchecked<Event, Exclude<Allowed<Listed>, keyof Schemas>, keyof Schemas, Versioned>>
+  | JsonForm<Unchecked<Event, Versioned>>
 
-/** Events without a schema, and those whose `type` or `version` the compiler has widened. The node checks the latter. */
-type Unchecked<Event, Others, Described, Versioned> =
+/** Events whose `type` or `version` the compiler has widened. The node checks them. */
+type Unchecked<Event, Versioned> =
   Event extends DomainEvent<infer Type>
     ? string extends Type
       ? Event
       : [Event, number] extends [{ type: Versioned; version: number }, Event['version']]
         ? Event
-        : Type extends Described
-          ? never
-          : Extract<Event, { type: Others }>
+        : never
     : never
 
 /**

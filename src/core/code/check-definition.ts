@@ -37,14 +37,13 @@ export function checkSynchronous(
     if (isAsync(value)) refuse(field, value, 'a synchronous function, which does not return a promise')
 }
 
-/** Validates the fields `eventSchemas` and `typesFromSchemas` of an aggregate definition. */
+/** Validates the field `eventSchemas` of an aggregate definition. */
 export function checkEventSchemas(
   definition: object,
   refuse: (field: string, found: unknown, allowed: string) => never,
 ): void {
-  const { events, eventSchemas, typesFromSchemas = false } = definition as Record<string, unknown>
-  if (typeof typesFromSchemas !== 'boolean') refuse('typesFromSchemas', typesFromSchemas, 'true or false')
-  if (eventSchemas === undefined && !typesFromSchemas) return
+  const { events, eventSchemas } = definition as Record<string, unknown>
+  if (eventSchemas === undefined) return
   if (typeof eventSchemas !== 'object' || eventSchemas === null)
     refuse('eventSchemas', eventSchemas, 'an object of schemas by event type')
   for (const [type, schema] of Object.entries(eventSchemas as object)) {

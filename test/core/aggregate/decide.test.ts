@@ -372,26 +372,22 @@ t.test('a schema of an event says yes or no to what handle yields, and changes n
   t.doesNotThrow(() => applyEvent(renewed, { email: '' }, { type: 'Joined', version: 1, data: {} }))
 })
 
-t.test('with typesFromSchemas, handle may write an older version, and apply receives the newest', async t => {
-  const account = defineAggregate({
-    type: 'account',
-    emptyState: { cents: 0 },
-    commands: { Deposit: z.object({ euros: z.int() }) },
-    eventSchemas: { Deposited: z.strictObject({ cents: z.int() }) },
-    typesFromSchemas: true,
-    upcast: { Deposited: [data => ({ cents: (data as { euros: number }).euros * 100 })] },
-    handle: (_state, { data }) => ({ type: 'Deposited', version: 1, data }),
-    apply: ({ cents }, { data }) => ({ cents: cents + data.cents }),
-  })
-  given(account)
-    .when({ type: 'Deposit', data: { euros: 3 } })
-    .then({ type: 'Deposited', version: 1, data: { euros: 3 } })
-    .thenState({ cents: 300 })
-  t.strictSame(findDefinitionFields('aggregate', account), [])
-  t.throws(() => defineAggregate({ ...account, eventSchemas: undefined as never }), {
-    message: /account: eventSchemas is missing; allowed: an object of schemas/,
-  })
-  t.throws(() => defineAggregate({ ...account, typesFromSchemas: 'yes' as never }), {
-    message: /account: typesFromSchemas is "yes"; allowed: true or false/,
-  })
-})
+t.test(
+  'with schemas in events, handle may write an older version, and apply receives the newest',
+  async t => {
+    const account = defineAggregate({
+      type: 'account',
+      emptyState: { cents: 0 },
+      commands: { Deposit: z.object({ euros: z.int() }) },
+      events: { Deposited: z.strictObject({ cents: z.int() }) },
+      upcast: { Deposited: [data => ({ cents: (data as { euros: number }).euros * 100 })] },
+      handle: (_state, { data }) => ({ type: 'Deposited', version: 1, data }),
+      apply: ({ cents }, { data }) => ({ cents: cents + data.cents }),
+    })
+    given(account)
+      .when({ type: 'Deposit', data: { euros: 3 } })
+      .then({ type: 'Deposited', version: 1, data: { euros: 3 } })
+      .thenState({ cents: 300 })
+    t.strictSame(findDefinitionFields('aggregate', account), [])
+  },
+)

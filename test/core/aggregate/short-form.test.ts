@@ -44,11 +44,11 @@ t.test('the short form validates events, and freezes the state unless told other
   }),
 )
 
-t.test('the long form is returned as it is, and the short form is not changed', async t => {
-  const long = { ...base, events: ['Deposited'], eventSchemas: { Deposited: money }, typesFromSchemas: true }
+t.test('a definition with a list is returned as it is, and the short form is not changed', async t => {
+  const long = { ...base, events: ['Deposited'], eventSchemas: { Deposited: money } }
   t.equal(defineAggregate(long), long)
   const expanded = defineAggregate(Object.freeze(short))
-  t.match(expanded, { events: ['Deposited'], typesFromSchemas: true, frozenState: true })
+  t.match(expanded, { events: ['Deposited'], frozenState: true })
   t.strictSame(findDefinitionFields('aggregate', expanded), [])
   t.match(
     defineAggregate({ ...expanded, events: { Paid: money } }),
@@ -62,7 +62,6 @@ t.test('errors name the field that the author wrote', async t => {
     t.throws(() => defineAggregate({ ...short, ...fields }), { message })
   refuses({ events: { Deposited: true } }, /account: events\.Deposited is true; allowed: a schema/)
   refuses({ eventSchemas: { Deposited: money } }, /events has the schemas\. Remove eventSchemas/)
-  refuses({ typesFromSchemas: true }, /Remove typesFromSchemas/)
   refuses({ events: new Set(['Deposited']) }, /an object of schemas by event type/)
   t.throws(() => checkAggregate(short), { message: /inside defineAggregate/ })
   const dated = defineAggregate({ ...base, events: { Deposited: z.object({ at: z.date() }) } })

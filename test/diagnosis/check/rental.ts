@@ -18,14 +18,12 @@ export default defineAggregate({
     Remind: none,
     Return: z.object({ damage: z.string().optional(), lateDays: z.int() }),
   },
-  events: ['Booked', 'ExtraAdded', 'Reminded', 'Returned'],
-  eventSchemas: {
+  events: {
     Booked: booked,
     ExtraAdded: z.object({ sku: z.string() }),
     Reminded: none,
     Returned: z.object({ damage: z.string().optional(), lateDays: z.int(), fee: z.int() }),
   },
-  typesFromSchemas: true,
   handle(state, { type, data }) {
     if (type === 'Book') return { type: 'Booked', data: { price: data.cents, deposit: 50, endsAt: data.endsAt } }
     if (state.status !== 'out') return reject('not_out', 'The item is not rented out.')
@@ -182,7 +180,6 @@ export const changes: Readonly<Record<string, Change>> = {
   },
   'split an event type': {
     both: [
-      aggregate("'ExtraAdded', 'Reminded'", "'Packed', 'Billed', 'Reminded'"),
       aggregate('ExtraAdded: z', 'Billed: none, Packed: z'),
       aggregate("{ type: 'ExtraAdded', data }", "[{ type: 'Packed', data }, { type: 'Billed', data: {} }]"),
       aggregate("'ExtraAdded'", "'Packed'"),
@@ -201,15 +198,14 @@ export const changes: Readonly<Record<string, Change>> = {
         "    if (type === 'AddExtra')",
         "    if (type === 'Lose') return { type: 'Lost', data }\n    if (type === 'AddExtra')",
       ),
-      aggregate('Reminded: none,', 'Reminded: none, Lost: none,'),
     ],
-    right: [aggregate("events: ['Booked',", "events: ['Lost', 'Booked',")],
+    right: [aggregate('Reminded: none,', 'Reminded: none, Lost: none,')],
     accept: ['rollback:booking'],
-    stop: /booking\.ts: does not load: .*Lost/,
+    stop: /error TS.*"Lost"/s,
   },
   'stop writing an event type': {
     both: [aggregate(/.*AddExtra.*\n/g, '')],
-    wrong: [aggregate("'ExtraAdded', ", ''), aggregate(/.*ExtraAdded.*\n/g, '')],
+    wrong: [aggregate(/.*ExtraAdded.*\n/g, '')],
     accept: ['clients:booking'],
     stop: /the history has 2 events ExtraAdded v1/,
   },
