@@ -25,7 +25,6 @@ import {
 import { isLoopbackHost } from './loopback.ts'
 import { type Pending, whenReady } from './pending.ts'
 import { operationOf, routeOf } from './request-route.ts'
-import type { Tickets } from './tickets.ts'
 import type { ServerUsers } from './users/server-users.ts'
 import { authorize } from './users/user-caller.ts'
 import { admitUser, isLikeJwt } from './users/user-requests.ts'
@@ -35,8 +34,6 @@ export interface Access {
   /** The hash of the node's token. TCP callers send that token, or a named one, as `authorization: Bearer <token>`. */
   readonly tokenHash?: Buffer
   readonly callers: Callers
-  /** Tickets replace tokens for event streams in browsers. */
-  readonly tickets: Tickets
   readonly restrictedTickets: RestrictedTickets
   /** The origins whose pages may use restricted tickets. */
   readonly ticketOrigins: readonly string[]
@@ -74,7 +71,7 @@ export function checkAccess(request: FastifyRequest, access: Access): Pending<vo
   const jwt = right === 'open' ? undefined : jwtOf(request, access)
   if (jwt !== undefined && access.users !== undefined)
     return whenReady(admitUser(request, jwt, access.users.ofNode), () => checkUserOrigin(request, access))
-  const found = !access.isTcp ? throughSocket : right === 'open' ? anonymous : identify(request, access)
+  const found = !access.isTcp ? throughSocket : right === 'open' ? anonymous : ofCredentials(request, access)
   return whenReady(found, caller => {
     setCaller(request, caller)
     if (routeOf(request).url === signInRoute) checkUserOrigin(request, access)
@@ -188,12 +185,6 @@ function aboutOf(request: FastifyRequest, verb: Verb): About {
     if (typeof value === 'string') about[subject] = value
   }
   return about
-}
-
-function identify(request: FastifyRequest, access: Access): Pending<Caller> {
-  const { ticket } = request.query as { readonly ticket?: string | readonly string[] }
-  if (ticket === undefined || routeOf(request).url !== '/v1/events') return ofCredentials(request, access)
-  return access.tickets.callerOf(ticket.toString()).then(found => found ?? ofCredentials(request, access))
 }
 
 /** Identifies the caller by its access token or, if it sends none, by its client certificate. */

@@ -31,8 +31,6 @@ const reconnectMs = 1000
 const endId = 'end'
 
 export function addEventRoutes(app: FastifyInstance, context: ServerContext): void {
-  app.post('/v1/tickets', async request => await context.tickets.create(callerOf(request)))
-
   app.get<{ readonly Querystring: Query }>('/v1/events', async (request, reply) => {
     const lastId = request.headers['last-event-id']?.toString()
     // An EventSource reconnects after every end of stream until it gets 204.

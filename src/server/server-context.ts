@@ -7,7 +7,6 @@ import type { ErrorBodyFor } from './browsers/hidden-errors.ts'
 import type { Callers } from './callers.ts'
 import type { CommandIntake } from './command-intake.ts'
 import type { Metrics } from './metrics.ts'
-import type { Tickets } from './tickets.ts'
 
 export interface ServerContext {
   /** Returns the attached node, or throws UNAVAILABLE if there is none yet. */
@@ -23,7 +22,6 @@ export interface ServerContext {
   readonly stallWatch: Pick<StallDetector, 'refuseLate'>
   readonly intake: CommandIntake
   readonly callers: Pick<Callers, 'learn'>
-  readonly tickets: Pick<Tickets, 'create'>
   readonly audit: Audit
   /** Use it on every route that accepts restricted tickets or users. */
   readonly errorBodyFor: ErrorBodyFor

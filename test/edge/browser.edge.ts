@@ -1,12 +1,11 @@
-// A real Chromium, behind nginx with the configuration of the manual: the JavaScript of examples/browser, and the page of a node.
-import { readFileSync, writeFileSync } from 'node:fs'
+// A real Chromium, behind nginx with the configuration of the manual: a plain `EventSource`, and the page of a node.
+import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { BrowserContext, Page } from 'playwright-core'
 import t, { type Test } from 'tap'
 import { createControlClient } from '../../src/client/control-client.ts'
 import { createWorkplace } from '../e2e/real-node.ts'
 import { freePort } from '../support/postgres-server.ts'
-import { root } from '../support/snippets.ts'
 import { startBrowser } from './start-browser.ts'
 import { startDocumentedNginx } from './start-nginx.ts'
 
@@ -18,7 +17,7 @@ t.teardown(() => workplace.close())
 const tokenFile = join(workplace.folder, 'token')
 writeFileSync(tokenFile, token)
 const port = await freePort()
-const node = await workplace.start('a', [
+await workplace.start('a', [
   '--http',
   `127.0.0.1:${port}`,
   '--http-token-file',
@@ -40,41 +39,8 @@ async function openPage(t: Test, path: string): Promise<Page> {
   context.setDefaultTimeout(soonMs)
   const page = await context.newPage()
   await page.goto(`${url}${path}`)
-  // What the server of an application does, which has the token.
-  const getTicket = async () => {
-    const headers = { authorization: `Bearer ${token}` }
-    const answer = await fetch(`http://127.0.0.1:${port}/v1/tickets`, { method: 'POST', headers })
-    return ((await answer.json()) as { readonly ticket: string }).ticket
-  }
-  await page.exposeFunction('getTicket', getTicket)
   return page
 }
-
-/** `export` is for modules, and this is put into a function. */
-const text = readFileSync(join(root, 'examples', 'browser', 'follow.js'), 'utf8').replace('export ', '')
-
-t.test('the JavaScript of the example has each event once, though the node is killed', async t => {
-  const page = await openPage(t, '/healthz')
-  await page.evaluate(`(() => {
-    ${text}
-    seen = []
-    follow('start', event => seen.push(event.id))
-  })()`)
-  const hasSeen = (id: string) => page.waitForFunction(`seen.includes('bank_account/${id}/1')`)
-  await openAccount('a')
-  await hasSeen('a')
-  await node.kill('SIGKILL')
-  await node.restart()
-  await openAccount('b')
-  await hasSeen('b')
-  t.same(await page.evaluate('seen'), ['bank_account/a/1', 'bank_account/b/1'])
-})
-
-t.test('the JavaScript of the example stops when a retry cannot help, and says why', async t => {
-  const page = await openPage(t, '/healthz')
-  const refused = page.evaluate(`(() => { ${text}; return follow('99:1', () => {}) })()`)
-  await t.rejects(refused, { message: /the address of the stream is wrong/ })
-})
 
 /** Opens a stream as a page does that knows nothing of all this, and waits until the browser gives up. */
 async function watch(
@@ -92,12 +58,17 @@ async function watch(
 t.test('a browser does not open a stream for ever that has ended, or that it may not have', async t => {
   await openAccount('c')
   const page = await openPage(t, '/healthz')
-  const ticket = (await page.evaluate('getTicket()')) as string
-  t.match(await watch(page, `until=now&ticket=${ticket}`), {
-    opened: 2,
-    seen: ['ready', ...Array(3).fill('message'), 'end'],
+  const issued = await fetch(`http://127.0.0.1:${port}/v1/tickets/aggregates/bank_account/c`, {
+    method: 'POST',
+    headers: { authorization: `Bearer ${token}` },
   })
-  t.match(await watch(page, `from=99:1&ticket=${ticket}`), { opened: 1, seen: [] })
+  const { ticket } = (await issued.json()) as { readonly ticket: string }
+  const allowed = `aggregateType=bank_account&aggregateId=c&ticket=${ticket}`
+  t.match(await watch(page, `until=now&${allowed}`), {
+    opened: 2,
+    seen: ['ready', 'message', 'end'],
+  })
+  t.match(await watch(page, `from=99:1&${allowed}`), { opened: 1, seen: [] })
   t.match(await watch(page, 'ticket=none'), { opened: 1, seen: [] })
 })
 

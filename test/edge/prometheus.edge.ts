@@ -47,9 +47,7 @@ function expressionsOf(dashboard: string): readonly string[] {
 
 t.test('promtool finds no fault in the metrics, nor in the alerts', async t => {
   const text = await readMetrics(t)
-  // Of an earlier release, and not in seconds: it stays for the alerts of those who use it.
-  const checked = text.replace(/^.*\bglyn_disk_days_left\b.*\n/gm, '')
-  t.strictSame(promtool(['check', 'metrics'], checked), { status: 0, text: '' })
+  t.strictSame(promtool(['check', 'metrics'], text), { status: 0, text: '' })
   const tested = promtool(['test', 'rules', join(deploy, 'alerts.test.yaml')])
   t.equal(tested.status, 0, tested.text)
 

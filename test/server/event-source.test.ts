@@ -2,12 +2,9 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import t, { type Test } from 'tap'
 import type { NodeApi } from '../../src/api/node-api.ts'
-import type { AccessToken } from '../../src/core/access/rights.ts'
 import { type ErrorCode, GlynError } from '../../src/core/errors.ts'
 import { silentLog } from '../../src/core/log.ts'
-import { createCallers, unnamed } from '../../src/server/callers.ts'
 import { createControlServer } from '../../src/server/control-server.ts'
-import { createTickets } from '../../src/server/tickets.ts'
 import { cappedCounter, startMemoryNode } from '../support/memory-node.ts'
 
 async function serve(t: Test, node: NodeApi, token?: string) {
@@ -92,57 +89,13 @@ t.test('what is wrong with the call is its status, and no stream that is opened 
   t.match(messages.slice(3), [/event: end/])
 })
 
-t.test('a ticket stands for the token, for streams of events only', async t => {
+t.test('only a restricted ticket replaces the access token', async t => {
   const { open, url } = await serve(t, await startMemoryNode(t), 'secret')
-  t.match(await open('until=now'), { status: 401 })
-  const post = async (headers: Readonly<Record<string, string>>) => {
-    const answer = await fetch(`${url}/v1/tickets`, { method: 'POST', headers })
-    return { status: answer.status, ...((await answer.json()) as { readonly ticket: string }) }
-  }
-  t.match(await post({}), { status: 401 })
-  const { ticket } = await post({ authorization: 'Bearer secret' })
-  t.match(await open(`until=now&ticket=${ticket}`), { status: 200 })
-  t.match(await open(`until=now&ticket=${ticket.replace('.', '0.')}`), { status: 401 }, 'for longer')
-  t.match(await open('until=now&ticket='), { status: 401 })
-  const elsewhere = await fetch(`${url}/v1/cluster?ticket=${ticket}`)
-  t.equal(elsewhere.status, 401)
-})
-
-/** A node with these tokens. */
-const knowing = (tokens: readonly AccessToken[]) => () => ({
-  accessTokens: () => new Map(tokens.map(token => [token.name, token])),
-  async learnAccessTokens() {},
-})
-
-t.test('each node with the same token takes a ticket, for a minute', async t => {
-  let now = 1_000_000
-  const clock = () => now
-  const from = (token: string) => ({ token, callers: createCallers(knowing([])) })
-  const { ticket, expiresAt } = await createTickets(from('secret'), clock).create(unnamed('me'))
-  t.equal(Date.parse(expiresAt), now + 60_000)
-  const other = createTickets(from('secret'), clock)
-  await other.callerOf(ticket)
-  await t.rejects(createTickets(from('secret2'), clock).callerOf(ticket), { code: 'UNAUTHORIZED' })
-  now += 60_001
-  await t.rejects(other.callerOf(ticket), {
-    code: 'UNAUTHORIZED',
-    message: /expired at .*POST \/v1\/tickets/,
-  })
-})
-
-t.test('only who has a ticket learns that its token has expired', async t => {
-  const token = { name: 'ann', hash: 'a1', may: ['events'], created: '2026-01-01T00:00:00.000Z' }
-  const ticketsOf = (tokens: readonly AccessToken[]) =>
-    createTickets({
-      token: 'secret',
-      callers: createCallers(knowing(tokens)),
-    })
-  const { ticket } = await ticketsOf([token]).create({ ...unnamed('ann'), name: 'ann' })
-  const later = ticketsOf([{ ...token, expires: '2026-01-02T00:00:00.000Z' }])
-  await t.rejects(later.callerOf(ticket), { code: 'UNAUTHORIZED', message: /"ann" expired at/ })
-  const [time, , name] = ticket.split('.')
-  await t.rejects(later.callerOf(`${time}.x.${name}`), {
-    code: 'UNAUTHORIZED',
-    message: /is not valid on this node/,
-  })
+  const headers = { authorization: 'Bearer secret' }
+  const issued = await fetch(`${url}/v1/tickets/aggregates/counter/a`, { method: 'POST', headers })
+  const { ticket } = (await issued.json()) as { readonly ticket: string }
+  const stream = 'until=now&browser=true&aggregateType=counter&aggregateId=a'
+  t.match(await open(`${stream}&ticket=${ticket}`), { status: 200 })
+  for (const other of ['', 'secret']) t.match(await open(`${stream}&ticket=${other}`), { status: 401 })
+  t.match(await fetch(`${url}/v1/tickets`, { method: 'POST', headers }), { status: 404 })
 })

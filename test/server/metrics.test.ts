@@ -131,7 +131,6 @@ t.test('the state of a node, and nothing of what is gone or unknown', async t =>
     'glyn_store_sync_seconds_bucket{le="+Inf"} 12',
     'glyn_store_sync_seconds_sum 3.5',
     `glyn_disk_seconds_left ${90 * 86_400}`,
-    'glyn_disk_days_left 90',
   ])
     t.ok(lines.includes(line), line)
   status = { ...status, queries: [], reactions: [], disk: null }

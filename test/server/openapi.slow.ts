@@ -149,7 +149,6 @@ t.test('a running node answers as the document says', async t => {
   await call('GET /v1/explain/{type}/{id}', '/v1/explain/counter/a')
   await call('GET /v1/subscribers', '/v1/subscribers')
   await call('GET /v1/heads', '/v1/heads')
-  await call('POST /v1/tickets', '/v1/tickets', '{}')
   const consumer = '/v1/consumers/{name}'
   await call(`PUT ${consumer}`, '/v1/consumers/mail', '{"from":"start"}')
   const [pulled] = await call(`POST ${consumer}/pull`, '/v1/consumers/mail/pull?max=1')

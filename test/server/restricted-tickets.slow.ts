@@ -1,13 +1,11 @@
 // A restricted ticket opens one answer or the events of one aggregate, and nothing else, also for pages of other origins.
 import { mock } from 'node:test'
 import t, { type Test } from 'tap'
-import { hashOfToken } from '../../src/api/access/tokens-api.ts'
 import { operations } from '../../src/api/operations/operations.ts'
 import { silentLog } from '../../src/core/log.ts'
 import { createRestrictedTickets } from '../../src/server/browsers/restricted-tickets.ts'
 import { createCallers, unnamed } from '../../src/server/callers.ts'
 import { createControlServer } from '../../src/server/control-server.ts'
-import { createTickets } from '../../src/server/tickets.ts'
 import { type MemoryNode, startMemoryNode } from '../support/memory-node.ts'
 
 const shop = 'https://shop.example.org'
@@ -163,14 +161,6 @@ t.test('a ticket is refused if any claim is changed, and cannot become a full ti
     t.match(await ask(route + ticket), { status: 401 }, ticket)
 })
 
-t.test('the code that redeems the tickets of 0.4.0 refuses a restricted ticket', async t => {
-  const callers = createCallers(() => node)
-  for (const token of ['master', undefined])
-    await t.rejects(createTickets({ token, callers }).callerOf(forA), { code: 'UNAUTHORIZED' })
-  t.match(forA, /^glyn_/, 'as a bearer token, it is looked up among the named tokens')
-  t.equal(callers.ofHash(hashOfToken(forA)), null)
-})
-
 t.test('a ticket is valid on the nodes that share its token or, without a token, its cluster', async t => {
   const callers = createCallers(() => node)
   const on = (token: string | undefined, cluster: string) =>
@@ -241,8 +231,6 @@ t.test('a listed origin can use restricted tickets, and gains no other access', 
   await hasNoCors(preflight('POST', '/v1/tickets/queries/sum/echo'), 401)
   await hasNoCors(ask(question, { as: 'master', body: ann, headers }), 403)
   await hasNoCors(ask('GET /v1/queries/sum/all', { as: 'master', headers }), 200)
-  const full = JSON.parse((await ask('POST /v1/tickets', { as: 'master' })).text ?? '').ticket
-  await hasNoCors(ask(`GET /v1/events?ticket=${full}`, { headers }), 200)
   const local = await serve(t, node, null)
   await hasNoCors(local.ask('GET /v1/watch/sum/all', { headers }), 200)
   await hasNoCors(local.ask(`GET /v1/queries/sum/all?ticket=${forAnn}`, { headers }), 200)

@@ -234,25 +234,12 @@ t.test('a stream has the events that its reader may see, and ends with the token
     3,
   )
 
-  const { ticket } = JSON.parse((await ask('POST /v1/tickets', { as })).text) as { readonly ticket: string }
-  t.strictSame(idsOf((await ask(`GET /v1/events?until=now&ticket=${ticket}`)).text), [
-    'counter/a/1',
-    'counter/a/2',
-  ])
-  const other = ticket.replace(/[^.]+$/, Buffer.from('holder-events').toString('base64url'))
-  t.match(
-    await ask(`GET /v1/events?until=now&ticket=${other}`),
-    { status: 401 },
-    'nobody makes it that of another',
-  )
-
   const signal = AbortSignal.timeout(20_000)
   const open = await fetch(`${url}/v1/events`, { headers: { authorization: `Bearer ${as}` }, signal })
   await node.tokens.revoke('holder-events counter/a')
   t.equal(open.status, 200)
   t.notMatch(await open.text(), /event: end/, 'it ends, and is not at its end')
   t.match(await ask('GET /v1/events', { as }), { status: 401 })
-  t.match(await ask(`GET /v1/events?ticket=${ticket}`), { status: 401 })
 })
 
 t.test('who creates a consumer may read all that it gets, or operates the cluster', async t => {

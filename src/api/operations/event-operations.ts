@@ -26,7 +26,7 @@ export const eventOperations = {
       },
       {
         name: 'ticket',
-        description: 'Replaces the access token, which an `EventSource` cannot send. See `POST /v1/tickets`.',
+        description: 'A restricted ticket. It replaces the access token, which an `EventSource` cannot send.',
         schema: { type: 'string' },
       },
       {
@@ -47,15 +47,6 @@ export const eventOperations = {
       },
     },
     errors: ['HISTORY_TRUNCATED', 'KEY_UNAVAILABLE'],
-  },
-  'POST /v1/tickets': {
-    id: 'createTicket',
-    group: 'events',
-    right: 'events',
-    isCheckedByItem: true,
-    summary: 'Issues a ticket that opens the event stream without the access token, for one minute',
-    description: 'Every node that accepts the access token also accepts the ticket.',
-    answers: { 200: { json: 'Ticket' } },
   },
   'GET /v1/heads': {
     id: 'getHeads',

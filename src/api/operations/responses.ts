@@ -163,8 +163,6 @@ export interface Responses {
     /** Identifies the history of the ids in this stream. Send it as `history` when you resume. */
     readonly history?: string
   }
-  /** A ticket that stands for the access token in the URL of a stream. */
-  readonly Ticket: Ticket
   /** The whole answer to the question. */
   readonly WatchedAnswer: unknown
   readonly WatchedToken: Record<never, never>

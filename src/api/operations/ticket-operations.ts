@@ -1,5 +1,4 @@
-// The HTTP routes that issue restricted tickets. They are separate from `POST /v1/tickets`, because a node up to 0.4.0
-// would ignore a restriction there and issue a ticket with all the permissions of the access token.
+// The HTTP routes that issue restricted tickets.
 import { z } from 'zod'
 import { ticketMsDefault, ticketMsMax } from '../access/ticket-api.ts'
 import type { Operation } from './operation.ts'

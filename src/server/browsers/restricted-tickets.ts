@@ -1,15 +1,12 @@
 // Signs and verifies restricted tickets: `glyn_ticket.<claims>.<signature>`. Nodes store nothing, because the key is
 // derived from the issuer's access token.
-//
-// Nodes up to 0.4.0 refuse such a ticket. As a bearer token it looks like an unknown named token, and in a URL like a
-// full ticket of an unknown token.
 import { createHash, timingSafeEqual } from 'node:crypto'
 import type { Ticket, TicketScope } from '../../api/access/ticket-api.ts'
 import { secretPrefix } from '../../api/access/tokens-api.ts'
 import type { About, Verb } from '../../core/access/rights.ts'
 import { GlynError, messageOf } from '../../core/errors.ts'
 import type { Caller, Callers } from '../callers.ts'
-import { createSigners, sign } from '../tickets.ts'
+import { createSigners, sign } from './ticket-signers.ts'
 
 export const ticketPrefix = `${secretPrefix}ticket.`
 
@@ -50,7 +47,6 @@ export function createRestrictedTickets(
     if (signer === null) return null
     // Without a token, anyone could compute the signer's key. All members know the id of the cluster, but pages do not.
     const secret = name === null && init.token === undefined ? init.clusterId() : signer.key
-    // With the key of full tickets, a page could rearrange the parts of its ticket into a valid full ticket.
     return { caller: signer.caller, key: sign(secret, 'glyn-node:restricted-ticket') }
   }
   return {

@@ -36,7 +36,6 @@ for (const protocol of protocols) {
     const { token } = await post('/v1/tokens', { name: 'billing', may: ['*'] })
     t.teardown(() => node.tokens.revoke('billing'))
     const { ticket } = await post('/v1/tickets/queries/desk/list', { parameters: { org: 'acme' } })
-    const { ticket: forEvents } = await post('/v1/tickets', {})
     const [cert, key] = ['crt', 'key'].map(ending => readFileSync(`${certificates}/billing.${ending}`))
     const certified = createVisitor(t, server.web, protocol, { cert, key })
     for (const as of ['master', token, ticket])
@@ -57,7 +56,6 @@ for (const protocol of protocols) {
         const responses = await Promise.all([
           ...callers.map(as => visitor.fetch(path, { method, headers: bearer(as) })),
           visitor.fetch(`${path}?ticket=${ticket}`, { method }),
-          visitor.fetch(`${path}?ticket=${forEvents}`, { method }),
           visitor.fetch(path.replace('/v1', '/%76%31'), { method, headers: bearer('master') }),
           certified.fetch(path, { method }),
         ])
