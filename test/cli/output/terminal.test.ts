@@ -2,7 +2,7 @@
 import { PassThrough } from 'node:stream'
 import { stripVTControlCharacters } from 'node:util'
 import t from 'tap'
-import { createPaint, isNotStopped, write, writeData, writeJson } from '../../../src/cli/io.ts'
+import { createPaint, isWanted, write, writeData, writeJson } from '../../../src/cli/io.ts'
 import { reportFailure } from '../../../src/cli/output/report-failure.ts'
 import { createStderrLog } from '../../../src/cli/output/stderr-log.ts'
 import { formatTable } from '../../../src/cli/output/table.ts'
@@ -91,29 +91,23 @@ t.test('a table of a hundred thousand rows is there at once', async t => {
   t.ok((user + system) / 1000 < 5000)
 })
 
-t.test('what did not ask in earlier releases goes on without an answer', async t => {
+t.test('a prompt continues only if the user answers yes', async t => {
   const typed = (text: string | null) => {
     const stdin = Object.assign(new PassThrough(), { isTTY: true })
     if (text === null) stdin.end()
     else stdin.write(text)
     return createMemoryIo('/', { isTTY: true, stdin })
   }
-  const patient = { isJson: false, waitMs: 60_000 }
-  for (const [text, isWanted] of [
+  for (const [text, expected] of [
     ['n\n', false],
     ['what?\n', false],
+    ['\n', false],
     [null, false],
     ['y\n', true],
-    ['\n', true],
+    ['YES\n', true],
   ] as const)
-    t.equal(await isNotStopped(typed(text), 'This drops it', patient), isWanted, JSON.stringify(text))
+    t.equal(await isWanted(typed(text), 'This drops it'), expected, JSON.stringify(text))
 
-  const silent = typed('')
-  t.ok(await isNotStopped(silent, 'This drops it', { isJson: false, waitMs: 20 }))
-  t.match(silent.err(), /This drops it\. Continue\? \[y\/n, yes after 0\.02 s\] /)
-
-  const piped = createMemoryIo('/', { stdin: Object.assign(new PassThrough(), { isTTY: true }) })
-  t.ok(await isNotStopped(piped, 'This drops it', patient), 'a script reads what it prints')
-  t.ok(await isNotStopped(typed('n\n'), 'This drops it', { ...patient, isJson: true }), 'so does a program')
-  t.equal(piped.err(), '')
+  const redirected = createMemoryIo('/', { stdin: Object.assign(new PassThrough(), { isTTY: true }) })
+  await t.rejects(isWanted(redirected, 'This drops it'), { code: 'INVALID_ARGUMENT', message: /add --yes/ })
 })

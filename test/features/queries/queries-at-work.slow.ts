@@ -244,6 +244,7 @@ t.test('queries at work', { timeout: 180_000 }, async t => {
     t.equal(unasked.code, 2)
     t.match(unasked.err, /This permanently drops .*; there is no terminal to confirm it on, so add --yes/)
     const terminal = (answer: string) => ({
+      isTTY: true,
       stdin: Object.assign(Readable.from([Buffer.from(answer)]), { isTTY: true }),
     })
     const no = await cli(['queries', 'drop', 'sums', poison], terminal('n\n'))
