@@ -119,7 +119,6 @@ t.test('every link, anchor, image and script of every page exists in the site', 
     }
   }
   t.strictSame([...broken].slice(0, 50), [])
-  t.match(read('operate/security.html'), '<a id="access-control">', 'a moved heading keeps its anchor')
   t.ok(pages.size > 300 && anchors > 1000, `${pages.size} pages, ${anchors} links to anchors`)
 })
 

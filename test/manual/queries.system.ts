@@ -25,8 +25,6 @@ t.test('queries', async t => {
     }),
   )
 
-  await t.test('docs/reference/older-ways.md', t => follow(t, project, stepsOf(t.name)))
-
   await t.test('docs/build/verify.md', t => follow(t, project, stepsOf(t.name)))
 
   await t.test('docs/build/slow-answers.md', t => follow(t, project, stepsOf(t.name)))

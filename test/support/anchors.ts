@@ -19,15 +19,12 @@ const headingsIn = (markdown: string): Heading[] =>
     return marks === undefined ? [] : [{ level: marks.length, anchor, offset: index }]
   })
 
-/** The anchors of the headings, and those that `<a id="…"></a>` keeps for headings that were renamed or moved. */
-export function anchorsIn(markdown: string): readonly string[] {
-  const headings = headingsIn(markdown).map(({ anchor }, index, all) => {
+/** A repeated heading gets a number, as on GitHub. */
+export const anchorsIn = (markdown: string): readonly string[] =>
+  headingsIn(markdown).map(({ anchor }, index, all) => {
     const earlier = all.slice(0, index).filter(other => other.anchor === anchor).length
     return earlier === 0 ? anchor : `${anchor}-${earlier}`
   })
-  const kept = markdown.matchAll(/^ *```.*?^ *```|`[^`\n]+`|<a id="([^"]+)"><\/a>/gms)
-  return [...headings, ...[...kept].flatMap(([, id]) => id ?? [])]
-}
 
 /** `document` is relative to the repository. */
 export const anchorsOf = (document: string): readonly string[] =>

@@ -118,6 +118,6 @@ npx glyn-node status                  # says what is wrong, and what to do
 | connect an application | ${page('Library', 'connect/library.md')}, ${page('HTTP', 'connect/http.md')}, ${page('Users and tenants', 'connect/users.md')}, ${page('Browsers and React', 'connect/browsers.md')}, ${page('Pages without sign-in', 'connect/tickets.md')}, ${page('Routes', 'connect/routes.md')}, ${page('Next.js and NestJS', 'connect/frameworks.md')}, ${page('Consumers', 'connect/consumers.md')} |
 | change a live system | ${page('Deploying', 'operate/deploying.md')}, ${page('Versioning events', 'build/event-versions.md')}, ${page('Renaming and backfilling', 'build/changing-an-application.md#rename')}, ${page('Erasing personal data', 'build/erasure.md')} |
 | fix a problem | ${page('Troubleshooting', 'runbooks/troubleshooting.md')}, ${page('Failed events', 'runbooks/failed-events.md')}, ${page('Error codes', 'reference/errors.md')} |
-| look up | ${page('Command line', 'reference/cli.md')}, ${page('Settings', 'reference/settings.md')}, ${page('Limits', 'reference/limits.md')}, [Examples](${packagePath}/examples/README.md), ${page('Older ways', 'reference/older-ways.md')}, ${page('all pages', 'README.md')} |
+| look up | ${page('Command line', 'reference/cli.md')}, ${page('Settings', 'reference/settings.md')}, ${page('Limits', 'reference/limits.md')}, [Examples](${packagePath}/examples/README.md), ${page('all pages', 'README.md')} |
 `
 }
