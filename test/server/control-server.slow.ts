@@ -332,7 +332,7 @@ t.test('a body that is not UTF-8 is refused, and not kept as it was misread', as
     return { status: response.statusCode, answer: await response.body.json() }
   }
   const text = '{"command":"Add","data":{"by":1,"name":"Müller"}}'
-  const refused = { error: { code: 'INVALID_ARGUMENT', message: /the body: .* is not UTF-8/ } }
+  const refused = { error: { code: 'INVALID_ARGUMENT', message: /the body is not UTF-8/ } }
   t.match(await post(text, 'latin1'), { status: 400, answer: refused })
   t.equal(node.executed.length, 0)
   t.match(await post(`\ufeff${text}`, 'utf8'), { status: 200 })

@@ -52,19 +52,23 @@ t.test('files of TLS and the secret of the mesh may come from Windows', async t 
     await writeFile(join(folder, name), bytes)
     return join(folder, name)
   }
-  const utf16 = (text: string) => Buffer.from(`\ufeff${text.replaceAll('\n', '\r\n')}`, 'utf16le')
-  const files = { cert: await save('a.crt', utf16(cert)), key: await save('a.key', utf16(key)) }
+  const windows = (text: string, encoding?: 'utf16le') =>
+    Buffer.from(`\ufeff${text.replaceAll('\n', '\r\n')}`, encoding)
+  const files = { cert: await save('a.crt', windows(cert)), key: await save('a.key', windows(key)) }
   t.match(await readTlsFiles(files), { cert: /BEGIN CERTIFICATE/ })
   const binary = await save('a.der', new X509Certificate(cert).raw)
   await t.rejects(readTlsFiles({ ...files, cert: binary }), {
     code: 'INVALID_CONFIGURATION',
-    message: /http-cert .*a\.der cannot be read: .*binary form \(DER, PFX\), not text; write it as PEM/,
+    message: /http-cert .*a\.der cannot be read: the file is not UTF-8 text.*binary/,
   })
   const plain = `/key/swarm/psk/1.0.0/\n/base16/\n${'0a'.repeat(32)}`
   for (const bytes of [
-    utf16(plain),
+    windows(plain),
     Buffer.from(`\ufeff\n${plain} \n\n`),
     Buffer.from(plain.replaceAll('\n', '\r')),
   ])
     t.equal(Buffer.from(parseSwarmKey(bytes, 'x')).toString(), plain)
+  t.throws(() => parseSwarmKey(windows(plain, 'utf16le'), 'x'), {
+    message: /not UTF-8 text.*save it as UTF-8/,
+  })
 })

@@ -1,7 +1,7 @@
 // Reads the rows of a table as spreadsheets and databases save it: RFC 4180, with any of several delimiters.
 import { parseJson } from '../../api/commands/command-request.ts'
-import { decodeText } from '../../api/input/decode-text.ts'
 import { GlynError } from '../../core/errors.ts'
+import { decodeText } from '../../core/text/decode-text.ts'
 import { dateReadings, wholeDate } from './cell-formats.ts'
 import { type Cells, lineBreaks, parseTable, possibleRows, type Syntax } from './parse-table.ts'
 import {
@@ -225,14 +225,17 @@ function valueOfCell(cell: string, { name, isOwn }: Field, where: string): unkno
 /** Yields chunks that end at a line break, except possibly the last. */
 async function* wholeLines(parts: AsyncIterable<Buffer>): AsyncGenerator<string> {
   let held: Buffer[] = []
+  let line = 1
   for await (const part of parts) {
     const end = part.lastIndexOf(newline) + 1
     held.push(end === 0 ? part : part.subarray(0, end))
     if (end === 0) continue
-    yield decodeText(Buffer.concat(held), 'the table')
+    const text = decodeText(Buffer.concat(held), 'the table', line)
+    line += lineBreaks(text)
+    yield text
     held = end === part.length ? [] : [part.subarray(end)]
   }
-  if (held.length > 0) yield decodeText(Buffer.concat(held), 'the table')
+  if (held.length > 0) yield decodeText(Buffer.concat(held), 'the table', line)
 }
 
 const newline = 0x0a

@@ -1,6 +1,7 @@
 // The cluster secret: a libp2p pre-shared key, which is 95 bytes of text in three lines.
 import { randomBytes } from 'node:crypto'
 import { GlynError } from '../../core/errors.ts'
+import { tryDecodeText } from '../../core/text/decode-text.ts'
 
 const firstLine = '/key/swarm/psk/1.0.0/'
 const secondLine = '/base16/'
@@ -22,10 +23,8 @@ export function parseSwarmKey(bytes: Uint8Array, name: string): Uint8Array {
   }
   if (bytes.length === 0) return fail('it is empty')
   if (bytes.length > 1024) return fail(`it has ${bytes.length} bytes`)
-  const lines = Buffer.from(bytes)
-    .toString('utf8')
-    // A secret is pure ASCII, so the remains of UTF-16 and a byte order mark can be dropped.
-    .replaceAll(/[\0\ufeff\ufffd]/g, '')
+  const text = tryDecodeText(bytes) ?? fail('it is not UTF-8 text (it may be in UTF-16), so save it as UTF-8')
+  const lines = text
     .split(/[\r\n]+/)
     .map(line => line.trim())
     .filter(line => line !== '')

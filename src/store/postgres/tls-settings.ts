@@ -6,6 +6,7 @@ import { readFileSync } from 'node:fs'
 import tls, { type ConnectionOptions } from 'node:tls'
 import type { Client, ClientConfig } from 'pg'
 import { GlynError, messageOf } from '../../core/errors.ts'
+import { decodeText } from '../../core/text/decode-text.ts'
 import { mayBeSecret } from '../../core/text/without-secrets.ts'
 import { type ConnectionUrl, formatConnectionUrl } from './connection-url.ts'
 import { codeOf } from './postgres-errors.ts'
@@ -116,7 +117,7 @@ function readVariable(name: string, { location, warn }: TlsNeeds): string | unde
   const path = process.env[name]
   if (!path) return undefined
   try {
-    return readFileSync(path, 'utf8')
+    return decodeText(readFileSync(path), 'the file')
   } catch (error) {
     warn(
       `store ${location}: ${name} is ignored (${mayBeSecret(path) ? codeOf(error) : messageOf(error)}). Name a readable file, or unset it`,

@@ -312,8 +312,9 @@ t.test('files that Windows and spreadsheets write are read, or the line says wha
     return await runCli(cwd, ['send-command', '--batch', 'windows.ndjson'])
   }
   t.match(await send(text), { code: 0, out: /^2 accepted/ })
-  t.match(await send(Buffer.from(text, 'utf16le')), { code: 0, out: /^2 accepted/ }, 'PowerShell')
-  t.match(await send(Buffer.from(text, 'utf16le').swap16()), { code: 0, out: /^2 accepted/ })
+  const refused = { code: 2, err: /the input is not UTF-8 text \(line 1\).*UTF-16.*save it as UTF-8/ }
+  t.match(await send(Buffer.from(text, 'utf16le')), refused, 'PowerShell')
+  t.match(await send(Buffer.from(text.slice(1), 'utf16le')), refused, 'without a byte order mark')
   t.match(await send(text.replaceAll(/\r?\n/g, '\r')), { code: 0, out: /^2 accepted/ }, 'an old Mac')
   const list = JSON.stringify([add('a')], null, 2)
   t.match(await send(`\n ${list}\n`), { code: 0, out: /^1 accepted/ })
@@ -325,14 +326,14 @@ t.test('files that Windows and spreadsheets write are read, or the line says wha
   })
   const latin = `${JSON.stringify(add('a'))}\n${JSON.stringify(add('müller'))}\n`
   const misread = await send(Buffer.from(latin, 'latin1'))
-  t.match(misread, { code: 2, out: /^1 accepted/, err: /line 2: .*"m\ufffdller.* is not UTF-8/ })
+  t.match(misread, { code: 2, out: /^1 accepted/, err: /is not UTF-8 text \(line 2\)/ })
   await writeFile(join(cwd, 'data.json'), '\ufeff{"by":7}\r\n')
   const ran = await runCli(cwd, ['send-command', 'counter', 'a', 'Add', '--data', '@data.json'])
   t.equal(ran.code, 0)
   t.match(first.executed.at(-1)?.command, { data: { by: 7 } })
   await writeFile(join(cwd, 'data.json'), Buffer.from('{"name":"Müller"}', 'latin1'))
   const other = await runCli(cwd, ['send-command', 'counter', 'a', 'Add', '--data', '@data.json'])
-  t.match(other, { code: 2, err: /--data @data.json: .* is not UTF-8/ })
+  t.match(other, { code: 2, err: /--data @data.json is not UTF-8/ })
 })
 
 t.test('a slow reader of the outcomes is waited for, without a warning', async t => {

@@ -55,7 +55,6 @@ t.test('a table is read however it was saved', async t => {
     windows: `\ufeff${table.replaceAll('\n', '\r\n')}`,
     semicolons,
     tabs: table.replaceAll(/,(?! )/g, '\t'),
-    utf16: Buffer.from(`\ufeff${table}`, 'utf16le'),
     'without an end': table.trimEnd(),
     'its own capitals': table.replace('type,id,event,time', 'Type,ID,Event,Time'),
   }))
@@ -83,10 +82,6 @@ t.test('cells and columns as spreadsheets save them are what a clean table says'
       'type,id,event,time,copies:=,lent:=,copies:=\nbook,b-1,Lost,2019-03-01,,true,2\n',
     'an empty row and column':
       'type,id,event,time,copies:=,lent:=,\nbook,b-1,Lost,2019-03-01,2,true,\n,,,,,,\n',
-    'UTF-16 without its mark': Buffer.from(
-      'type,id,event,time,copies:=,lent:=\nbook,b-1,Lost,2019-03-01,2,true\n',
-      'utf16le',
-    ),
   })) {
     const rows = (await read(file)) as [number, string, number, string, Record<string, unknown>][]
     t.strictSame(Object.entries(rows[0]?.[4] ?? {}).sort(), Object.entries(clean[0]?.[4] ?? {}), how)
@@ -165,7 +160,9 @@ t.test('what is wrong is named with its line', async t => {
       /^line 1: a field is "by"; allowed: type, id/,
     ],
     ['[7]', /^item 1: it is 7; allowed: an object with type, id/],
-    [Buffer.from(row('book,Müller,Lost,2019-01-01,'), 'latin1'), /^the table: .* is not UTF-8/],
+    [Buffer.from(row('book,Müller,Lost,2019-01-01,'), 'latin1'), /^the table is not UTF-8 text \(line 2\)/],
+    [Buffer.from(`\ufeff${table}`, 'utf16le'), /^the table is not UTF-8 text \(line 1\).*UTF-16/],
+    [Buffer.from(table, 'utf16le'), /^the table is not UTF-8 text \(line 1\).*UTF-16/],
     [
       'type,id,event,time,by,by\nbook,b-1,Lost,2019-01-01,ann,bob\n',
       /^line 2: by is "ann" in one column and "bob" in another; allowed: one column of each name/,
@@ -184,11 +181,7 @@ t.test('what is wrong is named with its line', async t => {
       '{"type":"book","id":17,"event":"Lost","time":"2019-01-01"}',
       /^line 1: id is 17; allowed: a string, such as "17"/,
     ],
-    [gzipSync(row('book,b-1,Lost,2019-01-01,')), /^the table: it is a gzip file, not text; unpack it/],
-    [
-      Buffer.from('504b0304140006000800000021a8', 'hex'),
-      /^the table: it is an Excel workbook, or another ZIP file, not text; save the sheet as CSV/,
-    ],
+    [gzipSync(row('book,b-1,Lost,2019-01-01,')), /^the table is not UTF-8 text.*Unpack it/],
   ] as const)
     await t.rejects(read(file), { code: 'INVALID_ARGUMENT', message }, String(message))
 })

@@ -143,9 +143,9 @@ t.test('a variable that was meant to be a setting is refused, also where that on
   }
 })
 
-t.test('a variable that was accepted before a similar setting existed still is', async t => {
+t.test('a variable that lacks the end of a setting is refused', async t => {
   const sources = { flags: {}, env: { GLYN_CODE: '7' }, cwd: await createFolder(t) }
-  t.strictSame(loadSettings(['code-timeout'], sources).unknownVariables, ['GLYN_CODE'])
+  t.throws(() => loadSettings(['code-timeout'], sources), { message: /allowed: GLYN_CODE_TIMEOUT/ })
 })
 
 t.test('variables of plugins and of Kubernetes are no mistakes, and the former are told', async t => {
@@ -176,11 +176,15 @@ t.test('files and values as people save them', async t => {
   const cwd = await createFolder(t)
   await mkdir(join(cwd, 'config'))
   const yaml = 'topic: buro\r\n'
-  const utf16 = Buffer.from(`\ufeff${yaml}`, 'utf16le')
-  for (const bytes of [Buffer.from(`\ufeff${yaml}`), utf16, Buffer.from(utf16).swap16()]) {
+  const readTopic = async (bytes: Buffer) => {
     await writeFile(join(cwd, 'config', 'glyn.yaml'), bytes)
-    t.equal(loadSettings(['topic'], { flags: {}, env: {}, cwd }).settings.topic, 'buro')
+    return loadSettings(['topic'], { flags: {}, env: {}, cwd }).settings.topic
   }
+  for (const text of [yaml, `\ufeff${yaml}`])
+    await t.rejects(readTopic(Buffer.from(text, 'utf16le')), {
+      message: /is not UTF-8 text.*save it as UTF-8/,
+    })
+  t.equal(await readTopic(Buffer.from(`\ufeff${yaml}`)), 'buro')
   const io = createMemoryIo(cwd, { env: { GLYN_HTTP_TOKEN: 'secret\n' } })
   t.equal(await readToken(io, undefined), 'secret')
   t.equal(await readToken(createMemoryIo(cwd, { env: { GLYN_HTTP_TOKEN: '""' } }), undefined), undefined)
@@ -189,6 +193,8 @@ t.test('files and values as people save them', async t => {
     message: 'GLYN_HTTP_TOKEN does not contain a valid access token; allowed: one line without spaces',
   })
   await writeFile(join(cwd, 'token'), Buffer.from('\ufeffsecret\r\n', 'utf16le'))
+  await t.rejects(readToken(io, 'token'), { message: /cannot be read: the file is not UTF-8 text/ })
+  await writeFile(join(cwd, 'token'), '\ufeffsecret\r\n')
   t.equal(await readToken(io, 'token'), 'secret')
   const named = (name: string) => () =>
     loadSettings(['name'], { flags: { name }, env: {}, cwd }).settings.name

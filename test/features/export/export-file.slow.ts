@@ -127,10 +127,10 @@ t.test('empty lines behind the end are nothing; what another program has rewritt
   const text = await exported(someEvents({ commands: 3 }), optionsOf('ndjson'))
   t.match((await read(`${text}\n\r\n  `)).at(-1), { type: 'end' })
   for (const [changed, why] of [
-    [gzipSync(text), /line 1: it is a gzip file, not text; unpack it first/],
+    [gzipSync(text), /line 1: the file is not UTF-8 text.*Unpack it/],
     [`\ufeff${text}`, /line 1: it begins with a byte order mark.*use the original export/],
     [text.replaceAll('\n', '\r\n'), /line 1: it ends with CR LF.*use the original export/],
-    [Buffer.from(`\ufeff${text}`, 'utf16le'), /line 1: it is UTF-16.*use the original export/],
+    [Buffer.from(`\ufeff${text}`, 'utf16le'), /line 1: the file is not UTF-8 text.*UTF-16/],
   ] as const)
     await t.rejects(read(changed), { code: 'FILE_DAMAGED', message: why, details: { line: 1 } })
 })
