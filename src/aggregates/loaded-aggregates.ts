@@ -12,7 +12,7 @@ import { hashOfDefinition } from '../plugin/code-hash.ts'
 import type { ErrorText } from '../plugin/error-text.ts'
 import { loadAggregates } from '../plugin/load-aggregates.ts'
 import { type CodePart, type FileHash, hashParts } from '../plugin/plugin-parts.ts'
-import { hashForMembers, releasedHashes } from '../plugin/released-hashes.ts'
+import { hashForMembers, sourceHashes } from '../plugin/source-hashes.ts'
 import type { AggregateBinding } from './aggregate-host.ts'
 
 export interface LoadedAggregates {
@@ -71,7 +71,7 @@ export async function gatherAggregates(init: {
       errors.push({ message, stack: null })
       continue
     }
-    const definitionId = `file:${releasedHashes(parts).contentHash}`
+    const definitionId = `file:${sourceHashes(parts).contentHash}`
     const hashes = { codeHash: hashForMembers(parts), recordHash: hashParts(parts) }
     bindings.set(definition.type, { definition, definitionId, ...hashes })
     files.push({ ...partsOf(file), aggregateType: definition.type, hasUpcasters: hasUpcasters(definition) })

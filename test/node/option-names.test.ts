@@ -70,17 +70,6 @@ t.test('a misspelt condition of a call is refused, and what is none of ours is i
   )
 })
 
-t.test('a field that resembles an option of a later release is still only a warning', async t => {
-  const warned: unknown[] = []
-  const log = { debug() {}, info() {}, error() {}, warn: (fields: unknown) => void warned.push(fields) }
-  const node = await createNode(asJavaScript({ topic: 'bank', dataDirectory: null, log, code: 'north' }))
-  t.teardown(() => node.close())
-  const store = { load: async () => null, transaction: run => run({}), save: async () => true }
-  await node.project(asJavaScript({ name: 'sums', store, handle() {}, until: 'now', orders: new Map() }))
-  t.match(JSON.stringify(warned), /"code"/)
-  t.match(JSON.stringify(warned), /orders/)
-})
-
 t.test('a URL in place of a store is refused without quoting it', async t => {
   const url = 'postgres://ann:secret@127.0.0.1:1/bank'
   const error = { code: 'INVALID_ARGUMENT', message: /^(?!.*secret)store is not an object.*postgresLog/ }

@@ -6,7 +6,7 @@ import { needsJunctions } from '../support/platforms.ts'
 import '../../src/index.ts'
 import { loadAggregates } from '../../src/plugin/load-aggregates.ts'
 import { hashParts } from '../../src/plugin/plugin-parts.ts'
-import { releasedHashes } from '../../src/plugin/released-hashes.ts'
+import { sourceHashes } from '../../src/plugin/source-hashes.ts'
 
 const aggregate = (type: string): string => `
 import { defineAggregate } from 'glyn-node'
@@ -153,7 +153,7 @@ t.test(
       const { loaded, failed } = await loadAggregates(join(directory, name, 'aggregates'))
       t.strictSame(failed, [])
       return Object.fromEntries(
-        loaded.map(({ definition, parts }) => [definition.type, releasedHashes(parts).contentHash]),
+        loaded.map(({ definition, parts }) => [definition.type, sourceHashes(parts).contentHash]),
       )
     }
     const [first, same, other] = [await hashes('first'), await hashes('same'), await hashes('other')]
@@ -206,7 +206,7 @@ t.test(
           (definition.apply as (state: number) => number)(1),
           name === 'other' && definition.type !== 'alone' ? 2 : 1,
         )
-        return { type: definition.type, ...releasedHashes(parts) }
+        return { type: definition.type, ...sourceHashes(parts) }
       })
     }
     const [first, same, other] = [await hashes('first'), await hashes('same'), await hashes('other')]

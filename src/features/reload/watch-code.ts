@@ -5,7 +5,7 @@
 import { basename, join, resolve } from 'node:path'
 import type { AggregateBinding, AggregateHost } from '../../aggregates/aggregate-host.ts'
 import { gatherAggregates, type LoadedAggregates } from '../../aggregates/loaded-aggregates.ts'
-import { nameLinkedCode } from '../../aggregates/name-linked-code.ts'
+import { assignSnapshotIds } from '../../aggregates/snapshot-ids.ts'
 import type { AnyAggregate } from '../../core/aggregate/aggregate.ts'
 import type { Clock } from '../../core/clock.ts'
 import { messageOf } from '../../core/errors.ts'
@@ -207,7 +207,7 @@ async function reloadAggregates(
     log.error({}, `the previous code stays in use: ${messageOf(error)}`)
     return next.parts
   }
-  await nameLinkedCode(next, needs.store)
+  await assignSnapshotIds(next, needs.store)
   const types = new Set([...bindings.keys(), ...next.bindings.keys()])
   const changed = [...types].filter(
     type => bindings.get(type)?.definitionId !== next.bindings.get(type)?.definitionId,

@@ -3,16 +3,11 @@ import { createHash } from 'node:crypto'
 import { parse } from 'node:path'
 import { withNamedFiles } from '../../plugin/named-files.ts'
 import { type CodePart, editOwnPart, hashParts } from '../../plugin/plugin-parts.ts'
-import {
-  haveSameCode,
-  mixedHash,
-  type ReleasedHashes,
-  releasedQueryHashes,
-} from '../../plugin/released-hashes.ts'
+import { haveSameCode, mixedHash, querySourceHashes, type SourceHashes } from '../../plugin/source-hashes.ts'
 import { type NeutralSettings, withoutOrder, withoutSettings } from './definition-lines.ts'
 import type { NormalQuery, QueryDeclaration, QueryNames } from './query-declaration.ts'
 
-export interface CodeHashes extends ReleasedHashes {
+export interface CodeHashes extends SourceHashes {
   /** The hash of the record of a query file. Releases up to 0.9.0 have none, and their hashes decide instead. */
   readonly codeHash?: string | undefined
 }
@@ -77,7 +72,7 @@ export function selectionOf({
 export function hashFiles(all: readonly CodePart[], settings: NeutralSettings): CodeHashes {
   const parts = settings.order === 'partition' ? editOwnPart(all, withoutOrder) : all
   const codeHash = hashParts(editOwnPart(parts, text => withoutSettings(text, settings)))
-  return { codeHash, ...releasedQueryHashes(parts, settings) }
+  return { codeHash, ...querySourceHashes(parts, settings) }
 }
 
 /**

@@ -583,7 +583,9 @@ t.test('consumers are listed, made and removed, and what they have parked is han
     /^mail: 1 failed\nentry .* reason\ncounter\/a\/1 +counter\/a +Added +failed +1 .* no\n$/,
   )
   t.equal((await cli('consumers parked')).out, parked.out, 'of every consumer that has any')
-  t.match(JSON.parse((await cli('consumers parked mail --json')).out), [{ event: 'counter/a/1' }])
+  t.match(JSON.parse((await cli('consumers parked mail --json')).out), [
+    { consumer: 'mail', events: [{ event: 'counter/a/1' }] },
+  ])
   t.match(JSON.parse((await cli('consumers parked --json')).out), [{ consumer: 'mail', events: [{}] }])
   t.match(await cli('consumers parked mial'), { code: 5, err: /no consumer "mial"[\s\S]*mail/ })
   t.match(await cli('consumers retry mail a'), { code: 0, out: '1 queued for redelivery\n' })
@@ -593,9 +595,7 @@ t.test('consumers are listed, made and removed, and what they have parked is han
     code: 2,
     err: /nothing was dropped/,
   })
-  t.match(await cli('consumers drop mail --all'), { code: 0, out: '1 dropped\n' }, 'scripts are not asked')
-  await cli('send-command counter a Add by:=1')
-  await park()
+  t.match(await cli('consumers drop mail --all'), { code: 2, err: /add --yes/ })
   t.match(await cli('consumers drop mail --all --yes', no), { code: 0, out: '1 dropped\n' })
   t.match(await cli('consumers drop mail'), { code: 2, err: /name what to drop/ })
   const refused = { isTTY: true, stdin: terminal('n\n') }

@@ -1,8 +1,8 @@
 // The identity of one query version: its name, its code, and whether it is the serving version.
 import { hints } from '../../../core/text/terminal-hints.ts'
 import type { FileHash } from '../../../plugin/plugin-parts.ts'
-import { mixedHash } from '../../../plugin/released-hashes.ts'
 import type { KeptCode } from '../../../plugin/resolve-hook.ts'
+import { mixedHash } from '../../../plugin/source-hashes.ts'
 import { noUpcasters, type OwnUpcasters, type UpcasterHashes } from '../own-upcasters.ts'
 import type { QueryDeclaration, QueryNames } from '../query-declaration.ts'
 import {

@@ -1,7 +1,7 @@
 // One query version and the plugin that it came from, with comparisons against the files on disk and other versions.
 
 import { isDeepStrictEqual } from 'node:util'
-import { mixedHash } from '../../../plugin/released-hashes.ts'
+import { mixedHash } from '../../../plugin/source-hashes.ts'
 import type { QueryPlugin } from '../load-queries.ts'
 import { differingTypes, readsType } from '../own-upcasters.ts'
 import type { QueryBuild } from '../query.ts'

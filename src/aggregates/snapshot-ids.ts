@@ -1,18 +1,18 @@
 // Extends the code id of an aggregate, which identifies its snapshots, to cover the whole record of its code: rules in a package
 // of the same repository, behind `imports` in package.json, or in CommonJS files.
 import { hashParts } from '../plugin/plugin-parts.ts'
-import { releasedHashes } from '../plugin/released-hashes.ts'
+import { sourceHashes } from '../plugin/source-hashes.ts'
 import type { LocalStore } from '../store/store.ts'
 import type { LoadedAggregates } from './loaded-aggregates.ts'
 
 /**
  * Updates the ids in `bindings`, so that a snapshot made with other code is not used.
  *
- * Earlier releases left linked or included files out of the id. Their snapshots stay valid for the code that is present when a type
- * is first seen with such files. That code is recorded, and only different code gets a new id. If `hasOlder` is false, existing
- * snapshots may come from any code. A read-only store records nothing.
+ * A type keeps its id for the code that is present when the type is first seen with linked or included files. That code is recorded,
+ * and only different code gets a new id. If `hasOlder` is false, existing snapshots may come from any code. A read-only store
+ * records nothing.
  */
-export async function nameLinkedCode(
+export async function assignSnapshotIds(
   { bindings, records }: Pick<LoadedAggregates, 'bindings' | 'records'>,
   store: Pick<LocalStore, 'settings'> & Partial<Pick<LocalStore, 'write'>>,
   { hasOlder = true }: { readonly hasOlder?: boolean } = {},
@@ -32,7 +32,7 @@ export async function nameLinkedCode(
   }
 
   for (const [type, parts] of records) {
-    const { contentHash, linkedHash } = releasedHashes(parts)
+    const { contentHash, linkedHash } = sourceHashes(parts)
     if (linkedHash !== '') rename('linkedCode', type, `${contentHash} ${linkedHash}`)
     if (parts.some(({ isIncluded }) => isIncluded)) rename('includedCode', type, hashParts(parts))
   }

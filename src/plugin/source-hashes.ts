@@ -1,11 +1,11 @@
-// The hashes of code as releases up to 0.9.0 compute them. Their read models and snapshots have no others, and they read only
-// these after a rollback. This file is frozen, including its patterns: any change rebuilds read models in an upgrade or a rollback.
+// The hashes of a plugin's source that are stored: they identify snapshots and read models, and members compare them. Any change
+// of a result, including one of the patterns, discards snapshots and rebuilds read models.
 import { basename, dirname, join, relative, sep } from 'node:path'
 import { readIfPossible } from './named-files.ts'
 import { type CodePart, copiedParts, editOwnPart, type FileHash, hashBytes } from './plugin-parts.ts'
 import { findByName } from './scan-module.ts'
 
-export interface ReleasedHashes {
+export interface SourceHashes {
   /** Of the plugin's file and its relative imports, or of the functions of a query that is passed in code. */
   readonly contentHash: string
   /** Of the project files that it imports by name. Older read models have none, and are assumed to match. */
@@ -14,7 +14,7 @@ export interface ReleasedHashes {
   readonly includedHash?: string | undefined
 }
 
-export function releasedHashes(all: readonly CodePart[]): Record<'contentHash' | 'linkedHash', string> {
+export function sourceHashes(all: readonly CodePart[]): Record<'contentHash' | 'linkedHash', string> {
   const parts = copiedParts(all)
   const [own, ...others] = parts.filter(({ isLinked }) => !isLinked)
   if (own === undefined) throw new Error('a plugin has one part at least')
@@ -34,14 +34,14 @@ function hashLinked(parts: readonly FileHash[]): string {
 
 /** The hash that members compare, whichever releases they run. */
 export function hashForMembers(parts: readonly CodePart[]): string {
-  const { contentHash, linkedHash } = releasedHashes(parts)
+  const { contentHash, linkedHash } = sourceHashes(parts)
   return hashBytes(Buffer.from(`${contentHash} ${linkedHash}`))
 }
 
-export function releasedQueryHashes(
+export function querySourceHashes(
   parts: readonly CodePart[],
   { name, formerly, copies }: { name: string; formerly: string; copies: number | undefined },
-): ReleasedHashes {
+): SourceHashes {
   const quoted = (value: string): string => `(['"\`])${value}\\1`
   const without = (text: string, key: string, value: string): string =>
     text.replace(new RegExp(`\\s*\\b${key}\\s*:\\s*${value}(?:\\s*,)?`), '')
@@ -54,7 +54,7 @@ export function releasedQueryHashes(
     text = without(text, 'rebuildOn', quoted('(?:version|code)'))
     return copies === undefined ? text : without(text, 'copies', `${copies}\\b`)
   })
-  return { ...releasedHashes(counted), includedHash: hashIncluded(parts) }
+  return { ...sourceHashes(counted), includedHash: hashIncluded(parts) }
 }
 
 const commonJs = /\brequire\(\s*['"`]([^'"`\n]+)|\b(?:from|import)[\s(]*['"]([^'"\n]+\.c[jt]s)['"]/g
@@ -90,7 +90,7 @@ export function hashIncluded(parts: readonly CodePart[]): string {
 /** The hash of kept code whose included files have changed. That code keeps its read model, but other code cannot. */
 export const mixedHash = 'mixed'
 
-export const haveSameCode = (built: ReleasedHashes, next: ReleasedHashes): boolean =>
+export const haveSameCode = (built: SourceHashes, next: SourceHashes): boolean =>
   built.contentHash === next.contentHash &&
   (built.linkedHash === undefined || built.linkedHash === (next.linkedHash ?? '')) &&
   (!built.includedHash || !next.includedHash || [built.includedHash, mixedHash].includes(next.includedHash))

@@ -1,9 +1,9 @@
 // Snapshots of aggregates whose rules lie partly elsewhere in the project: made by other rules they are not used, and those of earlier releases stay good.
 import t from 'tap'
 import type { AggregateBinding } from '../../src/aggregates/aggregate-host.ts'
-import { nameLinkedCode } from '../../src/aggregates/name-linked-code.ts'
+import { assignSnapshotIds } from '../../src/aggregates/snapshot-ids.ts'
 import { hashParts } from '../../src/plugin/plugin-parts.ts'
-import { releasedHashes } from '../../src/plugin/released-hashes.ts'
+import { sourceHashes } from '../../src/plugin/source-hashes.ts'
 import type { StoreBatch } from '../../src/store/store.ts'
 
 const createStore = () => {
@@ -26,8 +26,8 @@ const partsOf = (file: string, rules: string, isIncluded = false) => [
 async function nameOf(store: Store, file: string, rules: string, options = {}): Promise<string | undefined> {
   const bindings = new Map([['card', { definitionId: `file:${file}` } as AggregateBinding]])
   const parts = partsOf(file, rules, options.isIncluded)
-  await nameLinkedCode({ bindings, records: new Map([['card', parts]]) }, store, options)
-  const hash = options.isIncluded ? hashParts(parts) : releasedHashes(parts).linkedHash
+  await assignSnapshotIds({ bindings, records: new Map([['card', parts]]) }, store, options)
+  const hash = options.isIncluded ? hashParts(parts) : sourceHashes(parts).linkedHash
   return bindings.get('card')?.definitionId.replace(hash, rules)
 }
 
@@ -57,6 +57,6 @@ t.test('what is only read is not written', async t => {
   const { settings } = createStore()
   const binding = { definitionId: 'file:a' } as AggregateBinding
   const records = new Map([['card', partsOf('a', '1')]])
-  await nameLinkedCode({ bindings: new Map([['card', binding]]), records }, { settings })
+  await assignSnapshotIds({ bindings: new Map([['card', binding]]), records }, { settings })
   t.equal(settings().size, 0)
 })
