@@ -29,6 +29,6 @@ export function decodeText(bytes: Uint8Array, what: string, firstLine = 1): stri
   }
   throw new GlynError(
     'INVALID_ARGUMENT',
-    `${what} is not UTF-8 text (line ${line}). It may be in UTF-16 or a Windows code page, compressed, or binary. Unpack it, or save it as UTF-8`,
+    `${what} is not UTF-8 text (line ${line}). It may be in UTF-16 or a Windows code page, or contain compressed or binary data, such as a NUL character. Unpack it, or save it as UTF-8`,
   )
 }
