@@ -9,8 +9,8 @@ import { readExport } from '../../../src/features/export/export-reader.ts'
 
 t.test('import and restore name the command that reads the file', async t => {
   for (const [read, bytes, message] of [
-    [readExport, backupMagic, /it is a glyn-node backup.*`glyn-node restore`/],
-    [readExport, Buffer.from('SQLite format 3\0\n'), /it is an SQLite database/],
+    [readExport, backupMagic, /not the header of a glyn-node export.*`glyn-node restore`/],
+    [readExport, Buffer.from('SQLite format 3\0\n'), /not UTF-8 text.*binary data/],
     [
       readBackup,
       gzipSync(backupMagic),
