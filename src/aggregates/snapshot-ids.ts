@@ -9,13 +9,11 @@ import type { LoadedAggregates } from './loaded-aggregates.ts'
  * Updates the ids in `bindings`, so that a snapshot made with other code is not used.
  *
  * A type keeps its id for the code that is present when the type is first seen with linked or included files. That code is recorded,
- * and only different code gets a new id. If `hasOlder` is false, existing snapshots may come from any code. A read-only store
- * records nothing.
+ * and only different code gets a new id. A read-only store records nothing.
  */
 export async function assignSnapshotIds(
   { bindings, records }: Pick<LoadedAggregates, 'bindings' | 'records'>,
   store: Pick<LocalStore, 'settings'> & Partial<Pick<LocalStore, 'write'>>,
-  { hasOlder = true }: { readonly hasOlder?: boolean } = {},
 ): Promise<void> {
   const settings: Record<string, string> = {}
 
@@ -24,7 +22,7 @@ export async function assignSnapshotIds(
       string,
       string
     >
-    const first = new Map(Object.entries(known)).get(type) ?? (hasOlder ? code : '')
+    const first = new Map(Object.entries(known)).get(type) ?? code
     if (!Object.hasOwn(known, type)) settings[setting] = JSON.stringify({ ...known, [type]: first })
     const binding = bindings.get(type)
     if (binding !== undefined && first !== code)

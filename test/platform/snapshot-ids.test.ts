@@ -26,7 +26,7 @@ const partsOf = (file: string, rules: string, isIncluded = false) => [
 async function nameOf(store: Store, file: string, rules: string, options = {}): Promise<string | undefined> {
   const bindings = new Map([['card', { definitionId: `file:${file}` } as AggregateBinding]])
   const parts = partsOf(file, rules, options.isIncluded)
-  await assignSnapshotIds({ bindings, records: new Map([['card', parts]]) }, store, options)
+  await assignSnapshotIds({ bindings, records: new Map([['card', parts]]) }, store)
   const hash = options.isIncluded ? hashParts(parts) : sourceHashes(parts).linkedHash
   return bindings.get('card')?.definitionId.replace(hash, rules)
 }
@@ -45,12 +45,6 @@ t.test('the name changes with the rules, and not with the release', async t => {
   t.equal(await nameOf(store, 'a', '2'), 'file:a+2', 'the rules have changed')
   t.equal(await nameOf(store, 'b', '1'), 'file:b+1')
   t.equal(await nameOf(store, 'a', '1'), 'file:a')
-})
-
-t.test('a new node on a shared store takes no snapshots of rules that it does not know', async t => {
-  const store = createStore()
-  t.equal(await nameOf(store, 'a', '1', { hasOlder: false }), 'file:a+1')
-  t.equal(await nameOf(store, 'a', '1'), 'file:a+1')
 })
 
 t.test('what is only read is not written', async t => {

@@ -79,8 +79,6 @@ export interface ReloadNeeds extends ReplayNeeds {
   /** The files as loaded at startup. */
   readonly loaded: { readonly aggregates: Files; readonly processes: Files }
   readonly onDisk: CodeOnDisk
-  /** Throws for aggregates that this node cannot run. */
-  readonly check: (bindings: LoadedAggregates['bindings']) => void
   /** Called when the new code of a process is live. */
   readonly onProcess: (name: string) => void
   /** Called when new aggregates have replaced the bindings, before any other part of the node learns of that. */
@@ -201,12 +199,6 @@ async function reloadAggregates(
 ): Promise<Files> {
   const { options, configDirectory, bindings, log } = needs
   const next = await gatherAggregates({ configDirectory, aggregates: options.aggregates ?? [], generation })
-  try {
-    needs.check(next.bindings)
-  } catch (error) {
-    log.error({}, `the previous code stays in use: ${messageOf(error)}`)
-    return next.parts
-  }
   await assignSnapshotIds(next, needs.store)
   const types = new Set([...bindings.keys(), ...next.bindings.keys()])
   const changed = [...types].filter(
