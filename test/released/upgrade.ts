@@ -27,9 +27,9 @@ import { addWorkflows } from './upgrade-workflows.ts'
 const usage = `npm run upgrade -- [--from ${lastRelease}]
 
 Three nodes of a release are started again with this checkout, one after the other, and some of them go back to the
-release in between and afterwards. Then the level of the cluster rises, entries must get stamps, and the release must be refused. A client writes all the
+release in between and afterwards. Then the level of the cluster rises, and the release must be refused. A client writes all the
 time. Ends with 1 when one of its commands fails or is lost.
-  --from    a release that CONTRIBUTING.md lists, or a commit`
+  --from    a commit at the level of the previous release`
 
 /** Which node is started with which release, in this order. */
 const steps = [
@@ -109,7 +109,6 @@ async function upgrade(): Promise<number> {
     await workflows?.begin(a)
     await backlog?.begin(a)
     tell(`three nodes of ${from}`)
-    const hadStamps = highestStampOf(a) > 0
     for (const [name, release] of steps) {
       const node = nodes[name]
       const code = await node.kill('SIGTERM')
@@ -125,19 +124,16 @@ async function upgrade(): Promise<number> {
         [...older].toSorted(),
       )
       await client.afterMore(writesPerStep)
-      // The order needs stamps, which a cluster of an earlier release gets only when its level rises.
-      await workflows?.step(node, { isOrdered: older.size === 0 && hadStamps })
+      await workflows?.step(node, { isOrdered: older.size === 0 })
       await backlog?.step(node, { isUpgraded: older.size === 0 })
       tell(`${name} runs the ${release} one`)
-      if (release !== 'later' && !hadStamps && Object.values(nodes).some(one => highestStampOf(one) > 0))
-        throw new Error('an entry has a stamp, although the members can still be rolled back')
+      if (name === 'c' && release === 'new') await verifiesBackup(node)
     }
     await eventually(
       async () =>
         (await askInWords(['status', '--data-dir', a.dataDir])).includes(`level ${thisRelease.understood}\n`),
       'the level rises',
     )
-    await refusesBackup(a)
     backlog?.repair()
     await nodes.c.kill('SIGTERM')
     await isRefused('c', () => nodes.c.restart(released.folder))
@@ -191,15 +187,12 @@ async function isRefused(name: string, start: () => Promise<unknown>): Promise<v
   print(`${name} is refused with the released one after ${seconds} s: ${advice[0]}`)
 }
 
-/** The release would ignore the marks of finished entries, and repeat their calls. */
-async function refusesBackup({ dataDir }: RealNode): Promise<void> {
+/** Until the level rises, the release must be able to read every backup. */
+async function verifiesBackup({ dataDir }: RealNode): Promise<void> {
   const file = join(place.folder, 'upgraded.backup')
   await ask(['backup', file, '--data-dir', dataDir])
-  const restore = ['restore', file, '--data-dir', join(place.folder, 'restored')]
-  const { code, stderr } = await run(restore, { checkout: released.folder })
-  if (code === 0 || !/is a backup of version/.test(stderr))
-    throw new Error(`the release ${from} has not refused a backup of this one: ${stderr}`)
-  print(`the released one refuses a backup: ${stderr.trim()}`)
+  const { code, stderr } = await run(['verify', file], { checkout: released.folder })
+  if (code !== 0) throw new Error(`the release ${from} has refused a backup of this one: ${stderr}`)
 }
 
 /** A node that runs this checkout knows who does not. */

@@ -1,5 +1,7 @@
 // The pace at which cuts are written.
 import t from 'tap'
+import { cutsAggregate, cutsPartition } from '../../../src/core/history/event-order.ts'
+import { gather } from '../../support/gather.ts'
 import { add, startMember } from '../../support/steering.ts'
 import { onVirtualTime } from '../../support/virtual-cluster.ts'
 
@@ -7,16 +9,22 @@ t.test('there is a cut each second, and up to twenty while commands wait for the
   onVirtualTime(t, async world => {
     const node = await startMember(world, 'a', { partitions: 3 })
     await node.execute('counter', 'first', add(1))
-    await node.subscribe({ from: 'start', until: 'now', order: 'cluster' })[Symbol.asyncIterator]().next()
-    const cuts = async () => (await node.parts.order.readCuts(0, new AbortController())).events.length
+    await gather(node.subscribe({ from: 'start', until: 'now', order: 'cluster' }))
+    const range = {
+      afterIndex: 0,
+      throughIndex: 1e6,
+      limit: 1e6,
+      filter: { aggregateTypes: [cutsAggregate.type] },
+    }
+    const cuts = () => node.store.readPartition(cutsPartition, range).events.length
     /** Counts the cuts of two seconds, while commands are committed all the time. */
     async function count(isAwaited = false): Promise<number> {
-      const before = await cuts()
+      const before = cuts()
       for (const end = world.clock.now() + 2000; world.clock.now() < end; await world.advance(10)) {
         const { position } = await node.execute('counter', `c-${world.clock.now()}`, add(1))
         if (isAwaited) await node.parts.order.whenAllReached(new Map([[position.partition, position.index]]))
       }
-      return (await cuts()) - before
+      return cuts() - before
     }
     await world.advance(6000)
     await count()

@@ -260,4 +260,3 @@ t.test('a schedule whose timing changes reports the part of a backlog that excee
     t.same(result, { billedSeconds: [10, 20, 30], droppedFromSecond: 40, timers: 1 })
   }),
 )
-}

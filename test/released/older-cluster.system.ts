@@ -1,0 +1,83 @@
+// A node of this release meets real processes of older ones. It leaves a running cluster alone, and raises a stopped one.
+import { join } from 'node:path'
+import t, { type Test } from 'tap'
+import { oldestLevel } from '../../src/core/level.ts'
+import { ask, createWorkplace, type RealNode, repository, run, settled } from '../e2e/real-node.ts'
+import { checkOut, hasRelease } from './check-out.ts'
+
+t.setTimeout(600_000)
+const skip = !hasRelease('0.11.0') && 'this clone lacks the releases'
+const tooOld = { message: /its cluster is below level 12.* Upgrade all members to 0\.12\.0 first/ }
+
+function useRelease(t: Test, release: string): string {
+  const { folder, close } = checkOut(release, { sharesPackages: true })
+  t.teardown(close)
+  return folder
+}
+
+/** Returns the commands of a cluster whose first member runs this checkout. */
+async function startCluster(t: Test, checkout: string) {
+  const place = createWorkplace()
+  t.teardown(() => place.close())
+  const flags = ['--config', join(checkout, 'config'), '--partitions', '2']
+  const a = await place.start('a', flags, { checkout })
+  const bootstrap = ['--bootstrap', a.ready.addresses[0]]
+  let opened = 0
+  const on = (node: RealNode): string[] => ['--data-dir', node.dataDir, '--json']
+  return {
+    a,
+    add: (name: string, release = checkout) =>
+      place.start(name, [...flags, ...bootstrap], { checkout: release }),
+    /** Each node is asked with the command line of its own release. */
+    async open(node: RealNode, release = checkout): Promise<number | null> {
+      const command = ['send-command', 'bank_account', `acc-${++opened}`, 'OpenAccount', ...on(node)]
+      return (await run(command, { checkout: release })).code
+    },
+    status: async (node: RealNode) => JSON.parse((await run(['status', ...on(node)], { checkout })).stdout),
+  }
+}
+
+t.test(
+  'a cluster of 0.11.0 keeps running beside a new node, and rises without its third member',
+  { skip },
+  async t => {
+    const released = useRelease(t, '0.11.0')
+    const { a, add, open, status } = await startCluster(t, released)
+    const [b, c] = [await add('b'), await add('c')]
+    await settled(a, 3)
+
+    await t.rejects(add('d', repository), tooOld, 'a new node does not join')
+    t.equal(await open(a), 0)
+    await c.kill('SIGTERM')
+    await t.rejects(c.restart(repository), tooOld, 'nor does it replace a member')
+    t.equal(await open(b), 0)
+    await c.restart(released)
+    t.equal(await open(c), 0, 'whose directory the old release still opens')
+    t.match(await status(a), { cluster: { level: 11 }, members: [{}, {}, {}] })
+
+    await Promise.all([a, b, c].map(node => node.kill('SIGKILL')))
+    await Promise.all([a, b].map(node => node.restart(repository)))
+    t.equal(await open(a, repository), 0)
+    t.equal((await ask(['status', '--data-dir', b.dataDir])).cluster.level, oldestLevel)
+    await t.rejects(c.restart(released), { message: /runs a release that reads level 11/ })
+    await c.restart(repository)
+    const total = ['query', 'balance', 'total', '--after', 'now', '--data-dir', c.dataDir]
+    t.match(await ask(total), { accounts: 4 })
+  },
+)
+
+t.test(
+  'a cluster below level 12 is older even on 0.12.0, and one at that level is joined',
+  { skip },
+  async t => {
+    const previous = useRelease(t, '0.12.0')
+    const older = await startCluster(t, useRelease(t, '0.11.0'))
+    await older.a.kill('SIGTERM')
+    await older.a.restart(previous)
+    await t.rejects(older.add('b', repository), tooOld)
+    t.equal(await older.open(older.a, previous), 0)
+
+    const current = await startCluster(t, previous)
+    t.equal(await current.open(await current.add('b', repository), repository), 0)
+  },
+)
