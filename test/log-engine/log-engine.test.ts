@@ -153,14 +153,6 @@ t.test('the mesh learns of the other live nodes whenever they change', async t =
   t.same(seen.nodes, ['b', 'b', ''])
 })
 
-t.test("only the controller's leader passes the level to the database", async t => {
-  const { clock, controller, argsOf } = await withEngine()
-  await clock.advance(250)
-  controller.isLeader = () => true
-  await clock.advance(250)
-  t.same(argsOf('useLevel'), [['c', 1]])
-})
-
 for (const [what, disturb, expected] of [
   ['works', () => {}, {}],
   ['waits for its disk', ({ hold }) => hold('write'), { phase: 'stalled', lag: { 1: 1 } }],

@@ -1,6 +1,5 @@
 // The library's way to move a custom shared store of releases up to 0.12.0.
 import { parseToken } from '../../core/history/token.ts'
-import type { BackupSummary } from './backup-contents.ts'
 import type { OldSharedStore } from './encode-shared-store.ts'
 
 /** The options of {@link backUpSharedStore}. */
@@ -20,17 +19,17 @@ export interface SharedStoreMove {
 
 /**
  * Saves an open shared store of glyn-node 0.12.0 or earlier as an ordinary backup, for `glyn-node restore`. Every event
- * keeps its position. The store is only read, and the caller closes it. Throws STORE_CORRUPT if it cannot be moved, and
+ * keeps its position. Returns what it has saved. The store is only read, and the caller closes it. Throws STORE_CORRUPT if it cannot be moved, and
  * ALREADY_RUNNING if it changes meanwhile.
  */
 export async function backUpSharedStore(
   store: OldSharedStore,
   { file, onProgress, signal = new AbortController().signal, ...settings }: SharedStoreMove,
-): Promise<Pick<BackupSummary, 'entries' | 'events' | 'commands' | 'hash' | 'token'>> {
+): Promise<{ readonly entries: number; readonly events: number }> {
   // Every thread of a query loads the library, and needs none of this.
   const { encodeSharedStore } = await import('./encode-shared-store.ts')
   const { saveBackup } = await import('./save-backup.ts')
-  return await saveBackup(encodeSharedStore(store, settings, signal), file, {
+  const { entries, events } = await saveBackup(encodeSharedStore(store, settings, signal), file, {
     signal,
     onProgress: ({ token }, done) =>
       onProgress?.(
@@ -38,4 +37,5 @@ export async function backUpSharedStore(
         [...parseToken(token).values()].reduce((sum, index) => sum + index, 0),
       ),
   })
+  return { entries, events }
 }

@@ -81,5 +81,6 @@ export interface EventStore {
     readonly after?: AggregateKey
     readonly limit: number
   }): Promise<readonly (AggregateKey & { readonly sequence: number })[]>
+  /** Counts the events and the aggregates. */
   statistics(): Promise<SharedStatistics>
 }

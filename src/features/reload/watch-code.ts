@@ -5,7 +5,7 @@
 import { basename, join, resolve } from 'node:path'
 import type { AggregateBinding, AggregateHost } from '../../aggregates/aggregate-host.ts'
 import { gatherAggregates, type LoadedAggregates } from '../../aggregates/loaded-aggregates.ts'
-import { nameLinkedCode } from '../../aggregates/name-linked-code.ts'
+import { assignSnapshotIds } from '../../aggregates/snapshot-ids.ts'
 import type { AnyAggregate } from '../../core/aggregate/aggregate.ts'
 import type { Clock } from '../../core/clock.ts'
 import { messageOf } from '../../core/errors.ts'
@@ -79,8 +79,6 @@ export interface ReloadNeeds extends ReplayNeeds {
   /** The files as loaded at startup. */
   readonly loaded: { readonly aggregates: Files; readonly processes: Files }
   readonly onDisk: CodeOnDisk
-  /** Throws for aggregates that this node cannot run. */
-  readonly check: (bindings: LoadedAggregates['bindings']) => void
   /** Called when the new code of a process is live. */
   readonly onProcess: (name: string) => void
   /** Called when new aggregates have replaced the bindings, before any other part of the node learns of that. */
@@ -201,13 +199,7 @@ async function reloadAggregates(
 ): Promise<Files> {
   const { options, configDirectory, bindings, log } = needs
   const next = await gatherAggregates({ configDirectory, aggregates: options.aggregates ?? [], generation })
-  try {
-    needs.check(next.bindings)
-  } catch (error) {
-    log.error({}, `the previous code stays in use: ${messageOf(error)}`)
-    return next.parts
-  }
-  await nameLinkedCode(next, needs.store)
+  await assignSnapshotIds(next, needs.store)
   const types = new Set([...bindings.keys(), ...next.bindings.keys()])
   const changed = [...types].filter(
     type => bindings.get(type)?.definitionId !== next.bindings.get(type)?.definitionId,

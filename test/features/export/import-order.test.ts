@@ -135,6 +135,8 @@ t.test('a list keeps its order although each round trip takes 800 ms', t =>
   onVirtualTime(t, async world => {
     const [node] = await startCluster(world, 3, { ...code, partitions: 7 })
     world.network.setFate(() => 400)
+    // The sudden delay can cost leaderships, until the timeouts have adapted.
+    await world.advance(60_000)
     await node.append(upTo(50).map(appendOf), { [inList]: {}, timeoutMs: 15_000 })
     world.network.setFate(() => 1)
     await world.advance(2000)

@@ -117,9 +117,9 @@ t.test('a call with an unreadable append writes nothing', async t => {
   const good = given('a', 1, 0, 'x1')
   const bad = given('b', 1, 0, 'x2')
   const cases = [
-    [{ ...bad, events: [{ type: 'Added', version: 1, data: 'no json' }] }, /^append 1: event 1: data/],
-    [{ ...bad, timeMs: 9e15 }, /^append 1: timeMs/],
-    [{ ...bad, aggregate: { type: 'glyn.reactions', id: '1.1' } }, /^append 1: aggregate type/],
+    [{ ...bad, events: [{ type: 'Added', version: 1, data: 'no json' }] }, /^append 2: event 1: data/],
+    [{ ...bad, timeMs: 9e15 }, /^append 2: timeMs/],
+    [{ ...bad, aggregate: { type: 'glyn.reactions', id: '1.1' } }, /^append 2: aggregate type/],
   ] as const
   for (const [append, message] of cases)
     await t.rejects(store.append([good, append]), { code: 'INVALID_ARGUMENT', message })

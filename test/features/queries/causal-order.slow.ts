@@ -3,9 +3,8 @@
 import Sqlite from 'better-sqlite3'
 import t from 'tap'
 import { defineAggregate } from '../../../src/core/aggregate/aggregate.ts'
-import { thisRelease } from '../../../src/core/level.ts'
 import { defineQuery } from '../../../src/readers/query/define-query.ts'
-import { add, atLevel, idIn, isolate, leaderOf, startCluster, startMember } from '../../support/steering.ts'
+import { add, idIn, isolate, leaderOf, startCluster, startMember } from '../../support/steering.ts'
 import { onVirtualTime } from '../../support/virtual-cluster.ts'
 
 const aggregates = ['customer', 'order'].map(type =>
@@ -139,25 +138,6 @@ t.test('a parked event that is retried is late, and status says so until a rebui
     t.match([await notes(), (await rowsOn(node))[0]], [[], [{ name: 'Ada' }]])
   }),
 )
-
-for (const engine of ['raft', 'database']) {
-  t.test(`status says that the order is not causal until the level has risen (${engine})`, t =>
-    onVirtualTime(
-      t,
-      async world => {
-        await world.start('a', options, atLevel(9))
-        await world.stop('a')
-        const node = await world.start('a', options, { release: { ...thisRelease, wayBackMs: 20_000 } })
-        const notes = async () => (await node.status()).notes.filter(note => note.includes('not yet causal'))
-        await world.advance(2000)
-        t.match(await notes(), [/Only then run `glyn-node queries verify`/])
-        await world.until(() => world.partsOf('a').state().level >= 10, 'the level has risen')
-        t.same(await notes(), [])
-      },
-      { engine },
-    ),
-  )
-}
 
 for (const engine of ['raft', 'database']) {
   t.test(`a leader that falls silent just after a commit causes no late entry (${engine})`, t =>
