@@ -36,7 +36,7 @@ export function createCursorProgress(init: CursorProgressInit): CursorProgress {
   const window: ReadWindow = new ReadWindow(init.position, reaction, {
     shares,
     // Without marks, the next leader repeats all that has overtaken a tail.
-    mayHaveTails: () => owners !== undefined && (!owners.needsMarks || writer?.isOn === true),
+    mayHaveTails: () => owners !== undefined && (!owners.needsMarks || marks !== undefined),
     marks: marks?.known,
     onFinished: index => (owners === undefined ? undefined : writer?.finished(index)),
   })

@@ -7,14 +7,14 @@ import { placedCluster } from './placed-cluster.ts'
 
 const variants = {
   'on a custom store': () => ({ fields: {}, options: { store: sharedMemoryStore() } }),
-  'in the global order': () => ({ fields: { order: 'cluster' }, options: {} }),
+  'in the global order': () => ({ fields: { order: 'cluster' }, options: { replaceAfterMs: 20_000 } }),
 }
 
 for (const [name, variant] of Object.entries(variants))
   t.test(`${name}, a node without a copy reads its writes, and a lost copy is rebuilt`, t =>
     onVirtualTime(t, async world => {
       const { fields, options } = variant()
-      const cluster = placedCluster(world, fields, { replaceAfterMs: 20_000, ...options })
+      const cluster = placedCluster(world, fields, options)
       const { holders, others } = await cluster.startAll('a', 'b', 'c')
       const other = cluster.node(others[0])
       const totalAfter = async (by: number) =>
@@ -24,7 +24,7 @@ for (const [name, variant] of Object.entries(variants))
       t.match(await next(), { answer: 5 })
 
       world.kill(holders[0])
-      await world.until(() => cluster.placement().holders.includes(other.peerId), 'the copy moves')
+      await world.until(() => cluster.placement().holders.includes(other.peerId), 'the copy moves', 120_000)
       await cluster.settled()
       t.equal(await other.query('totals', 'node', {}), other.peerId)
       t.equal(await totalAfter(2), 7)
