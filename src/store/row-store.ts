@@ -1,5 +1,6 @@
 // The public interface of a database that holds the log: ordered rows of text, which change atomically and conditionally.
 
+/** A row of a {@link Store}. */
 export interface Row {
   /** Printable ASCII without spaces, at most 255 bytes. Upper and lower case differ. */
   readonly key: string
@@ -7,6 +8,7 @@ export interface Row {
   readonly value: string
 }
 
+/** One change in a write of a {@link Store}. */
 export interface RowChange {
   readonly key: string
   /** Null deletes the row, whether or not it exists. */

@@ -17,13 +17,13 @@ export const routingBugs: readonly PlantedBug[] = [
     changes: [
       {
         file: 'src/pubsub/event-router.ts',
-        find: 'state.unverified.add(subscription)\n    state.kinds.clear()',
-        replace: 'state.unverified.add(subscription)',
+        find: 'state.subscriptions.set(reader, subscription)\n    state.kinds.clear()',
+        replace: 'state.subscriptions.set(reader, subscription)',
       },
       {
         file: 'src/pubsub/event-router.ts',
-        find: 'state.unverified.delete(subscription)\n      state.kinds.clear()',
-        replace: 'state.unverified.delete(subscription)',
+        find: 'state.subscriptions.delete(reader)\n      state.kinds.clear()',
+        replace: 'state.subscriptions.delete(reader)',
       },
     ],
   },
