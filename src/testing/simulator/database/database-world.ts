@@ -1,6 +1,6 @@
 // Gives a simulated cluster a database that commits its log, together with its faults and invariants.
 import { createMemoryKeyDatabase, createMemoryKeyTables } from '../../../features/erasure/index.ts'
-import { createMemoryLogAdmin, type Databases, uploadDirectory } from '../../../features/log-admin/index.ts'
+import { createMemoryLogAdmin, uploadDirectory } from '../../../features/log-admin/index.ts'
 import { defaultLogTiming } from '../../../log-engine/log-timing.ts'
 import { createMemoryLogStore, createMemoryLogTables } from '../../../log-engine/memory/memory-log-store.ts'
 import type { KnownKeys } from '../../../store/key-store.ts'
@@ -17,18 +17,10 @@ import { createDatabaseFaults, type DatabaseFaults } from './database-faults.ts'
 import type { DatabasePlan } from './database-plan.ts'
 import { createLogWatch, type LogWatch } from './log-watch.ts'
 import { createSimulatedConnections } from './simulated-connections.ts'
-import { createSimulatedStore } from './simulated-store.ts'
+import { createSimulatedStore, type DatabaseAdapters } from './simulated-store.ts'
 
 const startMsMax = 2000
 const haltMsMax = 10_000
-
-/** How the nodes and an operator reach the tables. */
-export interface DatabaseAdapters
-  extends Pick<Databases, 'admin' | 'keys'>,
-    Omit<SimulatedDatabase, 'timing'> {
-  /** Called when the partition's log in the tables has been cut. */
-  truncated(partition: number): Promise<void>
-}
 
 export interface DatabaseWorld extends DatabaseFaults {
   /** What the nodes need to use the database. */

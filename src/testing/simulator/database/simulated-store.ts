@@ -9,7 +9,7 @@ import {
   type MemoryKeyTables,
   subjectKeyOf,
 } from '../../../features/erasure/index.ts'
-import { createRowLogAdmin } from '../../../features/log-admin/index.ts'
+import { createRowLogAdmin, type Databases } from '../../../features/log-admin/index.ts'
 import type { MemoryLogTables } from '../../../log-engine/memory/memory-log-store.ts'
 import { type EntryJson, entryKey, entryOf, largeKey } from '../../../log-engine/rows/entry-rows.ts'
 import { createRowLogStore } from '../../../log-engine/rows/row-log-store.ts'
@@ -27,10 +27,17 @@ import { sharedMemoryStore } from '../../../store/memory/shared-memory-store.ts'
 import type { RowChange, Store } from '../../../store/row-store.ts'
 import type { SimulationRun } from '../simulation-run.ts'
 import type { Dice } from '../world/seeded-random.ts'
-import type { DatabaseClient } from '../world/simulated-node.ts'
-import type { DatabaseAdapters } from './database-world.ts'
+import type { DatabaseClient, SimulatedDatabase } from '../world/simulated-node.ts'
 import type { LogWatch } from './log-watch.ts'
 import type { SimulatedConnections } from './simulated-connections.ts'
+
+/** How the nodes and an operator reach the tables. */
+export interface DatabaseAdapters
+  extends Pick<Databases, 'admin' | 'keys'>,
+    Omit<SimulatedDatabase, 'timing'> {
+  /** Called when the partition's log in the tables has been cut. */
+  truncated(partition: number): Promise<void>
+}
 
 export function createSimulatedStore(
   { time, trace, violated }: SimulationRun,
