@@ -58,6 +58,5 @@ t.test(
     t.same(await simulatePairs({}), { ...passed, hasOrphans: false })
     t.same(await simulatePairs({ isChildFirst: true }), { ...passed, hasOrphans: true })
     t.has(await simulatePairs({ order: 'partition' }), passed)
-    t.has(await simulatePairs({ stamps: false }), passed)
   },
 )

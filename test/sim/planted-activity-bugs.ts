@@ -97,12 +97,6 @@ export const activityBugs: readonly PlantedBug[] = [
     ),
   ),
   bug(
-    'before-upgrade',
-    'an activity calls while a member still runs a release without activities',
-    30,
-    changeIn('activity/activity-reaction.ts')('level: levelForActivities,', 'level: 0,'),
-  ),
-  bug(
     'runs-after-restore',
     'a restored cluster does not pause its activities',
     30,

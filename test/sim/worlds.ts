@@ -117,7 +117,6 @@ export const worlds = {
       upgrades: dice.chance(0.3),
       standstill: dice.chance(0.3),
       restores: dice.chance(0.3),
-      stamps: dice.chance(0.75),
     }
   },
   healing: healingWorld,

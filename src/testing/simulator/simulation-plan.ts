@@ -85,9 +85,7 @@ export interface SimulationPlan {
   readonly heals?: boolean
   /** Whether wall clocks jump by seconds, hours and years under load. */
   readonly clockJumps: boolean
-  /** False if the cluster stays at the level before stamps. */
-  readonly stamps?: boolean
-  /** Whether the nodes start on a release without global order or stamps, and are upgraded before the fault phase. */
+  /** Whether the nodes restart one after another before the fault phase, as in a rolling upgrade. */
   readonly upgrades: boolean
   /** Whether one partition stalls for some seconds before the fault phase. */
   readonly standstill: boolean
