@@ -33,15 +33,17 @@ export function hasPackagesOf(other: string, here: string): boolean {
   )
 }
 
+const onlyToRun = ['--omit=dev', '--ignore-scripts', '--prefer-offline', '--no-audit', '--no-fund']
+
 /** A shallow clone lacks the commits of the releases. */
 export const hasRelease = (release: string): boolean =>
   spawnSync('git', ['cat-file', '-e', `${releases.get(release)}^{commit}`], { cwd: repository }).status === 0
 
 /**
  * Of a release, such as 0.1.0, or of any commit. Throws when git does not know it. Installs its packages if they are others than those of
- * this checkout, unless `sharesPackages` says that the difference does not matter.
+ * this checkout, unless `sharesPackages` says that the difference does not matter. `onlyRuns` installs just what a node needs to run from its source, which is much quicker.
  */
-export function checkOut(revision: string, { sharesPackages = false } = {}): Checkout {
+export function checkOut(revision: string, { sharesPackages = false, onlyRuns = false } = {}): Checkout {
   const git = (...args: readonly string[]): Buffer =>
     execFileSync('git', args, { cwd: repository, maxBuffer: 1024 ** 3 })
   const commit = git('rev-parse', '--verify', `${releases.get(revision) ?? revision}^{commit}`)
@@ -53,6 +55,7 @@ export function checkOut(revision: string, { sharesPackages = false } = {}): Che
     execFileSync('tar', ['-x', '-C', folder], { input: git('archive', commit) })
     if (sharesPackages || hasPackagesOf(folder, repository))
       symlinkSync(join(repository, 'node_modules'), join(folder, 'node_modules'))
+    else if (onlyRuns) execFileSync('npm', ['ci', ...onlyToRun], { cwd: folder })
     else execFileSync('npm', ['ci'], { cwd: folder, stdio: 'inherit' })
   } catch (error) {
     close()

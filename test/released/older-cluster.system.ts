@@ -9,11 +9,12 @@ t.setTimeout(600_000)
 const skip = !hasRelease('0.11.0') && 'this clone lacks the releases'
 const tooOld = { message: /its cluster is below level 12.* Upgrade all members to 0\.12\.0 first/ }
 
-function useRelease(t: Test, release: string): string {
-  const { folder, close } = checkOut(release, { sharesPackages: true })
+function useRelease(release: string): string {
+  const { folder, close } = checkOut(release, { onlyRuns: true })
   t.teardown(close)
   return folder
 }
+const [released, previous] = skip ? [] : ['0.11.0', '0.12.0'].map(useRelease)
 
 /** Returns the commands of a cluster whose first member runs this checkout. */
 async function startCluster(t: Test, checkout: string) {
@@ -41,7 +42,6 @@ t.test(
   'a cluster of 0.11.0 keeps running beside a new node, and rises without its third member',
   { skip },
   async t => {
-    const released = useRelease(t, '0.11.0')
     const { a, add, open, status } = await startCluster(t, released)
     const [b, c] = [await add('b'), await add('c')]
     await settled(a, 3)
@@ -70,8 +70,7 @@ t.test(
   'a cluster below level 12 is older even on 0.12.0, and one at that level is joined',
   { skip },
   async t => {
-    const previous = useRelease(t, '0.12.0')
-    const older = await startCluster(t, useRelease(t, '0.11.0'))
+    const older = await startCluster(t, released)
     await older.a.kill('SIGTERM')
     await older.a.restart(previous)
     await t.rejects(older.add('b', repository), tooOld)

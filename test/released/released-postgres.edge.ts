@@ -50,7 +50,7 @@ t.test(
   'a new node leaves a running cluster of 0.11.0 alone, and raises it once it has stopped',
   { skip },
   async t => {
-    const checkout = checkOut('0.11.0', { sharesPackages: true })
+    const checkout = checkOut('0.11.0', { onlyRuns: true })
     t.teardown(checkout.close)
     const released = await import(join(checkout.folder, 'src/index.ts'))
     const url = createDatabase('older')

@@ -28,6 +28,8 @@ export function createOutdatedPeers(init: {
   readonly clock: Clock
   readonly log: Log
   readonly controller: Pick<ControllerLog, 'state' | 'onChange'>
+  /** The level in `glyn.db`, which is ahead of the controller's while an older cluster is raised. */
+  readonly storedLevel: () => number
   /** Called when the result of `mayConnect` has changed. */
   readonly onChange: () => void
 }): OutdatedPeers {
@@ -36,7 +38,12 @@ export function createOutdatedPeers(init: {
   const understood = new Map<string, number>()
   const readmitAt = new Map<string, number>()
 
-  const neededLevel = (): number => Math.max(controller.state().level, oldestLevel)
+  // A refused member exits, so a node that is still checking its older cluster must refuse none.
+  function neededLevel(): number {
+    const { level } = controller.state()
+    return level >= oldestLevel ? level : Math.max(level, init.storedLevel())
+  }
+
   const has = (peerId: string): boolean => {
     const level = understood.get(peerId)
     return level !== undefined && level < neededLevel()

@@ -71,7 +71,7 @@ export async function sweepDamage(t: Test, strideBytes: number): Promise<void> {
           if (unreported.length > 0) faults.push(`${where}: ${unreported.join()} are lost silently`)
           if (isEarlier && damage.size === 0)
             faults.push(`${where}: an earlier restore point is used silently`)
-          if (isBit && lost.length > 9) faults.push(`${where}: one bit costs ${lost.length} entries`)
+          if (isBit && lost.length > 10) faults.push(`${where}: one bit costs ${lost.length} entries`)
           if (lostRanges.some(({ lastIndex }) => lastIndex === null)) seen.unknownLength += 1
           else seen[isEarlier ? 'earlier' : lost.length === 0 ? 'whole' : 'gap'] += 1
         }

@@ -133,10 +133,10 @@ t.test('a held partition resumes if the sender of the batch dies', t =>
 
 t.test('a list keeps its order although each round trip takes 800 ms', t =>
   onVirtualTime(t, async world => {
-    const [node] = await startCluster(world, 3, { ...code, partitions: 7 })
+    // The default election timeout equals this round trip, so leaders would keep changing.
+    const timing = { tickMs: 100, electionTicks: 30, heartbeatTicks: 1 }
+    const [node] = await startCluster(world, 3, { ...code, partitions: 7, timing })
     world.network.setFate(() => 400)
-    // The sudden delay can cost leaderships, until the timeouts have adapted.
-    await world.advance(60_000)
     await node.append(upTo(50).map(appendOf), { [inList]: {}, timeoutMs: 15_000 })
     world.network.setFate(() => 1)
     await world.advance(2000)
