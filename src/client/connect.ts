@@ -106,7 +106,7 @@ export async function connect(
   const { log } = options
   warnOfUnknownFields('connect()', findUnknownFields(options, connectOptions), log)
   keepRealTime()
-  return watchClient(await openClient(target, options), { log, isTyped: true })
+  return watchClient(await openClient(target, options), log)
 }
 
 async function openClient(target: string | readonly string[], options: ConnectOptions): Promise<Client> {

@@ -45,7 +45,7 @@ const learnTimeoutMs = 2000
 /** The minimum interval for dialling the given addresses again. */
 const redialMs = 500
 
-/** Implements `createPeerClient`. */
+/** Implements `connect` over libp2p. Throws PEER_UNREACHABLE if no member of this scope responds. */
 export async function startPeerClient(options: PeerClientOptions): Promise<PeerClient> {
   const clock = systemClock
   const { log, scope } = options

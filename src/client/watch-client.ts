@@ -4,16 +4,7 @@ import { warnOfUnknownFields } from '../api/input/warn-unknown-fields.ts'
 import { createSeenFields } from '../core/code/unknown-fields.ts'
 import type { Log } from '../core/log.ts'
 
-export function watchClient<Client extends object>(
-  client: Client,
-  { log, isTyped }: { readonly log: Log | undefined; readonly isTyped: boolean },
-): Client {
+export function watchClient<Client extends object>(client: Client, log: Log | undefined): Client {
   const seen = createSeenFields()
-  return watchCallFields(
-    client,
-    (owner, fields) => warnOfUnknownFields(owner, seen.add(owner, fields), log),
-    {
-      isTyped,
-    },
-  )
+  return watchCallFields(client, (owner, fields) => warnOfUnknownFields(owner, seen.add(owner, fields), log))
 }

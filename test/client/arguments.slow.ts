@@ -1,7 +1,7 @@
 // One table of good and bad arguments, against a node and every client.
 import t from 'tap'
-import { createPeerClient } from '../../src/client/create-peer-client.ts'
 import { createClient } from '../../src/client/fetch/index.ts'
+import { startPeerClient } from '../../src/client/start-peer-client.ts'
 import { silentLog } from '../../src/core/log.ts'
 import { gather } from '../support/gather.ts'
 import { connected, deposit, open, startNode } from './bank-node.ts'
@@ -11,7 +11,7 @@ const dataDirectory = t.testdir()
 const http = { host: '127.0.0.1', port: 0, token }
 const node = await startNode({ name: 'a', dataDirectory, control: true, http })
 t.teardown(() => node.close())
-const peer = await createPeerClient({ peer: node.addresses()[0], scope: 'default', log: silentLog })
+const peer = await startPeerClient({ peer: node.addresses()[0], scope: 'default', log: silentLog })
 t.teardown(() => peer.close())
 
 /** These have always converted an id to text. */

@@ -4,7 +4,6 @@ import { dirname, join } from 'node:path'
 import t from 'tap'
 import {
   createNode,
-  createPeerClient,
   type GlynNode,
   type NodeOptions,
   postgresStore,
@@ -111,19 +110,4 @@ t.test('each store passes its unknown options on to the node', async t => {
   const postgres = postgresStore(untyped({ connectionString: 'postgres://127.0.0.1:1/glyn', ssl: true }))
   t.teardown(() => postgres.close())
   t.strictSame(namesOf(postgres), ['postgresStore() ssl'])
-})
-
-t.test('a mesh client logs its unknown options', async t => {
-  const node = await createNode({ topic: 'shops', dataDirectory: null, partitions: 1 })
-  t.teardown(() => node.close())
-  const { log, warnings } = recordingLog()
-  const client = await createPeerClient(
-    untyped({ peer: node.addresses(), scope: 'default', log, secrets: 1 }),
-  )
-  t.teardown(() => client.close())
-  await client.heads(untyped({ timeout: 5 }))
-  t.strictSame(warnings, [
-    'createPeerClient(): the unknown field secrets is ignored; did you mean secret?',
-    'heads(): the unknown field timeout is ignored; did you mean timeoutMs?',
-  ])
 })

@@ -6,7 +6,7 @@ import t from 'tap'
 import type { PlacementStatus } from '../../src/api/node-api.ts'
 import { run as runCommand } from '../../src/cli/main.ts'
 import { createControlClient } from '../../src/client/control-client.ts'
-import { createPeerClient } from '../../src/client/create-peer-client.ts'
+import { startPeerClient } from '../../src/client/start-peer-client.ts'
 import { silentLog } from '../../src/core/log.ts'
 import { createMemoryIo } from '../support/memory-io.ts'
 import { freePort } from '../support/postgres-server.ts'
@@ -66,7 +66,7 @@ t.test(
     const said: string[] = []
     // On a busy machine the DHT may answer too late; the client then asks the members, which is as good.
     await eventually(async () => {
-      const client = await createPeerClient({
+      const client = await startPeerClient({
         peer,
         scope: 'default',
         log: { ...silentLog, debug: (_fields, message) => said.push(message) },

@@ -2,12 +2,12 @@
 // into the accounts on that line, and prints their balances.
 import { readFileSync } from 'node:fs'
 import { createInterface } from 'node:readline'
-import { createPeerClient } from '../../src/client/create-peer-client.ts'
+import { startPeerClient } from '../../src/client/start-peer-client.ts'
 import { silentLog } from '../../src/core/log.ts'
 
 const [peer, secretFile] = process.argv.slice(2)
 const options = { timeoutMs: 60_000 }
-const client = await createPeerClient({
+const client = await startPeerClient({
   peer,
   scope: 'default',
   secret: readFileSync(secretFile),
