@@ -34,6 +34,8 @@ export interface OldSharedStore {
 
 const pageEvents = 100
 const callTimeoutMs = 60_000
+/** An entry must fit a frame of the mesh and a row of a Store. Old nodes only estimated their limit, so this is higher. */
+const movedBytesMax = 1.5 * limits.entryBytesMax
 
 const refusal = (why: string): GlynError =>
   new GlynError('STORE_CORRUPT', `the shared store cannot be moved, because ${why}`)
@@ -83,6 +85,7 @@ export async function* encodeSharedStore(
         )
       for (const event of page) {
         checkPartition(event, partition, partitions)
+        checkReadable(event)
         losses.take(partition, event)
       }
       const entries = chainEntries(
@@ -155,16 +158,28 @@ function watchLosses(): { take(partition: number, event: StoredEvent): void; che
   }
 }
 
+/** The old stores did not bound or parse what a program appended directly. */
+const unfitEntry = (event: StoredEvent, why: string): GlynError =>
+  refusal(
+    `the entry ${event.partition}:${event.index} of ${aggregateName({ type: event.aggregateType, id: event.aggregateId })} ${why}. Correct its events in a copy of the store, and move that copy`,
+  )
+
+function checkReadable(event: StoredEvent): void {
+  const { timeMs, data, metadata } = event
+  if (timeMs < 0 || Number.isNaN(new Date(timeMs).getTime()))
+    throw unfitEntry(event, `has the time ${timeMs}; allowed: a date from 1970, in milliseconds`)
+  try {
+    for (const text of [data, metadata]) JSON.parse(text)
+  } catch {
+    // The parser's message would quote the data.
+    throw unfitEntry(event, 'has data or metadata that is not JSON')
+  }
+}
+
 function payloadOf(events: readonly StoredEvent[]): Uint8Array {
-  const {
-    aggregateType: type,
-    aggregateId: id,
-    commandId,
-    sequence,
-    timeMs,
-    metadata,
-  } = events[0] as StoredEvent
-  return encodeRecord({
+  const first = events[0] as StoredEvent
+  const { aggregateType: type, aggregateId: id, commandId, sequence, timeMs, metadata } = first
+  const payload = encodeRecord({
     aggregate: { type, id },
     commandId,
     firstSequence: sequence,
@@ -172,4 +187,6 @@ function payloadOf(events: readonly StoredEvent[]): Uint8Array {
     metadata,
     events,
   })
+  if (payload.length <= movedBytesMax) return payload
+  throw unfitEntry(first, `has ${payload.length} bytes; allowed: ${movedBytesMax}`)
 }

@@ -101,6 +101,22 @@ t.test('an aggregate in the wrong partition is refused, and so is a partition to
   })
 })
 
+t.test('an entry that a program wrote directly is named if no cluster could hold it', async t => {
+  const text = (length: number) => JSON.stringify('x'.repeat(length))
+  for (const [fields, why] of [
+    [{ data: text(5_000_000) }, /has 5000\d+ bytes; allowed: 3145728/],
+    [{ timeMs: -1 }, /has the time -1/],
+    [{ timeMs: 9e15 }, /has the time 9000000000000000/],
+    [{ data: 'no json' }, /has data or metadata that is not JSON/],
+    [{ metadata: '' }, /has data or metadata that is not JSON/],
+  ] as const)
+    await t.rejects(move(t, storeOf([eventAt(1), eventAt(2, fields)])), {
+      code: 'STORE_CORRUPT',
+      message: new RegExp(`the entry 1:2 of counter/c-2 ${why.source}.*in a copy of the store`),
+    })
+  t.match(await move(t, storeOf([eventAt(1, { data: text(2_200_000), timeMs: 0 })])), { events: 1 })
+})
+
 t.test('a store that changes meanwhile is refused', async t => {
   const events = range(150)
   const onProgress = (done: number) => done === 100 && events.push(eventAt(151))
