@@ -3,8 +3,11 @@
 import t from 'tap'
 import { glynStore } from '../../../src/features/glyn-store/glyn-store.ts'
 import { type InnerStore, memoryStore, sqliteStore } from '../../../src/features/glyn-store/inner-store.ts'
+import { createStoreOfNode } from '../../../src/features/glyn-store/store-of-node.ts'
 import { createNode } from '../../../src/node/create-node.ts'
+import { systemClock } from '../../../src/platform/system-clock.ts'
 import { defineQuery } from '../../../src/readers/query/define-query.ts'
+import { byKey } from '../../../src/store/key-order.ts'
 import { sharedMemoryStore } from '../../../src/store/memory/shared-memory-store.ts'
 import { counter } from '../../support/counter.ts'
 import { onVirtualTime } from '../../support/virtual-cluster.ts'
@@ -160,6 +163,33 @@ t.test(
     await t.rejects(store.append([given('c', 1, 0, 'x')], { signal: AbortSignal.abort(reason) }), reason)
   },
 )
+
+t.test('a list reads a bounded number of aggregates at a time, and only those that it needs', async t => {
+  const keys = ['counter', 'glyn.process.p', 'order'].flatMap(type =>
+    Array.from({ length: 2500 }, (_, at) => ({ type, id: `${10_000 + at}`, sequence: 2 })),
+  )
+  const pages: number[] = []
+  const store = createStoreOfNode({
+    clock: systemClock,
+    store: {
+      aggregates({ type, after, limit }) {
+        const rest = keys.filter(key => after === undefined || byKey(key, after) > 0)
+        // Like the SQLite store, it finds nothing if `after` has an earlier type with more aggregates.
+        const isLost = type !== undefined && after !== undefined && rest[0]?.type !== type
+        const page = rest.filter(key => !isLost && (type ?? key.type) === key.type).slice(0, limit)
+        pages.push(page.length)
+        return page
+      },
+    },
+  })
+  const last = { type: 'counter', id: '12498' }
+  t.same(await store.aggregates({ limit: 2 }), keys.slice(0, 2))
+  t.same(pages, [1000])
+  t.same(await store.aggregates({ after: last, limit: 2 }), [keys[2499], keys[5000]])
+  t.same(await store.aggregates({ type: 'order', after: last, limit: 1500 }), keys.slice(5000, 6500))
+  t.same(await store.statistics(), { events: 10_000, aggregates: 5000 })
+  t.equal(Math.max(...pages), 1000)
+})
 
 t.test('what does not go together is refused', async t => {
   const refused = (options: object, message: RegExp): Promise<unknown> =>
