@@ -62,6 +62,20 @@ t.test('an erasure of many keys is recorded only with the last of them, and leav
   t.strictSame(live, [Buffer.from(bob.key).toString('base64')])
 })
 
+t.test('an erasure reads only a page of the keys that are left, for each page that it destroys', async t => {
+  const { keys, open, store, all } = await created()
+  await keys.add(...many(5000, 'tenant'))
+  let listed = 0
+  async function read(range) {
+    const rows = await store.read(range)
+    if (range.from.startsWith('keys/of/')) listed += rows.length
+    return rows
+  }
+  await open({ read }).forget('tenant')
+  t.ok(listed <= 10_000, `${listed} rows`)
+  t.strictSame(await all('keys/of/'), [])
+})
+
 t.test('a join that loses a race looks its keys up again only if the winner concerns them', async t => {
   const { keys, open, store } = await created()
   async function race(winner: () => Promise<unknown>, name: string) {
