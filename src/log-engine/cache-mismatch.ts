@@ -111,7 +111,7 @@ export const otherClusterError = (location: string, own: string, found: string |
   new GlynError(
     'CLUSTER_MISMATCH',
     `store ${location}: it ${found === undefined ? 'has no cluster' : `belongs to cluster ${found}`}, but this node's data ` +
-      `directory belongs to cluster ${own}. Check --store, including the database and ?schema=. If it is right, start the ` +
+      `directory belongs to cluster ${own}. Check --store, including the schema of a PostgreSQL URL. If it is right, start the ` +
       'node with an empty data directory. If the database was restored and not adopted since, run glyn-node store adopt first',
     { details: { found: found ?? null, wanted: own } },
   )

@@ -4,5 +4,5 @@ import { GlynError } from '../core/errors.ts'
 export const noClusterError = (location: string): GlynError =>
   new GlynError(
     'STORE_FORMAT',
-    `store ${location}: its table cluster is empty. If a restore is running, wait for it. If a restore has failed or was interrupted, run restore --store again. To give up the restore, name another schema with &schema=`,
+    `store ${location}: its table cluster is empty. If a restore is running, wait for it. If a restore has failed or was interrupted, run restore --store again. To give up the restore, name another schema with ?schema=`,
   )

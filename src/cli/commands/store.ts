@@ -123,7 +123,7 @@ function describeStatus(status: DatabaseStatus): readonly string[] {
   return [
     `store    ${location}`,
     `cluster  ${clusterId}`,
-    `server   ${server.current ?? 'unknown, because it refuses pg_control_system() or a WAL function. Empty nodes cannot detect a restore'}`,
+    `server   ${server.current ?? 'unknown, because the database does not reveal it. Empty nodes cannot detect a restore'}`,
     `nodes    ${runningNodes.join(', ') || 'none is running'}`,
     `state    ${state}`,
     ...advice[state],

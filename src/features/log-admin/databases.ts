@@ -24,7 +24,7 @@ export async function requireCluster(admin: LogAdmin): Promise<ClusterRow> {
   if (cluster !== undefined) return cluster
   throw new GlynError(
     'ENTITY_NOT_FOUND',
-    `store ${admin.location}: it has no cluster. Check --store, including the database and &schema=`,
+    `store ${admin.location}: it has no cluster. Check --store, including the schema of a PostgreSQL URL`,
   )
 }
 

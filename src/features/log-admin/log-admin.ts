@@ -47,7 +47,7 @@ export interface LogAdmin
 export const notEmpty = (location: string): GlynError =>
   new GlynError(
     'INVALID_ARGUMENT',
-    `store ${location}: it already has a cluster. Restore into an empty database, or name an empty schema with &schema=`,
+    `store ${location}: it already has a cluster. Restore into an empty store, such as a new schema, table or file`,
   )
 
 export const changedMeanwhile = (location: string): GlynError =>

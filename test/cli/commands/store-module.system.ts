@@ -21,7 +21,9 @@ t.test('start, store status, store adopt and doctor work on a module', async t =
   const account = ['bank_account', 'acc-1']
   const first = await place.start('a', flags)
   await ask(['send-command', ...account, 'OpenAccount', '--data-dir', first.dataDir])
-  t.match(await run(['store', 'status', '--store', module]), { code: 0, stdout: first.ready.clusterId })
+  const status = await run(['store', 'status', '--store', module])
+  t.match(status, { code: 0, stdout: first.ready.clusterId })
+  t.match(status.stdout, 'server   unknown, because the database does not reveal it.')
   t.equal(await first.kill('SIGTERM'), 0)
 
   const doctor = await run(['doctor', '--data-dir', first.dataDir], {
@@ -32,6 +34,16 @@ t.test('start, store status, store adopt and doctor work on a module', async t =
   const second = await place.start('b', flags)
   t.not(second.ready.clusterId, first.ready.clusterId)
   t.match(await ask(['state', ...account, '--data-dir', second.dataDir]), { state: { status: 'open' } })
+})
+
+t.test('advice about the wrong database does not assume PostgreSQL, or a URL with parameters', async t => {
+  const folder = await createFolder(t)
+  writeFileSync(
+    join(folder, 'store.mjs'),
+    "import { sharedMemoryStore } from 'glyn-node'\nexport default sharedMemoryStore()",
+  )
+  const { stderr } = await runHere(['store', 'status', '--store', 'store.mjs'], folder)
+  t.match(stderr, 'it has no cluster. Check --store, including the schema of a PostgreSQL URL')
 })
 
 t.test('a module that is missing, throws or exports something else is named', async t => {
