@@ -1,8 +1,6 @@
 // One table of good and bad arguments, against a node and every client.
 import t from 'tap'
 import { createClient } from '../../src/client/fetch/index.ts'
-import { startPeerClient } from '../../src/client/start-peer-client.ts'
-import { silentLog } from '../../src/core/log.ts'
 import { gather } from '../support/gather.ts'
 import { connected, deposit, open, startNode } from './bank-node.ts'
 
@@ -11,8 +9,6 @@ const dataDirectory = t.testdir()
 const http = { host: '127.0.0.1', port: 0, token }
 const node = await startNode({ name: 'a', dataDirectory, control: true, http })
 t.teardown(() => node.close())
-const peer = await startPeerClient({ peer: node.addresses()[0], scope: 'default', log: silentLog })
-t.teardown(() => peer.close())
 
 /** These have always converted an id to text. */
 const converting = {
@@ -23,7 +19,6 @@ const converting = {
 }
 const callers = {
   node,
-  peer,
   mesh: await connected(t, node.addresses()[0]),
   'lazy mesh': await connected(t, node.addresses()[0], { lazy: true }),
   ...converting,

@@ -137,15 +137,12 @@ t.test('a changed server and an unreadable key store are reported with advice', 
   ])
 })
 
-t.test('a snapshot is reported after five minutes, with its age', async t => {
+t.test('a snapshot is reported after an hour, with its age', async t => {
   const database = (oldestSnapshotMs: number) => ({ location: 'db', problem: null, oldestSnapshotMs })
-  t.strictSame(problemsOf(sources({ database: database(299_000) })), [])
-  t.match(problemsOf(sources({ database: database(420_000) })), [
-    { text: /held a snapshot for 7 min.*end it/ },
-  ])
-  t.match(checkReportedDatabase(database(420_000), 6), { state: 'warning', text: /7 min.*commits/ })
-  t.match(checkReportedDatabase(database(420_000), 7), { state: 'ok' }, 'from level 7 on, only after an hour')
-  t.match(checkReportedDatabase(database(3_600_000), 7), { state: 'warning', text: /heartbeats/ })
+  t.strictSame(problemsOf(sources({ database: database(3_599_000) })), [])
+  t.match(problemsOf(sources({ database: database(3_600_000) })), [{ text: /held a snapshot for .*end it/ }])
+  t.match(checkReportedDatabase(database(420_000)), { state: 'ok' })
+  t.match(checkReportedDatabase(database(3_600_000)), { state: 'warning', text: /heartbeats/ })
   t.match(checkReportedDatabase(database(20_000)), { state: 'ok', text: /20 s old/ })
 })
 

@@ -4,6 +4,7 @@ import { spawnSync } from 'node:child_process'
 import { join } from 'node:path'
 import t from 'tap'
 import * as glyn from '../../src/index.ts'
+import { askInWords } from '../e2e/real-node.ts'
 import { first, settings, takeOver } from '../log-engine/log-store-conformance.ts'
 import { property } from '../properties/property.ts'
 import { acceptedPayload, extremeRecord } from '../properties/storable.ts'
@@ -57,7 +58,11 @@ t.test(
 
     const [warm, empty] = await Promise.all(
       ['old', 'empty'].map(name =>
-        glyn.createNode({ ...payroll(glyn, connectionString), dataDirectory: join(folder, name) }),
+        glyn.createNode({
+          ...payroll(glyn, connectionString),
+          dataDirectory: join(folder, name),
+          control: true,
+        }),
       ),
     )
     t.teardown(() => Promise.all([warm.close(), empty.close()]))
@@ -66,5 +71,20 @@ t.test(
     await pay(warm, 'next', 3)
     t.same([await totalOf(empty, 'fees'), await totalOf(warm, 'firm')], [2 * 2104, 2 * 3])
     await t.rejects(pay(warm, 'again', 2100), { code: 'MESSAGE_TOO_LARGE' })
+
+    const copy = await glyn.createNode({
+      ...payroll(glyn, connectionString),
+      store: undefined,
+      keysStore: undefined,
+      dataDirectory: join(folder, 'copy'),
+      control: true,
+    })
+    t.teardown(() => copy.close())
+    const file = join(folder, 'events.ndjson')
+    await askInWords(['export', file, '--data-dir', join(folder, 'empty')])
+    for (const run of ['first', 'repeated']) {
+      await askInWords(['import', file, '--data-dir', join(folder, 'copy')])
+      t.equal(await totalOf(copy, 'fees'), 2 * 2104, `the ${run} import of its export has every event`)
+    }
   },
 )

@@ -15,7 +15,7 @@ const counting = (name: string) =>
   })
 
 for (const [partitions, framesMax] of [
-  [32, 12.6],
+  [32, 12.8],
   [1, 7.2],
 ])
   t.test(

@@ -653,7 +653,7 @@ t.test('a proxy that refuses large requests is not asked again, and says what to
   t.equal(asked, 2)
 })
 
-t.test('a retry is told as one, also to a node of a release that does not know the word', async t => {
+t.test('a retry is told as one', async t => {
   const { node, client } = await serve(t)
   t.match(await client.execute('counter', 'a', add(1), { commandId: 'one' }), { sequence: 1 })
   const again = await client.execute('counter', 'a', add(1), { commandId: 'one', retry: true })
@@ -666,24 +666,6 @@ t.test('a retry is told as one, also to a node of a release that does not know t
     code: 'INVALID_ARGUMENT',
     message: /the body: retry is 1; allowed: true or false/,
   })
-
-  const bodies: object[] = []
-  const older = createHttpServer(async (asked, response) => {
-    const body = JSON.parse(await new Response(asked as never).text()) as object
-    bodies.push(body)
-    const details = { found: 'retry', allowed: ['command'] }
-    const error = { code: 'INVALID_ARGUMENT', message: '"retry" is not a field', retryable: false, details }
-    const answer =
-      'retry' in body ? { error } : { type: 'rejected', commandId: 'one', code: 'no', message: 'no' }
-    response.writeHead('retry' in body ? 400 : 200).end(JSON.stringify(answer))
-  })
-  await new Promise<void>(resolve => older.listen(0, '127.0.0.1', resolve))
-  t.teardown(() => older.close())
-  const old = createControlClient({ url: `http://127.0.0.1:${(older.address() as AddressInfo).port}` })
-  t.teardown(() => old.close())
-  const sent = old.execute('counter', 'a', add(1), { commandId: 'one', retry: true })
-  t.match(await sent, { type: 'rejected' })
-  t.match(bodies, [{ retry: true }, { commandId: 'one' }])
 })
 
 t.test('nginx is told to hand on what comes piece by piece', async t => {

@@ -233,7 +233,7 @@ function formatUpgrade({ cluster, members }: NodeStatus): string {
       ? ''
       : `upgrade    all members run the new release, and can be rolled back while --hold-level is set on ${cluster.levelHeldBy.join(', ')}; until then, features that need the new release are refused\n`
   const names = older.map(({ name }) => name).join(', ')
-  return `upgrade    still on the older release: ${names}; every member can still be rolled back to it\n`
+  return `upgrade    still on the older release: ${names}; every member can still be rolled back to the previous release\n`
 }
 
 function formatOrder({ cluster: { causalOrder, id, history } }: NodeStatus): string {

@@ -21,8 +21,8 @@ import { oldestLevelRow, readContacts, storedLevel } from '../node-settings.ts'
 
 const askTimeoutMs = 5000
 const pollIntervalMs = 100
-/** A member that has not connected by then counts as gone. */
-const connectMsMax = 5000
+/** A member that has not connected by then counts as gone. One that this node cannot dial tries again within ten seconds. */
+const connectMsMax = 12_000
 
 export interface Asking {
   readonly rpc: Pick<Rpc, 'request'>
@@ -103,7 +103,8 @@ export async function awaitUpgradedMembers(
       await Promise.all(mesh.connectedPeers().map(ask))
       const missing = others.filter(({ peerId }) => !waiting.has(peerId))
       const hasQuorum = voters.filter(peerId => waiting.has(peerId)).length >= majorityOf(voters.length)
-      if (isUpgraded || (hasQuorum && (missing.length === 0 || clock.now() >= goneAt))) break
+      const areGone = missing.every(({ peerId }) => clock.now() >= goneAt && !mesh.isConnected(peerId))
+      if (isUpgraded || (hasQuorum && areGone)) break
       const names = missing.map(({ name }) => name).join(', ')
       if (names !== reported)
         init.onProgress(

@@ -12,12 +12,9 @@ import type { EventEnvelope } from '../../core/events/event.ts'
 import { hashOfEvent } from '../../store/content-hash.ts'
 import { toExactEnvelope } from '../../store/event-envelope.ts'
 import { forgottenIn } from './erasure-notices.ts'
+import { type ImportCommand, splitCommands } from './split-commands.ts'
 
-export interface ImportCommand {
-  readonly events: readonly EventEnvelope[]
-  /** The line number of the first event in the file. */
-  readonly line: number
-}
+export type { ImportCommand }
 
 export interface Conflict {
   readonly aggregate: EventEnvelope['aggregate']
@@ -130,7 +127,14 @@ export function createImportWriter(send: SendAppends): ImportWriter {
     for (const { group } of sent) if (group.conflict !== null) ends.delete(group.name)
   }
 
-  return { write }
+  let last: ImportCommand | undefined
+  return {
+    async write(commands) {
+      const result = await write(splitCommands(commands, last))
+      last = commands.at(-1) ?? last
+      return result
+    },
+  }
 }
 
 function groupsOf(commands: readonly ImportCommand[]): Group[] {

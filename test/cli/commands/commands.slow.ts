@@ -113,7 +113,7 @@ t.test('status says who still runs an older release', async t => {
   node.status = async () => ({ ...status, members: [...members, removed] }) as typeof status
   t.match(
     (await cli('status')).out,
-    /, level 1\nupgrade +still on the older release: b, c; every member can still be rolled back to it\n/,
+    /, level 1\nupgrade +still on the older release: b, c; every member can still be rolled back to the previous release\n/,
   )
   const cluster = { ...status.cluster, levelRisesInMs: 43 * 60_000 }
   node.status = async () => ({ ...status, cluster })

@@ -1,15 +1,11 @@
 // An operator switches a running cluster to the ring, and back.
 import t from 'tap'
-import { thisRelease } from '../../../src/core/level.ts'
 import { counter } from '../../support/counter.ts'
 import { createServedWorld } from '../../support/served-world.ts'
 import { add, settle, startCluster, startMember } from '../../support/steering.ts'
 import { onVirtualTime } from '../../support/virtual-cluster.ts'
 
-/** A cluster whose level has not risen since its upgrade. */
-const release = { ...thisRelease, needed: 6 }
 const onRaft = (t, test) => onVirtualTime(t, test, { engine: 'raft' })
-const levelOf = async node => (await node.status()).cluster.level
 const replicasOf = async (node): Promise<string[]> =>
   (await node.placement()).partitions
     .slice(1)
@@ -17,17 +13,14 @@ const replicasOf = async (node): Promise<string[]> =>
 
 t.test('a switch copies what it has announced, loses no command, and survives a restart', t =>
   onRaft(t, async world => {
-    const [node] = await startCluster(world, 6, { partitions: 12 }, { release })
+    const [node] = await startCluster(world, 6, { partitions: 12 })
     const addToAll = () =>
       Promise.all(Array.from({ length: 24 }, (_, id) => node.execute(counter, `c-${id}`, add(1))))
     const [byHash, { copiesToSwitch }] = [await replicasOf(node), await node.placement()]
-    await node.changeSettings({ placement: 'hash' })
-    t.equal(await levelOf(node), release.needed, 'the default keeps the rollback open')
 
     t.match(await node.changeSettings({ placement: 'ring' }), { placement: 'ring', replicas: 3 })
     for (let round = 0; round < 10; round += 1) await Promise.all([addToAll(), world.advance(200)])
     await settle(world)
-    t.equal(await levelOf(node), 9)
     const onRing = await replicasOf(node)
     t.equal(onRing.filter(one => !byHash.includes(one)).length, copiesToSwitch)
 
@@ -50,7 +43,7 @@ t.test('a switch copies what it has announced, loses no command, and survives a 
 t.test('the CLI says what a switch costs, and explains the result', async t => {
   const { start, cli, advance } = await createServedWorld(t)
   for (const name of ['data', 'b', 'c', 'd', 'e'])
-    await start(name, { aggregates: [counter], partitions: 10 }, { release })
+    await start(name, { aggregates: [counter], partitions: 10 })
   await advance(10_000)
   t.match((await cli('settings')).out, /^placement +hash$/m)
   t.match((await cli('placement')).out, /A hash places.*\n.*placement=ring` would copy \d+ replicas/)
@@ -58,11 +51,10 @@ t.test('the CLI says what a switch costs, and explains the result', async t => {
   t.match(await cli('settings placement=ring'), {
     code: 0,
     out: /^placement +ring$/m,
-    err: /^warning: this copies \d+ of 30 replicas to other nodes, about \d+ MiB.*no member can roll back/,
+    err: /^warning: this copies \d+ of 30 replicas to other nodes, about \d+ MiB/,
   })
   await advance(10_000)
   t.match((await cli('placement')).out, 'neighbours on a ring')
   t.match((await cli('explain counter a')).out, 'placement=ring')
   t.match(await cli('settings placement=ring --json'), { code: 0, out: '"ring"', err: /^$/ })
-  t.match((await cli('settings placement=hash')).err, /this node's replicas\n$/, 'the level rises only once')
 })

@@ -1,6 +1,5 @@
 // `query --at` and `events --subject` on three nodes.
-import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, statSync } from 'node:fs'
-import { createServer } from 'node:http'
+import { existsSync, readdirSync, readFileSync, rmSync, statSync } from 'node:fs'
 import { join } from 'node:path'
 import Database from 'better-sqlite3'
 import t from 'tap'
@@ -9,7 +8,7 @@ import { silentLog } from '../../../src/core/log.ts'
 import { fromNode } from '../../../src/diagnosis/check/read-history.ts'
 import { answerAt } from '../../../src/diagnosis/past/answer-at.ts'
 import { createControlServer } from '../../../src/server/control-server.ts'
-import { createFolder, createMemoryIo, runCli } from '../../support/memory-io.ts'
+import { createMemoryIo } from '../../support/memory-io.ts'
 import { createServedWorld } from '../../support/served-world.ts'
 import { startWarehouse, stockWith, writeConfig } from './warehouse.ts'
 
@@ -193,22 +192,6 @@ t.test(
     t.match(await ask(), { code: 0, err: /^$/ })
   },
 )
-
-t.test('events --subject asks for the upgrade of an older node', async t => {
-  const cwd = await createFolder(t)
-  mkdirSync(join(cwd, 'old'))
-  const server = createServer(({ method, url }, response) => {
-    const message = `there is no ${method} ${url}; GET /openapi.json lists the routes`
-    response.writeHead(404, { 'content-type': 'application/json' })
-    response.end(JSON.stringify({ error: { code: 'INVALID_ARGUMENT', message } }))
-  })
-  await new Promise<void>(resolve => server.listen(join(cwd, 'old/control.sock'), resolve))
-  t.teardown(() => server.close())
-  t.match(await runCli(cwd, ['events', '--subject', 'ann', '--data-dir', 'old']), {
-    code: 2,
-    err: /Upgrade the node/,
-  })
-})
 
 t.test('the events of a subject', async t => {
   const world = await startWarehouse(t)

@@ -1,19 +1,13 @@
 import t from 'tap'
-import { thisRelease } from '../../../src/core/level.ts'
 import { createServedWorld } from '../../support/served-world.ts'
 import { leaderOf } from '../../support/steering.ts'
 import { onVirtualTime } from '../../support/virtual-cluster.ts'
 import { createScene, partitions, timeToClose, write } from './closing-scene.ts'
 
-t.test('status says what stamps wait for, and then since when entries have them', async t => {
-  const { start, cli, advance } = await createServedWorld(t)
-  const release = { ...thisRelease, needed: 6, wayBackMs: 0 }
-  await start('data', { partitions: 1 }, { release })
-  t.match((await cli('status')).out, /^order +by time; .* level to 10$/m)
-  await advance(60_000)
-  release.needed = 10
-  await advance(2000)
-  t.match((await cli('status')).out, /^order +causal, with stamps since 2026-01-01T00:01:0[\d.]+Z$/m)
+t.test('status says since when entries have stamps', async t => {
+  const { start, cli } = await createServedWorld(t)
+  await start('data', { partitions: 1 })
+  t.match((await cli('status')).out, /^order +causal, with stamps since 2026-01-01T00:00:0[\d.]+Z$/m)
 })
 
 t.test('status notes a link that is slower than a commit, and names the partitions that are left out', t =>

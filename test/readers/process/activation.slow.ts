@@ -2,7 +2,6 @@
 import t from 'tap'
 import type { GlynNode } from '../../../src/api/glyn-node.ts'
 import { describeState } from '../../../src/api/readers/describe-calls.ts'
-import { thisRelease } from '../../../src/core/level.ts'
 import type { NodeTuning } from '../../../src/node/node-tuning.ts'
 import type { NodeOptions } from '../../../src/options/node-options.ts'
 import { after, send } from '../../../src/readers/process/actions.ts'
@@ -200,23 +199,13 @@ t.test('a node that is rolled back after the activation is not ready, and leads 
   }),
 )
 
-t.test('a version waits for the cluster level, and its parked events are retried when it becomes active', t =>
+t.test('parked events are retried when a new version becomes active', t =>
   onVirtualTime(t, async world => {
     const failing = billing(1, { attempts: 1, react: () => JSON.parse('{') })
-    const first = await start(world, 'a', failing, {}, { release: { ...thisRelease, needed: 5 } })
+    const first = await start(world, 'a', failing)
     await orderAll(first)
     await world.until(async () => (await first.processes.refused('billing')).length === 6, 'all are parked')
-    const tuning = { release: { ...thisRelease, wayBackMs: 10_000 } }
-    const holding = await restart(world, 'a', billing(2), { holdLevel: true }, tuning)
-    await world.advance(20_000)
-    t.match(await statusOf(holding), { activeVersion: 1 })
-    t.match(
-      (await holding.status()).notes.join('\n'),
-      /needs cluster level 6, .* restart a without --hold-level/,
-    )
-    const a = await restart(world, 'a', billing(2), {}, tuning)
-    await world.advance(5000)
-    t.same(await totals(a, 'seen'), [0])
+    const a = await restart(world, 'a', billing(2))
     await world.advance(10_000)
     t.same(await totals(a, 'seen'), [2])
   }),

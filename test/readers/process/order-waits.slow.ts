@@ -203,6 +203,7 @@ t.test(
       async world => {
         const { options, code } = createApp({ onError: 'retry' })
         const nodes = await startCluster(world, 3, { ...options, replicas: 1 })
+        await settle(world)
         const node = leaderOf(world, 0)
         const victim = nodes.find(one => one !== node)
         const isLost = (type, id) => leaderOf(world, partitionOf({ type, id }, partitions)) === victim
