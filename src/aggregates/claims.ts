@@ -47,7 +47,7 @@ import { holdersIn, indexIn, isFull, type RegisterEntry, remainingHolders } from
 import { TryAgain } from './journal.ts'
 import type { Leadership } from './leaderships.ts'
 
-/** `isTwice` writes two equal events in one entry. Releases before 0.12.0 ignore it. See `pass-marker.ts`. */
+/** `isTwice` writes two equal events in one entry. See `pass-marker.ts`. */
 type Reserve = Command<
   'Reserve',
   { readonly by: RegisterEntry; readonly after: number; readonly isTwice?: boolean }

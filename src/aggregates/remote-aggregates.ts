@@ -13,10 +13,10 @@ import { refuseOwnNames } from '../core/aggregate/system-types.ts'
 import type { Clock } from '../core/clock.ts'
 import { GlynError, hasCode } from '../core/errors.ts'
 import type { StoredEvent } from '../core/events/record.ts'
-import { isUnsupportedMethod } from '../core/foreign-texts/older-releases.ts'
 import { decodeJson } from '../core/json/json.ts'
 import { checkDetails } from '../core/json/non-json-values.ts'
 import type { Rpc } from '../mesh/rpc.ts'
+import { isUnsupportedMethod } from '../mesh/unsupported-method.ts'
 import type { LeaderWait } from '../registry/leader-wait.ts'
 import type { Router } from '../registry/router.ts'
 import type { AggregateHost, LoadedState } from './aggregate-host.ts'
@@ -117,7 +117,7 @@ export function createRemoteAggregates(rpc: Rpc): RemoteAggregates {
         return await ask(peerId, request, { partition, command }, timeoutMs)
       } catch (cause) {
         if (!isUnsupportedMethod(cause, request)) throw cause
-        const text = `${peerId}, which leads partition ${partition}, runs an older release that does not know \`${name}\`; upgrade it`
+        const text = `${peerId}, which leads partition ${partition}, is starting or runs the previous release, and does not accept \`${name}\` yet`
         throw new GlynError('UNAVAILABLE', text, { cause })
       }
     },

@@ -8,7 +8,7 @@ export interface ClusterChoice {
   /** Returns the headers with the preference that makes another cluster refuse the request. */
   headers(headers?: Readonly<Record<string, string>>): Record<string, string>
   /**
-   * Takes the name of the cluster that has answered at an address (see `nameCluster`), which older nodes and proxies omit.
+   * Takes the name of the cluster that has answered at an address (see `nameCluster`), which a proxy may omit.
    * Throws NODE_NOT_RUNNING unless that is the client's cluster, or now becomes it. With `keepsChoice` it never does.
    */
   admit(address: string, name: unknown, keepsChoice?: boolean): void

@@ -152,7 +152,7 @@ export function combineCommands(calls: HttpCalls, clock: Pick<Clock, 'now' | 'af
         )
     } catch (error) {
       if (unsettled === 0) return
-      // An older node does not know the route, and a gateway may not pass it on.
+      // A gateway may not pass the route on.
       if (!hasBegun && !hasCode(error, 'OVERLOADED')) pausedUntilMs = clock.now() + pauseMs
       // A refusal may concern the route or one command. Separate requests give each command its own result.
       const isRefused = !hasBegun && isGlynError(error) && !error.retryable && error.code !== 'INTERNAL'

@@ -42,7 +42,7 @@ async function mayReadStatus(node: ControlClient, options: ReadOptions): Promise
     const access = await node.call({ method: 'GET', path: '/v1/access', timeoutMs, signal })
     return (access as Partial<OwnAccess> | null)?.verbs?.includes('status') !== false
   } catch (error) {
-    // An older node lacks the route, and a proxy or a restricted ticket may not allow it.
+    // A proxy or a restricted ticket may not allow the route.
     if (hasCode(error, 'INVALID_ARGUMENT', 'FORBIDDEN')) return true
     throw error
   }

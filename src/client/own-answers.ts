@@ -39,7 +39,7 @@ export function checkHead(name: string, method: string, { status, header }: Resp
     )
 }
 
-/** Nodes have sent this header since 0.3.0. */
+/** Every node sends this header. */
 const hasRequestId = ({ header }: ResponseHead): boolean => Boolean(header('x-request-id'))
 
 /** A proxy's objects may differ in their values, such as a time or the path. */
@@ -52,7 +52,7 @@ function shapeOf(name: string, { answer, status }: JsonResponse): string {
 }
 
 /**
- * A missing mark proves nothing, because older nodes send none and proxies may remove it. There are two proofs:
+ * A missing mark proves nothing, because proxies may remove it. There are two proofs:
  * - The address gives the same kind of result for a request that every node refuses.
  * - The address passes on a node's headers, and the response has not even those of an older node.
  */

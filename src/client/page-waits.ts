@@ -7,7 +7,7 @@ const endMethod = 'client.events-end'
 const endTimeoutMs = 2000
 
 export interface PageWaits {
-  /** Runs `read` with a controller that aborts when the client leaves. `id` is undefined for clients up to 0.5.0. */
+  /** Runs `read` with a controller that aborts when the client leaves. */
   run<Page>(
     peerId: string,
     id: number | undefined,

@@ -2,10 +2,10 @@
 // answers, refuses callers that are not members, calls this node directly, and classifies failures.
 
 import { type GlynError, isGlynError } from '../core/errors.ts'
-import { isUnsupportedMethod } from '../core/foreign-texts/older-releases.ts'
 import { decodeJson, encodeJson } from '../core/json/json.ts'
 import type { Log } from '../core/log.ts'
 import type { Rpc, RpcHandler } from '../mesh/rpc.ts'
+import { isUnsupportedMethod } from '../mesh/unsupported-method.ts'
 import type { LeaderWait } from '../registry/leader-wait.ts'
 import type { Route, Router } from '../registry/router.ts'
 import { type ClusterState, checkMember, members } from './cluster-state.ts'

@@ -33,11 +33,8 @@ export interface PartitionView {
   readonly history: readonly RoleRecord[]
   readonly pending: PendingStatus
   readonly queries: readonly Pick<QueryStatus, 'name' | 'state' | 'reason' | 'positions'>[]
-  /** Older releases omit this field. */
   readonly quarantined?: QuarantinedAggregate | null
-  /** Older releases omit this field. */
   readonly refusals?: readonly Refusal[]
-  /** Releases before 0.12.0 omit this field. */
   readonly refusalsSince?: string
 }
 

@@ -1,5 +1,4 @@
-// Adds the routes of all members to `speed` and `flow`. They have a call between members of their own, because 0.8.0 would
-// report a kind that it does not know among its `items`.
+// Adds the routes of all members to `speed` and `flow`.
 import type { Flow, FlowCall, FlowRoute, Speed } from '../api/status/activity.ts'
 import type { RunningRoutes } from '../features/routes/index.ts'
 import { type SampleNeeds, shareSamples } from './member-samples.ts'

@@ -41,7 +41,7 @@ export interface NodeReport {
   readonly isCutOff: boolean
   /** The permanent error with which the database currently refuses this node's statements. */
   readonly refusal?: string
-  /** Set if the node's commits or reads have not succeeded for seconds. Release 0.6.0 does not report it. */
+  /** Set if the node's commits or reads have not succeeded for seconds. */
   readonly isBlocked?: boolean
   /** Set if the node stops because its disk has failed. */
   readonly hasFailed?: boolean

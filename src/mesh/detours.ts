@@ -7,12 +7,11 @@
 
 import type { Clock } from '../core/clock.ts'
 import { GlynError, hasCode } from '../core/errors.ts'
-import { isUnsupportedMethod } from '../core/foreign-texts/older-releases.ts'
 import { encodeJson } from '../core/json/json.ts'
 import { pause } from '../time/waiting.ts'
 import type { Mesh } from './mesh.ts'
 import type { RequestOptions, Rpc, RpcHandler } from './rpc.ts'
-import { unsupportedMethod } from './unsupported-method.ts'
+import { isUnsupportedMethod, unsupportedMethod } from './unsupported-method.ts'
 
 const relayMethod = 'rpc.pass'
 const echoMethod = 'rpc.echo'

@@ -14,13 +14,11 @@ export const feedTransfer = { timeoutMs: 5000, isTransfer: true }
 export interface FetchRequest {
   readonly partition: number
   readonly afterIndex: number
-  /** The number of events that the reader uses. Members up to 0.5.0 neither send nor respect it. */
+  /** The number of events that the reader uses. */
   readonly limit?: number | undefined
-  /** Members of 0.1.0 ignore the filter and send everything. */
   readonly filter?: SubscriptionFilter | undefined
-  /** Set only if the global order is enabled, which cannot be the case while a member runs 0.3.0. */
+  /** Set only if the global order is enabled. */
   readonly withOwn?: boolean | undefined
-  /** Members up to 0.8.0 ignore it. */
   readonly verifiesThrough?: number | undefined
 }
 

@@ -29,7 +29,7 @@ export interface Gap {
 export interface EntryRange {
   readonly afterIndex: number
   readonly throughIndex: number
-  /** The replica reads within its read budget. Members up to 0.6.0 ignore it. */
+  /** The replica reads within its read budget. */
   readonly isBudgeted?: boolean
 }
 

@@ -1,5 +1,4 @@
 // The two calls with which a replica fetches committed history from another member: compressed blocks, and entries.
-// Releases up to 0.3.0 know neither, and those up to 0.5.0 only the first.
 import { type PbfReader, PbfWriter } from 'pbf'
 import { GlynError } from '../core/errors.ts'
 import { decodeJson, encodeJson } from '../core/json/json.ts'

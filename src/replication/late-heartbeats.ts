@@ -2,7 +2,7 @@
 // seconds behind a large append or answer. While only such data arrives, the peer's last heartbeat or heartbeat response
 // in each group is handled again. The election timeout then runs only when bytes stop arriving.
 //
-// This is safe because Raft tolerates duplicates, and it needs nothing from the peer, which may run an older release.
+// This is safe because Raft tolerates duplicates, and it needs nothing from the peer.
 import { peerIdOf, type ReplicaId } from '../core/partitions/replica-id.ts'
 import type { Mesh } from '../mesh/mesh.ts'
 import { arrivingBytesMin } from '../mesh/transfer-watch.ts'

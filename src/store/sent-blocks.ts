@@ -12,7 +12,7 @@ import { readProtobuf } from './read-protobuf.ts'
 import type { LocalStore, PartitionWrite, SentBlock, SentBlocks } from './store.ts'
 
 export interface BlocksAnswer extends SentBlocks {
-  /** The pause that the sender asks for, in percent of the time that the blocks take. It is 100 up to release 0.5.0. */
+  /** The pause that the sender asks for, in percent of the time that the blocks take. */
   readonly pausePercent: number
 }
 

@@ -1,9 +1,10 @@
 // What a leader takes from others: from nodes everything, from clients no command that reactions of nodes send each other.
+
 import t from 'tap'
 import { createRemoteAggregates, serveAggregates } from '../../src/aggregates/remote-aggregates.ts'
 import type { CommandEnvelope } from '../../src/core/aggregate/command.ts'
-import { GlynError } from '../../src/core/errors.ts'
 import type { Rpc } from '../../src/mesh/rpc.ts'
+import { unsupportedMethod } from '../../src/mesh/unsupported-method.ts'
 
 /** Requests of `from` to a leader that accepts whatever reaches it. */
 function connect(from: string) {
@@ -49,8 +50,7 @@ t.test('a leader that cannot check a condition is never given the command', asyn
     // As a release answers that does not know the request.
     request(_peer: string, method: string) {
       asked.push(method)
-      const text = `rpc method is ${JSON.stringify(method)}; served here: aggregate.execute`
-      return Promise.reject(new GlynError('INVALID_ARGUMENT', text))
+      return Promise.reject(unsupportedMethod(method))
     },
   } as unknown as Rpc)
   const command = {
@@ -62,12 +62,12 @@ t.test('a leader that cannot check a condition is never given the command', asyn
   }
   await t.rejects(remote.execute('leader', 1, command, 1000), {
     code: 'UNAVAILABLE',
-    message: /^leader, which leads partition 1, runs an older release/,
+    message: /^leader, which leads partition 1, is starting/,
   })
   const { expectedSequence: _, ...rest } = command
   await t.rejects(remote.execute('leader', 1, { ...rest, unless: { after: '1:2' } }, 1000), {
     code: 'UNAVAILABLE',
-    message: /an older release that does not know `unless`/,
+    message: /does not accept `unless` yet/,
   })
   t.strictSame(asked, ['aggregate.execute-at', 'aggregate.execute-unless'])
 })

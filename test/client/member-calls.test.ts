@@ -1,5 +1,4 @@
-// What any member answers: each operation reaches the node, from every kind of client, and members of an older release are no
-// obstacle.
+// What any member answers: each operation reaches the node, from every kind of client.
 import t, { type Test } from 'tap'
 import type { MemberApi } from '../../src/api/node-api.ts'
 import { callNode, type MemberMethod } from '../../src/api/operations/operation.ts'
@@ -13,20 +12,6 @@ import { createMemoryNetwork } from '../../src/mesh/memory/memory-mesh.ts'
 import type { Rpc } from '../../src/mesh/rpc.ts'
 import { realClock } from '../mesh/real-clock.ts'
 import { type MemoryNode, recordCalls, startMemoryNode } from '../support/memory-node.ts'
-
-/** What 0.1.0 serves, as it does. */
-const _firstRelease = (rpc: Rpc, node: MemoryNode): void => {
-  const encode = (value: unknown): Uint8Array => Buffer.from(JSON.stringify(value ?? null))
-  const decode = (body: Uint8Array) => JSON.parse(Buffer.from(body).toString())
-  rpc.serve('client.query', async (_from, body) => {
-    const { name, question, parameters, after, timeoutMs } = decode(body)
-    const options = { timeoutMs, ...(after === null ? {} : { after }) }
-    return encode(await node.query(name, question, parameters, options))
-  })
-  rpc.serve('client.publish', async (_from, body) => encode(await node.publish(decode(body))))
-  rpc.serve('client.subscribers', async (_from, body) => encode(await node.subscribers(decode(body))))
-  rpc.serve('client.status', async () => encode(await node.status()))
-}
 
 const thisRelease = (rpc: Rpc, node: MemoryNode): void => serveClients(rpc, realClock).attach(node)
 
@@ -154,12 +139,13 @@ t.test('a client of the mesh has every operation that any member answers', async
   }
   t.strictSame(audited.sort(), ['confirmRebuild', 'dropParkedEvents', 'removeConsumer', 'resetConsumer'])
   t.match(published, [[{ type: 'RateChanged', data: { rate: 2 } }, {}]])
+  t.strictSame(await calls.query('sum', 'echo'), {}, 'omitted parameters do not arrive as null')
   t.equal(await calls.latestSnapshot('counter', 'none'), null)
   await t.rejects(calls.aggregateStats('counter', 'none'), { code: 'ENTITY_NOT_FOUND' })
   await t.rejects(calls.query('none', 'all', {}), { code: 'UNKNOWN_QUERY' })
 })
 
-t.test('a client of the first release is answered', async t => {
+t.test('a client of 0.12.0 is answered', async t => {
   const { calls, rpc } = await connectTo(t, { a: thisRelease })
   t.ok(await calls.heads(), 'it is connected')
   const send = async (method: string, body: unknown): Promise<unknown> => {

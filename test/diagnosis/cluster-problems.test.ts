@@ -7,6 +7,7 @@ import { mergeProblems } from '../../src/diagnosis/cluster-problems.ts'
 import { createMemberPoller, type MemberReport } from '../../src/diagnosis/member-poller.ts'
 import { createProblemWatch } from '../../src/diagnosis/problem-watch.ts'
 import type { RpcHandler } from '../../src/mesh/rpc.ts'
+import { unsupportedMethod } from '../../src/mesh/unsupported-method.ts'
 import { createManualClock } from '../mesh/manual-clock.ts'
 import { counter } from '../support/counter.ts'
 import { startingWith } from '../support/starting-with.ts'
@@ -116,10 +117,10 @@ t.test('members are asked together and seldom, and silence is no answer', async 
       throw new GlynError('TIMEOUT', 'late')
     },
     'peer-c': () => {
-      throw new GlynError('INVALID_ARGUMENT', 'rpc method is "node.problems"; served here: none')
+      throw unsupportedMethod('node.problems')
     },
     'peer-d': () => {
-      throw new GlynError('INVALID_ARGUMENT', 'rpc method is "node.problems"; served here: none')
+      throw unsupportedMethod('node.problems')
     },
   }
   const ask = createMemberPoller({

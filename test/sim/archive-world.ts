@@ -1,9 +1,9 @@
 // The world `archive` of `npm run sim`: an archive, a key copy and `--keep-local`, under the usual faults and those of object stores.
-import type { SimulateOptions } from '../../src/testing/simulate.ts'
+import type { InternalOptions } from '../../src/testing/simulate.ts'
 import { faultKinds } from '../../src/testing/simulator/faults/nemesis.ts'
 import { createDice } from '../../src/testing/simulator/world/seeded-random.ts'
 
-export function archiveWorld(seed: number): SimulateOptions {
+export function archiveWorld(seed: number): InternalOptions {
   const dice = createDice(seed).apart('world')
   // The archive is damaged only in seeds in which no disk is lost, so those have to be common.
   const departures = dice.chance(0.5) ? [] : ['leave', 'lost-disk', 'older-copy']

@@ -1,11 +1,11 @@
 // The simulator's options for an archive. The runs are in `archive.long.ts`.
 import t from 'tap'
-import { type SimulateOptions, simulate } from '../../src/testing/index.ts'
+import { type InternalOptions, simulate } from '../../src/testing/simulate.ts'
 import './port-rules.ts'
 
 t.test('invalid options for the archive are refused', async t => {
   const refused = (options: object, message: RegExp) =>
-    t.rejects(simulate({ seed: 1, ...options } as SimulateOptions), { code: 'INVALID_ARGUMENT', message })
+    t.rejects(simulate({ seed: 1, ...options } as InternalOptions), { code: 'INVALID_ARGUMENT', message })
   await refused(
     { archive: { storageFaults: ['fire'] } },
     /a storage fault of archive is fire; allowed: outage/,

@@ -1,6 +1,6 @@
 // Links are slow, and some events are so large that they occupy a link for longer than an election timeout.
 import { defineAggregate } from '../../src/core/aggregate/aggregate.ts'
-import type { SimulateOptions } from '../../src/testing/simulate.ts'
+import type { InternalOptions } from '../../src/testing/simulate.ts'
 import { createDice } from '../../src/testing/simulator/world/seeded-random.ts'
 
 export const note = defineAggregate({
@@ -10,7 +10,7 @@ export const note = defineAggregate({
   apply: state => state,
 })
 
-export function bandwidthWorld(seed: number): SimulateOptions {
+export function bandwidthWorld(seed: number): InternalOptions {
   const dice = createDice(seed).apart('world')
   return {
     seed,

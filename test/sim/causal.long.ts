@@ -1,7 +1,7 @@
 // The default order of queries under faults, on both engines.
 import t from 'tap'
 import { counter } from '../../src/testing/default-setup.ts'
-import { simulate } from '../../src/testing/index.ts'
+import { simulate } from '../../src/testing/simulate.ts'
 import { hangDeadlineMs } from '../support/hang-deadline.ts'
 import { seedCount } from './test-seeds.ts'
 import { optionsOf } from './worlds.ts'

@@ -1,9 +1,9 @@
 // Members take names before the rule is in force, so many share one. Afterwards they let go one by one, while others want it.
 import { member } from '../../src/testing/default-setup.ts'
-import type { SimulateOptions } from '../../src/testing/simulate.ts'
+import type { InternalOptions } from '../../src/testing/simulate.ts'
 import { createDice } from '../../src/testing/simulator/world/seeded-random.ts'
 
-export function claimWorld(seed: number): SimulateOptions {
+export function claimWorld(seed: number): InternalOptions {
   const dice = createDice(seed).apart('world')
   // If most members never hold a name, a sample misses the change.
   const contenderChance = dice.pick([0.1, 0.1, 1])

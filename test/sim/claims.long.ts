@@ -1,6 +1,6 @@
 // What only one aggregate may have, in clusters that break: never two holders, and nobody is refused without a reason.
 import t from 'tap'
-import { simulate } from '../../src/testing/index.ts'
+import { simulate } from '../../src/testing/simulate.ts'
 import { hangDeadlineMs } from '../support/hang-deadline.ts'
 import { claimWorld } from './claim-world.ts'
 import './port-rules.ts'

@@ -1,6 +1,6 @@
 // Queries in all three orders and a projection, over commands that change several aggregates of a group.
 import { type AnyQuery, defineQuery } from '../../src/readers/query/define-query.ts'
-import type { SimulateOptions } from '../../src/testing/simulate.ts'
+import type { InternalOptions } from '../../src/testing/simulate.ts'
 import { createDice } from '../../src/testing/simulator/world/seeded-random.ts'
 import { purses } from './purses.ts'
 
@@ -8,7 +8,7 @@ import { purses } from './purses.ts'
 const reading = (name: string, fields: Partial<AnyQuery>): AnyQuery =>
   defineQuery({ name, handle() {}, ...fields })
 
-export function commandWorld(seed: number): SimulateOptions {
+export function commandWorld(seed: number): InternalOptions {
   const dice = createDice(seed).apart('world')
   return {
     ...purses,

@@ -1,6 +1,6 @@
 // Named consumers in a cluster with faults. More seeds are in worlds.long.ts.
 import t from 'tap'
-import { simulate } from '../../src/testing/index.ts'
+import { simulate } from '../../src/testing/simulate.ts'
 import { hangDeadlineMs } from '../support/hang-deadline.ts'
 import { worlds } from './worlds.ts'
 

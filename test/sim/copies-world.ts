@@ -1,9 +1,9 @@
 // Replicas fall far behind and copy history in bulk, while senders and receivers fail and events are removed or erased.
-import { planOf, type SimulateOptions } from '../../src/testing/simulate.ts'
+import { type InternalOptions, planOf } from '../../src/testing/simulate.ts'
 import { createDice } from '../../src/testing/simulator/world/seeded-random.ts'
 
 /** A lag of a few entries starts a bulk copy only under some seeds, so each seed of this world stands for one of those. */
-export function copiesWorld(number: number): SimulateOptions {
+export function copiesWorld(number: number): InternalOptions {
   let seed = 100 * number
   while (planOf({ seed }).caughtUpEntriesMax > 3) seed += 1
   const dice = createDice(seed).apart('world')

@@ -1,6 +1,7 @@
 // The simulator's worlds with a database that commits the log. `npm run sim -- --engine database` runs more seeds.
 import t from 'tap'
-import { databaseFaultKinds, simulate } from '../../src/testing/index.ts'
+import { databaseFaultKinds } from '../../src/testing/index.ts'
+import { simulate } from '../../src/testing/simulate.ts'
 import { hangDeadlineMs } from '../support/hang-deadline.ts'
 import { optionsOf, raftWorlds, type WorldName, worlds } from './worlds.ts'
 

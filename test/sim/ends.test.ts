@@ -1,7 +1,7 @@
 // Aggregates end, books are closed and instances go, while leaders change and clocks jump: those of the simulator, and those of its users.
 import t from 'tap'
 import { defineQuery } from '../../src/readers/query/define-query.ts'
-import { type SimulateOptions, simulate } from '../../src/testing/index.ts'
+import { type InternalOptions, simulate } from '../../src/testing/simulate.ts'
 import { accountKeptFor, orderKeptFor } from '../node/shop.ts'
 import { worlds } from './worlds.ts'
 
@@ -11,7 +11,7 @@ t.test('what is due goes, and nothing else', async t => {
   t.ok(removed > 10, `${removed} events were removed: a world without any proves nothing`)
 })
 
-const shop: Omit<SimulateOptions, 'seed'> = {
+const shop: Omit<InternalOptions, 'seed'> = {
   nodes: 3,
   partitions: 1,
   clients: 2,

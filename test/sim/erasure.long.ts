@@ -1,12 +1,12 @@
 // Encryption and `forget` in a cluster with faults. More seeds are in worlds.long.ts.
 import t from 'tap'
-import { type SimulateOptions, simulate } from '../../src/testing/index.ts'
+import { type InternalOptions, simulate } from '../../src/testing/simulate.ts'
 import { hangDeadlineMs } from '../support/hang-deadline.ts'
 import { worlds } from './worlds.ts'
 
 t.setTimeout(hangDeadlineMs)
 
-const world: SimulateOptions = { ...worlds.erasure(1), restores: true, faults: ['crash', 'slow-disk'] }
+const world: InternalOptions = { ...worlds.erasure(1), restores: true, faults: ['crash', 'slow-disk'] }
 
 t.test('forgotten subjects become unreadable, others stay readable, and the run replays exactly', async t => {
   const { violation, story, forgotten, accepted, restored, traceHash } = await simulate(world)

@@ -1,7 +1,7 @@
 // One command that changes several aggregates of a group, in clusters that break: all of it happens, or nothing.
 import t from 'tap'
 import { type Command, defineAggregate, defineProcess, send } from '../../src/index.ts'
-import { simulate } from '../../src/testing/index.ts'
+import { simulate } from '../../src/testing/simulate.ts'
 import { hangDeadlineMs } from '../support/hang-deadline.ts'
 import { purses } from './purses.ts'
 import { seedCount } from './test-seeds.ts'

@@ -1,7 +1,7 @@
 // Two queries with late entries: a sum, which stays right, and a numbered list, which needs a rebuild.
 import { defineQuery } from '../../src/readers/query/define-query.ts'
 import { counter, totals } from '../../src/testing/default-setup.ts'
-import type { SimulateOptions } from '../../src/testing/simulate.ts'
+import type { InternalOptions } from '../../src/testing/simulate.ts'
 import { createDice } from '../../src/testing/simulator/world/seeded-random.ts'
 
 const lines = defineQuery({
@@ -12,7 +12,7 @@ const lines = defineQuery({
   },
 })
 
-export function healingWorld(seed: number): SimulateOptions {
+export function healingWorld(seed: number): InternalOptions {
   const dice = createDice(seed).apart('world')
   return {
     seed,

@@ -1,6 +1,6 @@
 // After faults of 15 s, every read model comes to equal a replay without an operator, on both engines.
 import t from 'tap'
-import { simulate } from '../../src/testing/index.ts'
+import { simulate } from '../../src/testing/simulate.ts'
 import { hangDeadlineMs } from '../support/hang-deadline.ts'
 import { seedCount } from './test-seeds.ts'
 import { optionsOf } from './worlds.ts'

@@ -13,7 +13,7 @@ import {
   send,
 } from '../../src/index.ts'
 import { addLoadAndQuery, counter, tally, totals } from '../../src/testing/default-setup.ts'
-import type { SimulateOptions } from '../../src/testing/simulate.ts'
+import type { InternalOptions } from '../../src/testing/simulate.ts'
 import { createDice } from '../../src/testing/simulator/world/seeded-random.ts'
 
 type Added = DomainEvent<'Added', { readonly by: number }>
@@ -108,7 +108,7 @@ const third = billing({
   read: ({ periods }) => periods,
 })
 
-export function migrationWorld(seed: number): SimulateOptions {
+export function migrationWorld(seed: number): InternalOptions {
   const dice = createDice(seed).apart('world')
   return {
     seed,

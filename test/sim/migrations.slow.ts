@@ -2,7 +2,7 @@
 import t from 'tap'
 import { defineProcess, every, send } from '../../src/index.ts'
 import { addLoadAndQuery, counter, tally, totals } from '../../src/testing/default-setup.ts'
-import { type SimulateOptions, simulate } from '../../src/testing/index.ts'
+import { type InternalOptions, simulate } from '../../src/testing/simulate.ts'
 import { worlds } from './worlds.ts'
 
 t.test('instances are migrated through rollouts, rollbacks and faults', async t => {
@@ -23,7 +23,7 @@ const first = {
   emptyState: { by: 1 },
   react: (state: { by: number }) => ({ state, do: [send('tally', 'all', { type: 'Count', data: state })] }),
 } as const
-const calm: SimulateOptions = {
+const calm: InternalOptions = {
   seed: 1,
   nodes: 1,
   partitions: 1,

@@ -1,6 +1,6 @@
 // The worlds that otherwise always have several partitions. With one, readers follow the log without closing rounds.
 import t from 'tap'
-import { simulate } from '../../src/testing/index.ts'
+import { simulate } from '../../src/testing/simulate.ts'
 import { hangDeadlineMs } from '../support/hang-deadline.ts'
 import { seedCount } from './test-seeds.ts'
 import { optionsOf, partitionedWorlds } from './worlds.ts'

@@ -1,7 +1,7 @@
 // The world `owners`: a busy instance, a stuck instance, a busy tenant and a failing tenant, in tiny read windows.
 import { after, defineActivity, defineHandler, defineProcess, send } from '../../src/index.ts'
 import { confide } from '../../src/testing/erasure-setup.ts'
-import type { SimulateOptions } from '../../src/testing/simulate.ts'
+import type { InternalOptions } from '../../src/testing/simulate.ts'
 import { scenarioKey } from '../../src/testing/simulator/scenario.ts'
 import { createDice } from '../../src/testing/simulator/world/seeded-random.ts'
 import { createOwnerScenario } from './owner-scenario.ts'
@@ -15,7 +15,7 @@ function instanceOf({ aggregate: { type, id } }): string | null {
   return id === 'sink' ? null : `healthy-${id.at(-1)}`
 }
 
-export function ownerWorld(seed: number): SimulateOptions {
+export function ownerWorld(seed: number): InternalOptions {
   const dice = createDice(seed).apart('world')
   const code = { isBroken: true }
   const forgets = dice.chance(0.4)

@@ -1,6 +1,6 @@
 // Under faults, busy and stuck instances and tenants delay only themselves, and marks cover only finished work.
 import t from 'tap'
-import { simulate } from '../../src/testing/index.ts'
+import { simulate } from '../../src/testing/simulate.ts'
 import { scenarioKey } from '../../src/testing/simulator/scenario.ts'
 import { hangDeadlineMs } from '../support/hang-deadline.ts'
 import { seedCount } from './test-seeds.ts'

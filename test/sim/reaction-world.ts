@@ -2,7 +2,7 @@
 // forgotten and events are removed. The built-in process managers run too.
 import type { EventFilter } from '../../src/core/events/event-filter.ts'
 import { defineHandler } from '../../src/readers/handler/define-handler.ts'
-import type { SimulateOptions } from '../../src/testing/simulate.ts'
+import type { InternalOptions } from '../../src/testing/simulate.ts'
 import { createDice } from '../../src/testing/simulator/world/seeded-random.ts'
 import type { SimulatedOutside } from '../../src/testing/simulator/world/simulated-outside.ts'
 
@@ -23,7 +23,7 @@ const handlers = (outside: SimulatedOutside) => [
   handlerOf('added', { eventTypes: ['Added'] }),
 ]
 
-export function reactionWorld(seed: number): SimulateOptions {
+export function reactionWorld(seed: number): InternalOptions {
   const dice = createDice(seed).apart('world')
   return {
     seed,
@@ -46,7 +46,7 @@ export function reactionWorld(seed: number): SimulateOptions {
 }
 
 /** The world `backlogs`: bursts of commands in one partition, so that a new leader's readers need the read budget. */
-export const backlogWorld = (seed: number): SimulateOptions => ({
+export const backlogWorld = (seed: number): InternalOptions => ({
   ...reactionWorld(seed),
   nodes: 3,
   partitions: 1,

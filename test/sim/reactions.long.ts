@@ -11,7 +11,7 @@ import {
   reject,
   send,
 } from '../../src/index.ts'
-import { simulate } from '../../src/testing/index.ts'
+import { simulate } from '../../src/testing/simulate.ts'
 import { hangDeadlineMs } from '../support/hang-deadline.ts'
 import './port-rules.ts'
 

@@ -1,6 +1,6 @@
 // A cluster that is restored from a backup that was made while things broke goes on as the old one would have.
 import t from 'tap'
-import { simulate } from '../../src/testing/index.ts'
+import { simulate } from '../../src/testing/simulate.ts'
 import { hangDeadlineMs } from '../support/hang-deadline.ts'
 import './port-rules.ts'
 

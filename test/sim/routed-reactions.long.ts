@@ -1,6 +1,6 @@
 // Handlers and process managers that most commits do not wake miss no event, and do not block its removal.
 import t from 'tap'
-import { simulate } from '../../src/testing/index.ts'
+import { simulate } from '../../src/testing/simulate.ts'
 import { hangDeadlineMs } from '../support/hang-deadline.ts'
 import { backlogWorld, reactionWorld } from './reaction-world.ts'
 import './port-rules.ts'

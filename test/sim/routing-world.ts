@@ -2,14 +2,14 @@
 // forgotten and events are removed.
 import { type AnyQuery, defineQuery } from '../../src/readers/query/define-query.ts'
 import { totals } from '../../src/testing/default-setup.ts'
-import type { SimulateOptions } from '../../src/testing/simulate.ts'
+import type { InternalOptions } from '../../src/testing/simulate.ts'
 import { createDice } from '../../src/testing/simulator/world/seeded-random.ts'
 
 /** The simulator checks what a query receives, so the query need not store anything. */
 const reading = (name: string, fields: Partial<AnyQuery>): AnyQuery =>
   defineQuery({ name, needsEnded: false, handle() {}, ...fields })
 
-export function routingWorld(seed: number): SimulateOptions {
+export function routingWorld(seed: number): InternalOptions {
   const dice = createDice(seed).apart('world')
   const ordered = dice.chance(0.4)
   const closings = { aggregateTypes: ['ticket'], eventTypes: ['Closed'] }

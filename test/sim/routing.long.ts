@@ -1,6 +1,6 @@
 // Filtered queries through crashes, reloads, erasures and removals.
 import t from 'tap'
-import { simulate } from '../../src/testing/index.ts'
+import { simulate } from '../../src/testing/simulate.ts'
 import { hangDeadlineMs } from '../support/hang-deadline.ts'
 import { worlds } from './worlds.ts'
 

@@ -1,11 +1,11 @@
 // The world `stops`: writes are stopped and resumed under load, with handlers, an activity, workflows, claims and consumers.
 import { defineActivity, defineHandler } from '../../src/index.ts'
-import type { SimulateOptions } from '../../src/testing/simulate.ts'
+import type { InternalOptions } from '../../src/testing/simulate.ts'
 import { scenarioKey } from '../../src/testing/simulator/scenario.ts'
 import { createDice } from '../../src/testing/simulator/world/seeded-random.ts'
 import { createStopScenario, type StopScenarioInit } from './stop-scenario.ts'
 
-export function stopWorld(seed: number, onStopped?: StopScenarioInit['onStopped']): SimulateOptions {
+export function stopWorld(seed: number, onStopped?: StopScenarioInit['onStopped']): InternalOptions {
   const dice = createDice(seed).apart('world')
   const isExact = seed % 3 === 0
   const scenario = createStopScenario({ dice: dice.apart('scenario'), isExact, onStopped })

@@ -1,6 +1,6 @@
 // Under faults, nothing is written between `stop-writes` and `resume-writes`, and all work continues afterwards.
 import t from 'tap'
-import { simulate } from '../../src/testing/index.ts'
+import { simulate } from '../../src/testing/simulate.ts'
 import { scenarioKey } from '../../src/testing/simulator/scenario.ts'
 import { hangDeadlineMs } from '../support/hang-deadline.ts'
 import { seedCount } from './test-seeds.ts'

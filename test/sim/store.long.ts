@@ -1,6 +1,7 @@
 // The simulator on a Store. `npm run sim -- --engine store` runs all worlds, and more seeds.
 import t from 'tap'
-import { databaseFaultKinds, simulate } from '../../src/testing/index.ts'
+import { databaseFaultKinds } from '../../src/testing/index.ts'
+import { simulate } from '../../src/testing/simulate.ts'
 import { hangDeadlineMs } from '../support/hang-deadline.ts'
 
 t.setTimeout(hangDeadlineMs)

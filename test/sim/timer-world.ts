@@ -1,7 +1,7 @@
 // The world `timers`: events race against every kind of timer, in instances that receive them from all partitions.
 import { after, again, at, cancel, defineProcess, every, send } from '../../src/index.ts'
 import { addEverywhere, counter, tally, totals } from '../../src/testing/default-setup.ts'
-import type { SimulateOptions } from '../../src/testing/simulate.ts'
+import type { InternalOptions } from '../../src/testing/simulate.ts'
 import { createDice } from '../../src/testing/simulator/world/seeded-random.ts'
 
 const count = (id: string) => send('tally', id, { type: 'Count', data: { by: 1 } })
@@ -19,7 +19,7 @@ const timerKinds = {
 export const kindsOfTimers = Object.keys(timerKinds)
 
 /** Each seed has one kind of timer, so that the wait of one kind cannot hide that another does not wait. */
-export function timerWorld(seed: number): SimulateOptions {
+export function timerWorld(seed: number): InternalOptions {
   const dice = createDice(seed).apart('world')
   const kind = kindsOfTimers[seed % kindsOfTimers.length]
   // The causal order holds events back too, which could hide that a timer does not wait.

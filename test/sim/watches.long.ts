@@ -1,6 +1,6 @@
 // Live queries in clusters with faults.
 import t from 'tap'
-import { simulate } from '../../src/testing/index.ts'
+import { simulate } from '../../src/testing/simulate.ts'
 import { hangDeadlineMs } from '../support/hang-deadline.ts'
 import { seedCount } from './test-seeds.ts'
 import { worlds } from './worlds.ts'

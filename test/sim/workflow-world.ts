@@ -1,7 +1,7 @@
 // The world `workflows`: instances receive events and rejections from all partitions, and one instance receives every event.
 import { defineProcess, send } from '../../src/index.ts'
 import { counter, tally, totals } from '../../src/testing/default-setup.ts'
-import type { SimulateOptions } from '../../src/testing/simulate.ts'
+import type { InternalOptions } from '../../src/testing/simulate.ts'
 import { createDice } from '../../src/testing/simulator/world/seeded-random.ts'
 
 const common = { startFrom: 'beginning', emptyState: { events: 0 } } as const
@@ -30,7 +30,7 @@ const census = defineProcess({
   react: ({ events }) => ({ state: { events: events + 1 } }),
 })
 
-export function workflowWorld(seed: number): SimulateOptions {
+export function workflowWorld(seed: number): InternalOptions {
   const dice = createDice(seed).apart('world')
   const onError = dice.pick(['retry', 'park'])
   return {

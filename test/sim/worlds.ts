@@ -1,10 +1,10 @@
 // The worlds of `npm run sim -- --world <name>`. Each fixes some options that the seed would otherwise choose.
 
-import { type SimulateOptions, simulate } from '../../src/testing/simulate.ts'
+import { type InternalOptions, simulate } from '../../src/testing/simulate.ts'
 import { createDice } from '../../src/testing/simulator/world/seeded-random.ts'
 import { healingWorld } from './healing-world.ts'
 
-function smallCluster(seed: number): SimulateOptions {
+function smallCluster(seed: number): InternalOptions {
   const dice = createDice(seed).apart('cluster')
   return {
     seed,
@@ -44,17 +44,17 @@ export const partitionedWorlds = [
 
 export const worlds = {
   /** The seed chooses every option. */
-  any: (seed: number): SimulateOptions => ({ seed }),
+  any: (seed: number): InternalOptions => ({ seed }),
   activities: activityWorld,
   reactions: reactionWorld,
   backlogs: backlogWorld,
   owners: ownerWorld,
-  stops: (seed: number): SimulateOptions => stopWorld(seed),
+  stops: (seed: number): InternalOptions => stopWorld(seed),
   migrations: migrationWorld,
   timers: timerWorld,
   workflows: workflowWorld,
   /** An operator pauses and resumes a process manager, while its events race against its timers and leaders change. */
-  pauses: (seed: number): SimulateOptions => ({ ...timerWorld(seed), pauses: true }),
+  pauses: (seed: number): InternalOptions => ({ ...timerWorld(seed), pauses: true }),
   archive: archiveWorld,
   routing: routingWorld,
   commands: commandWorld,
@@ -65,14 +65,14 @@ export const worlds = {
   copies: copiesWorld,
   bandwidth: bandwidthWorld,
   /** Most nodes are behind NAT. They form or join through the public one, which relays for them and fails like any other. */
-  nat(seed: number): SimulateOptions {
+  nat(seed: number): InternalOptions {
     const dice = createDice(seed).apart('world')
     const nodes = dice.pick([3, 3, 4, 5])
     const expect = dice.chance(0.5) ? nodes : null
     return { ...smallCluster(seed), nat: true, nodes, expect, seconds: 15, ordered: false, restores: false }
   },
   /** A second node dies at each step of a replacement, and the old node returns. Eight seeds cover the steps. */
-  replacement(seed: number): SimulateOptions {
+  replacement(seed: number): InternalOptions {
     const dice = createDice(seed).apart('world')
     const nodes = dice.pick([3, 3, 3, 4, 5])
     return {
@@ -88,7 +88,7 @@ export const worlds = {
     }
   },
   /** A new leader has no aggregate in memory, and may lose its leadership while it loads them from a slow disk. */
-  loads: (seed: number): SimulateOptions => ({
+  loads: (seed: number): InternalOptions => ({
     ...smallCluster(seed),
     clients: 8,
     seconds: 10,
@@ -99,7 +99,7 @@ export const worlds = {
     faults: ['slow-disk', 'pause', 'restart'],
   }),
   /** Global order, with every fault that could disturb it. The cluster is small, so a seed takes about a second. */
-  order(seed: number): SimulateOptions {
+  order(seed: number): InternalOptions {
     const dice = createDice(seed).apart('world')
     return {
       seed,
@@ -121,12 +121,12 @@ export const worlds = {
   },
   healing: healingWorld,
   /** The seeds take `partitionedWorlds` in turn. */
-  'one-partition': (seed: number): SimulateOptions => ({
+  'one-partition': (seed: number): InternalOptions => ({
     ...worlds[partitionedWorlds[seed % partitionedWorlds.length]](seed),
     partitions: 1,
   }),
   /** The default order of queries. Most seeds have only faults that are too short to excuse a late entry. */
-  causal(seed: number): SimulateOptions {
+  causal(seed: number): InternalOptions {
     const dice = createDice(seed).apart('world')
     const faults = dice.pick([
       ['restart'],
@@ -150,7 +150,7 @@ export const worlds = {
   /**
    * Aggregates end, books are carried forward and process instances are removed, while leaders change and clocks jump.
    */
-  ends(seed: number): SimulateOptions {
+  ends(seed: number): InternalOptions {
     const dice = createDice(seed).apart('world')
     return {
       seed,
@@ -171,7 +171,7 @@ export const worlds = {
     }
   },
   /** Workers of named consumers fail, stall and lose their leases, while leaders change and events are removed. */
-  consumers(seed: number): SimulateOptions {
+  consumers(seed: number): InternalOptions {
     const dice = createDice(seed).apart('world')
     return {
       ...smallCluster(seed),
@@ -182,7 +182,7 @@ export const worlds = {
     }
   },
   /** Two instances of a projection write to a database that fails and is restored, while events are removed. */
-  projections(seed: number): SimulateOptions {
+  projections(seed: number): InternalOptions {
     const dice = createDice(seed).apart('world')
     return {
       ...smallCluster(seed),
@@ -193,15 +193,15 @@ export const worlds = {
     }
   },
   /** Clients watch the queries, and reconnect to nodes that lag, crash or have lost part of their read model. */
-  watches(seed: number): SimulateOptions {
+  watches(seed: number): InternalOptions {
     return { ...smallCluster(seed), watches: true, ordered: createDice(seed).apart('world').chance(0.3) }
   },
   /** Subscriptions and a watch stay connected while the cluster is recovered, and then restored. */
-  forks(seed: number): SimulateOptions {
+  forks(seed: number): InternalOptions {
     return { ...smallCluster(seed), seconds: 1, watches: true, recovers: true, growth: [], ordered: false }
   },
   /** Personal data is encrypted, and subjects are forgotten while members are down, join or leave. */
-  erasure(seed: number): SimulateOptions {
+  erasure(seed: number): InternalOptions {
     const dice = createDice(seed).apart('world')
     return {
       ...smallCluster(seed),
@@ -218,10 +218,10 @@ export type WorldName = keyof typeof worlds
 export const isWorldName = (name: string): name is WorldName => Object.hasOwn(worlds, name)
 
 /** Runs one seed of a world. */
-export const simulateIn = (world: WorldName, options: SimulateOptions) =>
+export const simulateIn = (world: WorldName, options: InternalOptions) =>
   world === 'regroupings' ? simulateRegroupings(options) : simulate(options)
 
-export type Engine = NonNullable<SimulateOptions['engine']>
+export type Engine = NonNullable<InternalOptions['engine']>
 
 /** The worlds that are about something which only Raft clusters have. */
 export const raftWorlds: Readonly<Partial<Record<WorldName, string>>> = {
@@ -235,7 +235,7 @@ export const raftWorlds: Readonly<Partial<Record<WorldName, string>>> = {
  * - `upgrades`, because no earlier release has that engine;
  * - `standstill`, because one statement commits all partitions of a node, so none can stall alone.
  */
-export function optionsOf(world: WorldName, seed: number, engine: Engine = 'raft'): SimulateOptions {
+export function optionsOf(world: WorldName, seed: number, engine: Engine = 'raft'): InternalOptions {
   const options = worlds[world](seed)
   if (engine === 'raft') return options
   const { replicas: _r, recovers: _c, upgrades: _u, standstill: _s, ...rest } = options

@@ -19,7 +19,6 @@ export interface Deletion {
   readonly notReached: readonly NotReached[]
   /**
    * The queries, handlers and process managers that receive `glyn.Removed` without declaring that they handle it.
-   * Absent if the partition's leader runs 0.4.0 or older.
    */
   readonly warnings?: readonly NotReached[] | undefined
 }

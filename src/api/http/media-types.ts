@@ -19,7 +19,7 @@ export const streamHeaders = (type: string): Readonly<Record<string, string>> =>
 
 /**
  * A proxy may end a truncated response cleanly, as nginx does by default. With `Prefer: end-mark` (RFC 7240), the last
- * line is `{"end":true}` or `{"error"}`. The node confirms with `Preference-Applied: end-mark`. Older nodes do not.
+ * line is `{"end":true}` or `{"error"}`. The node confirms with `Preference-Applied: end-mark`.
  */
 export const endMark = { preference: 'end-mark', line: '{"end":true}' } as const
 
@@ -35,12 +35,11 @@ export const prefers = (prefer: string | readonly string[] | undefined, preferen
 
 /**
  * A client with several addresses sends `Prefer: cluster`, and `Prefer: cluster=<id>` once it has chosen one. The node
- * names its cluster in this response header, and refuses a call for another. Releases up to 0.7.0 do neither. A request
- * header of its own would fail their CORS preflight.
+ * names its cluster in this response header, and refuses a call for another.
  */
 export const clusterHeader = 'glyn-cluster'
 /** Precedes the id of a second cluster that was formed by mistake. */
 export const mistakenMark = 'mistaken'
 
-/** A node names the method that it has received in this response header. Releases up to 0.8.0 do not. */
+/** A node names the method that it has received in this response header. */
 export const methodHeader = 'glyn-method'

@@ -46,7 +46,6 @@ export const projectionOperations = {
         description: '`false` if the read model is correct without the events that retention removes.',
         schema: { type: 'boolean', default: true },
       },
-      // It is a header, because nodes of 0.5.0 refuse an unknown query parameter.
       {
         name: 'Glyn-May-Rebuild',
         in: 'header',
@@ -82,7 +81,6 @@ export const projectionOperations = {
         description: 'How many milliseconds to wait for events. It is limited to half of `timeoutMs`.',
         schema: { type: 'integer', minimum: 1, default: 2000 },
       },
-      // These are headers, because nodes before 0.10.0 refuse an unknown query parameter.
       {
         name: 'Glyn-Order',
         in: 'header',

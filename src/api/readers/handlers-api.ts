@@ -15,7 +15,7 @@ export interface HandlersApi extends ParkedEventsApi {
   list(options?: ReadOptions): Promise<readonly ReactionTotal[]>
   /**
    * Stops new calls until `resume`, also across restarts and leader changes. Running calls finish, and their results are
-   * recorded. Throws ENTITY_NOT_FOUND, and UNAVAILABLE below cluster level 5 or if a partition has no leader. Some
+   * recorded. Throws ENTITY_NOT_FOUND, and UNAVAILABLE if a partition has no leader. Some
    * partitions may be paused after a failure, so repeat the call.
    */
   pause(name: string, options?: ReadOptions): Promise<PauseOutcome>

@@ -51,7 +51,7 @@ export interface Speed {
   readonly items: readonly SpeedItem[]
   /**
    * The requests that reached the code of a route, named by its path and sorted like `items`. `rejected` counts those that
-   * lacked a permission. Members before 0.9.0 report none.
+   * lacked a permission.
    */
   readonly routes?: readonly Omit<SpeedItem, 'kind'>[]
   /** The names of the members that did not respond. */
@@ -63,7 +63,7 @@ export interface FlowBox {
   readonly kind: 'aggregate' | 'process' | 'handler' | 'query' | 'consumer'
   /** The name of the aggregate type or the reader. */
   readonly name: string
-  /** The aggregate types that a reader's filter names, if any. Releases before 0.7.0 leave it out. */
+  /** The aggregate types that a reader's filter names, if any. */
   readonly aggregateTypes?: readonly string[] | undefined
 }
 
@@ -106,7 +106,6 @@ export interface Flow {
   readonly boxes: readonly FlowBox[]
   /** Idle readers have edges too. Command edges exist only if commands were sent in the last hour. */
   readonly lines: readonly FlowLine[]
-  /** Members before 0.9.0 report none. */
   readonly routes?: readonly FlowRoute[]
   /** The names of the members that did not respond. */
   readonly silent: readonly string[]

@@ -28,8 +28,7 @@ export interface MemberStatus {
    */
   readonly noContactWith: readonly string[]
   /**
-   * The members that it reaches only through a relay, as peer ids of that member and of the relay. Releases before 0.8.0
-   * leave it out.
+   * The members that it reaches only through a relay, as peer ids of that member and of the relay.
    */
   readonly relayedLinks?: readonly { readonly peerId: string; readonly relay: string }[] | undefined
   /** The zone that the member was started with, or null. */
@@ -41,17 +40,17 @@ export interface MemberStatus {
   readonly isMissing: boolean
   /**
    * `kept`: it keeps all events. `offloaded`: it offloads old events to the archive (`--keep-local`), and relies on another voter for a full
-   * copy. `archive-alone`: it offloads without one. Null if that is not known. Releases before 0.5.0 leave it out.
+   * copy. `archive-alone`: it offloads without one. Null if that is not known.
    */
   readonly oldEvents?: 'kept' | 'offloaded' | 'archive-alone' | null | undefined
   /**
    * A short hash of its aggregates, queries, handlers and process managers. The same files give the same version in any
-   * directory. Null if the member is unreachable, starting or runs a release before 0.5.0. Those releases leave it out.
+   * directory. Null if the member is unreachable or starting.
    */
   readonly codeVersion?: string | null | undefined
   /**
    * Set while the member copies the history of new replicas. `done` and `total` count log entries. `leftMs` is an estimate,
-   * and null until the copy has advanced. Null if the member copies nothing or is unreachable. Releases before 0.6.0 leave it out.
+   * and null until the copy has advanced. Null if the member copies nothing or is unreachable.
    */
   readonly copying?:
     | {
@@ -66,7 +65,7 @@ export interface MemberStatus {
     | undefined
   /** The highest level that its release understands, see `cluster.level` of {@link NodeStatus}. @count */
   readonly level: number
-  /** How far its clock is ahead of this node's clock. Null if unknown, and for members of older releases. */
+  /** How far its clock is ahead of this node's clock. Null if unknown. */
   readonly clockOffsetMs: number | null
   /** The number of data partitions that it leads. @count */
   readonly leads: number
@@ -169,7 +168,7 @@ export interface NodeStatus {
      * compression is on or there are no old events. @count
      */
     readonly savesBytes?: number
-    /** Disk commit latency since the node started. Absent for in-memory stores and in earlier releases. */
+    /** Disk commit latency since the node started. Absent for in-memory stores. */
     readonly syncs?: CommandCounts['durations']
     /**
      * True if the disk has been slow for some time. The node then gives up every leadership that another node can take.
@@ -183,8 +182,7 @@ export interface NodeStatus {
   readonly cluster: {
     readonly id: string
     /**
-     * Identifies the history to which position tokens refer. A restore and a recovery change it. It is absent with a shared
-     * store, and in releases before 0.6.0.
+     * Identifies the history to which position tokens refer. A restore and a recovery change it.
      */
     readonly history?: string | undefined
     readonly topic: string
@@ -215,7 +213,7 @@ export interface NodeStatus {
      * none.
      */
     readonly levelHeldBy?: readonly string[]
-    /** The state of the causal order. Omitted by releases before 0.10.0. */
+    /** The state of the causal order. */
     readonly causalOrder?: {
       /**
        * Since when this cluster stamps its entries, in ISO 8601. Null until it has reached level 10. A restored history
@@ -266,7 +264,7 @@ export interface NodeStatus {
   readonly problemDetails: readonly ProblemDetails[]
   /** Findings that fail no health check, one line each. Some need action; see `noteDetails`. */
   readonly notes: readonly string[]
-  /** The health check of each note, and whether it needs action, in the same order. Releases before 0.10.0 omit it. */
+  /** The health check of each note, and whether it needs action, in the same order. */
   readonly noteDetails?: readonly { readonly promise: string; readonly needsAction: boolean }[]
   /** All health checks. `lost` is the number of problems that fail the check. */
   readonly promises: readonly (Pick<ProblemDetails, 'severity'> & {

@@ -21,7 +21,7 @@ export interface WatchOptions {
 
 /** How an update of a live query relates to restores and recoveries. */
 export interface WatchHistory {
-  /** Identifies the history to which the token refers. It is absent with nodes before 0.6.0. */
+  /** Identifies the history to which the token refers. */
   readonly history?: string | undefined
   /**
    * True for the first update after a restore or a recovery has lost entries that an earlier update included. The answer

@@ -79,8 +79,7 @@ function formatExplanation(io: Io, explanation: Explanation): string {
     ])
     parts.push(formatTable(io, ['query', 'node', 'state', 'index', 'behind', 'reason'], rows))
   }
-  // A node of an earlier release does not report refusals.
-  const { refusals = [] } = explanation as Partial<Explanation>
+  const { refusals } = explanation
   if (refusals.length > 0)
     parts.push(
       formatTable(

@@ -150,8 +150,7 @@ async function show(io: Io, report: SubjectReport, { isStatus }: { isStatus: boo
   await write(io.stdout, formatTable(io, ['node', 'peer id', 'state', 'keys', 'note'], rows))
   if (report.keyCopy !== undefined) await writeLine(io.stdout, describeKeyCopy(report.keyCopy))
   await writeLine(io.stdout, sumUp(io, report, isStatus))
-  // A node of the first release does not report this field.
-  const notReached = report.notReached ?? []
+  const { notReached } = report
   if (notReached.length === 0) return
   await writeLine(io.stdout, `\nforget cannot erase these copies, so check them yourself:`)
   for (const { text, nodes } of notReached) {

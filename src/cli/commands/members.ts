@@ -110,11 +110,10 @@ export function removalWarnings(
   // The database has every event, so nothing is lost with a node.
   if (status.database !== undefined) return []
   const { name } = member
-  /** Other members may reach a member that this node cannot. Older releases do not report that. */
+  /** Other members may reach a member that this node cannot. */
   const isReachable = (id: string): boolean =>
     members.some(
-      ({ peerId: one, reachable, noContactWith = [] }) =>
-        one === id && (reachable || noContactWith.length > 0),
+      ({ peerId: one, reachable, noContactWith }) => one === id && (reachable || noContactWith.length > 0),
     )
   const held = partitions.filter(
     ({ id, voters, learners }) => id > 0 && [...voters, ...learners].includes(peerId),

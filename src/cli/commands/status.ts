@@ -153,9 +153,8 @@ function formatStore({ store, database }: NodeStatus): string {
   return `${database === undefined ? 'store' : 'cache'}      ${store.location}${advice}\n`
 }
 
-/** A node of the first release does not report its disk. */
 function formatDisk({ disk }: NodeStatus): string {
-  if (disk === null || disk === undefined) return ''
+  if (disk === null) return ''
   const gibibytes = (bytes: number): string => (bytes / 1024 ** 3).toFixed(1)
   const { freeBytes, totalBytes, daysLeft } = disk
   const left =
@@ -202,8 +201,7 @@ export function formatCopies({ members }: NodeStatus): readonly string[] {
   })
 }
 
-/** A node of an earlier release does not report zones. */
-function formatZones({ cluster: { zones = [] } }: NodeStatus): string {
+function formatZones({ cluster: { zones } }: NodeStatus): string {
   if (zones.length === 0) return ''
   const stopping = zones.filter(({ stops }) => stops.length > 0)
   const without = stopping.map(({ name, stops }) => {
@@ -216,12 +214,9 @@ function formatZones({ cluster: { zones = [] } }: NodeStatus): string {
   return `zones      ${zones.map(({ name }) => name).join(', ')}; ${what}\n`
 }
 
-/**
- * Returns an empty string unless an upgrade is in progress. A node of an earlier release does not report the remaining
- * time.
- */
+/** Returns an empty string unless an upgrade is in progress. */
 function formatUpgrade({ cluster, members }: NodeStatus): string {
-  const leftMs = cluster.levelRisesInMs ?? null
+  const leftMs = cluster.levelRisesInMs
   if (leftMs !== null)
     return `upgrade    all members run the new release, and can be rolled back for ${formatDuration(leftMs)}; until then, features that need the new release are refused\n`
   const present = members.filter(({ state }) => state !== 'removed')

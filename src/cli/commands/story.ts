@@ -3,7 +3,6 @@ import { Command } from 'commander'
 import type { StoryOptions } from '../../api/node-api.ts'
 import { askedAgain, type Story, type StoryBox, summarizeStory } from '../../api/status/story-api.ts'
 import { aggregateName } from '../../core/aggregate/aggregate-name.ts'
-import { hasCode } from '../../core/errors.ts'
 import { counted } from '../../core/text/counted.ts'
 import { type CommandContext, createPaint, type Io, write, writeJson } from '../io.ts'
 import { showText } from '../output/show-value.ts'
@@ -45,14 +44,8 @@ export function createStoryCommand({ io }: CommandContext): Command {
 
 /** A terminal shows the linked steps at once, and then what the search adds. A pipe gets one story. */
 async function printStory(io: Io, ask: (options?: StoryOptions) => Promise<Story>): Promise<void> {
-  const linked =
-    io.stdout.isTTY !== true
-      ? undefined
-      : await ask({ linkedOnly: true }).catch((error: unknown) => {
-          // Nodes before 0.8.0 refuse the option. The next call reports any other wrong argument.
-          if (!hasCode(error, 'INVALID_ARGUMENT')) throw error
-        })
-  if (linked === undefined) return await write(io.stdout, formatStory(io, await ask()))
+  if (io.stdout.isTTY !== true) return await write(io.stdout, formatStory(io, await ask()))
+  const linked = await ask({ linkedOnly: true })
   const paint = createPaint(io, io.stdout)
   const searching = paint('dim', 'Searching for the commands of handlers and other clients …')
   await write(io.stdout, `${formatStory(io, { ...linked, notes: [] })}\n${searching}\n`)

@@ -102,7 +102,6 @@ function buildRow(io: Io, query: QueryStatus): string[][] {
   ]
 }
 
-/** An older node does not report the share. */
 const formatBusy = (share: number | undefined): string =>
   share === undefined ? '' : `${(share * 100).toFixed(1)}%`
 

@@ -27,8 +27,8 @@ export interface LeaveProgress {
   /** Descriptions of what blocks the departure. Empty while replicas are moving. */
   readonly waitsFor: readonly string[]
   /**
-   * The number of voters per partition after the node has left. `copiesWanted` is the desired number. Nodes before
-   * 0.4.0 omit both, and so do nodes whose log is in a database. @count
+   * The number of voters per partition after the node has left. `copiesWanted` is the desired number. Nodes whose
+   * log is in a database omit both. @count
    */
   readonly copiesLeft?: number | undefined
   /** The number of voters that each partition should have. @count */

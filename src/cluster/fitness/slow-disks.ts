@@ -13,7 +13,7 @@ import { createDiskPace, type PaceLimits, paceLimits, type SlowDisk, sampleInter
 import { createNodePace, outpacedBy, type Pace, type Resource } from './node-pace.ts'
 import { createProbation } from './probation.ts'
 
-/** The bytes of a request are the flags of an {@link Announcement}, in their order. Releases up to 0.9.0 read the first. */
+/** The bytes of a request are the flags of an {@link Announcement}, in their order. */
 export const slowDiskMethod = 'cluster.slowDisk'
 const announceIntervalMs = 5000
 /** A starved node needs seconds to read the answers. */

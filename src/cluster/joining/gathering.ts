@@ -24,7 +24,7 @@ export interface FormingOptions {
 /** The report that a waiting node sends to the others. */
 interface WaitingReport extends WaitingNode, WantedCluster {
   readonly node: ClusterNode
-  /** The waiting nodes that the sender is connected to. Releases before 0.8.0 omit them. */
+  /** The waiting nodes that the sender is connected to. */
   readonly connected?: readonly NamedPeer[]
 }
 

@@ -189,7 +189,7 @@ export function createOtherClusters(init: {
 interface Side {
   readonly clusterId: string
   readonly peerId: string
-  /** Present if both clusters should report the meeting. Releases before 0.9.0 do not send it. */
+  /** Present if both clusters should report the meeting. */
   readonly name?: string | undefined
 }
 

@@ -143,7 +143,7 @@ export interface CommandEnvelope extends CommandOptions {
   readonly metadata: Metadata
   /** Only members may send this field. */
   readonly user?: User
-  /** How long the check of the user's permission still held when the command was sent. Releases before 0.8.0 ignore it. */
+  /** How long the check of the user's permission still held when the command was sent. */
   readonly permittedForMs?: number
   /** The end of that time on the leader's monotonic clock. This field never leaves the node. */
   readonly permittedUntilMs?: number
@@ -159,15 +159,15 @@ export interface CommandEnvelope extends CommandOptions {
   readonly retry?: boolean
   /** Keeps the aggregate out of the cache unless it is already there, so that a fan-out does not displace the busy ones. */
   readonly skipsCache?: true
-  /** The caller's timeout, if it is above the default. It extends the time limit of the code. Releases before 0.10.0 ignore it. */
+  /** The caller's timeout, if it is above the default. It extends the time limit of the code. */
   readonly longTimeoutMs?: number
-  /** The time left until the caller's deadline, when this attempt was sent. Releases before 0.10.0 omit and ignore it. */
+  /** The time left until the caller's deadline, when this attempt was sent. */
   readonly leftMs?: number
   /** The id of the same caller's previous command, which may still be in flight. This field never leaves the node. */
   readonly behind?: string
-  /** The id of a command to the same process instance that must be decided first. Releases before 0.11.0 ignore it. */
+  /** The id of a command to the same process instance that must be decided first. */
   readonly follows?: string
-  /** More such commands, because `follows` may have been decided before them, under another leader. Releases before 0.12.0 ignore it. */
+  /** More such commands, because `follows` may have been decided before them, under another leader. */
   readonly alsoFollows?: readonly string[]
 }
 

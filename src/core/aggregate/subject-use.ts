@@ -3,7 +3,7 @@ import { isGlynError } from '../errors.ts'
 
 /** Part of a rejection, also of a stored one, or of the details of an error. */
 export interface SubjectUse {
-  /** Whether the decision used a member with a `subject`. Absent if that is unknown, as with releases up to 0.11.0. */
+  /** Whether the decision used a member with a `subject`. Absent if that is unknown. */
   readonly usedSubject?: boolean
 }
 

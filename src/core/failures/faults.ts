@@ -20,7 +20,7 @@ export type MachineFaultName =
  * - `archive`: offloaded events could not be fetched.
  * - `source`: a query could not read its events, for example because the member that has them does not answer.
  * - `database`: PostgreSQL needs an operator, and the message says what to do.
- * - `version`, `level`: a process manager waits for another version of its code, or for the cluster's level.
+ * - `version`: a process manager waits for another version of its code.
  * - `misfit`: a stored instance does not fit the code of its process manager.
  * - `queue`: the queue behind the parked event of an instance is full.
  */
@@ -31,7 +31,6 @@ export type Fault =
   | 'source'
   | 'database'
   | 'version'
-  | 'level'
   | 'misfit'
   | 'queue'
 

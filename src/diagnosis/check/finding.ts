@@ -12,7 +12,6 @@ export const acceptableChecks = [
   'rollback',
   'removed',
   'filter',
-  'level',
   'clients',
   'answer',
   'migration',

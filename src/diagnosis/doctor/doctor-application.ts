@@ -69,7 +69,7 @@ async function runChecks(context: CheckContext): Promise<readonly DoctorCheck[]>
   // `status` reports a version that waits for its activation.
   for (const process of next.processes.values())
     for (const one of await unlessStalled('process', process, () => checkWaiting(context, process)))
-      if (one.check !== 'activation' && one.check !== 'level')
+      if (one.check !== 'activation')
         checks.push(toDoctorCheck(one.check === 'migration' ? 'migrations' : 'timers', one))
   return checks
 }

@@ -23,7 +23,6 @@ interface Member extends MemberCode {
  * `status`. During a rollout the mix is only a note, because deployment scripts wait for a status without problems.
  */
 function checkSameCode({ running, state, nowMs }: StatusSources): Finding[] {
-  // Members of release 0.4.0 report no code, and cannot be compared.
   const members = running
     .flatMap(({ peerId, name, code }): Member[] =>
       code == null ? [] : [{ ...code, name, canLead: state.nodes.get(peerId)?.role === 'full' }],

@@ -28,7 +28,7 @@ export interface LeaderRequests extends ParkedRequests {
     readonly token: string
     readonly error?: string | undefined
   }): Promise<{ readonly partitions: readonly number[] }>
-  /** Returns the reports by consumer name. `generation` is that of the caller's list, and earlier releases omit it. */
+  /** Returns the reports by consumer name. `generation` is that of the caller's list. */
   report(body: { readonly generation?: number }): Promise<Readonly<Record<string, ConsumerReport>>>
   /** Lists, drops or hands over the state of handlers and processes whose files were deleted. */
   leftBehind(body: LeftBehindRequest): Promise<LeftBehindAnswer>

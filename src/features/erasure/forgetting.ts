@@ -26,7 +26,6 @@ export interface Forgetting {
 }
 
 interface Answer extends Pick<MemberMemory, 'state' | 'keys' | 'untold'> {
-  /** Members before 0.4.0 omit this. */
   readonly logs?: readonly TombstoneProgress[]
 }
 

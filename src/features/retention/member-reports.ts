@@ -27,13 +27,13 @@ export interface QueryRemovalProgress extends Pick<QueryDeclaration, 'form' | 'f
   readonly name: string
   /** True if the query has loaded and does not declare that it can be rebuilt without ended aggregates. */
   readonly needsEnded: boolean
-  /** Whether it declares that it handles `glyn.Removed`. Absent until it has loaded, and in releases up to 0.4.0. */
+  /** Whether it declares that it handles `glyn.Removed`. Absent until it has loaded. */
   readonly handlesRemoved?: boolean | undefined
   /** The last processed index. It also accounts for a version that is being built. */
   readonly index: number
   /** Why the query is not advancing, if that is known. */
   readonly standing: string
-  /** Whether its lag is normal. Releases up to 0.4.0 leave this out. */
+  /** Whether its lag is normal. */
   readonly wait?: Reason['wait']
   /** The aggregates with parked events, limited to those in the request if it names any. */
   readonly parked: readonly AggregateKey[]
@@ -43,7 +43,7 @@ export interface QueryRemovalProgress extends Pick<QueryDeclaration, 'form' | 'f
   readonly isStandby?: true
 }
 
-/** What a leader wants to remove. Releases up to 0.4.0 neither send nor read these fields. */
+/** What a leader wants to remove. */
 export interface RemovalRequest {
   /** If absent, any aggregate may be removed. */
   readonly aggregates?: readonly AggregateKey[]
@@ -58,7 +58,7 @@ export interface MemberAnswer {
   readonly copies: readonly (Omit<RunningCopy, 'ends'> & { readonly index: number })[]
   /** The last index that this member has verified in the archive, or null if it has no archive. */
   readonly archived: number | null
-  /** The member overwrites removed events in its database. Releases up to 0.4.0 do not, and leave this out. */
+  /** The member overwrites removed events in its database. Leaders of 0.12.0 read this field. */
   readonly erasesRows?: true
 }
 
@@ -178,7 +178,7 @@ async function progressOfQuery(
     const parked = await query.parkedAggregates({ among, timeoutMs: Math.ceil(timeoutMs * queryTimeShare) })
     return { ...progress, parked }
   } catch (error) {
-    // Index 0 blocks whatever this query reads, and nothing else. Leaders of older releases understand that, too.
+    // Index 0 blocks whatever this query reads, and nothing else.
     const standing = `it has parked events and cannot list them (${messageOf(error)})`
     return { ...progress, index: 0, standing, wait: undefined }
   }

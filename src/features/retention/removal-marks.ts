@@ -37,7 +37,7 @@ interface ScanCheckpoint {
 interface ScanRequest {
   readonly partition: number
   readonly index: number
-  /** Only the entry at `index` is urgent. Releases up to 0.4.0 ignore this and scan up to their commit index. */
+  /** Only the entry at `index` is urgent. */
   readonly isSingle?: boolean
 }
 

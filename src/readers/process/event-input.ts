@@ -12,7 +12,7 @@ export interface EventInput<Event = EventEnvelope> {
   readonly event: Event
   /** The part number, if upcasting splits the stored event. */
   readonly part?: number
-  /** Set if the sender has upcast the event. Releases up to 0.8.0 neither send nor read it. */
+  /** Set if the sender has upcast the event. */
   readonly stored?: Pick<EventEnvelope, 'type' | 'version' | 'data'>
 }
 

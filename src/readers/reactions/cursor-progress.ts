@@ -35,8 +35,7 @@ export function createCursorProgress(init: CursorProgressInit): CursorProgress {
   const shares = owners && new OwnerShares(environment.backlogs, owners.kind)
   const window: ReadWindow = new ReadWindow(init.position, reaction, {
     shares,
-    // Without marks, the next leader repeats all that has overtaken a tail.
-    mayHaveTails: () => owners !== undefined && (!owners.needsMarks || marks !== undefined),
+    mayHaveTails: () => owners !== undefined,
     marks: marks?.known,
     onFinished: index => (owners === undefined ? undefined : writer?.finished(index)),
   })

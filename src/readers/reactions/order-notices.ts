@@ -17,7 +17,7 @@ export interface OrderWait {
   readonly instance?: string
 }
 
-/** The causal order of a process manager's inputs. Earlier releases omit these fields. */
+/** The causal order of a process manager's inputs. */
 export interface OrderStatus {
   /** Set while an input has waited for earlier events for more than ten seconds. */
   readonly orderWait?: OrderWait

@@ -8,8 +8,7 @@ import { sentBy, userCommandIdBytesMax } from '../../core/access/user.ts'
 import type { AggregateKey } from '../../core/aggregate/command.ts'
 import type { Outcome } from '../../core/aggregate/outcome.ts'
 import { callerName } from '../../core/aggregate/system-types.ts'
-import { GlynError } from '../../core/errors.ts'
-import { isUsedInGroup } from '../../core/foreign-texts/older-releases.ts'
+import { GlynError, isUsedInGroup } from '../../core/errors.ts'
 import type { Caller } from '../callers.ts'
 import { authorize } from './user-caller.ts'
 import { limitTimeout } from './user-requests.ts'
@@ -46,7 +45,7 @@ export async function executeAsUser(
     return { ...outcome, commandId, events: events.map(event => ({ ...event, commandId })) }
   } catch (error) {
     // This message names the other aggregate of the group that has the id already.
-    if (!isUsedInGroup(error, scopedId)) throw error
+    if (!isUsedInGroup(error)) throw error
     throw new GlynError('INVALID_ARGUMENT', `the command id ${commandId} is in use. Use a new command id`)
   }
 }

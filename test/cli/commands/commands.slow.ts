@@ -128,23 +128,6 @@ t.test('status says who still runs an older release', async t => {
   )
 })
 
-t.test('records are imported only where no handler of an older release would act on them', async t => {
-  const { cli, cwd, node } = await setUp(t)
-  await writeFile(join(cwd, 'old.csv'), 'type,id,event,time\ncounter,old,Added,2019-03-01\n')
-  const now = await node.status()
-  const importAt = async (level: number | undefined): Promise<CliResult> => {
-    // The first release does not say its level.
-    node.status = async () => ({ ...now, cluster: { ...now.cluster, level: level as number } })
-    return await cli('import old.csv --records')
-  }
-  for (const level of [undefined, 2])
-    t.match(await importAt(level), { code: 4, err: /some members run an older release/ }, `level ${level}`)
-  t.strictSame(await node.loadEvents('counter', 'old'), [])
-  t.match(await importAt(3), { code: 0, out: /1 event written/ })
-  const { err } = await cli('import old.csv --records', { isTTY: true })
-  t.match(err, /checking.*importing/s, 'with a bar for both ways through the file')
-})
-
 t.test('data comes from pairs, text, a file and stdin', async t => {
   const { cli, cwd, node } = await setUp(t)
   await writeFile(join(cwd, 'data.json'), '{"by":3,"note":"file"}')

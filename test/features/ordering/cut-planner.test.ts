@@ -126,7 +126,6 @@ function startWriter(
     pubsub: { closedHeads: { ...openHeads(feed), leftOut: () => leftOut } },
     list: () => 'list',
     isOn: () => true,
-    mayMerge: () => true,
     engine: { status: () => ({ role: 'leader', canServe: true, term: 1 }) },
     store: { readAggregate: () => cuts },
     host: () => ({

@@ -13,7 +13,7 @@ function knownMarks(runs, written = {}, reading = {}) {
 
 /** The cursor honours these marks. It is below the level at which it would write any. */
 function withMarks(runs) {
-  const environment = { backlogs: { limits: backlogLimits }, store: {}, level: () => 11 }
+  const environment = { backlogs: { limits: backlogLimits }, store: {} }
   return { marks: { known: knownMarks(runs), writing: { environment, reaction: {} } } }
 }
 
@@ -73,7 +73,7 @@ t.test("a deferred lane does not read into its tenant's tail", async t => {
   const world = scriptedCursor({
     history: 'a b c a',
     list: [entryOf('t/a', { index: 1 })],
-    reaction: { owners: { kind: 'tenant', needsMarks: false } },
+    reaction: { owners: { kind: 'tenant' } },
     environment: { backlogs: { limits, tailRows: 0 } },
   })
   for (const row of world.rows) row.aggregateId = `t/${row.aggregateId}`

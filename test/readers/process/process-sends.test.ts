@@ -13,14 +13,13 @@ const unavailable = new GlynError('UNAVAILABLE', 'no leader')
 const rejected = (code, more) => ({ type: 'rejected', code, message: 'no', ...more })
 const stepWith = data => ({ type: 'accepted', events: [{ data: { input: { type: 'rejection' }, ...data } }] })
 
-function setUp(outcomes = {}, { level = 7, step = {}, ...more } = {}) {
+function setUp(outcomes = {}, { step = {}, ...more } = {}) {
   const script = scriptedSteps()
   const leadership = new AbortController()
   const environment = {
     ...plainEnvironment,
     clock: script.clock,
     log: script.log,
-    level: () => level,
     whenReached: () => script.step('order'),
     send: ({ command: { type } }) => script.step(type).then(() => outcomes[type] ?? stepWith()),
   }

@@ -1,6 +1,8 @@
 // How often timers poll and retry, how many fire at once, and what they leave behind when they stop.
+
 import t from 'tap'
 import { GlynError } from '../../../src/core/errors.ts'
+import { unsupportedMethod } from '../../../src/mesh/unsupported-method.ts'
 import { after as afterDelay, at, send } from '../../../src/readers/process/actions.ts'
 import { createProgressReader } from '../../../src/readers/process/process-progress.ts'
 import { createTimerBarrier } from '../../../src/readers/process/timer-barrier.ts'
@@ -222,7 +224,6 @@ t.test('a leader holds its answer briefly, and only a missing answer is requeste
         onLeader: (partition, request) => step(`ask ${partition}`).then(() => serve(request)),
       }),
     },
-    level: () => 3,
     dataPartitions: () => [1, 2, 3, 4, 5],
     leaderOf: partition => (partition === 5 ? null : 'a'),
     confirmedHead: partition => step(`head ${partition}`).then(() => 5),
@@ -252,7 +253,7 @@ t.test('a leader holds its answer briefly, and only a missing answer is requeste
 })
 
 t.test('a leader that lacks the method blocks timers', async t => {
-  const error = new GlynError('INVALID_ARGUMENT', 'rpc method is "reactions.told"')
+  const error = unsupportedMethod('reactions.told')
   const method = () => ({
     tryOn: async () => ({ failure: 'unsupported' }),
     onLeader: () => Promise.reject(error),

@@ -35,7 +35,7 @@ t.test('the status adds up the partitions, and omits what does not apply', async
   const statusOf = (count, fanOuts) => ({
     pausedBy: 'restore',
     waitsForServer: true,
-    waitsFor: 'level',
+    waitsFor: 'retry-list',
     failedAttempts: 4,
     calls: { running: count, waiting: count, deferred: count },
     waits: { call: count },

@@ -6,6 +6,7 @@ import { createMemberCalls, type MemberCallsInit } from '../../../src/cluster/me
 import type { Outcome } from '../../../src/core/aggregate/outcome.ts'
 import { GlynError } from '../../../src/core/errors.ts'
 import { silentLog } from '../../../src/core/log.ts'
+import { unsupportedMethod } from '../../../src/mesh/unsupported-method.ts'
 import { defineHandler } from '../../../src/readers/handler/define-handler.ts'
 import { checkpointPartKey, emptyCheckpoint } from '../../../src/readers/reactions/checkpoint-aggregate.ts'
 import { createCheckpointNotes } from '../../../src/readers/reactions/checkpoint-notes.ts'
@@ -41,7 +42,7 @@ function createReplicas(names: readonly string[]) {
         const left = busy.get(peerId) ?? 0
         busy.set(peerId, left - 1)
         if (left > 0) throw new GlynError('TIMEOUT', `${peerId} is busy`)
-        if (handler === undefined) throw new GlynError('INVALID_ARGUMENT', `rpc method is "${method}"`)
+        if (handler === undefined) throw unsupportedMethod(method)
         return await handler(self, body)
       },
     }

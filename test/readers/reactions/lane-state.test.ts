@@ -22,7 +22,7 @@ const inputs = fc.oneof(
       .constantFrom('call', 'postponed', 'planned')
       .map(kind => ({ type: 'fail', failure: { kind, message: 'down', error }, nowMs: 1 })),
   },
-  fc.constantFrom('call', 'limit', 'global-order', 'checkpoint').map(step => ({ type: 'wait', step })),
+  fc.constantFrom('call', 'limit', 'other-partitions', 'checkpoint').map(step => ({ type: 'wait', step })),
   fc.nat(3).map(pages => ({ type: 'progress', progress: { pages, commands: 0, startedMs: 0 }, nowMs: 2 })),
   fc.constantFrom('park', 'drop', 'retry').map(action => ({ type: 'request', action })),
   fc.constant({ type: 'back-off', untilMs: 5 }),

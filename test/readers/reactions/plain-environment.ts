@@ -3,7 +3,6 @@ import { backlogLimits } from '../../../src/readers/reactions/backlogs/backlog-l
 
 export const plainEnvironment = {
   backlogs: { limits: backlogLimits, tailRows: 0 },
-  level: () => Number.POSITIVE_INFINITY,
   leadingNodes: () => 1,
   upcastRevisionOf: () => 0,
   definitionOf: () => undefined,

@@ -60,7 +60,6 @@ export function scriptedCursor(options = {}) {
     ...script,
     rows,
     list: options.list ?? [],
-    level: 7,
     pausedBy: undefined,
     /** The last position that the cursor has reported. */
     position,
@@ -94,7 +93,6 @@ export function scriptedCursor(options = {}) {
     clock: { ...clock, skips: options.skips },
     log,
     renamed: new Map(),
-    level: () => world.level,
     budget: { nextPage: () => nextTurn(clock) },
     load: async () => ({ state: await read('load', world.list) }),
     async execute(_partition, { command }) {

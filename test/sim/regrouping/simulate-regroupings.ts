@@ -2,7 +2,7 @@
 // The checks of `simulate` identify events by their positions, which a regrouping changes, so this world has its own.
 import { isDeepStrictEqual } from 'node:util'
 import { createVirtualWorld } from '../../../src/testing/cluster/virtual-world.ts'
-import type { SimulateOptions } from '../../../src/testing/simulate.ts'
+import type { InternalOptions } from '../../../src/testing/simulate.ts'
 import { createTrace } from '../../../src/testing/simulator/trace.ts'
 import { createDice } from '../../../src/testing/simulator/world/seeded-random.ts'
 import { pause } from '../../../src/time/waiting.ts'
@@ -16,13 +16,13 @@ const regroupings = 3
 const convergenceMsMax = 600_000
 const seedMsMax = 3_600_000
 
-export const regroupingWorld = (seed: number): SimulateOptions => ({
+export const regroupingWorld = (seed: number): InternalOptions => ({
   seed,
   nodes: createDice(seed).apart('world').pick([1, 3, 3]),
   clients: 3,
 })
 
-export async function simulateRegroupings(options: SimulateOptions) {
+export async function simulateRegroupings(options: InternalOptions) {
   const world = createVirtualWorld({ seed: options.seed })
   const trace = createTrace({ now: world.time.now, onLine: options.onLine })
   const violated = (text: string) => world.driver.fail(new Error(text))
@@ -47,7 +47,7 @@ export async function simulateRegroupings(options: SimulateOptions) {
 
 async function tellStory(
   run: Run,
-  { nodes, clients: clientCount, engine = 'raft' }: SimulateOptions,
+  { nodes, clients: clientCount, engine = 'raft' }: InternalOptions,
   counts,
 ) {
   const { world, dice, trace, violated } = run

@@ -1,5 +1,5 @@
 // Shares the verification of the archive between members: the writer sends its progress to all of them, so that the next writer continues
-// there, and they send it the damage that they find. Members of 0.4.0 do not know these calls, and are left out.
+// there, and they send it the damage that they find.
 
 import { type ClusterState, members as membersOf } from '../../../cluster/cluster-state.ts'
 import type { ControllerLog } from '../../../cluster/controller/controller-log.ts'

@@ -1,4 +1,4 @@
-// Finds declarations that the cluster's layout does not allow.
+// Finds an aggregate type whose declared group contradicts where its events are stored.
 
 import { type ClusterSettings, recordedGrouping } from '../../cluster/cluster-state.ts'
 import type { AnyAggregate } from '../../core/aggregate/aggregate.ts'
@@ -7,7 +7,7 @@ import type { CheckContext } from './context.ts'
 import { finding, type ReleaseFinding } from './finding.ts'
 import type { Definition } from './release.ts'
 
-export function checkAggregateFeatures(
+export function checkGrouping(
   context: CheckContext,
   loaded: Definition<AnyAggregate>,
 ): readonly ReleaseFinding[] {
