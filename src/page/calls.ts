@@ -18,9 +18,11 @@ export const token = {
 /** `code` is from docs/reference/errors.md, or null if the node did not respond. */
 export class CallError extends Error {
   readonly code: string | null
-  constructor(code: string | null, message: string, options?: ErrorOptions) {
+  readonly details: unknown
+  constructor(code: string | null, message: string, options?: ErrorOptions & { readonly details?: unknown }) {
     super(message, options)
     this.code = code
+    this.details = options?.details
   }
 }
 
@@ -59,11 +61,11 @@ export async function send(path: string, options: CallOptions = {}): Promise<Res
   }).catch(noResponse)
   if (response.ok || alsoFine.includes(response.status)) return response
   const { error } = (await response.json().catch(() => ({}))) as {
-    readonly error?: { readonly code: string; readonly message: string }
+    readonly error?: { readonly code: string; readonly message: string; readonly details?: unknown }
   }
   if (error === undefined) throw errorOfProxy(response)
   if (error.code === 'UNAUTHORIZED') dispatchEvent(new Event('locked'))
-  throw new CallError(error.code, error.message)
+  throw new CallError(error.code, error.message, { details: error.details })
 }
 
 function errorOfProxy({ type, status, headers }: Response): CallError {

@@ -8,8 +8,6 @@
 //
 // A node accepts a member's messages only after that member has agreed. Votes and acknowledgements are responses, so
 // none are sent earlier. Staleness that no reachable member has witnessed cannot be detected; see docs/runbooks/data-directory.md.
-//
-// Release 0.1.0 does not know this request. Its refusal counts as agreement, and it ignores the settings.
 import type { Cancel, Clock } from '../core/clock.ts'
 import { GlynError, hasCode } from '../core/errors.ts'
 import type { Log } from '../core/log.ts'

@@ -112,7 +112,7 @@ export function refuseUnknownParameters(request: FastifyRequest): void {
   const { key, parameterNames: allowed } = routeOf(request)
   if (allowed === null) return
   for (const found in request.query as Fields) {
-    // Clients of 0.1.0 send `timeoutMs` on every route.
+    // Every route accepts `timeoutMs`.
     if (allowed.has(found) || found === timeoutMs.name) continue
     const names = allowed.size === 0 ? 'none' : [...allowed].join(', ')
     throw new GlynError(

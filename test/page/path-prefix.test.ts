@@ -81,6 +81,22 @@ t.test('the Basic password of a proxy is named', async t => {
   await t.rejects(send('v1/status'), { code: 'INVALID_CONFIGURATION', message: /a Basic password/ })
 })
 
+t.test(
+  'a proxy that decodes %2F is detected by the parameters of the route that the probe reaches',
+  async t => {
+    open('/', '/')
+    await send('v1/status')
+    let allowed = ['from', 'limit']
+    globalThis.fetch = async url => {
+      const error = { code: 'INVALID_ARGUMENT', message: 'refused', details: { found: 'probe', allowed } }
+      return url.endsWith(probePath) ? Response.json({ error }, { status: 400 }) : ofNode()
+    }
+    await t.rejects(send('v1/aggregates/ticket/acme%2Fevents'), { code: 'INVALID_CONFIGURATION' })
+    allowed = ['at']
+    await t.resolves(send('v1/aggregates/ticket/acme%2Fevents'))
+  },
+)
+
 t.test('cancelling a call also cancels its probe for a decoding proxy', async t => {
   open('/', '/')
   const leaving = new AbortController()

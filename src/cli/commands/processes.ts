@@ -83,7 +83,7 @@ export function createProcessesCommand(context: CommandContext): Command {
       const list = await listReactions(client, 'process')
       const count = async ({ name }: ReactionRow) =>
         [name, await countInstances(client, name, countMs)] as const
-      const counts = new Map(flags.instances && list.hasTotals ? await Promise.all(list.rows.map(count)) : [])
+      const counts = new Map(flags.instances ? await Promise.all(list.rows.map(count)) : [])
       if (flags.json !== true) return await write(io.stdout, formatProcesses(io, list, counts))
       await writeJson(
         io.stdout,

@@ -34,7 +34,6 @@ interface Announcement {
   readonly atMs: number
 }
 
-/** Releases up to 0.9.0 answer with an empty body. */
 type Answer = Pace & { readonly slowSamples?: number }
 
 /** The last comparison that this node has lost, in the units of {@link Pace}. */
@@ -159,7 +158,7 @@ export function createSlowDisks(init: {
     for (const resource of ['disk', 'cpu'] as const) compare(resource, compared)
   }
 
-  /** An earlier release may not know this method. It then never acknowledges, and gets no leadership from this node. */
+  /** A peer that does not acknowledge gets no leadership from this node. */
   async function announceTo(peerId: string, isSlow: boolean): Promise<Answer | null> {
     const message = Uint8Array.of(Number(isSlow), Number(outpaced.cpu !== null), Number(pace.isStarved()))
     try {

@@ -74,10 +74,7 @@ export function createConsumerLeaders(needs: ConsumerLeadersNeeds): ConsumerLead
       return (await method.on(peerId, { type, given: body }, { timeoutMs })) as Answer<Type>
     } catch (error) {
       if (!isUnsupportedMethod(error, askMethod)) throw error
-      throw new GlynError(
-        'UNAVAILABLE',
-        `${peerId} runs an earlier release, which has no consumers: upgrade all nodes first`,
-      )
+      throw new GlynError('UNAVAILABLE', `${peerId} is still starting: try again`)
     }
   }
 
@@ -85,7 +82,7 @@ export function createConsumerLeaders(needs: ConsumerLeadersNeeds): ConsumerLead
     try {
       await method.onLeader(body.partition, { type: 'settle', given: body }, options)
     } catch (error) {
-      // No lease can exist in a partition that an earlier release now leads.
+      // No lease can exist in a partition whose leader is still starting.
       throw isUnsupportedMethod(error, askMethod) ? leaseEnded(body.lease) : error
     }
   }

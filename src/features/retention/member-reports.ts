@@ -17,8 +17,8 @@ import type { Reason } from './blocker.ts'
 import type { RunningCopies, RunningCopy } from './running-copies.ts'
 
 export const askTimeoutMs = 5000
-/** Older leaders do not say how long they wait, and give a deletion three seconds in total. */
-const olderLeaderTimeoutMs = 2000
+/** The time that is assumed if the leader does not say how long it waits. */
+const assumedTimeoutMs = 2000
 /** A query gets this share of the time that its member has, so that a stuck query is named instead of the member. */
 const queryTimeShare = 0.5
 
@@ -154,7 +154,7 @@ const progressOfStandby = (query: QueryDeclaration): QueryRemovalProgress => ({
 async function progressOfQuery(
   query: QueryReader,
   partition: number,
-  { aggregates, timeoutMs = olderLeaderTimeoutMs }: RemovalRequest,
+  { aggregates, timeoutMs = assumedTimeoutMs }: RemovalRequest,
 ): Promise<QueryRemovalProgress> {
   const { name, filter, serving, next } = query
   const { state, reason, building } = query.status

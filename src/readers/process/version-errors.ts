@@ -1,5 +1,5 @@
 // The errors of an instance that concern versions. They reach the sender as AGGREGATE_FAILED, possibly from another
-// node. Releases up to 0.8.0 recognise them by their first words, which must therefore stay.
+// node.
 import { faultOf, withFault } from '../../core/failures/faults.ts'
 
 /** Returns the error of a node that must not decide. `why` names the versions. */

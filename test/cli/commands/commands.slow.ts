@@ -128,6 +128,14 @@ t.test('status says who still runs an older release', async t => {
   )
 })
 
+t.test('an import of records shows a bar for both ways through the file', async t => {
+  const { cli, cwd } = await setUp(t)
+  await writeFile(join(cwd, 'old.csv'), 'type,id,event,time\ncounter,old,Added,2019-03-01\n')
+  t.match(await cli('import old.csv --records'), { code: 0, out: /1 event written/ })
+  const { err } = await cli('import old.csv --records', { isTTY: true })
+  t.match(err, /checking.*importing/s)
+})
+
 t.test('data comes from pairs, text, a file and stdin', async t => {
   const { cli, cwd, node } = await setUp(t)
   await writeFile(join(cwd, 'data.json'), '{"by":3,"note":"file"}')

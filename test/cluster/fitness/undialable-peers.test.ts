@@ -8,7 +8,7 @@ import { createManualClock } from '../../mesh/manual-clock.ts'
 
 t.test('silence does not take back that a node cannot be dialled', async t => {
   const clock = createManualClock()
-  const facts = { isDialable: true, isBusy: false, isOlder: false }
+  const facts = { isDialable: true, isBusy: false }
   const served = new Map<string, Map<string, RpcHandler>>()
   const [, b] = ['a', 'b'].map(self => {
     const own = new Map<string, RpcHandler>()
@@ -27,8 +27,7 @@ t.test('silence does not take back that a node cannot be dialled', async t => {
         close() {},
         async request(peerId, method, body) {
           if (facts.isBusy) throw new GlynError('TIMEOUT', 'busy')
-          const given = facts.isOlder ? new Uint8Array() : body
-          return (await served.get(peerId)?.get(method)?.(self, given)) ?? new Uint8Array()
+          return (await served.get(peerId)?.get(method)?.(self, body)) ?? new Uint8Array()
         },
       },
       clock,
@@ -49,12 +48,4 @@ t.test('silence does not take back that a node cannot be dialled', async t => {
   facts.isBusy = false
   await clock.advance(10_000)
   t.same(b?.there(), [], 'it has said that it is over')
-
-  facts.isDialable = false
-  facts.isOlder = true
-  await clock.advance(20_000)
-  t.same(b?.there(), ['a'])
-  facts.isBusy = true
-  await clock.advance(40_000)
-  t.same(b?.there(), [], 'an older release only stops to repeat it')
 })

@@ -55,7 +55,6 @@ const data = { Start: { tier: 'pro' }, Use: { units: 500 } }
 export interface CheckFlags {
   readonly accept?: readonly string[]
   readonly stallMs?: number
-  readonly level?: number
   readonly against?: Files | null
 }
 
@@ -79,16 +78,13 @@ export async function runBilling(
   const deployed = write(files)
   const checkBackup = (
     next: Files,
-    { against, level = 6, ...flags }: CheckFlags = {},
+    { against, ...flags }: CheckFlags = {},
   ): Promise<Pick<Report, 'findings'>> =>
     checkRelease({
       config: write(next),
       against: against === undefined ? deployed : against && write(against),
-      readHistory: async reading => ({
-        ...(await fromBackup('backup', async function* () {
-          yield* backup
-        })(reading)),
-        level,
+      readHistory: fromBackup('backup', async function* () {
+        yield* backup
       }),
       failsOnRisk: true,
       signal: new AbortController().signal,

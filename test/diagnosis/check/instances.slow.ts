@@ -60,9 +60,6 @@ t.test('every stored instance is migrated', async t => {
   const report = await checkBackup(version2)
   t.match(textsOf(report, 'ok').join('\n'), /migrated 4 running instances to version 2/)
   t.match(textsOf(report, 'warning'), [/version 2 becomes active .* cannot roll back to version 1$/])
-  t.match(failuresOf(await checkBackup(version2, { level: 5 })), [
-    /^evidence level:billing: `version` needs cluster level 6, and the cluster is at level 5/,
-  ])
 
   const leaking = versioned(billing, '{ to: 2, state: () => { throw new Error(String(4700 + 11)) } }')
   t.notMatch(JSON.stringify(await checkBackup(leaking)), /4711/, 'the error of a migration is redacted')

@@ -1,4 +1,4 @@
-// Named consumers while some members still run a release without them.
+// Named consumers while a leader is still starting.
 import t from 'tap'
 import { createMemberCalls, type MemberCallsInit } from '../../../src/cluster/member-calls.ts'
 import { silentLog } from '../../../src/core/log.ts'
@@ -8,7 +8,7 @@ import { createMemoryNetwork } from '../../../src/mesh/memory/memory-mesh.ts'
 import type { Route } from '../../../src/registry/router.ts'
 import { realClock } from '../../mesh/real-clock.ts'
 
-t.test('where an earlier release leads, a lease has ended, and errors say what to do', async t => {
+t.test('where a starting node leads, a lease has ended, and errors say what to do', async t => {
   const network = createMemoryNetwork({ clock: realClock })
   const rpcs = ['new', 'old'].map(async peerId => {
     const mesh = network.createMesh({ peerId })
@@ -40,7 +40,6 @@ t.test('where an earlier release leads, a lease has ended, and errors say what t
     rpc: { ...here.rpc, request },
     clock: realClock,
     log: silentLog,
-    isShared: true,
     partitions: 1,
     closed: new AbortController().signal,
     commands: { loadAggregate: async () => ({ state: { generation: 1, byName: { mail: consumer } } }) },
@@ -54,6 +53,6 @@ t.test('where an earlier release leads, a lease has ended, and errors say what t
   await t.rejects(consumers.ack('mail', '1.1.1.1'), { code: 'LEASE_ENDED' })
   await t.rejects(consumers.parked('mail', { timeoutMs: 50 }), {
     code: 'UNAVAILABLE',
-    message: /partition 1: old runs an earlier release, which has no consumers: upgrade all nodes first/,
+    message: /partition 1: old is still starting: try again/,
   })
 })

@@ -46,7 +46,6 @@ const historyOf = (text: string): StoredEvent[] =>
 interface Facts {
   rows: StoredEvent[]
   parked: readonly StoredParkedEvent[]
-  level: number
   readonly bad: Set<string>
   readonly handled: string[]
 }
@@ -60,7 +59,6 @@ function lead(facts: Facts, position = 0, more: Partial<Reaction> = {}) {
     clock,
     budget: { async nextPage() {} },
     log: silentLog,
-    level: () => facts.level,
     store: {
       readPartition(_partition, { afterIndex, throughIndex, limit }) {
         const found = facts.rows.filter(({ index }) => index > afterIndex && index <= throughIndex)
@@ -119,7 +117,6 @@ function lead(facts: Facts, position = 0, more: Partial<Reaction> = {}) {
 const factsOf = (text: string, bad: readonly string[] = []): Facts => ({
   rows: historyOf(text),
   parked: [],
-  level: 4,
   bad: new Set(bad),
   handled: [],
 })

@@ -117,10 +117,8 @@ t.test(
     const sent: CommandEnvelope[] = []
     const known = new Set<string>()
     let nowMs = 0
-    let level = 3
     const environment = {
       ...plainEnvironment,
-      level: () => level,
       clock: { wallTime: () => 0, now: () => nowMs },
       log: silentLog,
       async send(command: CommandEnvelope) {
@@ -160,7 +158,6 @@ t.test(
       'tried on while an earlier release leads the list',
     )
     known.add('glyn.refused')
-    level = 4
     await out?.perform(row, context)
     t.match(sent.at(-1), {
       aggregate: { type: 'glyn.refused', id: 'packing' },

@@ -89,7 +89,7 @@ export function defineWriterCall<Input, Output>(
       if (!isUnsupportedMethod(error, method)) throw error
       throw new GlynError(
         'INVALID_ARGUMENT',
-        `node ${name} writes the archive and runs an earlier release; upgrade it first`,
+        `node ${name} writes the archive and is still starting; try again`,
       )
     } finally {
       stop()
