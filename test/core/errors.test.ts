@@ -46,7 +46,7 @@ so a text in an id, an event or one of your errors never changes it. Later relea
 | \`timeout\` | A reader missed a deadline. |
 | \`archive\`, \`source\` | Events could not be read from the archive, or from another source such as a member. |
 | \`database\` | PostgreSQL is full or read-only, or the role lacks a privilege. |
-| \`version\`, \`level\`, \`misfit\`, \`queue\` | A process manager waits for another version of its code or for the cluster's level, a stored instance does not fit its code, or the queue behind its parked event is full. |
+| \`version\`, \`misfit\`, \`queue\` | A process manager waits for another version of its code, a stored instance does not fit its code, or the queue behind its parked event is full. |
 
 The column "retry" shows the field \`retryable\`: whether the same call may succeed later. Retry with exponential backoff. A command that failed with
 such an error may have taken effect, so resend it [with the same command id, marked as a retry](../build/commands.md#retry).
