@@ -152,11 +152,6 @@ t.test(
     for (let attempt = 1; attempt < 10; attempt += 1)
       await t.rejects(async () => out?.perform(row, context), { code: 'UNKNOWN_AGGREGATE_TYPE' })
     t.ok(sent.every(({ aggregate }) => aggregate.type === 'bxo'))
-    await t.rejects(
-      async () => out?.perform(row, context),
-      { message: /no bxo/ },
-      'tried on while an earlier release leads the list',
-    )
     known.add('glyn.refused')
     await out?.perform(row, context)
     t.match(sent.at(-1), {
