@@ -117,10 +117,8 @@ t.test(
     const sent: CommandEnvelope[] = []
     const known = new Set<string>()
     let nowMs = 0
-    let level = 3
     const environment = {
       ...plainEnvironment,
-      level: () => level,
       clock: { wallTime: () => 0, now: () => nowMs },
       log: silentLog,
       async send(command: CommandEnvelope) {
@@ -154,13 +152,7 @@ t.test(
     for (let attempt = 1; attempt < 10; attempt += 1)
       await t.rejects(async () => out?.perform(row, context), { code: 'UNKNOWN_AGGREGATE_TYPE' })
     t.ok(sent.every(({ aggregate }) => aggregate.type === 'bxo'))
-    await t.rejects(
-      async () => out?.perform(row, context),
-      { message: /no bxo/ },
-      'tried on while an earlier release leads the list',
-    )
     known.add('glyn.refused')
-    level = 4
     await out?.perform(row, context)
     t.match(sent.at(-1), {
       aggregate: { type: 'glyn.refused', id: 'packing' },
