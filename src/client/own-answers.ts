@@ -54,7 +54,7 @@ function shapeOf(name: string, { answer, status }: JsonResponse): string {
 /**
  * A missing mark proves nothing, because proxies may remove it. There are two proofs:
  * - The address gives the same kind of result for a request that every node refuses.
- * - The address passes on a node's headers, and the response has not even those of an older node.
+ * - The address passes on a node's headers, and the response has none of them.
  */
 const isForeign = (name: string, response: JsonResponse, probed: JsonResponse): boolean =>
   probed.header(methodHeader)

@@ -3,7 +3,7 @@
 import type { NodeApi, Subscription } from '../api/node-api.ts'
 import { type GlynError, hasCode, isGlynError } from '../core/errors.ts'
 import type { EventEnvelope } from '../core/events/event.ts'
-import { checkEventFilter, isOfAggregate } from '../core/events/event-filter.ts'
+import { checkEventFilter } from '../core/events/event-filter.ts'
 import { type EventLocator, isBefore, parseEventId } from '../core/events/record.ts'
 import { isArchiveFailure } from '../core/history/history-offloaded.ts'
 import { interruptible } from '../time/interruptible.ts'
@@ -100,8 +100,7 @@ export function subscribeResuming(
           last = locator ?? last
           cursor = message.cursor ?? cursor
           subscription.history = history
-          // Filter again, because nodes of 0.1.0 filter only by type.
-          if (event !== undefined && isOfAggregate(filter, toSequence(event))) yield event
+          if (event !== undefined) yield event
         }
       } catch (error) {
         if (signal.aborted || !isGlynError(error) || !mayRetry(error)) throw error
@@ -118,4 +117,4 @@ export function subscribeResuming(
   return subscription
 }
 
-const toSequence = ({ aggregate, sequence }: EventEnvelope) => ({ aggregateId: aggregate.id, sequence })
+const _toSequence = ({ aggregate, sequence }: EventEnvelope) => ({ aggregateId: aggregate.id, sequence })

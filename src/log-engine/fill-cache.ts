@@ -18,7 +18,7 @@ const progressIntervalMs = 1000
 const bulkEntriesMin = 1000
 /**
  * The rows of one transaction share its writes of index pages. The indexes are not deferred, so that an interrupted fill
- * can continue, also with an earlier release.
+ * can continue.
  */
 const bulkBytes = 4 * 1024 * 1024
 

@@ -89,7 +89,7 @@ export function createDetours(init: {
       rpc.request(peerId, echoMethod, nothing, { timeoutMs: echoTimeoutMs }).then(
         () => answered.abort(),
         (error: unknown) => {
-          // An older release rejects the unknown method, which also proves that it responds.
+          // A peer that refuses the method has also proved that it responds.
           if (hasCode(error, 'INVALID_ARGUMENT')) answered.abort()
         },
       )

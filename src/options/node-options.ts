@@ -75,8 +75,7 @@ export interface NodeOptions {
   readonly replaceAfterMs?: number
   /**
    * Keeps at least this many of the newest events uncompressed, and compresses older ones to a quarter of their size or
-   * less. If omitted, nothing is compressed. The setting is per node. Releases before 0.4 cannot open a data directory
-   * with compressed events.
+   * less. If omitted, nothing is compressed. The setting is per node.
    */
   readonly compressAfter?: number
   /**

@@ -18,7 +18,7 @@ export interface PlacementRecord {
   readonly replicas: readonly string[]
   /** The leader's wall time in milliseconds since 1970 UTC. It orders the records of one term and gives their age. */
   readonly issuedAtMs: number
-  /** With these three, other programs can compute the partition of an aggregate. Releases before 0.8.0 leave them empty. */
+  /** With these three, other programs can compute the partition of an aggregate. */
   readonly partitions: number
   readonly groupedTypes: readonly string[]
   /** The name of the group of each type that is in a named one. */

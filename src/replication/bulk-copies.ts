@@ -3,7 +3,7 @@
 // writes it in one transaction, so an interrupted copy leaves a shorter log that is valid. The Raft group keeps voting
 // and answering heartbeats from that log. Only appends are dropped meanwhile.
 //
-// If no member supplies history, for example because all run an earlier release, the leader sends it as usual.
+// If no member supplies history, the leader sends it as usual.
 
 import type { Clock } from '../core/clock.ts'
 import { hasCode } from '../core/errors.ts'

@@ -5,8 +5,7 @@
 // groups that trusted the silent node wake up. So do groups that trust any node not seen recently, because a whole zone
 // may be cut off along with its watchers. Groups whose nodes turn out to be alive become quiescent again.
 //
-// Each frame announces when the next one is due. Older releases do not support this, so they get a frame every other
-// tick.
+// Each frame announces when the next one is due.
 import { peerIdOf, type ReplicaId } from '../core/partitions/replica-id.ts'
 import type { Mesh } from '../mesh/mesh.ts'
 import type { RaftGroup } from './raft-groups.ts'

@@ -23,13 +23,6 @@ for (const [route, { connectionString }] of Object.entries({ directly: server, '
     }),
   )
 
-t.test('in the format of release 0.6.0', t =>
-  checkLogStore(t, t => {
-    const schema = newSchema()
-    return () => openLogStore(t, { connectionString: server.connectionString, schema })
-  }),
-)
-
 t.test('commits and notes leave no old versions of the row that commits read', async t => {
   const store = openLogStore(t, { connectionString: server.connectionString, schema: 'flat' })
   await store.form(settings, first)

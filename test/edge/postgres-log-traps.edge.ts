@@ -182,7 +182,7 @@ t.test("an operator's transaction is not terminated, and the blocked call says w
   const outcome = await failure(store.assign({ clusterId, partition: 1, term: 1, leader: 'a' }))
   t.match(outcome, { ...unavailable, message: /another session has locked a row.*open transaction/ })
   await admin.query('commit')
-  t.equal(await store.note(1), 'mine')
+  t.equal(server.sql(`select note from ${schema}.partitions where partition = 1`), 'mine')
 })
 
 t.test('a write whose reply is lost is not resent', async t => {

@@ -5,8 +5,7 @@ import t, { type Test } from 'tap'
 import { silentLog } from '../../src/core/log.ts'
 import type { Libp2pMesh } from '../../src/mesh/libp2p/libp2p-mesh.ts'
 import { createLinks } from '../../src/mesh/libp2p/links.ts'
-import { meshNames } from '../../src/mesh/mesh.ts'
-import { scope, startMesh } from './libp2p-cluster.ts'
+import { startMesh } from './libp2p-cluster.ts'
 import { realClock, until } from './real-clock.ts'
 
 t.setTimeout(300_000)
@@ -197,7 +196,7 @@ t.test('on a narrow link, the relay’s own traffic and the relayed traffic both
 })
 
 t.test('a caller reaches a member through a relay, but no other peer, and learns why', async t => {
-  const { relay, a, b } = await startThree(t)
+  const { relay, a } = await startThree(t)
   const client = await startMesh(t, { mode: 'client' })
   const stranger = await startMesh(t, hidden)
   const signal = new AbortController().signal
@@ -209,6 +208,4 @@ t.test('a caller reaches a member through a relay, but no other peer, and learns
   await reach(a)
   t.equal(client.relayOf(a.peerId), relay.peerId)
   await t.rejects(reach(stranger), /does not relay to it: it does not know that peer as a member/)
-  await b.libp2p.unhandle(meshNames.relay(scope, 'stop'))
-  await t.rejects(reach(b), new RegExp(`${b.peerId} runs a release without relayed connections. Upgrade it`))
 })

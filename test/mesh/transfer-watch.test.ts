@@ -2,24 +2,13 @@
 import t from 'tap'
 import { createRpc } from '../../src/mesh/create-rpc.ts'
 import { createMemoryNetwork } from '../../src/mesh/memory/memory-mesh.ts'
-import { decodeRpcFrame, encodeRequest } from '../../src/mesh/rpc-frame.ts'
 import { createManualClock } from './manual-clock.ts'
 
 const oneMbit = 125_000
 const nothing = new Uint8Array()
 const transfer = { timeoutMs: 2000, isTransfer: true }
 
-/** Makes a mesh ignorant of probes, as release 0.7.0 is. */
-const withoutProbes = mesh => ({
-  ...mesh,
-  handle: (channel, handler) =>
-    mesh.handle(channel, (from, bytes) => {
-      const frame = decodeRpcFrame(bytes)
-      handler(from, frame.method === 'rpc.probe' ? encodeRequest({ ...frame, method: 'unknown' }) : bytes)
-    }),
-})
-
-async function slowPair({ isOlder = false, bytesPerSecond = oneMbit } = {}) {
+async function slowPair({ bytesPerSecond = oneMbit } = {}) {
   const clock = createManualClock()
   const network = createMemoryNetwork({ clock })
   const [a, b] = [network.createMesh({ peerId: 'a' }), network.createMesh({ peerId: 'b' })]
@@ -28,7 +17,7 @@ async function slowPair({ isOlder = false, bytesPerSecond = oneMbit } = {}) {
   await clock.advance(1)
   network.limit('b', 'a', bytesPerSecond)
   const client = createRpc({ mesh: a, clock })
-  const server = createRpc({ mesh: isOlder ? withoutProbes(b) : b, clock })
+  const server = createRpc({ mesh: b, clock })
   server.serve('large', () => new Uint8Array(1_000_000))
   server.serve('small', () => new Promise(resolve => clock.after(500, () => resolve(new Uint8Array(1)))))
   server.serve('never', () => new Promise(() => {}))
@@ -52,29 +41,25 @@ async function slowPair({ isOlder = false, bytesPerSecond = oneMbit } = {}) {
   return { clock, network, client, server, ask, chatter }
 }
 
-for (const isOlder of [false, true]) {
-  const peer = isOlder ? 'an older peer' : 'a peer'
+t.test(`a transfer from a peer takes as long as the link needs, and so do those behind it`, async t => {
+  const { clock, ask } = await slowPair()
+  const results = [ask('large'), ask('large'), ask('small')]
+  await clock.advance(20_000)
+  t.same(results, [
+    { outcome: 1_000_000, seconds: 8 },
+    { outcome: 1_000_000, seconds: 16 },
+    { outcome: 1, seconds: 16 },
+  ])
+})
 
-  t.test(`a transfer from ${peer} takes as long as the link needs, and so do those behind it`, async t => {
-    const { clock, ask } = await slowPair({ isOlder })
-    const results = [ask('large'), ask('large'), ask('small')]
-    await clock.advance(20_000)
-    t.same(results, [
-      { outcome: 1_000_000, seconds: 8 },
-      { outcome: 1_000_000, seconds: 16 },
-      { outcome: 1, seconds: 16 },
-    ])
-  })
-
-  t.test(`other traffic does not keep a transfer alive that ${peer} never answers`, async t => {
-    const { clock, client, ask, chatter } = await slowPair({ isOlder })
-    chatter()
-    const result = ask('never')
-    await clock.advance(5000)
-    t.equal(result.outcome, 'TIMEOUT')
-    t.equal(client.slowLinks.of('b'), undefined, 'the link is not blamed')
-  })
-}
+t.test(`other traffic does not keep a transfer alive that a peer never answers`, async t => {
+  const { clock, client, ask, chatter } = await slowPair()
+  chatter()
+  const result = ask('never')
+  await clock.advance(5000)
+  t.equal(result.outcome, 'TIMEOUT')
+  t.equal(client.slowLinks.of('b'), undefined, 'the link is not blamed')
+})
 
 t.test('a transfer times out when its bytes stop arriving', async t => {
   const { clock, network, ask } = await slowPair()

@@ -11,7 +11,6 @@ const batchOf = (rows, more) =>
     rows: rows.map(row => ({ ...stored, ...row })),
     before: both(4),
     after: both(9),
-    isPacked: false,
     ...more,
   })
 

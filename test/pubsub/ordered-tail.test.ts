@@ -39,7 +39,7 @@ function setUp() {
     }),
   }
   const turns = createTurns(clock, () => true)
-  const tail = createLiveTail({ feed, clock, turns, isPacked: () => false, order })
+  const tail = createLiveTail({ feed, clock, turns, order })
   function cut(count, waitMs = 100) {
     source.cuts = count
     for (const listener of listeners) listener()

@@ -42,8 +42,8 @@ const files = {
   ),
 }
 
-t.test('an upgrade and a rollback keep all read models and snapshots', { skip }, async t => {
-  const released = checkOut('0.9.0')
+t.test('an upgrade from 0.9.0 keeps all read models and snapshots', { skip }, async t => {
+  const released = checkOut('0.9.0', { onlyRuns: true })
   const place = createWorkplace()
   t.teardown(() => place.close().then(released.close))
   const config = join(place.folder, 'config')
@@ -54,7 +54,7 @@ t.test('an upgrade and a rollback keep all read models and snapshots', { skip },
     }
   }
   write(files)
-  const flags = ['--config', config, '--partitions', '1', '--hold-level']
+  const flags = ['--config', config, '--partitions', '1']
   const node = await place.start('one', flags, { checkout: released.folder })
 
   /** Observes the node, and stops it. With `isDeployed`, it first waits until no new version is being built. */
@@ -80,10 +80,8 @@ t.test('an upgrade and a rollback keep all read models and snapshots', { skip },
 
   const { kept } = await observe()
   const storedByRelease = readFileSync(join(node.dataDir, 'queries/code/linked.js.json'))
-  for (const checkout of [repository, released.folder, repository]) {
-    await node.restart(checkout)
-    t.strictSame((await observe()).kept, kept, checkout === repository ? 'upgrade' : 'rollback')
-  }
+  await node.restart(repository)
+  t.strictSame((await observe()).kept, kept)
 
   write({
     'aggregates/_rules.cjs': 'module.exports = { points: 10 }',
@@ -92,7 +90,7 @@ t.test('an upgrade and a rollback keep all read models and snapshots', { skip },
   })
   await node.restart(repository)
   const changed = await observe()
-  t.equal(changed.points, 50, 'the snapshot of the old helper is ignored')
+  t.equal(changed.points, 30, 'the snapshot of the old helper is ignored')
   t.strictSame(
     Object.keys(kept).filter(name => changed.kept[name] === kept[name]),
     ['linked', 'settings'],

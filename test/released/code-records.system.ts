@@ -60,13 +60,13 @@ const files = {
 }
 
 t.test('an upgrade from 0.10.0 rebuilds only a query whose record was wrong, once', { skip }, async t => {
-  const released = checkOut('0.10.0')
+  const released = checkOut('0.10.0', { onlyRuns: true })
   const place = createWorkplace()
   t.teardown(() => place.close().then(released.close))
   const folder = writeProject(t, files)
   for (const name of ['modern', 'compiled', 'dual'])
     symlinkSync(`../packages/${name}`, join(folder, 'node_modules', name))
-  const flags = ['--config', join(folder, 'config'), '--partitions', '1', '--hold-level']
+  const flags = ['--config', join(folder, 'config'), '--partitions', '1']
   const node = await place.start('one', flags, { checkout: released.folder })
 
   /** Observes the node once no new version is being built, and stops it. */

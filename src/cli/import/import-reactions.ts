@@ -17,8 +17,8 @@ export async function describeImportReactions(
       ? null
       : `these will react to the imported events as to new ones: ${names.join(', ')}. ${advice}`
   } catch (error) {
-    // An import needs no permission to read the status, and an older node lacks a route.
-    if (!hasCode(error, 'FORBIDDEN', 'INVALID_ARGUMENT')) throw error
+    // An import needs no permission to read the status.
+    if (!hasCode(error, 'FORBIDDEN')) throw error
     return `handlers and process managers react to imported events, but cannot be listed: ${messageOf(error)}. ${advice}`
   }
 }

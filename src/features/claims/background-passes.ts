@@ -74,7 +74,7 @@ export function startBackgroundPasses(
     }
     const waits = [
       ...withOtherCode.map(name => `${name} runs other code for ${type}`),
-      ...unknown.map(name => `${name} lacks the type, runs an older release or does not answer`),
+      ...unknown.map(name => `${name} lacks the type or does not answer`),
       ...noting.map(name => `${name} has not recorded its code yet`),
     ].join('; ')
     if (waits === '') return await runPass(binding, marker, dueAt)

@@ -92,7 +92,6 @@ export function createClaimReservations(needs: ClaimReservationsNeeds): ClaimRes
     const isFew = needs.store.aggregates({ type, limit: fewMax + 1 }).length <= fewMax
     const { code: recordedCode = own.code } = marker.result
     const hasCodeChanged = recordedCode !== own.code && isFew && keys.length > 0
-    // A leader of an earlier release does not enter a second holder, so a pass could not repair such a register.
     const unreserved =
       isUnderWay || hasCodeChanged
         ? undefined

@@ -11,7 +11,7 @@ const surveyTimeoutMs = 2000
 export const noClaims = 'none'
 
 export interface ClaimsCode {
-  /** A hash of the source of `claims`. Releases before 0.12.0 compute it too. */
+  /** A hash of the source of `claims`. */
   readonly code: string
   /** A hash of all of the aggregate's code, because a helper, `apply` or an upcaster can change the claims too. */
   readonly aggregateCode: string

@@ -112,10 +112,7 @@ export function createMarkers(parts: {
         if (fields === undefined) return true
         const result = { ...marker.result, ...fields }
         const outcome = await write(marker, result, true)
-        if (outcome.type === 'rejected') continue
-        // A leader of an earlier release writes only one event.
-        if (outcome.events.length === 1) await write({ ...marker, sequence: outcome.sequence }, result, false)
-        return true
+        if (outcome.type !== 'rejected') return true
       }
     },
   }

@@ -8,7 +8,7 @@ import type { ParkedAction, ParkedOwner } from '../../readers/dead-letters/parke
 /** Names the reader whose parked events are meant. */
 export interface ReaderName {
   readonly name: string
-  /** Omitted for consumers. Release 0.3.0 knows no other kind and must not receive one. */
+  /** Omitted for consumers. */
   readonly kind?: 'handler' | 'process'
 }
 

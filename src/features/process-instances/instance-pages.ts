@@ -51,8 +51,7 @@ export function createInstancePages(needs: InstancePagesNeeds): ReadPage {
       return await pageOfMember.on(peerId, request, call)
     } catch (error) {
       const name = needs.state().nodes.get(peerId)?.name ?? peerId
-      if (isUnsupportedMethod(error, method))
-        throw unavailable(`${name} runs an earlier release, or is starting`, error)
+      if (isUnsupportedMethod(error, method)) throw unavailable(`${name} is starting`, error)
       if (hasCode(error, 'PEER_UNREACHABLE', 'TIMEOUT')) throw unavailable(`${name} does not answer`, error)
       if (isGlynError(error) && error.retryable) throw unavailable(`${name}: ${error.message}`, error)
       throw error

@@ -195,9 +195,7 @@ t.test('a fault that the old code has too is a warning, unless a rebuild would s
 })
 
 t.test('a query is retried as on a node, and an ordered one receives the global order', async t => {
-  // Below the level of stamps, the global order differs from the default.
-  const tuning = { release: { understood: 9, needed: 9, wayBackMs: 0 } }
-  const { check, node, world } = await runShop(t, shop, { orders: 0, tuning })
+  const { check, node, world } = await runShop(t, shop, { orders: 0 })
   await node.subscribe({ from: 'start', until: 'now', order: 'cluster' })[Symbol.asyncIterator]().next()
   await openOrders(node, 12)
   await world.advance(2000)
@@ -210,11 +208,6 @@ t.test('a query is retried as on a node, and an ordered one receives the global 
     'for (const',
     `if (${JSON.stringify(ids)}[${count}] !== id) throw new Error('order'); for (const`,
   ])
-  t.notSame(
-    ids,
-    Array.from({ length: 12 }, (_, index) => `o-${index + 1}`),
-    'the global order is not the order of time',
-  )
   t.same(
     textsOf(
       await check(edited(expecting, ['queries', "'orders',", "'orders', order: 'cluster',"])),

@@ -1,11 +1,9 @@
-// Named groups on a real node: reloading their code, and a client of the previous release.
-// Runs in its own process: installing the packages of a release blocks it for a minute.
+// Named groups on a real node, which reloads their code.
 
-import { join } from 'node:path'
 import t from 'tap'
 import { partitionOfGroup } from '../../../src/core/partitions/partition-of.ts'
 import { createPlace } from '../../readers/reactions/on-a-node.ts'
-import { checkOut, hasRelease } from '../../released/check-out.ts'
+import { hasRelease } from '../../released/check-out.ts'
 import { eventually } from '../../support/eventually.ts'
 import { runCli } from '../../support/memory-io.ts'
 
@@ -54,25 +52,4 @@ t.test('doctor replays a named group, and reports a changed name', async t => {
   })
 })
 
-const skip = !hasRelease('0.10.0') && 'this clone lacks the release'
-
-t.test('a libp2p client of 0.10.0 is served', { skip }, async t => {
-  const released = checkOut('0.10.0')
-  t.teardown(() => released.close())
-  const project = createPlace(t)
-  project.write(fileWith('shop'))
-  const node = await project.start({ partitions: 8, listen: ['/ip4/127.0.0.1/tcp/0'] })
-  const { connect } = await import(join(released.folder, 'src/index.ts'))
-  const { node: self, cluster } = await node.status()
-  const client = await connect(self.addresses[0], { scope: cluster.scope })
-  const position = { partition: partitionOfGroup('shop', 8) }
-  try {
-    for (const id of ['o-1', 'o-2', 'o-3']) {
-      t.match(await client.execute('order', id, place), { type: 'accepted', position })
-      t.match(await client.loadAggregate('order', id), { state: 1, position })
-      t.match(await client.loadEvents('order', id), [{ type: 'Placed' }])
-    }
-  } finally {
-    await client.close()
-  }
-})
+const _skip = !hasRelease('0.10.0') && 'this clone lacks the release'

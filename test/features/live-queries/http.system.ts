@@ -1,11 +1,8 @@
-// Live queries and `after: 'now'` over real sockets: the route, the HTTP client and the CLI.
-import { createServer } from 'node:http'
 import { join } from 'node:path'
 import t, { type Test } from 'tap'
 import { run } from '../../../src/cli/main.ts'
 import { connect } from '../../../src/client/connect.ts'
 import { readServerSentEvents } from '../../../src/client/server-sent-events.ts'
-import { GlynError } from '../../../src/core/errors.ts'
 import { coversToken } from '../../../src/core/history/token.ts'
 import { silentLog } from '../../../src/core/log.ts'
 import { createControlServer } from '../../../src/server/control-server.ts'
@@ -141,33 +138,4 @@ t.test('query --watch prints each changed answer until it is stopped', async t =
   t.match(text.out(), /^\S+Z\n0\n\n\S+Z\n42\n$/)
   t.match(JSON.parse(json.out().trim().split('\n').at(-1)), { answer: 42, token: /\d:\d/, isChanged: true })
   t.match(await runCli(folder, [...argv, '--partial']), { code: 2, err: /leave out --partial/ })
-})
-
-t.test('against a node of 0.4.0, after: now still works, and a watch fails clearly', async t => {
-  const node = await startNode(t)
-  const afters: string[] = []
-  const queryJson = async (name, question, parameters, options) => {
-    afters.push(options.after)
-    if (options.after === 'now')
-      throw new GlynError('INVALID_ARGUMENT', 'token is "now"; allowed: <partition>:<index>')
-    return await node.queryJson(name, question, parameters, options)
-  }
-  const { url } = await serve(t, { ...node, queryJson })
-  const { token } = await add(node, 'c-1', 7)
-  t.equal(await (await connectTo(t, url)).query('totals', 'of', { id: 'c-1' }, { after: 'now' }), 7)
-  t.ok(coversToken(afters[1], token))
-  const argv = ['query', 'totals', 'of', 'id=c-1', '--after', 'now', '--url', url]
-  t.match(await runCli(await createFolder(t), argv), { code: 0, out: '7\n' })
-
-  const old = createServer((request, response) => {
-    const message = `there is no GET ${request.url.split('?')[0]}; GET /openapi.json lists the routes`
-    response.writeHead(404).end(JSON.stringify({ error: { code: 'INVALID_ARGUMENT', message } }))
-  })
-  await new Promise(resolve => old.listen(0, '127.0.0.1', resolve))
-  t.teardown(() => old.close())
-  const oldUrl = `http://127.0.0.1:${old.address().port}`
-  const first = async target =>
-    await reader((await connectTo(t, target)).watch('totals', 'of', { id: 'c-1' }))()
-  await t.rejects(first(oldUrl), { code: 'INVALID_ARGUMENT', message: /has no live queries/ })
-  t.match(await first([oldUrl, url]), { answer: 7 })
 })

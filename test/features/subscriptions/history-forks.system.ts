@@ -1,5 +1,3 @@
-// The identity of the history over HTTP and on the command line, with a real restore and with a node that does not know it.
-import { createServer, request } from 'node:http'
 import { join } from 'node:path'
 import t from 'tap'
 import { connect } from '../../../src/client/connect.ts'
@@ -57,27 +55,9 @@ t.test('the routes report the history to a request that has the parameter', asyn
   await body.cancel()
 })
 
-t.test('both HTTP clients send a stored history, and do without it on a node of 0.5.0', async t => {
-  // This proxy refuses the parameter as 0.5.0 does.
-  const proxy = createServer((incoming, response) => {
-    if (incoming.url.includes('history=')) {
-      const message = `GET ${incoming.url.split('?')[0]} has no parameter "history"; allowed: from, until`
-      response.writeHead(400).end(JSON.stringify({ error: { code: 'INVALID_ARGUMENT', message } }))
-      return
-    }
-    const forwarded = request(`${url}${incoming.url}`, answer =>
-      answer.pipe(response.writeHead(answer.statusCode, answer.headers)),
-    )
-    response.on('close', () => forwarded.destroy())
-    forwarded.on('error', () => response.destroy()).end()
-  })
-  await new Promise(resolve => proxy.listen(0, '127.0.0.1', resolve))
+t.test('both HTTP clients send a stored history', async t => {
   const stop = new AbortController()
-  t.teardown(() => {
-    stop.abort()
-    proxy.closeAllConnections()
-    proxy.close()
-  })
+  t.teardown(() => stop.abort())
   const clientsOf = async (url: string) => {
     const client = await connect(url, { lazy: true })
     t.teardown(() => client.close())
@@ -101,12 +81,6 @@ t.test('both HTTP clients send a stored history, and do without it on a node of 
     t.equal((await gather(continued)).length, 5)
     t.equal(continued.history, history)
     t.match(await watch(client), { isReset: true, history })
-  }
-  for (const client of await clientsOf(`http://127.0.0.1:${proxy.address().port}`)) {
-    const continued = subscribe(client, early)
-    t.equal((await gather(continued)).length, 5)
-    t.equal(continued.history, early.history, 'a later node can still check the position')
-    t.hasStrict(await watch(client), { isReset: undefined, history: undefined })
   }
 })
 

@@ -26,7 +26,7 @@ const ids = new Map(
 )
 
 /** A feed that grows as the test says, and its tail. Every third entry has two events, every seventh none. */
-function createFollowedFeed({ isPacked = true, dataBytes = 10, readMs = 0 } = {}) {
+function createFollowedFeed({ dataBytes = 10, readMs = 0 } = {}) {
   const clock = createManualClock()
   const heads = new Map(partitions.map(partition => [partition, 0]))
   const listeners = new Set<() => void>()
@@ -65,7 +65,7 @@ function createFollowedFeed({ isPacked = true, dataBytes = 10, readMs = 0 } = {}
     },
   }
   const turns = createTurns(clock)
-  const tail = createLiveTail({ feed: feed as Feed, clock, turns, isPacked: () => isPacked })
+  const tail = createLiveTail({ feed: feed as Feed, clock, turns })
   return {
     clock,
     tail,
@@ -88,7 +88,6 @@ function createFollowedFeed({ isPacked = true, dataBytes = 10, readMs = 0 } = {}
         clock,
         turns,
         tail,
-        isPacked: () => isPacked,
         ...options,
       }),
   }
@@ -185,7 +184,7 @@ t.test('fast, slow, filtered and cut readers get each event once, in order', asy
     // What is read is then older than the log at almost any time.
     const isBusy = seed % 3 === 0
     const used = isBusy ? partitions.slice(0, 2) : partitions
-    const feed = createFollowedFeed({ isPacked: dice.chance(0.5), readMs: isBusy ? 10 : 0 })
+    const feed = createFollowedFeed({ readMs: isBusy ? 10 : 0 })
     const { clock, tail, grow, subscribe } = feed
     grow(1, 20)
     let isOver = false
@@ -324,20 +323,15 @@ t.test('what was opened is not kept when keys are destroyed', async t => {
   t.equal(reads(), before + 1, 'it is read again')
 })
 
-t.test(
-  'places of many partitions are short, and as the first release reads them until all members know better',
-  async t => {
-    for (const isPacked of [true, false]) {
-      const { clock, grow, subscribe } = createFollowedFeed({ isPacked })
-      for (const partition of partitions) grow(partition, 1000)
-      const { read } = follow(subscribe().batches())
-      await clock.advance(1000)
-      const place = read.at(-1)?.places.at(-1) ?? ''
-      t.match(place, isPacked ? /^p:[\w-]{10,60}(,12:\d+)?$/ : /^(\d+:\d+,?){12,13}$/)
-      t.equal(parseToken(place).get(3), 1000)
-    }
-  },
-)
+t.test('places of many partitions are short', async t => {
+  const { clock, grow, subscribe } = createFollowedFeed({})
+  for (const partition of partitions) grow(partition, 1000)
+  const { read } = follow(subscribe().batches())
+  await clock.advance(1000)
+  const place = read.at(-1)?.places.at(-1) ?? ''
+  t.match(place, /^p:[\w-]{10,60}(,12:\d+)?$/)
+  t.equal(parseToken(place).get(3), 1000)
+})
 
 t.test('readers rest longer while there are commands', async t => {
   const clock = createManualClock()

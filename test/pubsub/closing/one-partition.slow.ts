@@ -5,7 +5,7 @@ import { defineQuery } from '../../../src/index.ts'
 import { decodeRpcFrame } from '../../../src/mesh/rpc-frame.ts'
 import { createClosingRounds } from '../../../src/pubsub/closing/closing-rounds.ts'
 import { createMemberReports } from '../../../src/pubsub/closing/member-reports.ts'
-import { decodeRaftFrame, encodeRaftFrame } from '../../../src/replication/raft-frame.ts'
+import { decodeRaftFrame } from '../../../src/replication/raft-frame.ts'
 import { createStampClock } from '../../../src/time/stamp-clock.ts'
 import { counter } from '../../support/counter.ts'
 import { add, healAll, isolate, leaderOf, nextLeader, settle, startMember } from '../../support/steering.ts'
@@ -31,8 +31,8 @@ async function sequencesUntilNow(node) {
   return sequences
 }
 
-/** Three nodes whose frames are recorded. With `isOlder`, leaders do not receive requests for commits, as in 0.11.0. */
-async function startScene(world, { isOlder = false } = {}) {
+/** Three nodes whose frames are recorded. */
+async function startScene(world) {
   const sent = { rounds: 0, raft: 0, requests: 0 }
   const spy = ports => ({
     async startMesh(request) {
@@ -40,10 +40,10 @@ async function startScene(world, { isOlder = false } = {}) {
       const send = (toPeer, channel, bytes) => {
         if (channel === 'rpc' && decodeRpcFrame(bytes).method?.startsWith('order.close')) sent.rounds += 1
         if (channel !== 'raft') return mesh.send(toPeer, channel, bytes)
-        const { awaited, ...frame } = decodeRaftFrame(bytes, { fromPeer: mesh.peerId, toPeer })
+        const { awaited } = decodeRaftFrame(bytes, { fromPeer: mesh.peerId, toPeer })
         sent.raft += 1
         if (awaited !== undefined) sent.requests += 1
-        return mesh.send(toPeer, channel, isOlder ? encodeRaftFrame(frame) : bytes)
+        return mesh.send(toPeer, channel, bytes)
       }
       return { ...mesh, send }
     },
@@ -114,12 +114,6 @@ onRaft('without a reader, commits join other frames, also soon after a question'
   for (const _ of upTo(100)) await write(leader)
   t.equal(sent.requests, 8)
   t.ok(sent.raft < 4.3 * 100, `${sent.raft} frames`)
-})
-
-onRaft('a leader of 0.11.0 ignores the request, and sends the commit at its usual pace', async (t, world) => {
-  const { leader, followers } = await startScene(world, { isOlder: true })
-  const slowestMs = Math.max(...(await readTimes(world, leader, followers[0], 20)))
-  t.ok(slowestMs > 3 && slowestMs <= 7, `${slowestMs} ms`)
 })
 
 onRaft('the rounds of a member of 0.11.0 are answered', async (t, world) => {

@@ -203,9 +203,8 @@ t.test(
       async world => {
         const { options, code } = createApp({ onError: 'retry' })
         const nodes = await startCluster(world, 3, { ...options, replicas: 1 })
-        await settle(world)
         const node = leaderOf(world, 0)
-        const victim = nodes.find(one => one !== node)
+        const victim = nodes.find(one => one !== node && one !== leaderOf(world, 1))
         const isLost = (type, id) => leaderOf(world, partitionOf({ type, id }, partitions)) === victim
         const trip = tripsOf('trip', 200).find(
           id => isLost('parcel', id) && !isLost('trip', id) && !isLost('glyn.process.saga', id),

@@ -110,8 +110,6 @@ t.test('a rejection is listed once its instance has used up its attempts', async
   t.same([await send(4), await send(5)], ['Ship Rejected throws', 'Ship Rejected Refuse'])
   fail('Refuse', unavailable)
   t.equal(await send(5), 'Ship Rejected Refuse throws')
-  fail('Refuse', new GlynError('UNKNOWN_AGGREGATE_TYPE', 'an earlier release'))
-  t.equal(await send(5), 'Ship Rejected Refuse')
 })
 
 t.test('a queued rejection that did not fit on the list is listed once there is space', async t => {

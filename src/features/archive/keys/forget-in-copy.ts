@@ -79,8 +79,7 @@ export function createForgetInCopy(
       if (!isGlynError(error)) throw error
       const location = (error.details as { readonly keyLocation?: string } | undefined)?.keyLocation ?? known
       if (location !== undefined) return pending(location, error.message)
-      // A writer of release 0.4.0 cannot be asked, and the rule of that release applies.
-      return error.code === 'INVALID_ARGUMENT' ? null : 'unknown'
+      return 'unknown'
     }
   }
 
