@@ -116,5 +116,3 @@ export function subscribeResuming(
   })
   return subscription
 }
-
-const _toSequence = ({ aggregate, sequence }: EventEnvelope) => ({ aggregateId: aggregate.id, sequence })

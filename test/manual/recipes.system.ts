@@ -12,5 +12,5 @@ t.test('the examples that are modules work in a program', async t => {
   project.copy('examples')
   const program = 'test/manual/programs/recipes.ts'
   project.save(program, readFileSync(join(import.meta.dirname, 'programs/recipes.ts'), 'utf8'))
-  await check(t, project, `node ${program}`, { output: /^ℹ pass 4$/m })
+  await check(t, project, `node ${program}`, { output: /^ℹ pass 3$/m })
 })

@@ -28,8 +28,6 @@ function countsOf(state: ClusterState): number[] {
     .sort((a, b) => a - b)
 }
 
-const _withOlderMember = (index: number): Partial<ClusterNode> => (index === 0 ? { level: 5 } : {})
-
 t.test('the counts of two voters differ by at most one', async t => {
   for (const [nodes, partitions] of [
     [3, 32],

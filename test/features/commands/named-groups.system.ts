@@ -3,7 +3,6 @@
 import t from 'tap'
 import { partitionOfGroup } from '../../../src/core/partitions/partition-of.ts'
 import { createPlace } from '../../readers/reactions/on-a-node.ts'
-import { hasRelease } from '../../released/check-out.ts'
 import { eventually } from '../../support/eventually.ts'
 import { runCli } from '../../support/memory-io.ts'
 
@@ -51,5 +50,3 @@ t.test('doctor replays a named group, and reports a changed name', async t => {
     out: /order is declared with `grouped: 'store'`, but already has events/,
   })
 })
-
-const _skip = !hasRelease('0.10.0') && 'this clone lacks the release'

@@ -39,8 +39,6 @@ async function restartWithQuery(
 const all = async (node: Member): Promise<readonly string[]> =>
   (await node.query('seen', 'all', {})) as string[]
 
-const _statusOf = async (node: Member) => (await node.queries.list())[0]
-
 t.test('nodes and rebuilds see one order, including earlier events and across a change of leader', t =>
   onVirtualTime(t, async world => {
     const voters = await startCluster(world, 3, { partitions: 4 })
