@@ -79,6 +79,12 @@ t.test('the programs of the documents compile', async t => {
         mkdirSync(dirname(join(folder, file)), { recursive: true })
         writeFileSync(join(folder, file), text)
       }
+      // That file is written in a numbered step, where it is indented.
+      if (document === 'docs/operate/stores.md')
+        writeFileSync(
+          join(folder, 'store.ts'),
+          snippetsOf(document).find(({ text }) => /^ +\/\/ store\.ts/.test(text)).text,
+        )
       // It stands among the files of the tutorial.
       if (document === 'docs/start/tutorial.md')
         cpSync(join(root, 'examples', 'tutorial', 'server.ts'), join(folder, 'server.ts'))
