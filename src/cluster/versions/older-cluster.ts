@@ -17,6 +17,7 @@ import { type ClusterDescription, type ClusterNode, members } from '../cluster-s
 import { foldController } from '../controller/fold-controller.ts'
 import { createFinder } from '../joining/finder.ts'
 import { describeMethod, helloMethod } from '../members/known-peers.ts'
+import { removedError } from '../members/removed-peers.ts'
 import { oldestLevelRow, readContacts, storedLevel } from '../node-settings.ts'
 
 const askTimeoutMs = 5000
@@ -32,7 +33,7 @@ export interface Asking {
 
 /**
  * `upgraded` means that the peer's cluster may be joined, and `waiting` that the peer runs this release on older data.
- * Throws STORE_FORMAT if the peer runs an older cluster, and the errors of a request.
+ * Throws STORE_FORMAT if the peer runs an older cluster, MEMBER_REMOVED, and the errors of a request.
  */
 export async function checkPeerLevel(
   peerId: string,
@@ -45,6 +46,9 @@ export async function checkPeerLevel(
   const { clusterId, topic } = settings
   if (ownClusterId !== undefined && clusterId !== ownClusterId)
     throw new GlynError('CLUSTER_MISMATCH', `${peerId} belongs to cluster ${clusterId}`)
+  // Members disconnect a removed node after one round trip, so it would never get to ask for more.
+  if (nodes.some(node => node.peerId === self.peerId && node.state === 'removed'))
+    throw removedError(self.peerId, clusterId)
   if (levels !== undefined && levels.cluster >= oldestLevel) return 'upgraded'
   if (levels !== undefined && levels.understood > oldestLevel) return 'waiting'
   if (nodes.length === 0) throw new GlynError('UNAVAILABLE', `${peerId} has no copy of the cluster state yet`)

@@ -2,6 +2,7 @@
 import t from 'tap'
 import { createSlowDisks } from '../../../src/cluster/fitness/slow-disks.ts'
 import { silentLog } from '../../../src/core/log.ts'
+import { partitionOf } from '../../../src/core/partitions/partition-of.ts'
 import { createSyncCounter } from '../../../src/store/sync-times.ts'
 import { repeat } from '../../../src/time/waiting.ts'
 import { createManualClock } from '../../mesh/manual-clock.ts'
@@ -185,8 +186,11 @@ t.test('data that queues up for a starved node is not blamed on the link', t =>
       const { c, node, stopLoad } = await startThree(world)
       stopLoad()
       for (const from of 'ab') world.network.limit(from, 'c', 125_000)
+      const isLedHere = (id: string): boolean =>
+        leaderOf(world, partitionOf({ type: 'note', id }, partitions.length)) === node
+      const id = [...'abcdefghijklmnopqrstuvwxyz'].find(isLedHere)
       async function slowLinks(): Promise<readonly string[]> {
-        await node.execute('note', 'n', { type: 'Note', data: { bytes: 600_000 } })
+        await node.execute('note', id, { type: 'Note', data: { bytes: 600_000 } })
         await world.advance(6000)
         return (await node.status()).notes.filter(text => text.includes('data queues up'))
       }

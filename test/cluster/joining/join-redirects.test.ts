@@ -16,7 +16,8 @@ async function askedAfter(details) {
     async reach() {},
   }
   async function request(peerId, method) {
-    if (method === 'cluster.describe') return Buffer.from('{"settings":{},"levels":{"cluster":12}}')
+    if (method === 'cluster.describe')
+      return Buffer.from('{"settings":{},"nodes":[],"levels":{"cluster":12}}')
     if (asked.push(peerId) === 1) throw new GlynError('NOT_LEADER', 'it does not lead', { details })
     return Buffer.from('{}')
   }
