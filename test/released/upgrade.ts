@@ -191,7 +191,7 @@ async function isRefused(name: string, start: () => Promise<unknown>): Promise<v
 async function verifiesBackup({ dataDir }: RealNode): Promise<void> {
   const file = join(place.folder, 'upgraded.backup')
   await ask(['backup', file, '--data-dir', dataDir])
-  const { code, stderr } = await run(['verify', file], { checkout: released.folder })
+  const { code, stderr } = await run(['backup', 'verify', file], { checkout: released.folder })
   if (code !== 0) throw new Error(`the release ${from} has refused a backup of this one: ${stderr}`)
 }
 
