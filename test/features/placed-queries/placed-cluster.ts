@@ -50,7 +50,7 @@ export function placedCluster(world: World, fields = {}, shared: Partial<NodeOpt
     },
     async startAll(...all: string[]) {
       for (const name of all) await cluster.start(name)
-      await world.untilVoters(world.nodes()[0], Math.min(3, all.length))
+      await world.untilVoters(world.nodes()[0], Math.min(3, world.nodes().length))
       return await cluster.settled()
     },
   }
