@@ -1,7 +1,7 @@
 // A complete store in one table of MariaDB. The server needs max_allowed_packet=32M, and log_bin with sync_binlog=1,
 // because InnoDB otherwise shows a commit to other sessions before it is on disk.
 import type { Row, RowChange, Store } from 'glyn-node'
-import { createPool, type PoolConnection, type RowDataPacket } from 'mysql2/promise'
+import { createPool, format, type PoolConnection, type RowDataPacket } from 'mysql2/promise'
 
 const createTable = `create table if not exists glyn (
   id varchar(255) character set ascii collate ascii_bin primary key,
@@ -10,23 +10,27 @@ const createTable = `create table if not exists glyn (
 // The timeouts take the locks from a frozen node. Read committed locks no gaps between rows.
 const setSession = `set idle_transaction_timeout = 2, innodb_lock_wait_timeout = 5, tx_isolation = 'READ-COMMITTED'`
 
-/** Returns false if a condition fails. */
+/** Begins the transaction, and returns false if a condition fails. */
 async function apply(connection: PoolConnection, changes: readonly RowChange[]): Promise<boolean> {
-  const run = async (sql: string, list: unknown[]) =>
-    list.length === 0 ? [] : (await connection.query<RowDataPacket[]>(sql, [list]))[0]
+  const sqlOf = (sql: string, list: unknown[]) => (list.length === 0 ? '' : format(sql, [list]))
+  const run = async (sql: string) => (sql === '' ? [] : (await connection.query<RowDataPacket[]>(sql))[0])
   const ids = (some: RowChange[]) => some.map(({ key }) => key)
   const pairs = (some: RowChange[]) => some.map(({ key, value }) => [key, value])
-
   const compared = changes.filter(({ expected }) => typeof expected === 'string')
-  const locked = await run('select id, value from glyn where id in (?) order by id for update', ids(compared))
-  const found = new Map(locked.map(row => [row['id'], row['value']]))
-  if (compared.some(({ key, expected }) => found.get(key) !== expected)) return false
-
-  // The primary key refuses a row that must not exist, but does.
-  await run('insert into glyn values ?', pairs(changes.filter(({ expected }) => expected === null)))
   const put = changes.filter(({ value, expected }) => value !== null && expected !== null)
-  await run('insert into glyn values ? on duplicate key update value = values(value)', pairs(put))
-  await run('delete from glyn where id in (?)', ids(changes.filter(({ value }) => value === null)))
+  // Escaping megabytes can outlast an idle transaction, so the statements are ready before it begins.
+  const writes = [
+    // The primary key refuses a row that must not exist, but does.
+    sqlOf('insert into glyn values ?', pairs(changes.filter(({ expected }) => expected === null))),
+    sqlOf('insert into glyn values ? on duplicate key update value = values(value)', pairs(put)),
+    sqlOf('delete from glyn where id in (?)', ids(changes.filter(({ value }) => value === null))),
+  ]
+
+  await connection.beginTransaction()
+  const lock = sqlOf('select id, value from glyn where id in (?) order by id for update', ids(compared))
+  const found = new Map((await run(lock)).map(row => [row['id'], row['value']]))
+  if (compared.some(({ key, expected }) => found.get(key) !== expected)) return false
+  for (const sql of writes) await run(sql)
   return true
 }
 
@@ -59,7 +63,6 @@ export function mariadbStore(url: string): Store {
       }),
     write: changes =>
       withConnection(async connection => {
-        await connection.beginTransaction()
         const isApplied = await apply(connection, changes).catch(error => {
           if (error.code === 'ER_DUP_ENTRY' || error.code === 'ER_LOCK_DEADLOCK') return false
           throw error
