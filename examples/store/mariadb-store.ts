@@ -12,7 +12,8 @@ const setSession = `set idle_transaction_timeout = 2, innodb_lock_wait_timeout =
 
 /** Begins the transaction, and returns false if a condition fails. */
 async function apply(connection: PoolConnection, changes: readonly RowChange[]): Promise<boolean> {
-  const sqlOf = (sql: string, list: unknown[]) => (list.length === 0 ? '' : format(sql, [list]))
+  const sqlOf = (sql: string, list: (string | null | (string | null)[])[]) =>
+    list.length === 0 ? '' : format(sql, [list])
   const run = async (sql: string) => (sql === '' ? [] : (await connection.query<RowDataPacket[]>(sql))[0])
   const ids = (some: RowChange[]) => some.map(({ key }) => key)
   const pairs = (some: RowChange[]) => some.map(({ key, value }) => [key, value])
