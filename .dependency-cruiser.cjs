@@ -16,7 +16,7 @@ const layers = [
   ['features'],
   ['options'],
   ['diagnosis'],
-  ['node'],
+  ['node', 'offline'],
   ['cli', 'testing'],
 ]
 
@@ -37,6 +37,7 @@ const narrowed = {
     'options',
     'diagnosis',
     'node',
+    'offline',
   ],
 }
 
@@ -70,7 +71,7 @@ module.exports = {
       severity: 'error',
       from: {
         path: '^src/([^/]+)/',
-        pathNot: '^src/(platform|client|features|diagnosis|node|testing|log-engine/postgres)/',
+        pathNot: '^src/(platform|client|features|diagnosis|node|offline|testing|log-engine/postgres)/',
       },
       to: { path: '^src/([^/]+)/(memory|sqlite|postgres|libp2p)/', pathNot: '^src/$1/' },
     },
@@ -84,7 +85,7 @@ module.exports = {
     {
       name: 'features-use-member-calls',
       severity: 'error',
-      from: { path: '^src/(features|diagnosis)/' },
+      from: { path: '^src/(features|diagnosis|offline)/' },
       to: { path: '^src/mesh/(rpc|create-rpc|detours)\\.ts$' },
     },
     {

@@ -9,7 +9,7 @@ import {
   type CheckpointChange,
   checkpointPartKey,
   type PendingTimer,
-} from '../src/readers/reactions/checkpoint-aggregate.ts'
+} from '../src/readers/reactions/checkpoint/checkpoint-aggregate.ts'
 import { findMissed } from '../src/readers/reactions/missed-events.ts'
 import { processKeys } from '../src/readers/reactions/names.ts'
 import { openSqliteStore } from '../src/store/sqlite/sqlite-store.ts'

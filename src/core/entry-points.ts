@@ -20,7 +20,7 @@ export const entryPoints = [
   'features/queries/log-reader',
   'features/routes/route-worker',
   'features/seeding/snapshot-thread',
-  'diagnosis/history-sql/history-sql-child',
+  'offline/history-sql/history-sql-child',
   'store/sqlite/checkpoint-thread',
   'store/sqlite/lock-keeper-process',
   'store/sqlite/prefetch-thread',

@@ -5,7 +5,7 @@ import type { CommandCounts, SystemStats } from '../api/status/inspection.ts'
 import { isForReaders, removedEventType } from '../core/aggregate/system-types.ts'
 import type { QueryStatus } from '../readers/query/query.ts'
 import type { EventKind, LocalStore } from '../store/store.ts'
-import type { CallCounts } from './call-counts.ts'
+import type { CallCounts } from './traffic/call-counts.ts'
 
 export function systemStats(input: {
   readonly node: Omit<SystemStats['node'], 'memoryBytes'>

@@ -9,13 +9,18 @@ import { mayBeRounded } from '../core/json/json.ts'
 import { checkDepth, requestLevels } from '../core/json/json-depth.ts'
 import { limits } from '../core/limits.ts'
 import { decodeText } from '../core/text/decode-text.ts'
-import { type Access, checkRight, isProbe } from './access.ts'
-import { addAggregateRoutes } from './aggregate-routes.ts'
-import { addBatchRoute } from './batch-route.ts'
+import { type Access, checkRight, isProbe } from './access/access.ts'
+import { endHook, type Pending, whenReady } from './access/pending.ts'
 import { applyCors, exposeRefusal } from './browsers/cors.ts'
 import { checkTicketScope } from './browsers/ticket-routes.ts'
 import { heldOf } from './budget/held-request.ts'
 import { fieldsOf, logCalls, requestIdOf } from './call-log.ts'
+import { refuseOtherCluster } from './expected-cluster.ts'
+import { markMethod } from './mark-method.ts'
+import { callOf, operationOf, setLabel } from './request-route.ts'
+import { createRequestTurns } from './request-turns.ts'
+import { addAggregateRoutes } from './routes/aggregate-routes.ts'
+import { addBatchRoute } from './routes/batch-route.ts'
 import {
   addCallRoutes,
   addQueryRoute,
@@ -23,21 +28,16 @@ import {
   otherType,
   refuseOtherType,
   refuseUnknownParameters,
-} from './call-routes.ts'
-import { isDisconnect } from './call-signal.ts'
-import { addCommandsRoute } from './commands-route.ts'
-import { addEventRoutes } from './event-routes.ts'
-import { refuseOtherCluster } from './expected-cluster.ts'
-import { countLongResponses } from './long-responses.ts'
-import { markMethod } from './mark-method.ts'
-import { endHook, type Pending, whenReady } from './pending.ts'
-import { callOf, operationOf, setLabel } from './request-route.ts'
-import { createRequestTurns } from './request-turns.ts'
+} from './routes/call-routes.ts'
+import { addCommandsRoute } from './routes/commands-route.ts'
+import { addEventRoutes } from './routes/event-routes.ts'
+import { addWatchRoute } from './routes/watch-route.ts'
 import type { ServerContext } from './server-context.ts'
 import { isSplitPath, splitPathAdvice } from './split-path.ts'
+import { isDisconnect } from './streams/call-signal.ts'
+import { countLongResponses } from './streams/long-responses.ts'
 import { admitBytes } from './users/user-input.ts'
 import { limitBody } from './users/user-requests.ts'
-import { addWatchRoute } from './watch-route.ts'
 
 /** Leaves room for a command's names and metadata beside its data. */
 const bodyBytesMax = limits.commandBytesMax

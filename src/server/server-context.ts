@@ -2,11 +2,11 @@
 import type { NodeApi } from '../api/node-api.ts'
 import type { Log } from '../core/log.ts'
 import type { StallDetector } from '../core/meters/stall-detector.ts'
-import type { Audit } from './audit.ts'
+import type { Audit } from './access/audit.ts'
+import type { Callers } from './access/callers.ts'
 import type { ErrorBodyFor } from './browsers/hidden-errors.ts'
-import type { Callers } from './callers.ts'
-import type { CommandIntake } from './command-intake.ts'
-import type { Metrics } from './metrics.ts'
+import type { Metrics } from './metrics/metrics.ts'
+import type { CommandIntake } from './routes/command-intake.ts'
 
 export interface ServerContext {
   /** Returns the attached node, or throws UNAVAILABLE if there is none yet. */

@@ -3,7 +3,7 @@ import t from 'tap'
 import { type AnyAggregate, defineAggregate } from '../../src/core/aggregate/aggregate.ts'
 import { applyEvent, decide } from '../../src/core/aggregate/decide.ts'
 import { freezeState } from '../../src/core/state/frozen-state.ts'
-import { createCodeWatch } from '../../src/diagnosis/doctor/doctor-code.ts'
+import { createCodeWatch } from '../../src/offline/doctor/doctor-code.ts'
 import { given } from '../../src/testing/given.ts'
 import { onVirtualTime } from '../support/virtual-cluster.ts'
 

@@ -15,7 +15,7 @@ import {
   toErrorBody,
 } from '../../src/core/errors.ts'
 import { toErrorText } from '../../src/plugin/error-text.ts'
-import { errorSummaries } from '../../src/server/error-summaries.ts'
+import { errorSummaries } from '../../src/server/openapi/error-summaries.ts'
 
 const codes = Object.keys(errorTable) as ErrorCode[]
 const docsPath = new URL('../../docs/reference/errors.md', import.meta.url)

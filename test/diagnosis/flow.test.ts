@@ -1,6 +1,6 @@
 // The flow of an application: who tells whom, by the filters of the readers and by what was counted.
 import t from 'tap'
-import { flowOf } from '../../src/diagnosis/flow.ts'
+import { flowOf } from '../../src/diagnosis/traffic/flow.ts'
 
 const types = new Map([
   ['order', new Set(['OrderPlaced', 'OrderPaid'])],

@@ -2,7 +2,7 @@
 import t from 'tap'
 import { describeNotes } from '../../src/api/status/describe-problems.ts'
 import { defineAggregate } from '../../src/index.ts'
-import { createMetrics } from '../../src/server/metrics.ts'
+import { createMetrics } from '../../src/server/metrics/metrics.ts'
 import { createServedWorld } from '../support/served-world.ts'
 
 /** Each node gets a definition of its own, as in separate processes. */

@@ -4,8 +4,8 @@ import { join } from 'node:path'
 import Database from 'better-sqlite3'
 import t from 'tap'
 import { defineAggregate } from '../../src/core/aggregate/aggregate.ts'
-import { examine } from '../../src/diagnosis/doctor/doctor.ts'
 import { createNode } from '../../src/node/create-node.ts'
+import { examine } from '../../src/offline/doctor/doctor.ts'
 import { eventually } from '../support/eventually.ts'
 
 const account = defineAggregate({

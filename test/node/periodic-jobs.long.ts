@@ -7,8 +7,8 @@ import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
 import { silentLog } from '../../src/core/log.ts'
-import { createActivity } from '../../src/diagnosis/activity.ts'
 import { createDiskWatch } from '../../src/diagnosis/disk.ts'
+import { createActivity } from '../../src/diagnosis/traffic/activity.ts'
 import { KeyCopyWriter } from '../../src/features/archive/keys/key-copy-writer.ts'
 import { deletionForbidden } from '../../src/features/archive/locations/object-store.ts'
 import { RuleScan } from '../../src/features/retention/rule-scan.ts'
@@ -44,7 +44,7 @@ const exempt = [
   /^(s3:\/\/keys\.(list|read)|keys\.(find|isForgotten))$/,
   /(key-(fingerprints|store|objects|copy-writer)|known-keys-codec|merged-keys|core\/aggregate\/names)\.ts$/,
   // These lists have limits above both sizes: 1,200 blocked events, and an hour of samples. Tests below exceed the limits.
-  /(rule-scan|blocked-removals|diagnosis\/activity)\.ts$/,
+  /(rule-scan|blocked-removals|diagnosis\/traffic\/activity)\.ts$/,
   // Binary searches grow visibly among a handful of objects. A test below compares thousands.
   /series-objects\.ts$/,
   // This file stands in for PostgreSQL.
@@ -403,7 +403,7 @@ t.test('sampling the activity costs the same after four times as many busy hours
     createActivity({ clock, counts, closed: closing.signal, members: { method() {} } })
     await advance(60 * minuteMs)
     const few = await costsOf(() => advance(minuteMs))
-    t.ok(few.get('diagnosis/activity.ts') > 0, 'it has had a round')
+    t.ok(few.get('diagnosis/traffic/activity.ts') > 0, 'it has had a round')
     await advance(180 * minuteMs)
     compareCosts(t, few, await costsOf(() => advance(minuteMs)))
     closing.abort()

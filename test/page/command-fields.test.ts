@@ -9,7 +9,7 @@ import {
   readQuestions,
   writeData,
 } from '../../src/page/command-fields.ts'
-import { createDocument } from '../../src/server/openapi-document.ts'
+import { createDocument } from '../../src/server/openapi/openapi-document.ts'
 
 const transfer = z.object({
   to: z.string().describe('An account.'),

@@ -4,8 +4,8 @@ import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
 import { silentLog } from '../../src/core/log.ts'
-import { checkNodeVersion } from '../../src/diagnosis/doctor/doctor-files.ts'
 import { createNode } from '../../src/node/create-node.ts'
+import { checkNodeVersion } from '../../src/offline/doctor/doctor-files.ts'
 import { assertNodeVersion } from '../../src/platform/version.ts'
 
 const folder = t.testdir({

@@ -1,10 +1,10 @@
 // Release 0.12.0 stores timers, schedules and running workflows. They are checked, upgraded and rolled back.
 import { join } from 'node:path'
 import t from 'tap'
-import { checkRelease } from '../../src/diagnosis/check/check-release.ts'
-import { fromBackup } from '../../src/diagnosis/check/read-history.ts'
 import * as current from '../../src/index.ts'
-import { createConfigs } from '../diagnosis/check/shop.ts'
+import { checkRelease } from '../../src/offline/check/check-release.ts'
+import { fromBackup } from '../../src/offline/check/read-history.ts'
+import { createConfigs } from '../offline/check/shop.ts'
 import { eventually } from '../support/eventually.ts'
 import { createFolder } from '../support/memory-io.ts'
 import { checkOut, hasRelease } from './check-out.ts'

@@ -1,6 +1,6 @@
 // The log omits errors that only say that the caller has left.
 import t from 'tap'
-import { isDisconnect } from '../../src/server/call-signal.ts'
+import { isDisconnect } from '../../src/server/streams/call-signal.ts'
 
 t.test('an aborted body hides its own error, and no other', async t => {
   const aborted = new Error('aborted')

@@ -1,7 +1,7 @@
 // The queue in front of `POST /v1/commands`, on virtual time, with a model of the node behind it.
 import t from 'tap'
 import { isEarlyRefusal } from '../../src/core/errors.ts'
-import { createCommandIntake } from '../../src/server/command-intake.ts'
+import { createCommandIntake } from '../../src/server/routes/command-intake.ts'
 import { createVirtualTime } from '../../src/testing/simulator/world/virtual-time.ts'
 
 const count = 100

@@ -5,7 +5,7 @@ import { request } from 'undici'
 import type { NodeStatus } from '../../src/api/node-api.ts'
 import { silentLog } from '../../src/core/log.ts'
 import { createControlServer } from '../../src/server/control-server.ts'
-import { createMetrics } from '../../src/server/metrics.ts'
+import { createMetrics } from '../../src/server/metrics/metrics.ts'
 import { changeStatus, type MemoryNode, startMemoryNode } from '../support/memory-node.ts'
 
 async function serve(t: Test, node?: MemoryNode) {

@@ -16,7 +16,7 @@ import { defineAggregate } from '../../src/core/aggregate/aggregate.ts'
 import { silentLog } from '../../src/core/log.ts'
 import { defineQuery } from '../../src/readers/query/define-query.ts'
 import { createControlServer } from '../../src/server/control-server.ts'
-import { createDocument } from '../../src/server/openapi-document.ts'
+import { createDocument } from '../../src/server/openapi/openapi-document.ts'
 import { cappedCounter, startMemoryNode } from '../support/memory-node.ts'
 
 const dialect = 'https://spec.openapis.org/oas/3.1/schema-base'

@@ -2,7 +2,7 @@
 import { EventEmitter } from 'node:events'
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import t from 'tap'
-import { createCallSignal } from '../../src/server/call-signal.ts'
+import { createCallSignal } from '../../src/server/streams/call-signal.ts'
 import { guardStream } from '../../src/server/users/user-streams.ts'
 
 const crowd = 800

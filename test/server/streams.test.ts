@@ -6,7 +6,7 @@ import { readServerSentEvents } from '../../src/client/server-sent-events.ts'
 import { errorTable } from '../../src/core/errors.ts'
 import type { EventEnvelope } from '../../src/core/events/event.ts'
 import { createEventCursor } from '../../src/core/history/event-cursor.ts'
-import { createKeyedScheduler } from '../../src/server/keyed-scheduler.ts'
+import { createKeyedScheduler } from '../../src/server/routes/keyed-scheduler.ts'
 import { gather } from '../support/gather.ts'
 
 async function* inParts(text: string, bytes: number): AsyncGenerator<Uint8Array> {

@@ -4,9 +4,9 @@ import t, { type Test } from 'tap'
 import { GlynError, toErrorBody } from '../../src/core/errors.ts'
 import { countRefusals, earlyRefusal } from '../../src/core/failures/overload.ts'
 import { silentLog } from '../../src/core/log.ts'
-import { setCaller, unnamed } from '../../src/server/callers.ts'
-import { addCommandsRoute } from '../../src/server/commands-route.ts'
-import { createMetrics } from '../../src/server/metrics.ts'
+import { setCaller, unnamed } from '../../src/server/access/callers.ts'
+import { createMetrics } from '../../src/server/metrics/metrics.ts'
+import { addCommandsRoute } from '../../src/server/routes/commands-route.ts'
 import { startMemoryNode } from '../support/memory-node.ts'
 
 async function serve(t: Test, { waitedMs = 0, isRefused = false, stalledMs = 0 }) {

@@ -3,7 +3,7 @@ import { aggregateName, aggregateNameOfRow } from '../../src/core/aggregate/aggr
 import { eventIdOf } from '../../src/core/events/record.ts'
 import { changeParked, parkedType, parseParkedListId } from '../../src/readers/dead-letters/parked-events.ts'
 import { doneType, runsOf } from '../../src/readers/reactions/backlogs/done-records.ts'
-import { checkpointType } from '../../src/readers/reactions/checkpoint-aggregate.ts'
+import { checkpointType } from '../../src/readers/reactions/checkpoint/checkpoint-aggregate.ts'
 import type { Checks } from '../../src/testing/simulator/checks/simulation-checks.ts'
 import type { SimulationRun } from '../../src/testing/simulator/simulation-run.ts'
 import type { SimulatedCluster } from '../../src/testing/simulator/world/simulated-cluster.ts'

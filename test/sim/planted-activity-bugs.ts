@@ -13,8 +13,8 @@ const changeIn =
   (file: string) =>
   (find: string, replace: string): Change => ({ file: `src/readers/${file}`, find, replace })
 const inPerform = changeIn('activity/perform-activity.ts')
-const inCursor = changeIn('reactions/concurrent-cursor.ts')
-const inTable = changeIn('reactions/lane-table.ts')
+const inCursor = changeIn('reactions/concurrent/concurrent-cursor.ts')
+const inTable = changeIn('reactions/concurrent/lane-table.ts')
 
 export const activityBugs: readonly PlantedBug[] = [
   bug(
@@ -100,6 +100,6 @@ export const activityBugs: readonly PlantedBug[] = [
     'runs-after-restore',
     'a restored cluster does not pause its activities',
     30,
-    changeIn('reactions/partition-cursors.ts')(' || environment.areCallsPaused?.()', ''),
+    changeIn('reactions/partition/partition-cursors.ts')(' || environment.areCallsPaused?.()', ''),
   ),
 ]

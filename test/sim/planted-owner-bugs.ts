@@ -11,7 +11,7 @@ export const ownerBugs: readonly PlantedBug[] = [
     ...search,
     changes: [
       {
-        file: `${folder}/read-window.ts`,
+        file: `${folder}/cursor/read-window.ts`,
         find: 'shares.size + this.#unowned.rows < shares.windowRows',
         replace: 'this.tails.size === 0',
       },
@@ -24,7 +24,7 @@ export const ownerBugs: readonly PlantedBug[] = [
     world: { partitions: 3 },
     changes: [
       {
-        file: `${folder}/open-rows.ts`,
+        file: `${folder}/causal-order/open-rows.ts`,
         find: 'left && { place: placeOf(left), ...noCommand }',
         replace: 'null',
       },
@@ -59,7 +59,11 @@ export const ownerBugs: readonly PlantedBug[] = [
     what: 'the entries in a tail are marked as finished',
     ...search,
     changes: [
-      { file: `${folder}/read-window.ts`, find: 'indexes.push(tail.indexAt(at))', replace: 'continue' },
+      {
+        file: `${folder}/cursor/read-window.ts`,
+        find: 'indexes.push(tail.indexAt(at))',
+        replace: 'continue',
+      },
     ],
   },
 ]

@@ -38,7 +38,7 @@ export const routedReactionBugs: readonly PlantedBug[] = [
     ...bug(
       'backlog-keeps-its-slot',
       'a finished row of a backlog still counts as running, so process managers stall',
-      'reactions/backlog-commands.ts',
+      'reactions/cursor/backlog-commands.ts',
       'running -= 1',
       '',
     ),
@@ -47,7 +47,7 @@ export const routedReactionBugs: readonly PlantedBug[] = [
   bug(
     'skips-a-match',
     'a reaction that is still reading the log accepts a later delivery, and skips the events in between',
-    'reactions/read-window.ts',
+    'reactions/cursor/read-window.ts',
     'afterIndex <= this.#readIndex && this.#readIndex < throughIndex',
     'this.#readIndex < throughIndex',
   ),
@@ -61,14 +61,14 @@ export const routedReactionBugs: readonly PlantedBug[] = [
   bug(
     'checkpoints-too-early',
     'skipped entries are checkpointed although an earlier event is still being handled',
-    'reactions/partition-cursors.ts',
+    'reactions/partition/partition-cursors.ts',
     'for (const routed of cursors.values()) routed.recordSkipped()',
     'for (const key of cursors.keys()) checkpointer.note(key, commitIndex(), { performed: 1, passed: 0 })',
   ),
   bug(
     'done-too-early',
     'a reaction counts as done with all routed entries, so events are removed before it has handled them',
-    'reactions/routed-cursor.ts',
+    'reactions/cursor/routed-cursor.ts',
     'this.#skip(this.cursor.position())',
     'this.#skip(this.#route.dueIndex())',
   ),

@@ -9,26 +9,44 @@ export const workflowBugs: readonly PlantedBug[] = [
     name: 'earlier-events-unseen',
     what: 'a leader names no earlier event of an instance',
     ...search,
-    changes: [{ file: `${folder}/lane-order.ts`, find: 'rows?.lastBefore(lane, place)', replace: 'null' }],
+    changes: [
+      {
+        file: `${folder}/causal-order/lane-order.ts`,
+        find: 'rows?.lastBefore(lane, place)',
+        replace: 'null',
+      },
+    ],
   },
   {
     name: 'answer-of-lagging-cursor',
     what: 'an answer counts although a partition has not read its earlier events',
     ...search,
-    changes: [{ file: `${folder}/earlier-rows.ts`, find: 'comparePlaces(place, end) > 0', replace: 'false' }],
+    changes: [
+      {
+        file: `${folder}/causal-order/earlier-rows.ts`,
+        find: 'comparePlaces(place, end) > 0',
+        replace: 'false',
+      },
+    ],
   },
   {
     name: 'question-never-repeated',
     what: 'an event waits permanently after an answer that came too early',
     ...search,
-    changes: [{ file: `${folder}/earlier-rows.ts`, find: 'unasked.push(question)', replace: '' }],
+    changes: [
+      { file: `${folder}/causal-order/earlier-rows.ts`, find: 'unasked.push(question)', replace: '' },
+    ],
   },
   {
     name: 'earlier-event-times-out',
     what: 'an event goes ahead after one wait for the earlier event, even if that has not arrived',
     ...search,
     changes: [
-      { file: `${folder}/lane-order.ts`, find: 'answer === true || signal.aborted', replace: 'true' },
+      {
+        file: `${folder}/causal-order/lane-order.ts`,
+        find: 'answer === true || signal.aborted',
+        replace: 'true',
+      },
     ],
   },
   {
@@ -45,7 +63,13 @@ export const workflowBugs: readonly PlantedBug[] = [
       seconds: 0.5,
       clients: 6,
     },
-    changes: [{ file: `${folder}/lane-order.ts`, find: '>= giveWayMs - unavailableWaitMs', replace: '> 0' }],
+    changes: [
+      {
+        file: `${folder}/causal-order/lane-order.ts`,
+        find: '>= giveWayMs - unavailableWaitMs',
+        replace: '> 0',
+      },
+    ],
   },
   {
     name: 'predecessor-not-awaited',

@@ -28,7 +28,7 @@ export const asksForOwnProcess = (file: string): boolean =>
 const groups: Readonly<Record<string, readonly string[]>> = {
   storage: ['aggregates', 'features/archive', 'properties', 'raft', 'replication', 'store'],
   features: ['features'],
-  readers: ['diagnosis', 'log-engine', 'plugin', 'pubsub', 'readers', 'sim'],
+  readers: ['diagnosis', 'log-engine', 'offline', 'plugin', 'pubsub', 'readers', 'sim'],
   interfaces: ['cli', 'client', 'server'],
   others: [],
 }
@@ -42,6 +42,7 @@ const sharingFolders = [
   'features',
   'log-engine',
   'node',
+  'offline',
   'raft',
   'readers',
   'server',

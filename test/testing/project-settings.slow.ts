@@ -1,7 +1,7 @@
 // The test cluster runs a project as its nodes would: with the partitions of glyn.yaml, and the rules of users.ts.
 import t from 'tap'
 import { createTestCluster } from '../../src/testing/index.ts'
-import { createConfigs } from '../diagnosis/check/shop.ts'
+import { createConfigs } from '../offline/check/shop.ts'
 import { createFolder } from '../support/memory-io.ts'
 
 const project = {

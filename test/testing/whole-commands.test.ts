@@ -1,6 +1,6 @@
 // The tools that build a read model outside a node also commit between commands.
 import t from 'tap'
-import { buildReadModel, closeReadModels } from '../../src/diagnosis/check/build-read-model.ts'
+import { buildReadModel, closeReadModels } from '../../src/offline/check/queries/build-read-model.ts'
 import { defineQuery } from '../../src/readers/query/define-query.ts'
 import { normalizeQuery } from '../../src/readers/query/query-declaration.ts'
 import { toStoredEvent } from '../../src/store/event-envelope.ts'

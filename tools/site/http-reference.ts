@@ -1,6 +1,6 @@
 // Renders the OpenAPI document as Markdown: one page for each group of routes, and one for the schemas.
 import { operations } from '../../src/api/operations/operations.ts'
-import { createDocument } from '../../src/server/openapi-document.ts'
+import { createDocument } from '../../src/server/openapi/openapi-document.ts'
 import { anchorOf } from './anchor-of.ts'
 
 interface Schema {

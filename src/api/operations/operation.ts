@@ -55,7 +55,7 @@ export interface Operation {
   readonly answers: Readonly<
     Record<number, (Answer | { readonly isEmpty: true }) & { readonly description?: string }>
   >
-  /** Error codes specific to this operation. The common ones are in `src/server/openapi-document.ts`. */
+  /** Error codes specific to this operation. The common ones are in `src/server/openapi/openapi-document.ts`. */
   readonly errors?: readonly ErrorCode[]
   /** Omitted if the server and client have custom code, as for streams. */
   readonly call?: Call

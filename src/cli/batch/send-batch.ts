@@ -6,7 +6,7 @@ import { type BatchRequest, parseBatchRequest } from '../../api/commands/command
 import type { Metadata } from '../../core/aggregate/command.ts'
 import type { Outcome } from '../../core/aggregate/outcome.ts'
 import { exitCodeOf, GlynError, isGlynError, toErrorBody } from '../../core/errors.ts'
-import { createKeyedScheduler } from '../../server/keyed-scheduler.ts'
+import { createKeyedScheduler } from '../../server/routes/keyed-scheduler.ts'
 import { parseCount, parseDuration, parseMetadata } from '../arguments/parse-arguments.ts'
 import { type JsonItem, readJsonItems } from '../import/read-json-items.ts'
 import { createPaint, type Io, writeJson, writeLine } from '../io.ts'

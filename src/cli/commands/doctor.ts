@@ -5,8 +5,8 @@ import { controlSocketName } from '../../api/http/control-socket.ts'
 import type { NodeStatus } from '../../api/node-api.ts'
 import { createControlClient } from '../../client/control-client.ts'
 import { hasCode } from '../../core/errors.ts'
-import type { DoctorCheck, DoctorOptions, DoctorProgress } from '../../diagnosis/doctor/doctor.ts'
-import { notOk } from '../../diagnosis/doctor/doctor-check.ts'
+import type { DoctorCheck, DoctorOptions, DoctorProgress } from '../../offline/doctor/doctor.ts'
+import { notOk } from '../../offline/doctor/doctor-check.ts'
 import { type CommandContext, createPaint, type Io, write, writeJson } from '../io.ts'
 import { asCalled } from '../output/as-called.ts'
 import { createTerminalBar } from '../output/progress-bar.ts'
@@ -52,7 +52,7 @@ export function createDoctorCommand({ io, setExitCode }: CommandContext): Comman
     .addHelpText('after', examples)
     .action(async (flags: DoctorFlags) => {
       const { check, dataDirectory, configDirectory, sharesThreads } = checkSettings(io, flags)
-      const { examine } = await import('../../diagnosis/doctor/doctor.ts')
+      const { examine } = await import('../../offline/doctor/doctor.ts')
       const { database, check: settings } = await findDatabase(io, flags, check)
       const bar = createBar(io)
       try {

@@ -2,7 +2,7 @@
 import { existsSync } from 'node:fs'
 import { resolve } from 'node:path'
 import { type GlynError, hasCode } from '../../core/errors.ts'
-import { type DoctorCheck, type DoctorOptions, notOk, ok } from '../../diagnosis/doctor/doctor-check.ts'
+import { type DoctorCheck, type DoctorOptions, notOk, ok } from '../../offline/doctor/doctor-check.ts'
 import { nodeSettingNames } from '../../options/node-settings.ts'
 import type { Complaint } from '../../options/read-glyn-yaml.ts'
 import type { Io } from '../io.ts'

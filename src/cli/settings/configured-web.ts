@@ -1,7 +1,7 @@
 // Finds the files of the public listener in the settings, for `doctor`.
 import { resolve } from 'node:path'
 import { hasCode } from '../../core/errors.ts'
-import type { DoctorOptions } from '../../diagnosis/doctor/doctor-check.ts'
+import type { DoctorOptions } from '../../offline/doctor/doctor-check.ts'
 import { webListenerOf } from '../../options/web-listener-of.ts'
 import type { Io } from '../io.ts'
 import { loadSettings } from './settings.ts'

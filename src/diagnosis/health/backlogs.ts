@@ -8,7 +8,7 @@ import { asOperand } from '../../machine/shell-syntax.ts'
 import { parkedCommand } from '../../readers/dead-letters/parked-command.ts'
 import type { ReactionStatus } from '../../readers/reaction-host/reaction-status.ts'
 import { type Backlog, isStuck } from '../../readers/reactions/backlogs/backlog-status.ts'
-import { waitReasons } from '../../readers/reactions/waits.ts'
+import { waitReasons } from '../../readers/reactions/lane/waits.ts'
 
 /** Returns undefined if the general checks of reactions apply. */
 export function findBacklog(reaction: ReactionStatus): Finding | undefined {

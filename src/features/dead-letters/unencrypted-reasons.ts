@@ -11,7 +11,7 @@ import {
   type StoredParkedEvent,
 } from '../../readers/dead-letters/parked-events.ts'
 import { type RefusedCommand, refusedType } from '../../readers/dead-letters/refused-commands.ts'
-import { readerOfKey } from '../../readers/reactions/checkpoint-keys.ts'
+import { readerOfKey } from '../../readers/reactions/checkpoint/checkpoint-keys.ts'
 import type { LocalStore } from '../../store/store.ts'
 
 /** The page size for reads. */

@@ -4,7 +4,7 @@ import type { MissingPartitions, ReactionTotal } from '../../api/readers/reactio
 import { invariant } from '../../core/assert.ts'
 import { newestError } from '../../plugin/error-text.ts'
 import type { OwnReactionStatus } from '../../readers/reaction-host/reaction-status.ts'
-import { sumCallStatus } from '../../readers/reactions/call-status.ts'
+import { sumCallStatus } from '../../readers/reactions/concurrent/call-status.ts'
 import type { PartitionLeader, Share } from './ask-leaders.ts'
 
 const worstFirst = ['failed', 'stopped', 'retrying', 'loading', 'running'] as const

@@ -9,7 +9,7 @@ import {
   isSameFilter,
   parseCheckpointKey,
   readerOfKey,
-} from '../../readers/reactions/checkpoint-keys.ts'
+} from '../../readers/reactions/checkpoint/checkpoint-keys.ts'
 import type { Boundaries, Boundary } from './boundaries.ts'
 import { cannotRegroup } from './layout.ts'
 import type { NoteValue } from './move-progress.ts'

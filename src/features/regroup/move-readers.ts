@@ -7,9 +7,9 @@ import {
   type Checkpoint,
   checkpointPartKey,
   emptyCheckpoint,
-} from '../../readers/reactions/checkpoint-aggregate.ts'
-import { parseCheckpointKey, readerOfKey } from '../../readers/reactions/checkpoint-keys.ts'
-import { timerChangesMax } from '../../readers/reactions/checkpoint-writer.ts'
+} from '../../readers/reactions/checkpoint/checkpoint-aggregate.ts'
+import { parseCheckpointKey, readerOfKey } from '../../readers/reactions/checkpoint/checkpoint-keys.ts'
+import { timerChangesMax } from '../../readers/reactions/checkpoint/checkpoint-writer.ts'
 import { processKeys } from '../../readers/reactions/names.ts'
 import { Boundaries } from './boundaries.ts'
 import { cannotRegroup, locate } from './layout.ts'

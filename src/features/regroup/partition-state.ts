@@ -9,8 +9,8 @@ import {
   type CheckpointChange,
   checkpointType,
   emptyCheckpoint,
-} from '../../readers/reactions/checkpoint-aggregate.ts'
-import type { DeferredEvent } from '../../readers/reactions/deferred-list.ts'
+} from '../../readers/reactions/checkpoint/checkpoint-aggregate.ts'
+import type { DeferredEvent } from '../../readers/reactions/concurrent/deferred-list.ts'
 import { type RetentionState, retentionAggregate } from '../retention/index.ts'
 
 export const stateTypes: readonly string[] = [checkpointType, doneType, parkedType, retentionAggregate.type]

@@ -23,7 +23,7 @@ import {
   isSameFilter,
   type ProcessKey,
   parseCheckpointKey,
-} from '../../readers/reactions/checkpoint-keys.ts'
+} from '../../readers/reactions/checkpoint/checkpoint-keys.ts'
 import { beganAt, lastFilterOf } from '../../readers/reactions/missed-events.ts'
 import type { PartitionState } from './partition-state.ts'
 

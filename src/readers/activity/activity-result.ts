@@ -6,7 +6,7 @@ import { refuseUnknownFields } from '../../core/code/unknown-fields.ts'
 import { messageOf } from '../../core/errors.ts'
 import { showValue } from '../../core/text/format.ts'
 import { type Send, send, sendFields } from '../process/actions.ts'
-import { withAdvice } from '../reactions/call-errors.ts'
+import { withAdvice } from '../reactions/lane/call-errors.ts'
 import type { ActivityPage } from './define-activity.ts'
 
 export type StoredSend = Pick<Send, 'aggregate' | 'command'>

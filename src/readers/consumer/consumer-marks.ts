@@ -2,8 +2,8 @@
 import { marksKey, runsOf } from '../reactions/backlogs/done-records.ts'
 import { IndexRuns } from '../reactions/backlogs/index-runs.ts'
 import { loadMarks } from '../reactions/backlogs/known-marks.ts'
-import type { CheckpointPositions } from '../reactions/checkpoint-keys.ts'
-import type { Checkpointer } from '../reactions/checkpointer.ts'
+import type { CheckpointPositions } from '../reactions/checkpoint/checkpoint-keys.ts'
+import type { Checkpointer } from '../reactions/checkpoint/checkpointer.ts'
 
 export const noMarks = new IndexRuns([])
 

@@ -25,8 +25,8 @@ import {
   type ParkedOwner,
   parkedMax,
 } from '../dead-letters/parked-events.ts'
-import type { CheckpointPositions } from '../reactions/checkpoint-keys.ts'
-import type { Checkpointer } from '../reactions/checkpointer.ts'
+import type { CheckpointPositions } from '../reactions/checkpoint/checkpoint-keys.ts'
+import type { Checkpointer } from '../reactions/checkpoint/checkpointer.ts'
 import { type ReactionEnvironment, retryDelayMs } from '../reactions/reaction.ts'
 import { type Restores, withRestore } from '../reactions/restores.ts'
 import { isHalted, isSealed, stopPollMs } from '../reactions/write-stop.ts'

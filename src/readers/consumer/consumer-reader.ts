@@ -15,10 +15,10 @@ import {
   type ParkedEvents,
   type StoredParkedEvent,
 } from '../dead-letters/parked-events.ts'
-import type { CheckpointPositions } from '../reactions/checkpoint-keys.ts'
-import type { Checkpointer } from '../reactions/checkpointer.ts'
+import type { CheckpointPositions } from '../reactions/checkpoint/checkpoint-keys.ts'
+import type { Checkpointer } from '../reactions/checkpoint/checkpointer.ts'
+import { readFilter } from '../reactions/cursor/read-filter.ts'
 import { type ReactionEnvironment, whyUnclear } from '../reactions/reaction.ts'
-import { readFilter } from '../reactions/read-filter.ts'
 import type { Restores } from '../reactions/restores.ts'
 import { consumerKey, isTime, type StoredConsumer, timeOf } from './consumer.ts'
 import { loadConsumerMarks, noMarks } from './consumer-marks.ts'

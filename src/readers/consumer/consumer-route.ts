@@ -4,7 +4,7 @@
 import { isSystemType } from '../../core/aggregate/system-types.ts'
 import { passesSinceRenamed } from '../../core/events/event-filter.ts'
 import type { EventKind } from '../../pubsub/kind-table.ts'
-import type { PartitionRoute, PartitionRoutes } from '../reactions/partition-routes.ts'
+import type { PartitionRoute, PartitionRoutes } from '../reactions/partition/partition-routes.ts'
 import { mayBeUnclear, type ReactionEnvironment } from '../reactions/reaction.ts'
 import type { StoredConsumer } from './consumer.ts'
 

@@ -8,7 +8,11 @@ import type { DomainEvent } from '../../core/events/event.ts'
 import type { EventFilter } from '../../core/events/event-filter.ts'
 import { cutsPartition } from '../../core/history/event-order.ts'
 import { parseMoment } from '../../time/moment.ts'
-import { type Backfill, formatCheckpointKey, parseCheckpointKey } from '../reactions/checkpoint-keys.ts'
+import {
+  type Backfill,
+  formatCheckpointKey,
+  parseCheckpointKey,
+} from '../reactions/checkpoint/checkpoint-keys.ts'
 
 /** The settings of a consumer, fixed when it is created. */
 export interface ConsumerDefinition {

@@ -1,7 +1,7 @@
 // The state that the handlers and activities of a node share across partitions and leaderships.
 import { GlynError } from '../../core/errors.ts'
 import type { FoundStep } from '../activity/activity-steps.ts'
-import { type CallGate, createCallGate } from '../reactions/call-gate.ts'
+import { type CallGate, createCallGate } from '../reactions/lane/call-gate.ts'
 import type { ReactionEnvironment } from '../reactions/reaction.ts'
 import { callsPerSecond } from './call-limits.ts'
 import type { HandlerSettings } from './define-handler.ts'

@@ -1,5 +1,5 @@
 import { createPriorityQueue, type PriorityQueue } from '../../core/priority-queue.ts'
-import type { PendingTimer } from '../reactions/checkpoint-aggregate.ts'
+import type { PendingTimer } from '../reactions/checkpoint/checkpoint-aggregate.ts'
 import type { Obstacle } from './process-progress.ts'
 import type { TimerFiring } from './timer-firing.ts'
 

@@ -3,7 +3,7 @@
 
 import { Alarm } from '../../time/alarm.ts'
 import type { WorkMeter } from '../../time/work-meter.ts'
-import { type PendingTimer, timerKey } from '../reactions/checkpoint-aggregate.ts'
+import { type PendingTimer, timerKey } from '../reactions/checkpoint/checkpoint-aggregate.ts'
 import type { ReactionEnvironment } from '../reactions/reaction.ts'
 import { stalledAfterMs, type TimerBarrier } from './timer-barrier.ts'
 import { createTimerFiring, type TimerFailure } from './timer-firing.ts'

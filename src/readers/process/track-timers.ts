@@ -2,7 +2,7 @@
 // whichever of its changes a checkpoint already holds.
 import type { StoredEvent } from '../../core/events/record.ts'
 import type { LeadershipContext } from '../reaction-host/partition-reactions.ts'
-import { type PendingTimer, timerKey } from '../reactions/checkpoint-aggregate.ts'
+import { type PendingTimer, timerKey } from '../reactions/checkpoint/checkpoint-aggregate.ts'
 import type { ChangedTimer, StoredTimer } from './instance-timers.ts'
 import type { Reacted } from './process-aggregate.ts'
 import type { ProcessContext } from './process-sends.ts'

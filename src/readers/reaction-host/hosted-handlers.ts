@@ -18,7 +18,7 @@ import { createHandlerRuntime, type HandlerRuntime } from '../handler/handler-ru
 import { createHandlerThread, type HandlerThread } from '../handler/handler-thread.ts'
 import type { CallHandler } from '../handler/run-handler.ts'
 import { runHandler } from '../handler/run-handler.ts'
-import { Halted } from '../reactions/lane-turn.ts'
+import { Halted } from '../reactions/concurrent/lane-turn.ts'
 import type { Reaction, ReactionEnvironment } from '../reactions/reaction.ts'
 import type { ReactionStatus } from './reaction-status.ts'
 import { createRegistry, type Drain, type HostedKind } from './registry.ts'

@@ -20,7 +20,7 @@ import {
 } from '../process/process-aggregate.ts'
 import { stepsIn } from '../process/process-sends.ts'
 import type { StuckTimers, Timers } from '../process/timers.ts'
-import { type PendingTimer, timerKey } from '../reactions/checkpoint-aggregate.ts'
+import { type PendingTimer, timerKey } from '../reactions/checkpoint/checkpoint-aggregate.ts'
 import {
   entriesOfType,
   formatCheckpointKey,
@@ -29,8 +29,8 @@ import {
   parseCheckpointKey,
   readerOfKey,
   standInsOf,
-} from '../reactions/checkpoint-keys.ts'
-import type { Checkpointer } from '../reactions/checkpointer.ts'
+} from '../reactions/checkpoint/checkpoint-keys.ts'
+import type { Checkpointer } from '../reactions/checkpoint/checkpointer.ts'
 import { beganAt } from '../reactions/missed-events.ts'
 import { ownersOf, processKeys } from '../reactions/names.ts'
 import type { ReactionEnvironment } from '../reactions/reaction.ts'

@@ -2,7 +2,7 @@
 // it through `reader-view.ts`.
 import { aggregateName } from '../../core/aggregate/aggregate-name.ts'
 import { isSameAggregateKey } from '../dead-letters/parked-events.ts'
-import { standInsOf } from '../reactions/checkpoint-keys.ts'
+import { standInsOf } from '../reactions/checkpoint/checkpoint-keys.ts'
 import { lastFilterOf } from '../reactions/missed-events.ts'
 import { ownersOf, processKeys } from '../reactions/names.ts'
 import { type LastEvent, readsType } from '../reader.ts'

@@ -10,7 +10,7 @@ import {
   entriesOfType,
   formatCheckpointKey,
   isSameFilter,
-} from './checkpoint-keys.ts'
+} from './checkpoint/checkpoint-keys.ts'
 
 export interface Reads {
   readonly filter: EventFilter

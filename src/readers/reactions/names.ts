@@ -6,7 +6,7 @@ import {
   formatCheckpointKey,
   type ProcessPart,
   parseCheckpointKey,
-} from './checkpoint-keys.ts'
+} from './checkpoint/checkpoint-keys.ts'
 
 /** The current name of a handler or process manager, and the original name under which its data is stored. */
 export interface ReactionNames {

@@ -1,7 +1,7 @@
 // The paused handlers, activities and process managers of one partition. A pause is part of the checkpoint, so the next
 // leader knows of it before it handles an event or fires a timer.
-import { type CheckpointPositions, formatCheckpointKey } from './checkpoint-keys.ts'
-import type { Checkpointer } from './checkpointer.ts'
+import { type CheckpointPositions, formatCheckpointKey } from './checkpoint/checkpoint-keys.ts'
+import type { Checkpointer } from './checkpoint/checkpointer.ts'
 import type { Restores } from './restores.ts'
 
 /** What has paused a handler: an operator, or the restore of the cluster, which pauses all handlers at once. */

@@ -8,7 +8,7 @@ import { type ErrorBody, type ErrorCode, isErrorCode, toErrorBody } from '../../
 import { concealIdentity } from '../../core/history/history-identity.ts'
 import type { Log } from '../../core/log.ts'
 import { fieldsOf } from '../call-log.ts'
-import { isDisconnect } from '../call-signal.ts'
+import { isDisconnect } from '../streams/call-signal.ts'
 import { endUserOf } from '../users/user-requests.ts'
 import { restrictedTicketOf } from './ticket-requests.ts'
 

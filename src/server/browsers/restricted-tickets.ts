@@ -5,7 +5,7 @@ import type { Ticket, TicketScope } from '../../api/access/ticket-api.ts'
 import { secretPrefix } from '../../api/access/tokens-api.ts'
 import type { About, Verb } from '../../core/access/rights.ts'
 import { GlynError, messageOf } from '../../core/errors.ts'
-import type { Caller, Callers } from '../callers.ts'
+import type { Caller, Callers } from '../access/callers.ts'
 import { createSigners, sign } from './ticket-signers.ts'
 
 export const ticketPrefix = `${secretPrefix}ticket.`

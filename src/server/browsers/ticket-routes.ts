@@ -3,9 +3,9 @@ import type { FastifyInstance, FastifyRequest } from 'fastify'
 import { type TicketScope, ticketMsDefault, ticketMsMax } from '../../api/access/ticket-api.ts'
 import { ticketOperations } from '../../api/operations/ticket-operations.ts'
 import { GlynError } from '../../core/errors.ts'
-import { checkBody, parametersOfQuestion } from '../call-routes.ts'
-import { callerOf, findCaller } from '../callers.ts'
-import { readWatchParameters } from '../watch-route.ts'
+import { callerOf, findCaller } from '../access/callers.ts'
+import { checkBody, parametersOfQuestion } from '../routes/call-routes.ts'
+import { readWatchParameters } from '../routes/watch-route.ts'
 import {
   isGranted,
   outsideGrant,

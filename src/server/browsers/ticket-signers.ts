@@ -1,7 +1,7 @@
 // Derives the keys that sign tickets from access tokens, so every node with the token accepts a ticket without storing it.
 import { createHmac, scrypt } from 'node:crypto'
 import { promisify } from 'node:util'
-import { type Caller, type Callers, findWithRefresh, unnamed } from '../callers.ts'
+import { type Caller, type Callers, findWithRefresh, unnamed } from '../access/callers.ts'
 
 const withTicket = unnamed('a ticket of the token of the node')
 

@@ -4,7 +4,7 @@ import type { DevelopmentSignIn, SignIn } from '../../api/access/users-api.ts'
 import { signInRoute, userOperations } from '../../api/operations/user-operations.ts'
 import { isLoopback, isLoopbackHost } from '../../core/access/loopback.ts'
 import { GlynError } from '../../core/errors.ts'
-import { checkBody } from '../call-routes.ts'
+import { checkBody } from '../routes/call-routes.ts'
 
 const validForMsDefault = 3_600_000
 const validForMsMax = 30 * 86_400_000

@@ -5,8 +5,8 @@ import { type About, covers, type Verb } from '../../core/access/rights.ts'
 import { userNamePrefix } from '../../core/access/user.ts'
 import { GlynError } from '../../core/errors.ts'
 import { showValue } from '../../core/text/format.ts'
-import type { Caller } from '../callers.ts'
-import { type Pending, whenReady } from '../pending.ts'
+import type { Caller } from '../access/callers.ts'
+import { type Pending, whenReady } from '../access/pending.ts'
 
 const callers = new WeakMap<UserSession, Caller>()
 

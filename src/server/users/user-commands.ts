@@ -9,7 +9,7 @@ import type { AggregateKey } from '../../core/aggregate/command.ts'
 import type { Outcome } from '../../core/aggregate/outcome.ts'
 import { callerName } from '../../core/aggregate/system-types.ts'
 import { GlynError, isUsedInGroup } from '../../core/errors.ts'
-import type { Caller } from '../callers.ts'
+import type { Caller } from '../access/callers.ts'
 import { authorize } from './user-caller.ts'
 import { limitTimeout } from './user-requests.ts'
 

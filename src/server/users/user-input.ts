@@ -3,7 +3,7 @@ import type { FastifyRequest } from 'fastify'
 import { type EndUserSession, smallInputBytes } from '../../api/access/users-api.ts'
 import { GlynError } from '../../core/errors.ts'
 import { pause, realTimers } from '../../time/waiting.ts'
-import { findCaller } from '../callers.ts'
+import { findCaller } from '../access/callers.ts'
 import { routeOf } from '../request-route.ts'
 
 /** Admits a URL or a body. Throws OVERLOADED while earlier ones exceed the user's rate. */

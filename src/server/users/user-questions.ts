@@ -3,8 +3,8 @@
 import { asVisitor, type FixedParameters, hasValues, withFixed } from '../../core/access/fixed-parameters.ts'
 import { choicesFor, type Rights } from '../../core/access/rights.ts'
 import { GlynError } from '../../core/errors.ts'
-import type { Caller } from '../callers.ts'
-import { type Pending, whenReady } from '../pending.ts'
+import type { Caller } from '../access/callers.ts'
+import { type Pending, whenReady } from '../access/pending.ts'
 import { describeCall, notGranted } from './user-caller.ts'
 
 type Choices = readonly FixedParameters[] | 'any'

@@ -1,10 +1,10 @@
 // Ends a user's stream when the JWT expires or the rules no longer allow it, even if the stream is idle.
 import type { FastifyReply } from 'fastify'
 import type { EndUserSession } from '../../api/access/users-api.ts'
-import { createCallSignal } from '../call-signal.ts'
-import { callerOf } from '../callers.ts'
-import type { Pending } from '../pending.ts'
-import { streamTurns } from '../stream-turns.ts'
+import { callerOf } from '../access/callers.ts'
+import type { Pending } from '../access/pending.ts'
+import { createCallSignal } from '../streams/call-signal.ts'
+import { streamTurns } from '../streams/stream-turns.ts'
 
 /** The longest time that an idle stream stays open without permission. Each message is checked too. */
 const checkIntervalMs = 500

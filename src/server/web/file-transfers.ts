@@ -3,7 +3,7 @@ import type { FastifyReply } from 'fastify'
 import type { Cancel } from '../../core/clock.ts'
 import { GlynError } from '../../core/errors.ts'
 import { heldOf } from '../budget/held-request.ts'
-import { createCallSignal } from '../call-signal.ts'
+import { createCallSignal } from '../streams/call-signal.ts'
 
 export interface FileTransfers {
   /** Waits for the request's turn. Throws OVERLOADED, or UNAVAILABLE if the client has left. */

@@ -5,8 +5,8 @@ import type { RouteResponse } from '../../api/http/routes-api.ts'
 import type { NodeApi } from '../../api/node-api.ts'
 import type { Cancel } from '../../core/clock.ts'
 import { heldOf } from '../budget/held-request.ts'
-import { ClientStream } from '../client-stream.ts'
-import { longResponseLength } from '../long-responses.ts'
+import { ClientStream } from '../streams/client-stream.ts'
+import { longResponseLength } from '../streams/long-responses.ts'
 
 /** What the thread of a route sends ahead of a client that does not read. */
 const readAheadBytes = 320 * 1024

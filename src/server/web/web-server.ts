@@ -4,8 +4,8 @@ import http, { type IncomingMessage, type RequestListener, type Server } from 'n
 import http2, { type Http2ServerRequest, type ServerHttp2Stream } from 'node:http2'
 import type { Writable } from 'node:stream'
 import type { SecureContextOptions } from 'node:tls'
-import { hasBody } from '../call-routes.ts'
 import { headerBytesMax, headersMsMax, idleMsMax } from '../http-limits.ts'
+import { hasBody } from '../routes/call-routes.ts'
 import { watchSessions } from './http2-sessions.ts'
 import { toOriginForm } from './request-target.ts'
 

@@ -2,7 +2,7 @@
 import { execFileSync } from 'node:child_process'
 import type { Test } from 'tap'
 // The node loads this with the first request for its OpenAPI document, for which the CLI waits only briefly.
-import '../../../src/server/openapi-document.ts'
+import '../../../src/server/openapi/openapi-document.ts'
 import { type AnyQuery, defineQuery } from '../../../src/index.ts'
 import { balance, bankAccount } from '../../support/bank.ts'
 import { type CliResult, runCli } from '../../support/memory-io.ts'

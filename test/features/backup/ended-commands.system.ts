@@ -1,7 +1,7 @@
 import { join } from 'node:path'
 import t from 'tap'
 import type { NodeApi } from '../../../src/api/node-api.ts'
-import { examine } from '../../../src/diagnosis/doctor/doctor.ts'
+import { examine } from '../../../src/offline/doctor/doctor.ts'
 import { accountKeptFor, orderKeptFor } from '../../node/shop.ts'
 import { directoryOf } from '../../support/directory-of.ts'
 import { eventually } from '../../support/eventually.ts'

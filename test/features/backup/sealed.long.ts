@@ -2,7 +2,7 @@
 import { readFileSync, renameSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
-import { checkReplay } from '../../../src/diagnosis/doctor/doctor-history.ts'
+import { checkReplay } from '../../../src/offline/doctor/doctor-history.ts'
 import { openStoreReader } from '../../../src/store/sqlite/reader/open-store-reader.ts'
 import { counter } from '../../support/counter.ts'
 import { directoryOf } from '../../support/directory-of.ts'

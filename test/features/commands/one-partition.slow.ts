@@ -1,9 +1,9 @@
 // With one partition, any change of `grouped` is an ordinary deployment.
 import t from 'tap'
 import { recordedGrouping } from '../../../src/cluster/cluster-state.ts'
-import { checkGrouping } from '../../../src/diagnosis/doctor/doctor-history.ts'
 import { fillStore } from '../../../src/features/backup/restore-backup.ts'
 import { defineAggregate } from '../../../src/index.ts'
+import { checkGrouping } from '../../../src/offline/doctor/doctor-history.ts'
 import { leaderOf, membersOf, settle, startCluster, startMember } from '../../support/steering.ts'
 import { onVirtualTime } from '../../support/virtual-cluster.ts'
 

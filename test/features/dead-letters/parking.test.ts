@@ -19,7 +19,7 @@ import { defineHandler, normalizeHandler } from '../../../src/readers/handler/de
 import { handlerReaction } from '../../../src/readers/handler/handler-reaction.ts'
 import { defineProcess } from '../../../src/readers/process/define-process.ts'
 import { processReactions } from '../../../src/readers/process/process-reactions.ts'
-import { createCursor } from '../../../src/readers/reactions/cursor.ts'
+import { createCursor } from '../../../src/readers/reactions/cursor/cursor.ts'
 import type { Reaction, ReactionEnvironment } from '../../../src/readers/reactions/reaction.ts'
 import { restoresIn } from '../../../src/readers/reactions/restores.ts'
 import { WorkMeter } from '../../../src/time/work-meter.ts'

@@ -1,8 +1,8 @@
 // `check`, `doctor` and the test cluster load the routes, and leave an unrelated `routes` folder alone.
 import t from 'tap'
-import { examine } from '../../../src/diagnosis/doctor/doctor.ts'
+import { examine } from '../../../src/offline/doctor/doctor.ts'
 import { createTestCluster } from '../../../src/testing/index.ts'
-import { runShop, shop, textsOf } from '../../diagnosis/check/shop.ts'
+import { runShop, shop, textsOf } from '../../offline/check/shop.ts'
 
 const route = (path, access = 'anyone') => `import { defineRoute } from 'glyn-node'
   export default defineRoute({ path: '${path}', access: '${access}', handle: () => new Response('ok') })`

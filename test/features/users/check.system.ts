@@ -1,6 +1,6 @@
 // `glyn-node check` loads the rules for users, and leaves an unrelated `users.js` alone.
 import t from 'tap'
-import { runShop, shop, textsOf } from '../../diagnosis/check/shop.ts'
+import { runShop, shop, textsOf } from '../../offline/check/shop.ts'
 
 const withUsers = (jwt: string) => ({
   ...shop,

@@ -1,7 +1,7 @@
 // The commands of users: their ids, their metadata and their replies.
 import t from 'tap'
 import { isSentByNodes } from '../../../src/core/aggregate/system-types.ts'
-import { signed, unnamed } from '../../../src/server/callers.ts'
+import { signed, unnamed } from '../../../src/server/access/callers.ts'
 import { startMemoryNode } from '../../support/memory-node.ts'
 import { ann, application, bob, eve, issuer } from './help-desk.ts'
 import { provider, serveUsers } from './served-users.ts'

@@ -2,8 +2,8 @@
 import t from 'tap'
 import { describeWork } from '../../../src/api/readers/describe-calls.ts'
 import { defineActivity, defineHandler, PermanentError, RetryAfterError, send } from '../../../src/index.ts'
-import { createCallGate } from '../../../src/readers/reactions/call-gate.ts'
-import { readmit } from '../../../src/readers/reactions/lane-turn.ts'
+import { readmit } from '../../../src/readers/reactions/concurrent/lane-turn.ts'
+import { createCallGate } from '../../../src/readers/reactions/lane/call-gate.ts'
 import { onVirtualTime } from '../../support/virtual-cluster.ts'
 import {
   charge,

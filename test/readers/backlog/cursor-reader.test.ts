@@ -1,8 +1,8 @@
 // When a cursor with a backlog waits, and when it does not.
 import t from 'tap'
-import { createBacklogCommands } from '../../../src/readers/reactions/backlog-commands.ts'
-import { CursorReader } from '../../../src/readers/reactions/cursor-reader.ts'
-import { ReadWindow } from '../../../src/readers/reactions/read-window.ts'
+import { createBacklogCommands } from '../../../src/readers/reactions/cursor/backlog-commands.ts'
+import { CursorReader } from '../../../src/readers/reactions/cursor/cursor-reader.ts'
+import { ReadWindow } from '../../../src/readers/reactions/cursor/read-window.ts'
 import { createManualClock } from '../../mesh/manual-clock.ts'
 import { createPromptClock } from '../reactions/one-partition.ts'
 import { plainEnvironment } from '../reactions/plain-environment.ts'

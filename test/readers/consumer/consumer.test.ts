@@ -15,8 +15,8 @@ import {
   type ParkedEvent,
 } from '../../../src/readers/dead-letters/parked-events.ts'
 import type { PartitionReactions } from '../../../src/readers/reaction-host/partition-reactions.ts'
-import { emptyCheckpoint } from '../../../src/readers/reactions/checkpoint-aggregate.ts'
-import { createCheckpointer } from '../../../src/readers/reactions/checkpointer.ts'
+import { emptyCheckpoint } from '../../../src/readers/reactions/checkpoint/checkpoint-aggregate.ts'
+import { createCheckpointer } from '../../../src/readers/reactions/checkpoint/checkpointer.ts'
 import type { ReactionEnvironment } from '../../../src/readers/reactions/reaction.ts'
 import { restoresIn } from '../../../src/readers/reactions/restores.ts'
 import { createManualClock } from '../../mesh/manual-clock.ts'

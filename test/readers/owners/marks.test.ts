@@ -3,7 +3,7 @@ import t from 'tap'
 import { backlogLimits } from '../../../src/readers/reactions/backlogs/backlog-limits.ts'
 import { runsOf, toRecords } from '../../../src/readers/reactions/backlogs/done-records.ts'
 import { KnownMarks } from '../../../src/readers/reactions/backlogs/known-marks.ts'
-import { createCursor } from '../../../src/readers/reactions/cursor.ts'
+import { createCursor } from '../../../src/readers/reactions/cursor/cursor.ts'
 import { entryOf, scriptedCursor } from '../reactions/scripted-cursor.ts'
 
 function knownMarks(runs, written = {}, reading = {}) {

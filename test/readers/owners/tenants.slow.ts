@@ -2,7 +2,7 @@
 import t from 'tap'
 import { defineActivity, defineHandler } from '../../../src/index.ts'
 import { doneKey } from '../../../src/readers/reactions/backlogs/done-records.ts'
-import { checkpointPartKey } from '../../../src/readers/reactions/checkpoint-aggregate.ts'
+import { checkpointPartKey } from '../../../src/readers/reactions/checkpoint/checkpoint-aggregate.ts'
 import { leaderOf, required, startCluster, startMember } from '../../support/steering.ts'
 import { onVirtualTime } from '../../support/virtual-cluster.ts'
 import { aggregates, emit, emitAll, named, problemsOf, withLimits } from './jobs.ts'

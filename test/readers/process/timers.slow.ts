@@ -5,7 +5,10 @@ import { silentLog } from '../../../src/core/log.ts'
 import { createTimerBarrier } from '../../../src/readers/process/timer-barrier.ts'
 import { createTimers } from '../../../src/readers/process/timers.ts'
 import { wrongVersion } from '../../../src/readers/process/version-errors.ts'
-import { type PendingTimer, timerKey } from '../../../src/readers/reactions/checkpoint-aggregate.ts'
+import {
+  type PendingTimer,
+  timerKey,
+} from '../../../src/readers/reactions/checkpoint/checkpoint-aggregate.ts'
 import type { ReactionEnvironment } from '../../../src/readers/reactions/reaction.ts'
 import { WorkMeter } from '../../../src/time/work-meter.ts'
 import { createManualClock } from '../../mesh/manual-clock.ts'

@@ -1,9 +1,9 @@
 // How both kinds of cursors stop, pace themselves, and behave while a read or a call is in progress.
 import t from 'tap'
 import { silentLog } from '../../../src/core/log.ts'
-import { createConcurrentCursor } from '../../../src/readers/reactions/concurrent-cursor.ts'
-import { createCursor } from '../../../src/readers/reactions/cursor.ts'
-import { Halted } from '../../../src/readers/reactions/lane-turn.ts'
+import { createConcurrentCursor } from '../../../src/readers/reactions/concurrent/concurrent-cursor.ts'
+import { Halted } from '../../../src/readers/reactions/concurrent/lane-turn.ts'
+import { createCursor } from '../../../src/readers/reactions/cursor/cursor.ts'
 import { all, entryOf, scriptedCursor } from './scripted-cursor.ts'
 import { watch } from './scripted-steps.ts'
 

@@ -1,8 +1,12 @@
 // What surrounds a call of user code: its cause, its advice on retries, and its status.
 import t from 'tap'
-import { adviceOf, RetryAfterError, resolveRetryAfter } from '../../../src/readers/reactions/call-errors.ts'
-import { sumCallStatus } from '../../../src/readers/reactions/call-status.ts'
 import { becauseOf, withCause } from '../../../src/readers/reactions/cause.ts'
+import { sumCallStatus } from '../../../src/readers/reactions/concurrent/call-status.ts'
+import {
+  adviceOf,
+  RetryAfterError,
+  resolveRetryAfter,
+} from '../../../src/readers/reactions/lane/call-errors.ts'
 
 t.test('a command gets the cause and the trace of the running call, but not of a settled one', async t => {
   const event = { id: 'order/a/1', commandId: 'c', metadata: { traceparent: 'of the event' } }

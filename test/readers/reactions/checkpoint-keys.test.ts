@@ -8,7 +8,7 @@ import {
   formatCheckpointKey,
   parseCheckpointKey,
   readerOfKey,
-} from '../../../src/readers/reactions/checkpoint-keys.ts'
+} from '../../../src/readers/reactions/checkpoint/checkpoint-keys.ts'
 import { seed } from '../../support/seed.ts'
 
 const mail = 'handler/mail'

@@ -8,9 +8,12 @@ import { GlynError } from '../../../src/core/errors.ts'
 import { silentLog } from '../../../src/core/log.ts'
 import { unsupportedMethod } from '../../../src/mesh/unsupported-method.ts'
 import { defineHandler } from '../../../src/readers/handler/define-handler.ts'
-import { checkpointPartKey, emptyCheckpoint } from '../../../src/readers/reactions/checkpoint-aggregate.ts'
-import { createCheckpointNotes } from '../../../src/readers/reactions/checkpoint-notes.ts'
-import { createCheckpointer } from '../../../src/readers/reactions/checkpointer.ts'
+import {
+  checkpointPartKey,
+  emptyCheckpoint,
+} from '../../../src/readers/reactions/checkpoint/checkpoint-aggregate.ts'
+import { createCheckpointNotes } from '../../../src/readers/reactions/checkpoint/checkpoint-notes.ts'
+import { createCheckpointer } from '../../../src/readers/reactions/checkpoint/checkpointer.ts'
 import type { PositionStore, ReactionEnvironment } from '../../../src/readers/reactions/reaction.ts'
 import type { StoreBatch } from '../../../src/store/store.ts'
 import { createManualClock } from '../../mesh/manual-clock.ts'

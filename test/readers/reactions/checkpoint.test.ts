@@ -14,8 +14,8 @@ import {
   lastPart,
   type PendingTimer,
   timerKey,
-} from '../../../src/readers/reactions/checkpoint-aggregate.ts'
-import { createCheckpointer } from '../../../src/readers/reactions/checkpointer.ts'
+} from '../../../src/readers/reactions/checkpoint/checkpoint-aggregate.ts'
+import { createCheckpointer } from '../../../src/readers/reactions/checkpoint/checkpointer.ts'
 import type { ReactionEnvironment } from '../../../src/readers/reactions/reaction.ts'
 import { createManualClock } from '../../mesh/manual-clock.ts'
 

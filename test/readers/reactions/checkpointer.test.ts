@@ -1,8 +1,8 @@
 // When the checkpointer writes, and what happens during a write. Its steps are `log` and, outside the log, `keep`.
 import t from 'tap'
-import { timerKey } from '../../../src/readers/reactions/checkpoint-aggregate.ts'
-import { timerChangesMax } from '../../../src/readers/reactions/checkpoint-writer.ts'
-import { createCheckpointer } from '../../../src/readers/reactions/checkpointer.ts'
+import { timerKey } from '../../../src/readers/reactions/checkpoint/checkpoint-aggregate.ts'
+import { timerChangesMax } from '../../../src/readers/reactions/checkpoint/checkpoint-writer.ts'
+import { createCheckpointer } from '../../../src/readers/reactions/checkpoint/checkpointer.ts'
 import { createPauses } from '../../../src/readers/reactions/pauses.ts'
 import { scriptedSteps, watch } from './scripted-steps.ts'
 

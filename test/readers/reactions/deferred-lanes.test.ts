@@ -2,9 +2,9 @@
 import t from 'tap'
 import { forgottenEventType } from '../../../src/core/aggregate/system-types.ts'
 import { parkedMax } from '../../../src/readers/dead-letters/parked-events.ts'
-import { withAdvice } from '../../../src/readers/reactions/call-errors.ts'
-import { createDeferredList } from '../../../src/readers/reactions/deferred-list.ts'
-import { Postponed } from '../../../src/readers/reactions/lane-turn.ts'
+import { createDeferredList } from '../../../src/readers/reactions/concurrent/deferred-list.ts'
+import { Postponed } from '../../../src/readers/reactions/concurrent/lane-turn.ts'
+import { withAdvice } from '../../../src/readers/reactions/lane/call-errors.ts'
 import { all, entryOf, scriptedCursor } from './scripted-cursor.ts'
 import { scriptedSteps, watch } from './scripted-steps.ts'
 

@@ -1,8 +1,8 @@
 // A cursor gets events from the router and from its own reads, and must not take an event from both.
 import t from 'tap'
 import { silentLog } from '../../../src/core/log.ts'
-import { createConcurrentCursor } from '../../../src/readers/reactions/concurrent-cursor.ts'
-import { createCursor } from '../../../src/readers/reactions/cursor.ts'
+import { createConcurrentCursor } from '../../../src/readers/reactions/concurrent/concurrent-cursor.ts'
+import { createCursor } from '../../../src/readers/reactions/cursor/cursor.ts'
 import { restoresIn } from '../../../src/readers/reactions/restores.ts'
 import { createReadBudget } from '../../../src/time/read-budget.ts'
 import { onVirtualTime } from '../../support/virtual-cluster.ts'

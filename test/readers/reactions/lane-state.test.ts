@@ -3,9 +3,9 @@ import * as fc from 'fast-check'
 import t, { type Test } from 'tap'
 import { InvariantError } from '../../../src/core/assert.ts'
 import { blame } from '../../../src/readers/blame.ts'
-import { AggregateLane } from '../../../src/readers/reactions/aggregate-lane.ts'
-import { decideAfterFailure } from '../../../src/readers/reactions/failure-policy.ts'
-import { newLane, nextLaneState, waitOf } from '../../../src/readers/reactions/lane-state.ts'
+import { AggregateLane } from '../../../src/readers/reactions/concurrent/aggregate-lane.ts'
+import { decideAfterFailure } from '../../../src/readers/reactions/lane/failure-policy.ts'
+import { newLane, nextLaneState, waitOf } from '../../../src/readers/reactions/lane/lane-state.ts'
 import { seed } from '../../support/seed.ts'
 
 const check = (t: Test, property) => t.resolves(fc.assert(property, { seed, numRuns: 500 }))

@@ -1,7 +1,7 @@
 // What a new leader concludes from the checkpoints that earlier leaders have left.
 import t from 'tap'
-import { firstPosition, readPart } from '../../../src/readers/reactions/checkpoint-aggregate.ts'
-import { loadCheckpoint } from '../../../src/readers/reactions/load-checkpoint.ts'
+import { firstPosition, readPart } from '../../../src/readers/reactions/checkpoint/checkpoint-aggregate.ts'
+import { loadCheckpoint } from '../../../src/readers/reactions/partition/load-checkpoint.ts'
 import { serverChangeRecord } from '../../../src/readers/reactions/restores.ts'
 import { createPromptClock } from './one-partition.ts'
 

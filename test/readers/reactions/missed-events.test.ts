@@ -3,7 +3,7 @@ import t from 'tap'
 import { defineHandler } from '../../../src/readers/handler/define-handler.ts'
 import { end, send } from '../../../src/readers/process/actions.ts'
 import { defineProcess } from '../../../src/readers/process/define-process.ts'
-import { checkpointPartKey } from '../../../src/readers/reactions/checkpoint-aggregate.ts'
+import { checkpointPartKey } from '../../../src/readers/reactions/checkpoint/checkpoint-aggregate.ts'
 import { findMissed } from '../../../src/readers/reactions/missed-events.ts'
 import { createPartition } from './one-partition.ts'
 

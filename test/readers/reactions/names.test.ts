@@ -1,6 +1,6 @@
 // How stored names are matched with the handlers and process managers of today.
 import t from 'tap'
-import { standInsOf } from '../../../src/readers/reactions/checkpoint-keys.ts'
+import { standInsOf } from '../../../src/readers/reactions/checkpoint/checkpoint-keys.ts'
 import { firstNameOf, ownersOf, withLeftBehind } from '../../../src/readers/reactions/names.ts'
 
 const positions = {

@@ -1,7 +1,7 @@
 // What other partitions learn about the unfinished rows of a lane.
 import t from 'tap'
 import { Tail } from '../../../src/readers/reactions/backlogs/tail.ts'
-import { OpenRows } from '../../../src/readers/reactions/open-rows.ts'
+import { OpenRows } from '../../../src/readers/reactions/causal-order/open-rows.ts'
 
 t.test('a wait for the first row of an entry in a tail does not wait for the second', async t => {
   const tail = new Tail()

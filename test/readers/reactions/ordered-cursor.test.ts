@@ -1,7 +1,7 @@
 // How the ordered cursor schedules its lanes, parks events, and delivers those that an operator has released.
 import t from 'tap'
 import { parkedMax } from '../../../src/readers/dead-letters/parked-events.ts'
-import { createCursor } from '../../../src/readers/reactions/cursor.ts'
+import { createCursor } from '../../../src/readers/reactions/cursor/cursor.ts'
 import { all, entryOf, scriptedCursor } from './scripted-cursor.ts'
 import { watch } from './scripted-steps.ts'
 

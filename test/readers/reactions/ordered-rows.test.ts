@@ -1,6 +1,6 @@
 // The rows of a cursor, when the events of its process manager come to lie in one partition.
 import t from 'tap'
-import { OrderedRows } from '../../../src/readers/reactions/ordered-rows.ts'
+import { OrderedRows } from '../../../src/readers/reactions/causal-order/ordered-rows.ts'
 
 t.test('a row whose search ended with a pause is due once it needs no search', async t => {
   let [isLocal, halt] = [false, new AbortController()]

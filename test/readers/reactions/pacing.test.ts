@@ -2,11 +2,11 @@
 import { getEventListeners } from 'node:events'
 import t from 'tap'
 import { ownIdPrefix, userIdPrefix } from '../../../src/core/aggregate/system-types.ts'
-import { createBacklogCommands } from '../../../src/readers/reactions/backlog-commands.ts'
-import { createCallGate } from '../../../src/readers/reactions/call-gate.ts'
-import { Halted, readmit } from '../../../src/readers/reactions/lane-turn.ts'
-import { createPartitionRoutes } from '../../../src/readers/reactions/partition-routes.ts'
-import { sharePages } from '../../../src/readers/reactions/share-pages.ts'
+import { Halted, readmit } from '../../../src/readers/reactions/concurrent/lane-turn.ts'
+import { createBacklogCommands } from '../../../src/readers/reactions/cursor/backlog-commands.ts'
+import { createCallGate } from '../../../src/readers/reactions/lane/call-gate.ts'
+import { createPartitionRoutes } from '../../../src/readers/reactions/partition/partition-routes.ts'
+import { sharePages } from '../../../src/readers/reactions/partition/share-pages.ts'
 import { scriptedSteps, watch } from './scripted-steps.ts'
 
 function stubRouter(routedIndex = 0) {

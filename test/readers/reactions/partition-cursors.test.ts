@@ -1,9 +1,9 @@
 // Where the reactions of a partition start, and how they follow reloads. The step `log` writes a checkpoint.
 import t from 'tap'
-import { emptyCheckpoint } from '../../../src/readers/reactions/checkpoint-aggregate.ts'
-import { createCheckpointer } from '../../../src/readers/reactions/checkpointer.ts'
+import { emptyCheckpoint } from '../../../src/readers/reactions/checkpoint/checkpoint-aggregate.ts'
+import { createCheckpointer } from '../../../src/readers/reactions/checkpoint/checkpointer.ts'
 import { lastFilterOf } from '../../../src/readers/reactions/missed-events.ts'
-import { createPartitionCursors } from '../../../src/readers/reactions/partition-cursors.ts'
+import { createPartitionCursors } from '../../../src/readers/reactions/partition/partition-cursors.ts'
 import { scriptedCursor } from './scripted-cursor.ts'
 
 const key = 'handler/mail'

@@ -1,6 +1,6 @@
 import t from 'tap'
 import { processKeys, renamedMark } from '../../../src/readers/reactions/names.ts'
-import { planStart } from '../../../src/readers/reactions/plan-start.ts'
+import { planStart } from '../../../src/readers/reactions/partition/plan-start.ts'
 
 const now = 50
 const { in: key, out: follows } = processKeys('billing')

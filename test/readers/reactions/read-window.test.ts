@@ -2,7 +2,7 @@
 import t from 'tap'
 import { backlogLimits } from '../../../src/readers/reactions/backlogs/backlog-limits.ts'
 import { OwnerShares } from '../../../src/readers/reactions/backlogs/owner-shares.ts'
-import { ReadWindow } from '../../../src/readers/reactions/read-window.ts'
+import { ReadWindow } from '../../../src/readers/reactions/cursor/read-window.ts'
 import { scriptedCursor } from './scripted-cursor.ts'
 
 const rowOf = (characters = 0) => ({ index: 1, data: 'x'.repeat(characters), metadata: '' })

@@ -1,8 +1,8 @@
 // One cursor on a partition in memory. Its steps are `load` and `write` for the list of parked events, `read` and
 // `refill` for the log, `a1` for the call for the first event of the aggregate `a`, and `drop a1` for giving it up.
 import { changeParked, createParkedEvents } from '../../../src/readers/dead-letters/parked-events.ts'
-import { createCallGate } from '../../../src/readers/reactions/call-gate.ts'
-import { createConcurrentCursor } from '../../../src/readers/reactions/concurrent-cursor.ts'
+import { createConcurrentCursor } from '../../../src/readers/reactions/concurrent/concurrent-cursor.ts'
+import { createCallGate } from '../../../src/readers/reactions/lane/call-gate.ts'
 import { restoresIn } from '../../../src/readers/reactions/restores.ts'
 import { nextTurn } from '../../../src/time/waiting.ts'
 import { plainEnvironment } from './plain-environment.ts'

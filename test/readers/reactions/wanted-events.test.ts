@@ -1,8 +1,8 @@
 // Which events a reaction reads and receives, also while the file of their aggregate has not loaded.
 import t from 'tap'
 import { lostEventType, pastIdPrefix } from '../../../src/core/aggregate/system-types.ts'
+import { readFilter } from '../../../src/readers/reactions/cursor/read-filter.ts'
 import { mayWantKind, waitingForFiles } from '../../../src/readers/reactions/reaction.ts'
-import { readFilter } from '../../../src/readers/reactions/read-filter.ts'
 
 const filter = { aggregateTypes: ['order'], eventTypes: ['Paid'] }
 const rowOf = fields => ({ aggregateType: 'order', type: 'Settled', commandId: 'c', ...fields })

@@ -1,9 +1,9 @@
 // Names the instances, tenants and aggregates whose events wait in a cursor, and says whether they block others.
 import { aggregateNameOfRow } from '../../../core/aggregate/aggregate-name.ts'
 import { eventIdOf, type StoredEvent } from '../../../core/events/record.ts'
-import type { Lane } from '../lane.ts'
-import type { ReadWindow } from '../read-window.ts'
-import { type WaitReason, waitReasons } from '../waits.ts'
+import type { ReadWindow } from '../cursor/read-window.ts'
+import type { Lane } from '../lane/lane.ts'
+import { type WaitReason, waitReasons } from '../lane/waits.ts'
 
 /** The unfinished events of one instance, tenant or aggregate. */
 export interface Backlog {

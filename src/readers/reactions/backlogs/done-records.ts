@@ -7,7 +7,7 @@ import type { AnyAggregate } from '../../../core/aggregate/aggregate.ts'
 import type { AggregateKey, Command } from '../../../core/aggregate/command.ts'
 import { systemPrefix } from '../../../core/aggregate/system-types.ts'
 import type { EventFilter } from '../../../core/events/event-filter.ts'
-import { formatCheckpointKey } from '../checkpoint-keys.ts'
+import { formatCheckpointKey } from '../checkpoint/checkpoint-keys.ts'
 import type { Run } from './index-runs.ts'
 
 export const doneType = `${systemPrefix}done`

@@ -2,8 +2,8 @@
 import { type EventFilter, passesSinceRenamed, type RenamedTypes } from '../../../core/events/event-filter.ts'
 import type { StoredEvent } from '../../../core/events/record.ts'
 import { nextTurn } from '../../../time/waiting.ts'
-import { type CheckpointPositions, isSameFilter } from '../checkpoint-keys.ts'
-import { type CheckpointWriterInit, retryCheckpoint } from '../checkpoint-writer.ts'
+import { type CheckpointPositions, isSameFilter } from '../checkpoint/checkpoint-keys.ts'
+import { type CheckpointWriterInit, retryCheckpoint } from '../checkpoint/checkpoint-writer.ts'
 import type { ReactionEnvironment } from '../reaction.ts'
 import {
   type DoneRecord,

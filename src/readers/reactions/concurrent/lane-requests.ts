@@ -1,0 +1,113 @@
+// Answers an operator's requests to list, retry, park or drop the events of the concurrent cursor.
+
+import { GlynError } from '../../../core/errors.ts'
+import { parseEventId } from '../../../core/events/record.ts'
+import { pause } from '../../../time/waiting.ts'
+import type { FailingEvent, ParkedEvent, ParkedOwner } from '../../dead-letters/parked-events.ts'
+import type { CursorInit } from '../cursor/cursor.ts'
+import { refuseIfHalted } from '../write-stop.ts'
+import type { AggregateLane } from './aggregate-lane.ts'
+import type { LaneRunner, RunnerParts } from './lane-runner.ts'
+
+/** How long a request waits for a dropped event to finish if the drop cannot be stored, and how often it checks. */
+const unstoredDrop = { timeoutMs: 2000, pollMs: 250 } as const
+
+interface RequestParts extends Pick<RunnerParts, 'state' | 'lanes'> {
+  readonly runner: LaneRunner
+  readonly load: () => Promise<void>
+}
+
+export function laneRequests(init: CursorInit, { state, lanes, runner, load }: RequestParts): ParkedOwner {
+  const { reaction, partition, signal } = init
+  const { clock, reasons } = init.environment
+
+  /** A fan-out is listed from its first page on, so that an operator can stop it. */
+  function shown(lane: AggregateLane): readonly ParkedEvent[] {
+    const [row] = lane.rows
+    const isFanOut = row !== undefined && lane.attempts.progress !== undefined
+    const entry = lane.entry ?? (isFanOut ? lane.entryAt(row) : undefined)
+    if (entry === undefined) return []
+    const { aggregate, event, type, sequence, attempts, time, state } = lane.stored(entry)
+    const message = reasons.read(entry, { aggregate, sequence: parseEventId(event)?.sequence ?? 0 })
+    return [{ aggregate, event, type, sequence, attempts, message, time, state }]
+  }
+
+  /** A new leader learns of a fan-out only by running its lane, which a pause prevents. */
+  function mayBeFanOut({ attempts, resumedEvent, phase }: AggregateLane): boolean {
+    const isUnexamined = resumedEvent !== undefined && phase === 'ready' && attempts.event === resumedEvent
+    return attempts.progress !== undefined || (isUnexamined && reaction.isActivity === true)
+  }
+
+  /** Throws unless the next leader will know of the operator's request, or has nothing left to do for it. */
+  async function requireDurable(chosen: readonly AggregateLane[]): Promise<void> {
+    // A lane that could not be deferred has its drop only in memory, until the event is finished.
+    const isUnstored = (): boolean => chosen.some(lane => lane.entry === undefined && lane.isDropped)
+    const untilMs = clock.now() + unstoredDrop.timeoutMs
+    while (isUnstored() && !state.isOver && clock.now() < untilMs)
+      await pause(clock, unstoredDrop.pollMs, signal)
+    // With this code, the caller repeats the request on the next leader.
+    if (signal.aborted || (state.phase === 'draining' && isUnstored()))
+      throw new GlynError('NOT_LEADER', `this node no longer leads partition ${partition}`)
+    if (isUnstored())
+      throw new GlynError(
+        'UNAVAILABLE',
+        `the drop could not be stored on the list of waiting retries of partition ${partition}, which may be full. It takes effect unless the leader changes first. Repeat the command to check`,
+      )
+  }
+
+  return {
+    async parked() {
+      await load()
+      return lanes.all.flatMap(shown)
+    },
+    async handleParked(action, isChosen, named) {
+      await load()
+      refuseIfHalted(init)
+      const isNamedDrop = action === 'drop' && named !== undefined
+      // An event that has not failed is listed only because it is slow. An operator must name it to stop its fan-out.
+      const mayHandle = (lane: AggregateLane): boolean =>
+        (lane.entry !== undefined && (lane.phase === 'parked' || lane.attempts.count > 0)) ||
+        (isNamedDrop && mayBeFanOut(lane))
+      // Any other event needs its own id. With the aggregate's id, a repeated request would drop the next event too.
+      const mayDropAny = isNamedDrop && reaction.isActivity === true
+      const chosen = lanes.all.filter(
+        lane => (mayDropAny && lane.firstEvent === named) || (mayHandle(lane) && shown(lane).some(isChosen)),
+      )
+      for (const lane of chosen) {
+        if (action === 'drop') lane.drop()
+        lane.wake()
+        lanes.store(lane)
+      }
+      await lanes.whenStored(chosen)
+      for (const lane of chosen) runner.start(lane)
+      await requireDurable(chosen)
+      return chosen.length
+    },
+    failing: () => lanes.inWindow.flatMap(failingOf),
+    async urge(action, isChosen) {
+      refuseIfHalted(init)
+      // `handleParked` retries the deferred lanes, so only a request to park applies to them here.
+      const eligible = action === 'retry' ? lanes.inWindow : lanes.all.filter(one => one.phase !== 'parked')
+      const chosen = eligible.filter(lane => failingOf(lane).some(isChosen))
+      for (const lane of chosen) {
+        if (lane.phase === 'running') lane.send({ type: 'request', action })
+        else if (action === 'park') {
+          lane.send({ type: 'park' })
+          lanes.store(lane)
+        } else {
+          lane.wake()
+          runner.start(lane)
+        }
+      }
+      await lanes.whenStored(chosen)
+      return chosen.length
+    },
+  }
+}
+
+function failingOf({ aggregate, attempts, entry, rows: [row] }: AggregateLane): readonly FailingEvent[] {
+  const { type, index = 0 } = row ?? entry ?? {}
+  const { event, count, postponed, failure } = attempts
+  if (event === undefined || failure === undefined || type === undefined) return []
+  return [{ aggregate, event, type, index, stopsAll: false, attempts: count + postponed, ...failure }]
+}
