@@ -62,7 +62,7 @@ t.test('docs/build/activities.md, on the shop', async t => {
     },
   })
   await follow(t, project, stepsOf(page), { story: { masks: [/\+(\d+ min )?[\d.]+ s/g] } })
-  await follow(t, project, stepsOf('docs/build/activities-in-production.md'))
+  await follow(t, project, stepsOf('docs/build/reactions.md#pause-and-resume'))
   t.equal(await project.job('start.ts').stop(), 0)
 })
 

@@ -55,7 +55,8 @@ t.test('docs/build/changing-an-application.md', async t => {
   )
 
   await t.test('the commands of the page, and a batch that is sent twice', async t => {
-    await follow(t, project, stepsOutside('docs/build/changing-an-application.md', 'Split an aggregate'), {
+    const otherProjects = ['What a deleted file leaves behind', 'Split an aggregate']
+    await follow(t, project, stepsOutside('docs/build/changing-an-application.md', ...otherProjects), {
       Correct: { after: async () => t.equal(await owes('ann'), 250) },
     })
     t.equal(await owes('cy'), 200)

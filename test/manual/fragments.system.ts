@@ -9,7 +9,7 @@ t.setTimeout(900_000)
 t.test('the schedules and dates fire when their pages say', async t => {
   const project = await createProject(t)
   const timers = [
-    ...blocksOf('docs/build/schedules.md').slice(0, 1),
+    ...blocksOf('docs/build/timers.md', 'Recurring schedules').slice(0, 1),
     ...blocksOf('docs/build/timers.md', 'After downtime', 'Time zones'),
   ]
     .filter(({ language }) => language === 'ts')

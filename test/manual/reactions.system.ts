@@ -59,7 +59,7 @@ const handlerNamed = (name: string): string => `export default { name: '${name}'
 
 t.test('a handler is written, backfilled and renamed, and deleted reactions are handed over', async t => {
   const handlers = 'docs/build/handlers.md'
-  const page = 'docs/build/reactions.md'
+  const page = 'docs/build/changing-an-application.md'
   const project = await createGuideProject(t)
   const file = 'config/handlers/large-deposits.ts'
   const edit = (line: RegExp, fragment: string): void =>

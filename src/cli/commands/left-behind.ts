@@ -22,7 +22,7 @@ Examples:
   $ glyn-node left-behind drop process payment
 
 If you only renamed a reaction, add \`formerly\` to its definition
-instead. See docs/build/reactions.md#what-a-deleted-file-leaves-behind.`
+instead. See docs/build/changing-an-application.md#what-a-deleted-file-leaves-behind.`
 
 type Flags = TargetFlags & { readonly json?: boolean; readonly yes?: boolean }
 
