@@ -11,7 +11,7 @@ const introduction = `# Command reference
 
 <!-- \`npm run settings\` writes this page from the output of --help -->
 
-This page lists every command with its options, and links to its guide. \`glyn-node <command> --help\` also explains the command and its output, and has more examples. [Command line](cli.md) explains how to pass data, and lists the exit codes.
+This page lists every command with its options, and links to its guide. \`glyn-node <command> --help\` also explains the command and its output, and has examples. [Command line](cli.md) explains how to pass data, and lists the exit codes.
 \`--json\` prints the result as JSON, and \`--yes\` skips a confirmation prompt. Subcommands also take the options of their command.`
 
 /** The introduction explains these options, so only the usage line names them. */
@@ -122,13 +122,7 @@ function guideOf(paragraph: string): string[] {
   return [`[${title}](../${page}${anchor})`]
 }
 
-/** Returns the first example with arguments, unless it only fills in the usage line. */
-function exampleOf(section: string): string[] {
-  const [example = ''] = /\$ .*glyn-node \S+ .*/.exec(section) ?? []
-  return / --|[='"]/.test(example) ? [example] : []
-}
-
-/** The output of `--help`, with at most one example, and without its explanations. */
+/** The output of `--help`, without its examples and explanations. */
 function helpOf(command: Command): { help: string; guides: string[] } {
   let text = ''
   command.configureOutput({
@@ -155,7 +149,6 @@ function helpOf(command: Command): { help: string; guides: string[] } {
     if (/^(Global Options:|Commands:| {2}[#$] )/.test(section) || section.startsWith(connectionHeading))
       return []
     if (takesSettings(command) && /^[\w ]+ options:\n|docs\/reference\/settings\.md/.test(section)) return []
-    if (section.startsWith('Examples:')) return exampleOf(section)
     if (essential.test(section)) return section.replace(guideReference, '').trimEnd()
     if (/^Options .+:\n/.test(section)) return section
     if (!/^(Arguments|Options):\n/.test(section)) return []
@@ -163,7 +156,9 @@ function helpOf(command: Command): { help: string; guides: string[] } {
     return lines.length === 0 ? [] : lines.join('\n')
   })
   return {
-    help: [usage.replace('Usage: ', '') + named.join(''), ...shortened].join('\n\n'),
+    help: [usage.replace('Usage: ', '').replace(' [options]', '') + named.join(''), ...shortened].join(
+      '\n\n',
+    ),
     guides: [...new Set(sections.flatMap(guideOf))].filter(link => !link.includes('reference/settings.md')),
   }
 }

@@ -49,7 +49,7 @@ so a text in an id, an event or one of your errors never changes it. Later relea
 | \`version\`, \`misfit\`, \`queue\` | A process manager waits for another version of its code, a stored instance does not fit its code, or the queue behind its parked event is full. |
 | \`personal\` | A process manager has read a personal field. |
 
-The column "retry" shows the field \`retryable\`: whether the same call may succeed later. Retry with exponential backoff. A command that failed with
+Only the temporary failures are \`retryable\`: the same call may succeed later. Retry them with exponential backoff. A command that failed with
 such an error may have taken effect, so resend it [with the same command id, marked as a retry](../build/commands.md#retry).
 
 Two HTTP statuses differ from the tables. A failed \`If-Match\` or \`If-None-Match\` header gives \`SEQUENCE_CONFLICT\` with status 412, and a wrong
@@ -59,8 +59,7 @@ content type gives \`INVALID_ARGUMENT\` with status 415. Once a stream or a batc
 function rowOf(code: ErrorCode): string {
   const { meaning, action, see } = errorSummaries[code]
   const advice = see === undefined ? action : `${action} See ${see}.`
-  const retry = errorTable[code].retryable ? 'yes' : 'no'
-  return `| \`${code}\` | ${statusOfError[code]} | ${retry} | ${meaning} | ${advice} |`
+  return `| \`${code}\` | ${statusOfError[code]} | ${meaning} | ${advice} |`
 }
 
 t.test(
@@ -69,12 +68,17 @@ t.test(
     const tables = sections.flatMap(([exitCode, title]) => [
       `## ${title}: exit code ${exitCode}`,
       '',
-      '| code | HTTP | retry | meaning | what to do |',
-      '| --- | --- | --- | --- | --- |',
+      '| code | HTTP | meaning | what to do |',
+      '| --- | --- | --- | --- |',
       ...codes.filter(code => errorTable[code].exitCode === exitCode).map(rowOf),
       '',
     ])
     t.equal(tables.filter(line => line.startsWith('| `')).length, codes.length, 'each code is in a section')
+    t.strictSame(
+      codes.filter(code => errorTable[code].retryable),
+      codes.filter(code => errorTable[code].exitCode === 4),
+      'exactly the temporary failures are retryable',
+    )
     const expected = [introduction, ...tables].join('\n')
     if (process.env['UPDATE_DOCS'] === '1') writeFileSync(docsPath, expected)
     t.equal(

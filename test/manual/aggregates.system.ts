@@ -85,7 +85,7 @@ t.test('docs/build/event-versions.md', async t => {
 
 t.test('docs/start/designing-an-application.md', async t => {
   const project = await createProject(t)
-  await follow(t, project, stepsOf(t.name), { 'zenith/zoe': { exitCode: 2 } })
+  await follow(t, project, stepsOf(t.name))
   await check(t, project, 'npx glyn-node state account ann', { output: /"cents": 700/ })
   await check(t, project, 'npx glyn-node processes', { output: /^transfer: .*2 ended/m })
 })

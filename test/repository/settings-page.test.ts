@@ -15,7 +15,7 @@ t.test('the page of settings is current; `npm run settings` writes it', async t 
 t.test('the command reference is current; `npm run settings` writes it', async t => {
   const page = readFileSync(join(root, 'docs/reference/cli-reference.md'), 'utf8')
   t.equal(page, await commandsPage())
-  t.match(page, /^#### queries retry\n\n.+\n\n```text\nglyn-node queries retry [^`]*--all[^`]*\$ glyn-node/m)
-  t.match(page, 'glyn-node delete [options] <type> <id> [--yes] [--json] [connection]\n')
+  t.match(page, /^#### queries retry\n\n.+\n\n```text\nglyn-node queries retry [^`]*--all +retry everything/m)
+  t.match(page, 'glyn-node delete <type> <id> [--yes] [--json] [connection]\n')
   t.match(page, 'WARNING: THIS LOSES DATA.')
 })
