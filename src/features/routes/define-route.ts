@@ -23,7 +23,7 @@ type Access = 'anyone' | 'users'
 
 /** `execute`, `query` and `loadAggregate` act as `user`, under the rules in `config/users.ts`. Without a user, they throw UNAUTHORIZED. */
 export interface RouteContext<Path extends string = string, Who extends Access = Access> extends RouteCalls {
-  /** The decoded values of the path's `:parameters`. `*` has the rest of the path. A value may contain `/` and `../`. */
+  /** The decoded values of the path's `:parameters`. `*` has the rest of the path. A value may contain `/`, but no `..` between slashes. */
   readonly params: Readonly<Record<string extends Path ? string : NamesIn<Path>, string>>
   /** The user whose JWT came as the bearer token. */
   readonly user: Who extends 'users' ? User : User | undefined

@@ -5,6 +5,8 @@ export type Params = Readonly<Record<string, string>>
 const segmentsOf = (path: string): readonly string[] => path.slice(1).split('/')
 const isParameter = (segment: string): boolean => segment.startsWith(':')
 const isDots = (segment: string): boolean => segment === '.' || segment === '..'
+/** An encoded slash hides `..` from `new URL`, but not from the file name or the URL into which a route puts its parameter. */
+const leavesFolder = (segment: string): boolean => /(^|[/\\])\.\.($|[/\\])/.test(segment)
 
 /** Returns what is allowed instead, or null for a valid path. */
 export function findPathMistake(path: unknown): string | null {
@@ -25,7 +27,7 @@ export function parsePath(path: string): readonly string[] | null {
   if (!path.startsWith('/') || /[\\#]/.test(path)) return null
   try {
     const segments = path.includes('%') ? segmentsOf(path).map(decodeURIComponent) : segmentsOf(path)
-    return segments.some(isDots) ? null : segments
+    return segments.some(isDots) || segments.some(leavesFolder) ? null : segments
   } catch {
     return null
   }

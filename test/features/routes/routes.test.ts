@@ -72,6 +72,18 @@ t.test('a request reaches the route of its method and path, with its raw body', 
   t.same([...headers].flat(), ['set-cookie', 'a=1', 'set-cookie', 'b=2', 'x-seen', 'yes'])
 })
 
+t.test('no parameter can lead out of a folder', async t => {
+  const params = (_request, context) => Response.json(context.params)
+  const { status, text } = await start(t, {
+    file: route('/files/:name', params),
+    app: route('/app/*', params),
+  })
+  for (const name of ['..%2Fkeys.db', '%2E%2E%2fa', 'a%2F..%2F..%2Fb', 'a%2F..', '..%5Ckeys.db'])
+    t.same([await status(`/files/${name}`), await status(`/app/a/${name}`)], [404, 404], name)
+  for (const name of ['a..b', '..a/b..', '/a/.../b', './a'])
+    t.same(JSON.parse(await text(`/files/${encodeURIComponent(name)}`)), { name })
+})
+
 t.test('the context acts as the user, or as the application where it says so', async t => {
   const calls = async (request, context) => {
     const [who, name, ...input] = await request.json()

@@ -68,15 +68,15 @@ for (const protocol of protocols)
       const cookie = protocol === 'HTTP/2' ? ['a=1', 'b=2'] : 'a=1; b=2'
       for (const bytes of [5, 700_000])
         for (const body of ['x'.repeat(bytes), streamOf(bytes)])
-          t.same(JSON.parse(await text('/echo/..%2Fa?b=1', { method: 'POST', headers: { cookie }, body })), {
-            url: `${node.web}/echo/..%2Fa?b=1`,
+          t.same(JSON.parse(await text('/echo/.%2Fa?b=1', { method: 'POST', headers: { cookie }, body })), {
+            url: `${node.web}/echo/.%2Fa?b=1`,
             headers: {
               host,
               cookie: 'a=1; b=2',
               ...(typeof body === 'string' && { 'content-length': String(bytes) }),
             },
             bytes,
-            rest: '../a',
+            rest: './a',
             clientAddress: '127.0.0.1',
           })
       const headers = { expect: '100-continue' }
