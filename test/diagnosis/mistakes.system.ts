@@ -85,7 +85,7 @@ const mistakes: readonly (readonly [what: string, make: (config: Config) => void
   [
     'a handler gets another name',
     ({ edit }) => edit('handlers/thanks.ts', "name: 'thanks'", "name: 'thank-you'"),
-    /handler thank-you is new, and no file defines handler thanks any more: .*add formerly: 'thanks'/,
+    /handler thank-you is new, and no file defines handler thanks any more: .*hand-over handler thanks thank-you/,
   ],
   [
     'the file of an aggregate is deleted',

@@ -92,7 +92,7 @@ function checkReactionHealth(sources: StatusSources): Finding[] {
     leftBehind.map(other => ({
       id: `${kind} ${name} ${other}`,
       what: `${describeKind({ kind, isActivity })} ${name} is new, and no file defines ${kind} ${other} any more`,
-      todo: `if you renamed it, add formerly: '${other}' to its definition; otherwise the pending work of ${other} is never done. If the two are unrelated, hand that work over or drop it with glyn-node left-behind`,
+      todo: `if you renamed it, ${kind === 'handler' ? `run glyn-node left-behind hand-over handler ${other} ${name}` : `add formerly: '${other}' to its definition`}; otherwise the pending work of ${other} is never done. If the two are unrelated, hand that work over or drop it with glyn-node left-behind`,
       tone: 'action-note',
     })),
   )

@@ -121,7 +121,7 @@ t.test('a renamed handler keeps its checkpoint and its idempotency keys', t =>
     await world.until(() => handled.length === 1, 'the first event')
     const between = await deploy(world, { handlers: [handling(handled, { name: 'other' })] })
     const isTold = async () =>
-      JSON.stringify(await between.status()).includes("add formerly: 'mail' to its definition")
+      JSON.stringify(await between.status()).includes('left-behind hand-over handler mail other')
     await world.until(isTold, 'it is told that nobody has the place of mail')
     const without = await deploy(world)
     await add(without, 'a')
@@ -131,5 +131,32 @@ t.test('a renamed handler keeps its checkpoint and its idempotency keys', t =>
     await world.until(() => handled.length === 2, 'what came meanwhile')
     t.same(handled, ['mail counter/a/1 mail:counter/a/1', 'letters counter/a/2 mail:counter/a/2'])
     for (const name of ['letters', 'mail']) t.same(await second.handlers.parked(name), [], name)
+  }),
+)
+
+t.test('a handler that adds formerly later repeats no event, and a hand-over fills the gap', t =>
+  onVirtualTime(t, async world => {
+    const handled: string[] = []
+    const run = async (names?: { name: string; formerly?: string }) => {
+      const node = await deploy(world, { handlers: names ? [handling(handled, names)] : [] })
+      await add(node, 'a')
+      await world.advance(10_000)
+      return node
+    }
+    await run({ name: 'mail' })
+    await run()
+    await run({ name: 'letters' })
+    const late = await run({ name: 'letters', formerly: 'mail' })
+    t.same(handled, ['mail counter/a/1 mail:counter/a/1', 'letters counter/a/3 letters:counter/a/3'])
+    t.match((await late.status()).problems.join(), /Remove formerly.*hand-over handler mail letters/)
+
+    const node = await run({ name: 'letters' })
+    await node.leftBehind.handOver('handler', 'mail', { to: 'letters' })
+    await world.advance(10_000)
+    t.same(handled.slice(2), [
+      'letters counter/a/4 letters:counter/a/4',
+      'letters counter/a/5 letters:counter/a/5',
+      'letters counter/a/2 mail:counter/a/2',
+    ])
   }),
 )

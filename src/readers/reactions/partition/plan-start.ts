@@ -1,6 +1,6 @@
 // Decides where a reaction starts in a partition, and what the checkpoint must record first.
 import type { CheckpointPositions } from '../checkpoint/checkpoint-keys.ts'
-import { firstNameOf, renamedMark } from '../names.ts'
+import { firstNameOf, ownersOf, renamedMark } from '../names.ts'
 import type { Reaction } from '../reaction.ts'
 
 export interface StartPlan {
@@ -29,6 +29,16 @@ export function planStart(
   }
   const mark = names === undefined || names.name === names.stored ? undefined : renamedMark(names)
   const rename = mark !== undefined && positions[mark] === undefined ? mark : undefined
+  // A process manager may catch up, because its instances need the events that they have missed.
+  if (
+    rename !== undefined &&
+    names?.kind === 'handler' &&
+    ownersOf(positions).includes(`handler ${names.name}`)
+  ) {
+    const what = `handler ${names.name}: it has already run without formerly, so its events would be handled again under other idempotency keys`
+    const message = `${what}. Remove formerly, and run glyn-node left-behind hand-over handler ${names.stored} ${names.name}. To handle them again, choose a name that was never used`
+    return { type: 'misnamed', message }
+  }
   const stored = positions[key] ?? positions[follows]
   const startsNow = stored === undefined && startFrom === 'now'
   return {
