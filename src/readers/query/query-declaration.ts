@@ -1,6 +1,7 @@
 // Normalizes both forms of a query (projection) to one declaration, which the host and the runner share.
 
 import { removedEventType } from '../../core/aggregate/system-types.ts'
+import { indexesAfter, tokensOf } from '../../core/code/source-tokens.ts'
 import type { EventFilter } from '../../core/events/event-filter.ts'
 import { toJsonSchema } from '../../core/json/json-schema.ts'
 import { type NonJsonSchema, nonJsonSchemasOfQuery } from '../../core/json/non-json-schemas.ts'
@@ -33,6 +34,8 @@ export interface QueryDeclaration extends QueryNames {
   readonly questions: readonly QueryQuestion[]
   readonly slowAnswers: readonly string[]
   readonly takesMessages: boolean
+  /** False if `init` only runs SQL, and so leaves neither the connection nor a statement in a variable. */
+  readonly mayKeepDatabase: boolean
   readonly onError: 'retry' | 'park' | 'stop'
   /** The number of attempts before an entry is parked. */
   readonly attempts: number
@@ -100,11 +103,24 @@ const withDefaults = (settings: Settings): Omit<QueryDeclaration, 'form'> => ({
   questions: describeQuestions(settings),
   slowAnswers: settings.slowAnswers ?? [],
   takesMessages: settings.onMessage !== undefined,
+  mayKeepDatabase: settings.init !== undefined && !onlyRunsSql(String(settings.init)),
   onError: settings.onError ?? 'retry',
   attempts: settings.attempts ?? attemptsDefault,
   afterParked: settings.afterParked ?? 'hold',
   nonJsonSchemas: nonJsonSchemasOfQuery(settings),
 })
+
+/** Whether the function uses its one parameter for nothing but `exec` and `pragma`. */
+function onlyRunsSql(source: string): boolean {
+  const [head, inList, alone] = /^[\w\s]*\(\s*(\w*)\s*\)(?:\s*=>)?|^(\w+)\s*=>/.exec(source) ?? []
+  if (head === undefined || /\[native code]|\barguments\b/.test(source)) return false
+  const tokens = tokensOf(source.slice(head.length))
+  // An inner function could outlive the call.
+  if (tokens.includes('=>') || tokens.includes('function')) return false
+  return indexesAfter(tokens, inList ?? alone ?? '').every(
+    at => tokens[at] === '.' && ['exec', 'pragma'].includes(tokens[at + 1] ?? ''),
+  )
+}
 
 /** Understands `db =>`, `(db)` and `(db, { id, limit = 10 })`. Any other function may take any name. */
 function namesIn(source: string): Pick<QueryQuestion, 'names'> {

@@ -133,7 +133,7 @@ t.test('a parked event that is retried is late, and status says so until a rebui
     t.match((await rowsOn(node))[0], [{ name: null }])
     isBroken = false
     await node.queries.retryParked('shop', { all: true })
-    t.match(await notes(), [/has handled 1 entry out of order.*queries verify shop/])
+    t.match(await notes(), [/has handled 1 entry out of order.*will rebuild it automatically/])
     await rebuild(world, node)
     t.match([await notes(), (await rowsOn(node))[0]], [[], [{ name: 'Ada' }]])
   }),

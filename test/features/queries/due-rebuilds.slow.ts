@@ -18,6 +18,8 @@ const person = defineAggregate({
 })
 const [first, second] = [idIn(1, 2), idIn(2, 2)]
 const minute = 60_000
+const byDefault = { includesInline: undefined }
+const createLines = 'create table if not exists lines (event text primary key, id text, value)'
 
 /** The query `lines` numbers its events, so its rows depend on their order. */
 async function startScene(world, { fields, limits, options, ports, ...own } = {}) {
@@ -29,7 +31,7 @@ async function startScene(world, { fields, limits, options, ports, ...own } = {}
     name: 'lines',
     handlesRemoved: true,
     init(db) {
-      db.exec('create table if not exists lines (event text primary key, id text, value)')
+      db.exec(createLines)
       scene.db = db
       scene.onOpen(++scene.opened)
     },
@@ -214,8 +216,52 @@ t.test("with rebuildOn: 'version', only the code that has built the rows rebuild
   }),
 )
 
+test(
+  'a query in code whose init only runs SQL is repaired, and loses a deleted aggregate',
+  { limits: byDefault, fields: { init: db => db.exec(createLines), handlesRemoved: false } },
+  async (t, world, scene) => {
+    await scene.makeLate()
+    await world.advance(20_000)
+    t.same([await scene.ids(), await scene.reports()], [[first, second], []])
+    await scene.node.deleteAggregate('counter', first)
+    await world.advance(5 * minute)
+    t.same([await scene.ids(), await scene.reports()], [[second], []])
+  },
+)
+
+t.test('a statement that init has kept counts no event twice in a rebuild', t =>
+  onVirtualTime(t, async world => {
+    let insert: { run(id: string): unknown }
+    let isStalled = false
+    const fields = {
+      init(db) {
+        insert = db.exec('create table if not exists lines (id)').prepare('insert into lines values (?)')
+      },
+      handle(id, events) {
+        if (isStalled && id === first) throw new Error('a passing fault')
+        for (const _ of events) insert.run(id)
+      },
+    }
+    const { node, ids, status } = await startScene(world, { fields })
+    await node.execute('counter', first, add(1))
+    await ids()
+    isStalled = true
+    await node.queries.rebuild('lines')
+    await node.execute('counter', second, add(1))
+    await world.advance(3000)
+    isStalled = false
+    await world.advance(minute)
+    t.same((await ids()).toSorted(), [first, second].toSorted())
+    t.match(await status(), { state: 'running', building: null })
+  }),
+)
+
 for (const [name, setup, reason] of [
-  ['a query that is passed in code', { limits: { includesInline: false } }, /share its variables/],
+  [
+    'a query in code whose init keeps its database',
+    { limits: byDefault },
+    /may keep the database in a variable/,
+  ],
   ['a query that takes messages', { fields: { onMessage() {} } }, /rows of its onMessage/],
 ])
   test(`${name} is left to an operator`, setup, async (t, world, scene) => {

@@ -26,7 +26,7 @@ export interface DueRebuildSettings {
   random(): number
   /** Defaults to a day. */
   readonly restMsMax?: number
-  /** Both versions share the variables of a query that is passed in code, so only an erasure rebuilds it, unless this is set. */
+  /** The simulator decides with it for all queries that are passed in code, whatever their `init` does. */
   readonly includesInline?: boolean
 }
 

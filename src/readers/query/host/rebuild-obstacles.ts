@@ -4,7 +4,7 @@ import type { QuerySupervisor } from './supervisor-types.ts'
 /** The obstacles that are known without a build. */
 export function findObstacle(
   version: QuerySupervisor,
-  { includesInline = false }: { readonly includesInline?: boolean },
+  { includesInline }: { readonly includesInline?: boolean },
 ): string | undefined {
   const { identity, rebuildFacts: facts, verification } = version
   const { file, declaration } = identity
@@ -13,9 +13,10 @@ export function findObstacle(
   if (unsafeWrites.includes('attached')) return 'its writes to an attached database would count twice'
   if (declaration?.takesMessages === true || facts?.inputs.hasMessages === true)
     return 'the rows of its onMessage would be lost'
+  const mayRunTwice = file !== null || (includesInline ?? declaration?.mayKeepDatabase === false)
   // The application has asked for the erasure, and nothing else removes the person.
-  if (file === null && !includesInline && facts?.due.includes('erasure') !== true)
-    return 'it is passed in code, so a second version would share its variables'
+  if (!mayRunTwice && facts?.due.includes('erasure') !== true)
+    return 'it is passed in code, and its init may keep the database in a variable that a second version would share'
   if (facts?.holdsLostKeys === true) return 'its rows may be the only copy of events whose keys were lost'
   if (verification?.acceptedAt !== undefined) return 'an operator has accepted its rows'
   if (facts?.isCodeChanged ?? declaration?.rebuildOn === 'version')

@@ -41,6 +41,11 @@ export function guardTransaction(db: Database, own: Database, unsafeWrites: Unsa
   /** A late write is skipped, and fails the query. It does not throw, because an error in a timer would end the thread or the program. */
   function outside(method: Method, mayWrite: boolean, execute: () => unknown): unknown {
     const origin = calls.getStore()
+    // The versions of a query that is passed in code share its variables, so the event would count twice in the newer one.
+    if (isInContext && mayWrite && origin?.db !== db)
+      throw new Error(
+        'the query wrote to the read model of another version. Use the db that handle receives, and keep no statement from init',
+      )
     if (origin?.db !== db || !(mayWrite || origin.isRefused)) return execute()
     if (++origin.skips > skipsMax)
       throw new Error('a query wrote after its transaction; handle and onMessage must be synchronous')
