@@ -1,5 +1,6 @@
 // Given/when/then accepts and refuses the same events as a node.
 import t from 'tap'
+import { z } from 'zod'
 import { defineAggregate, defineQuery } from '../../src/index.ts'
 import { given } from '../../src/testing/given.ts'
 import { eventsOf, givenEvents } from '../../src/testing/given-events.ts'
@@ -37,4 +38,14 @@ t.test('events that together exceed the size of an entry are refused', async () 
     large.when({ type: 'Echo', data: 2 }).then(events(2))
     large.when({ type: 'Echo', data: 3 }).thenFails('MESSAGE_TOO_LARGE')
   }
+})
+
+t.test('a history with a misfit is refused before apply receives it', async t => {
+  const events = { Echoed: z.object({ cents: z.int().min(1) }) }
+  const typed = defineAggregate({ ...echo, events, handle: () => [] })
+  const after = (type: string, data: object) => () => given(typed, [{ type, data }])
+  t.throws(after('Echoed', { amount: 1 }), { code: 'AGGREGATE_FAILED', message: /cents is missing/ })
+  t.throws(after('Echoed', { cents: '1' }), { code: 'AGGREGATE_FAILED', message: /cents has another type/ })
+  t.throws(after('Other', {}), { code: 'AGGREGATE_FAILED', message: /Other/ })
+  t.doesNotThrow(after('Echoed', { cents: 0, spare: true }))
 })

@@ -161,6 +161,8 @@ t.test('dev suggests no write to a history, and shows the source of a broken agg
   const api = /http:\S+/.exec(node.io.out())[0]
   const statusOf = async type => (await fetch(`${api}/v1/aggregates/${type}/a`)).status
   t.equal(await statusOf('other'), 404)
+  const proxied = await fetch(`${api}/v1/status`, { headers: { 'x-forwarded-for': '192.0.2.1' } })
+  t.equal(proxied.status, 401, 'dev is open only to local callers')
   await appendFile(join(cwd, 'config/aggregates/bank-account.ts'), 'null.x\n')
   const excerpt = /at config\/aggregates\/bank-account.ts:(\d+):6\n +\1 \| null\.x\n +\| {6}\^\n/
   const log = await node.logUntil('are refused')

@@ -171,6 +171,25 @@ t.test('a key location that forbids deletion is a problem, and still gets new ke
   }),
 )
 
+t.test('with a versioned key location, forget stays unfinished, also after a restart', t =>
+  onVirtualTime(t, async world => {
+    const bucket = world.bucket(locations.keys)
+    const { open } = bucket
+    bucket.open = (...all) => {
+      const store = open(...all)
+      return { ...store, remove: (...of) => store.remove(...of).then(() => ({ isVersionKept: true })) }
+    }
+    const a = await world.start('a', withKeyCopy)
+    await note(a, 'ann')
+    await world.advance(90_000)
+    t.match(await problemsOf(world), /old key copies stay in s3:\/\/keys.*versioning turned on/)
+    const unfinished = { complete: false, keyCopy: { problem: /versioning turned on/ } }
+    t.match(await a.forget('ann'), unfinished)
+    await world.stop('a')
+    t.match(await (await world.start('a', withKeyCopy)).forget('ann'), unfinished)
+  }),
+)
+
 t.test('forget names the keys of the cluster that this one was restored from, and leaves them', t =>
   onVirtualTime(t, async world => {
     const old = await world.start('old', withKeyCopy)
