@@ -99,6 +99,14 @@ await t.test('a standby that lags is promoted, and the cluster halts until it is
       async () => (await cli(['query', 'names', 'all', '--json', ...on(node)])).includes('Name of eve'),
       'the read model of each node has decrypted the new event',
     )
+
+  const standby = await startPostgres({ standbyOf: primary })
+  servers.push(standby)
+  await standby.shutDown()
+  await register(old, 'lost')
+  t.match(await cli(['forget', 'customer-eve', '--yes', '--timeout', '60s', ...on(old)]), /WAL and backups/)
+  t.equal(primary.sql('select count(secret) from keys.subject_keys'), '2')
+  // It follows the erasure, which would otherwise wait for the query's rest after this rebuild.
   await send(old, 'gone', 'Order', { article: 'secret article' })
   t.match(
     await cli(['delete', 'customer', 'gone', '--yes', '--timeout', '60s', ...on(old)]),
@@ -106,18 +114,6 @@ await t.test('a standby that lags is promoted, and the cluster halts until it is
   )
   const rowsWithText = `select count(*) from glyn.log where position('secret article' in payload) > 0 or record like '%secret article%'`
   await eventually(() => primary.sql(rowsWithText) === '0', 'the deleted event has left its row')
-
-  const standby = await startPostgres({ standbyOf: primary })
-  servers.push(standby)
-  await standby.shutDown()
-  await register(old, 'lost')
-  // The exit code depends on the machine, because the query rests 100 times as long as its rebuild after the deletion took.
-  const forgotten = await runHere(
-    ['forget', 'customer-eve', '--yes', '--timeout', '15s', ...on(old)],
-    workplace.folder,
-  )
-  t.match(forgotten.stdout + forgotten.stderr, /WAL and backups/)
-  t.equal(primary.sql('select count(secret) from keys.subject_keys'), '2')
   await Promise.all([first.kill('SIGKILL'), old.kill('SIGKILL')])
   await primary.kill()
   await standby.start()

@@ -74,6 +74,7 @@ t.test('a command with 1,000 other members and 10,000 events is stored whole, an
   const command = { type: 'Add', data: { size: 1000, events: 1000 } }
   const send = commandId => node.execute('cell', 'top', command, { ...patient, commandId })
 
+  // The router resends a command after three real seconds, so `replayed` depends on the machine. The sequences do not.
   t.match(await send('first'), { type: 'accepted', sequence: 1000 })
   await node.close()
   node = await start()
