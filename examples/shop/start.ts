@@ -36,6 +36,7 @@ const secret = randomUUID()
 const provider = createProviderServer({ url: () => `${shopUrl}/webhook`, secret })
 process.env['PROVIDER_URL'] = await listen(provider, 0)
 
+const token = randomUUID()
 const print = (_fields: object, text: string): void => console.error(`node: ${text}`)
 const node = await createNode({
   topic: 'shop',
@@ -45,13 +46,13 @@ const node = await createNode({
   mdns: false,
   partitions: 4,
   control: true,
-  http: { port: 0, ticketOrigins: [shopUrl, shopUrl.replace('127.0.0.1', 'localhost')] },
+  http: { port: 0, token, ticketOrigins: [shopUrl, shopUrl.replace('127.0.0.1', 'localhost')] },
   log: { debug() {}, info() {}, warn: print, error: print },
 })
 const seats = [...'ABCDE'].flatMap(row => Array.from({ length: 10 }, (_, index) => `${row}${index + 1}`))
 await node.execute(show, 'hamlet', { type: 'ScheduleShow', data: { title: 'Hamlet', seats, cents: 2500 } })
 
-shop.on('request', createShopListener(node, secret, { urls: [String(node.http)] }))
+shop.on('request', createShopListener(node, secret, { urls: [String(node.http)], token }))
 
 const stopping = new AbortController()
 const revenue = pool && projectRevenue(node, pool, stopping.signal).finally(() => pool.end())
@@ -68,5 +69,5 @@ async function stop(): Promise<void> {
 for (const signal of ['SIGINT', 'SIGTERM']) process.once(signal, () => void stop())
 
 console.log(`shop       ${shopUrl}`)
-console.log(`dashboard  ${node.http}`)
+console.log(`dashboard  ${node.http}/#token=${token}`)
 console.log(`status     npx glyn-node status --data-dir ${dataDirectory}`)

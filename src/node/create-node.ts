@@ -71,6 +71,14 @@ async function startAndServe(options: StartOptions): Promise<GlynNode> {
   const { control = false, http } = options
   if (control === false && http === undefined && options.web === undefined) return await startNode(options)
 
+  const hasUsers = (options.users ?? false) !== false
+  // A generated token, as in `start`, would only turn the calls of the program's own clients into failures.
+  if (http !== undefined && http.token === undefined && !hasUsers && http.tls?.clientCa === undefined)
+    throw new GlynError(
+      'INSECURE_LISTEN',
+      'http has no token, so every account on this machine would have full access. Set http.token to a secret, such as randomUUID(), and give it to the clients',
+    )
+
   const { serveNode } = await import('../server/serve-node.ts')
   const { log = silentLog, dataDirectory, onFatal, onLeft } = options
   /** Closes the server after the node has closed itself. */
@@ -83,7 +91,7 @@ async function startAndServe(options: StartOptions): Promise<GlynNode> {
     server: {
       log,
       web: webListenerOf(options),
-      users: (options.users ?? false) === false ? undefined : 'production',
+      users: hasUsers ? 'production' : undefined,
       ...(control === false ? {} : { socketPath: socketPathOf(control, dataDirectory) }),
       ...(http === undefined
         ? {}

@@ -141,8 +141,8 @@ export interface NodeOptions {
    */
   readonly control?: boolean | string
   /**
-   * Serves the HTTP API over TCP, with the dashboard at `/`. A host beyond loopback throws INSECURE_LISTEN unless a
-   * token is set.
+   * Serves the HTTP API over TCP, with the dashboard at `/`. Throws INSECURE_LISTEN if it lacks the `token`
+   * that it needs.
    */
   readonly http?: HttpOptions
   /**
@@ -229,7 +229,7 @@ export interface HttpOptions {
   readonly host?: string
   /** Port 0 picks a free port, which `node.http` reports. */
   readonly port: number
-  /** Callers send it as `authorization: Bearer <token>`. Without it, every program on this machine has full access, and proxies have none. */
+  /** Callers send it as `authorization: Bearer <token>`. It is required, except on loopback with `users` or `tls.clientCa`. */
   readonly token?: string
   /** PEM files for TLS: `{ cert, key, clientCa? }`. They are read again when they change. */
   readonly tls?: TlsFiles

@@ -6,6 +6,7 @@ import t from 'tap'
 import { createNode } from '../../src/index.ts'
 import { input, running } from '../features/process-instances/orders.ts'
 import { eventually } from '../support/eventually.ts'
+import { httpToken, withToken } from '../support/http-token.ts'
 import { createFolder } from '../support/memory-io.ts'
 import { startBrowser } from './start-browser.ts'
 
@@ -18,7 +19,7 @@ t.test('an operator pages through the instances, and opens the story of one', as
     ...running(),
     topic: 'orders',
     dataDirectory,
-    http: { host: '127.0.0.1', port: 0 },
+    http: { host: '127.0.0.1', port: 0, ...withToken },
   })
   t.teardown(() => node.close())
   const odd = 'ann/<b>?#1'
@@ -41,6 +42,7 @@ t.test('an operator pages through the instances, and opens the story of one', as
     if (process.env['SCREENSHOTS'])
       await page.screenshot({ path: join(process.env['SCREENSHOTS'], `${name}.png`) })
   }
+  await page.addInitScript(`sessionStorage.setItem('glyn-token', '${httpToken}')`)
   await page.goto(`${node.http}/#/processing`)
   await click('link', 'Instances')
   await listed.first().waitFor()

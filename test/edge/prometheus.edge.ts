@@ -5,6 +5,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import t, { type Test } from 'tap'
 import { createPlace } from '../readers/reactions/on-a-node.ts'
+import { bearer, withToken } from '../support/http-token.ts'
 
 const deploy = join(import.meta.dirname, '../../deploy')
 
@@ -23,15 +24,15 @@ async function readMetrics(t: Test): Promise<string> {
     'processes/savings.ts': `import { defineProcess } from 'glyn-node'
       export default defineProcess({ name: 'savings', emptyState: {}, correlate: () => null, react: () => [] })`,
   })
-  const node = await place.start({ http: { port: 0 } })
+  const node = await place.start({ http: { port: 0, ...withToken } })
   await node.consumers.create('invoices')
   await fetch(`${node.http}/v1/aggregates/counter/a/commands`, {
     method: 'POST',
-    headers: { 'content-type': 'application/json' },
+    headers: { ...bearer, 'content-type': 'application/json' },
     body: '{"command":"Add","data":{"by":1}}',
   })
   await t.rejects(node.execute('unknown', 'a', { type: 'Add', data: {} }))
-  const response = await fetch(`${node.http}/metrics`)
+  const response = await fetch(`${node.http}/metrics`, { headers: bearer })
   return await response.text()
 }
 

@@ -10,6 +10,7 @@ import { handshakeLimits } from '../../src/mesh/libp2p/handshakes.ts'
 import { createSwarmKey } from '../../src/mesh/libp2p/swarm-key.ts'
 import { startMember, watchLeaderships } from '../e2e/flooded-member.ts'
 import { eventually } from '../e2e/real-node.ts'
+import { bearer, withToken } from '../support/http-token.ts'
 import { createFolder } from '../support/memory-io.ts'
 import { startMesh } from './libp2p-cluster.ts'
 
@@ -34,7 +35,7 @@ const node = await startMember(
     ...optionsOf('a'),
     listen: ['127.0.0.1:0', 'ws://127.0.0.1:0', 'wss://127.0.0.1:0'],
     listenTls: keyPair,
-    http: { port: 0, tls: keyPair },
+    http: { port: 0, ...withToken, tls: keyPair },
   },
   memoryMax,
 )
@@ -45,7 +46,7 @@ await Promise.all(['b', 'c'].map(name => startMember(t, optionsOf(name, [address
 const { leaderships, settled } = await watchLeaderships(t, node.control, 3)
 
 async function metric(name: string): Promise<number> {
-  const lines = (await (await fetch(`${node.http}/metrics`)).text()).split('\n')
+  const lines = (await (await fetch(`${node.http}/metrics`, { headers: bearer })).text()).split('\n')
   return Number(lines.find(line => line.startsWith(`glyn_mesh_${name} `)).split(' ')[1])
 }
 

@@ -11,6 +11,7 @@ import { openDataDirectory, secretSetting } from '../../src/platform/data-direct
 import { createSwarmKey } from '../../src/platform/swarm-key.ts'
 import { asAccount } from '../support/as-account.ts'
 import { counter } from '../support/counter.ts'
+import { withToken } from '../support/http-token.ts'
 import { createFolder, runCli } from '../support/memory-io.ts'
 
 t.setTimeout(300_000)
@@ -85,7 +86,7 @@ t.test('a start that was refused leaves a directory into which a backup can be r
 
 t.test('a node refuses to join through an HTTP port', async t => {
   const folder = await createFolder(t)
-  const first = await start(t, join(folder, 'a'), { http: { port: 0 } })
+  const first = await start(t, join(folder, 'a'), { http: { port: 0, ...withToken } })
   const joining = { bootstrap: [new URL(first.http).host], signal: AbortSignal.timeout(60_000) }
   await t.rejects(start(t, join(folder, 'b'), joining), {
     code: 'INVALID_CONFIGURATION',

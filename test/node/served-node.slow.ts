@@ -6,6 +6,7 @@ import { join } from 'node:path'
 import t from 'tap'
 import { connect } from '../../src/client/connect.ts'
 import { tokenOf } from '../../src/core/history/token.ts'
+import { defineUsers } from '../../src/features/users/define-users.ts'
 import { createNode } from '../../src/node/create-node.ts'
 import { defineHandler } from '../../src/readers/handler/define-handler.ts'
 import { send } from '../../src/readers/process/actions.ts'
@@ -14,6 +15,7 @@ import { defineQuery } from '../../src/readers/query/define-query.ts'
 import { purse } from '../sim/purses.ts'
 import { bankAccount } from '../support/bank.ts'
 import { eventually } from '../support/eventually.ts'
+import { bearer, withToken } from '../support/http-token.ts'
 import { createFolder, runCli } from '../support/memory-io.ts'
 import { startingWith } from '../support/starting-with.ts'
 
@@ -22,7 +24,12 @@ const settings = { topic: 'bank', partitions: 1 }
 t.test('the command line and HTTP reach a node in a program, until it closes', async t => {
   const cwd = await createFolder(t)
   const dataDirectory = join(cwd, 'data')
-  const node = await createNode({ ...settings, dataDirectory, control: true, http: { port: 0 } })
+  const node = await createNode({
+    ...settings,
+    dataDirectory,
+    control: true,
+    http: { port: 0, ...withToken },
+  })
   t.teardown(() => node.close())
   t.equal(node.control, join(dataDirectory, 'control.sock'))
   const status = await runCli(cwd, ['status', '--json'])
@@ -35,9 +42,28 @@ t.test('the command line and HTTP reach a node in a program, until it closes', a
   t.match(await runCli(cwd, ['status']), { err: /no node answers/ })
 })
 
+t.test('no other account of the machine gets in without a token', async t => {
+  const options = { ...settings, dataDirectory: null }
+  await t.rejects(createNode({ ...options, http: { port: 0 } }), {
+    code: 'INSECURE_LISTEN',
+    message: /Set http\.token/,
+  })
+  const users = defineUsers({ public: () => [] })
+  for (const closed of [{ http: { port: 0, ...withToken } }, { http: { port: 0 }, users }]) {
+    const node = await createNode({ ...options, ...closed })
+    t.teardown(() => node.close())
+    t.equal((await fetch(`${node.http}/v1/status`)).status, 401)
+  }
+})
+
 t.test('the state of an aggregate is read as it was, from everywhere', async t => {
   const cwd = await createFolder(t)
-  const options = { ...settings, dataDirectory: join(cwd, 'data'), control: true, http: { port: 0 } }
+  const options = {
+    ...settings,
+    dataDirectory: join(cwd, 'data'),
+    control: true,
+    http: { port: 0, ...withToken },
+  }
   const node = await createNode({ ...options, aggregates: [bankAccount] })
   t.teardown(() => node.close())
   const append = (expectedSequence: number, time: string, type: string, data = {}) => ({
@@ -73,7 +99,9 @@ t.test('the state of an aggregate is read as it was, from everywhere', async t =
     code: 5,
     err: /had no events at 2025-01-01/,
   })
-  const answer = await fetch(`${node.http}/v1/aggregates/bank_account/acc-1?at=2026-02-02`)
+  const answer = await fetch(`${node.http}/v1/aggregates/bank_account/acc-1?at=2026-02-02`, {
+    headers: bearer,
+  })
   t.match(await answer.json(), { sequence: 2, state: { balance: 5 } })
   const peer = await connect(node.addresses()[0] ?? '')
   t.teardown(() => peer.close())
@@ -181,7 +209,7 @@ t.test('a node that cannot listen is not left behind', async t => {
   const { port } = taken.address() as AddressInfo
   const dataDirectory = await createFolder(t)
   const options = { ...settings, dataDirectory }
-  await t.rejects(createNode({ ...options, http: { port } }), {
+  await t.rejects(createNode({ ...options, http: { port, ...withToken } }), {
     code: 'INVALID_CONFIGURATION',
     message: `${port}`,
   })
@@ -201,7 +229,7 @@ t.test('a command is refused if its group has changed since it was read, from ev
     partitions: 1,
     dataDirectory: join(cwd, 'data'),
     control: true,
-    http: { port: 0 },
+    http: { port: 0, ...withToken },
   }
   const node = await createNode({ ...options, aggregates: [purse] })
   t.teardown(() => node.close())
@@ -213,7 +241,7 @@ t.test('a command is refused if its group has changed since it was read, from ev
   await t.rejects(node.execute(purse, 'ann', take, { unless }), refused)
   const after = { after: tokenOf(position) }
   for (const target of [node.addresses()[0] ?? '', String(node.http), String(node.control)]) {
-    const client = await connect(target)
+    const client = await connect(target, target === node.http ? withToken : {})
     await t.rejects(client.execute(purse, 'ann', take, { unless: after }), refused, target)
     const { position: now } = await client.loadAggregate(purse, 'ann/rent')
     t.match(await client.execute(purse, 'ann/rent', take, { unless: { after: now } }), { type: 'accepted' })

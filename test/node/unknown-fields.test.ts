@@ -19,6 +19,7 @@ import {
   sqliteStore,
 } from '../../src/index.ts'
 import { untyped } from '../support/field-warnings.ts'
+import { withToken } from '../support/http-token.ts'
 import { onVirtualTime } from '../support/virtual-cluster.ts'
 
 const shop = defineAggregate({
@@ -150,12 +151,12 @@ t.test('the unknown options of a node, its store, its calls and a client are ref
   const options = { topic: 'shops', dataDirectory: null, partitions: 1, aggregates: [shop] }
   await t.rejects(createNode({ ...options, http: { port: 0, cors: true } }), refusal(/^http\.cors is not/))
 
-  const node = await createNode({ ...options, http: { port: 0 } })
+  const node = await createNode({ ...options, http: { port: 0, ...withToken } })
   t.teardown(() => node.close())
   await t.rejects(node.execute(shop, 'a', plan, untyped({ idempotencyKey: 'a' })), refusal(/mean commandId/))
   await t.rejects(node.consumers.list({ timeout: 5 }), refusal(/mean timeoutMs/))
   await t.rejects(connect(node.http, { headers: {} }), refusal(/^headers is not an option of connect/))
-  const client = await connect(node.http)
+  const client = await connect(node.http, withToken)
   t.teardown(() => client.close())
   await t.rejects(client.execute(shop, 'a', { type: 'Plan', payload: {} }), refusal(/mean data/))
   t.strictSame(await node.loadEvents(shop, 'a'), [])

@@ -10,6 +10,7 @@ import {
   defineRoute,
 } from '../../src/index.ts'
 import { createTestCluster } from '../../src/testing/index.ts'
+import { bearer, withToken } from '../support/http-token.ts'
 
 const shelf = defineAggregate({
   type: 'shelf',
@@ -25,11 +26,16 @@ const noDryRun = { code: 'INVALID_ARGUMENT', message: /^dryRun is not / }
 const noPast = { code: 'INVALID_ARGUMENT', message: /^at is not an option/ }
 
 t.test('a node and its clients refuse both options, and keep a parameter named at', async t => {
-  const node = await createNode({ ...application, topic: 'shelves', dataDirectory: null, http: { port: 0 } })
+  const node = await createNode({
+    ...application,
+    topic: 'shelves',
+    dataDirectory: null,
+    http: { port: 0, ...withToken },
+  })
   t.teardown(() => node.close())
-  const client = await connect(node.http)
+  const client = await connect(node.http, withToken)
   t.teardown(() => client.close())
-  for (const caller of [node, client, createClient({ url: node.http })]) {
+  for (const caller of [node, client, createClient({ url: node.http, ...withToken })]) {
     await t.rejects(caller.execute(shelf, 'a', reserve, { dryRun: true }), noDryRun)
     await t.rejects(caller.execute(shelf, 'a', { ...reserve, dryRun: 'yes' }), noDryRun)
     await t.rejects(caller.query(stock, 'echo', {}, past), noPast)
@@ -40,7 +46,10 @@ t.test('a node and its clients refuse both options, and keep a parameter named a
   t.strictSame(await node.loadEvents(shelf, 'a'), [])
   t.throws(() => client.watch(stock, 'echo', {}, past), noPast)
   await t.rejects(node.queries.sql('stock', 'select 1', [], past), noPast)
-  t.strictSame(await (await fetch(`${node.http}/v1/queries/stock/echo?at=2026-03-03`)).json(), past)
+  t.strictSame(
+    await (await fetch(`${node.http}/v1/queries/stock/echo?at=2026-03-03`, { headers: bearer })).json(),
+    past,
+  )
 
   t.match(await node.execute(shelf, 'a', reserve), { type: 'accepted' })
   await t.rejects(node.deleteAggregate('shelf', 'a', { dryRun: true }), noDryRun)

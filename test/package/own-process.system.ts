@@ -7,6 +7,7 @@ import { createNode } from '../../src/index.ts'
 import { closedPort } from '../support/closed-port.ts'
 import { counter } from '../support/counter.ts'
 import { directoryOf } from '../support/directory-of.ts'
+import { httpToken, withToken } from '../support/http-token.ts'
 import { withoutTapHooks } from '../support/without-tap-hooks.ts'
 
 t.setTimeout(600_000)
@@ -20,7 +21,7 @@ const node = await createNode({
   dataDirectory,
   listen: [member],
   control: true,
-  http: { port: 0 },
+  http: { port: 0, ...withToken },
 })
 t.teardown(() => node.close())
 const targets = { 'an HTTP address': node.http, 'a socket': dataDirectory, 'a member': member }
@@ -41,8 +42,10 @@ async function runProgram(text: string): Promise<unknown> {
   return JSON.parse(stdout)
 }
 
+const argumentsFor = (target: string): string =>
+  [target, target === node.http ? withToken : {}].map(one => JSON.stringify(one)).join()
 const connecting = (target: string) => `
-  const client = await (await import('glyn-node')).connect(${JSON.stringify(target)})
+  const client = await (await import('glyn-node')).connect(${argumentsFor(target)})
   await add(client)
   await client.close()`
 const definitions = `const { counter } = await import('${support('counter.ts')}')`
@@ -53,14 +56,14 @@ const uses = {
   createNode: `${definitions}
     const { createNode } = await import('glyn-node')
     const dataDirectory = ${JSON.stringify(`${dataDirectory}-own`)}
-    const node = await createNode({ topic: 'own', partitions: 1, aggregates: [counter], dataDirectory, control: true, http: { port: 0 } })
+    const node = await createNode({ topic: 'own', partitions: 1, aggregates: [counter], dataDirectory, control: true, http: { port: 0, token: '${httpToken}' } })
     await add(node)
     await node.close()`,
   'glyn-node/testing': `${definitions}
     const cluster = await (await import('glyn-node/testing')).createTestCluster({ aggregates: [counter] })
     await add(cluster.nodes[0])
     await cluster.close()`,
-  'glyn-node/client': `await add((await import('glyn-node/client')).createClient({ url: '${node.http}' }))`,
+  'glyn-node/client': `await add((await import('glyn-node/client')).createClient({ url: '${node.http}', token: '${httpToken}' }))`,
   'glyn-node/react': `await import('${new URL('../../src/client/react/index.ts', import.meta.url)}')`,
   'glyn-node/zod': `(await import('glyn-node/zod')).z.object({}).parse({})`,
 }
@@ -86,7 +89,7 @@ for (const [name, target] of Object.entries(targets))
     t.test(`a client of ${name} works and closes with timers faked ${moment} connect`, async t => {
       const program = `;
         ${moment === 'before' ? fakeTimers : ''}
-        const client = await (await import('glyn-node')).connect(${JSON.stringify(target)})
+        const client = await (await import('glyn-node')).connect(${argumentsFor(target)})
         const id = crypto.randomUUID()
         const { token } = await add(client, id)
         const events = client.subscribe({ from: token })[Symbol.asyncIterator]()
@@ -111,7 +114,7 @@ t.test(
     const { connect } = await import('glyn-node')
     const { nextTick } = process
     process.nextTick = () => {}
-    const { code, message } = await connect('${node.http}', { timeoutMs: 200 }).catch(error => error)
+    const { code, message } = await connect('${node.http}', { timeoutMs: 200, token: '${httpToken}' }).catch(error => error)
     process.nextTick = nextTick
     console.log(JSON.stringify({ code, message }))`
     t.match(await runProgram(program), {

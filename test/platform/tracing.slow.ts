@@ -9,6 +9,7 @@ import { createTestCluster } from '../../src/testing/index.ts'
 import { add, createPlace } from '../readers/reactions/on-a-node.ts'
 import { counter } from '../support/counter.ts'
 import { eventually } from '../support/eventually.ts'
+import { bearer, withToken } from '../support/http-token.ts'
 
 t.setTimeout(300_000)
 
@@ -60,11 +61,11 @@ function registerSdk(): void {
 
 t.test('without an SDK the traceparent of a caller goes on as it came', async t => {
   const place = createPlace(t)
-  const node = await place.start({ http: { port: 0 }, partitions: 1 })
+  const node = await place.start({ http: { port: 0, ...withToken }, partitions: 1 })
   const post = async (id: string, traceparent: string, metadata = {}) => {
     const response = await fetch(`${node.http}/v1/aggregates/counter/${id}/commands`, {
       method: 'POST',
-      headers: { 'content-type': 'application/json', traceparent },
+      headers: { ...bearer, 'content-type': 'application/json', traceparent },
       body: JSON.stringify({ command: 'Add', data: { by: 1 }, metadata }),
     })
     const { events } = (await response.json()) as { events: { metadata: object }[] }
@@ -134,8 +135,8 @@ t.test('with an SDK each step is a span, even if the SDK has an older copy of th
   t.equal(charged?.parent, recorded?.spanId, 'and that to its command')
 
   await node.close()
-  node = await place.start({ partitions: 1, http: { port: 0 } })
-  const client = await connect(node.http ?? '')
+  node = await place.start({ partitions: 1, http: { port: 0, ...withToken } })
+  const client = await connect(node.http ?? '', withToken)
   t.teardown(() => client.close())
   // From here on, this test uses the API itself.
   globalThis[key] = registered

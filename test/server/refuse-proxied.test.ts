@@ -2,18 +2,16 @@
 import { connect } from 'node:net'
 import { text } from 'node:stream/consumers'
 import t from 'tap'
-import { createNode } from '../../src/node/create-node.ts'
+import { silentLog } from '../../src/core/log.ts'
+import { createControlServer } from '../../src/server/control-server.ts'
+import { startMemoryNode } from '../support/memory-node.ts'
 
-async function start(t, http = {}) {
-  const node = await createNode({
-    topic: 'a',
-    partitions: 1,
-    dataDirectory: null,
-    http: { port: 0, ...http },
-  })
-  t.teardown(() => node.close())
+async function start(t, { origins, token }: { origins?: string[]; token?: string }) {
+  const tcp = { host: '127.0.0.1', port: 0, token }
+  const server = await createControlServer({ node: await startMemoryNode(t), tcp, origins, log: silentLog })
+  t.teardown(() => server.close())
   return (request: string, ...headers: string[]): Promise<string> => {
-    const socket = connect(Number(new URL(node.http).port), '127.0.0.1')
+    const socket = connect(Number(new URL(server.url).port), '127.0.0.1')
     socket.write([`GET ${request}`, 'connection: close', ...headers, '\r\n'].join('\r\n'))
     return text(socket)
   }

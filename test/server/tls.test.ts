@@ -51,7 +51,7 @@ t.test('the status of a node tells the end of its certificate beforehand', async
       topic: 'test',
       dataDirectory: null,
       partitions: 1,
-      http: { port: 0, tls: of(name) },
+      http: { port: 0, token: 'master', tls: of(name) },
     })
     t.teardown(() => node.close())
     const { problems, node: about } = await node.status()

@@ -5,6 +5,7 @@ import { stringifyStored } from '../../../src/core/json/deep-json.ts'
 import { connect } from '../../../src/index.ts'
 import { createPlace } from '../../readers/reactions/on-a-node.ts'
 import { eventually } from '../../support/eventually.ts'
+import { bearer, withToken } from '../../support/http-token.ts'
 import { runCli } from '../../support/memory-io.ts'
 
 t.setTimeout(300_000)
@@ -49,7 +50,7 @@ const audit = {
   },
 }
 const options = { aggregates: [note], partitions: 1, control: true }
-const node = await place.start({ ...options, processes: [audit], http: { port: 0 } })
+const node = await place.start({ ...options, processes: [audit], http: { port: 0, ...withToken } })
 
 async function cli(line: string, dataDirectory = 'data'): Promise<string> {
   const { code, out, err } = await runCli(place.folder, [...line.split(' '), '--data-dir', dataDirectory])
@@ -67,7 +68,7 @@ t.test('every kind of reaction and stream receives a deep event', async t => {
     () => `all have the event: ${received()}. ${JSON.stringify(place.lines)}`,
   )
   t.same(received(), ['20000', 'note/deep/1', 'note/deep/1'])
-  const client = await connect(node.http)
+  const client = await connect(node.http, withToken)
   t.teardown(() => client.close())
   for (const reader of [node, client])
     for await (const { data } of reader.subscribe({ from: '' })) {
@@ -76,7 +77,7 @@ t.test('every kind of reaction and stream receives a deep event', async t => {
     }
   const pulled = await fetch(`${node.http}/v1/consumers/worker/pull`, {
     method: 'POST',
-    headers: { 'content-type': 'application/json' },
+    headers: { ...bearer, 'content-type': 'application/json' },
     body: '{}',
   })
   t.ok((await pulled.text()).includes(deep))

@@ -8,6 +8,7 @@ import { createClient } from '../../../src/client/fetch/index.ts'
 import { createNode } from '../../../src/index.ts'
 import { HeldRequest } from '../../../src/server/budget/held-request.ts'
 import { eventually } from '../../support/eventually.ts'
+import { bearer, withToken } from '../../support/http-token.ts'
 import { ann, application, rules } from '../users/help-desk.ts'
 import { recordLog } from '../users/record-log.ts'
 import { provider } from '../users/served-users.ts'
@@ -133,7 +134,7 @@ t.test('a route that crashes or blocks fails only its own requests, once, and re
       'blocks.js': file('/blocks/:fault', faulty, 'timeoutMs: 500,'),
       'other.js': says('/other', 'other'),
     },
-    { sharedThreads: 1, http: { port: 0 } },
+    { sharedThreads: 1, http: { port: 0, ...withToken } },
   )
   const bystander = hold('/other')
   await until('a request runs', async () => (await inProgress('other')) === 1)
@@ -148,7 +149,7 @@ t.test('a route that crashes or blocks fails only its own requests, once, and re
   })
   t.equal(await bystander.end(), 'other')
   t.equal(log().match(/its thread restarts/g).length, 2, 'no request is repeated')
-  const metrics = await (await fetch(`${node.http}/metrics`)).text()
+  const metrics = await (await fetch(`${node.http}/metrics`, { headers: bearer })).text()
   t.match(metrics, 'glyn_calls_refused_total{kind="route",name="/crashes/:fault",end="failed"} 1')
 })
 

@@ -4,6 +4,7 @@ import type { EventEnvelope, GlynNode } from '../../../src/index.ts'
 import { connect, defineHandler, defineProcess, send } from '../../../src/index.ts'
 import { after } from '../../../src/readers/process/actions.ts'
 import { eventually } from '../../support/eventually.ts'
+import { withToken } from '../../support/http-token.ts'
 import { createPlace } from './on-a-node.ts'
 
 t.setTimeout(300_000)
@@ -25,11 +26,11 @@ t.test('the chain is in the metadata, through processes, timers, handlers and cl
       const metadata = { ...event.metadata, user: 'me' }
       if (isOf('sent')(event)) await node?.execute('counter', 'by handler', one, { metadata })
       if (!isOf('by handler')(event)) return
-      const client = await connect(node?.http ?? '')
+      const client = await connect(node?.http ?? '', withToken)
       await client.execute('counter', 'by client', one).finally(() => client.close())
     },
   })
-  node = await place.start({ http: { port: 0 }, processes: [chain], handlers: [handler] })
+  node = await place.start({ http: { port: 0, ...withToken }, processes: [chain], handlers: [handler] })
   const own = { causationId: 'mine' }
   const outcome = await node.execute('counter', 'first', one, { metadata: own })
   const metadataOf = async (id: string) => (await node?.loadEvents('counter', id))?.[0]?.metadata
