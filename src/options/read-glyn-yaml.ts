@@ -74,6 +74,12 @@ export function readGlynYaml(directory: string | null, complaints: Complaint[]):
   return Object.fromEntries(entries.filter(([, value]) => !isNothing(value)))
 }
 
+/** Returns `partitions` as it is written. It does not judge the file, which may be that of another release. */
+export function partitionsIn(directory: string): string | undefined {
+  const { partitions } = readGlynYaml(directory, [])
+  return partitions === undefined ? undefined : String(partitions)
+}
+
 /** The parser's own messages quote the file, which may hold a password. */
 function describe(error: Error): string {
   if (!(error instanceof YAMLError)) return error.message.replace(/(alias.*?):.*/is, '$1')

@@ -308,7 +308,7 @@ async function warnOfIgnoredSettings(
     warnIfDifferent(
       'partitions',
       [settings.partitions, cluster.partitions],
-      `the value here is ignored. Change the number ${howToRegroup(`--partitions ${settings.partitions}`)}`,
+      `the value here applies only to a new cluster. Set it to ${cluster.partitions}, or change the cluster ${howToRegroup(`--partitions ${settings.partitions}`)}`,
     )
   if (explicit.includes('replicas'))
     warnIfDifferent(

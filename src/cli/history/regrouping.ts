@@ -7,6 +7,7 @@ import { GlynError } from '../../core/errors.ts'
 import { counted } from '../../core/text/counted.ts'
 import { formatDuration } from '../../core/text/format.ts'
 import type { KeyAudit } from '../../features/archive/keys/key-audit.ts'
+import type { BackupHeader } from '../../features/backup/backup-contents.ts'
 import { spoolName } from '../../features/backup/restore-backup.ts'
 import {
   createRegrouping,
@@ -14,6 +15,7 @@ import {
   type Regrouping,
   type RegroupReport,
 } from '../../features/regroup/index.ts'
+import { partitionsIn } from '../../options/read-glyn-yaml.ts'
 import { loadAggregates } from '../../plugin/load-aggregates.ts'
 import type { Io } from '../io.ts'
 import { showText } from '../output/show-value.ts'
@@ -33,6 +35,8 @@ export interface RegroupResult extends RegroupReport {
 }
 
 export interface PreparedRegrouping {
+  /** Throws INVALID_ARGUMENT if the code's glyn.yaml has another number of partitions than the backup, and no flag decides. */
+  check(header: BackupHeader): void
   /** The signal ends the regrouping. The other methods need it to have succeeded. */
   begin(signal: AbortSignal): Regrouping
   report(): { readonly regrouped: RegroupResult }
@@ -46,6 +50,7 @@ export async function prepareRegrouping(
   { audit, progress }: { readonly audit: KeyAudit; readonly progress: ReadProgress },
 ): Promise<PreparedRegrouping> {
   const aggregates = regroup === undefined ? [] : await loadCode(resolve(io.cwd, regroup))
+  const written = regroup === undefined ? undefined : partitionsIn(resolve(io.cwd, regroup))
   const beganMs = performance.now()
   let stopped: AbortSignal | undefined
   const regrouping = createRegrouping({
@@ -60,6 +65,13 @@ export async function prepareRegrouping(
     },
   })
   return {
+    check({ cluster }) {
+      if (partitions !== undefined || written === undefined || Number(written) === cluster.partitions) return
+      throw new GlynError(
+        'INVALID_ARGUMENT',
+        `partitions is ${written} in the glyn.yaml of ${regroup}, and ${cluster.partitions} in the backup. Add --partitions ${written} to change the number, or --partitions ${cluster.partitions} to keep it`,
+      )
+    },
     begin(signal) {
       stopped = signal
       return regrouping
@@ -114,6 +126,9 @@ export function describeRegrouping(result: RegroupResult): readonly string[] {
       ? []
       : [`  commands whose aggregates are now in different partitions: ${splitCommands}`]),
     ...(placeholders === 0 ? [] : [`  placeholders of removed events: ${placeholders}`]),
+    ...(events.length === partitionsBefore
+      ? []
+      : [`  write \`partitions: ${events.length}\` into glyn.yaml`]),
   ].map(showText)
 }
 

@@ -2,7 +2,7 @@
 import { GlynError } from '../../core/errors.ts'
 import { type HistoryOptions, withHistory } from '../history/with-history.ts'
 import { checkAggregate, checkEventKinds } from './aggregates/check-aggregates.ts'
-import { checkGrouping } from './aggregates/check-grouping.ts'
+import { checkGrouping, checkPartitions } from './aggregates/check-grouping.ts'
 import { checkPersonal } from './aggregates/check-personal.ts'
 import { checkClients } from './check-clients.ts'
 import { checkFiles, checkFilters, checkKeyCopy, checkRemovedReaders } from './check-definitions.ts'
@@ -49,6 +49,7 @@ export async function checkRelease(options: CheckOptions): Promise<CheckReport> 
         ...(await runChecks(context)),
         ...(await checkUserRules(context, options)),
         ...(await checkRoutes(options)),
+        ...checkPartitions(context, options),
         ...gaps,
         ...(events === 0 ? [noEvents] : []),
       ]

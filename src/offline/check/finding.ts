@@ -20,6 +20,7 @@ export const acceptableChecks = [
   'correlate',
   'keys',
   'personal',
+  'partitions',
   // Only a function query that was not checked. A query that throws is never acceptable.
   'query',
   // Any part that could not be checked.

@@ -235,6 +235,7 @@ t.test(
     io.signal('SIGTERM')
     await ended
     t.match(io.err(), `partitions is 7 here and ${partitions} in the cluster`)
+    t.match(io.err(), `Set it to ${partitions}, or`)
     t.match(io.err(), /glyn-node stop-writes.*glyn-node restore --partitions 7/)
     t.notMatch(io.err(), 'replicas is', 'nobody has set it')
   },

@@ -86,6 +86,21 @@ t.test('--partitions alone keeps all groups', async t => {
   t.same([regrouped.eventsPerPartition, regrouped.changedGroups], [[13], []])
 })
 
+t.test('a number of partitions in glyn.yaml is not dropped in silence', async t => {
+  writeConfig('single', readFileSync(join(folder, 'config/aggregates/order.mjs'), 'utf8'))
+  writeFileSync(join(folder, 'single/glyn.yaml'), 'partitions: 1\n')
+  t.match(await restore('chosen', '--regroup', 'single'), {
+    code: 2,
+    err: /partitions is 1 in the glyn.yaml of single, and 4 in the backup. Add --partitions 1 .* --partitions 4/,
+  })
+  t.match(await restore('chosen', '--regroup', 'single', '--partitions', '2'), {
+    code: 0,
+    out: 'write `partitions: 2` into glyn.yaml',
+  })
+  writeFileSync(join(folder, 'single/glyn.yaml'), 'partitions: 4\n')
+  t.match(await restore('same', '--regroup', 'single'), { code: 0 })
+})
+
 t.test('bad input is refused before anything is created', async t => {
   for (const [flags, err] of [
     [['--regroup', 'broken'], /its file does not load: .*order\.mjs/],
