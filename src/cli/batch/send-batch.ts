@@ -62,6 +62,10 @@ export async function sendBatch(io: Io, file: string, flags: SendFlags): Promise
     })
     await report.onEnd(end)
     if (end.malformed !== null) throw end.malformed
+    const { accepted, rejected, failed } = end.summary
+    // A script may have nothing to send, so this is no failure.
+    if (accepted + rejected + failed === 0)
+      await writeLine(io.stderr, `--batch ${file} is empty, so nothing was sent`)
     return exitCodeFor(end)
   } finally {
     report.close()

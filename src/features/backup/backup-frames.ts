@@ -38,7 +38,7 @@ export function encodeFrame(kind: FrameKind, body: Uint8Array): Buffer {
 }
 
 export type FramingError = {
-  readonly type: 'magic' | 'cut' | 'length'
+  readonly type: 'empty' | 'magic' | 'cut' | 'length'
   /** The offset at which the data stops being valid. */
   readonly offset: number
 }
@@ -78,7 +78,7 @@ export async function* readFrames(
       offset += size
     }
   }
-  if (!hasReadMagic) return { type: 'magic', offset: 0 }
+  if (!hasReadMagic) return { type: rest.length === 0 ? 'empty' : 'magic', offset: 0 }
   return rest.length === 0 ? null : { type: 'cut', offset }
 }
 

@@ -263,6 +263,7 @@ class BackupParser {
 }
 
 const reasons: Readonly<Record<FramingError['type'], string>> = {
+  empty: 'the file is empty. Check the program that wrote it',
   magic:
     'it does not have the header of a glyn-node backup. Unpack a compressed file first, and load an export with `glyn-node import`',
   cut: 'the backup is truncated here',

@@ -63,7 +63,7 @@ t.test('all accepted: an outcome for each line, the summary last, exit 0', async
   )
   await writeFile(join(cwd, 'empty.ndjson'), '\n\n')
   const empty = await runCli(cwd, ['send-command', '--batch', 'empty.ndjson'])
-  t.equal(empty.code, 0)
+  t.match(empty, { code: 0, err: '--batch empty.ndjson is empty' })
   t.match(empty.out, /^0 accepted, 0 rejected, 0 failed/)
 })
 

@@ -11,6 +11,8 @@ t.test('import and restore name the command that reads the file', async t => {
   for (const [read, bytes, message] of [
     [readExport, backupMagic, /not the header of a glyn-node export.*`glyn-node restore`/],
     [readExport, Buffer.from('SQLite format 3\0\n'), /not UTF-8 text.*binary data/],
+    [readExport, Buffer.alloc(0), /the file is empty/],
+    [readBackup, Buffer.alloc(0), /the file is empty/],
     [
       readBackup,
       gzipSync(backupMagic),
