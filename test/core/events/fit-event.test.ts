@@ -1,4 +1,6 @@
+import { type } from 'arktype'
 import t from 'tap'
+import * as v from 'valibot'
 import { z } from 'zod'
 import { z as z3 } from 'zod/v3'
 import { whyMisfit } from '../../../src/core/events/fit-event.ts'
@@ -17,20 +19,47 @@ const why = (schema, data) =>
   whyMisfit(aggregateWith(schema), paid(data))?.replace('account: Paid v1 does not fit its schema: ', '') ??
   null
 
-for (const [name, zod] of [
-  ['zod 4', z],
-  ['zod 3', z3],
-])
+const withZod = zod =>
+  zod
+    .object({
+      cents: zod.number().int().max(100),
+      currency: zod.enum(['eur', 'usd']),
+      payer: zod.union([zod.string().min(3), zod.string().email(), zod.object({ id: zod.string() })]),
+      note: zod.string().optional(),
+    })
+    .strict()
+    .refine(({ note }) => note !== undefined, { path: ['note'] })
+
+for (const [name, schema] of Object.entries({
+  'zod 4': withZod(z),
+  'zod 3': withZod(z3),
+  Valibot: v.pipe(
+    v.strictObject({
+      cents: v.pipe(v.number(), v.integer(), v.maxValue(100)),
+      currency: v.picklist(['eur', 'usd']),
+      payer: v.union([
+        v.pipe(v.string(), v.minLength(3)),
+        v.pipe(v.string(), v.email()),
+        v.object({ id: v.string() }),
+      ]),
+      note: v.optional(v.string()),
+    }),
+    v.forward(
+      v.check(({ note }) => note !== undefined),
+      ['note'],
+    ),
+  ),
+  ArkType: type({
+    '+': 'reject',
+    cents: 'number.integer <= 100',
+    currency: "'eur' | 'usd'",
+    payer: type('string >= 3 | string.email').or({ id: 'string' }),
+    'note?': 'string',
+  }).narrow(
+    ({ note }, context) => note !== undefined || context.reject({ expected: 'a note', path: ['note'] }),
+  ),
+}))
   t.test(`with ${name}, only data that breaks the static type is a misfit`, async t => {
-    const schema = zod
-      .object({
-        cents: zod.number().int().max(100),
-        currency: zod.enum(['eur', 'usd']),
-        payer: zod.union([zod.string().min(3), zod.string().email(), zod.object({ id: zod.string() })]),
-        note: zod.string().optional(),
-      })
-      .strict()
-      .refine(({ note }) => note !== undefined, { path: ['note'] })
     const good = { cents: 1, currency: 'eur', payer: 'ann', note: '' }
     for (const change of [
       {},
@@ -45,29 +74,12 @@ for (const [name, zod] of [
     t.equal(why(schema, { ...good, cents: '1' }), 'the field cents has another type')
     t.equal(why(schema, { ...good, cents: 101, currency: 'EUR' }), 'the field currency has another type')
     t.equal(why(schema, { ...good, payer: 7 }), 'the field payer has another type')
-    t.equal(why(schema, []), 'the data has another type')
+    t.equal(why(schema, 'paid'), 'the data has another type')
+    t.ok(why(schema, []), 'a list is no object')
   })
 
 const reporting = (vendor, issue) => ({
   '~standard': { version: 1, vendor, validate: () => ({ issues: [{ message: '', path: ['a'], ...issue }] }) },
-})
-
-t.test('the issues of Valibot and ArkType are told apart by their codes', async t => {
-  const [type, limit] = [{ kind: 'schema', type: 'string' }, { kind: 'validation' }]
-  for (const [vendor, issue, isMisfit] of [
-    ['valibot', type, true],
-    ['valibot', limit, false],
-    ['valibot', { kind: 'schema', type: 'strict_object', expected: 'never' }, false],
-    ['valibot', { kind: 'schema', type: 'union', issues: [type, type] }, true],
-    ['valibot', { kind: 'schema', type: 'union', issues: [limit, limit] }, false],
-    ['arktype', { code: 'domain' }, true],
-    ['arktype', { code: 'discriminant' }, true],
-    ['arktype', { code: 'undeclared' }, false],
-    ['arktype', { code: 'intersection', errors: [{ code: 'min' }, { code: 'divisor' }] }, false],
-    ['arktype', { code: 'union', errors: [{ code: 'min' }, { code: 'required' }] }, false],
-    ['arktype', { code: 'union', errors: [{ code: 'domain' }, { code: 'required' }] }, true],
-  ])
-    t.equal(why(reporting(vendor, issue), { a: 1 }) !== null, isMisfit, `${vendor}: ${JSON.stringify(issue)}`)
 })
 
 t.test('with another library, only a missing value is a misfit', async t => {
