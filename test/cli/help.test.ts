@@ -59,3 +59,8 @@ t.test('the pages and headings that the help names exist', async t => {
     if (anchor !== undefined) t.ok(anchorsOf(page).includes(anchor), link)
   }
 })
+
+t.test('the help of export and of forget names the command for the data of one person', async t => {
+  for (const command of ['export', 'forget'])
+    t.match((await runCli(root, [command, '--help'])).out, 'glyn-node events --subject', command)
+})
