@@ -58,7 +58,7 @@ t.test('without the setting, users.ts is never imported', { timeout }, async t =
   const marker = join(folder, 'imported')
   save('users.ts', `import { writeFileSync } from 'node:fs'\nwriteFileSync(${JSON.stringify(marker)}, '')`)
   const off = await start(t, { configDirectory: config, http: { port: 0, token: 'master' } })
-  t.same([(await off.ask(question)).status, existsSync(marker)], [200, false])
+  t.same([(await off.ask(question, { as: 'master' })).status, existsSync(marker)], [200, false])
   const on = await start(t, { configDirectory: config, users: true })
   t.same([(await on.ask(question)).status, await on.statusOf(), existsSync(marker)], [401, 503, true])
   t.match(await on.problems(), /refuses every user.*no default export/)
