@@ -2,8 +2,8 @@
 // calls, and the highest would skip work. So the position precedes the first unfinished entry, and marks name the finished
 // entries beyond it.
 import type { EventFilter } from '../../core/events/event-filter.ts'
-import { cutsPartition } from '../../core/history/event-order.ts'
-import { orderedKey, type StoredConsumer } from '../../readers/consumer/consumer.ts'
+import type { StoredConsumer } from '../../readers/consumer/consumer.ts'
+import { checkpointOf } from '../../readers/consumer/consumer-start.ts'
 import { doneKey, markedType, marksKey, toRecords } from '../../readers/reactions/backlogs/done-records.ts'
 import type { OldEntry } from './merge-history.ts'
 import type { NewLogs } from './new-logs.ts'
@@ -52,10 +52,11 @@ export class MovedProgress implements ReaderProgress {
 
   /** `end` returns the last index of a partition's history. */
   write(logs: NewLogs, note: NoteValue, end: (partition: number) => number): void {
-    const ordered = this.consumer?.order === undefined ? undefined : this.consumer
     for (const partition of logs.partitions) {
-      const [home, key] =
-        ordered === undefined ? [partition, this.key] : [cutsPartition, orderedKey(ordered, partition)]
+      const { home, key } =
+        this.consumer === undefined
+          ? { home: partition, key: this.key }
+          : checkpointOf(this.consumer, partition)
       const { position = end(partition), marks = [] } = this.#unfinished[partition] ?? {}
       note(home, key, position)
       for (const [filter, runs] of marks) {

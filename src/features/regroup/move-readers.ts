@@ -35,8 +35,7 @@ export interface MovedReaders {
   hasWork(handler: string): boolean
   /** Appends the new state. `end` returns the last index of a partition's history. */
   write(end: (partition: number) => number): void
-  /** By checkpoint key. */
-  unfinishedEntries(): ReadonlyMap<string, number>
+  readonly progress: readonly MovedProgress[]
 }
 
 export function moveReaders(old: OldHistory, logs: NewLogs): MovedReaders {
@@ -106,7 +105,7 @@ export function moveReaders(old: OldHistory, logs: NewLogs): MovedReaders {
         for (const data of beginningOf(checkpoint, timerChangesMax))
           logs.write(partition, checkpointPartKey(partition, 1), { type: 'Checkpointed', data })
     },
-    unfinishedEntries: () => new Map(readers.map(({ key, unfinishedEntries }) => [key, unfinishedEntries])),
+    progress: readers,
   }
 }
 

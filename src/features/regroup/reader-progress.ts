@@ -1,30 +1,27 @@
 // Says which entries each handler, process manager and consumer has finished, from the stored state of all partitions.
-// The rewrite uses it for the old cluster, and the verification for the new one.
-import { isSystemType, pastIdPrefix } from '../../core/aggregate/system-types.ts'
+// Where a reader continues is decided by its own rule, in `plan-start.ts` and `consumer-start.ts`.
+
+import { isSystemType } from '../../core/aggregate/system-types.ts'
 import type { EventFilter } from '../../core/events/event-filter.ts'
 import type { CommandRecord } from '../../core/events/record.ts'
-import { cutsPartition } from '../../core/history/event-order.ts'
-import { parseToken } from '../../core/history/token.ts'
-import {
-  type Consumers,
-  consumerKey,
-  orderedKey,
-  type StoredConsumer,
-  timeOf,
-} from '../../readers/consumer/consumer.ts'
+import { type Consumers, consumerKey, type StoredConsumer } from '../../readers/consumer/consumer.ts'
+import { checkpointOf, isSince, startOf } from '../../readers/consumer/consumer-start.ts'
 import { instanceType, reactedType, unlistedType } from '../../readers/process/process-aggregate.ts'
 import { runsOf } from '../../readers/reactions/backlogs/done-records.ts'
 import { IndexRuns } from '../../readers/reactions/backlogs/index-runs.ts'
 import type { StoredMarks } from '../../readers/reactions/backlogs/known-marks.ts'
 import {
-  entriesOfType,
   formatCheckpointKey,
   type HandlerKey,
   isSameFilter,
   type ProcessKey,
   parseCheckpointKey,
+  standInEnd,
 } from '../../readers/reactions/checkpoint/checkpoint-keys.ts'
 import { beganAt, lastFilterOf } from '../../readers/reactions/missed-events.ts'
+import { hasUnloadedFile } from '../../readers/reactions/partition/first-seen.ts'
+import { storedPosition } from '../../readers/reactions/partition/plan-start.ts'
+import { cannotRegroup } from './layout.ts'
 import type { PartitionState } from './partition-state.ts'
 
 /** What decides where a consumer begins that starts at a time. */
@@ -89,10 +86,6 @@ function ofReaction(states: readonly PartitionState[], parsed: HandlerKey | Proc
   const key = formatCheckpointKey(parsed)
   const intern = createFilterSet()
   const ownFilter = parsed.type === 'process' && parsed.part !== 'in' ? stepsFilter(parsed) : undefined
-  const follows =
-    parsed.type === 'process' && parsed.part === 'unlisted'
-      ? formatCheckpointKey({ ...parsed, part: 'out' })
-      : key
   const started =
     states.find(({ checkpoint }) => beganAt(checkpoint.positions, key) !== undefined)?.checkpoint.positions ??
     {}
@@ -101,12 +94,18 @@ function ofReaction(states: readonly PartitionState[], parsed: HandlerKey | Proc
   const partitions = states.map(state => {
     const { positions } = state.checkpoint
     const began = beganAt(positions, key)
-    const [, through] =
-      entriesOfType(positions, 'stand-in').find(([{ of }]) => formatCheckpointKey(of) === key) ?? []
+    const through = standInEnd(positions, key)
     // A stand-in reads with the filter of the handler that runs it.
     const filter =
       through === undefined ? (ownFilter ?? lastFilterOf(began === undefined ? started : positions, key)) : {}
-    const position = positions[key] ?? positions[follows] ?? began ?? unstarted
+    const stored = storedPosition(positions, key) ?? began
+    // It would start where its file was first seen, but a checkpoint does not say which file that is.
+    if (stored === undefined && unstarted > 0 && hasUnloadedFile(positions))
+      throw cannotRegroup(
+        `${parsed.type} ${parsed.name} has not started in partition ${state.partition}, where a file has failed to load`,
+        'In the old cluster, make its file load on every node. Then make a new backup',
+      )
+    const position = stored ?? unstarted
     return progressIn({ filter, position, through, marks: state.marksOf(key) }, intern)
   })
   return { key, partitions }
@@ -118,29 +117,25 @@ const stepsFilter = ({ name, part }: ProcessKey): EventFilter => ({
 })
 
 function ofConsumer(states: readonly PartitionState[], consumer: StoredConsumer): ReaderProgress {
-  const key = consumerKey(consumer)
-  const { filter, order, from, start } = consumer
+  const { filter } = consumer
   const intern = createFilterSet()
-  const partitions = states.map((own): PartitionProgress => {
-    const state = order === undefined ? own : (states[cutsPartition - 1] as PartitionState)
-    const keyHere = order === undefined ? key : orderedKey(consumer, own.partition)
-    const { positions } = state.checkpoint
-    const sinceMs = timeOf(from)
-    if (positions[key] === undefined && sinceMs !== null) return fromTime(intern(filter), sinceMs)
-    const position =
-      (positions[key] === undefined ? parseToken(start).get(own.partition) : positions[keyHere]) ?? 0
-    return progressIn({ filter, position, marks: state.marksOf(keyHere) }, intern)
+  const partitions = states.map(({ partition }): PartitionProgress => {
+    const { home, key } = checkpointOf(consumer, partition)
+    const state = states[home - 1] as PartitionState
+    const start = startOf(consumer, partition, state.checkpoint.positions)
+    return 'sinceMs' in start
+      ? fromTime(intern(filter), start.sinceMs)
+      : progressIn({ filter, position: start.position, marks: state.marksOf(key) }, intern)
   })
-  return { key, consumer, partitions }
+  return { key: consumerKey(consumer), consumer, partitions }
 }
 
-/** Finds the start as `positionAtTime` does. */
 function fromTime(filter: EventFilter, sinceMs: number): PartitionProgress {
   let hasBegun = false
   return {
     filter,
-    finishedUnder(_, { timeMs, commandId }) {
-      hasBegun ||= timeMs >= sinceMs && !commandId.startsWith(pastIdPrefix)
+    finishedUnder(_, entry) {
+      hasBegun ||= isSince(sinceMs, entry)
       return hasBegun ? undefined : filter
     },
   }

@@ -57,7 +57,7 @@ export function createRegrouping(options: RegroupOptions): Regrouping {
 
   async function* rewrite(parts: AsyncIterable<BackupPart>): AsyncGenerator<BackupPart> {
     const old = await readHistory(parts, options, spool)
-    const { summary, settings, consumers } = old
+    const { summary, settings } = old
     const rewriter = new HistoryRewriter(old, options, options.keys)
     const total = sumOf(parseToken(summary.token))
     async function* batches(): AsyncGenerator<readonly BackupPart[]> {
@@ -72,11 +72,10 @@ export function createRegrouping(options: RegroupOptions): Regrouping {
     const heads = logs.heads()
     const expected = {
       settings,
-      consumers,
       historyEnds,
       heads,
       hash: order.digest(),
-      unfinishedEntries: readers.unfinishedEntries(),
+      readers: readers.progress,
     }
     result = { expected, report: reportOf(old, rewriter, options) }
     const cluster = {

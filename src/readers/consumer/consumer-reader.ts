@@ -23,7 +23,7 @@ import type { Restores } from '../reactions/restores.ts'
 import { consumerKey, isTime, type StoredConsumer, timeOf } from './consumer.ts'
 import { loadConsumerMarks, noMarks } from './consumer-marks.ts'
 import type { ConsumerRoute } from './consumer-route.ts'
-import { positionAtTime } from './position-at-time.ts'
+import { findStart } from './consumer-start.ts'
 
 /** The page limits in rows and in characters of data. The first entry is always included. */
 export const pageRowsMin = 50
@@ -182,7 +182,10 @@ export function createConsumerReader(init: {
   return {
     async open() {
       marks = await loadConsumerMarks(init, key, init.positions)
-      position ??= await findStart(consumer, environment, { partition, commitIndex: commitIndex() })
+      position ??= await findStart(consumer, init.positions, environment, {
+        partition,
+        commitIndex: commitIndex(),
+      })
     },
     lag: () => Math.max(0, commitIndex() - (position ?? 0)),
     positions: () => new Map([[partition, position ?? 0]]),
@@ -264,15 +267,4 @@ export async function findReleased(
   if (released === undefined) return undefined
   const rows = firstEntries(released.rows, { rowsMax: max, charactersMax: pageCharactersMax })
   return { rows, next: undefined, released: released.from }
-}
-
-/** Returns the position before the consumer's first event, from a position token or from event times. */
-export async function findStart(
-  { from, start }: Pick<StoredConsumer, 'from' | 'start'>,
-  environment: Parameters<typeof positionAtTime>[0],
-  { partition, commitIndex }: Readonly<Record<'partition' | 'commitIndex', number>>,
-): Promise<number> {
-  const sinceMs = timeOf(from)
-  if (sinceMs === null) return parseToken(start).get(partition) ?? 0
-  return await positionAtTime(environment, { partition, commitIndex, sinceMs })
 }

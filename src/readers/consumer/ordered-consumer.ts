@@ -24,12 +24,12 @@ import {
   type ConsumerBatch,
   type ConsumerReader,
   findReleased,
-  findStart,
   pageCharactersMax,
   pageRowsMin,
   readsMax,
   type Suspects,
 } from './consumer-reader.ts'
+import { findStart } from './consumer-start.ts'
 
 /** The polling interval for the next ordering barrier (cut). */
 const cutMs = 50
@@ -95,10 +95,7 @@ export function createOrderedConsumerReader(init: {
   async function open(): Promise<void> {
     const found = new Map<number, number>()
     for (const [partition, commitIndex] of all.heads()) {
-      const position =
-        known[key] === undefined
-          ? await findStart(consumer, { store, clock }, { partition, commitIndex })
-          : (known[keyIn(partition)] ?? 0)
+      const position = await findStart(consumer, known, { store, clock }, { partition, commitIndex })
       if (position > 0) found.set(partition, position)
       marks.set(
         partition,

@@ -233,6 +233,7 @@ for (const [what, change, message] of [
     await world.advance(1000)
     const wrap = store => ({
       ...store,
+      readAggregate: (...args) => store.readAggregate(...args).map(change),
       readPartition(...args) {
         const page = store.readPartition(...args)
         return { ...page, events: page.events.map(change) }

@@ -364,6 +364,36 @@ test('a long backlog that would get other restore numbers is refused', async (t,
   t.match(await regroupInto(world, 'new', old.backup(), codeWith(1)), { eventsPerPartition: [2008] })
 })
 
+test('a handler whose file has loaded for only some partitions is refused, instead of skipping the events of the others', async (t, world) => {
+  await emit(world, await world.start('old', codeWith(2)), idsOf(8), 'Placed')
+  await world.stop('old')
+  const started = { 'handler/mail': 1, 'reads/handler/mail#1#[null,null]': 1 }
+  const unloaded = { 'reads/=handlers%2Fmail#1#[null,null]': 1, 'formerly/process/=handlers%2Fmail/=': 1000 }
+  for (const [at, positions] of [started, unloaded].entries())
+    await appendTo(world, 'old', at + 1, {
+      aggregate: checkpointPartKey(at + 1, 1),
+      commandId: 'c',
+      firstSequence: 1,
+      timeMs: 1,
+      metadata: '{}',
+      events: [{ type: 'Checkpointed', version: 1, data: JSON.stringify({ positions }) }],
+    })
+  const old = await deploy(world, 'old', codeWith(2))
+  await t.rejects(regroupInto(world, 'new', old.backup(), codeWith(1)), {
+    code: 'INVALID_ARGUMENT',
+    message: /handler mail has not started in partition 2, where a file has failed to load/,
+  })
+})
+
+test('the verification fails if a leader would not find the checkpoint', async (t, world) => {
+  const old = await world.start('old', codeWith(2, recorder('mail')))
+  await emit(world, old, idsOf(8), 'Placed')
+  const wrap = store => ({ ...store, readAggregate: () => [] })
+  await t.rejects(regroupInto(world, 'new', old.backup(), { ...codeWith(1), wrap }), {
+    message: /failed its verification: handler\/mail has no position in partition 1/,
+  })
+})
+
 test('a checkpoint with an unknown key is refused', async (t, world) => {
   await world.start('old', codeWith(1))
   await world.stop('old')

@@ -1,8 +1,10 @@
 // Where the reactions of a partition start, and how they follow reloads. The step `log` writes a checkpoint.
+
 import t from 'tap'
 import { emptyCheckpoint } from '../../../src/readers/reactions/checkpoint/checkpoint-aggregate.ts'
 import { createCheckpointer } from '../../../src/readers/reactions/checkpoint/checkpointer.ts'
 import { lastFilterOf } from '../../../src/readers/reactions/missed-events.ts'
+import { processKeys } from '../../../src/readers/reactions/names.ts'
 import { createPartitionCursors } from '../../../src/readers/reactions/partition/partition-cursors.ts'
 import { scriptedCursor } from './scripted-cursor.ts'
 
@@ -47,13 +49,14 @@ function lead(positions = {}, { lastFromBackup, ...options } = {}) {
   return { ...world, reaction, readers, cursors, load, positions: checkpointer.positions }
 }
 
+const parts = processKeys('billing')
 const restored = { lastFromBackup: { index: 2, timeMs: 5 } }
 for (const [what, positions, fields, steps, recorded] of [
   ['starts from the beginning', {}, reading(), 'read a1 a2', { [key]: 2 }],
   ['starts from now', {}, { startFrom: 'now' }, 'log', { [key]: 2 }],
   ['has a position', known, { startFrom: 'now', ...reading() }, 'read a2', { [key]: 2 }],
   ['was started by an earlier release', { [key]: 1 }, reading(), 'read a2', { [key]: 2 }],
-  ['follows another', { other: 2 }, { follows: 'other' }, '', { [key]: 2 }],
+  ['follows another', { [parts.out]: 2 }, { key: parts.unlisted }, '', { [parts.unlisted]: 2 }],
   [
     'has a new filter',
     known,

@@ -3,7 +3,7 @@ import { processKeys, renamedMark } from '../../../src/readers/reactions/names.t
 import { planStart } from '../../../src/readers/reactions/partition/plan-start.ts'
 
 const now = 50
-const { in: key, out: follows } = processKeys('billing')
+const { in: key } = processKeys('billing')
 const renamed = { kind: 'process', name: 'invoicing', stored: 'billing' } as const
 const mark = renamedMark(renamed)
 const withoutWrites = { type: 'start', rename: undefined, mustRecordCheckpoint: false, mustFlush: false }
@@ -25,8 +25,9 @@ t.test('a start from now is stored before the first event', async t => {
   t.hasStrict(plan, { stored: undefined, checkpoint: now, mustRecordCheckpoint: true, mustFlush: true })
 })
 
-t.test('a reaction takes the position of the one that it follows until it has its own', async t => {
-  const plan = positions => planStart({ key, follows, startFrom: 'now' }, positions, now)
+t.test('the part `unlisted` takes the position of `out` until it has its own', async t => {
+  const { unlisted: key, out: follows } = processKeys('billing')
+  const plan = positions => planStart({ key, startFrom: 'now' }, positions, now)
   t.hasStrict(plan({ [follows]: 9 }), { checkpoint: 9, mustRecordCheckpoint: true, mustFlush: false })
   t.hasStrict(plan({ [follows]: 9, [key]: 4 }), { ...withoutWrites, checkpoint: 4 })
 })

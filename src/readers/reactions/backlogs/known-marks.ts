@@ -4,7 +4,7 @@ import type { StoredEvent } from '../../../core/events/record.ts'
 import { nextTurn } from '../../../time/waiting.ts'
 import { type CheckpointPositions, isSameFilter } from '../checkpoint/checkpoint-keys.ts'
 import { type CheckpointWriterInit, retryCheckpoint } from '../checkpoint/checkpoint-writer.ts'
-import type { ReactionEnvironment } from '../reaction.ts'
+import type { ReactionLog } from '../reaction.ts'
 import {
   type DoneRecord,
   doneKey,
@@ -92,35 +92,39 @@ export async function loadMarks(
   const { environment, partition } = init
   const after = positions[marksKey(reaction)]
   if (after === undefined) return undefined
-  const read = () => readDoneRecords(environment, { reaction, partition, after })
-  return await retryCheckpoint(init, read, 'read')
+  async function read(after: number): Promise<StoredMarks> {
+    // No record may be missed, even during a restore point. The lanes on the list would end before their marked events.
+    const { sequence: last } = await environment.load(partition, doneKey(reaction, partition))
+    return await readMarks(environment.store, { reaction, partition, after, last }, () =>
+      nextTurn(environment.clock),
+    )
+  }
+  return await retryCheckpoint(init, () => read(after), 'read')
 }
 
 export const markedThrough = (stored: StoredMarks = []): number =>
   stored.reduce((last, [, record]) => Math.max(last, throughOf(record)), 0)
 
-/** Returns the records after a sequence. Throws like any call to a leader. */
-async function readDoneRecords(
-  environment: ReactionEnvironment,
+/** Returns the records after the sequence `after`, up to `last` or the end of the log. `pause` yields to other work between pages. */
+export async function readMarks(
+  store: Pick<ReactionLog, 'readAggregate'>,
   {
     reaction,
     partition,
     after,
-  }: { readonly reaction: string; readonly partition: number; readonly after: number },
+    last,
+  }: { readonly reaction: string } & Readonly<Record<'partition' | 'after' | 'last', number>>,
+  pause: () => Promise<void>,
 ): Promise<StoredMarks> {
-  const key = doneKey(reaction, partition)
-  // No record may be missed, even during a restore point. The lanes on the list would end before their marked events.
-  const { sequence: last } = await environment.load(partition, key)
   const range = { partition, throughIndex: Number.MAX_SAFE_INTEGER, limit: pageRecords }
   const records: [number, DoneRecord][] = []
   for (let fromSequence = after + 1; fromSequence <= last; fromSequence += pageRecords) {
+    const rows = await store.readAggregate(doneKey(reaction, partition), { ...range, fromSequence })
+    if (rows.length === 0) break
     // A restore from a damaged archive replaces lost records with placeholders.
-    for (const { sequence, type, data } of await environment.store.readAggregate(key, {
-      ...range,
-      fromSequence,
-    }))
+    for (const { sequence, type, data } of rows)
       if (type === markedType) records.push([sequence, JSON.parse(data) as DoneRecord])
-    await nextTurn(environment.clock)
+    await pause()
   }
   return records
 }

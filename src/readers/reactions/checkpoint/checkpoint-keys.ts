@@ -277,3 +277,7 @@ export function standInsOf(positions: CheckpointPositions, by: string): readonly
     .filter(([key]) => key.by === handler.name)
     .map(([{ of }, through]) => ({ of, key: formatCheckpointKey(of), through }))
 }
+
+/** Returns the last index that a stand-in reads for the removed handler with this key, or undefined if it has no stand-in. */
+export const standInEnd = (positions: CheckpointPositions, key: string): number | undefined =>
+  entriesOfType(positions, 'stand-in').find(([{ of }]) => formatCheckpointKey(of) === key)?.[1]

@@ -51,6 +51,10 @@ function keysOfFile(file: string): Readonly<Record<keyof Sighting, string>> {
   return { index: indexKeyOf(name), timeMs: markOf(name, '=') }
 }
 
+/** Whether a file has a recorded start in this partition, and has not loaded there since. */
+export const hasUnloadedFile = (positions: CheckpointPositions): boolean =>
+  entriesOfType(positions, 'rename').some(([{ formerly }, timeMs]) => formerly === '=' && timeMs > 0)
+
 /** Returns the records of process managers, by their original names. */
 export const processStartsIn = (positions: CheckpointPositions): ReadonlyMap<string, ProcessStart> =>
   new Map(

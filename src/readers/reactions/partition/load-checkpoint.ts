@@ -6,7 +6,7 @@ import { checkpointPartKey, lastPart, readPart } from '../checkpoint/checkpoint-
 import type { CheckpointPositions } from '../checkpoint/checkpoint-keys.ts'
 import type { KnownCheckpoint } from '../checkpoint/checkpoint-writer.ts'
 import type { CheckpointerInit } from '../checkpoint/checkpointer.ts'
-import type { ReactionEnvironment } from '../reaction.ts'
+import type { ReactionEnvironment, ReactionLog } from '../reaction.ts'
 import { type Restores, readRestored, restoresIn } from '../restores.ts'
 
 interface LoadInit {
@@ -36,15 +36,22 @@ export async function loadCheckpoint(init: LoadInit): Promise<LoadedCheckpoint> 
   return { known, kept, unlogged, restores }
 }
 
-/** Reads the last complete part. A part that a leader left unfinished is skipped. */
 async function readKnown({ environment, partition, commitIndex }: LoadInit): Promise<KnownCheckpoint> {
   const { store, clock } = environment
   // This throws until everything that earlier leaders wrote is readable here.
   await environment.load(partition, checkpointPartKey(partition, 1))
-  const throughIndex = commitIndex()
+  return await readLastWhole(store, { partition, throughIndex: commitIndex() }, () => nextTurn(clock))
+}
+
+/** Reads the last complete part. A part that a leader left unfinished is skipped. */
+export async function readLastWhole(
+  store: Pick<ReactionLog, 'readAggregate'>,
+  { partition, throughIndex }: Readonly<Record<'partition' | 'throughIndex', number>>,
+  pause: () => Promise<void>,
+): Promise<KnownCheckpoint> {
   const last = await lastPart(store, partition, throughIndex)
   for (let part = last; ; part -= 1) {
-    const found = await readPart(store, { partition, part, throughIndex }, () => nextTurn(clock))
+    const found = await readPart(store, { partition, part, throughIndex }, pause)
     if (found.state.isWhole || part === 1) return { ...found, part, lastPart: last }
   }
 }

@@ -1,11 +1,11 @@
 // Decides where a reaction starts in a partition, and what the checkpoint must record first.
-import type { CheckpointPositions } from '../checkpoint/checkpoint-keys.ts'
-import { firstNameOf, ownersOf, renamedMark } from '../names.ts'
+import { type CheckpointPositions, parseCheckpointKey } from '../checkpoint/checkpoint-keys.ts'
+import { firstNameOf, ownersOf, processKeys, renamedMark } from '../names.ts'
 import type { Reaction } from '../reaction.ts'
 
 export interface StartPlan {
   readonly type: 'start'
-  /** The stored position of the reaction, or else of the one that it follows. */
+  /** See {@link storedPosition}. */
   readonly stored: number | undefined
   readonly checkpoint: number
   /** The checkpoint key of a rename that is not recorded yet. */
@@ -15,9 +15,16 @@ export interface StartPlan {
   readonly mustFlush: boolean
 }
 
+/** Returns where a reaction continues, or undefined if it has not started. The part `unlisted` of a process manager starts where `out` is. */
+export function storedPosition(positions: CheckpointPositions, key: string): number | undefined {
+  const parsed = parseCheckpointKey(key)
+  const isUnlisted = parsed.type === 'process' && parsed.part === 'unlisted'
+  return positions[key] ?? (isUnlisted ? positions[processKeys(parsed.name).out] : undefined)
+}
+
 /** `now` is the index at which a new reaction with `startFrom: 'now'` starts. */
 export function planStart(
-  { key, names, startFrom, follows = key }: Pick<Reaction, 'key' | 'names' | 'startFrom' | 'follows'>,
+  { key, names, startFrom }: Pick<Reaction, 'key' | 'names' | 'startFrom'>,
   positions: CheckpointPositions,
   now: number,
 ): StartPlan | { readonly type: 'misnamed'; readonly message: string } {
@@ -39,14 +46,14 @@ export function planStart(
     const message = `${what}. Remove formerly, and run glyn-node left-behind hand-over handler ${names.stored} ${names.name}. To handle them again, choose a name that was never used`
     return { type: 'misnamed', message }
   }
-  const stored = positions[key] ?? positions[follows]
+  const stored = storedPosition(positions, key)
   const startsNow = stored === undefined && startFrom === 'now'
   return {
     type: 'start',
     stored,
     checkpoint: startsNow ? now : (stored ?? 0),
     rename,
-    mustRecordCheckpoint: startsNow || (follows !== key && positions[key] === undefined),
+    mustRecordCheckpoint: startsNow || stored !== positions[key],
     mustFlush: startsNow || rename !== undefined,
   }
 }
