@@ -313,9 +313,7 @@ async function runBatch(options: {
       const request = { ...line, commandId, ...(metadata && { metadata: { ...metadata, ...line.metadata } }) }
       const key = `${request.type}\0${request.id}`
       const read = { line: item.line, request, hasOwnId: line.commandId !== undefined }
-      const queue = queues.get(key)
-      if (queue === undefined) queues.set(key, [read])
-      else queue.push(read)
+      queues.getOrInsert(key, []).push(read)
       await scheduler.add(key, () => settleFrom(key, read))
     }
   } catch (error) {

@@ -1,7 +1,8 @@
 // `handlers` shows the status of event handlers and activities, pauses and resumes them, and manages their parked events.
+
 import { Command } from 'commander'
 import { describeKind, describeState, describeWork } from '../../api/readers/describe-calls.ts'
-import { GlynError } from '../../core/errors.ts'
+import { refuseOtherCommand } from '../arguments/refuse-other-command.ts'
 import { type CommandContext, write, writeJson } from '../io.ts'
 import { formatLines } from '../output/show-value.ts'
 import { formatTable } from '../output/table.ts'
@@ -41,12 +42,7 @@ export function createHandlersCommand(context: CommandContext): Command {
     .allowExcessArguments()
     .addHelpText('after', examples)
   addTargetOptions(handlers).action(async (flags: TargetFlags & { readonly json?: boolean }) => {
-    const [other] = handlers.args
-    if (other !== undefined) {
-      const names = handlers.commands.map(command => command.name()).join(', ')
-      const text = `handlers has no command ${JSON.stringify(other)}; allowed: ${names}, or no subcommand for the list`
-      throw new GlynError('INVALID_ARGUMENT', text)
-    }
+    refuseOtherCommand(handlers)
     await withControlClient(io, flags, async client => {
       const { rows: found, json, notes, errorOf } = await listReactions(client, 'handler')
       if (flags.json === true) return await writeJson(io.stdout, json)

@@ -4,6 +4,7 @@ import { Command } from 'commander'
 import type { LeftBehind } from '../../api/readers/left-behind-api.ts'
 import { GlynError } from '../../core/errors.ts'
 import { counted } from '../../core/text/counted.ts'
+import { refuseOtherCommand } from '../arguments/refuse-other-command.ts'
 import { type CommandContext, isWanted, write, writeJson, writeLine } from '../io.ts'
 import { formatTable } from '../output/table.ts'
 import { addTargetOptions, type TargetFlags, withControlClient } from '../target.ts'
@@ -35,11 +36,7 @@ export function createLeftBehindCommand({ io }: CommandContext): Command {
     .allowExcessArguments()
     .addHelpText('after', examples)
   addTargetOptions(command).action(async (flags: Flags) => {
-    const [other] = command.args
-    if (other !== undefined) {
-      const text = `left-behind has no command ${JSON.stringify(other)}; allowed: drop, hand-over, or no subcommand for the list`
-      throw new GlynError('INVALID_ARGUMENT', text)
-    }
+    refuseOtherCommand(command)
     await withControlClient(io, flags, async client => {
       const found = await client.leftBehind.list()
       if (flags.json === true) return await writeJson(io.stdout, found)

@@ -1,10 +1,12 @@
 // `members` lists the cluster's members and removes them.
+
 import { Command } from 'commander'
 import { suggesting } from '../../api/input/suggest.ts'
 import type { NodeStatus } from '../../api/node-api.ts'
 import type { ControlClient } from '../../client/control-client.ts'
 import { GlynError } from '../../core/errors.ts'
 import { formatIds } from '../../core/text/format.ts'
+import { refuseOtherCommand } from '../arguments/refuse-other-command.ts'
 import { fewerCopies } from '../cluster/copies-left.ts'
 import {
   fullCopyLostWithout,
@@ -37,11 +39,7 @@ export function createMembersCommand({ io }: CommandContext): Command {
     .allowExcessArguments()
     .addHelpText('after', examples)
   addTargetOptions(members).action(async (flags: MembersFlags) => {
-    const [other] = members.args
-    if (other !== undefined) {
-      const text = `members has no command ${JSON.stringify(other)}; allowed: remove <peer-id>, or no subcommand for the list`
-      throw new GlynError('INVALID_ARGUMENT', text)
-    }
+    refuseOtherCommand(members, 'remove <peer-id>')
     await withControlClient(io, flags, async client => {
       const status = await client.status()
       if (flags.json === true) return await writeJson(io.stdout, status.members)

@@ -2,8 +2,8 @@
 
 import { Command } from 'commander'
 import { describeState, describeWork } from '../../api/readers/describe-calls.ts'
-import { GlynError } from '../../core/errors.ts'
 import { parseDuration } from '../arguments/parse-arguments.ts'
+import { refuseOtherCommand } from '../arguments/refuse-other-command.ts'
 import { type CommandContext, type Io, write, writeJson } from '../io.ts'
 import { asCalled } from '../output/as-called.ts'
 import { formatLines } from '../output/show-value.ts'
@@ -72,12 +72,7 @@ export function createProcessesCommand(context: CommandContext): Command {
     .allowExcessArguments()
     .addHelpText('after', examples)
   addTargetOptions(processes).action(async (flags: Flags) => {
-    const [other] = processes.args
-    if (other !== undefined) {
-      const names = processes.commands.map(command => command.name()).join(', ')
-      const text = `processes has no command ${JSON.stringify(other)}; allowed: ${names}, or no subcommand for the list`
-      throw new GlynError('INVALID_ARGUMENT', text)
-    }
+    refuseOtherCommand(processes)
     const countMs = parseDuration('--count-timeout', flags.countTimeout)
     await withControlClient(io, flags, async client => {
       const list = await listReactions(client, 'process')

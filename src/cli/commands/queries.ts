@@ -9,6 +9,7 @@ import { counted } from '../../core/text/counted.ts'
 import { systemClock } from '../../platform/system-clock.ts'
 import { formatTimeOfDay } from '../../time/local-time.ts'
 import { pause } from '../../time/waiting.ts'
+import { refuseOtherCommand } from '../arguments/refuse-other-command.ts'
 import { describeOneNode } from '../cluster/one-node.ts'
 import {
   type CommandContext,
@@ -55,12 +56,7 @@ export function createQueriesCommand(context: CommandContext): Command {
     .allowExcessArguments()
     .addHelpText('after', examples)
   addTargetOptions(queries).action(async (flags: QueriesFlags) => {
-    const [other] = queries.args
-    if (other !== undefined) {
-      const names = queries.commands.map(command => command.name()).join(', ')
-      const text = `queries has no command ${JSON.stringify(other)}; allowed: ${names}, or no subcommand for the list`
-      throw new GlynError('INVALID_ARGUMENT', text)
-    }
+    refuseOtherCommand(queries)
     const show = flags.watch === true ? watchQueries : listQueries
     await withControlClient(io, flags, client => show(io, client, flags.json === true))
   })

@@ -55,11 +55,9 @@ export function createSubjectKeys(init: {
     const [known] = store.keysFor(subject, aggregate)
     if (known !== undefined) return Promise.resolve(known)
     const name = JSON.stringify([subject, aggregate.type, aggregate.id])
-    const pending = making.get(name)
-    if (pending !== undefined) return pending
-    const made = makeKey(subject, aggregate).finally(() => making.delete(name))
-    making.set(name, made)
-    return made
+    return making.getOrInsertComputed(name, () =>
+      makeKey(subject, aggregate).finally(() => making.delete(name)),
+    )
   }
 
   async function prepare(partition: number, aggregate: AggregateKey, subject: string): Promise<void> {

@@ -164,9 +164,7 @@ function groupsOf(commands: readonly ImportCommand[]): Group[] {
   for (const command of commands) {
     const { type = '', id = '' } = command.events[0]?.aggregate ?? {}
     const name = `${type}\u0000${id}`
-    const group = groups.get(name)
-    if (group === undefined) groups.set(name, [command])
-    else group.push(command)
+    groups.getOrInsert(name, []).push(command)
   }
   return [...groups].map(([name, own]) => ({ name, commands: own, conflict: null, done: 0 }))
 }

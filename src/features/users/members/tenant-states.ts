@@ -123,8 +123,7 @@ export function createTenantStates(clock: Clock, source: TenantSource): TenantSt
 
   async function read({ type, id }: AggregateKey): Promise<TenantState | undefined> {
     const key = keyOf({ type, id })
-    const reads = reading.get(key) ?? createReads({ type, id })
-    reading.set(key, reads)
+    const reads = reading.getOrInsertComputed(key, () => createReads({ type, id }))
     reads.callers += 1
     try {
       return await reads.next()

@@ -274,9 +274,7 @@ export class CommitOracle {
 }
 
 function addTo(all: Map<number, StoredEvent[]>, partition: number, rows: readonly StoredEvent[]): void {
-  const known = all.get(partition)
-  if (known === undefined) all.set(partition, [...rows])
-  else known.push(...rows)
+  all.getOrInsert(partition, []).push(...rows)
 }
 
 /** True if the last event of the aggregate is a tombstone. */

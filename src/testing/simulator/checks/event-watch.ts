@@ -209,9 +209,7 @@ function followOrderingKeys(
     for (const event of dueTo(query, oracle, events.slice(known.seen))) {
       const { aggregateType: type, aggregateId: id } = event
       const line = orderingKeyOf(query, { aggregate: { type, id }, id: eventIdOf(event) })
-      const due = known.lines.get(line) ?? []
-      due.push(event)
-      known.lines.set(line, due)
+      known.lines.getOrInsert(line, []).push(event)
     }
     known.seen = events.length
     return known.lines.get(wanted) ?? []
