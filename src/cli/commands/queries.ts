@@ -11,6 +11,7 @@ import { formatTimeOfDay } from '../../time/local-time.ts'
 import { pause } from '../../time/waiting.ts'
 import { refuseOtherCommand } from '../arguments/refuse-other-command.ts'
 import { describeOneNode } from '../cluster/one-node.ts'
+import { untilStopped } from '../exit/stopping.ts'
 import {
   type CommandContext,
   createPaint,
@@ -249,7 +250,9 @@ function createQueriesRebuildCommand({ io }: CommandContext): Command {
       await withControlClient(io, flags, async client => {
         const begun = await suggesting({ UNKNOWN_QUERY: name }, client.queries.rebuild(name))
         if (flags.wait) {
-          await waitForBuild(io, client, { name, isJson: flags.json === true })
+          await untilStopped(io, 'the rebuild continues. Follow it with: glyn-node queries --watch', signal =>
+            waitForBuild(io, client, { name, isJson: flags.json === true }, signal),
+          )
         } else if (flags.json === true) await writeJson(io.stdout, { event: 'building', query: begun })
         else
           await writeLine(
@@ -265,16 +268,8 @@ async function waitForBuild(
   io: Io,
   client: ControlClient,
   { name, isJson }: { readonly name: string; readonly isJson: boolean },
+  signal: AbortSignal,
 ): Promise<void> {
-  const stop = new AbortController()
-  const unsubscribe = io.onStopSignal(signal =>
-    stop.abort(
-      new GlynError(
-        'UNAVAILABLE',
-        `stopped by ${signal}; the rebuild continues. Follow it with: glyn-node queries --watch`,
-      ),
-    ),
-  )
   const startedAt = performance.now()
   const report = isJson ? createJsonReport(io) : createBar(io, name)
   try {
@@ -308,12 +303,11 @@ async function waitForBuild(
         )
       }
       report.show(query.building)
-      await pause(systemClock, pollIntervalMs, stop.signal)
-      stop.signal.throwIfAborted()
+      await pause(systemClock, pollIntervalMs, signal)
+      signal.throwIfAborted()
     }
   } finally {
     report.close()
-    unsubscribe()
   }
 }
 

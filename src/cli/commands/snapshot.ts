@@ -1,4 +1,5 @@
 // `snapshot` shows an aggregate's snapshot, which lets a node load it without replaying from the first event.
+
 import { Command } from 'commander'
 import { suggesting } from '../../api/input/suggest.ts'
 import type { SnapshotRebuildProgress, SnapshotRebuildSummary } from '../../api/status/inspection.ts'
@@ -6,6 +7,7 @@ import { aggregateName } from '../../core/aggregate/aggregate-name.ts'
 import { GlynError } from '../../core/errors.ts'
 import { counted } from '../../core/text/counted.ts'
 import { parseDuration } from '../arguments/parse-arguments.ts'
+import { untilStopped } from '../exit/stopping.ts'
 import { type CommandContext, createPaint, type Io, writeJson, writeLine } from '../io.ts'
 import { createJsonProgress, createTerminalBar } from '../output/progress-bar.ts'
 import { showText } from '../output/show-value.ts'
@@ -88,20 +90,14 @@ function createSnapshotRebuildCommand({ io, setExitCode }: CommandContext): Comm
     .addHelpText('after', snapshotRebuildExamples)
     .action(async (type: string, id: string | undefined, _: object, command: Command) => {
       const flags = command.optsWithGlobals<RebuildFlags>()
-      const stop = new AbortController()
-      const unsubscribe = io.onStopSignal(signal =>
-        stop.abort(
-          new GlynError('UNAVAILABLE', `stopped by ${signal}; the snapshots rebuilt so far are kept`),
-        ),
-      )
       const report = createReport(io, flags.json === true)
-      try {
-        await withControlClient(io, flags, async client => {
+      await untilStopped(io, 'the snapshots rebuilt so far are kept', signal =>
+        withControlClient(io, flags, async client => {
           const summary = await suggesting(
             { UNKNOWN_AGGREGATE_TYPE: type },
             client.rebuildSnapshots(type, {
               ...(id === undefined ? {} : { id }),
-              signal: stop.signal,
+              signal,
               onProgress: report.show,
             }),
           )
@@ -109,11 +105,8 @@ function createSnapshotRebuildCommand({ io, setExitCode }: CommandContext): Comm
           if (flags.json === true) await writeJson(io.stdout, { event: 'rebuilt', ...summary })
           else await printSummary(io, type, summary)
           if (summary.failed + summary.busy + summary.differencesTotal > 0) setExitCode(1)
-        })
-      } finally {
-        report.close()
-        unsubscribe()
-      }
+        }),
+      ).finally(() => report.close())
     })
 }
 
