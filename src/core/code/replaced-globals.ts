@@ -26,83 +26,86 @@ interface Slot {
 /** The functions of `node:crypto` that return random values. Its `getRandomValues` calls that of Web Crypto. */
 export const secureRandomNames = ['randomBytes', 'randomFill', 'randomFillSync', 'randomInt', 'randomUUID']
 
-export class ReplacedGlobals {
-  readonly #values: ReplayedValues
+/** Properties that are replaced and restored together. */
+class Swap {
+  /** True from before the first change until after the last one is undone. */
+  isActive = false
+  readonly #findSlots: () => readonly Slot[]
   #slots: readonly Slot[] | undefined
-  #format: ReturnType<typeof formatGetters> | undefined
-  #isReplaced = false
-  #isFormatReplaced = false
+
+  constructor(findSlots: () => readonly Slot[]) {
+    this.#findSlots = findSlots
+  }
+
+  around<Result>(work: () => Result): Result {
+    if (this.isActive) return work()
+    try {
+      this.replace()
+      return work()
+    } finally {
+      this.restore()
+    }
+  }
+
+  replace(): void {
+    if (this.isActive) return
+    this.#slots ??= this.#findSlots()
+    for (const slot of this.#slots) {
+      slot.found = slot.owner[slot.key] as Method
+      if (slot.found !== slot.replacement) slot.original = slot.found
+    }
+    this.isActive = true
+    for (const slot of this.#slots) slot.owner[slot.key] = slot.replacement
+  }
+
+  restore(): void {
+    if (!this.isActive) return
+    for (const slot of this.#slots ?? []) slot.owner[slot.key] = slot.found
+    this.isActive = false
+  }
+}
+
+export class ReplacedGlobals {
+  /** Code compares constructors, so no other code may run while `Date` is replaced. */
+  readonly #date: Swap
+  readonly #functions: Swap
   #isKept = false
 
   constructor(values: ReplayedValues) {
-    this.#values = values
+    this.#date = new Swap(() => dateSlotsFor(values))
+    this.#functions = new Swap(() => functionSlotsFor(values))
   }
 
   /** Replaces the globals while synchronous work runs. Nested calls cost nothing. */
   during<Result>(work: () => Result): Result {
-    if (this.#isReplaced) return work()
-    return this.amortize(() => {
-      try {
-        this.#replaceSlots()
-        return work()
-      } finally {
-        this.#restoreSlots()
-      }
-    })
+    return this.#date.isActive ? work() : this.amortize(() => this.#date.around(work))
   }
 
-  /** Lets the calls of `during` in this work share the one replacement that takes microseconds, which is that of a getter. */
+  /** Lets the calls of `during` in this work share the replacement of the functions, which takes microseconds. */
   amortize<Result>(work: () => Result): Result {
-    if (this.#isFormatReplaced) return work()
-    try {
-      this.#setFormat('replacement')
-      return work()
-    } finally {
-      this.#setFormat('original')
-    }
+    return this.#functions.around(work)
   }
 
   /** Replaces them permanently, which also reaches the references that modules take as they load. Only for our own threads. */
   keep(): void {
-    this.#setFormat('replacement')
-    this.#replaceSlots()
+    this.#functions.replace()
+    this.#date.replace()
     this.#isKept = true
   }
 
   /** Completes the restoration, wherever a termination has interrupted the other methods. */
   restore(): void {
     if (this.#isKept) return
-    if (this.#isReplaced) this.#restoreSlots()
-    if (this.#isFormatReplaced) this.#setFormat('original')
-  }
-
-  #replaceSlots(): void {
-    this.#slots ??= slotsFor(this.#values)
-    for (const slot of this.#slots) {
-      slot.found = slot.owner[slot.key] as Method
-      if (slot.found !== slot.replacement) slot.original = slot.found
-    }
-    this.#isReplaced = true
-    for (const slot of this.#slots) slot.owner[slot.key] = slot.replacement
-  }
-
-  #restoreSlots(): void {
-    for (const slot of this.#slots ?? []) slot.owner[slot.key] = slot.found
-    this.#isReplaced = false
-  }
-
-  #setFormat(getter: 'original' | 'replacement'): void {
-    this.#format ??= formatGetters(this.#values)
-    this.#isFormatReplaced = true
-    Reflect.defineProperty(Intl.DateTimeFormat.prototype, 'format', this.#format[getter])
-    this.#isFormatReplaced = getter === 'replacement'
+    this.#date.restore()
+    this.#functions.restore()
   }
 }
 
 /** Returns no slot for a property that is missing or frozen. */
 function slotOf(owner: unknown, key: string, replace: (original: () => Method) => Method): Slot[] {
-  const { writable, value } = Object.getOwnPropertyDescriptor(owner ?? {}, key) ?? {}
-  if (writable !== true) return []
+  const { writable, set } = Object.getOwnPropertyDescriptor(owner ?? {}, key) ?? {}
+  if (writable !== true && set === undefined) return []
+  const value = (owner as Owner)[key] as Method
   const slot: Slot = {
     owner: owner as Owner,
     key,
@@ -113,7 +116,15 @@ function slotOf(owner: unknown, key: string, replace: (original: () => Method) =
   return [slot]
 }
 
-function slotsFor({ timeMs, random, refuse }: ReplayedValues): readonly Slot[] {
+function dateSlotsFor({ timeMs }: ReplayedValues): readonly Slot[] {
+  const date = slotOf(globalThis, 'Date', original => dateFor(original as () => never, timeMs))
+  return [
+    ...date,
+    ...date.flatMap(({ replacement }) => slotOf(replacement.prototype, 'constructor', () => replacement)),
+  ]
+}
+
+function functionSlotsFor({ timeMs, random, refuse }: ReplayedValues): readonly Slot[] {
   /** The original is called if `instead` returns undefined. */
   const method = (
     owner: unknown,
@@ -132,11 +143,12 @@ function slotsFor({ timeMs, random, refuse }: ReplayedValues): readonly Slot[] {
     keys.flatMap(key => method(owner, key, () => refuse(`crypto.${key}`)))
   // Browsers upcast events too, and some have no Temporal.
   const { process, crypto, Temporal } = globalThis as Partial<typeof globalThis>
-  const date = slotOf(globalThis, 'Date', original => dateFor(original as () => never, timeMs))
   return [
-    ...date,
-    ...date.flatMap(({ replacement }) => slotOf(replacement.prototype, 'constructor', () => replacement)),
     ...method(Math, 'random', random),
+    ...method(formatGetter(), 'getter', (self, _, original) => {
+      const format = original.call(self) as Method
+      return (time: unknown = timeMs()) => format(time)
+    }),
     ...method(Intl.DateTimeFormat.prototype, 'formatToParts', (self, [time], original) =>
       original.call(self, time === undefined ? timeMs() : time),
     ),
@@ -182,12 +194,17 @@ function dateFor(original: () => DateConstructor, timeMs: ReplayedValues['timeMs
   return Object.assign(ReplayedDate, { now: () => timeMs() ?? original().now() })
 }
 
-/** `format` is a getter that returns a bound function, which reads the clock if it gets no date. */
-function formatGetters({ timeMs }: ReplayedValues) {
-  const original = Object.getOwnPropertyDescriptor(Intl.DateTimeFormat.prototype, 'format') ?? {}
-  function get(this: unknown): (time?: unknown) => unknown {
-    const format = original.get?.call(this) as Method
-    return (time = timeMs()) => format(time)
+/** `format` is a getter that returns a bound function, which reads the clock if it gets no date. This object exposes the getter. */
+function formatGetter(): object {
+  const { prototype } = Intl.DateTimeFormat
+  let { get } = Object.getOwnPropertyDescriptor(prototype, 'format') ?? {}
+  return {
+    get getter() {
+      return get
+    },
+    set getter(next) {
+      get = next
+      Reflect.defineProperty(prototype, 'format', { get } as PropertyDescriptor)
+    },
   }
-  return { original, replacement: { ...original, get } }
 }

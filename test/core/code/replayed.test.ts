@@ -3,6 +3,7 @@ import nodeCrypto, { randomUUID } from 'node:crypto'
 import t from 'tap'
 import { z } from 'zod'
 import { ReplacedGlobals } from '../../../src/core/code/replaced-globals.ts'
+import { replacedGlobals, replayed } from '../../../src/core/code/replayed.ts'
 import { defineAggregate, defineQuery } from '../../../src/index.ts'
 import { given, givenEvents } from '../../../src/testing/index.ts'
 import { onVirtualTime } from '../../support/virtual-cluster.ts'
@@ -262,3 +263,16 @@ t.test('the globals are restored after a call, also after one that throws', asyn
   t.match(String(Date), /native code/)
   t.match(String(Math.random), /native code/)
 })
+
+t.test(
+  'between the calls that share a replacement, Date is the real class and the clock is real',
+  async t => {
+    const [Real, random] = [Date, Math.random]
+    const format = new Intl.DateTimeFormat('en', { year: 'numeric', timeZone: 'UTC' })
+    const read = () => [format.format(), new Date().constructor === Real]
+    const real = read()
+    const results = replacedGlobals.amortize(() => [replayed({ id: 'a', timeMs: 0 }, read), read()])
+    t.strictSame(results, [['1970', false], real])
+    t.equal(Math.random, random)
+  },
+)
