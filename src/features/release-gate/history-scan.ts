@@ -2,6 +2,7 @@
 import type { AggregateBinding } from '../../aggregates/aggregate-code.ts'
 import { upcastCall } from '../../aggregates/code-calls.ts'
 import { isOwnEvent } from '../../core/aggregate/system-types.ts'
+import type { Clock } from '../../core/clock.ts'
 import { replacedGlobals } from '../../core/code/replayed.ts'
 import { isGlynError, messageOf } from '../../core/errors.ts'
 import { createFindRenamed, type Declaration, type FindRenamed } from '../../core/events/declaration.ts'
@@ -13,6 +14,7 @@ import type { Feed } from '../../pubsub/feed.ts'
 import type { LocalStore } from '../../store/store.ts'
 import { type CodeGuard, shareAmong } from '../../time/code-guard.ts'
 import type { ReadBudget } from '../../time/read-budget.ts'
+import { nextTurn } from '../../time/waiting.ts'
 import { hashOfEvent } from './hash-declaration.ts'
 
 const pageEvents = 500
@@ -23,6 +25,7 @@ export interface ScanNeeds {
   /** It decrypts, but does not upcast. */
   readonly feed: Pick<Feed, 'read' | 'heads'>
   readonly store: Pick<LocalStore, 'eventKinds' | 'archivable'>
+  readonly clock: Clock
   readonly readBudget: ReadBudget
   readonly codeGuard: CodeGuard
   readonly log: Log
@@ -35,6 +38,8 @@ export class HistoryScan {
   readonly refusals = new Map<string, Objection & { readonly row: StoredEvent }>()
   /** Counts the events that were judged. */
   events = 0
+  /** Whether a command has waited for this pass. */
+  isAwaited = false
   readonly #needs: ScanNeeds
   readonly #binding: AggregateBinding
   readonly #own: Declaration
@@ -102,6 +107,7 @@ export class HistoryScan {
       }
       this.#reached.set(partition, Math.max(head, this.#reached.get(partition) ?? 0))
     }
+    this.isAwaited = false
     return obstacle
   }
 
@@ -111,13 +117,14 @@ export class HistoryScan {
     eventTypes: readonly string[],
     signal: AbortSignal,
   ): Promise<void> {
-    const { feed, store, readBudget } = this.#needs
+    const { feed, store, clock, readBudget } = this.#needs
     const filter = { aggregateTypes: [this.#binding.definition.type], eventTypes }
     for (;;) {
       const offloaded = store.archivable?.lastArchived(partition)?.lastIndex ?? 0
       const afterIndex = Math.max(offloaded, this.#reached.get(partition) ?? 0)
       if (afterIndex >= head) return
-      await readBudget.nextPage('awaited')
+      // The budget would leave most of the time to the very commands that wait for this scan.
+      await (this.isAwaited ? nextTurn(clock) : readBudget.nextPage('awaited'))
       signal.throwIfAborted()
       const page = await feed.read(partition, { afterIndex, limit: pageEvents, filter }, { signal })
       this.#judge(

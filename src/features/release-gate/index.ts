@@ -6,7 +6,6 @@ import type { MemberCalls } from '../../cluster/member-calls.ts'
 import { fullMembers } from '../../cluster/versions/process-versions.ts'
 import type { AggregateKey } from '../../core/aggregate/command.ts'
 import { forgetIdPrefix, removeIdPrefix } from '../../core/aggregate/system-types.ts'
-import type { Clock } from '../../core/clock.ts'
 import { GlynError, isGlynError, messageOf } from '../../core/errors.ts'
 import type { Declaration } from '../../core/events/declaration.ts'
 import { eventIdOf } from '../../core/events/record.ts'
@@ -29,7 +28,6 @@ const reportedMsMin = 1000
 export interface ReleaseGateNeeds extends ScanNeeds {
   readonly feed: Feed
   readonly cipher: SubjectCipher
-  readonly clock: Clock
   readonly members: MemberCalls
   readonly aggregates: ReadonlyMap<string, AggregateBinding>
   state(): ClusterState
@@ -235,6 +233,7 @@ export function createReleaseGate(needs: ReleaseGateNeeds): ReleaseGate {
     // Erasure and deletion must work whatever the code is.
     if (commandId.startsWith(forgetIdPrefix) || commandId.startsWith(removeIdPrefix)) return null
     const { problem, scan } = checks.get(type) ?? {}
+    if (scan !== undefined) scan.isAwaited = true
     const [first] = scan?.refusals.values() ?? []
     if (problem === undefined || first === undefined)
       return new GlynError(
