@@ -67,6 +67,7 @@ export const tableHeadings = {
   threads: 'threads for partitions',
   costs: 'cost',
   'command-growth': 'cost',
+  'group-commands': 'a command in a group',
   'busy-join': 'one node copies a history',
   sweep: 'CPU time of a call, at the usual size and at ten times that size',
   'large-states': 'CPU time of a command',
