@@ -13,7 +13,7 @@ import {
   userIdPrefix,
 } from '../core/aggregate/system-types.ts'
 import { GlynError } from '../core/errors.ts'
-import type { CommandRecord, StoredEvent } from '../core/events/record.ts'
+import type { StoredEvent } from '../core/events/record.ts'
 import type { SubjectCipher } from '../store/subject-cipher.ts'
 
 /** 0.12.0 would show the hash to readers. */
@@ -78,10 +78,11 @@ export function storedHashOf(
   return withKeys(text, keys, cipher)
 }
 
-export function withCommandHash(record: CommandRecord, stored: string | undefined): CommandRecord {
-  if (stored === undefined) return record
-  const others = record.metadata === '{}' ? '{' : `${record.metadata.slice(0, -1)},`
-  return { ...record, metadata: `${others}"${commandHashName}":"${stored}"}` }
+/** Adds the hash to the JSON of a record's metadata. */
+export function withCommandHash(metadata: string, stored: string | undefined): string {
+  if (stored === undefined) return metadata
+  const others = metadata === '{}' ? '{' : `${metadata.slice(0, -1)},`
+  return `${others}"${commandHashName}":"${stored}"}`
 }
 
 /** Whether the stored event is known to come from another command than this one, which has its id. */
