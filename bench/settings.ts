@@ -68,8 +68,8 @@ export const fullSizes = {
   /** The aggregates of one subject, and the lines of a batch to one aggregate. */
   commandGrowth: { aggregates: 10_000, batchLines: 50_000 },
   joinEvents: 1_000_000,
-  /** The usual size of the sweep. Each loan brings about five events. */
-  sweepLoans: 4000,
+  /** The usual size of the sweep. Each loan brings about six events. At ten times this size, the list of refused commands is full. */
+  sweepLoans: 2000,
 }
 
 type Sizes = typeof fullSizes

@@ -1,4 +1,5 @@
-// A row for each loan. The events of a faulty loan are parked.
+// A row for each loan. The events of a faulty loan are parked. It reads no personal field, because `forget` would wait for the
+// pause between rebuilds. The part `erasure` times those.
 import { defineQuery, type EventEnvelope } from 'glyn-node'
 import type { LoanEvent } from '../aggregates/loan.ts'
 
@@ -7,11 +8,11 @@ export default defineQuery({
   filter: { aggregateTypes: ['loan'], eventTypes: ['Lent'] },
   onError: 'park',
   attempts: 1,
-  init: db => void db.exec('create table if not exists loans (id text primary key, member text)'),
+  init: db => void db.exec('create table if not exists loans (id text primary key, time text)'),
   handle(id, events: readonly EventEnvelope<LoanEvent>[], { db }) {
-    for (const { data } of events) {
+    for (const { data, time } of events) {
       if (data.isFaulty === true) throw new Error('the loan is faulty')
-      db.prepare('insert or replace into loans values (?, ?)').run(id, data.member ?? null)
+      db.prepare('insert or replace into loans values (?, ?)').run(id, time)
     }
   },
   answer: {
