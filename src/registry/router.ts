@@ -14,6 +14,7 @@ import {
   mayHaveArrived,
 } from '../core/errors.ts'
 import { isArchiveFailure } from '../core/history/history-offloaded.ts'
+import { followAbort } from '../time/linked-signal.ts'
 import { nativeMicrotask } from '../time/native-timers.ts'
 import { type Attempt, backoffMs } from '../time/waiting.ts'
 import type { LeaderTable } from './leader-table.ts'
@@ -170,7 +171,7 @@ class Request<T> implements Waiting {
   readonly #route: Route<T>
   readonly #outcome: Settle<T>
   readonly #deadline: number
-  readonly #onAbort: (() => void) | undefined
+  readonly #unfollow: (() => void) | undefined
   #step: 'asking' | 'pausing' | 'between' | 'over' = 'between'
   #stepMs = 0
   #failures = 0
@@ -186,10 +187,10 @@ class Request<T> implements Waiting {
     this.#outcome = outcome
     this.#deadline = now + route.timeoutMs
     const { signal } = route
-    if (signal === undefined) return
+    // `ask` refuses a request that is already aborted.
+    if (signal === undefined || signal.aborted) return
     // An abort says nothing about the leader, so it does not count as a failed attempt.
-    this.#onAbort = () => this.#reject(abortedBy(signal))
-    signal.addEventListener('abort', this.#onAbort)
+    this.#unfollow = followAbort(signal, () => this.#reject(abortedBy(signal)))
   }
 
   /** Sends an attempt to the known leader, or else to a replica that may know the leader. */
@@ -343,7 +344,7 @@ class Request<T> implements Waiting {
 
   #end(): void {
     this.#step = 'over'
-    if (this.#onAbort !== undefined) this.#route.signal?.removeEventListener('abort', this.#onAbort)
+    this.#unfollow?.()
     this.#shared.ended(this.#route.partition, this)
   }
 }

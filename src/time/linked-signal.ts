@@ -47,3 +47,25 @@ export async function withLinkedSignal<Result>(
     unlink()
   }
 }
+
+const followers = new WeakMap<AbortSignal, Set<() => void>>()
+
+function notifyFollowers(this: AbortSignal): void {
+  for (const follower of followers.get(this) ?? []) follower()
+}
+
+/**
+ * Calls `follower` when the signal aborts, or at once if it has. Returns a function that ends this. Node.js searches all
+ * listeners of a signal to add or remove one, so the thousands of calls of a batch share one listener here.
+ */
+export function followAbort(signal: AbortSignal | undefined, follower: () => void): () => void {
+  if (signal?.aborted === true) follower()
+  if (signal === undefined || signal.aborted) return () => {}
+  const all = followers.getOrInsertComputed(signal, () => new Set())
+  if (all.size === 0) signal.addEventListener('abort', notifyFollowers)
+  all.add(follower)
+  return () => {
+    all.delete(follower)
+    if (all.size === 0) signal.removeEventListener('abort', notifyFollowers)
+  }
+}

@@ -1,7 +1,7 @@
 // A linked signal follows its sources, and leaves no listener on them.
 import { getEventListeners } from 'node:events'
 import t from 'tap'
-import { linkSignal, withLinkedSignal } from '../../src/time/linked-signal.ts'
+import { followAbort, linkSignal, withLinkedSignal } from '../../src/time/linked-signal.ts'
 
 const listenersOf = ({ signal }: AbortController) => getEventListeners(signal, 'abort')
 
@@ -48,4 +48,19 @@ t.test('an action that fails aborts the work that it leaves behind', async t => 
   await t.rejects(failing, error)
   t.equal(left?.reason, error)
   t.same([source.signal.aborted, listenersOf(source)], [false, []])
+})
+
+t.test('the followers of a signal share one listener, which goes with the last of them', async t => {
+  const source = new AbortController()
+  const called = []
+  const ends = ['a', 'b', 'c'].map(name => followAbort(source.signal, () => called.push(name)))
+  t.equal(listenersOf(source).length, 1)
+  for (const end of ends) end()
+  t.same(listenersOf(source), [])
+
+  const [endOfD] = ['d', 'e', 'f'].map(name => followAbort(source.signal, () => called.push(name)))
+  endOfD()
+  source.abort()
+  followAbort(source.signal, () => called.push('late'))
+  t.same(called, ['e', 'f', 'late'])
 })

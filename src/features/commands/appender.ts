@@ -13,6 +13,7 @@ import { GlynError, isGlynError, isWriteStop } from '../../core/errors.ts'
 import { limits } from '../../core/limits.ts'
 import type { Router } from '../../registry/router.ts'
 import type { Append } from '../../store/append.ts'
+import { followAbort } from '../../time/linked-signal.ts'
 import { pause } from '../../time/waiting.ts'
 import type { WriteOrdered } from './ordered-batches.ts'
 
@@ -106,8 +107,7 @@ export function createAppender(init: {
           }),
         ),
       )
-    if (signal?.aborted === true) giveUp()
-    signal?.addEventListener('abort', giveUp, { once: true })
+    const unfollow = followAbort(signal, giveUp)
     const lane = laneOf(append.partition, list)
     lane.waiting.push(one)
     // Send in the next event loop turn, so that consecutive calls share a request.
@@ -115,7 +115,7 @@ export function createAppender(init: {
       lane.isSending = true
       clock.soon(() => void sendAll(lane))
     }
-    return promise.finally(() => signal?.removeEventListener('abort', giveUp))
+    return promise.finally(unfollow)
   }
 
   async function sendAll(lane: Lane): Promise<void> {
