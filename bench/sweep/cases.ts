@@ -90,7 +90,7 @@ export const cases: Readonly<Record<string, Case>> = {
   getAggregateEvents: { call: (api, { loan }) => api.loadEvents('loan', loan), cli: ({ loan }) => `events loan ${loan}` },
   'getAggregateEvents, long and encrypted': { grows, call: async (api, { loans }) => isAtLeast(loans, (await api.loadEvents('guestbook', 'hall', { limit: loans, ...patient })).length), cli: () => 'events guestbook hall --json' },
   getSnapshot: { call: api => api.latestSnapshot('guestbook', 'hall'), cli: () => 'snapshot guestbook hall' },
-  getAggregateStats: { call: api => api.aggregateStats('shelf', 'long'), cli: () => 'stats shelf long' },
+  'getAggregateStats, which adds up the bytes of a long one': { grows, call: api => api.aggregateStats('shelf', 'long'), cli: () => 'stats shelf long' },
   explainAggregate: { call: (api, { loan }) => api.explain('loan', loan), cli: ({ loan }) => `explain loan ${loan}` },
   rebuildSnapshots: { grows, call: api => api.rebuildSnapshots('guestbook'), cli: () => 'snapshot rebuild guestbook' },
   claims: { grows, cli: () => 'claims loan' },
@@ -181,7 +181,7 @@ export const cases: Readonly<Record<string, Case>> = {
   resumeWrites: { once, before: api => api.stopWrites(), call: api => api.resumeWrites(), cli: () => 'resume-writes' },
 
   findSubject: { grows, call: async (api, { loans }) => isAtLeast(loans / 10, (await api.findSubject('regular-1')).aggregates.length), cli: () => 'events --subject regular-1 --json' },
-  'events --subject, one event of a long aggregate': { cli: () => 'events --subject rare-0 --json' },
+  'events --subject, which counts the unencrypted events of a long aggregate': { grows, cli: () => 'events --subject rare-0 --json' },
   getLostKeys: { grows, call: api => api.lostKeys(patient), cli: () => 'forget --lost-keys --status' },
   forgetLostKeys: { grows, call: api => api.forgetLostKeys(patient) },
   getBackup: { grows, call: api => count(api.backup()), cli: () => 'backup library.backup' },

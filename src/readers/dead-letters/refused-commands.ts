@@ -59,6 +59,7 @@ const snapshotEvery = 1000
 export const refusedAggregate: AnyAggregate = {
   type: refusedType,
   emptyState: {},
+  frozenState: true,
   snapshotEvery,
   handle(commands: RefusedCommands, command: ListCommand) {
     const isListed = Object.hasOwn(commands, command.data.entry)

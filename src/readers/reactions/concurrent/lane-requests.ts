@@ -22,10 +22,14 @@ export function laneRequests(init: CursorInit, { state, lanes, runner, load }: R
   const { clock, reasons } = init.environment
 
   /** A fan-out is listed from its first page on, so that an operator can stop it. */
-  function shown(lane: AggregateLane): readonly ParkedEvent[] {
+  function entryOf(lane: AggregateLane): AggregateLane['entry'] {
     const [row] = lane.rows
     const isFanOut = row !== undefined && lane.attempts.progress !== undefined
-    const entry = lane.entry ?? (isFanOut ? lane.entryAt(row) : undefined)
+    return lane.entry ?? (isFanOut ? lane.entryAt(row) : undefined)
+  }
+
+  function shown(lane: AggregateLane): readonly ParkedEvent[] {
+    const entry = entryOf(lane)
     if (entry === undefined) return []
     const { aggregate, event, type, sequence, attempts, time, state } = lane.stored(entry)
     const message = reasons.read(entry, { aggregate, sequence: parseEventId(event)?.sequence ?? 0 })
@@ -70,8 +74,13 @@ export function laneRequests(init: CursorInit, { state, lanes, runner, load }: R
         (isNamedDrop && mayBeFanOut(lane))
       // Any other event needs its own id. With the aggregate's id, a repeated request would drop the next event too.
       const mayDropAny = isNamedDrop && reaction.isActivity === true
+      // The choice needs no reason, which would have to be decrypted for each lane.
+      const isListedAndChosen = (lane: AggregateLane): boolean => {
+        const entry = entryOf(lane)
+        return entry !== undefined && isChosen(lane.stored(entry))
+      }
       const chosen = lanes.all.filter(
-        lane => (mayDropAny && lane.firstEvent === named) || (mayHandle(lane) && shown(lane).some(isChosen)),
+        lane => (mayDropAny && lane.firstEvent === named) || (mayHandle(lane) && isListedAndChosen(lane)),
       )
       for (const lane of chosen) {
         if (action === 'drop') lane.drop()
