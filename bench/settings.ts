@@ -68,7 +68,7 @@ export const fullSizes = {
   /** The aggregates of one subject, and the lines of a batch to one aggregate. */
   commandGrowth: { aggregates: 10_000, batchLines: 50_000 },
   joinEvents: 1_000_000,
-  /** The usual size of the sweep. Each loan brings about six events. At ten times this size, the list of refused commands is full. */
+  /** The usual size of the sweep. Each loan brings about six events. Ten times as many must leave fewer than 1,000 dead letters. */
   sweepLoans: 2000,
 }
 

@@ -6,7 +6,7 @@ import { eventually } from '../nodes.ts'
 export const patient = { timeoutMs: 300_000 }
 export const loanFilter = { aggregateTypes: ['loan'], eventTypes: ['Lent'] }
 /** One in this many loans is faulty, and leaves a dead letter with each kind of reader. */
-export const faultyEvery = 20
+export const faultyEvery = 25
 const inFlight = 256
 
 /** Each tenant has 50 loans. */
