@@ -3,6 +3,7 @@ import { AsyncLocalStorage } from 'node:async_hooks'
 import { setTimeout as sleep, setImmediate as turn } from 'node:timers/promises'
 import { createContext, Script } from 'node:vm'
 import { abandonReplay } from '../../core/code/replayed.ts'
+import { abandonContext } from '../../readers/query/thread/guards/transaction-guard.ts'
 import { type CheckName, finding, type ReleaseFinding, type Subject } from './finding.ts'
 
 /** Three times what a node allows a query for one batch, because CI machines are slow. */
@@ -85,6 +86,7 @@ export function createUserCode({
     } catch (error) {
       if ((error as NodeJS.ErrnoException | null)?.code !== 'ERR_SCRIPT_EXECUTION_TIMEOUT') throw error
       abandonReplay()
+      abandonContext()
       throw new CodeStalled(`does not return within ${stallMs / 1000} s${where()}`)
     }
   }

@@ -307,10 +307,14 @@ t.test('other broken releases', async t => {
   t.match(alone.out, '? release: not checked: whether states change')
 })
 
-t.test('an endless loop fails', async t => {
+t.test('an endless loop fails, and no later query with it', async t => {
   const { node, write } = await runShop(t)
   const { findings } = await checkRelease({
-    config: write(edited(shop, ['queries', 'for (const', "while (id === 'o-2'); for (const"])),
+    config: write({
+      ...edited(shop, ['queries', 'for (const', "while (id === 'o-2'); for (const"]),
+      'queries/totals.js': `import { defineQuery } from 'glyn-node'
+        export default defineQuery({ name: 'totals', init: db => db.exec('create table if not exists totals (id)'), handle() {} })`,
+    }),
     against: null,
     readHistory: fromNode('data', node),
     stallMs: 2000,
@@ -320,6 +324,7 @@ t.test('an endless loop fails', async t => {
     findings.filter(({ state }) => state === 'failed'),
     [{ name: 'orders', text: 'does not return within 2 s at order/o-2/1' }],
   )
+  t.notOk(findings.find(({ name, state }) => name === 'totals' && state === 'failed'))
 })
 
 t.test('a release that ends the endless loop of a query passes', async t => {

@@ -22,6 +22,11 @@ export function inOneContext<Result>(db: Database, action: () => Result): Result
   }
 }
 
+/** Call this after code was terminated, which skips its `finally` blocks. */
+export function abandonContext(): void {
+  isInContext = false
+}
+
 /** The results of a write that is skipped. */
 const skipped = { run: { changes: 0, lastInsertRowid: 0 }, get: undefined, all: [], iterate: [].values() }
 /** Ends a loop that waits for the effect of a skipped write. */
@@ -44,7 +49,7 @@ export function guardTransaction(db: Database, own: Database, unsafeWrites: Unsa
     // The versions of a query that is passed in code share its variables, so the event would count twice in the newer one.
     if (isInContext && mayWrite && origin?.db !== db)
       throw new Error(
-        'the query wrote to the read model of another version. Use the db that handle receives, and keep no statement from init',
+        'the query wrote to the read model of another version. Use the db that handle receives, and keep no statement in a variable between calls',
       )
     if (origin?.db !== db || !(mayWrite || origin.isRefused)) return execute()
     if (++origin.skips > skipsMax)
