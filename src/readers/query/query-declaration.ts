@@ -34,7 +34,7 @@ export interface QueryDeclaration extends QueryNames {
   readonly questions: readonly QueryQuestion[]
   readonly slowAnswers: readonly string[]
   readonly takesMessages: boolean
-  /** False if `init` only runs SQL, and so leaves neither the connection nor a statement in a variable. */
+  /** False if `init` only runs SQL, and no other function leaves the connection or a statement in an outer variable. */
   readonly mayKeepDatabase: boolean
   readonly onError: 'retry' | 'park' | 'stop'
   /** The number of attempts before an entry is parked. */
@@ -69,7 +69,7 @@ export interface FunctionQuery extends QueryDeclaration {
 /** A declaration with its code. */
 export type NormalQuery = FullQuery | FunctionQuery
 
-type Settings = Omit<AnyQuery, 'handle'>
+type Settings = Omit<AnyQuery, 'handle'> & { readonly handle?: unknown }
 
 const attemptsDefault = 5
 
@@ -103,12 +103,30 @@ const withDefaults = (settings: Settings): Omit<QueryDeclaration, 'form'> => ({
   questions: describeQuestions(settings),
   slowAnswers: settings.slowAnswers ?? [],
   takesMessages: settings.onMessage !== undefined,
-  mayKeepDatabase: settings.init !== undefined && !onlyRunsSql(String(settings.init)),
+  mayKeepDatabase: mayKeepDatabase(settings),
   onError: settings.onError ?? 'retry',
   attempts: settings.attempts ?? attemptsDefault,
   afterParked: settings.afterParked ?? 'hold',
   nonJsonSchemas: nonJsonSchemasOfQuery(settings),
 })
+
+function mayKeepDatabase({ init, handle, answer = {} }: Settings): boolean {
+  const answers = Object.values(answer).map(found => (typeof found === 'function' ? found : found.answer))
+  return (
+    (init !== undefined && !onlyRunsSql(String(init))) || [handle, ...answers].map(String).some(assignsDb)
+  )
+}
+
+/** Finds `insert ??= db.prepare(…)` and `orm = drizzle(db)`, but no declaration. */
+function assignsDb(source: string): boolean {
+  const tokens = tokensOf(source)
+  return indexesAfter(tokens, 'db').some(after => {
+    const at = tokens[after - 2] === '(' ? after - 4 : after - 2
+    const [keyword = '', target = '', operator = ''] = [tokens[at - 2], tokens[at - 1], tokens[at]]
+    const isDeclared = ['const', 'let', 'var'].includes(keyword) || ['}', ']'].includes(target)
+    return ['??=', '||='].includes(operator) || (operator === '=' && !isDeclared)
+  })
+}
 
 /** Whether the function uses its one parameter for nothing but `exec` and `pragma`. */
 function onlyRunsSql(source: string): boolean {

@@ -229,6 +229,23 @@ test(
   },
 )
 
+let select: { all(): unknown } | undefined
+function keptIds(db) {
+  select ??= db.prepare('select id from lines order by rowid').pluck()
+  return select.all()
+}
+
+test(
+  'an answer that keeps its statement still works after a late entry',
+  { limits: byDefault, fields: { init: db => db.exec(createLines), answer: { ids: keptIds } } },
+  async (t, world, scene) => {
+    await scene.ids()
+    await scene.makeLate()
+    await world.advance(5 * minute)
+    t.same((await scene.ids()).toSorted(), [first, second].toSorted())
+  },
+)
+
 t.test('a statement that init has kept counts no event twice in a rebuild', t =>
   onVirtualTime(t, async world => {
     let insert: { run(id: string): unknown }

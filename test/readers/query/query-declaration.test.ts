@@ -27,3 +27,19 @@ t.test('any other init may keep it', async t => {
   ])
     t.equal(mayKeep(init), true, String(init))
 })
+
+t.test('handle and the answers may keep it too', async t => {
+  const cache = {}
+  let one: unknown
+  const keeps = fields => normalizeQuery({ name: 'a', handle() {}, ...fields }).mayKeepDatabase
+  const lazy = db => (one ??= db.prepare('select 1'))
+  for (const use of [lazy, db => (one = Object(db)), db => (cache[0] ||= db.prepare('select 1'))])
+    for (const fields of [{ handle: use }, { answer: { use } }]) t.equal(keeps(fields), true, String(use))
+  function handle(_id, _events, { db }) {
+    const select = db.prepare('select 1 as n')
+    const { n } = db.prepare('select 1 as n').get()
+    const orm = Object(db)
+    kept.push(n, select.get(), orm.name)
+  }
+  t.equal(keeps({ handle }), false)
+})

@@ -26,7 +26,7 @@ export interface DueRebuildSettings {
   random(): number
   /** Defaults to a day. */
   readonly restMsMax?: number
-  /** The simulator decides with it for all queries that are passed in code, whatever their `init` does. */
+  /** The simulator decides with it for all queries that are passed in code, whatever they keep in variables. */
   readonly includesInline?: boolean
 }
 

@@ -16,7 +16,7 @@ export function findObstacle(
   const mayRunTwice = file !== null || (includesInline ?? declaration?.mayKeepDatabase === false)
   // The application has asked for the erasure, and nothing else removes the person.
   if (!mayRunTwice && facts?.due.includes('erasure') !== true)
-    return 'it is passed in code, and its init may keep the database in a variable that a second version would share'
+    return 'it is passed in code, and may keep the database in a variable that a second version would share'
   if (facts?.holdsLostKeys === true) return 'its rows may be the only copy of events whose keys were lost'
   if (verification?.acceptedAt !== undefined) return 'an operator has accepted its rows'
   if (facts?.isCodeChanged ?? declaration?.rebuildOn === 'version')
