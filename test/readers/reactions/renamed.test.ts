@@ -148,7 +148,10 @@ t.test('a handler that adds formerly later repeats no event, and a hand-over fil
     await run({ name: 'letters' })
     const late = await run({ name: 'letters', formerly: 'mail' })
     t.same(handled, ['mail counter/a/1 mail:counter/a/1', 'letters counter/a/3 letters:counter/a/3'])
-    t.match((await late.status()).problems.join(), /Remove formerly.*hand-over handler mail letters/)
+    t.match(
+      (await late.status()).problems.join(),
+      /If letters ran last, remove formerly.*hand-over handler mail letters/,
+    )
 
     const node = await run({ name: 'letters' })
     await node.leftBehind.handOver('handler', 'mail', { to: 'letters' })
@@ -158,5 +161,24 @@ t.test('a handler that adds formerly later repeats no event, and a hand-over fil
       'letters counter/a/5 letters:counter/a/5',
       'letters counter/a/2 mail:counter/a/2',
     ])
+  }),
+)
+
+t.test('after a rename was rolled back, the advice for formerly repeats no event', t =>
+  onVirtualTime(t, async world => {
+    const handled: string[] = []
+    const run = async (names: { name: string; formerly?: string }) => {
+      const node = await deploy(world, { handlers: [handling(handled, names)] })
+      await world.advance(10_000)
+      return node
+    }
+    for (const name of ['mail', 'letters']) await run({ name })
+    await add(await run({ name: 'mail' }), 'a')
+    await world.advance(10_000)
+    const refused = await run({ name: 'letters', formerly: 'mail' })
+    t.match((await refused.status()).problems.join(), /If mail ran last, keep formerly, and choose a name/)
+    await add(await run({ name: 'post', formerly: 'mail' }), 'a')
+    await world.advance(10_000)
+    t.same(handled, ['mail counter/a/1 mail:counter/a/1', 'post counter/a/2 mail:counter/a/2'])
   }),
 )

@@ -42,8 +42,9 @@ export function planStart(
     names?.kind === 'handler' &&
     ownersOf(positions).includes(`handler ${names.name}`)
   ) {
-    const what = `handler ${names.name}: it has already run without formerly, so its events would be handled again under other idempotency keys`
-    const message = `${what}. Remove formerly, and run glyn-node left-behind hand-over handler ${names.stored} ${names.name}. To handle them again, choose a name that was never used`
+    // The positions of one partition do not show which name ran last, and the wrong remedy would repeat events.
+    const { name, stored } = names
+    const message = `handler ${name}: this name has already run without formerly, so events could be handled again under other idempotency keys. If ${name} ran last, remove formerly, and run glyn-node left-behind hand-over handler ${stored} ${name}. If ${stored} ran last, keep formerly, and choose a name that was never used`
     return { type: 'misnamed', message }
   }
   const stored = storedPosition(positions, key)
