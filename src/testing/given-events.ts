@@ -2,13 +2,16 @@
 
 import type { AnyAggregate } from '../core/aggregate/aggregate.ts'
 import { aggregateName } from '../core/aggregate/aggregate-name.ts'
-import type { EitherFormOf, EventOf } from '../core/aggregate/aggregate-types.ts'
+import type { EventOf } from '../core/aggregate/aggregate-types.ts'
 import type { AggregateKey, Metadata } from '../core/aggregate/command.ts'
 import { type Forgotten, forgottenEventType } from '../core/aggregate/system-types.ts'
+import { replayed } from '../core/code/replayed.ts'
 import { checkOptionNames, type FieldNames } from '../core/code/unknown-fields.ts'
 import { fullMessage, GlynError } from '../core/errors.ts'
-import type { EventEnvelope } from '../core/events/event.ts'
+import type { DomainEvent, EventEnvelope } from '../core/events/event.ts'
+import { fitEvent } from '../core/events/fit-event.ts'
 import { marksOf } from '../core/events/personal-fields.ts'
+import { currentVersion } from '../core/events/upcast.ts'
 import { assertNodeVersion } from '../platform/version.ts'
 import { withPersonal } from '../readers/process/personal-reads.ts'
 import type { AnyQuery } from '../readers/query/define-query.ts'
@@ -25,6 +28,7 @@ import {
 } from '../readers/query/whole-numbers.ts'
 import { toStoredEvent } from '../store/event-envelope.ts'
 import { compare, throughJson } from './compare.ts'
+import { type GivenEvent, givenTime } from './given.ts'
 import { warnOfNonJson } from './non-json-warnings.ts'
 import { aggregateKeyFields, warnOnce } from './test-warnings.ts'
 
@@ -70,13 +74,22 @@ export interface GivenEvents<Definition extends AnyQuery> {
   thenRedeliveryChangesNothing(): Promise<void>
 }
 
-/** Creates events of one aggregate for {@link givenEvents}. */
+/**
+ * Creates events of one aggregate as its readers receive them. `version` defaults to the current one, and older versions
+ * are upcast. Throws AGGREGATE_FAILED for an event that does not fit its declaration.
+ */
 export function eventsOf<Definition extends AnyAggregate>(
   aggregate: Definition,
   id: string,
-  events: readonly EitherFormOf<Definition>[],
+  events: readonly GivenEvent<Definition>[],
 ): readonly QueryEvent[] {
-  return events.map(event => withPersonal(aggregate, { ...event, aggregate: { type: aggregate.type, id } }))
+  const key = { type: aggregate.type, id }
+  return events.flatMap((event: DomainEvent & Pick<QueryEvent, 'time'>, index) => {
+    const { type, version = currentVersion(aggregate, type), data = {}, time = givenTime } = event
+    const origin = { aggregateType: aggregate.type, aggregateId: id, sequence: index + 1, time }
+    const parts = replayed(origin, () => fitEvent(aggregate, { type, version, data: throughJson(data) }))
+    return parts.map(part => withPersonal(aggregate, { ...event, ...part, aggregate: key }))
+  })
 }
 
 /**

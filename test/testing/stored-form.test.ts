@@ -49,3 +49,14 @@ t.test('a history with a misfit is refused before apply receives it', async t =>
   t.throws(after('Other', {}), { code: 'AGGREGATE_FAILED', message: /Other/ })
   t.doesNotThrow(after('Echoed', { cents: 0, spare: true }))
 })
+
+t.test('readers get the events of eventsOf as on a node: upcast, and never a misfit', async t => {
+  const events = { Echoed: z.object({ cents: z.int().min(1) }) }
+  const upcast = { Echoed: [({ euros }) => ({ cents: euros * 100 })] }
+  const typed = defineAggregate({ ...echo, events, upcast, handle: () => [] })
+  const read = (event: object) => eventsOf(typed, 'a', [{ type: 'Echoed', ...event }])
+  t.match(read({ version: 1, data: { euros: 30 } }), [{ version: 2, data: { cents: 3000 } }])
+  t.match(read({ data: { cents: 0, spare: true } }), [{ version: 2, data: { cents: 0, spare: true } }])
+  t.throws(() => read({ data: { euros: 30 } }), { code: 'AGGREGATE_FAILED', message: /cents is missing/ })
+  t.throws(() => read({ type: 'Other' }), { code: 'AGGREGATE_FAILED', message: /Other/ })
+})
