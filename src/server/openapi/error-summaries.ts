@@ -118,8 +118,8 @@ export const errorSummaries: Readonly<Record<ErrorCode, ErrorSummary>> = {
   },
   INSECURE_LISTEN: {
     meaning:
-      'The node would listen beyond loopback, or for WebSockets, without a cluster secret or an HTTP access token.',
-    action: 'Set `--secret-file` or `--http-token-file`, or listen on loopback.',
+      'The node would listen beyond loopback, or for WebSockets, without a cluster secret or an HTTP access token. Or `createNode` has `http` without a token.',
+    action: 'Set `--secret-file`, `--http-token-file` or `http.token`.',
     see: '[Security](../operate/security.md)',
   },
   EVENT_STORE_ERROR: {
