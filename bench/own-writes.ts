@@ -7,15 +7,21 @@ import type { connect } from '../src/client/connect.ts'
 import { executable } from '../test/support/executable.ts'
 import { startHttpCluster } from './load/glyn-bank.ts'
 import { measure } from './measure.ts'
-import { median, plain, type Row, row } from './report/figures.ts'
-import { runPart } from './run-part.ts'
+import { measureCommand } from './measure-command.ts'
+import { median, plain, row } from './report/figures.ts'
+import { createScope, runPart } from './run-part.ts'
 import type { CleanUp } from './settings.ts'
 
 const accounts = 64
 const deposit = { type: 'DepositMoney', data: { amount: 1 } }
 
-async function startSide(built: string, folder: string, cleanUp: CleanUp, needsToken: boolean) {
-  const options = { nodes: 3, queries: ['balance.ts'], executable: join(built, 'bin/glyn-node.js') }
+async function startSide(
+  built: string,
+  folder: string,
+  cleanUp: CleanUp,
+  { needsToken, flags }: { readonly needsToken: boolean; readonly flags: readonly string[] },
+) {
+  const options = { nodes: 3, queries: ['balance.ts'], flags, executable: join(built, 'bin/glyn-node.js') }
   const { nodes, control } = await startHttpCluster(folder, cleanUp, options)
   const library: { connect: typeof connect } = await import(pathToFileURL(join(built, 'dist/index.js')).href)
   const { token } = await control.tokens.create('own-writes', {
@@ -63,38 +69,58 @@ async function startSide(built: string, folder: string, cleanUp: CleanUp, needsT
   }
 }
 
+const loads = [
+  ['commands with caller-chosen ids', 'command', 32],
+  ['commands with caller-chosen ids', 'command', 1],
+  ['lookups by a client that has written nothing', 'lookup', 32],
+  ['a command and a lookup', 'commandAndLookup', 32],
+  ['a command and a lookup', 'commandAndLookup', 1],
+] as const
+
 await runPart(async ({ otherPackage, folder, compileMs, durationMs, samples }, cleanUp) => {
-  const own = await startSide(dirname(dirname(executable)), join(folder, 'own'), cleanUp, false)
-  const sides =
-    otherPackage === null ? [own] : [own, await startSide(otherPackage, join(folder, 'other'), cleanUp, true)]
-  const loads = [
-    ['commands with caller-chosen ids', 'command', 32],
-    ['commands with caller-chosen ids', 'command', 1],
-    ['lookups by a client that has written nothing', 'lookup', 32],
-    ['a command and a lookup', 'commandAndLookup', 32],
-    ['a command and a lookup', 'commandAndLookup', 1],
-  ] as const
-  const rows: Row[] = []
-  for (const [label, call, inFlight] of loads) {
-    const rateOf = async (side: typeof own, turnMs: number): Promise<number> =>
-      (await measure({ inFlight, warmUpMs: 0, durationMs: turnMs, send: () => side[call]() })).perSecond
-    if (inFlight > 1) await Promise.all(sides.map(side => rateOf(side, compileMs)))
-    const turns: number[][] = []
-    for (let pair = 0; pair < 2 * samples + 1; pair += 1) {
-      const turn: number[] = []
-      for (const side of sides) turn.push(await rateOf(side, durationMs / 3))
-      turns.push(turn)
+  const own = dirname(dirname(executable))
+  const packages = otherPackage === null ? [own] : [own, otherPackage]
+  // A secret adds a layer of encryption. On loopback, 0.12.0 would run without one, unlike on several machines.
+  const flags = ['--secret-file', join(folder, 'swarm.key')]
+  await measureCommand('keygen', join(folder, 'swarm.key'))
+  /** For each load, the rates of this checkout and the other in adjacent turns. */
+  const turns = new Map<(typeof loads)[number], number[][]>()
+  // The cluster that starts second is often faster, so each checkout starts first once.
+  for (const first of packages.keys()) {
+    const scope = createScope(cleanUp)
+    const sides: Awaited<ReturnType<typeof startSide>>[] = []
+    for (const at of startingAt(first, packages.length))
+      sides[at] = await startSide(packages[at] as string, join(folder, `${first}-${at}`), scope.cleanUp, {
+        needsToken: at > 0,
+        flags,
+      })
+    for (const load of loads) {
+      const [, call, inFlight] = load
+      const rateOf = async (at: number, turnMs: number): Promise<number> =>
+        (await measure({ inFlight, warmUpMs: 0, durationMs: turnMs, send: async () => sides[at]?.[call]() }))
+          .perSecond
+      if (inFlight > 1) await Promise.all(sides.map((_, at) => rateOf(at, 2 * compileMs)))
+      for (let pair = 0; pair < 2 * samples + 1; pair += 1) {
+        const turn: number[] = []
+        for (const at of startingAt(pair, sides.length)) turn[at] = await rateOf(at, durationMs / 3)
+        turns.getOrInsert(load, []).push(turn)
+      }
     }
-    const [ours = Number.NaN, theirs] = median(turns, ([one = 0, other = 1]) => one / other)
-    rows.push(
-      row('own-writes', `${label}, ${inFlight} in flight`, {
-        'this checkout': plain(ours),
-        ...(theirs !== undefined && {
-          'the other checkout': plain(theirs),
-          'this ÷ the other': { ...plain(ours / theirs), required: { min: 0.9 }, goal: { min: 1 } },
-        }),
-      }),
-    )
+    await scope.end()
   }
-  return rows
+  return [...turns].map(([[label, , inFlight], ofLoad]) => {
+    const [ours = Number.NaN, theirs] = median(ofLoad, ([one = 0, other = 1]) => one / other)
+    return row('own-writes', `${label}, ${inFlight} in flight`, {
+      'this checkout': plain(ours),
+      ...(theirs !== undefined && {
+        'the other checkout': plain(theirs),
+        'this ÷ the other': { ...plain(ours / theirs), required: { min: 0.9 }, goal: { min: 1 } },
+      }),
+    })
+  })
 })
+
+/** Returns the numbers below `count`, beginning with that of this turn. */
+function startingAt(turn: number, count: number): number[] {
+  return Array.from({ length: count }, (_, offset) => (turn + offset) % count)
+}
