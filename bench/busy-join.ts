@@ -52,6 +52,8 @@ await runPart(async ({ folder, joinEvents: events, compileMs, otherPackage }, cl
     const source = await startChildNode(folder, 'source', scope.cleanUp, { executable })
     await settled(source, 1)
     const client = clientOf(source, scope.cleanUp)
+    // Below level 13, each start checks the stored events, and commands wait for that.
+    await client.execute('bank_account', 'first', { type: 'OpenAccount', data: {} }, { timeoutMs: 120_000 })
     const sent: Promise<number>[] = []
     async function deposit(): Promise<number> {
       const sentAt = performance.now()
