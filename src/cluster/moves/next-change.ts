@@ -5,6 +5,7 @@ import type { Placement } from '../../core/partitions/placement.ts'
 import type { ReplicaId } from '../../core/partitions/replica-id.ts'
 import { majorityOf } from '../../raft/quorum.ts'
 import type { ConfigurationChange } from '../../raft/raft.ts'
+import { unloadedFilesGap } from '../versions/process-versions.ts'
 
 export type NextChange =
   /** `successor` is set if a voter is demoted so that this learner can be promoted next. */
@@ -62,7 +63,12 @@ export function nextChange(status: GroupStatus, wanted: Placement, nodes: Replic
   const isReady = (id: ReplicaId): boolean =>
     !isDown(id) &&
     status.progress.some(follower => follower.id === id && follower.caughtUp && follower.active)
-  const ready = toPromote.find(isReady)
+  // With two nodes, the vote moves, and the leadership with it. Commands would then wait for the new node's files.
+  const keepsVote =
+    nodes.mayVote(status.id) &&
+    codeGapOf(status.id) < unloadedFilesGap &&
+    wanted.voters.every(id => codeGapOf(id) === unloadedFilesGap)
+  const ready = keepsVote ? undefined : toPromote.find(isReady)
   if (ready !== undefined) return promotion(ready, status, wanted, nodes)
 
   const missing = [...wanted.voters, ...wanted.learners].filter(id => !members.includes(id))

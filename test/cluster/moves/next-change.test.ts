@@ -302,3 +302,19 @@ t.test('the node that can run the most code leads, even if it is slower', async 
   t.equal(lead('022', { slow: 'a' }), 'done')
   t.equal(lead('222', { leader: 'b' }), 'transfer to a', 'equal nodes are balanced as usual')
 })
+
+t.test('the only vote stays with its node while the new one has files that have not loaded', async t => {
+  const stepWith = (gaps: string, leaves = '', wanted = place('b', 'a')): string =>
+    said(
+      nextChange(statusOf('a+bc'), wanted, {
+        ...nodesWith({ leaves }),
+        codeGapOf: id => Number(gaps['abc'.indexOf(id)]),
+      }),
+    )
+  t.equal(stepWith('020'), 'wait')
+  t.equal(stepWith('000'), 'promote b')
+  t.equal(stepWith('010'), 'promote b', 'a newer process manager needs the move, to become active')
+  t.equal(stepWith('220'), 'promote b', 'neither has the files')
+  t.equal(stepWith('020', 'a'), 'promote b', 'the leader is leaving')
+  t.equal(stepWith('022', '', place('abc')), 'promote b', 'the leader remains a voter')
+})
