@@ -3,12 +3,11 @@ import { join, resolve } from 'node:path'
 import { type Command, Option } from 'commander'
 import { controlSocketName } from '../api/http/control-socket.ts'
 import { chooseAmong } from '../client/cluster-choice.ts'
-import type { ControlClient } from '../client/control-client.ts'
-import { createEverydayClient, type EverydayClient } from '../client/everyday-client.ts'
 import type { HttpTarget } from '../client/http-calls.ts'
 import { openLightPool } from '../client/light-pool.ts'
 import type { PeerClient } from '../client/peer-client.ts'
 import { executeRetrying } from '../client/retrying.ts'
+import { type ControlClient, type ControlOptions, createRouteClient } from '../client/route-client.ts'
 import { GlynError, isGlynError } from '../core/errors.ts'
 import { withoutLogin } from '../core/text/without-secrets.ts'
 import { connectionValues } from '../options/text-values.ts'
@@ -128,11 +127,18 @@ async function findNode(io: Io, flags: TargetFlags): Promise<HttpTarget> {
   )
 }
 
-/** Opens a client for the one node that the flags name. */
-export async function openControlClient(io: Io, flags: TargetFlags): Promise<ControlClient> {
+/** Opens a client for many calls to the one node that the flags name. */
+export async function openControlClient(
+  io: Io,
+  flags: TargetFlags,
+  options?: ControlOptions,
+): Promise<ControlClient> {
   const { createControlClient } = await import('../client/control-client.ts')
-  return createControlClient(await findNode(io, flags))
+  return createControlClient(await findNode(io, flags), options)
 }
+
+const openLightClient = async (io: Io, flags: TargetFlags): Promise<ControlClient> =>
+  createRouteClient({ ...(await findNode(io, flags)), openPool: openLightPool })
 
 type Use<Client> = (client: Client) => Promise<void>
 
@@ -152,25 +158,32 @@ export const withControlClient = async (
   io: Io,
   flags: TargetFlags,
   call: Use<ControlClient>,
-): Promise<void> => closingAfter(call, await openControlClient(io, flags))
+): Promise<void> => closingAfter(call, await openLightClient(io, flags))
+
+/** Like {@link withControlClient}, for a command that makes a call for each aggregate or event. */
+export const withPooledClient = async (io: Io, flags: TargetFlags, call: Use<ControlClient>): Promise<void> =>
+  closingAfter(call, await openControlClient(io, flags, { batch: true }))
 
 /** Like {@link withControlClient}, but also accepts `--peer`. */
-export const withMemberClient = async (io: Io, flags: TargetFlags, call: Use<PeerClient>): Promise<void> =>
-  closingAfter(call, (await openPeer(io, flags)) ?? (await openControlClient(io, flags)))
-
-/** Like {@link withMemberClient}, but loads much less, and retries commands until their outcome is known or they time out. */
-export const withEverydayClient = async (
+export const withMemberClient = async (
   io: Io,
   flags: TargetFlags,
-  call: Use<EverydayClient | PeerClient>,
+  call: Use<ControlClient | PeerClient>,
+): Promise<void> => closingAfter(call, (await openPeer(io, flags)) ?? (await openLightClient(io, flags)))
+
+/** Like {@link withMemberClient}, but retries commands until their outcome is known or they time out. */
+export const withRetryingClient = async (
+  io: Io,
+  flags: TargetFlags,
+  call: Use<ControlClient | PeerClient>,
   onRetry: (error: Error) => void = () => {},
 ): Promise<void> =>
-  closingAfter(call, (await openPeer(io, flags)) ?? openRetrying(await findNode(io, flags), onRetry))
+  closingAfter(call, (await openPeer(io, flags)) ?? retrying(await openLightClient(io, flags), onRetry))
 
-function openRetrying(target: HttpTarget, onRetry: (error: Error) => void): EverydayClient {
-  const client = createEverydayClient({ ...target, openPool: openLightPool })
-  return { ...client, execute: executeRetrying(client.execute, { onRetry, onSilence: client.onSilence }) }
-}
+const retrying = (client: ControlClient, onRetry: (error: Error) => void): ControlClient => ({
+  ...client,
+  execute: executeRetrying(client.execute, { onRetry, onSilence: client.onSilence }),
+})
 
 /** Returns null if no peer is configured. */
 export async function openPeer(io: Io, flags: TargetFlags): Promise<PeerClient | null> {

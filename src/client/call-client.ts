@@ -1,8 +1,8 @@
 // Generates a client method for each operation that calls a node method.
 
 import type { ReadOptions } from '../api/node-api.ts'
-import { argumentsOf, type Call, type CallShape } from '../api/operations/operation.ts'
-import type { CalledApi } from '../api/operations/operations.ts'
+import { argumentsOf, type Call, type Operation } from '../api/operations/operation.ts'
+import { type CalledApi, operations } from '../api/operations/operations.ts'
 import { graceMs } from '../api/timeouts.ts'
 import { hasCode } from '../core/errors.ts'
 import { toPath } from './call-arguments.ts'
@@ -10,11 +10,7 @@ import type { HttpCalls } from './http-calls.ts'
 
 const defaultTimeoutMs = 10_000
 
-/** Builds a method for each of the operations that has a `call`. `Method` names them. */
-export function createCalledApi<Method extends keyof CalledApi>(
-  calls: HttpCalls,
-  operations: Readonly<Record<string, CallShape>>,
-): Pick<CalledApi, Method> {
+export function createCalledApi(calls: HttpCalls): CalledApi {
   const api: Record<string, Record<string, unknown> | unknown> = {}
   for (const [route, operation] of Object.entries(operations)) {
     const { call } = operation
@@ -33,7 +29,7 @@ function createSend(
   calls: HttpCalls,
   described: {
     readonly route: string
-    readonly operation: CallShape
+    readonly operation: Operation
     readonly call: Call
     readonly isRaw?: true
   },

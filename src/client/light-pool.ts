@@ -1,4 +1,4 @@
-// One `node:http` connection per request, for everyday CLI commands, whose CPU time undici would double.
+// One `node:http` connection per request, for CLI commands with few calls, whose CPU time undici would double.
 
 import { once } from 'node:events'
 import type { ClientRequest, IncomingMessage } from 'node:http'

@@ -1,4 +1,4 @@
-// Everyday commands start quickly, because they load few packages. Before you extend a list, measure the effect with
+// Commands with few calls start quickly, because they load few packages. Before you extend a list, measure the effect with
 // `npm run bench -- --only cli`.
 import { execFile } from 'node:child_process'
 import { cpSync, mkdirSync } from 'node:fs'
@@ -20,6 +20,8 @@ const mayLoad = {
   'events counter a': always,
   'query sum all --after now': always,
   status: always,
+  handlers: always,
+  'explain counter a': always,
 }
 
 /** Runs the command through the socket, `--url` and GLYN_URL. The last line of the output lists what was loaded. */
@@ -34,7 +36,7 @@ const script = String.raw`
   const hasBuiltInUndici = process.moduleLoadList.some(name => name.includes('undici'))
   console.log(JSON.stringify({ codes, packages: [...packages].filter(Boolean).sort(), hasBuiltInUndici }))`
 
-t.test('each everyday command loads only the listed packages', async t => {
+t.test('each command loads only the listed packages', async t => {
   const cwd = await createFolder(t)
   cpSync(join(checkout, 'config/glyn.yaml'), join(cwd, 'config/glyn.yaml'))
   mkdirSync(join(cwd, 'data'))

@@ -1,79 +1,6 @@
 // The HTTP routes of aggregates.
-import { z } from 'zod'
-import { commandListMax } from '../commands/command-request.ts'
-import { executeOptions } from '../commands/execute-options.ts'
-import { everydayCalls } from './everyday-calls.ts'
-import { limit, type Operation, timeoutMs, timeoutMsMax } from './operation.ts'
-import { count, named } from './request-schemas.ts'
-
-const commandFields = {
-  command: z.string().describe('The name of the command.'),
-  data: z.unknown().optional().describe('The data of the command. Defaults to `{}`.'),
-  ...Object.fromEntries(
-    Object.entries(executeOptions).map(([name, { description, schema }]) => [
-      name,
-      z
-        .unknown()
-        .optional()
-        .meta({ description, ...schema }),
-    ]),
-  ),
-}
-
-/** Matches a response to its request line. Defaults to the line number. */
-const key = z.union([z.string(), z.number()])
-
-export const command = named('Command', z.strictObject(commandFields))
-
-const batchLine = named(
-  'BatchCommand',
-  z.strictObject({ key: key.optional(), type: z.string(), id: z.string(), ...commandFields }),
-)
-
-const commandList = named(
-  'CommandList',
-  z.strictObject({
-    commands: z
-      .array(z.strictObject({ type: z.string(), id: z.string(), ...commandFields }))
-      .min(1)
-      .max(commandListMax),
-  }),
-)
-
-const appendLine = named(
-  'Append',
-  z.strictObject({
-    key: key.optional(),
-    type: z.string(),
-    id: z.string(),
-    expectedSequence: count().describe(
-      'The sequence of the last event before these, or 0 for a new aggregate.',
-    ),
-    commandId: z.string(),
-    time: z.string().describe('ISO 8601: when the events were decided.'),
-    metadata: z.record(z.string(), z.string()).optional(),
-    events: z
-      .array(
-        z.strictObject({
-          type: z.string(),
-          version: z.int().min(1).optional().describe('The schema version of the data. Defaults to 1.'),
-          data: z.unknown().optional(),
-          dataText: z
-            .string()
-            .optional()
-            .describe('Instead of `data`: JSON in a string, which is stored unchanged.'),
-        }),
-      )
-      .min(1),
-    imported: z
-      .literal(true)
-      .optional()
-      .describe(
-        'An earlier release stored these events, so they may exceed the limits on nesting and metadata.',
-      ),
-    timeoutMs: z.number().min(1).max(timeoutMsMax).optional(),
-  }),
-)
+import type { LoadedAggregate } from '../node-api.ts'
+import { limit, type Operation, timeoutMs } from './operation.ts'
 
 const errorsOfReads = ['UNKNOWN_AGGREGATE_TYPE', 'OVERLOADED', 'KEY_UNAVAILABLE'] as const
 
@@ -114,7 +41,7 @@ export const aggregateOperations = {
         schema: { type: 'string' },
       },
     ],
-    body: { json: command },
+    body: { json: 'Command' },
     answers: {
       200: { json: 'Accepted', description: 'The command was accepted, and its events are durable.' },
       422: {
@@ -132,7 +59,21 @@ export const aggregateOperations = {
     summary: 'Returns the state of an aggregate',
     description:
       'The state includes every command that was acknowledged before the request. The `ETag` is the sequence. Send it as `If-Match` with a command, which is then refused if the aggregate has changed.',
-    ...everydayCalls['GET /v1/aggregates/:type/:id'],
+    parameters: [
+      {
+        name: 'at',
+        description:
+          'Returns a past state: after the event with this sequence, or at this time (ISO 8601). Defaults to the present state.',
+        schema: { type: 'string' },
+      },
+      timeoutMs,
+    ],
+    call: {
+      method: 'loadAggregate',
+      anyMember: true,
+      needsEvents: true,
+      tagOf: ({ sequence }: LoadedAggregate) => String(sequence),
+    },
     answers: { 200: { json: 'LoadedAggregate' } },
     errors: ['ENTITY_NOT_FOUND', ...errorsOfReads, 'AGGREGATE_FAILED', 'AGGREGATE_QUARANTINED'],
   },
@@ -199,9 +140,7 @@ export const aggregateOperations = {
     summary: 'Rebuilds snapshots from the first event',
     description:
       'The response has one line for each progress update. The last line is the summary or an error.',
-    body: {
-      json: named('SnapshotRebuild', z.strictObject({ type: z.string(), id: z.string().optional() })),
-    },
+    body: { json: 'SnapshotRebuild' },
     answers: {
       200: { lines: 'SnapshotRebuildLine' },
     },
@@ -216,7 +155,7 @@ export const aggregateOperations = {
     summary: 'Executes a batch of commands',
     description:
       'Outcomes arrive in the order of completion, while the request is still being sent. Commands of one aggregate are executed in the order of their lines.',
-    body: { lines: batchLine },
+    body: { lines: 'BatchCommand' },
     answers: { 200: { lines: 'BatchAnswer' } },
     errors: errorsOfCommands,
   },
@@ -229,7 +168,7 @@ export const aggregateOperations = {
     summary: 'Executes independent commands concurrently',
     description:
       'Each command is authorised, validated and executed as if it had a request of its own, and waits for no other. Outcomes arrive in the order of completion. The header `traceparent` is ignored: put it in the metadata of each command.',
-    body: { json: commandList },
+    body: { json: 'CommandList' },
     answers: { 200: { lines: 'CommandListAnswer' } },
     errors: errorsOfCommands,
   },
@@ -241,7 +180,7 @@ export const aggregateOperations = {
     summary: 'Appends events without executing a command',
     description:
       'Each line holds events of one aggregate, which are stored atomically. With `Prefer: in-order`, readers receive the lines in their order, also across aggregates.',
-    body: { lines: appendLine },
+    body: { lines: 'Append' },
     answers: { 200: { lines: 'AppendAnswer' } },
     errors: [
       'OVERLOADED',

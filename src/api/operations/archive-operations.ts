@@ -1,5 +1,4 @@
 // The HTTP routes of the archive.
-import { z } from 'zod'
 import {
   archiveChangeMsDefault,
   archiveRepairMsDefault,
@@ -7,7 +6,6 @@ import {
   saveKeysMsDefault,
 } from '../history/archive-api.ts'
 import { type Operation, timeoutMs } from './operation.ts'
-import { named } from './request-schemas.ts'
 
 export const archiveOperations = {
   'POST /v1/archive/sync': {
@@ -26,15 +24,7 @@ export const archiveOperations = {
     right: 'events',
     summary: 'Saves the encryption keys that a backup needs, in the key copy or in a folder of the node',
     description: '`glyn-node backup` calls it. The response has no keys.',
-    body: {
-      json: named(
-        'KeysToSave',
-        z.strictObject({
-          folder: z.string().optional().describe('The `file:` URL of an existing folder named `glyn-keys`.'),
-          timeoutMs: z.int().min(1).optional(),
-        }),
-      ),
-    },
+    body: { json: 'KeysToSave' },
     answers: { 200: { json: 'SavedKeys' } },
     errors: ['TIMEOUT'],
     call: { method: 'archive.saveKeys', bodyArguments: [], timeoutMs: saveKeysMsDefault },

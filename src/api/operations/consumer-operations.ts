@@ -1,76 +1,29 @@
 // The HTTP routes of named consumers.
-import { z } from 'zod'
 import { handlingDeadLetters, type Operation, timeoutMs } from './operation.ts'
-import { named } from './request-schemas.ts'
-
-const filter = z
-  .object({
-    aggregateTypes: z.array(z.string()).exactOptional(),
-    eventTypes: z.array(z.string()).exactOptional(),
-  })
-  .describe('Selects events by type. An omitted list matches everything.')
-
-const order = z
-  .literal('cluster')
-  .describe(
-    '`cluster` delivers events in global order, to one client at a time. If omitted, each partition is ordered.',
-  )
-
-const newConsumer = named(
-  'NewConsumer',
-  z.object({
-    from: z
-      .string()
-      .optional()
-      .describe('The starting position: `start`, `now` (default), a position token, or a time in ISO 8601.'),
-    filter: filter.optional(),
-    order: order.optional(),
-    maxAttempts: z
-      .int()
-      .min(1)
-      .optional()
-      .describe('An event is parked after this many failures. Defaults to 10.'),
-  }),
-)
-const selection = named(
-  'ParkedEventSelection',
-  z.union([
-    z.object({ of: z.string().min(1).describe('The id of an event or of an aggregate.') }),
-    z.object({ all: z.literal(true) }),
-  ]),
-)
 
 const notFound = ['ENTITY_NOT_FOUND'] as const
 
 /** Builds an operation that responds with the name of its lease. */
 const settle = (
   id: 'ack' | 'nack' | 'extend',
-  described: Pick<Operation, 'summary' | 'description'> & { readonly options: z.ZodRawShape },
-): Operation => {
-  const { options, ...docs } = described
-  return {
-    id: `${id}Events`,
-    group: 'consumers',
-    right: 'consume',
-    ...docs,
-    body: {
-      json: named(
-        `${id[0]?.toUpperCase()}${id.slice(1)}`,
-        z.strictObject({ lease: z.string().min(1), ...options, timeoutMs: z.int().min(1).optional() }),
-      ),
-    },
-    answers: { 200: { json: 'Lease' } },
-    errors: ['LEASE_ENDED'],
-    call: {
-      method: `consumers.${id}`,
-      anyMember: true,
-      bodyArguments: ['lease'],
-      ...(id === 'nack' ? { isOnce: true } : {}),
-      toBody: (_, { args }) => ({ lease: args[1] }),
-      fromBody: () => undefined,
-    },
-  }
-}
+  docs: Pick<Operation, 'summary' | 'description'>,
+): Operation => ({
+  id: `${id}Events`,
+  group: 'consumers',
+  right: 'consume',
+  ...docs,
+  body: { json: ({ ack: 'Ack', nack: 'Nack', extend: 'Extend' } as const)[id] },
+  answers: { 200: { json: 'Lease' } },
+  errors: ['LEASE_ENDED'],
+  call: {
+    method: `consumers.${id}`,
+    anyMember: true,
+    bodyArguments: ['lease'],
+    ...(id === 'nack' ? { isOnce: true } : {}),
+    toBody: (_, { args }) => ({ lease: args[1] }),
+    fromBody: () => undefined,
+  },
+})
 
 const listed = {
   summary: 'Lists the events that were parked after repeated failures',
@@ -81,7 +34,7 @@ const listed = {
 } as const
 const retries = 'Redelivers parked events, followed by the events held back behind them'
 const drops = 'Permanently discards parked events, and delivers the events held back behind them'
-const common = { selection, outcome: 'ParkedEventOutcome', errors: notFound } as const
+const common = { selection: 'ParkedEventSelection', outcome: 'ParkedEventOutcome', errors: notFound } as const
 const ofConsumer = handlingDeadLetters({ ...common, group: 'consumers' })
 const ofHandler = handlingDeadLetters({ ...common, group: 'handlers' })
 
@@ -153,7 +106,7 @@ export const consumerOperations = {
     description:
       'An existing consumer is unchanged. If its definition differs from the body, the error names the difference. A caller without `operate` also needs the `events` permission for the filter.',
     parameters: [timeoutMs],
-    body: { json: newConsumer },
+    body: { json: 'NewConsumer' },
     isBodyOptional: true,
     answers: { 200: { json: 'ConsumerStatus' } },
     call: { method: 'consumers.create', anyMember: true },
@@ -194,26 +147,7 @@ export const consumerOperations = {
     audited: ['from', 'filter', 'backfill'],
     summary: 'Restarts a consumer at another position, or changes its filter',
     parameters: [timeoutMs],
-    body: {
-      json: named(
-        'ConsumerPlace',
-        z.object({
-          from: z
-            .string()
-            .optional()
-            .describe(
-              '`start`, `now`, a position token, or a time in ISO 8601. If omitted, the consumer continues from its checkpoint.',
-            ),
-          filter: filter.optional().describe('The new filter. If omitted, the filter is unchanged.'),
-          backfill: z
-            .union([z.literal(true), z.array(z.string())])
-            .optional()
-            .describe(
-              'With `filter`: first delivers earlier events that the consumer has not had, either of the listed types or, with `true`, all that match the filter.',
-            ),
-        }),
-      ),
-    },
+    body: { json: 'ConsumerPlace' },
     answers: { 200: { json: 'ConsumerStatus' } },
     errors: notFound,
     call: { method: 'consumers.reset', anyMember: true },
@@ -250,37 +184,12 @@ export const consumerOperations = {
   'POST /v1/consumers/:name/ack': settle('ack', {
     summary: 'Acknowledges the events of a lease',
     description: 'The response confirms that the checkpoint of the consumer is stored.',
-    options: {
-      through: z
-        .string()
-        .optional()
-        .describe('Acknowledges only up to this event id, and renews the lease for the remaining events.'),
-    },
   }),
   'POST /v1/consumers/:name/nack': settle('nack', {
     summary: 'Reports a failed event, or releases events that were not processed',
-    options: {
-      event: z
-        .string()
-        .optional()
-        .describe('The id of the event. Earlier events are acknowledged. Defaults to the first event.'),
-      error: z
-        .string()
-        .optional()
-        .describe(
-          'Why the event failed. It is redelivered after a delay, and parked after `maxAttempts`. If omitted, it is redelivered at once.',
-        ),
-    },
   }),
   'POST /v1/consumers/:name/extend': settle('extend', {
     summary: 'Renews a lease',
-    options: {
-      leaseMs: z
-        .int()
-        .min(1)
-        .optional()
-        .describe('The new duration of the lease, counted from now. Defaults to 30,000.'),
-    },
   }),
   'GET /v1/consumers/:name/parked': {
     ...listed,

@@ -1,9 +1,5 @@
 // The HTTP routes that erase personal data and handle lost keys.
-import { z } from 'zod'
 import { type Operation, timeoutMs, timeoutMsMax } from './operation.ts'
-import { named } from './request-schemas.ts'
-
-const subject = { subject: z.string(), timeoutMs: z.int().min(1).optional() }
 
 export const erasureOperations = {
   'POST /v1/subjects/forget': {
@@ -12,12 +8,7 @@ export const erasureOperations = {
     right: 'forget',
     audited: ['force'],
     summary: 'Permanently erases the personal data of a subject on every node',
-    body: {
-      json: named(
-        'SubjectToForget',
-        z.object({ ...subject, force: z.boolean().optional(), until: z.enum(['clean', 'due']).optional() }),
-      ),
-    },
+    body: { json: 'SubjectToForget' },
     answers: { 200: { json: 'SubjectReport' } },
     errors: ['ENTITY_NOT_FOUND'],
     call: { method: 'forget', bodyArguments: ['subject'] },
@@ -27,7 +18,7 @@ export const erasureOperations = {
     group: 'cluster',
     right: 'forget',
     summary: 'Reports which members have forgotten a subject',
-    body: { json: named('Subject', z.object(subject)) },
+    body: { json: 'Subject' },
     answers: { 200: { json: 'SubjectReport' } },
     call: { method: 'forgetStatus', bodyArguments: ['subject'], timeoutMs: 2000 },
   },
@@ -38,8 +29,7 @@ export const erasureOperations = {
     audited: [],
     summary: 'Lists the aggregates that hold the events of a subject',
     description: 'It needs the permission `events` for all aggregates.',
-    // A `type` or an `id` in the body would narrow the permission that is checked.
-    body: { json: named('SubjectToFind', z.strictObject(subject)) },
+    body: { json: 'SubjectToFind' },
     answers: { 200: { json: 'FoundSubject' } },
     errors: ['TIMEOUT'],
     call: { method: 'findSubject', bodyArguments: ['subject'] },

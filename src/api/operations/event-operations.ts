@@ -1,10 +1,7 @@
 // The HTTP routes that read the whole history: the event stream, its heads and backups.
-import { z } from 'zod'
 import { octets } from '../http/media-types.ts'
 import { streamParameters } from '../streams/subscribe-options.ts'
-import { everydayCalls } from './everyday-calls.ts'
 import type { Operation } from './operation.ts'
-import { named, time } from './request-schemas.ts'
 
 export const eventOperations = {
   'GET /v1/events': {
@@ -54,7 +51,12 @@ export const eventOperations = {
     right: 'any',
     summary: 'Returns a position token that covers everything acknowledged before the request, on any node',
     answers: { 200: { json: 'Heads' } },
-    ...everydayCalls['GET /v1/heads'],
+    call: {
+      method: 'heads',
+      anyMember: true,
+      toBody: (token: string) => ({ token }),
+      fromBody: ({ token }: { readonly token: string }) => token,
+    },
   },
   'GET /v1/backup': {
     id: 'getBackup',
@@ -72,16 +74,7 @@ export const eventOperations = {
     summary: 'Records that a backup is complete and durable',
     description:
       '`glyn-node backup` calls it. The cluster stores the time, and reports when the next backup is overdue.',
-    body: {
-      json: named(
-        'FinishedBackup',
-        z.strictObject({
-          cluster: z.string().describe('The id of the cluster that was backed up.'),
-          takenAt: time().describe('When the backup started, as in its header.'),
-          isRepeated: z.boolean().describe('True if backups recur.'),
-        }),
-      ),
-    },
+    body: { json: 'FinishedBackup' },
     answers: { 200: { json: 'NotedBackup' } },
     errors: ['CLUSTER_MISMATCH'],
     call: { method: 'noteBackup', toBody: () => ({ noted: true }), fromBody: () => undefined },

@@ -1,19 +1,5 @@
 // The HTTP routes of failures.
-import { z } from 'zod'
 import { limit, type Operation, timeoutMs } from './operation.ts'
-import { named } from './request-schemas.ts'
-
-const kind = z.enum(['query', 'consumer', 'handler', 'process'])
-
-const selection = named(
-  'FailureSelection',
-  z.object({
-    kind,
-    name: z.string().describe('The name of the query, handler, process manager or consumer.'),
-    of: z.string().min(1).optional().describe('An entry, or the id of an aggregate or an instance.'),
-    all: z.literal(true).optional().describe('Selects all failures, instead of `of`.'),
-  }),
-)
 
 const handling = (
   method: 'failures.retry' | 'failures.park' | 'failures.drop',
@@ -23,7 +9,7 @@ const handling = (
   group: 'cluster',
   right: 'operate',
   parameters: [timeoutMs],
-  body: { json: selection },
+  body: { json: 'FailureSelection' },
   answers: { 200: { json: 'FailureOutcome' } },
   errors: ['ENTITY_NOT_FOUND'],
   call: { method, timeoutMs: 60_000 },

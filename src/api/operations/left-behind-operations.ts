@@ -1,7 +1,5 @@
 // The HTTP routes for orphaned state of handlers and processes.
-import { z } from 'zod'
 import { type Operation, timeoutMs } from './operation.ts'
-import { named } from './request-schemas.ts'
 
 const common = { group: 'cluster', parameters: [timeoutMs], errors: ['ENTITY_NOT_FOUND'] } as const
 
@@ -30,14 +28,7 @@ export const leftBehindOperations = {
     right: 'operate',
     audited: ['to'],
     summary: 'Transfers the remaining events to another handler, or the timers to another process manager',
-    body: {
-      json: named(
-        'HandOver',
-        z.object({
-          to: z.string().min(1).describe('The name of the handler or process manager that takes over.'),
-        }),
-      ),
-    },
+    body: { json: 'HandOver' },
     answers: { 200: { json: 'LeftBehind' } },
     call: { method: 'leftBehind.handOver', timeoutMs: 60_000 },
   },

@@ -1,7 +1,5 @@
 // The HTTP routes of broadcast messages and their subscribers.
-import { z } from 'zod'
 import { type Operation, timeoutMs } from './operation.ts'
-import { aggregateKey, named } from './request-schemas.ts'
 
 export const messageOperations = {
   'POST /v1/messages': {
@@ -9,16 +7,7 @@ export const messageOperations = {
     group: 'queries',
     right: 'publish',
     summary: 'Broadcasts a message to the queries of all nodes, without storing it',
-    body: {
-      json: named(
-        'Message',
-        z.strictObject({
-          type: z.string(),
-          data: z.unknown().optional(),
-          aggregate: aggregateKey.optional(),
-        }),
-      ),
-    },
+    body: { json: 'Message' },
     answers: { 200: { json: 'PublishedMessage' } },
     errors: ['OVERLOADED'],
     call: { method: 'publish', anyMember: true, isOnce: true },

@@ -1,10 +1,10 @@
 // Defines an operation of the HTTP API. The OpenAPI document is generated from operations, as are the server route and
 // client method of those with a `call`.
-import type { z } from 'zod'
 import type { About, everything, Verb } from '../../core/access/rights.ts'
 import { type ErrorCode, GlynError } from '../../core/errors.ts'
 import type { MemberApi, NodeApi } from '../node-api.ts'
 import type { ConsumersApi } from '../readers/consumers-api.ts'
+import type { RequestName } from '../requests/requests.ts'
 import type responses from './response-schemas.json'
 
 export { timeoutMsMax } from '../timeouts.ts'
@@ -102,11 +102,8 @@ interface CallDetails {
   fromBody?(body: never): unknown
 }
 
-/** The part of an operation from which a client method is built. It only matters whether there is a body. */
-export type CallShape = Pick<Operation, 'parameters' | 'call'> & { readonly body?: object }
-
 /** How many arguments the method has before its options. */
-export const argumentsOf = (route: string, { body, call }: CallShape): number =>
+export const argumentsOf = (route: string, { body, call }: Operation): number =>
   [...route.matchAll(/:\w+/g)].length + (call?.bodyArguments?.length ?? (body === undefined ? 0 : 1))
 
 /** Calls the method of the node. Throws ENTITY_NOT_FOUND for an aggregate without events, where some are needed. */
@@ -151,8 +148,8 @@ export type Method =
   | `archive.${MethodsOf<NodeApi['archive']>}`
   | `tokens.${MethodsOf<NodeApi['tokens']>}`
 
-/** `json`: one value. `lines`: one value per line. The schema of a request must have a name from `named`. */
-export type Body<Schema = z.ZodType> = { readonly json: Schema } | { readonly lines: Schema }
+/** `json`: one value. `lines`: one value per line. */
+export type Body<Schema = RequestName> = { readonly json: Schema } | { readonly lines: Schema }
 
 /** An entry of `tools/api-docs/responses.ts`, once `npm run schemas` has generated its schema. */
 type ResponseName = keyof typeof responses
@@ -248,7 +245,7 @@ export const handlingDeadLetters =
     outcome,
     ...owner
   }: Pick<Operation, 'group' | 'errors'> & {
-    readonly selection: z.ZodType
+    readonly selection: RequestName
     readonly outcome: ResponseName
   }) =>
   (call: Call, summary: string, id: string = call.method.split('.').at(-1) ?? ''): Operation => ({

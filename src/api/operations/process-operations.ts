@@ -1,5 +1,4 @@
 // The HTTP routes of process managers.
-import { z } from 'zod'
 import { processPrefix } from '../../core/aggregate/system-types.ts'
 import { pausing } from './consumer-operations.ts'
 import {
@@ -10,27 +9,10 @@ import {
   positive,
   timeoutMs,
 } from './operation.ts'
-import { named } from './request-schemas.ts'
-
-const refusedSelection = named(
-  'RefusedSelection',
-  z.union([
-    z.object({ of: z.string().min(1).describe('An entry such as `2.0/acc-1`, or the id of an instance.') }),
-    z.object({ all: z.literal(true) }),
-  ]),
-)
-
-const ending = named(
-  'EndInstance',
-  z.strictObject({
-    reason: z.string().describe('Why it is ended, in up to 500 characters. Its story shows this.'),
-    run: z.int().positive().optional().describe('The `run` in the list. Required for a restarted instance.'),
-  }),
-)
 
 const handleRefused = handlingDeadLetters({
   group: 'processes',
-  selection: refusedSelection,
+  selection: 'RefusedSelection',
   outcome: 'RefusedOutcome',
   errors: ['ENTITY_NOT_FOUND'],
 })
@@ -71,7 +53,7 @@ export const processOperations = {
     audited: ['reason', 'run'],
     summary: 'Ends an instance and cancels its timers, without compensation',
     parameters: [timeoutMs],
-    body: { json: ending },
+    body: { json: 'EndInstance' },
     answers: { 200: { json: 'InstanceEnd' } },
     errors: ['ENTITY_NOT_FOUND', 'SEQUENCE_CONFLICT'],
     call: { method: 'processes.endInstance', bodyArguments: ['reason'] },

@@ -1,34 +1,10 @@
 // The HTTP routes that `project` uses.
-import { z } from 'zod'
-import type { PartitionProgress } from '../readers/projections-api.ts'
 import { type Operation, timeoutMs } from './operation.ts'
-import { count, named } from './request-schemas.ts'
-
-const partitionProgress = named(
-  'PartitionProgress',
-  z.object({
-    partition: count(),
-    index: count().describe('The last entry that was read.'),
-    hash: z.string().describe('Identifies that entry. It is opaque.'),
-    handledIndex: count().describe('The last entry that had events for the projection, or 0.'),
-    handledHash: z.string(),
-  }) satisfies z.ZodType<PartitionProgress>,
-)
-
-const state = {
-  filter: z.object({
-    aggregateTypes: z.array(z.string()).exactOptional(),
-    eventTypes: z.array(z.string()).exactOptional(),
-  }),
-  progress: z
-    .array(partitionProgress)
-    .describe('The `progress` of the last page that the database has committed. It is empty at first.'),
-}
 
 const common = {
   group: 'consumers',
   right: 'consume',
-  body: { json: named('ProjectionState', z.object(state)) },
+  body: { json: 'ProjectionState' },
   errors: ['HISTORY_TRUNCATED', 'ENTITY_NOT_FOUND'],
 } as const
 
@@ -120,12 +96,7 @@ export const projectionOperations = {
     summary: 'Reports the committed progress of a projection',
     description: 'The cluster uses it for the lag in `status`, and to decide when events may be removed.',
     parameters: [timeoutMs],
-    body: {
-      json: named(
-        'ProjectionReport',
-        z.object({ ...state, error: z.string().optional().describe('Why the projection is failing.') }),
-      ),
-    },
+    body: { json: 'ProjectionReport' },
     answers: { 200: { json: 'ReportedProjection' } },
     call: {
       method: 'projections.report',

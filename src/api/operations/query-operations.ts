@@ -1,7 +1,5 @@
 // The HTTP routes of queries.
-import { z } from 'zod'
 import { type QueryVerification, withoutSamples } from '../../readers/query/verify/verification.ts'
-import { everydayCalls } from './everyday-calls.ts'
 import {
   after,
   type Call,
@@ -14,17 +12,6 @@ import {
   timeoutMsMax,
   written,
 } from './operation.ts'
-import { count, named } from './request-schemas.ts'
-
-const parkedSelection = named(
-  'ParkedSelection',
-  z.union([
-    z.object({ of: z.string().min(1).describe('An entry such as `3:17`, or the id of an aggregate.') }),
-    z.object({ all: z.literal(true) }),
-  ]),
-)
-
-const parameters = named('QuestionParameters', z.record(z.string(), z.unknown()))
 
 const errorsOfQueries = ['UNKNOWN_QUERY', 'QUERY_FAILED', 'OVERLOADED', 'TIMEOUT'] as const
 
@@ -43,7 +30,7 @@ const samplesOnlyWithSql: NonNullable<Call['forCaller']> = (verification: QueryV
 
 const handleParked = handlingDeadLetters({
   group: 'queries',
-  selection: parkedSelection,
+  selection: 'ParkedSelection',
   outcome: 'ParkedOutcome',
   errors: [...errorsOfQueries, 'ENTITY_NOT_FOUND'],
 })
@@ -86,8 +73,9 @@ export const queryOperations = {
     isForUsers: true,
     isForVisitors: true,
     summary: 'Asks a query, with the parameters in the body',
-    ...everydayCalls['POST /v1/queries/:name/:question'],
-    body: { json: parameters },
+    parameters: [...after, timeoutMs, partial, failover, written],
+    call: { method: 'query', jsonMethod: 'queryJson', anyMember: true },
+    body: { json: 'QuestionParameters' },
     isBodyOptional: true,
     answers: { 200: { json: 'QueryAnswer' } },
     errors: [...errorsOfQueries, 'UNKNOWN_QUESTION', 'QUERY_LAGGING'],
@@ -138,19 +126,7 @@ export const queryOperations = {
     right: 'sql',
     summary: 'Runs one SELECT on the read model of a query',
     parameters: [...after, timeoutMs, partial, written],
-    body: {
-      json: named(
-        'SqlSelect',
-        z.strictObject({
-          sql: z.string(),
-          parameters: z
-            .record(z.string(), z.unknown())
-            .optional()
-            .describe('The values for placeholders such as `:name` in the statement.'),
-          limit: count().optional().describe('The maximum number of rows.'),
-        }),
-      ),
-    },
+    body: { json: 'SqlSelect' },
     answers: { 200: { json: 'SqlAnswer' } },
     errors: [...errorsOfQueries, 'QUERY_LAGGING'],
     call: { method: 'queries.sql', bodyArguments: ['sql', 'parameters'] },

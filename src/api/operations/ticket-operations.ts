@@ -1,16 +1,5 @@
 // The HTTP routes that issue restricted tickets.
-import { z } from 'zod'
-import { ticketMsDefault, ticketMsMax } from '../access/ticket-api.ts'
 import type { Operation } from './operation.ts'
-import { named } from './request-schemas.ts'
-
-const validForMs = z
-  .int()
-  .min(1)
-  .optional()
-  .describe(
-    `How long the ticket is valid. The default is ${ticketMsDefault}, and the maximum ${ticketMsMax}.`,
-  )
 
 const usage = 'A page sends it as `authorization: Bearer <ticket>`, or as the parameter `ticket` of a stream.'
 
@@ -21,18 +10,7 @@ export const ticketOperations = {
     right: 'query',
     summary: 'Issues a ticket that asks and watches one question with fixed parameters',
     description: usage,
-    body: {
-      json: named(
-        'NewAnswerTicket',
-        z.strictObject({
-          parameters: z
-            .record(z.string(), z.unknown())
-            .optional()
-            .describe('The only parameters that the ticket allows. The default is `{}`.'),
-          validForMs,
-        }),
-      ),
-    },
+    body: { json: 'NewAnswerTicket' },
     isBodyOptional: true,
     answers: { 200: { json: 'RestrictedTicket' } },
   },
@@ -42,7 +20,7 @@ export const ticketOperations = {
     right: 'events',
     summary: 'Issues a ticket that loads and streams the events of one aggregate',
     description: usage,
-    body: { json: named('NewEventsTicket', z.strictObject({ validForMs })) },
+    body: { json: 'NewEventsTicket' },
     isBodyOptional: true,
     answers: { 200: { json: 'RestrictedTicket' } },
   },

@@ -1,15 +1,5 @@
 // The HTTP routes of named access tokens.
-import { z } from 'zod'
 import type { Operation } from './operation.ts'
-import { named, time } from './request-schemas.ts'
-
-const may = z
-  .array(z.string())
-  .describe(
-    'Permissions, such as `execute bank_account/* DepositMoney`, `query balance` or `metrics`. `*` allows everything.',
-  )
-
-const timeoutMs = z.int().min(1).optional()
 
 export const tokenOperations = {
   'GET /v1/access': {
@@ -33,20 +23,7 @@ export const tokenOperations = {
     right: '*',
     audited: ['name', 'may', 'expires'],
     summary: 'Creates an access token, and returns its secret only this once',
-    body: {
-      json: named(
-        'NewToken',
-        z.strictObject({
-          name: z.string().min(1),
-          may,
-          expires: time()
-            .nullable()
-            .optional()
-            .describe('If omitted, the token is valid until it is revoked.'),
-          timeoutMs,
-        }),
-      ),
-    },
+    body: { json: 'NewToken' },
     answers: { 200: { json: 'CreatedToken' } },
     call: { method: 'tokens.create', bodyArguments: ['name'], isOnce: true },
   },
@@ -56,7 +33,7 @@ export const tokenOperations = {
     right: '*',
     audited: ['may'],
     summary: 'Adds permissions to an access token',
-    body: { json: named('MoreRights', z.strictObject({ may, timeoutMs })) },
+    body: { json: 'MoreRights' },
     answers: { 200: { json: 'Token' } },
     errors: ['ENTITY_NOT_FOUND'],
     call: { method: 'tokens.allow', bodyArguments: ['may'] },

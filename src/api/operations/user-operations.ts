@@ -1,7 +1,5 @@
 // The HTTP route that signs users in during development.
-import { z } from 'zod'
 import type { Operation } from './operation.ts'
-import { named } from './request-schemas.ts'
 
 export const signInRoute = '/v1/dev/sign-in'
 
@@ -12,16 +10,7 @@ export const userOperations = {
     right: 'open',
     summary: 'Returns a JWT for any user, during development',
     description: 'Only `glyn-node dev --users` serves this route, and only to callers on the same machine.',
-    body: {
-      json: named(
-        'DevelopmentSignIn',
-        z.strictObject({
-          subject: z.string().min(1).describe('The `sub` claim.'),
-          claims: z.record(z.string(), z.unknown()).optional().describe('Further claims.'),
-          validForMs: z.int().min(1).optional().describe('Defaults to one hour.'),
-        }),
-      ),
-    },
+    body: { json: 'DevelopmentSignIn' },
     answers: {
       200: { json: 'SignedJwt' },
     },

@@ -1,45 +1,8 @@
 // The HTTP route of live queries. It is separate from the routes of questions, where every name in the query string
 // belongs to the user.
-import { z } from 'zod'
 import { failover, type Operation, timeoutMs, written } from './operation.ts'
-import { named } from './request-schemas.ts'
 
 export const watchRoute = '/v1/watch/:name/:question'
-
-const watchesMax = 1000
-
-export const watchList = named(
-  'WatchList',
-  z.strictObject({
-    watches: z
-      .array(
-        z.strictObject({
-          name: z.string().describe('The name of the query.'),
-          question: z.string(),
-          parameters: z
-            .string()
-            .optional()
-            .describe('The parameters of the question, as JSON text. The default is `{}`.'),
-          after: z
-            .string()
-            .optional()
-            .describe('A position token, or `now`. The first update includes the commands up to there.'),
-          history: z
-            .string()
-            .optional()
-            .describe('The `history` that was reported with the token in `after`.'),
-          digest: z.string().optional().describe('The digest of the answer that the client already has.'),
-          timeoutMs: z
-            .int()
-            .min(1)
-            .optional()
-            .describe('How many milliseconds to wait for the first update.'),
-        }),
-      )
-      .min(1)
-      .max(watchesMax),
-  }),
-)
 
 export const watchOperations = {
   'GET /v1/watch/:name/:question': {
@@ -103,7 +66,7 @@ export const watchOperations = {
     description:
       'Each watch is authorised and fails separately. `event: failure` ends all of them, for example when the JWT expires. To change the list, close the stream and send the new list to any node, with the last `token`, `history` and `digest` of each watch.',
     parameters: [written],
-    body: { json: watchList },
+    body: { json: 'WatchList' },
     answers: { 200: { messages: 'WatchListUpdate', named: { failure: 'Error' } } },
     errors: ['UNKNOWN_QUERY', 'UNKNOWN_QUESTION', 'QUERY_FAILED', 'QUERY_LAGGING', 'OVERLOADED', 'TIMEOUT'],
   },

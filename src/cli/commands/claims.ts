@@ -12,7 +12,7 @@ import { GlynError, hasCode } from '../../core/errors.ts'
 import { counted } from '../../core/text/counted.ts'
 import { type CommandContext, createPaint, type Io, writeJson, writeLine } from '../io.ts'
 import { showText } from '../output/show-value.ts'
-import { addTargetOptions, type TargetFlags, withControlClient } from '../target.ts'
+import { addTargetOptions, type TargetFlags, withPooledClient } from '../target.ts'
 
 const examples = `
 Examples:
@@ -47,7 +47,7 @@ export function createClaimsCommand({ io, setExitCode }: CommandContext): Comman
         stop.abort(new GlynError('UNAVAILABLE', `stopped by ${signal}; the values reserved so far are kept`)),
       )
       try {
-        await withControlClient(io, flags, async client => {
+        await withPooledClient(io, flags, async client => {
           const found = await suggesting(
             { UNKNOWN_AGGREGATE_TYPE: type },
             claimAll(client, type, stop.signal),

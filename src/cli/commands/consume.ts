@@ -12,7 +12,7 @@ import { parseCount, parseDuration } from '../arguments/parse-arguments.ts'
 import { type CommandContext, type Io, isGone, writeData, writeJson, writeLine } from '../io.ts'
 import { showText } from '../output/show-value.ts'
 import { spawnProgram } from '../spawn-program.ts'
-import { addTargetOptions, type TargetFlags, withControlClient } from '../target.ts'
+import { addTargetOptions, type TargetFlags, withPooledClient } from '../target.ts'
 
 const examples = `
 Examples:
@@ -59,7 +59,7 @@ export function createConsumeCommand({ io }: CommandContext): Command {
       const handle = (event: EventEnvelope, context: Required<HandlerContext>): Promise<void> =>
         program === undefined ? writeJson(io.stdout, event) : run(io, { program, args, event, context })
       try {
-        await withControlClient(io, flags, async client => {
+        await withPooledClient(io, flags, async client => {
           const working = consumeEvents(createRetryingCalls(client).consumers, name, handle, {
             signal: stop.signal,
             concurrency: parseCount('--concurrency', flags.concurrency, concurrencyMax),

@@ -2,7 +2,6 @@
 import { Command } from 'commander'
 import { suggesting } from '../../api/input/suggest.ts'
 import { fromSent, streamOptions } from '../../api/streams/subscribe-options.ts'
-import type { EverydayClient } from '../../client/everyday-client.ts'
 import type { PeerClient } from '../../client/peer-client.ts'
 import { aggregateName } from '../../core/aggregate/aggregate-name.ts'
 import { GlynError } from '../../core/errors.ts'
@@ -17,8 +16,8 @@ import {
   addPeerOptions,
   addTargetOptions,
   type TargetFlags,
-  withControlClient,
-  withEverydayClient,
+  withMemberClient,
+  withPooledClient,
 } from '../target.ts'
 
 const examples = `
@@ -56,7 +55,7 @@ interface Reading {
   /** The subscription options that the flags set. */
   readonly options: object
   readonly io: Io
-  readonly client: EverydayClient | PeerClient
+  readonly client: PeerClient
   readonly flags: EventsFlags
   readonly signal: AbortSignal
 }
@@ -81,7 +80,7 @@ export function createEventsCommand({ io }: CommandContext): Command {
       const stop = new AbortController()
       const unsubscribe = io.onStopSignal(() => stop.abort())
       try {
-        await withEverydayClient(io, flags, async client => {
+        await withMemberClient(io, flags, async client => {
           const options = readFlags(streamOptions, flags)
           const reading: Reading = { io, client, flags, options, signal: stop.signal }
           if (type !== undefined && id !== undefined) await readAggregate(reading, type, id)
@@ -119,7 +118,7 @@ async function readSubject(
   // Imported lazily, because tables load further packages.
   const { printSubjectEvents } = await import('../history/subject-events.ts')
   await untilStopped(io, 'the output is incomplete', signal =>
-    withControlClient(io, flags, client =>
+    withPooledClient(io, flags, client =>
       printSubjectEvents(io, client, subject, { isJson: flags.json === true, signal }),
     ),
   )

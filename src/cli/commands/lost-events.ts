@@ -11,7 +11,7 @@ import { untilStopped } from '../exit/stopping.ts'
 import { type CommandContext, writeJson, writeLine } from '../io.ts'
 import { createProgressBar } from '../output/progress-bar.ts'
 import { showText } from '../output/show-value.ts'
-import { addTargetOptions, type TargetFlags, withControlClient } from '../target.ts'
+import { addTargetOptions, type TargetFlags, withPooledClient } from '../target.ts'
 
 const examples = `
 Examples:
@@ -49,7 +49,7 @@ export function createLostEventsCommand(context: CommandContext): Command {
     .option('--json', 'print the result as JSON')
     .addHelpText('after', examples)
   addTargetOptions(command).action((flags: Flags) =>
-    withControlClient(io, flags, async client => {
+    withPooledClient(io, flags, async client => {
       const aggregates = await untilStopped(io, 'nothing was changed', signal => findAffected(client, signal))
       if (flags.json === true) return await writeJson(io.stdout, { aggregates })
       for (const aggregate of aggregates) {
@@ -83,7 +83,7 @@ function createAcceptCommand({ io }: CommandContext): Command {
       )
     const bar = createProgressBar(io, 'accept')
     const accepted: AggregateKey[] = []
-    await withControlClient(io, flags, client =>
+    await withPooledClient(io, flags, client =>
       untilStopped(io, 'run the command again to release the rest', async signal => {
         const wanted =
           type !== undefined && id !== undefined

@@ -13,7 +13,7 @@ import { showText } from '../output/show-value.ts'
 import { findPositions } from '../output/source-excerpt.ts'
 import { formatTable } from '../output/table.ts'
 import { findWritten, staleFlag } from '../readers/find-written.ts'
-import { addPeerOptions, addTargetOptions, withEverydayClient } from '../target.ts'
+import { addPeerOptions, addTargetOptions, withMemberClient } from '../target.ts'
 
 const warnAfterMs = 1000
 
@@ -83,7 +83,7 @@ export function createQueryCommand({ io }: CommandContext): Command {
         throw new GlynError('INVALID_ARGUMENT', '--save keeps the tables of a past time; add --at <time>')
       if (flags.watch === true && flags.partial === true)
         throw new GlynError('INVALID_ARGUMENT', '--watch needs a complete read model; leave out --partial')
-      await withEverydayClient(io, flags, async client => {
+      await withMemberClient(io, flags, async client => {
         const options = {
           timeoutMs,
           ...(flags.partial === true ? { partial: true } : {}),

@@ -4,7 +4,7 @@ import { createCommandId } from '../../api/commands/command-id.ts'
 import { executeOptions } from '../../api/commands/execute-options.ts'
 import { suggesting } from '../../api/input/suggest.ts'
 import type { ExecuteOptions } from '../../api/node-api.ts'
-import type { EverydayClient } from '../../client/everyday-client.ts'
+import type { ControlClient } from '../../client/control-client.ts'
 import type { PeerClient } from '../../client/peer-client.ts'
 import { aggregateName } from '../../core/aggregate/aggregate-name.ts'
 import type { Outcome } from '../../core/aggregate/outcome.ts'
@@ -15,7 +15,7 @@ import { collect, parseDuration, parseMetadata, readData } from '../arguments/pa
 import type { SendFlags } from '../batch/send-batch.ts'
 import { type CommandContext, createPaint, type Io, writeJson, writeLine } from '../io.ts'
 import { showText } from '../output/show-value.ts'
-import { addPeerOptions, addTargetOptions, withEverydayClient } from '../target.ts'
+import { addPeerOptions, addTargetOptions, withRetryingClient } from '../target.ts'
 
 const examples = `
 Examples:
@@ -136,7 +136,7 @@ async function sendOne(
     hasWarned = true
     void writeLine(io.stderr, `retrying for up to ${timeoutMs / 1000} s: ${showText(error.message)}`)
   }
-  const send = async (client: EverydayClient | PeerClient): Promise<void> => {
+  const send = async (client: ControlClient | PeerClient): Promise<void> => {
     const value = { ...options, commandId, retry, metadata, timeoutMs }
     const sent = client.execute(type, id, { type: name, data }, value)
     outcome = await suggesting(
@@ -144,7 +144,7 @@ async function sendOne(
       withId(sent, commandId),
     )
   }
-  await withEverydayClient(io, flags, send, onRetry)
+  await withRetryingClient(io, flags, send, onRetry)
   return outcome as unknown as Outcome
 }
 

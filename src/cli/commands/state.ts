@@ -5,7 +5,7 @@ import { aggregateName } from '../../core/aggregate/aggregate-name.ts'
 import { GlynError } from '../../core/errors.ts'
 import { parseDuration } from '../arguments/parse-arguments.ts'
 import { type CommandContext, createPaint, writeJson, writeLine } from '../io.ts'
-import { addPeerOptions, addTargetOptions, type TargetFlags, withEverydayClient } from '../target.ts'
+import { addPeerOptions, addTargetOptions, type TargetFlags, withMemberClient } from '../target.ts'
 
 const examples = `
 Examples:
@@ -43,7 +43,7 @@ export function createStateCommand({ io }: CommandContext): Command {
   return addPeerOptions(addTargetOptions(command)).action(
     async (type: string, id: string, flags: StateFlags) => {
       const timeoutMs = parseDuration('--timeout', flags.timeout)
-      await withEverydayClient(io, flags, async client => {
+      await withMemberClient(io, flags, async client => {
         const loaded = await suggesting(
           { UNKNOWN_AGGREGATE_TYPE: type },
           client.loadAggregate(type, id, { timeoutMs, ...(flags.at === undefined ? {} : { at: flags.at }) }),

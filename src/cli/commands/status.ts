@@ -22,7 +22,7 @@ import {
   addTargetOptions,
   isLocalNode,
   type TargetFlags,
-  withEverydayClient,
+  withMemberClient,
 } from '../target.ts'
 
 const examples = `
@@ -41,7 +41,7 @@ export function createStatusCommand({ io, setExitCode }: CommandContext): Comman
     .addHelpText('after', examples)
   return addPeerOptions(addTargetOptions(command)).action(
     async (flags: TargetFlags & { readonly check?: boolean; readonly json?: boolean }) => {
-      await withEverydayClient(io, flags, async client => {
+      await withMemberClient(io, flags, async client => {
         const status = await client.status()
         if (flags.json === true) await writeJson(io.stdout, status)
         else

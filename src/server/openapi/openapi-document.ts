@@ -3,11 +3,10 @@ import { z } from 'zod'
 import { eventStream, ndjson } from '../../api/http/media-types.ts'
 import { statusOfError } from '../../api/http/status-of-error.ts'
 import type { LoadedDefinitions } from '../../api/node-api.ts'
-import { command } from '../../api/operations/aggregate-operations.ts'
 import type { Answer, Body, Operation, Parameter } from '../../api/operations/operation.ts'
 import { operations } from '../../api/operations/operations.ts'
-import { schemas } from '../../api/operations/request-schemas.ts'
 import generated from '../../api/operations/response-schemas.json' with { type: 'json' }
+import { requests } from '../../api/requests/requests.ts'
 import { type ErrorCode, GlynError } from '../../core/errors.ts'
 import { toJsonSchema } from '../../core/json/json-schema.ts'
 import { packageVersion } from '../../platform/version.ts'
@@ -183,7 +182,7 @@ function describeCommandsOf(type: string, bodies: readonly object[]): object {
     requestBody: {
       required: true,
       content: {
-        'application/json': { schema: bodies.length === 0 ? referTo(command) : { oneOf: bodies } },
+        'application/json': { schema: bodies.length === 0 ? referTo('Command') : { oneOf: bodies } },
       },
     },
   }
@@ -210,7 +209,7 @@ function describeQuestion(query: string, question: string, parameters: object | 
 const describeCommand = (name: string, data: object): object => ({
   title: name,
   allOf: [
-    referTo(command),
+    referTo('Command'),
     { type: 'object', required: ['command'], properties: { command: { const: name }, data } },
   ],
 })
@@ -250,11 +249,7 @@ function contentOf(body: Body | Answer): { readonly content: object } {
   }
 }
 
-function referTo(schema: z.ZodType | string): { readonly $ref: string } {
-  const id = typeof schema === 'string' ? schema : schemas.get(schema)?.id
-  if (id === undefined) throw new GlynError('INTERNAL', 'a schema of src/api has no name')
-  return { $ref: refOf(id) }
-}
+const referTo = (id: string): { readonly $ref: string } => ({ $ref: refOf(id) })
 
 /** Names the schema of a command's data or a question's parameters. */
 const nameOfSchema = (owner: string, name: string): string =>
@@ -274,6 +269,8 @@ function responseSchemas(): object {
 }
 
 function requestSchemas(): object {
+  const schemas = z.registry<{ readonly id: string }>()
+  for (const [id, schema] of Object.entries(requests)) schemas.add(schema, { id })
   const made = z.toJSONSchema(schemas, {
     // Only objects that refuse unknown fields are closed.
     io: 'input',

@@ -15,6 +15,7 @@ import {
   timeoutMs,
 } from '../../api/operations/operation.ts'
 import { operations } from '../../api/operations/operations.ts'
+import { type RequestName, requests } from '../../api/requests/requests.ts'
 import type { About, Verb } from '../../core/access/rights.ts'
 import { GlynError } from '../../core/errors.ts'
 import { stringifyStored } from '../../core/json/deep-json.ts'
@@ -183,8 +184,9 @@ const typeDescriptions: Readonly<Record<string, string>> = {
 }
 
 /** Throws INVALID_ARGUMENT or NON_POSITIVE_ARGUMENT that names the field, its value and what is allowed. */
-export function checkBody(body: unknown, schema: z.ZodType): Fields {
-  const { shape } = schema as z.ZodObject<Record<string, z.ZodType>>
+export function checkBody(body: unknown, name: RequestName): Fields {
+  const schema = requests[name] as z.ZodObject<Record<string, z.ZodType>>
+  const { shape } = schema
   const fields = `an object with ${Object.keys(shape).join(', ')}`
   if (typeof body !== 'object' || body === null || Array.isArray(body))
     throw new GlynError('INVALID_ARGUMENT', `the body is not an object; allowed: ${fields}`)

@@ -6,7 +6,7 @@ import { setImmediate as nextTurn } from 'node:timers/promises'
 import type { FastifyInstance, FastifyRequest } from 'fastify'
 import { parseJson } from '../../api/commands/command-request.ts'
 import { eventStream, streamHeaders } from '../../api/http/media-types.ts'
-import { watchList } from '../../api/operations/watch-operations.ts'
+import { requests } from '../../api/requests/requests.ts'
 import type { AnswerSharing, JoinWatchers } from '../../api/streams/shared-answers.ts'
 import { type RequestedWatch, sharedWatchRoute } from '../../api/streams/shared-watch-protocol.ts'
 import type { JsonUpdate } from '../../api/streams/watch-api.ts'
@@ -166,7 +166,7 @@ function chargeUser(request: FastifyRequest, count: number): number {
 }
 
 function readWatches(body: unknown): readonly RequestedWatch[] {
-  const { data, error } = watchList.safeParse(body)
+  const { data, error } = requests.WatchList.safeParse(body)
   if (data !== undefined) return data.watches
   const [{ path = [], message = '' } = {}] = error.issues
   throw new GlynError('INVALID_ARGUMENT', `${path.join('.') || 'the body'} is not valid: ${message}`)
