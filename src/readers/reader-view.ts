@@ -229,7 +229,7 @@ function reportedConsumer(
 
 /** Without an owner the list is unknown, for example because the leadership has just ended. That must not count as an empty list. */
 const mayHaveParked = async (owner: ParkedOwner | undefined, aggregate: AggregateKey): Promise<boolean> =>
-  owner === undefined || includes(await owner.parked(), aggregate)
+  owner === undefined || includes(await owner.parked(0), aggregate)
 
 const includes = (list: ParkedList, aggregate: AggregateKey): boolean =>
   list.some(one => isSameAggregateKey(one.aggregate, aggregate))

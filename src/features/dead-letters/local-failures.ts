@@ -118,7 +118,7 @@ async function failuresOfLeaderReader(
     ),
   )
   // The parked events of a process are on its list of refused commands.
-  const lists = kind === 'process' ? [] : [...owners.values()].map(owner => owner.parked())
+  const lists = kind === 'process' ? [] : [...owners.values()].map(owner => owner.parked(limit))
   const parked = deadLettersIn((await Promise.all(lists)).flat()).map(asFailure)
   return {
     kind,

@@ -402,10 +402,10 @@ export function createConsumerPartition(init: {
         lastError: lastError.last,
       }
     },
-    parked: () =>
+    parked: reasonsMax =>
       turns.run(async () => {
         await open()
-        return parked.list()
+        return parked.list(reasonsMax)
       }),
     async handleParked(action, isChosen) {
       const count = await turns.run(async () => {

@@ -163,7 +163,8 @@ export function createConsumerReader(init: {
       const afterIndex = position ?? 0
       const throughIndex = commitIndex()
       if (afterIndex >= throughIndex || signal.aborted) break
-      const limit = Math.max(max, pageRowsMin)
+      // The first row is usually wanted. Each health check asks for one, and all that are read get decrypted.
+      const limit = reads === 0 ? max : Math.max(max, pageRowsMin)
       const range = { afterIndex, throughIndex, limit, entriesMax, filter: readFilter(filter, environment) }
       const read = await store.readPartition(partition, range)
       const page = requireProgress(read, { partition, afterIndex })

@@ -67,12 +67,17 @@ export const refusedAggregate: AnyAggregate = {
     if (isListed || Object.keys(commands).length < refusedMax) return { type: 'Refused', data: command.data }
     return reject(listFullCode, `${refusedMax} commands are listed already`)
   },
-  apply: (commands: RefusedCommands, event: DomainEvent): RefusedCommands =>
-    applyRefused(commands, event as ListEvent),
+  apply(commands: RefusedCommands, event: DomainEvent): RefusedCommands {
+    const { type, data } = event as ListEvent
+    if (type === 'Refused') return { ...commands, [data.entry]: data }
+    const { [data.entry]: _, ...rest } = commands
+    return rest
+  },
 }
 
-export function applyRefused(commands: RefusedCommands, { type, data }: ListEvent): RefusedCommands {
-  if (type === 'Refused') return { ...commands, [data.entry]: data }
-  const { [data.entry]: _, ...rest } = commands
-  return rest
+/** Keeps only the ids of the entries. It changes the set, because a copy for each event makes a long history slow. */
+export function applyToEntries(entries: Set<string>, { type, data }: ListEvent): Set<string> {
+  if (type === 'Refused') entries.add(data.entry)
+  else entries.delete(data.entry)
+  return entries
 }

@@ -289,3 +289,25 @@ t.test('commands have their turn while a long history is looked through for what
   t.ok(turns > 5, `${turns} turns`)
   t.ok(pages < 1000, `${pages} pages`)
 })
+
+for (const concurrency of [undefined, 4])
+  t.test(
+    `a limited list has the reasons of its entries, and counts all, with concurrency ${concurrency}`,
+    t =>
+      onVirtualTime(t, async world => {
+        const handle = ({ aggregate }): never => {
+          throw new Error(`no address for ${aggregate.id}`)
+        }
+        const parking = { name: 'mail', startFrom: 'beginning', onError: 'park', attempts: 1 } as const
+        const handlers = [defineHandler({ ...parking, ...(concurrency && { concurrency }), handle })]
+        const node = await world.start('a', { partitions: 2, aggregates: [order], handlers })
+        for (const id of 'abcdefghij') await node.execute('order', id, { type: 'Place', data: {} })
+        await world.advance(5000)
+
+        for (const limit of [1, 3, 8]) {
+          const [{ total, failures }] = (await node.failures.list({ limit })).owners
+          t.strictSame([total, failures.length], [10, limit])
+          for (const { aggregate, message } of failures) t.match(message, `no address for ${aggregate.id}`)
+        }
+      }),
+  )

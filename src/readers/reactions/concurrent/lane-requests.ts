@@ -7,6 +7,7 @@ import type { FailingEvent, ParkedEvent, ParkedOwner } from '../../dead-letters/
 import type { CursorInit } from '../cursor/cursor.ts'
 import { refuseIfHalted } from '../write-stop.ts'
 import type { AggregateLane } from './aggregate-lane.ts'
+import type { DeferredEvent } from './deferred-list.ts'
 import type { LaneRunner, RunnerParts } from './lane-runner.ts'
 
 /** How long a request waits for a dropped event to finish if the drop cannot be stored, and how often it checks. */
@@ -22,18 +23,18 @@ export function laneRequests(init: CursorInit, { state, lanes, runner, load }: R
   const { clock, reasons } = init.environment
 
   /** A fan-out is listed from its first page on, so that an operator can stop it. */
-  function entryOf(lane: AggregateLane): AggregateLane['entry'] {
+  function listedOf(lane: AggregateLane): readonly DeferredEvent[] {
     const [row] = lane.rows
     const isFanOut = row !== undefined && lane.attempts.progress !== undefined
-    return lane.entry ?? (isFanOut ? lane.entryAt(row) : undefined)
+    const entry = lane.entry ?? (isFanOut ? lane.entryAt(row) : undefined)
+    return entry === undefined ? [] : [lane.stored(entry)]
   }
 
-  function shown(lane: AggregateLane): readonly ParkedEvent[] {
-    const entry = entryOf(lane)
-    if (entry === undefined) return []
-    const { aggregate, event, type, sequence, attempts, time, state } = lane.stored(entry)
-    const message = reasons.read(entry, { aggregate, sequence: parseEventId(event)?.sequence ?? 0 })
-    return [{ aggregate, event, type, sequence, attempts, message, time, state }]
+  function shown(listed: DeferredEvent, hasReason: boolean): ParkedEvent {
+    const { aggregate, event, type, sequence, attempts, time, state } = listed
+    const about = { aggregate, sequence: parseEventId(event)?.sequence ?? 0 }
+    const message = hasReason ? reasons.read(listed, about) : ''
+    return { aggregate, event, type, sequence, attempts, message, time, state }
   }
 
   /** A new leader learns of a fan-out only by running its lane, which a pause prevents. */
@@ -60,9 +61,9 @@ export function laneRequests(init: CursorInit, { state, lanes, runner, load }: R
   }
 
   return {
-    async parked() {
+    async parked(reasonsMax = Number.POSITIVE_INFINITY) {
       await load()
-      return lanes.all.flatMap(shown)
+      return lanes.all.flatMap(listedOf).map((listed, at) => shown(listed, at < reasonsMax))
     },
     async handleParked(action, isChosen, named) {
       await load()
@@ -74,13 +75,9 @@ export function laneRequests(init: CursorInit, { state, lanes, runner, load }: R
         (isNamedDrop && mayBeFanOut(lane))
       // Any other event needs its own id. With the aggregate's id, a repeated request would drop the next event too.
       const mayDropAny = isNamedDrop && reaction.isActivity === true
-      // The choice needs no reason, which would have to be decrypted for each lane.
-      const isListedAndChosen = (lane: AggregateLane): boolean => {
-        const entry = entryOf(lane)
-        return entry !== undefined && isChosen(lane.stored(entry))
-      }
       const chosen = lanes.all.filter(
-        lane => (mayDropAny && lane.firstEvent === named) || (mayHandle(lane) && isListedAndChosen(lane)),
+        lane =>
+          (mayDropAny && lane.firstEvent === named) || (mayHandle(lane) && listedOf(lane).some(isChosen)),
       )
       for (const lane of chosen) {
         if (action === 'drop') lane.drop()

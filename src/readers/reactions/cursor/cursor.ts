@@ -398,9 +398,9 @@ export function createCursor(init: CursorInit): Cursor {
       failedAttempts: mostFailures(lanes.all),
       backlogs: mayPerform() ? backlogs() : undefined,
     }),
-    async parked() {
+    async parked(reasonsMax) {
       await parked?.open()
-      return parked?.list() ?? []
+      return parked?.list(reasonsMax) ?? []
     },
     async handleParked(action, isChosen) {
       await parked?.open()
