@@ -32,19 +32,24 @@ function* deposits(events: number): Generator<FilledEvent> {
 
 await runPart(async ({ folder, joinEvents: events, compileMs, otherPackage }, cleanUp) => {
   const other = otherPackage === null ? undefined : join(otherPackage, 'bin/glyn-node.js')
-  // The older release creates the directory, so that both can open it.
-  const first = await startChildNode(folder, 'history', cleanUp, { executable: other })
-  await settled(first, 1)
-  await openAccounts(clientOf(first, cleanUp), busyAccounts)
-  await first.signal('SIGTERM')
-  const store = await openSqliteStore({ path: join(folder, 'history/glyn.db') })
-  await appendEvents(store, deposits(events))
-  await store.close()
+
+  /** Each release has its own history. In that of an older one, a new node would also check all stored events. */
+  async function createHistory(name: string, executable?: string): Promise<void> {
+    const first = await startChildNode(folder, name, cleanUp, { executable })
+    await settled(first, 1)
+    await openAccounts(clientOf(first, cleanUp), busyAccounts)
+    await first.signal('SIGTERM')
+    const store = await openSqliteStore({ path: join(folder, name, 'glyn.db') })
+    await appendEvents(store, deposits(events))
+    await store.close()
+  }
 
   /** The time ends when the new node is ready. It must then have all events. */
   async function measureJoin(hasCommands: boolean, executable?: string) {
     const scope = createScope(cleanUp)
-    cpSync(join(folder, 'history'), join(folder, 'source'), { recursive: true })
+    cpSync(join(folder, executable === undefined ? 'history' : 'other-history'), join(folder, 'source'), {
+      recursive: true,
+    })
     chmodSync(join(folder, 'source'), 0o700)
     scope.cleanUp(() => {
       for (const name of ['source', 'joiner']) rmSync(join(folder, name), { recursive: true })
@@ -52,8 +57,6 @@ await runPart(async ({ folder, joinEvents: events, compileMs, otherPackage }, cl
     const source = await startChildNode(folder, 'source', scope.cleanUp, { executable })
     await settled(source, 1)
     const client = clientOf(source, scope.cleanUp)
-    // Below level 13, each start checks the stored events, and commands wait for that.
-    await client.execute('bank_account', 'first', { type: 'OpenAccount', data: {} }, { timeoutMs: 120_000 })
     const sent: Promise<number>[] = []
     async function deposit(): Promise<number> {
       const sentAt = performance.now()
@@ -88,6 +91,8 @@ await runPart(async ({ folder, joinEvents: events, compileMs, otherPackage }, cl
     return { seconds, bytes, p99Ms: percentile(latencies, 0.99) }
   }
 
+  await createHistory('history')
+  if (other !== undefined) await createHistory('other-history', other)
   const idle = await measureJoin(false)
   const busy = await measureJoin(true)
   const before = other === undefined ? undefined : await measureJoin(true, other)
