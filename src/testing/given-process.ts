@@ -14,6 +14,7 @@ import { deepFreeze } from '../core/state/deep-freeze.ts'
 import { accessTo, onCopies, type StateAccess } from '../core/state/state-access.ts'
 import { parseDelay } from '../core/text/delay.ts'
 import type { After, Send } from '../readers/process/actions.ts'
+import { instanceOf } from '../readers/process/correlator.ts'
 import { versionOf } from '../readers/process/define-migrations.ts'
 import { type AnyProcess, checkProcess } from '../readers/process/define-process.ts'
 import { scheduledDate, scheduleOf } from '../readers/process/instance-timers.ts'
@@ -24,7 +25,6 @@ import {
   processAggregate,
   type Reacted,
 } from '../readers/process/process-aggregate.ts'
-import { instanceOf } from '../readers/process/process-reactions.ts'
 import { withGainedFields } from '../readers/process/state-fields.ts'
 import { currentName } from '../readers/process/timer-names.ts'
 import { compare, throughJson } from './compare.ts'

@@ -5,6 +5,7 @@ import type { EventEnvelope } from '../../../core/events/event.ts'
 import { eventIdOf, type StoredEvent } from '../../../core/events/record.ts'
 import { stringifyStored } from '../../../core/json/deep-json.ts'
 import { copyState } from '../../../core/state/own-state.ts'
+import { instanceOf } from '../../../readers/process/correlator.ts'
 import type { AnyProcess } from '../../../readers/process/define-process.ts'
 import { withPersonal } from '../../../readers/process/personal-reads.ts'
 import {
@@ -13,7 +14,6 @@ import {
   processAggregate,
   type Reacted,
 } from '../../../readers/process/process-aggregate.ts'
-import { instanceOf } from '../../../readers/process/process-reactions.ts'
 import { mayReactTo } from '../../../readers/reactions/reaction.ts'
 import { toEventEnvelope } from '../../../store/event-envelope.ts'
 import { openScratchDatabase, pagesOf } from '../../history/scratch-database.ts'

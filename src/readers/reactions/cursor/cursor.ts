@@ -94,9 +94,12 @@ export interface Cursor extends ParkedOwner {
 export const isLate = ({ fill }: CursorInit, { index }: StoredEvent): boolean =>
   fill !== undefined && index <= fill.through
 
-/** Like the reaction's `laneOf`, but within a backfill only the missed events are wanted. */
+/** Within a backfill, only the missed events are wanted. */
+const isKnown = (init: CursorInit, row: StoredEvent): boolean =>
+  isLate(init, row) && init.fill?.isMissed(row) === false
+
 export const laneOf = (init: CursorInit, row: StoredEvent): string | null | undefined =>
-  isLate(init, row) && init.fill?.isMissed(row) === false ? null : init.reaction.laneOf(row)
+  isKnown(init, row) ? null : init.reaction.laneOf(row)
 
 export function createCursor(init: CursorInit): Cursor {
   const { reaction, environment, signal, parked } = init
@@ -230,6 +233,7 @@ export function createCursor(init: CursorInit): Cursor {
   }
 
   function takeAll(rows: readonly StoredEvent[]): void {
+    reaction.prepare?.(rows.filter(row => !isKnown(init, row)))
     for (const row of rows) take(row)
     progress.report()
     startLanes()
