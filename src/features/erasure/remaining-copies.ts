@@ -41,7 +41,7 @@ interface Sources {
   readonly carries: (type: string) => boolean
   readonly readers: Pick<ReaderView, 'queries' | 'reactions' | 'reportedConsumers' | 'unloadedFiles'>
   /** Returns the readers that have stored unencrypted failure reasons about these aggregates. */
-  readonly plainReasons: (aggregates: ReadonlySet<string>) => readonly string[]
+  readonly plainReasons: (aggregates: readonly AggregateKey[]) => Promise<readonly string[]>
 }
 
 /** Every node reports these copies, because no node can locate them. */
@@ -143,7 +143,7 @@ export async function listLocalRemainingCopies({
       lines.push(
         `consumer ${name}: data that its workers keep${receivesForgotten({ filter }) ? '' : `; they are not notified, because its filter excludes ${forgottenEventType}`}`,
       )
-  for (const owner of plainReasons(new Set(aggregates.map(aggregateName))))
+  for (const owner of await plainReasons(aggregates))
     lines.push(
       `${owner}: an earlier release stored its error messages unencrypted, and they stay in the log and in backups`,
     )
