@@ -91,6 +91,7 @@ export function createEventsCommand({ io }: CommandContext): Command {
             })
         })
       } finally {
+        io.stdout.uncork()
         unsubscribe()
       }
     },
@@ -180,6 +181,11 @@ async function readAggregate(reading: Reading, type: string, id: string): Promis
 }
 
 async function print(io: Io, flags: EventsFlags, event: EventEnvelope): Promise<void> {
+  // The events of one response share a system call, which costs as much as everything else for an event.
+  if (io.stdout.writableCorked === 0) {
+    io.stdout.cork()
+    process.nextTick(() => io.stdout.uncork())
+  }
   if (flags.json === true) return await writeJson(io.stdout, event)
   const paint = createPaint(io, io.stdout)
   const { partition, index } = event.position
