@@ -71,6 +71,10 @@ export const excludedTests: Readonly<Record<string, readonly (readonly [file: st
     ['features/archive/key-copies', 'completeUntil waits for keys that only other members have'],
     ['features/erasure/durable-keys', 'an event is neither stored nor acknowledged while only the leader'],
     ['features/erasure/durable-keys', 'a command for a subject that other nodes have forgotten'],
+    ['features/erasure/read-models', 'rows whose key was declared lost'],
+  ],
+  'They need an erasure to overtake a short verification. Here it first waits for the key database.': [
+    ['features/queries/verify', 'a rebuild, an erasure and a stop each end a verification'],
   ],
   'They use `recover`.': [
     ['features/subscriptions/history-forks', 'a recovery stops the readers'],

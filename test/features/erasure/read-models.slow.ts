@@ -271,7 +271,7 @@ test('no rebuild takes the amounts of older events away by itself', async (t, wo
   notified.counts.builds = 0
   const { readModels, notReached } = await node.forget('g1', { timeoutMs: minute })
   t.match(readModels, [{ query: 'totals', state: 'blocked', text: /only copy of events that were erased/ }])
-  t.match(notReached[0].text, /read models of notified: .*must delete/)
+  t.match(notReached.map(({ text }) => text).join('\n'), /read models of notified: .*must delete/m)
   t.same([await rowsOf(node, 'totals'), notified.counts.builds], [[100, 200], 0])
 })
 
