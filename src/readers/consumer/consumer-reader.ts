@@ -164,7 +164,7 @@ export function createConsumerReader(init: {
       const throughIndex = commitIndex()
       if (afterIndex >= throughIndex || signal.aborted) break
       // The first row is usually wanted. Each health check asks for one, and all that are read get decrypted.
-      const limit = reads === 0 ? max : Math.max(max, pageRowsMin)
+      const limit = reads === 0 && max === 1 ? 1 : Math.max(max, pageRowsMin)
       const range = { afterIndex, throughIndex, limit, entriesMax, filter: readFilter(filter, environment) }
       const read = await store.readPartition(partition, range)
       const page = requireProgress(read, { partition, afterIndex })
