@@ -165,7 +165,7 @@ t.test('it is as late as the first event that is not done, whoever has it', asyn
   t.match(await consumer.status(), { lag: 4, lagMs: lateMs(0) })
   const first = await pull(consumer, 1)
   await consumer.settle(first.lease, { type: 'ack' })
-  t.match(await consumer.status(), { lag: 3, lagMs: lateMs(2) }, 'events that it does not want are none')
+  t.match(await consumer.status(), { lag: 2, lagMs: lateMs(2) }, 'events that it does not want are none')
   const second = await pull(consumer)
   t.match(await consumer.status(), { lagMs: lateMs(2) })
   await consumer.settle(second.lease, { type: 'ack' })
