@@ -12,9 +12,7 @@ export function createPlacements(stateOf: () => ClusterState): (partition: numbe
   return partition => {
     if (state !== stateOf()) known.clear()
     state = stateOf()
-    const configuration = known.get(partition) ?? configurationIn(state, partition)
-    known.set(partition, configuration)
-    return configuration
+    return known.getOrInsertComputed(partition, () => configurationIn(state, partition))
   }
 }
 

@@ -88,12 +88,11 @@ export function createFinder(init: FinderInit): Finder {
     name.attempts += 1
     for (const address of name.hosts.keys()) if (!found.includes(address)) name.hosts.delete(address)
     for (const address of found) {
-      const host = name.hosts.get(address) ?? {
+      const host = name.hosts.getOrInsertComputed(address, () => ({
         peerId: undefined,
         obstacle: undefined,
         isDialling: false,
-      }
-      name.hosts.set(address, host)
+      }))
       if (!host.isDialling && !isDone(host)) void dial(address, host)
     }
   }

@@ -46,9 +46,7 @@ type Counting = { -readonly [Field in keyof Timing]: Timing[Field] } & { counts:
 export function createTimings(): Timings {
   const known = new Map<string, Counting>()
   function begin(name: string): Counting {
-    const timing = known.get(name) ?? { ...noTiming, counts: [...noTiming.counts] }
-    known.set(name, timing)
-    return timing
+    return known.getOrInsertComputed(name, () => ({ ...noTiming, counts: [...noTiming.counts] }))
   }
   return {
     add(name, ms, end) {

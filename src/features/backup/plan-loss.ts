@@ -133,14 +133,13 @@ function addRecord(
   /** Notes that the aggregate had all sequences before `nextSequence`. Without a gap in between, the missing ones were removed on purpose. */
   function expect(key: AggregateKey, nextSequence: number): Stream {
     const name = aggregateName(key)
-    const stream = survey.streams.get(name) ?? {
+    const stream = survey.streams.getOrInsertComputed(name, () => ({
       aggregate: key,
       sequence: 0,
       index: 0,
       hasEnded: false,
       holes: noHoles,
-    }
-    survey.streams.set(name, stream)
+    }))
     const count = nextSequence - stream.sequence - 1
     if (count <= 0 || !mayLackEnd(survey, stream)) return stream
     const hole = {

@@ -66,11 +66,10 @@ function serveSteps({ clock, members, host, pubsub }: OrderedBatchNeeds) {
 
   async function prepare({ id, partition, slots, appends }: Share): Promise<string> {
     const prepared = await host.prepareAppends(partition, appends)
-    const batch: LedBatch = batches.get(id) ?? {
+    const batch = batches.getOrInsertComputed(id, () => ({
       shares: new Map(),
       cancelExpiry: clock.after(preparedMsMax, () => drop(id)),
-    }
-    batches.set(id, batch)
+    }))
     // The router may have repeated the call.
     if (batch.shares.has(partition)) prepared.release()
     else batch.shares.set(partition, { slots, prepared })

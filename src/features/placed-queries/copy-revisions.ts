@@ -111,14 +111,12 @@ export function createCopyRevisions(
   })
 
   function followedOf(query: string): Followed {
-    const one = followed.get(query) ?? {
+    return followed.getOrInsertComputed(query, () => ({
       observed: undefined,
       revision: Symbol(),
       poll: undefined,
       polledAtMs: Number.NEGATIVE_INFINITY,
-    }
-    followed.set(query, one)
-    return one
+    }))
   }
 
   function change(one: Followed, observed: Observed | undefined): void {

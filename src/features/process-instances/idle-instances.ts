@@ -66,12 +66,11 @@ export function createIdleInstances(needs: IdleInstancesNeeds, readPage: ReadPag
     for (const { name, formerly = name, addsTimersIn: version } of reactions) {
       if (version === undefined || activeVersionOf(needs.state(), formerly) < version) continue
       if (needs.table.leaderOf(controllerPartition).leader !== needs.self) continue
-      const search = searches.get(`${version} ${formerly}`) ?? {
+      const search = searches.getOrInsertComputed(`${version} ${formerly}`, () => ({
         after: null,
         found: undefined,
         nextReadMs: 0,
-      }
-      searches.set(`${version} ${formerly}`, search)
+      }))
       if (search.found !== undefined) found.set(name, search.found)
       if (clock.now() < search.nextReadMs) continue
       search.nextReadMs = Number.POSITIVE_INFINITY

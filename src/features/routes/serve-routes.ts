@@ -77,14 +77,12 @@ export function serveRoutes(needs: {
   const matchers = new WeakMap<RouteHost, ReturnType<typeof createMatcher>>()
 
   function recordOf({ name }: RouteHost): RouteRecord {
-    const record = records.get(name) ?? {
+    return records.getOrInsertComputed(name, () => ({
       running: new Map(),
       counts: { requests: 0, refused: 0, failed: 0 },
       lastError: createErrorMemory(clock),
       minute: { startedMs: clock.now(), lines: 0 },
-    }
-    records.set(name, record)
-    return record
+    }))
   }
 
   function find(method: string, path: string): (ServedRoute & { readonly params: Params })[] {

@@ -63,12 +63,11 @@ export function withBandwidth(
       ),
     carry(transfer, arrive) {
       const { from, to, kind, channel = kind } = transfer
-      const line = lines.get(from) ?? {
+      const line = lines.getOrInsertComputed(from, () => ({
         streams: new Map<string, Waiting[]>(),
         turnBytes: 0,
         receivedBytes: 0,
-      }
-      lines.set(from, line)
+      }))
       const isIdle = line.streams.size === 0
       if (isIdle && network.bytesPerSecond(from, to) === Number.POSITIVE_INFINITY)
         return carry(line, transfer, arrive)

@@ -93,16 +93,14 @@ export async function openOtherRemovals(
   const isRelated = (cluster: string): boolean => related.has(cluster) || named.includes(cluster)
 
   function findingsOf(cluster: string): Findings {
-    const findings = found.get(cluster) ?? {
+    return found.getOrInsertComputed(cluster, () => ({
       deleted: new Map(),
       erasedKeys: new Set(),
       forgotten: new Set(),
       erased: new Map(),
       forgottenSubjects: 0,
       unreadable: null,
-    }
-    found.set(cluster, findings)
-    return findings
+    }))
   }
 
   /** The fault of a cluster that the operator has not named must not prevent the restore. */

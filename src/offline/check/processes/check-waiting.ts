@@ -56,13 +56,12 @@ export async function checkWaiting(
       if (refusal === null) continue
       const isNew = old === null || isFromMigration || refusalOf(old, sent, redaction) === null
       const key = JSON.stringify([what, sent.aggregate.type, sent.command.type, isNew])
-      const group = refused.get(key) ?? {
+      const group = refused.getOrInsertComputed(key, () => ({
         what,
         text: `${sent.command.type}, ${refusal}`,
         isNew,
         tally: new Tally(),
-      }
-      refused.set(key, group)
+      }))
       group.tally.add(() => id)
     }
   }

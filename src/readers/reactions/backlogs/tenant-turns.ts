@@ -38,12 +38,11 @@ export class TenantTurns<Waiting extends Call> {
 
   /** Returns the queue that the call has joined. */
   add(call: Waiting): ReadonlySet<Waiting> {
-    const turn = this.#turns.get(call.tenant) ?? {
+    const turn = this.#turns.getOrInsertComputed(call.tenant, () => ({
       retries: new Set(),
       firstAttempts: new Set(),
       isRetryDue: this.#isRetryDue,
-    }
-    this.#turns.set(call.tenant, turn)
+    }))
     return (call.isRetry ? turn.retries : turn.firstAttempts).add(call)
   }
 
