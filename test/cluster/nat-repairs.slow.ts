@@ -3,6 +3,7 @@ import t from 'tap'
 import type { GlynNode } from '../../src/api/glyn-node.ts'
 import type { Nat } from '../../src/mesh/memory/memory-mesh.ts'
 import { counter } from '../support/counter.ts'
+import { withRelays } from '../support/memory-relays.ts'
 import { secretPasses } from '../support/secret-passes.ts'
 import { add, idIn, required } from '../support/steering.ts'
 import { onVirtualTime, type World } from '../support/virtual-cluster.ts'
@@ -46,7 +47,7 @@ async function form(world: World, layout: Layout) {
       startMesh: async request => ({ ...(await ports.startMesh(request)), resolve }),
     }))
   }
-  world.network.setRelays(true)
+  world.network.setDialling(withRelays)
   await Promise.all(namesOf(layout).map(start))
   await world.untilVoters(world.nodes()[0], 3)
   await world.advance(5000)

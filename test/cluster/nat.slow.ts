@@ -2,6 +2,7 @@
 import t from 'tap'
 import { defineQuery } from '../../src/readers/query/define-query.ts'
 import { counter } from '../support/counter.ts'
+import { withRelays } from '../support/memory-relays.ts'
 import {
   add,
   announcing,
@@ -35,7 +36,7 @@ const behindNat = (name: string, sites: Record<string, string>, body: (t, world:
     onVirtualTime(
       t,
       async world => {
-        world.network.setRelays(true)
+        world.network.setDialling(withRelays)
         for (const [peerId, site] of Object.entries(sites)) world.network.hide(peerId, { site })
         await body(t, world)
       },
@@ -168,7 +169,7 @@ behindNat('waiting nodes say which link is missing', { b: 'office', c: 'home' },
   const options = { ...through('a'), expect: 3, onProgress: (text: string) => said.push(text) }
   const starting = ['a', 'b'].map(name => startMember(world, name, options))
   await world.advance(1000)
-  world.network.setRelays(false)
+  world.network.setDialling(undefined)
   starting.push(startMember(world, 'c', options))
   await world.advance(20_000)
   t.match(said.join('\n'), /3 of 3 are here: a, b, c; b has no link to c/)

@@ -5,11 +5,12 @@ import { RefusedDialError, toDialError } from '../../src/mesh/dialling/dial-erro
 import { defineQuery } from '../../src/readers/query/define-query.ts'
 import { note } from '../sim/bandwidth-world.ts'
 import { counter } from '../support/counter.ts'
+import { withRelays } from '../support/memory-relays.ts'
 import { add } from '../support/steering.ts'
 import { onVirtualTime, type World } from '../support/virtual-cluster.ts'
 
 async function form(world: World, adapt = undefined) {
-  world.network.setRelays(true)
+  world.network.setDialling(withRelays)
   const start = (name: string, more = {}) =>
     world.start(name, { aggregates: [counter], partitions: 2, ...more }, {}, adapt)
   const [a, b] = [await start('a'), await start('b'), await start('c')]

@@ -2,6 +2,7 @@
 import t from 'tap'
 import { createRpc } from '../../src/mesh/create-rpc.ts'
 import { createMemoryNetwork } from '../../src/mesh/memory/memory-mesh.ts'
+import { limitLink } from '../support/limit-link.ts'
 import { createManualClock } from './manual-clock.ts'
 
 const oneMbit = 125_000
@@ -15,7 +16,7 @@ async function slowPair({ bytesPerSecond = oneMbit } = {}) {
   await Promise.all([a.start(), b.start()])
   a.setMembers([{ peerId: 'b', addresses: b.addresses() }])
   await clock.advance(1)
-  network.limit('b', 'a', bytesPerSecond)
+  limitLink(network, 'b', 'a', bytesPerSecond)
   const client = createRpc({ mesh: a, clock })
   const server = createRpc({ mesh: b, clock })
   server.serve('large', () => new Uint8Array(1_000_000))
@@ -84,7 +85,7 @@ t.test("a caller's deadline stays a deadline", async t => {
 
 t.test('a transfer waits while its request is queued behind data for the peer', async t => {
   const { clock, network, client, server, ask } = await slowPair()
-  network.limit('a', 'b', oneMbit)
+  limitLink(network, 'a', 'b', oneMbit)
   client.serve('large', () => new Uint8Array(1_000_000))
   const opposite = server.request('a', 'large', nothing, transfer)
   await clock.advance(500)

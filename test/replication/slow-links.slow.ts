@@ -2,6 +2,7 @@
 import t from 'tap'
 import { defineQuery } from '../../src/readers/query/define-query.ts'
 import { note } from '../sim/bandwidth-world.ts'
+import { limitLink } from '../support/limit-link.ts'
 import { onVirtualTime } from '../support/virtual-cluster.ts'
 
 const oneMbit = 125_000
@@ -19,8 +20,8 @@ const write = (node, size = bytes, timeoutMs = 60_000) =>
 
 function limit(world, node, others, bytesPerSecond = oneMbit) {
   for (const other of others) {
-    world.network.limit(node, other, bytesPerSecond)
-    world.network.limit(other, node, bytesPerSecond)
+    limitLink(world.network, node, other, bytesPerSecond)
+    limitLink(world.network, other, node, bytesPerSecond)
   }
 }
 

@@ -1,9 +1,8 @@
 // A connection between two peers has one ordered lane per direction and kind of transfer.
-import { withBandwidth } from './bandwidth.ts'
-import type { MemoryConnection, NetworkView, Route, Transfer } from './network-view.ts'
+import type { CreateShaper, MemoryConnection, NetworkView, Route, Transfer } from './network-view.ts'
 
 interface Lane {
-  readonly waiting: { readonly dueMs: number; readonly bytes: number; readonly arrive: () => void }[]
+  readonly waiting: { readonly dueMs: number; readonly transfer: Transfer; readonly arrive: () => void }[]
   bytes: number
   /** Invariant: no transfer on a lane is due before an earlier one. */
   lastDueMs: number
@@ -11,11 +10,17 @@ interface Lane {
 }
 
 export function createMemoryConnection(network: NetworkView, route: Route): MemoryConnection {
-  const bytesPerSecond = (from: string, to: string): number =>
-    route.relay === undefined
-      ? network.bytesPerSecond(from, to)
-      : Math.min(network.bytesPerSecond(from, route.relay), network.bytesPerSecond(route.relay, to))
-  return withBandwidth(createLanes(network, route), { bytesPerSecond, later: network.later })
+  const lanes = createLanes(network, route)
+  let shaper: ReturnType<CreateShaper> | undefined
+  return {
+    ...lanes,
+    waitingBytes: (from, channel) => (shaper ?? lanes).waitingBytes(from, channel),
+    carry(transfer, arrive) {
+      shaper ??= network.createShaper?.(lanes, network)
+      const first = shaper ?? lanes
+      first.carry(transfer, arrive)
+    },
+  }
 }
 
 function delayOf(network: NetworkView, transfer: Transfer, relay: string | undefined): number | undefined {
@@ -25,9 +30,10 @@ function delayOf(network: NetworkView, transfer: Transfer, relay: string | undef
   return first === undefined || second === undefined ? undefined : first + second
 }
 
-function createLanes(network: NetworkView, route: Route): Omit<MemoryConnection, 'receivedBytes'> {
+function createLanes(network: NetworkView, route: Route): MemoryConnection {
   const { clock } = network
   const lanes = new Map<string, Lane>()
+  const received = new Map<string, number>()
   let open = true
 
   const arm = (lane: Lane): void => {
@@ -45,7 +51,9 @@ function createLanes(network: NetworkView, route: Route): Omit<MemoryConnection,
       const [first] = lane.waiting
       if (first === undefined || first.dueMs > clock.now()) break
       lane.waiting.shift()
-      lane.bytes -= first.bytes
+      const { from, bytes } = first.transfer
+      lane.bytes -= bytes
+      received.set(from, (received.get(from) ?? 0) + bytes)
       first.arrive()
     }
     if (open) arm(lane)
@@ -55,6 +63,7 @@ function createLanes(network: NetworkView, route: Route): Omit<MemoryConnection,
     route,
     isOpen: () => open,
     waitingBytes: (from, channel) => lanes.get(`${from} frame ${channel}`)?.bytes ?? 0,
+    receivedBytes: from => received.get(from) ?? 0,
     carry: (transfer, arrive) => {
       const delayMs = delayOf(network, transfer, route.relay)
       if (!open || delayMs === undefined) return
@@ -67,7 +76,7 @@ function createLanes(network: NetworkView, route: Route): Omit<MemoryConnection,
       const dueMs = Math.max(lane.lastDueMs, clock.now() + delayMs)
       lane.lastDueMs = dueMs
       lane.bytes += transfer.bytes
-      lane.waiting.push({ dueMs, bytes: transfer.bytes, arrive })
+      lane.waiting.push({ dueMs, transfer, arrive })
       arm(lane)
     },
     close: () => {

@@ -5,7 +5,7 @@ import { GlynError } from '../../core/errors.ts'
 import type { Mesh } from '../mesh.ts'
 import { stoppableMesh } from '../stoppable-mesh.ts'
 import { createMemoryNode } from './memory-node.ts'
-import type { Fate, MemoryNode, NetworkView, Transfer } from './network-view.ts'
+import type { CreateDialling, CreateShaper, Fate, MemoryNode, NetworkView, Transfer } from './network-view.ts'
 
 export type { Fate, Transfer }
 
@@ -17,8 +17,6 @@ export interface MemoryNetworkInit {
    * Decides the delay or loss of every transfer that no cut blocks. By default, everything arrives in the next turn.
    */
   readonly fate?: (transfer: Transfer) => Fate
-  /** The milliseconds between dials of a disconnected member, with a jitter of ±50 %. Defaults to 100. */
-  readonly redialMs?: number
 }
 
 export interface MemoryMeshInit {
@@ -45,10 +43,10 @@ export interface MemoryNetwork {
   /** Undoes `cut` and `mute` between the two peers, in both directions. */
   heal(a: string, b: string): void
   /**
-   * Makes the meshes that are created from now on dial, probe and relay with the code and the delays of production.
-   * Otherwise they redial at once, and a cut separates two peers, as it does for a release without relays.
+   * Sets how the meshes that are created from now on dial. By default, they redial at once and use no relays, so a cut
+   * separates two peers.
    */
-  setRelays(hasRelays: boolean): void
+  setDialling(create: CreateDialling | undefined): void
   /**
    * Puts a peer behind the NAT router of a site. Only peers of that site can dial it, unless its port is forwarded. Null
    * makes it public again. Open connections stay.
@@ -58,24 +56,22 @@ export interface MemoryNetwork {
   setSecrets(peerId: string, secrets: readonly string[]): void
   /** Whether NAT lets a dial through. */
   mayDial(from: string, to: string): boolean
-  /** Limits the bandwidth of one direction. Infinity lifts the limit. */
-  limit(from: string, to: string, bytesPerSecond: number): void
+  /** Adds a stage to all connections, including the open ones. Call it at most once. */
+  setShaper(create: CreateShaper): void
   /** Stops a mesh like a killed process: its peers see the connections break, and it does nothing more. */
   crash(peerId: string): void
   setFate(fate: (transfer: Transfer) => Fate): void
 }
 
 export function createMemoryNetwork(init: MemoryNetworkInit): MemoryNetwork {
-  const { clock, random = () => 0.5, redialMs = 100 } = init
+  const { clock, random = () => 0.5 } = init
   let fate = init.fate ?? (() => 0)
   const running = new Map<string, MemoryNode>()
   const cuts = new Set<string>()
   const muted = new Set<string>()
-  const limits = new Map<string, number>()
   const nats = new Map<string, Nat>()
   const secrets = new Map<string, readonly string[]>()
   const secretsOf = (peerId: string): readonly string[] => secrets.get(peerId) ?? ['']
-  let hasRelays = false
   let created = 0
 
   function mayDial(from: string, to: string): boolean {
@@ -86,8 +82,8 @@ export function createMemoryNetwork(init: MemoryNetworkInit): MemoryNetwork {
   const view: NetworkView = {
     clock,
     random,
-    redialMs,
-    hasRelays: () => hasRelays,
+    createDialling: undefined,
+    createShaper: undefined,
     find: peerId => running.get(peerId),
     acceptsSecret: (from, to) => secretsOf(from).some(secret => secret === secretsOf(to)[0]),
     isCut: (a, b) => cuts.has(pairOf(a, b)),
@@ -98,7 +94,6 @@ export function createMemoryNetwork(init: MemoryNetworkInit): MemoryNetwork {
       const decided = fate(transfer)
       return decided === 'lost' ? undefined : decided
     },
-    bytesPerSecond: (from, to) => limits.get(directionOf(from, to)) ?? Number.POSITIVE_INFINITY,
     later: (delayMs, action) => (delayMs > 0 ? clock.after(delayMs, action) : clock.soon(action)),
     secretOf: peerId => `the key of ${peerId}`,
     join: node => {
@@ -138,10 +133,12 @@ export function createMemoryNetwork(init: MemoryNetworkInit): MemoryNetwork {
     hide: (peerId, nat) => void (nat === null ? nats.delete(peerId) : nats.set(peerId, nat)),
     setSecrets: (peerId, list) => void secrets.set(peerId, list),
     mayDial,
-    setRelays: next => {
-      hasRelays = next
+    setDialling: create => {
+      view.createDialling = create
     },
-    limit: (from, to, bytesPerSecond) => void limits.set(directionOf(from, to), bytesPerSecond),
+    setShaper: create => {
+      view.createShaper = create
+    },
     crash: peerId => running.get(peerId)?.halt(),
     setFate: next => {
       fate = next

@@ -3,17 +3,16 @@
 import { createHmac, timingSafeEqual } from 'node:crypto'
 import type { Cancel } from '../../core/clock.ts'
 import { GlynError } from '../../core/errors.ts'
-import { silentLog } from '../../core/log.ts'
 import { noHandshakes } from '../../core/meters/handshake-counts.ts'
-import { assembleDialling } from '../dialling/assemble-dialling.ts'
 import type { Channel, Mesh, PeerAddress, TopicHandler } from '../mesh.ts'
 import { meshLimits } from '../mesh-limits.ts'
 import { createRecordRulesTable, type RecordRulesTable } from '../record-rules-table.ts'
 import { checkFrameSize, checkGossipSize, checkRecordSize } from '../size-checks.ts'
 import { planForwarding } from '../spare-copy.ts'
 import { createMemoryConnection } from './memory-connection.ts'
-import { createMemoryWiring } from './memory-wiring.ts'
 import type { GossipMessage, MemoryConnection, MemoryNode, NetworkView } from './network-view.ts'
+
+const meanRedialMs = 100
 
 interface MemoryNodeInit {
   readonly network: NetworkView
@@ -72,15 +71,7 @@ export function createMemoryNode(init: MemoryNodeInit): MemoryNode {
     return undefined
   }
 
-  const dialling = network.hasRelays()
-    ? assembleDialling({
-        peerId,
-        clock,
-        random: network.random,
-        log: silentLog,
-        wiring: createMemoryWiring({ network, self: () => self, join: dial }),
-      })
-    : undefined
+  const dialling = network.createDialling?.({ network, peerId, self: () => self, join: dial })
 
   const dialLater = (target: string, waitMs: number): void => {
     const member = members.get(target)
@@ -97,7 +88,7 @@ export function createMemoryNode(init: MemoryNodeInit): MemoryNode {
       })
     })
   }
-  const redialMs = (): number => network.redialMs * (0.5 + network.random())
+  const redialMs = (): number => meanRedialMs * (0.5 + network.random())
 
   const drop = (peer: string): void => {
     const connection = connections.get(peer)

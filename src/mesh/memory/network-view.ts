@@ -71,20 +71,32 @@ export interface GossipMessage {
   readonly seenBy: Set<string>
 }
 
+export type CreateDialling = (init: {
+  readonly network: NetworkView
+  readonly peerId: string
+  readonly self: () => MemoryNode
+  /** Connects at once, or changes the route of an open connection. Returns the reason if that fails. */
+  readonly join: (peerId: string, relay?: string) => string | undefined
+}) => Dialling
+
+/** Returns a stage that transfers pass before they enter the connection. */
+export type CreateShaper = (
+  connection: MemoryConnection,
+  network: NetworkView,
+) => Pick<MemoryConnection, 'carry' | 'waitingBytes'>
+
 /** A mesh's view of its network. */
 export interface NetworkView {
   readonly clock: Clock
   readonly random: Random
-  readonly redialMs: number
-  hasRelays(): boolean
+  createDialling: CreateDialling | undefined
+  createShaper: CreateShaper | undefined
   find(peerId: string): MemoryNode | undefined
   /** Whether `to` accepts one of the cluster secrets with which `from` dials. */
   acceptsSecret(from: string, to: string): boolean
   isCut(a: string, b: string): boolean
   /** Returns the delay in milliseconds, or undefined if the transfer is lost. */
   delayOf(transfer: Transfer): number | undefined
-  /** Infinity if the direction has no limit. */
-  bytesPerSecond(from: string, to: string): number
   /** Runs the action after the delay, or in the next turn if the delay is zero. */
   later(delayMs: number, action: () => void): Cancel
   /** Returns the peer's signing secret. The network itself acts as the authority for it. */

@@ -8,6 +8,7 @@ import { repeat } from '../../../src/time/waiting.ts'
 import { createManualClock } from '../../mesh/manual-clock.ts'
 import { note } from '../../sim/bandwidth-world.ts'
 import { counter } from '../../support/counter.ts'
+import { limitLink } from '../../support/limit-link.ts'
 import { add, idIn, leaderOf, membersOf, settle, startMember } from '../../support/steering.ts'
 import { onVirtualTime, type World } from '../../support/virtual-cluster.ts'
 
@@ -185,7 +186,7 @@ t.test('data that queues up for a starved node is not blamed on the link', t =>
     async world => {
       const { c, node, stopLoad } = await startThree(world)
       stopLoad()
-      for (const from of 'ab') world.network.limit(from, 'c', 125_000)
+      for (const from of 'ab') limitLink(world.network, from, 'c', 125_000)
       const isLedHere = (id: string): boolean =>
         leaderOf(world, partitionOf({ type: 'note', id }, partitions.length)) === node
       const id = [...'abcdefghijklmnopqrstuvwxyz'].find(isLedHere)

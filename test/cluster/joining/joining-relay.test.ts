@@ -6,6 +6,7 @@ import { encodeJson } from '../../../src/core/json/json.ts'
 import { silentLog } from '../../../src/core/log.ts'
 import { createMemoryNetwork } from '../../../src/mesh/memory/memory-mesh.ts'
 import { createManualClock } from '../../mesh/manual-clock.ts'
+import { withRelays } from '../../support/memory-relays.ts'
 
 const cluster = (clusterId: string, states: Record<string, string>) => ({
   settings: { clusterId },
@@ -24,7 +25,7 @@ async function meet({ b = both, c = both, linked = ['b', 'c'], settings, whileAs
       return 1
     },
   })
-  network.setRelays(true)
+  network.setDialling(withRelays)
   const meshes = Object.fromEntries(
     ['joining', 'b', 'c'].map(peerId => [peerId, network.createMesh({ peerId })]),
   )

@@ -2,6 +2,7 @@
 
 import type { Scenario } from '../../../src/testing/simulator/scenario.ts'
 import type { Simulation } from '../../../src/testing/simulator/simulation.ts'
+import { limitLink } from '../../support/limit-link.ts'
 
 export function limitBandwidth({ run, cluster }: Simulation, bytesPerSecond: number): Scenario {
   const { network, trace } = run
@@ -13,8 +14,8 @@ export function limitBandwidth({ run, cluster }: Simulation, bytesPerSecond: num
     network.isLimited = Number.isFinite(rate)
     for (const a of slow)
       for (const b of all) {
-        network.mesh.limit(a, b, rate)
-        network.mesh.limit(b, a, rate)
+        limitLink(network.mesh, a, b, rate)
+        limitLink(network.mesh, b, a, rate)
       }
   }
 

@@ -5,13 +5,14 @@ import { findPending } from '../../../src/testing/simulator/checks/convergence.t
 import { convergenceMsMax } from '../../../src/testing/simulator/phases/phases.ts'
 import type { Scenario } from '../../../src/testing/simulator/scenario.ts'
 import { findBusyClients, type Simulation } from '../../../src/testing/simulator/simulation.ts'
+import { withRelays } from '../../support/memory-relays.ts'
 
 export function natLayout({ run, cluster: { fleet, phases }, workload }: Simulation): Scenario {
   const { mesh } = run.network
   const dice = run.init.dice.apart('nat')
   const placed = new Set<string>()
   let isRemoved = false
-  mesh.setRelays(true)
+  mesh.setDialling(withRelays)
 
   function place(peerId: string): void {
     if (isRemoved || placed.has(peerId) || peerId === fleet.nodes[0]?.peerId) return

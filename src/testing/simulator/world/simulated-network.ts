@@ -71,7 +71,7 @@ export function createSimulatedNetwork(init: {
     }
     return waitMs + (slowed.get(way) ?? 0) + dice.between(0.1, linkMsMax)
   }
-  const mesh = createMemoryNetwork({ clock, random: dice.random, redialMs: 100, fate })
+  const mesh = createMemoryNetwork({ clock, random: dice.random, fate })
 
   const network: SimulatedNetwork = {
     mesh,

@@ -1,6 +1,12 @@
-// Limits the bandwidth of a connection, and counts the bytes that arrive. As with yamux, the streams of one direction
-// take turns, so a heartbeat waits behind a whole window of another stream.
-import type { MemoryConnection, NetworkView, Transfer } from './network-view.ts'
+// Limits the bandwidth of the links of a memory network. As with yamux, the streams of one direction take
+// turns, so a heartbeat waits behind a whole window of another stream.
+import type { MemoryNetwork } from '../../src/mesh/memory/memory-mesh.ts'
+import type {
+  CreateShaper,
+  MemoryConnection,
+  NetworkView,
+  Transfer,
+} from '../../src/mesh/memory/network-view.ts'
 
 const windowBytes = 256 * 1024
 /** A transfer is sent in pieces that each occupy the line for at most this long. */
@@ -17,33 +23,45 @@ interface Line {
   /** The streams that have data, in the order of their turns. The line is busy unless this is empty. */
   readonly streams: Map<string, Waiting[]>
   turnBytes: number
-  receivedBytes: number
 }
 
-export function withBandwidth(
-  connection: Omit<MemoryConnection, 'receivedBytes'>,
-  network: Pick<NetworkView, 'bytesPerSecond' | 'later'>,
-): MemoryConnection {
-  const lines = new Map<string, Line>()
+const limitsByNetwork = new WeakMap<MemoryNetwork, Map<string, number>>()
 
-  function carry(line: Line, transfer: Transfer, arrive?: () => void): void {
-    connection.carry(transfer, () => {
-      line.receivedBytes += transfer.bytes
-      arrive?.()
-    })
+/** Limits one direction. Infinity lifts the limit. */
+export function limitLink(network: MemoryNetwork, from: string, to: string, bytesPerSecond: number): void {
+  const limits = limitsByNetwork.getOrInsertComputed(network, () => {
+    const created = new Map<string, number>()
+    network.setShaper((connection, view) => createShaper(connection, view, created))
+    return created
+  })
+  limits.set(`${from} ${to}`, bytesPerSecond)
+}
+
+function createShaper(
+  connection: MemoryConnection,
+  network: NetworkView,
+  limits: ReadonlyMap<string, number>,
+): ReturnType<CreateShaper> {
+  const lines = new Map<string, Line>()
+  const limitOf = (from: string, to: string): number =>
+    limits.get(`${from} ${to}`) ?? Number.POSITIVE_INFINITY
+
+  function bytesPerSecond(from: string, to: string): number {
+    const { relay } = connection.route
+    return relay === undefined ? limitOf(from, to) : Math.min(limitOf(from, relay), limitOf(relay, to))
   }
 
   function sendPiece(line: Line): void {
     const [[name, queue] = []] = line.streams
     const first = queue?.[0]
     if (name === undefined || queue === undefined || first === undefined || !connection.isOpen()) return
-    const bytesPerMs = network.bytesPerSecond(first.transfer.from, first.transfer.to) / 1000
+    const bytesPerMs = bytesPerSecond(first.transfer.from, first.transfer.to) / 1000
     const bytes = Math.min(first.bytesLeft, Math.ceil(bytesPerMs * pieceMs))
     network.later(bytes / bytesPerMs, () => {
       first.bytesLeft -= bytes
       line.turnBytes += bytes
       if (first.bytesLeft === 0) queue.shift()
-      carry(line, { ...first.transfer, bytes }, first.bytesLeft === 0 ? first.arrive : undefined)
+      connection.carry({ ...first.transfer, bytes }, first.bytesLeft === 0 ? first.arrive : () => {})
       if (queue.length === 0 || line.turnBytes >= windowBytes) {
         line.turnBytes = 0
         line.streams.delete(name)
@@ -54,8 +72,6 @@ export function withBandwidth(
   }
 
   return {
-    ...connection,
-    receivedBytes: from => lines.get(from)?.receivedBytes ?? 0,
     waitingBytes: (from, channel) =>
       (lines.get(from)?.streams.get(channel) ?? []).reduce(
         (sum, { bytesLeft }) => sum + bytesLeft,
@@ -66,11 +82,10 @@ export function withBandwidth(
       const line = lines.getOrInsertComputed(from, () => ({
         streams: new Map<string, Waiting[]>(),
         turnBytes: 0,
-        receivedBytes: 0,
       }))
       const isIdle = line.streams.size === 0
-      if (isIdle && network.bytesPerSecond(from, to) === Number.POSITIVE_INFINITY)
-        return carry(line, transfer, arrive)
+      if (isIdle && bytesPerSecond(from, to) === Number.POSITIVE_INFINITY)
+        return connection.carry(transfer, arrive)
       const queue = line.streams.getOrInsert(channel, [])
       queue.push({ transfer, arrive, bytesLeft: transfer.bytes })
       if (isIdle) sendPiece(line)

@@ -1,13 +1,16 @@
 // Lets the dialling code of production open direct and relayed connections in a memory network.
-import type { DialOptions, Wiring } from '../dialling/wiring.ts'
-import type { MemoryNode, NetworkView } from './network-view.ts'
+import { silentLog } from '../../src/core/log.ts'
+import { assembleDialling } from '../../src/mesh/dialling/assemble-dialling.ts'
+import type { DialOptions, Wiring } from '../../src/mesh/dialling/wiring.ts'
+import type { CreateDialling } from '../../src/mesh/memory/network-view.ts'
 
-export function createMemoryWiring(init: {
-  readonly network: NetworkView
-  readonly self: () => MemoryNode
-  /** Connects at once, or changes the route of an open connection. Returns the reason if that fails. */
-  readonly join: (peerId: string, relay?: string) => string | undefined
-}): Wiring {
+/** For `MemoryNetwork.setDialling`: meshes dial, probe and relay with the code and the delays of production. */
+export const withRelays: CreateDialling = init => {
+  const { clock, random } = init.network
+  return assembleDialling({ peerId: init.peerId, clock, random, log: silentLog, wiring: createWiring(init) })
+}
+
+function createWiring(init: Parameters<CreateDialling>[0]): Wiring {
   const { network, self } = init
 
   /** Resolves when the delay has passed. Without one, the transfer was lost, and only the signal ends the wait. */
