@@ -102,64 +102,12 @@ export type ThreadPhase = 'loading' | 'open' | 'restarting' | 'failed' | 'stoppe
 
 type BeforeRetry = (cancelled: AbortSignal) => Promise<void>
 
-export interface PluginThread<ToThread> {
-  readonly phase: ThreadPhase
-  /** The state for status reports. During a reload after a failure, it still shows that failure. A move does not show. */
-  readonly state: 'loading' | 'running' | 'retrying' | 'failed' | 'stopped'
-  /** Writes what the plugin has printed to the log. */
-  readonly logOutput: (output: Output) => void
-  /** Resolves when the first load has succeeded or failed. */
-  start(): Promise<void>
-  /** Posts to the current thread, if there is one. */
-  post(message: ToThread): void
-  /**
-   * Posts the result, unless it is null, to the thread that is current now and never to a later one. `work` must not
-   * reject.
-   */
-  postResult(work: (ended: AbortSignal) => Promise<ToThread | null>): Promise<void>
-  /** Sets a deadline for the thread to open. If it passes, the load fails with this message. */
-  expectOpen(waitMs: number, failureText: string): void
-  /** Records that the thread has opened. */
-  becomeOpen(): void
-  /** Ends the thread's start turn, so that the next thread may start. */
-  endTurn(): void
-  /** Resets the crash backoff, because the thread has made progress. */
-  forgetCrashes(): void
-  /**
-   * Call this before blaming any work for a hang. Returns true if the plugin shares its thread. It then moves to a thread of its
-   * own, where the work is repeated, and the caller must do nothing more.
-   */
-  isolate(error: ErrorText): boolean
-  /** Terminates the dead or unusable thread and starts another one, by default after the backoff. */
-  restart(error: ErrorText, options?: { readonly delayMs?: number; readonly fields?: object }): void
-  /**
-   * Terminates the thread because it does not load, and retries after the long backoff, or sooner if the machine is the
-   * cause. `beforeRetry` runs when the thread has exited, and the backoff begins when it has finished.
-   */
-  failToLoad(error: ErrorText, beforeRetry?: BeforeRetry): void
-  /** Retries a failed load now. */
-  retryNow(): void
-  /** Terminates the thread, whatever it is doing, and loads the current contents of its file. */
-  reload(): void
-  /**
-   * Stops the thread permanently. With `lastMessage` it first gets some time to exit on its own. Resolves when it has
-   * exited or has proved stuck.
-   */
-  stop(reason: GlynError, lastMessage?: ToThread): Promise<void>
-}
-
-export function createPluginThread<ToThread, FromThread>(
-  init: PluginThreadInit<ToThread, FromThread>,
-): PluginThread<ToThread> {
-  return new Thread(init)
-}
-
 interface Move {
   readonly code: KeptCode | null
   readonly wasOpen: boolean
 }
 
-class Thread<ToThread, FromThread> implements PluginThread<ToThread> {
+export class PluginThread<ToThread, FromThread> {
   readonly #init: PluginThreadInit<ToThread, FromThread>
   #phase: ThreadPhase = 'loading'
   #trouble: 'retrying' | 'failed' | undefined
@@ -189,26 +137,34 @@ class Thread<ToThread, FromThread> implements PluginThread<ToThread> {
     return this.#phase
   }
 
-  get state(): PluginThread<ToThread>['state'] {
+  /** The state for status reports. During a reload after a failure, it still shows that failure. A move does not show. */
+  get state(): 'loading' | 'running' | 'retrying' | 'failed' | 'stopped' {
     if (this.#phase === 'open' || this.#move?.wasOpen === true) return 'running'
     return this.#phase === 'stopped' ? 'stopped' : (this.#trouble ?? 'loading')
   }
 
+  /** Resolves when the first load has succeeded or failed. */
   start(): Promise<void> {
     this.#start()
     return this.#firstLoad.promise
   }
 
+  /** Posts to the current thread, if there is one. */
   post(message: ToThread): void {
     this.#handle?.post(message)
   }
 
+  /**
+   * Posts the result, unless it is null, to the thread that is current now and never to a later one. `work` must not
+   * reject.
+   */
   async postResult(work: (ended: AbortSignal) => Promise<ToThread | null>): Promise<void> {
     const handle = this.#handle
     const result = await work(this.#aborter.signal)
     if (result !== null) handle?.post(result)
   }
 
+  /** Sets a deadline for the thread to open. If it passes, the load fails with this message. */
   expectOpen(waitMs: number, failureText: string): void {
     this.#openDeadline?.()
     this.#openDeadline = codeDeadlines(this.#init.clock).after(waitMs, () => {
@@ -224,6 +180,7 @@ class Thread<ToThread, FromThread> implements PluginThread<ToThread> {
     })
   }
 
+  /** Records that the thread has opened. */
   becomeOpen(): void {
     this.#openDeadline?.()
     this.#phase = 'open'
@@ -233,18 +190,25 @@ class Thread<ToThread, FromThread> implements PluginThread<ToThread> {
     this.#firstLoad.resolve()
   }
 
+  /** Ends the thread's start turn, so that the next thread may start. */
   endTurn(): void {
     this.#endTurn?.()
   }
 
+  /** Resets the crash backoff, because the thread has made progress. */
   forgetCrashes(): void {
     this.#crashes = 0
   }
 
+  /**
+   * Call this before blaming any work for a hang. Returns true if the plugin shares its thread. It then moves to a thread of its
+   * own, where the work is repeated, and the caller must do nothing more.
+   */
   isolate(error: ErrorText): boolean {
     return this.#handle?.isolate?.(error) === true
   }
 
+  /** Terminates the dead or unusable thread and starts another one, by default after the backoff. */
   restart(error: ErrorText, options: { readonly delayMs?: number; readonly fields?: object } = {}): void {
     const { owner, clock, log, limits } = this.#init
     this.#crashes += 1
@@ -263,6 +227,10 @@ class Thread<ToThread, FromThread> implements PluginThread<ToThread> {
     this.#startWhen(this.#end(), delayMs)
   }
 
+  /**
+   * Terminates the thread because it does not load, and retries after the long backoff, or sooner if the machine is the
+   * cause. `beforeRetry` runs when the thread has exited, and the backoff begins when it has finished.
+   */
   failToLoad(error: ErrorText, beforeRetry?: BeforeRetry): void {
     this.#fail(error, { mayBeBusy: false, beforeRetry })
   }
@@ -305,6 +273,7 @@ class Thread<ToThread, FromThread> implements PluginThread<ToThread> {
     })
   }
 
+  /** Retries a failed load now. */
   retryNow(): void {
     if (this.#phase !== 'failed') return
     this.#cancelStart?.()
@@ -312,6 +281,7 @@ class Thread<ToThread, FromThread> implements PluginThread<ToThread> {
     this.#startWhen(this.#end(), 0)
   }
 
+  /** Terminates the thread, whatever it is doing, and loads the current contents of its file. */
   reload(): void {
     const { owner, clock, limits } = this.#init
     this.#trouble = undefined
@@ -321,6 +291,10 @@ class Thread<ToThread, FromThread> implements PluginThread<ToThread> {
     this.#startWhen(within(codeDeadlines(clock), limits.closeMsMax, this.#end()), 0)
   }
 
+  /**
+   * Stops the thread permanently. With `lastMessage` it first gets some time to exit on its own. Resolves when it has
+   * exited or has proved stuck.
+   */
   async stop(reason: GlynError, lastMessage?: ToThread): Promise<void> {
     const { owner, clock, log, limits, onChange } = this.#init
     const isGone = (): Promise<true | undefined> => {
@@ -417,6 +391,7 @@ class Thread<ToThread, FromThread> implements PluginThread<ToThread> {
     else this.failToLoad(reason)
   }
 
+  /** Writes what the plugin has printed to the log. */
   readonly logOutput = (output: Output): void => {
     const { owner, log } = this.#init
     if ('warning' in output) {

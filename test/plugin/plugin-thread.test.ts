@@ -2,7 +2,7 @@
 import t from 'tap'
 import { silentLog } from '../../src/core/log.ts'
 import { createErrorMemory, type ErrorText } from '../../src/plugin/error-text.ts'
-import { createPluginThread, threadLimits } from '../../src/plugin/plugin-thread.ts'
+import { PluginThread, threadLimits } from '../../src/plugin/plugin-thread.ts'
 import type { ThreadEvents } from '../../src/plugin/start-thread.ts'
 import { createManualClock } from '../mesh/manual-clock.ts'
 
@@ -13,7 +13,7 @@ function setting({ mayStart = () => {}, isDeaf = false, leftBehindMax = 0 } = {}
   const started: ThreadEvents<string>[] = []
   const heard: string[] = []
   const crashed = { message: 'it ended', stack: null }
-  const thread = createPluginThread<string, string>({
+  const thread = new PluginThread<string, string>({
     owner: { file: 'one.ts', label: () => 'handler one', fields: () => ({}) },
     failure: 'PLUGIN_FAILED',
     turns: null,

@@ -2,7 +2,7 @@
 import t from 'tap'
 import type { StoredEvent } from '../../src/core/events/record.ts'
 import { silentLog } from '../../src/core/log.ts'
-import { createEventRouter, type RoutedReader, type RouterSource } from '../../src/pubsub/event-router.ts'
+import { EventRouter, type RoutedReader, type RouterSource } from '../../src/pubsub/event-router.ts'
 import { KindTable } from '../../src/pubsub/kind-table.ts'
 import { createManualClock } from '../mesh/manual-clock.ts'
 
@@ -28,7 +28,7 @@ function setUp({ isLocal = true } = {}) {
     readLocal: (_partition, afterIndex) => (isLocal ? pageAfter(afterIndex) : undefined),
     fetch: async (_partition, end) => (state.isHanging ? new Promise(() => {}) : pageAfter(end.throughIndex)),
   }
-  const router = createEventRouter({
+  const router = new EventRouter({
     source,
     decrypt(row) {
       state.opened += 1

@@ -4,7 +4,7 @@ import { GlynError } from '../../src/core/errors.ts'
 import { encodeJson } from '../../src/core/json/json.ts'
 import { silentLog as log } from '../../src/core/log.ts'
 import { budgetedFeed } from '../../src/pubsub/budgeted-feed.ts'
-import { createEventRouter } from '../../src/pubsub/event-router.ts'
+import { EventRouter } from '../../src/pubsub/event-router.ts'
 import { createFeed, toPage } from '../../src/pubsub/feed.ts'
 import { learnHeads } from '../../src/pubsub/learn-heads.ts'
 import { RecentEntries } from '../../src/pubsub/recent-entries.ts'
@@ -209,7 +209,7 @@ function withRouter({ isLocal = false } = {}) {
       return pageAfter(end.throughIndex)
     },
   }
-  const router = createEventRouter({
+  const router = new EventRouter({
     source,
     decrypt: row => row,
     upcast: row => [row],

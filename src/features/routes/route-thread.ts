@@ -7,7 +7,7 @@ import type { Log, LogFields } from '../../core/log.ts'
 import { hints } from '../../core/text/terminal-hints.ts'
 import { createErrorMemory, type ErrorText } from '../../plugin/error-text.ts'
 import { type PluginFile, stemOf } from '../../plugin/plugin-files.ts'
-import { createPluginThread, threadLimits } from '../../plugin/plugin-thread.ts'
+import { PluginThread, threadLimits } from '../../plugin/plugin-thread.ts'
 import type { KeptCode } from '../../plugin/resolve-hook.ts'
 import type { StartThread } from '../../plugin/start-thread.ts'
 import { startTurns } from '../../plugin/start-turns.ts'
@@ -72,7 +72,7 @@ export function startRouteThread(
     return { route: name, file, ...hints({ effect }) }
   }
   // Without `moves`, the thread is never shared.
-  const thread = createPluginThread<ToThread, FromThread>({
+  const thread = new PluginThread<ToThread, FromThread>({
     owner: { file, label: () => `route ${name}`, fields },
     failure: 'PLUGIN_FAILED',
     start: events => startThread({ ...code, kept: loaded?.code ?? null }, events),

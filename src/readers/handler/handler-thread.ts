@@ -12,7 +12,7 @@ import {
   toErrorText,
 } from '../../plugin/error-text.ts'
 import { type PluginFile, stemOf } from '../../plugin/plugin-files.ts'
-import { createPluginThread, type PluginThread, threadLimits } from '../../plugin/plugin-thread.ts'
+import { PluginThread, threadLimits } from '../../plugin/plugin-thread.ts'
 import type { KeptCode } from '../../plugin/resolve-hook.ts'
 import { type StartThread, startThread } from '../../plugin/start-thread.ts'
 import { startTurns } from '../../plugin/start-turns.ts'
@@ -37,13 +37,13 @@ const leftBehindMax = 5
 /** The status reports unhandled rejections until there has been none for this long. */
 const unhandledShownMs = 900_000
 
-export interface HandlerThread extends Pick<PluginThread<ToHandler>, 'start' | 'reload'> {
+export interface HandlerThread extends Pick<PluginThread<ToHandler, FromHandler>, 'start' | 'reload'> {
   readonly file: string
   /** Returns undefined until the file has loaded once. */
   settings(): HandlerSettings | undefined
   /** The hash of the code that was loaded last, or of the file if it has never loaded. Null during the first attempt. */
   codeHash(): string | null
-  state(): PluginThread<ToHandler>['state']
+  state(): PluginThread<ToHandler, FromHandler>['state']
   lastError(): LastError | null
   /** Returns undefined if there were none recently. */
   unhandledRejections(): UnhandledRejections | undefined
@@ -101,7 +101,7 @@ export function createHandlerThread(init: {
   const label = (): string => `${settings?.activity === undefined ? 'handler' : 'activity'} ${name()}`
 
   const code = { name: 'glyn-handler', entry: 'readers/handler/handler-worker', plugin } as const
-  const thread = createPluginThread<ToHandler, FromHandler>({
+  const thread = new PluginThread<ToHandler, FromHandler>({
     owner: { file, label, fields: () => ({ handler: name(), file }) },
     failure: 'PLUGIN_FAILED',
     start: events => (init.startThread ?? startThread)({ ...code, kept, limits: threadLimits }, events),

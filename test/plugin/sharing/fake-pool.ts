@@ -1,7 +1,7 @@
 // A real pool and real plugin lifecycles on virtual time. Only the workers are fakes, which a test can block and crash.
 import { silentLog } from '../../../src/core/log.ts'
 import { createErrorMemory } from '../../../src/plugin/error-text.ts'
-import { createPluginThread, type PluginThread, threadLimits } from '../../../src/plugin/plugin-thread.ts'
+import { PluginThread, threadLimits } from '../../../src/plugin/plugin-thread.ts'
 import type { KeptCode } from '../../../src/plugin/resolve-hook.ts'
 import { openCodeVerdicts } from '../../../src/plugin/sharing/code-verdicts.ts'
 import { poolLimits } from '../../../src/plugin/sharing/pool-limits.ts'
@@ -78,7 +78,7 @@ export interface FakeFile {
   loads: boolean
   /** The failures that were counted against its work. */
   readonly blamed: string[]
-  readonly thread: PluginThread<string>
+  readonly thread: PluginThread<string, string>
 }
 
 export function createFakePool({ count = 1 } = {}) {
@@ -113,7 +113,7 @@ export function createFakePool({ count = 1 } = {}) {
       kept: { parts: [part], requested: new Map() },
       limits: threadLimits,
     }
-    const thread: PluginThread<string> = createPluginThread<string, string>({
+    const thread: PluginThread<string, string> = new PluginThread<string, string>({
       owner: { file: name, label: () => name, fields: () => ({}) },
       failure: 'QUERY_FAILED',
       turns: null,

@@ -2,8 +2,7 @@
 import t from 'tap'
 import type { ThreadEvents } from '../../../src/plugin/start-thread.ts'
 import { createStartTurns } from '../../../src/plugin/start-turns.ts'
-import { createQuerySupervisor } from '../../../src/readers/query/host/query-supervisor.ts'
-import type { QuerySupervisor } from '../../../src/readers/query/host/supervisor-types.ts'
+import { QuerySupervisor } from '../../../src/readers/query/host/query-supervisor.ts'
 import { declarationOf, normalizeQuery } from '../../../src/readers/query/query-declaration.ts'
 import { queryLimits } from '../../../src/readers/query/query-limits.ts'
 import type { FromRunner, ToRunner } from '../../../src/readers/query/runner-messages.ts'
@@ -24,7 +23,7 @@ function createQueries(count: number) {
   const none = (): void => {}
   for (let number = 1; number <= count; number += 1) {
     const name = `q${number}`
-    const query = createQuerySupervisor({
+    const query = new QuerySupervisor({
       name,
       file: `${name}.ts`,
       contentHash: 'hash',

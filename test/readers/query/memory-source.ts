@@ -3,7 +3,7 @@ import type { Clock } from '../../../src/core/clock.ts'
 import type { StoredEvent } from '../../../src/core/events/record.ts'
 import { silentLog } from '../../../src/core/log.ts'
 import { systemClock } from '../../../src/platform/system-clock.ts'
-import { createEventRouter } from '../../../src/pubsub/event-router.ts'
+import { EventRouter } from '../../../src/pubsub/event-router.ts'
 import type { EventSource, LocalLog } from '../../../src/readers/query/query.ts'
 import { openHeads } from '../../support/open-heads.ts'
 
@@ -51,7 +51,7 @@ export function createMemorySource(
     return log
   }
   const renamed = new Map<string, ReadonlyMap<string, readonly string[]>>()
-  const router = createEventRouter({
+  const router = new EventRouter({
     source: {
       heads: () => source.heads(),
       onAdvance: listener => source.onAdvance(listener),

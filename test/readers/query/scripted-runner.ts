@@ -1,5 +1,5 @@
 // The supervisor of one query version on a manual clock. The test plays the runner: it reads its messages and sends its reports.
-import { createQuerySupervisor } from '../../../src/readers/query/host/query-supervisor.ts'
+import { QuerySupervisor } from '../../../src/readers/query/host/query-supervisor.ts'
 import { declarationOf, normalizeQuery } from '../../../src/readers/query/query-declaration.ts'
 import { queryLimits } from '../../../src/readers/query/query-limits.ts'
 import { createHeadHistory } from '../../../src/time/head-history.ts'
@@ -40,7 +40,7 @@ export class ScriptedRunner {
       timers.add(cancel)
       return () => timers.delete(cancel) && cancel()
     }
-    this.supervisor = createQuerySupervisor({
+    this.supervisor = new QuerySupervisor({
       name: 'paid',
       file: '/paid.ts',
       contentHash: '',

@@ -3,7 +3,7 @@ import { existsSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
 import type { ThreadEvents } from '../../../src/plugin/start-thread.ts'
-import { createQuerySupervisor } from '../../../src/readers/query/host/query-supervisor.ts'
+import { QuerySupervisor } from '../../../src/readers/query/host/query-supervisor.ts'
 import { declarationOf, normalizeQuery } from '../../../src/readers/query/query-declaration.ts'
 import { queryLimits } from '../../../src/readers/query/query-limits.ts'
 import type { FromRunner, ToRunner } from '../../../src/readers/query/runner-messages.ts'
@@ -22,7 +22,7 @@ async function supervised() {
   const runners: { readonly events: ThreadEvents<FromRunner>; readonly heard: ToRunner[] }[] = []
   const lines: string[] = []
   const write = (_: object, message: string): void => void lines.push(message)
-  const supervisor = createQuerySupervisor({
+  const supervisor = new QuerySupervisor({
     name: 'sum',
     file: null,
     contentHash: 'hash',

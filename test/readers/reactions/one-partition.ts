@@ -6,7 +6,7 @@ import type { Outcome } from '../../../src/core/aggregate/outcome.ts'
 import { GlynError } from '../../../src/core/errors.ts'
 import type { StoredEvent } from '../../../src/core/events/record.ts'
 import { silentLog } from '../../../src/core/log.ts'
-import { createEventRouter } from '../../../src/pubsub/event-router.ts'
+import { EventRouter } from '../../../src/pubsub/event-router.ts'
 import {
   createReactions,
   type Reactions,
@@ -116,7 +116,7 @@ export function createPartition() {
     lead(given: Partial<Pick<ReactionsInit, 'handlers' | 'processes'>>) {
       void leader?.close()
       const clock = createPromptClock()
-      const router = createEventRouter({
+      const router = new EventRouter({
         source: {
           heads: () => new Map([[partition, rows.length]]),
           onAdvance(listener) {

@@ -7,9 +7,9 @@ import { Alarm } from '../../../time/alarm.ts'
 import type { DueRebuild } from '../query.ts'
 import type { VerifiedQuery } from '../verify/verifier.ts'
 import type { ReadModelOrigin } from './query-notes.ts'
+import type { QuerySupervisor } from './query-supervisor.ts'
 import type { DueRebuildSettings, QueryVersion } from './query-version.ts'
 import { findLoss, findObstacle } from './rebuild-obstacles.ts'
-import type { QuerySupervisor } from './supervisor-types.ts'
 
 interface DueRebuildsInit {
   readonly settings: DueRebuildSettings

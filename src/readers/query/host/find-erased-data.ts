@@ -12,7 +12,7 @@ import { inspectKeys, listReadModels, readModelPaths } from '../thread/read-mode
 import { receivesForgotten } from '../thread/watch-reads.ts'
 import type { ErasedFiles } from './erased-files.ts'
 import type { QueryLifecycle } from './query-lifecycle.ts'
-import type { QuerySupervisor } from './supervisor-types.ts'
+import type { QuerySupervisor } from './query-supervisor.ts'
 
 /** An event under a key that an earlier release may have used. */
 export interface EarlyEvent {

@@ -27,7 +27,7 @@ export interface QueryFailuresInit {
   /** Whether the runner has processed all heads that it knows. */
   isIdle(): boolean
   readonly asks: Pick<AskQueue, 'workOf' | 'spareAllBut'>
-  readonly thread: Pick<PluginThread<ToRunner>, 'phase' | 'post' | 'isolate' | 'restart' | 'stop'>
+  readonly thread: Pick<PluginThread<ToRunner, FromRunner>, 'phase' | 'post' | 'isolate' | 'restart' | 'stop'>
   readonly meter: Pick<WorkMeter, 'add'>
   readonly clock: Clock
   readonly log: Log

@@ -9,8 +9,9 @@ import type { QueryNames } from '../query-declaration.ts'
 import { whyRebuilt } from '../rebuild-rule.ts'
 import type { Verifier } from '../verify/verifier.ts'
 import type { QueryNotes } from './query-notes.ts'
+import type { QuerySupervisor } from './query-supervisor.ts'
 import type { CodeStore } from './stored-code.ts'
-import type { QuerySupervisor, SupervisorInit } from './supervisor-types.ts'
+import type { SupervisorInit } from './supervisor-types.ts'
 
 type VersionOption =
   | 'isServing'

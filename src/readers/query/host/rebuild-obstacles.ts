@@ -1,5 +1,5 @@
 // Says why the node must leave a due rebuild to an operator. Each result completes a sentence that ends with "because".
-import type { QuerySupervisor } from './supervisor-types.ts'
+import type { QuerySupervisor } from './query-supervisor.ts'
 
 /** The obstacles that are known without a build. */
 export function findObstacle(

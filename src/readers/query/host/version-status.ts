@@ -22,7 +22,7 @@ export interface VersionAspects {
   readonly identity: QueryIdentity
   readonly progress: QueryProgress
   readonly completion: Pick<QueryCompletion, 'isBuilding' | 'describe'>
-  readonly thread: Pick<PluginThread<never>, 'phase' | 'state'>
+  readonly thread: Pick<PluginThread<never, never>, 'phase' | 'state'>
   readonly holds: Pick<QueryHolds, 'has'>
   readonly failures: Pick<QueryFailures, 'last'>
   readonly lastError: ErrorMemory

@@ -18,7 +18,7 @@ export interface AnswerRouterInit extends Pick<SlowAnswersInit, 'clock' | 'limit
   /** Undefined if the code or the read model has no file. The thread then answers everything. */
   readonly spawn: SpawnRunner | undefined
   readonly identity: QueryIdentity
-  readonly thread: Pick<PluginThread<ToRunner>, 'post' | 'logOutput'>
+  readonly thread: Pick<PluginThread<ToRunner, FromRunner>, 'post' | 'logOutput'>
   readonly asks: AskQueue
   readonly completion: Pick<QueryCompletion, 'isBuilding'>
   readonly progress: Pick<QueryProgress, 'lag'>
