@@ -20,6 +20,8 @@ export interface Scenario {
   loadAggregates?(peerId: string): readonly AnyAggregate[]
   /** Takes each backup, instead of the API. */
   backUp?(node: { readonly parts: NodeParts; readonly clock: Clock }, dice: Dice): AsyncIterable<Uint8Array>
+  /** Called whenever a reader of the feed subscribes on a node, with that reader's dice. */
+  beforeRead?(node: { readonly parts: NodeParts; readonly clock: Clock }, dice: Dice): void
   /** Describes why the nodes may still differ in their aggregates, or returns null. */
   findUndeployed?(): string | null
   /** Called with the rows of each committed command. */

@@ -27,6 +27,7 @@ import { addEverywhere, clerk, echo, member, newest, takeNames, tally, witness }
 import { createOrderDisturbances } from './disturb-order.ts'
 import { billing, book, current, daybook, endAndCarry, keeper, porter, ticket } from './ending-setup.ts'
 import { confide, person } from './erasure-setup.ts'
+import { OrderReader, slowReads } from './feed-readers.ts'
 import { forgetSubjects } from './forget-subjects.ts'
 import { marker } from './forked-readers.ts'
 import { healing } from './healing.ts'
@@ -316,6 +317,9 @@ function* scenariosOf(
   const { run, checks, cluster } = simulation
   const plan = run.init.plan as Plan
   const isFirstCluster = run.init.restored === undefined
+  if (plan.ordered)
+    cluster.readers.push(new OrderReader(simulation, 'start'), new OrderReader(simulation, 'middle'))
+  if (plan.slowReads) yield slowReads()
   if (options.bytesPerSecond !== undefined) yield limitBandwidth(simulation, options.bytesPerSecond)
   if (!plan.restorePoints) yield { backUp: backupWithoutPoint }
   const token = run.init.restored?.orderToken

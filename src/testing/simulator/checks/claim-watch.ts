@@ -7,8 +7,7 @@ import { type AggregateHistory, hasEnded } from './commit-oracle.ts'
 
 interface Holding {
   readonly by: string
-  /** The interval in which the claim was held, counted in commits of aggregates that have claims. */
-  readonly from: number
+  /** When the claim was released, counted in commits of aggregates that have claims. */
   to: number
 }
 
@@ -48,7 +47,7 @@ export class ClaimWatch {
       const holdings = this.#holdings.getOrInsert(claim, [])
       const last = holdings.findLast(isCurrent)
       if (last !== undefined && !mayShare()) return `${claim} has two holders: ${last.by} and ${by}`
-      holdings.push({ by, from: this.#commits, to: Number.POSITIVE_INFINITY })
+      holdings.push({ by, to: Number.POSITIVE_INFINITY })
     }
     return null
   }

@@ -7,9 +7,9 @@ import type { EventEnvelope } from '../../../core/events/event.ts'
 import { passesSinceRenamed } from '../../../core/events/event-filter.ts'
 import { eventIdOf, type StoredEvent } from '../../../core/events/record.ts'
 import type { Positions } from '../../../core/history/position.ts'
-import { formatToken } from '../../../core/history/token.ts'
 import type { AnyQuery } from '../../../readers/query/define-query.ts'
 import type { TraceSubject } from '../trace.ts'
+import type { Dice } from '../world/seeded-random.ts'
 import type { CommitOracle } from './commit-oracle.ts'
 import { followOrder } from './order-watch.ts'
 
@@ -37,7 +37,7 @@ export function differenceOf(due: StoredEvent | undefined, event: EventEnvelope)
 }
 
 /** Returns the index at which the event is expected in `due`: at `from`, or after a run of removed events. */
-function expectedIndexOf(
+export function expectedIndexOf(
   oracle: CommitOracle,
   due: readonly StoredEvent[],
   from: number,
@@ -53,61 +53,39 @@ function expectedIndexOf(
   return index
 }
 
-/** An `order` reader follows the global order, either from the start or from arbitrary positions. */
-export type ReaderKind = 'feed' | 'order' | 'order from the middle'
-
 /** One reader of the feed. It resumes from its checkpoint on any node. */
 export class FeedReader {
-  readonly #init: EventWatchInit
+  readonly #init: Omit<EventWatchInit, 'mayThrow'>
   readonly #name: string
   /** The number of events read, by partition. */
-  readonly #read = new Map<number, number>()
-  #all = 0
-  #dueInOrder: (() => readonly StoredEvent[]) | undefined
-  readonly isInOrder: boolean
-  /** The position token from which the reader resumes. Null until it has started. */
-  checkpoint: string | null = null
+  protected readonly counts = new Map<number, number>()
+  readonly options: { readonly order?: 'cluster' } = {}
+  /** The position token from which the reader resumes. Null until `begin` has chosen one. */
+  checkpoint: string | null = 'start'
+  begin?(heads: Positions, dice: Dice): void
+  /** Replaces the order of the partitions as the source of the expected event. */
+  protected takeDue?(event: EventEnvelope): StoredEvent | undefined
 
-  constructor(name: string, init: EventWatchInit & { readonly kind: ReaderKind }) {
+  constructor(name: string, init: Omit<EventWatchInit, 'mayThrow'>) {
     this.#name = name
     this.#init = init
-    this.isInOrder = init.kind !== 'feed'
-    if (init.kind !== 'order from the middle') this.begin(new Map())
-  }
-
-  /** Starts the reader after these positions. */
-  begin(positions: Positions): void {
-    const { oracle } = this.#init
-    const isAfter = ({ partition, index }: StoredEvent): boolean => index > (positions.get(partition) ?? 0)
-    for (const partition of positions.keys())
-      this.#read.set(partition, oracle.events(partition).filter(event => !isAfter(event)).length)
-    if (this.isInOrder) this.#dueInOrder = followOrder(oracle, events => events.filter(isAfter))
-    this.checkpoint = positions.size === 0 ? 'start' : formatToken(positions)
   }
 
   reads(event: EventEnvelope): void {
     const { partition } = event.position
     const { oracle } = this.#init
-    const ofPartition = expectedIndexOf(
-      oracle,
-      oracle.events(partition),
-      this.#read.get(partition) ?? 0,
-      event,
-    )
-    const inOrder = this.#dueInOrder?.()
-    const ofAll = expectedIndexOf(oracle, inOrder ?? [], this.#all, event)
-    const due = inOrder === undefined ? oracle.events(partition)[ofPartition] : inOrder[ofAll]
-    const difference = differenceOf(due, event)
+    const events = oracle.events(partition)
+    const index = expectedIndexOf(oracle, events, this.counts.get(partition) ?? 0, event)
+    const difference = differenceOf(this.takeDue ? this.takeDue(event) : events[index], event)
     if (difference !== null) this.#init.violated(`${this.#name} ${difference}`, { partition })
-    this.#read.set(partition, ofPartition + 1)
-    this.#all = ofAll + 1
+    this.counts.set(partition, index + 1)
   }
 
   /** Returns the number of events that the reader has not received yet. */
   lag(partitions: number): number {
     let lag = 0
     for (let partition = 1; partition <= partitions && this.checkpoint !== null; partition += 1) {
-      lag += this.#init.oracle.events(partition).length - (this.#read.get(partition) ?? 0)
+      lag += this.#init.oracle.events(partition).length - (this.counts.get(partition) ?? 0)
     }
     return lag
   }

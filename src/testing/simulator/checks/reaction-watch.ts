@@ -306,13 +306,11 @@ export class ReactionWatch {
     const isPerAggregate = handler.onError === 'park' || handler.concurrency !== undefined
     const of = isPerAggregate ? aggregateName({ type, id }) : `partition ${partition}`
     const key = `${handler.name} of ${of}`
-    const known = this.#handled.get(key)
-    if (known !== undefined) return known
-    const before = this.#init.restored?.handled.get(key)
-    const count = before ?? (normalizeHandler(handler).startFrom === 'beginning' ? 0 : null)
-    const handled = { due: new Map<string, number>(), count }
-    this.#handled.set(key, handled)
-    return handled
+    return this.#handled.getOrInsertComputed(key, () => {
+      const before = this.#init.restored?.handled.get(key)
+      const count = before ?? (normalizeHandler(handler).startFrom === 'beginning' ? 0 : null)
+      return { due: new Map<string, number>(), count }
+    })
   }
 
   #sees(handler: AnyHandler, event: EventEnvelope, { key, on }: { key: string; on: string }): void {

@@ -2,16 +2,10 @@
 // its checkpoint.
 import { invariant } from '../../../core/assert.ts'
 import type { EventEnvelope } from '../../../core/events/event.ts'
-import type { Positions } from '../../../core/history/position.ts'
-import type { Feed } from '../../../pubsub/feed.ts'
-import { pause } from '../../../time/waiting.ts'
 import type { FeedReader } from '../checks/event-watch.ts'
 import type { Dice } from '../world/seeded-random.ts'
 import type { RunningNode, SimulatedNode } from '../world/simulated-node.ts'
 import type { VirtualTime } from '../world/virtual-time.ts'
-
-/** The number of entries that each partition needs before a reader starts in the middle. */
-const entriesMin = 5
 
 export interface FeedReaderInit {
   readonly reader: FeedReader
@@ -20,21 +14,8 @@ export interface FeedReaderInit {
   readonly nodes: () => readonly SimulatedNode[]
   /** Makes the reader leave while a read of its node is in flight, and return before that read ends. */
   readonly slowReads: boolean
+  readonly beforeRead: (running: RunningNode, dice: Dice) => void
   readonly onEvent: (event: EventEnvelope) => void
-}
-
-const slowedFeeds = new WeakSet<Feed>()
-
-/** Delays the results of some reads for the rest of the node's run, as a slow replica or an archive would. */
-function slowDownReads({ parts: { feed }, clock }: RunningNode, dice: Dice): void {
-  if (slowedFeeds.has(feed)) return
-  slowedFeeds.add(feed)
-  const { read } = feed
-  feed.read = async (...input) => {
-    const page = await read(...input)
-    if (dice.chance(0.15)) await pause(clock, dice.between(1, 400))
-    return page
-  }
 }
 
 /** Reads until the simulation ends. */
@@ -76,13 +57,13 @@ export function startFeedReader(init: FeedReaderInit): void {
     isCurrent: () => boolean,
   ): Promise<boolean> {
     const { api, parts } = running
-    if (slowReads) slowDownReads(running, dice)
-    const checkpoint = reader.checkpoint ?? beginIn(parts.feed.heads())
+    init.beforeRead(running, dice)
+    if (reader.checkpoint === null) reader.begin?.(parts.feed.heads(), dice)
+    const { checkpoint } = reader
     if (checkpoint === null) return false
     // Sometimes the reader keeps only its positions, without the id of the order that they belong to.
     const from = dice.chance(0.5) ? checkpoint : checkpoint.replace(/@\w+/, '')
-    const order = reader.isInOrder ? ({ order: 'cluster' } as const) : {}
-    const batches = api.subscribe({ ...order, from, signal }).batches?.()
+    const batches = api.subscribe({ ...reader.options, from, signal }).batches?.()
     invariant(batches !== undefined, 'a subscription on a node can be read in batches')
     for await (const batch of batches) {
       for (const [at, event] of batch.events.entries()) {
@@ -97,17 +78,6 @@ export function startFeedReader(init: FeedReaderInit): void {
       if (dice.chance(0.1)) return true
     }
     return false
-  }
-
-  /**
-   * Chooses start positions at which some partitions lag far behind others. Returns null while the logs are too short.
-   */
-  function beginIn(heads: Positions): string | null {
-    if ([...heads.values()].some(head => head < entriesMin)) return null
-    reader.begin(
-      new Map([...heads].map(([id, head]) => [id, dice.chance(0.5) ? head : dice.integer(0, head)])),
-    )
-    return reader.checkpoint
   }
 
   connect()
