@@ -122,7 +122,7 @@ async function rebuildsPerDay(buildMs: number): Promise<number> {
   const rebuildFacts = { due: [] as string[], inputs: { events: 0, erased: 0 } }
   // The pacing reads only these members of a version.
   const version = {
-    rebuildFacts,
+    reports: { rebuildFacts },
     identity: { file: 'query.mjs' },
     completion: { hasTooManyParked: () => false },
     isOpen: () => true,

@@ -190,12 +190,10 @@ export function createClaims(init: ClaimsInit | undefined, wallTime: () => numbe
   /** Returns a function that removes the mark. */
   function mark(leadership: Leadership, name: string): () => void {
     const all = marks.getOrInsertComputed(leadership, () => new Map())
-    let found = all.get(name)
-    if (found === undefined) {
+    const found = all.getOrInsertComputed(name, () => {
       const { promise, resolve } = Promise.withResolvers<void>()
-      found = { count: 0, gone: promise, resolve }
-      all.set(name, found)
-    }
+      return { count: 0, gone: promise, resolve }
+    })
     const own = found
     own.count += 1
     return () => {

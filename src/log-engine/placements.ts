@@ -12,7 +12,9 @@ export function createPlacements(stateOf: () => ClusterState): (partition: numbe
   return partition => {
     if (state !== stateOf()) known.clear()
     state = stateOf()
-    return known.getOrInsertComputed(partition, () => configurationIn(state, partition))
+    const configuration = known.get(partition) ?? configurationIn(state, partition)
+    known.set(partition, configuration)
+    return configuration
   }
 }
 

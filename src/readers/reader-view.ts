@@ -9,9 +9,9 @@ import type { FailingPartition } from './query/host/query-lifecycle.ts'
 import type { QueryStatus } from './query/query.ts'
 import type { QueryDeclaration } from './query/query-declaration.ts'
 import type { QueryHost } from './query/query-host.ts'
-import type { LastReader } from './reaction-host/partition-reactions.ts'
 import type { PendingWork } from './reaction-host/pending-readers.ts'
 import type { Reactions } from './reaction-host/reactions.ts'
+import type { LastReader } from './reactions/partition/partition-cursors.ts'
 import type { LastEvent, Reader } from './reader.ts'
 
 /** How long `hasParked` waits for the thread of a query. */

@@ -131,6 +131,29 @@ export interface EventKind {
   readonly first: { readonly partition: number; readonly index: number }
 }
 
+export interface AggregateRange {
+  readonly partition: number
+  readonly fromSequence: number
+  readonly throughIndex: number
+  readonly limit: number
+}
+
+export interface PartitionRange<Filter = SubscriptionFilter> {
+  readonly afterIndex: number
+  readonly throughIndex: number
+  readonly limit: number
+  readonly filter?: Filter | undefined
+  /** With a filter, the page may end after this many scanned entries. Those that the store can skip do not count. */
+  readonly entriesMax?: number | undefined
+}
+
+export interface KeyRange {
+  readonly type?: string
+  /** Lists only aggregates after this one. */
+  readonly after?: AggregateKey
+  readonly limit: number
+}
+
 /**
  * Reads are synchronous and see at least every batch whose promise has resolved. Methods never return entries above
  * `throughIndex`, for which callers pass the commit index. A read of offloaded events throws `HistoryOffloaded` instead
@@ -213,15 +236,7 @@ export interface LocalStore {
    * Returns `limit` events of one aggregate from `fromSequence` on, or fewer if its history ends. Throws STORE_CORRUPT
    * if one is missing.
    */
-  readAggregate(
-    aggregate: AggregateKey,
-    range: {
-      readonly partition: number
-      readonly fromSequence: number
-      readonly throughIndex: number
-      readonly limit: number
-    },
-  ): readonly StoredEvent[]
+  readAggregate(aggregate: AggregateKey, range: AggregateRange): readonly StoredEvent[]
   /**
    * Returns the events of a command id in order, or none if it is unknown. If they were removed, returns the first
    * remaining event, which belongs to another command.
@@ -235,17 +250,7 @@ export interface LocalStore {
    * consists of whole entries, at least one if there is any. `filter` matches events by their stored types. If it
    * selects one aggregate, other event types of that aggregate may be included.
    */
-  readPartition(
-    partition: number,
-    range: {
-      readonly afterIndex: number
-      readonly throughIndex: number
-      readonly limit: number
-      readonly filter?: SubscriptionFilter | undefined
-      /** With a filter, the page may end after this many scanned entries. Those that the store can skip do not count. */
-      readonly entriesMax?: number | undefined
-    },
-  ): EventPage
+  readPartition(partition: number, range: PartitionRange): EventPage
   /**
    * Returns the entries that an index lists for this command id, whatever their aggregate. The newest entries and
    * compressed ones are missing, and uncommitted ones may be included. Absent if the store has no such index.
@@ -268,24 +273,18 @@ export interface LocalStore {
    */
   eventKinds(): readonly EventKind[]
   /** Lists snapshots after `after`, ordered by type and id, for checking and rebuilding them. */
-  snapshots(filter: {
-    readonly type?: string
-    readonly after?: AggregateKey
-    readonly limit: number
-  }): readonly Snapshot[]
+  snapshots(filter: KeyRange): readonly Snapshot[]
   /**
    * Lists the aggregates that have committed events, ordered by type and id, except those with only a tombstone left.
    * `commitIndexOf` defaults to the stored commit index, which lags.
    */
-  aggregates(filter: {
-    readonly type?: string
-    /** Lists only aggregates after this one. */
-    readonly after?: AggregateKey
-    readonly limit: number
-    readonly commitIndexOf?: (partition: number) => number
-    /** Lists those with only a tombstone too, with sequence 0. `limit` then bounds the work, however many were removed. */
-    readonly includesRemoved?: boolean
-  }): readonly (AggregateKey & { readonly sequence: number })[]
+  aggregates(
+    filter: KeyRange & {
+      readonly commitIndexOf?: (partition: number) => number
+      /** Lists those with only a tombstone too, with sequence 0. `limit` then bounds the work, however many were removed. */
+      readonly includesRemoved?: boolean
+    },
+  ): readonly (AggregateKey & { readonly sequence: number })[]
   /** Waits for pending batches and closes the store. It is idempotent. Later reads and writes fail with SHUTTING_DOWN. */
   close(): Promise<void>
 }

@@ -1,7 +1,9 @@
 // Reports a failed expectation with a diff and a stack trace that starts in the test.
 
 import { AssertionError, deepStrictEqual } from 'node:assert'
+import { aggregateName } from '../core/aggregate/aggregate-name.ts'
 import { stringify } from '../core/json/non-json-values.ts'
+import type { Send } from '../readers/process/actions.ts'
 
 // biome-ignore lint/complexity/noBannedTypes: what AssertionError takes.
 export type From = Function
@@ -30,3 +32,12 @@ export function compare(
 
 export const throughJson = (value: unknown): unknown =>
   value === undefined ? undefined : (JSON.parse(stringify(value, 'value') as string) as unknown)
+
+export const shownSend = ({
+  aggregate: { type, id },
+  command,
+}: Pick<Send, 'aggregate' | 'command'>): unknown => ({
+  to: aggregateName({ type, id }),
+  command: command.type,
+  data: throughJson(command.data),
+})

@@ -2,7 +2,6 @@
 
 import { isDeepStrictEqual } from 'node:util'
 import type { Rejection } from '../core/aggregate/aggregate.ts'
-import { aggregateName } from '../core/aggregate/aggregate-name.ts'
 import { checkName } from '../core/aggregate/names.ts'
 import { fullMessage, GlynError } from '../core/errors.ts'
 import type { EventEnvelope } from '../core/events/event.ts'
@@ -15,7 +14,7 @@ import { type NormalHandler, normalizeHandler } from '../readers/handler/define-
 import { type HandlerCall, runHandler } from '../readers/handler/run-handler.ts'
 import type { Send } from '../readers/process/actions.ts'
 import { adviceOf } from '../readers/reactions/lane/call-errors.ts'
-import { compare, throughJson } from './compare.ts'
+import { compare, shownSend } from './compare.ts'
 import { type QueryEvent, toEnvelopes } from './given-events.ts'
 import { type GivenDefinitions, givenReads } from './given-reads.ts'
 
@@ -171,10 +170,10 @@ export function givenActivity(
       await finishAll(one => giveUp(one, code, one.lastMessage ?? text))
     },
     async whenRejected(command, { code, message, details }) {
-      const found = rejectable.findLast(({ send }) => isDeepStrictEqual(shown(send), shown(command)))
+      const found = rejectable.findLast(({ send }) => isDeepStrictEqual(shownSend(send), shownSend(command)))
       if (found === undefined)
         throw invalid(
-          `whenRejected: ${name} has not sent ${JSON.stringify(shown(command))}; allowed: a command that handle or onGiveUp has returned`,
+          `whenRejected: ${name} has not sent ${JSON.stringify(shownSend(command))}; allowed: a command that handle or onGiveUp has returned`,
         )
       pages = []
       forgotten = []
@@ -183,7 +182,7 @@ export function givenActivity(
     },
     thenSent(expected) {
       const about = { what: `the list of commands that ${name} sends`, from: self.thenSent }
-      compare(pages.flat().map(shown), [expected].flat().map(shown), about)
+      compare(pages.flat().map(shownSend), [expected].flat().map(shownSend), about)
     },
     thenForgot(subjects) {
       compare(forgotten, subjects, { what: `the subjects that ${name} forgets`, from: self.thenForgot })
@@ -199,9 +198,3 @@ export function givenActivity(
 const begin = (event: EventEnvelope): Unfinished => ({ event, page: 1, attempt: 1 })
 
 const invalid = (text: string): GlynError => new GlynError('INVALID_ARGUMENT', text)
-
-const shown = ({ aggregate, command }: StoredSend): unknown => ({
-  to: aggregateName(aggregate),
-  command: command.type,
-  data: throughJson(command.data),
-})

@@ -2,7 +2,6 @@
 
 import { isDeepStrictEqual } from 'node:util'
 import type { Rejection } from '../core/aggregate/aggregate.ts'
-import { aggregateName } from '../core/aggregate/aggregate-name.ts'
 import type { Command } from '../core/aggregate/command.ts'
 import { type Decided, decide } from '../core/aggregate/decide.ts'
 import { noGroup } from '../core/aggregate/decide-in-group.ts'
@@ -27,7 +26,7 @@ import {
 } from '../readers/process/process-aggregate.ts'
 import { withGainedFields } from '../readers/process/state-fields.ts'
 import { currentName } from '../readers/process/timer-names.ts'
-import { compare, throughJson } from './compare.ts'
+import { compare, shownSend } from './compare.ts'
 import { givenTime } from './given.ts'
 import { type QueryEvent, toEnvelopes } from './given-events.ts'
 import { interleavings } from './interleavings.ts'
@@ -186,9 +185,11 @@ function createGiven<Process extends AnyProcess>(
       }),
     whenRejected: (command, { code, message, details }) =>
       next(begun => {
-        const found = begun.sent.findLast(({ send }) => isDeepStrictEqual(shown(send), shown(command)))
+        const found = begun.sent.findLast(({ send }) =>
+          isDeepStrictEqual(shownSend(send), shownSend(command)),
+        )
         if (found === undefined) {
-          const text = `whenRejected: ${process.name} has not sent ${JSON.stringify(shown(command))}`
+          const text = `whenRejected: ${process.name} has not sent ${JSON.stringify(shownSend(command))}`
           throw new GlynError('INVALID_ARGUMENT', `${text}; allowed: a command that it has sent`)
         }
         const { instance, step, send, schedule } = found
@@ -204,9 +205,9 @@ function createGiven<Process extends AnyProcess>(
         throw new TypeError(
           'givenProcess(…) is not a promise, so do not await it; assert the commands with .then(send(…))',
         )
-      const wanted = [expected].flat().map(shown)
+      const wanted = [expected].flat().map(shownSend)
       inEach(({ sent, sentBefore }) => {
-        const found = sent.slice(sentBefore).map(({ send }) => shown(send))
+        const found = sent.slice(sentBefore).map(({ send }) => shownSend(send))
         compare(scenarios.length > 1 ? arrangedLike(wanted, found) : found, wanted, {
           what: `the list of commands that ${process.name} sends`,
           from: self.then,
@@ -467,9 +468,3 @@ function describeCommand({ type, data }: Command): string {
   if (type === 'Migrate') return 'loading the instance'
   return type === 'Fire' ? 'a timer' : 'rejected'
 }
-
-const shown = ({ aggregate: { type, id }, command }: Pick<Send, 'aggregate' | 'command'>): unknown => ({
-  to: aggregateName({ type, id }),
-  command: command.type,
-  data: throughJson(command.data),
-})

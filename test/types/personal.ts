@@ -1,8 +1,12 @@
 // `personal` must classify every field, and each stand-in has the type of its field.
 import { type AnyAggregate, type Command, type DomainEvent, defineAggregate } from 'glyn-node'
 import { z } from 'zod'
-import type { KeptEventOf, PersonalFieldOf } from '../../src/core/aggregate/aggregate-types.ts'
+import type { KeptEventOf } from '../../src/core/aggregate/aggregate-types.ts'
 import { same } from './same.ts'
+
+type PersonalNames<Definition extends AnyAggregate> = NonNullable<Definition['~types']>['personal']
+type PersonalFieldOf<Definition extends AnyAggregate, Type> = PersonalNames<Definition>[Type &
+  keyof PersonalNames<Definition>]
 
 const Booked = z.object({
   seat: z.int(),

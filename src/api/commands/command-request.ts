@@ -4,6 +4,7 @@ import type { AggregateKey, Metadata } from '../../core/aggregate/command.ts'
 import { checkAggregateKey, checkName } from '../../core/aggregate/names.ts'
 import { withoutOwnMetadata } from '../../core/aggregate/system-types.ts'
 import { GlynError, messageOf } from '../../core/errors.ts'
+import { hasFields } from '../../core/events/personal-fields.ts'
 import { fromJson, NotJson } from '../../core/json/json.ts'
 import { checkDepth, requestLevels } from '../../core/json/json-depth.ts'
 import { showValue } from '../../core/text/format.ts'
@@ -59,13 +60,13 @@ type ListedCommand = AggregateKey & Readonly<Record<string, unknown>>
 
 /** Parses the body of `POST /v1/commands` only as far as needed to authorise each command. Throws INVALID_ARGUMENT. */
 export function parseCommandList(body: unknown): readonly ListedCommand[] {
-  if (!isObject(body) || Object.keys(body).some(field => field !== 'commands'))
+  if (!hasFields(body) || Object.keys(body).some(field => field !== 'commands'))
     return refuseField('the body', 'the value', body, 'an object with the one field commands')
   const { commands } = body
   if (!Array.isArray(commands) || commands.length === 0 || commands.length > commandListMax)
     return refuseField('the body', 'commands', commands, `a list of 1 to ${commandListMax} commands`)
   for (const [index, command] of commands.entries()) {
-    if (!isObject(command) || typeof command['type'] !== 'string' || typeof command['id'] !== 'string')
+    if (!hasFields(command) || typeof command['type'] !== 'string' || typeof command['id'] !== 'string')
       refuseField('the body', `commands[${index}]`, command, 'an object whose type and id are strings')
   }
   return commands
@@ -118,7 +119,7 @@ function parseFields(fields: Readonly<Record<string, unknown>>, where: string): 
 }
 
 function checkObject(value: unknown, where: string, allowed: readonly string[]): Record<string, unknown> {
-  if (!isObject(value))
+  if (!hasFields(value))
     return refuseField(where, 'the command', value, `an object with ${allowed.join(', ')}`)
   for (const field of Object.keys(value)) {
     if (allowed.includes(field)) continue
@@ -130,6 +131,3 @@ function checkObject(value: unknown, where: string, allowed: readonly string[]):
   }
   return value
 }
-
-const isObject = (value: unknown): value is Record<string, unknown> =>
-  typeof value === 'object' && value !== null && !Array.isArray(value)

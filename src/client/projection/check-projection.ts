@@ -6,7 +6,7 @@ import { checkOptionNames, type FieldNames } from '../../core/code/unknown-field
 import { GlynError } from '../../core/errors.ts'
 import { checkEventFilter, type EventFilter, withNamedFilter } from '../../core/events/event-filter.ts'
 import { showValue } from '../../core/text/format.ts'
-import { checkReactionName } from '../../readers/reactions/check-options.ts'
+import { checkReaderName } from '../../readers/reactions/check-options.ts'
 
 type Input = ProjectOptions<unknown> & { readonly filter?: EventFilter }
 
@@ -36,7 +36,7 @@ export function checkProjection(input: unknown): Projection {
   checkOptionNames('project', input, optionNames)
   const options = withNamedFilter(input) as Input
   const { name, filter = {}, store, handle, needsEnded = true, until, onError } = options
-  checkReactionName('consumer', name)
+  checkReaderName('consumer', name)
   checkProjectionFilter(filter)
   checkOrder(options.order)
   const missing = (['load', 'transaction', 'save'] as const).find(key => typeof store?.[key] !== 'function')

@@ -60,10 +60,6 @@ type PersonalNamesOf<Definition extends AnyAggregate> = '~types' extends keyof D
   ? NonNullable<Definition['~types']>['personal']
   : unknown
 
-/** The names of the personal fields of an event type, or `'*'` for its whole data. It is `never` if they are unknown. */
-export type PersonalFieldOf<Definition extends AnyAggregate, Type> = PersonalNamesOf<Definition>[Type &
-  keyof PersonalNamesOf<Definition>]
-
 /** The events of an aggregate without their personal fields. */
 export type KeptEventOf<Definition extends AnyAggregate> = Definition extends unknown
   ? WithoutPersonal<EventOf<Definition>, PersonalNamesOf<Definition>>

@@ -90,6 +90,11 @@ export function checkAggregate(value: unknown): asserts value is AnyAggregate {
     check(value, (field, found, allowed) => refuse(`${String(type)}: ${field}`, found, allowed))
 }
 
+export function toAggregate(value: unknown): AnyAggregate {
+  checkAggregate(value)
+  return value
+}
+
 function checkFrozenState(
   definition: object,
   refuse: (field: string, found: unknown, allowed: string) => never,

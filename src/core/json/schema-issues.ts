@@ -5,6 +5,7 @@ import type { AnyAggregate } from '../aggregate/aggregate.ts'
 import { isPromise } from '../code/check-definition.ts'
 import { fullMessage, GlynError } from '../errors.ts'
 import { currentVersion, errorLocationOf } from '../events/upcast.ts'
+import { truncate } from '../failures/thrown-value.ts'
 import { hasDependencyText } from '../foreign-texts/dependencies.ts'
 
 interface SchemaIssue {
@@ -83,10 +84,7 @@ function explainPromise(schema: StandardSchemaV1, data: unknown): string {
 export const issuePath = ({ path = [] }: StandardSchemaV1.Issue): string =>
   path.map(part => String(typeof part === 'object' ? part.key : part)).join('.')
 
-const shortened = (text: string): string =>
-  text.length > issueLimits.charactersMax
-    ? `${text.slice(0, issueLimits.charactersMax).toWellFormed()}…`
-    : text
+const shortened = (text: string): string => truncate(text, issueLimits.charactersMax)
 
 export function schemaIssues(found: readonly StandardSchemaV1.Issue[]): SchemaIssues {
   const issues = found

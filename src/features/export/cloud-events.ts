@@ -48,7 +48,6 @@ export const sourceOf = ({ cluster, scope }: { readonly cluster: string; readonl
 
 export function cloudEventsLines(source: string): ExportFormat {
   return {
-    name: 'cloudevents',
     event: event => stringifyStored(toCloudEvent(event, source)),
     control: (name, fields) =>
       JSON.stringify({

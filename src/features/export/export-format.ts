@@ -14,7 +14,6 @@ export type ControlName = (typeof controlNames)[number]
 export type Fields = Readonly<Record<string, unknown>>
 
 export interface ExportFormat {
-  readonly name: ExportFormatName
   /** Formats an event, without a line terminator. */
   event(event: EventEnvelope): string
   control(name: ControlName, fields: Fields): string
@@ -26,7 +25,6 @@ export interface ExportFormat {
 }
 
 export const envelopeLines: ExportFormat = {
-  name: 'ndjson',
   event: event => stringifyStored(event),
   control: (name, fields) => JSON.stringify({ [name]: fields }),
   controlOf: line => controlNames.find(name => line.startsWith(`{"${name}":`)) ?? null,

@@ -35,7 +35,6 @@ export interface ExportWriter {
   add(event: EventEnvelope): string
   /** Returns the last line. */
   end(): string
-  readonly progress: Readonly<ExportProgress>
 }
 
 export const newProgress = (from: Positions): ExportProgress => ({
@@ -96,7 +95,6 @@ export function createExportWriter(format: ExportFormat, progress: ExportProgres
   }
 
   return {
-    progress,
     begin: fields =>
       note(hashedControlLine(format, 'export', { fields: { line: 1, ...fields }, before: progress.sha256 })),
     add(event) {

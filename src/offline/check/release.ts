@@ -2,7 +2,7 @@
 import { randomBytes } from 'node:crypto'
 import { join, relative } from 'node:path'
 import type { AnyAggregate } from '../../core/aggregate/aggregate.ts'
-import { checkAggregate } from '../../core/aggregate/check-aggregate.ts'
+import { toAggregate } from '../../core/aggregate/check-aggregate.ts'
 import type { EventFilter, RenamedTypes } from '../../core/events/event-filter.ts'
 import { renamedTypes } from '../../core/events/upcast.ts'
 import { loadPluginFolder } from '../../plugin/load-folder.ts'
@@ -10,7 +10,7 @@ import { stemOf } from '../../plugin/plugin-files.ts'
 import { type CodePart, hashParts } from '../../plugin/plugin-parts.ts'
 import { findSkippedDefinitions, type SkippedDefinition } from '../../plugin/skipped-definitions.ts'
 import { type NormalHandler, normalizeHandler } from '../../readers/handler/define-handler.ts'
-import { type AnyProcess, checkProcess } from '../../readers/process/define-process.ts'
+import { type AnyProcess, toProcess } from '../../readers/process/define-process.ts'
 import { type NormalQuery, normalizeQuery } from '../../readers/query/query-declaration.ts'
 import { asUserCode } from './user-code.ts'
 
@@ -98,16 +98,6 @@ export async function loadRelease(
     unloaded,
     skipped: (await findSkippedDefinitions(directory)).skipped,
   }
-}
-
-function toAggregate(value: unknown): AnyAggregate {
-  checkAggregate(value)
-  return value
-}
-
-function toProcess(value: unknown): AnyProcess {
-  checkProcess(value)
-  return value
 }
 
 export type Reader = Definition<unknown> & {

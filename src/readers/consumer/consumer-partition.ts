@@ -25,12 +25,11 @@ import {
   type ParkedOwner,
   parkedMax,
 } from '../dead-letters/parked-events.ts'
-import type { CheckpointPositions } from '../reactions/checkpoint/checkpoint-keys.ts'
-import type { Checkpointer } from '../reactions/checkpoint/checkpointer.ts'
-import { type ReactionEnvironment, retryDelayMs } from '../reactions/reaction.ts'
-import { type Restores, withRestore } from '../reactions/restores.ts'
+import { retryDelayMs } from '../reactions/reaction.ts'
+import { withRestore } from '../reactions/restores.ts'
 import { isHalted, isSealed, stopPollMs } from '../reactions/write-stop.ts'
 import { consumerKey, type StoredConsumer } from './consumer.ts'
+import type { ConsumerReaderInit } from './consumer-reader.ts'
 import { type ConsumerBatch, createConsumerReader } from './consumer-reader.ts'
 import type { ConsumerRoute } from './consumer-route.ts'
 import { countThrough, indexInLease, type Lease, Leases } from './leases.ts'
@@ -113,23 +112,15 @@ export interface ConsumerPartition extends ParkedOwner {
   interrupt(): Promise<readonly string[]>
 }
 
-export function createConsumerPartition(init: {
-  readonly consumer: StoredConsumer
-  readonly partition: number
+interface ConsumerPartitionInit extends Omit<ConsumerReaderInit, 'parked'> {
   readonly term: number
-  readonly environment: ReactionEnvironment
-  readonly checkpointer: Checkpointer
-  readonly restores: Restores
-  /** All positions in the previous leader's checkpoint. */
-  readonly positions: CheckpointPositions
-  readonly commitIndex: () => number
-  /** Aborted when this node stops leading the partition. */
-  readonly signal: AbortSignal
   /** It calls `onChange` for new events. A consumer in the global order does not use it, and is polled after commits. */
   readonly route: Pick<ConsumerRoute, 'watch' | 'skip'>
   /** Called when the result of `poll` may have changed. */
   readonly onChange: () => void
-}): ConsumerPartition {
+}
+
+export function createConsumerPartition(init: ConsumerPartitionInit): ConsumerPartition {
   const { consumer, partition, term, environment, signal, onChange } = init
   const { clock, log } = environment
   // Leases and backoffs also run out during time that a test cluster skips.

@@ -81,7 +81,7 @@ export interface PartitionReader extends ConsumerReader {
   skipUnwanted(): void
 }
 
-export function createConsumerReader(init: {
+export interface ConsumerReaderInit {
   readonly consumer: StoredConsumer
   readonly partition: number
   readonly environment: ReactionEnvironment
@@ -92,8 +92,11 @@ export function createConsumerReader(init: {
   /** All positions in the previous leader's checkpoint. */
   readonly positions: CheckpointPositions
   readonly commitIndex: () => number
+  /** Aborted when this node stops leading the partition. */
   readonly signal: AbortSignal
-}): PartitionReader {
+}
+
+export function createConsumerReader(init: ConsumerReaderInit): PartitionReader {
   const { consumer, partition, environment, checkpointer, parked, commitIndex, signal } = init
   const { store, clock } = environment
   const { filter } = consumer

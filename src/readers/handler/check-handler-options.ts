@@ -4,7 +4,7 @@ import {
   checkBackfill,
   checkFilter,
   checkFormerly,
-  checkReactionName,
+  checkReaderName,
   checkStartFrom,
   invalidField,
 } from '../reactions/check-options.ts'
@@ -33,7 +33,7 @@ export function checkHandlerOptions(
 ): void {
   const { name, formerly, version, filter, handle, handlesRemoved } = fields
   const { onError, attempts, startFrom, backfill, timeoutMs } = fields
-  checkReactionName(kind, name)
+  checkReaderName(kind, name)
   if (version !== undefined && !(Number.isSafeInteger(version) && (version as number) > 0))
     throw invalidField(kind, 'version', version, 'a positive whole number')
   checkFormerly(kind, formerly, name)

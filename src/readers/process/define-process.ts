@@ -22,7 +22,7 @@ import {
   checkBackfill,
   checkFilter,
   checkFormerly,
-  checkReactionName,
+  checkReaderName,
   checkStartFrom,
   type EventFilter,
   invalidField,
@@ -242,7 +242,7 @@ export function checkProcess(value: unknown): asserts value is AnyProcess {
     onError,
     attempts,
   } = value as Record<string, unknown>
-  checkReactionName('process', name)
+  checkReaderName('process', name)
   checkDefinitionFields(`process ${name}`, value, processFields)
   checkFormerly('process', formerly, name)
   checkFilter('process', filter)
@@ -277,6 +277,11 @@ export function checkProcess(value: unknown): asserts value is AnyProcess {
     complain('rejected', rejected, 'a function (state, rejection) => { state?, do? }')
   if (harmlessAfterEnd !== undefined && !isHarmlessAfterEnd(harmlessAfterEnd))
     complain('harmlessAfterEnd', harmlessAfterEnd, '{ rejections?: [codes], events?: [event types] }')
+}
+
+export function toProcess(value: unknown): AnyProcess {
+  checkProcess(value)
+  return value
 }
 
 function isHarmlessAfterEnd(value: unknown): boolean {

@@ -197,7 +197,8 @@ function applyReports({ targets, behind }: Mark, reports: readonly ProgressRepor
   for (const report of reports) {
     if (!('position' in report) || !targets.has(report.partition)) continue
     const { partition, instances } = report
-    const target = targets.getOrInsertComputed(partition, () => report.commitIndex)
+    const target = targets.get(partition) ?? report.commitIndex
+    targets.set(partition, target)
     if ((instances?.others ?? report.position) < target) continue
     targets.delete(partition)
     for (const [instance, position] of instances?.owners ?? [])

@@ -45,18 +45,24 @@ export interface TimerFiring {
   isBusy(): boolean
 }
 
-export function createTimerFiring(init: {
+export interface TimersContext {
   readonly environment: ReactionEnvironment
   readonly partition: number
   readonly signal: AbortSignal
   readonly commitIndex: () => number
+  readonly meterOf: (process: string) => WorkMeter
+  /** Timers wait while their process is paused in this partition. */
+  readonly isPaused: (process: string) => boolean
+}
+
+interface TimerFiringInit extends TimersContext {
   /** A timer is entered here, by its key, while its delivery keeps failing. */
   readonly failing: Map<string, TimerFailure>
-  readonly meterOf: (process: string) => WorkMeter
-  readonly isPaused: (process: string) => boolean
   readonly isStopped: () => boolean
   readonly onRoom: () => void
-}): TimerFiring {
+}
+
+export function createTimerFiring(init: TimerFiringInit): TimerFiring {
   const { environment, partition, signal, failing, isStopped } = init
   const { clock, log } = environment
   let running = 0

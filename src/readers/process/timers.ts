@@ -2,10 +2,9 @@
 // `timer-barrier.ts` holds them back for earlier events, and `timer-firing.ts` delivers them to their instances.
 
 import { Alarm } from '../../time/alarm.ts'
-import type { WorkMeter } from '../../time/work-meter.ts'
 import { type PendingTimer, timerKey } from '../reactions/checkpoint/checkpoint-aggregate.ts'
-import type { ReactionEnvironment } from '../reactions/reaction.ts'
 import { stalledAfterMs, type TimerBarrier } from './timer-barrier.ts'
+import type { TimersContext } from './timer-firing.ts'
 import { createTimerFiring, type TimerFailure } from './timer-firing.ts'
 import { type HeldTimer, type QueuedTimer, TimerQueue } from './timer-queue.ts'
 
@@ -36,18 +35,13 @@ export interface StuckTimers {
   readonly instance?: string
 }
 
-export function createTimers(init: {
-  readonly environment: ReactionEnvironment
-  readonly partition: number
-  readonly signal: AbortSignal
-  readonly commitIndex: () => number
+interface TimersInit extends TimersContext {
   /** Timers wait while their process's file is missing on this node. */
   readonly isKnown: (process: string) => boolean
-  /** They also wait while their process is paused in this partition. */
-  readonly isPaused: (process: string) => boolean
-  readonly meterOf: (process: string) => WorkMeter
   readonly barrierOf: (process: string) => TimerBarrier
-}): Timers {
+}
+
+export function createTimers(init: TimersInit): Timers {
   const { environment, signal, barrierOf } = init
   const { clock } = environment
   /** All timers by {@link timerKey}. A fired timer stays until its step has been read back. */

@@ -2,13 +2,13 @@
 
 import type { StandardSchemaV1 } from '@standard-schema/spec'
 import type { AnyAggregate } from '../../core/aggregate/aggregate.ts'
-import { describeValue, isAsync } from '../../core/code/check-definition.ts'
+import { isAsync } from '../../core/code/check-definition.ts'
 import {
   checkDefinitionFields,
   type FieldNames,
   refuseUnknownFields,
 } from '../../core/code/unknown-fields.ts'
-import { GlynError } from '../../core/errors.ts'
+import type { GlynError } from '../../core/errors.ts'
 import type { DomainEvent } from '../../core/events/event.ts'
 import type {
   AggregatesFilter,
@@ -18,6 +18,7 @@ import type {
   ReaderEvents,
 } from '../../core/events/event-filter.ts'
 import { withCheckedFilter } from '../../core/events/filter-types.ts'
+import { checkFilter, checkFormerly, checkReaderName, invalidField } from '../reactions/check-options.ts'
 import type { AnswerWithSchema, AnyAnswers, QueryAnswers, QueryDefinition, QueryFunction } from './query.ts'
 
 /** Any query of the full form. Every query definition is assignable to this type. */
@@ -153,11 +154,9 @@ export function checkQuery(value: unknown): asserts value is AnyQuery {
   }
   const { name, formerly, version, filter, order, needsEnded, init, handle, onMessage, answer } =
     value as Record<string, unknown>
-  checkQueryName(name)
+  checkReaderName('query', name)
   checkDefinitionFields(`query ${name}`, value, queryFields)
-  const isName = typeof formerly === 'string' && queryNamePattern.test(formerly)
-  if (formerly !== undefined && !(isName && formerly !== name))
-    throw invalid('formerly', formerly, 'its original name, which must differ from its current name')
+  checkFormerly('query', formerly, name)
   if (version !== undefined && !(Number.isSafeInteger(version) && (version as number) > 0)) {
     throw invalid('version', version, 'a positive integer')
   }
@@ -186,7 +185,7 @@ export function checkQuery(value: unknown): asserts value is AnyQuery {
   if (isAsync(init)) throw invalid('init', init, 'a synchronous function (db)')
   if (onMessage !== undefined && (typeof onMessage !== 'function' || isAsync(onMessage)))
     throw invalid('onMessage', onMessage, 'a synchronous function (message, { db })')
-  checkFilter(filter)
+  checkFilter('query', filter)
   checkAnswers(answer)
   for (const [question, entry] of Object.entries(answer ?? {}))
     refuseUnknownFields(`a field of answer.${question} of query ${name}`, entry, answerFields)
@@ -205,30 +204,6 @@ export interface QueryQuestion {
   readonly parameters: object | null
   /** The names that a function without a schema destructures. The CLI uses them for its advice. Absent if they are unknown. */
   readonly names?: readonly string[]
-}
-
-/** Valid query names. The name is also used as a file name. */
-export const queryNamePattern = /^[a-z0-9][a-z0-9_-]{0,63}$/
-
-export function checkQueryName(name: unknown): asserts name is string {
-  if (typeof name === 'string' && queryNamePattern.test(name)) return
-  const allowed = 'lower-case letters, digits, - and _, starting with a letter or digit, at most 64'
-  throw invalid('name', name, allowed)
-}
-
-function checkFilter(filter: unknown): void {
-  if (filter === undefined) return
-  if (typeof filter !== 'object' || filter === null) {
-    throw invalid('filter', filter, '{ aggregateTypes?, eventTypes? }')
-  }
-  for (const [field, names] of Object.entries(filter)) {
-    if (field !== 'aggregateTypes' && field !== 'eventTypes') {
-      throw invalid(`filter.${field}`, names, 'aggregateTypes, eventTypes')
-    }
-    if (names !== undefined && !(Array.isArray(names) && names.every(name => typeof name === 'string'))) {
-      throw invalid(`filter.${field}`, names, 'a list of names')
-    }
-  }
 }
 
 function checkAnswers(answer: unknown): void {
@@ -306,5 +281,5 @@ function checkErrorPolicy(definition: object): void {
 }
 
 function invalid(field: string, found: unknown, allowed: string): GlynError {
-  return new GlynError('INVALID_ARGUMENT', `query: ${field} is ${describeValue(found)}; allowed: ${allowed}`)
+  return invalidField('query', field, found, allowed)
 }

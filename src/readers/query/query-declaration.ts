@@ -5,13 +5,8 @@ import { indexesAfter, tokensOf } from '../../core/code/source-tokens.ts'
 import type { EventFilter } from '../../core/events/event-filter.ts'
 import { toJsonSchema } from '../../core/json/json-schema.ts'
 import { type NonJsonSchema, nonJsonSchemasOfQuery } from '../../core/json/non-json-schemas.ts'
-import {
-  type AnyQuery,
-  type AnyQueryFunction,
-  checkQuery,
-  checkQueryName,
-  type QueryQuestion,
-} from './define-query.ts'
+import { checkReaderName } from '../reactions/check-options.ts'
+import { type AnyQuery, type AnyQueryFunction, checkQuery, type QueryQuestion } from './define-query.ts'
 
 /** The current and the original name of a query. The read model is always stored under the original name. */
 export interface QueryNames {
@@ -77,7 +72,7 @@ const attemptsDefault = 5
 export function normalizeQuery(value: unknown, name?: string): NormalQuery {
   if (typeof value === 'function') {
     const own = name ?? value.name
-    checkQueryName(own)
+    checkReaderName('query', own)
     return { ...withDefaults({ name: own }), form: 'function', call: value as AnyQueryFunction }
   }
   checkQuery(value)

@@ -19,7 +19,7 @@ import {
   unlistedType,
 } from '../process/process-aggregate.ts'
 import { stepsIn } from '../process/process-sends.ts'
-import type { StuckTimers, Timers } from '../process/timers.ts'
+import type { Timers } from '../process/timers.ts'
 import { type PendingTimer, timerKey } from '../reactions/checkpoint/checkpoint-aggregate.ts'
 import {
   entriesOfType,
@@ -298,7 +298,7 @@ export async function handleLeft(
       readonly partition: number
       /** Returns undefined until the checkpoint is loaded. */
       left(): LeftBehindInit | undefined
-      stuckTimers(): readonly StuckTimers[]
+      readonly timers: Pick<Timers, 'stuck'>
       refresh(): void
     }[]
     /** What this node's files define, such as `process payment`. */
@@ -314,7 +314,7 @@ export async function handleLeft(
     const init = one.left()
     if (init === undefined) continue
     if (order.action === 'list') {
-      const timers = one.stuckTimers().flatMap(({ process, error }) => (error === null ? [process] : []))
+      const timers = one.timers.stuck().flatMap(({ process, error }) => (error === null ? [process] : []))
       const owners = new Set([
         ...ownersOf(init.checkpointer.positions()),
         ...timers.map(name => `process ${name}`),

@@ -21,21 +21,22 @@ export function createLocalProgress(
   hosted: Pick<HostedReactions, 'hasProcess' | 'holds'>,
   clock: Pick<Clock, 'wallTime' | 'now'>,
 ): LocalProgress {
-  const inputOf = (process: string, partition: number) => led.get(partition)?.cursor(processKeys(process).in)
+  const inputOf = (process: string, partition: number) =>
+    led.get(partition)?.cursors?.get(processKeys(process).in)
   const positionsOf = (process: string, partition: number) =>
-    led.get(partition)?.instancePositionsOf(processKeys(process).in)
+    led.get(partition)?.cursors?.instancePositionsOf(processKeys(process).in)
   let owed = { entries: 0, sinceMs: 0 }
 
   return {
     positionOf(process, partition, awaitedIndex) {
       inputOf(process, partition)?.awaitedThrough(awaitedIndex)
-      return led.get(partition)?.positionOf(processKeys(process).in)
+      return led.get(partition)?.cursors?.positionOf(processKeys(process).in)
     },
     owesCalls(partition) {
-      const own = led.get(partition)?.owedEntries() ?? 0
+      const own = led.get(partition)?.cursors?.owedEntries() ?? 0
       if (own === 0 || own === Number.POSITIVE_INFINITY) return own > 0
       // The partitions of a node share the call slots, so progress in any of them counts.
-      const entries = led.values().reduce((sum, one) => sum + one.owedEntries(), 0)
+      const entries = led.values().reduce((sum, one) => sum + (one.cursors?.owedEntries() ?? 0), 0)
       if (entries !== owed.entries) owed = { entries, sinceMs: clock.now() }
       return clock.now() - owed.sinceMs < stuckAfterMs
     },

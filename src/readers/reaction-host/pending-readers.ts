@@ -24,9 +24,9 @@ export function checkpointOfReaction(
   partition: PartitionReactions | undefined,
   key: string,
 ): number | undefined {
-  let checkpoint = partition?.positionOf(key)
+  let checkpoint = partition?.cursors?.positionOf(key)
   for (const standIn of standInsOf(partition?.left()?.checkpointer.standIns() ?? {}, key)) {
-    const position = partition?.positionOf(standIn.key)
+    const position = partition?.cursors?.positionOf(standIn.key)
     if (checkpoint === undefined || position === undefined) return undefined
     // A stand-in handles a removed handler's events only up to where it began itself.
     if (position < standIn.through) checkpoint = Math.min(checkpoint, position)
@@ -40,7 +40,7 @@ export function describePendingSteps(
   { partition, process }: { readonly partition: PartitionReactions | undefined; readonly process: string },
 ): readonly PendingWork[] {
   const { timers, out, unlisted } = processKeys(process)
-  const isDone = [timers, out, unlisted].every(key => (partition?.positionOf(key) ?? 0) >= index)
+  const isDone = [timers, out, unlisted].every(key => (partition?.cursors?.positionOf(key) ?? 0) >= index)
   const text = `process ${process} has not completed all actions of its instance ${aggregate.id}`
   return isDone ? [] : [{ text, isLag: true }]
 }

@@ -21,7 +21,7 @@ export interface AllEvents {
   /** `filter` is a hint, so the result may include other events. */
   read(
     partition: number,
-    range: { readonly afterIndex: number; readonly limit: number; readonly filter?: EventFilter },
+    range: { readonly afterIndex: number; readonly limit: number; readonly filter?: EventFilter | undefined },
     options: Options,
   ): Promise<EventPage>
   /** Also reads system aggregates. */

@@ -1,10 +1,10 @@
-// Validates the options that handlers and process managers share, such as filters and names.
+// Validates the options that queries, handlers and process managers share, such as filters and names.
 import { describeValue } from '../../core/code/check-definition.ts'
 import { GlynError } from '../../core/errors.ts'
 
 export type { EventFilter } from '../../core/events/event-filter.ts'
 
-type Kind = 'handler' | 'activity' | 'process'
+type Kind = 'query' | 'handler' | 'activity' | 'process'
 
 /** Throws INVALID_ARGUMENT, which names the field. */
 export function checkFilter(kind: Kind, filter: unknown): void {
@@ -22,16 +22,16 @@ export function checkFilter(kind: Kind, filter: unknown): void {
   }
 }
 
-/** Names are restricted because they become part of command ids and stored keys. */
+/** Names are restricted because they become part of command ids, stored keys and the file names of read models. */
 const namePattern = /^[a-z0-9][a-z0-9_-]{0,63}$/
 
-export function checkReactionName(kind: Kind | 'consumer', name: unknown): asserts name is string {
+export function checkReaderName(kind: Kind | 'consumer', name: unknown): asserts name is string {
   if (typeof name === 'string' && namePattern.test(name)) return
   const allowed = 'lower-case letters, digits, - and _, starting with a letter or digit, at most 64'
   throw invalidField(kind, 'name', name, allowed)
 }
 
-/** Validates the original name of a renamed reaction, under which its data stays stored. */
+/** Validates the original name of a renamed reader, under which its data stays stored. */
 export function checkFormerly(kind: Kind, formerly: unknown, name: unknown): void {
   if (formerly === undefined) return
   if (typeof formerly === 'string' && namePattern.test(formerly) && formerly !== name) return

@@ -6,7 +6,7 @@ import { join, resolve } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { checkPositive } from '../../api/input/check-arguments.ts'
 import type { AnyAggregate } from '../../core/aggregate/aggregate.ts'
-import { checkAggregate } from '../../core/aggregate/check-aggregate.ts'
+import { toAggregate } from '../../core/aggregate/check-aggregate.ts'
 import { GlynError } from '../../core/errors.ts'
 import { findConflict, loadRoutes, type NamedRoute, normalizeRoute } from '../../features/routes/index.ts'
 import { findRules, loadUsers, type UsersDefinition } from '../../features/users/index.ts'
@@ -14,7 +14,7 @@ import { type Complaint, complaintsError, readGlynYaml } from '../../options/rea
 import { loadPluginFolder } from '../../plugin/load-folder.ts'
 import { stemOf } from '../../plugin/plugin-files.ts'
 import { type AnyHandler, normalizeHandler } from '../../readers/handler/define-handler.ts'
-import { type AnyProcess, checkProcess } from '../../readers/process/define-process.ts'
+import { type AnyProcess, toProcess } from '../../readers/process/define-process.ts'
 import type { AnyQuery, AnyQueryFunction } from '../../readers/query/define-query.ts'
 import { type NormalQuery, normalizeQuery } from '../../readers/query/query-declaration.ts'
 import type { TestRelease } from './test-cluster.ts'
@@ -123,11 +123,6 @@ function checkDirectory(directory: string | URL): string {
   )
 }
 
-function toAggregate(value: unknown): AnyAggregate {
-  checkAggregate(value)
-  return value
-}
-
 function toHandler(value: unknown, stem?: string): AnyHandler {
   const { name, handle, callbacks } = normalizeHandler(value, stem)
   if (typeof value === 'function') return { name, handle }
@@ -137,9 +132,4 @@ function toHandler(value: unknown, stem?: string): AnyHandler {
     rejected: callbacks.rejected?.bind(callbacks),
   }
   return { ...(value as AnyHandler), ...methods, handle }
-}
-
-function toProcess(value: unknown): AnyProcess {
-  checkProcess(value)
-  return value
 }

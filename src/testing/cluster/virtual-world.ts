@@ -148,13 +148,11 @@ export function createVirtualWorld(init: VirtualWorldInit): VirtualWorld {
   }
 
   function diskOf(name: string, packing?: PackingOptions): Disk {
-    const known = disks.get(name)
-    if (known !== undefined) return known
-    const storageId = uuidv4({ random: bytesOf(random, 16) })
-    const packed = packing === undefined ? undefined : init.createPackedStore?.(storageId, packing)
-    const disk = { store: packed ?? createMemoryStore({ storageId }), keys: createMemoryKeyStore() }
-    disks.set(name, disk)
-    return disk
+    return disks.getOrInsertComputed(name, () => {
+      const storageId = uuidv4({ random: bytesOf(random, 16) })
+      const packed = packing === undefined ? undefined : init.createPackedStore?.(storageId, packing)
+      return { store: packed ?? createMemoryStore({ storageId }), keys: createMemoryKeyStore() }
+    })
   }
 
   const skipsOf = (registered: Set<Sleeper>): TimeSkips => ({

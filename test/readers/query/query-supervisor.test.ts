@@ -198,9 +198,12 @@ t.test('reports notify the host, and change the revision only if the answers may
     [false, () => runner.fail()],
     [true, () => runner.supervisor.close()],
   ]) {
-    const { revision } = runner.supervisor
+    const { revision } = runner.supervisor.reports
     await step()
-    t.same([onChange.calls.splice(0).length > 0, runner.supervisor.revision !== revision], [true, isRevised])
+    t.same(
+      [onChange.calls.splice(0).length > 0, runner.supervisor.reports.revision !== revision],
+      [true, isRevised],
+    )
   }
 })
 

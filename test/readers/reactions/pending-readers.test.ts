@@ -7,7 +7,7 @@ const last = { aggregate: { type: 'order', id: 'o1' }, partition: 1, index: 5 }
 /** A partition in which `mail` took over from `old` at index 4. */
 const partitionWith = (positions: Readonly<Record<string, number>>) =>
   ({
-    positionOf: (key: string) => positions[key],
+    cursors: { positionOf: (key: string) => positions[key] },
     left: () => ({ checkpointer: { standIns: () => ({ 'instead/handler/mail#handler/old': 4 }) } }),
   }) as never
 

@@ -14,12 +14,14 @@ export interface CachedListing {
   expire(): void
 }
 
-export function createCachedListing(init: {
+export interface ListingInit {
   readonly archive: ReadOnlyStore
   readonly clock: Clock
   readonly cluster: () => string
   readonly closed: AbortSignal
-}): CachedListing {
+}
+
+export function createCachedListing(init: ListingInit): CachedListing {
   const { archive, clock, closed } = init
   let cached: { readonly reader: ArchiveReader; readonly cancelExpiry: () => void } | undefined
 

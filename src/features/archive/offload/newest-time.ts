@@ -1,17 +1,10 @@
-// Tracks the newest time in an archive. While the archive does not grow, only its end is listed.
-import type { Clock } from '../../../core/clock.ts'
 import { type ArchiveObject, nameBefore } from '../format/archive-names.ts'
 import { readArchive } from '../format/archive-series.ts'
 import { listOnce } from '../format/list-archive.ts'
-import type { ReadOnlyStore } from '../locations/read-queue.ts'
+import type { ListingInit } from './cached-listing.ts'
 
 /** The function returns the time of the last increment of the newest series, or null if the archive is empty. */
-export function trackNewestTime(init: {
-  readonly archive: ReadOnlyStore
-  readonly clock: Clock
-  readonly cluster: () => string
-  readonly closed: AbortSignal
-}): () => Promise<number | null> {
+export function trackNewestTime(init: ListingInit): () => Promise<number | null> {
   const options = { clock: init.clock, signal: init.closed }
   let known: { readonly object: ArchiveObject; readonly timeMs: number } | undefined
 

@@ -6,7 +6,7 @@ import { type ClusterNode, type ClusterState, members } from '../../../cluster/c
 import type { MemberCalls } from '../../../cluster/member-calls.ts'
 import type { Clock } from '../../../core/clock.ts'
 import { peerIdOf } from '../../../core/partitions/replica-id.ts'
-import type { LastReader } from '../../../readers/reaction-host/partition-reactions.ts'
+import type { LastReader } from '../../../readers/reactions/partition/partition-cursors.ts'
 import type { Reader } from '../../../readers/reader.ts'
 import type { ReaderView } from '../../../readers/reader-view.ts'
 import type { PartitionEngine } from '../../../replication/partition-engine.ts'

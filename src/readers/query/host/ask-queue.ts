@@ -9,7 +9,7 @@ import { stringify } from '../../../core/json/non-json-values.ts'
 import { checkBytes, limits } from '../../../core/limits.ts'
 import { type ErrorText, toError } from '../../../plugin/error-text.ts'
 import type { IncompleteReadModel } from '../query.ts'
-import type { AskKind } from '../runner-messages.ts'
+import type { AskKind, ToRunner } from '../runner-messages.ts'
 import { unknownQuestion } from '../unknown-question.ts'
 
 /** How long a request with `failover` waits for a read model that is being built. A short build ends within this time. */
@@ -53,14 +53,7 @@ export interface AskQueueInit {
   describe(): string
   /** Returns the error on which the query is being retried, or null. */
   failure(): ErrorText | null
-  send(ask: {
-    readonly id: number
-    readonly kind: AskKind
-    readonly question: string
-    readonly parameters: string
-    readonly needsComplete: boolean
-    readonly refusesLarge: boolean
-  }): void
+  send(ask: Omit<Extract<ToRunner, { type: 'ask' }>, 'type'>): void
   /** Returns null unless the read model is being built. */
   incomplete(): IncompleteReadModel | null
   /** Whether the runner accepts operations on dead letters although the queue is not open. */

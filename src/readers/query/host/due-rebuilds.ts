@@ -49,13 +49,13 @@ export class DueRebuilds {
 
   /** Call this when the serving version has changed in any way. */
   notice(version: QuerySupervisor): void {
-    if (version.rebuildFacts?.due.length && !this.#isClosed) this.#alarm.within(pollIntervalMs)
+    if (version.reports.rebuildFacts?.due.length && !this.#isClosed) this.#alarm.within(pollIntervalMs)
   }
 
   /** Returns undefined unless a rebuild is due. */
   status(): DueRebuild | undefined {
     const { version } = this.#init.serving()
-    const reasons = version.rebuildFacts?.due ?? []
+    const reasons = version.reports.rebuildFacts?.due ?? []
     if (reasons.length === 0) return undefined
     const obstacle = this.#losses.get(version) ?? findObstacle(version, this.#init.settings)
     if (obstacle !== undefined) return { reasons, obstacle }

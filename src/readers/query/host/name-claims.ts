@@ -45,7 +45,7 @@ export class NameClaims {
     if (conflicts.length > 0) {
       const files = conflicts.map(([rival]) => originOf(rival)).join(', ')
       for (const [rival] of conflicts)
-        rival.fail(`query ${shared} is also defined by ${originOf(lifecycle)}; none of them runs`)
+        rival.serving.fail(`query ${shared} is also defined by ${originOf(lifecycle)}; none of them runs`)
       throw new Error(`query ${shared} is also defined by ${files}; none of them runs`)
     }
     this.#wanted.delete(lifecycle)

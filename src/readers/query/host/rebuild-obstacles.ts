@@ -6,8 +6,8 @@ export function findObstacle(
   version: QuerySupervisor,
   { includesInline }: { readonly includesInline?: boolean },
 ): string | undefined {
-  const { identity, rebuildFacts: facts, verification } = version
-  const { file, declaration } = identity
+  const { rebuildFacts: facts, verification } = version.reports
+  const { file, declaration } = version.identity
   const { unsafeWrites = [], changedUpcasters } = version.status()
   if (declaration?.form === 'function') return 'a function query would repeat its side effects'
   if (unsafeWrites.includes('attached')) return 'its writes to an attached database would count twice'
@@ -36,12 +36,12 @@ export function findLoss(serving: QuerySupervisor, next: QuerySupervisor): strin
     const { lastError } = next.status()
     return `it parks events that the present rows have handled or dropped${lastError ? ` (${lastError.message})` : ''}`
   }
-  const [before, after] = [serving.rebuildFacts?.inputs, next.rebuildFacts?.inputs]
+  const [before, after] = [serving.reports.rebuildFacts?.inputs, next.reports.rebuildFacts?.inputs]
   if (before === undefined || after === undefined) return 'an earlier release has started it'
   if (after.erased > before.erased) return 'its rows may be the only copy of events that were erased'
   const mayLoseEvents =
     serving.identity.declaration?.needsEnded === false ||
-    serving.rebuildFacts?.due.includes('deletion') === true
+    serving.reports.rebuildFacts?.due.includes('deletion') === true
   if (after.events < before.events && !mayLoseEvents)
     return 'its rows may be the only copy of events that were deleted'
   return undefined

@@ -59,7 +59,7 @@ export class Verifier {
 
   /** Returns the running verification of this version, or else its last one. */
   find(version: QuerySupervisor): QueryVerification | undefined {
-    const [running, recent, stored] = [this.#running, this.#recent.get(version), version.verification]
+    const [running, recent, stored] = [this.#running, this.#recent.get(version), version.reports.verification]
     const isStale = stored?.isStale === true
     if (running?.version === version)
       return { ...running.verification, isStale, tookMs: this.#tookMs(running) }
@@ -114,10 +114,10 @@ export class Verifier {
     }
     const blank = this.#blank(version)
     const accepted = { ...blank, result: 'skipped', progress: null, acceptedAt: blank.startedAt } as const
-    await this.#store(version, { ...accepted, ...covering(version.lateEntries) })
+    await this.#store(version, { ...accepted, ...covering(version.reports.lateEntries) })
     this.#recent.delete(version)
     this.#init.log.info({ query: version.name }, `query ${version.name}: an operator has accepted its rows`)
-    return version.verification ?? accepted
+    return version.reports.verification ?? accepted
   }
 
   #begin(query: VerifiedQuery, verification: QueryVerification): Running {
@@ -173,9 +173,9 @@ export class Verifier {
     try {
       const { lateEntries = 0, ...verdict } = await this.#verify(running, source)
       // Only `equal` shows that rows which were found stale are right again.
-      const wasStale = version.verification?.isStale === true && verdict.result !== 'equal'
+      const wasStale = version.reports.verification?.isStale === true && verdict.result !== 'equal'
       const isStale = wasStale || verdict.tables.some(table => table.isStale === true)
-      const acceptedAt = verdict.result === 'equal' ? undefined : version.verification?.acceptedAt
+      const acceptedAt = verdict.result === 'equal' ? undefined : version.reports.verification?.acceptedAt
       const repair = repairOf(version.name, verdict)
       verification = {
         ...ended(),
@@ -188,7 +188,7 @@ export class Verifier {
       await this.#store(version, verification)
       if (running.aborter.signal.aborted) verification = withoutSamples(verification)
     } catch (error) {
-      const isStale = version.verification?.isStale === true
+      const isStale = version.reports.verification?.isStale === true
       verification = { ...ended(), result: 'failed', isStale, error: messageOf(error) }
     }
     this.#recent.set(version, verification)
@@ -212,7 +212,7 @@ export class Verifier {
     const init = {
       ...source,
       live,
-      lateEntries: version.lateEntries,
+      lateEntries: version.reports.lateEntries,
       folder: this.#scratch,
       clock,
       limits,

@@ -5,7 +5,7 @@ import { type ParkedEvents, parkedMax } from '../../dead-letters/parked-events.t
 import { Halted } from '../concurrent/lane-turn.ts'
 import type { FailurePolicy } from '../lane/failure-policy.ts'
 import type { RunStep } from '../lane/lane-state.ts'
-import type { Reaction, ReactionEnvironment } from '../reaction.ts'
+import type { Reaction } from '../reaction.ts'
 import type { Restores } from '../restores.ts'
 import type { OrderedLane } from './lanes.ts'
 
@@ -25,7 +25,6 @@ export interface RowPerformerInit {
   readonly reaction: Reaction
   readonly partition: number
   readonly restores: Restores
-  readonly environment: ReactionEnvironment
   readonly parked?: ParkedEvents
   readonly signal: AbortSignal
   /** Whether the row is being backfilled. */

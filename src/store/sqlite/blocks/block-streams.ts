@@ -8,6 +8,7 @@ import { deflateSync, inflateSync } from 'node:zlib'
 import type { Database } from 'better-sqlite3'
 import type { AggregateKey } from '../../../core/aggregate/command.ts'
 import type { StoredEvent } from '../../../core/events/record.ts'
+import type { AggregateRange } from '../../store.ts'
 import { isCorrupt } from '../sqlite-errors.ts'
 
 /** A copy is worthwhile if one read opens at least this many blocks. */
@@ -55,13 +56,7 @@ export function readStreams(database: Database, onDamage?: () => void): ReadStre
 
 type ReadAggregate = (
   aggregate: AggregateKey,
-  range: {
-    readonly partition: number
-    readonly fromSequence: number
-    readonly afterIndex: number
-    readonly throughIndex: number
-    readonly limit: number
-  },
+  range: AggregateRange & { readonly afterIndex: number },
 ) => readonly StoredEvent[]
 
 /**

@@ -59,52 +59,39 @@ export function prepareReaderStatements(database: Database): ReaderStatements {
   const events = (sql: string): Statement<unknown[], EventRow> =>
     database.prepare<unknown[], EventRow>(sql).raw()
   return {
-    readPartitions: database.prepare<[], PartitionRow>(
+    readPartitions: database.prepare(
       'select partition, term, vote, commit_idx as "commit", last_idx as lastIndex from partitions order by partition',
     ),
-    readLastIndex: one<[number, number, number, number], number>(
-      `select idx from log where ${rowsBetween} order by id desc limit 1`,
-    ),
-    readCommits: database.prepare<[], { readonly partition: number; readonly commit: number }>(
+    readLastIndex: one(`select idx from log where ${rowsBetween} order by id desc limit 1`),
+    readCommits: database.prepare(
       `select partition, max(commit_idx) as "commit"
        from (select partition, commit_idx from partitions union all select partition, commit_idx from tail)
        group by partition`,
     ),
-    readTailEntries: database.prepare<
-      [],
-      {
-        readonly partition: number
-        readonly logEnd: number
-        readonly index: number
-        readonly commit: number
-      }
-    >(
+    readTailEntries: database.prepare(
       `select tail.partition, last_idx as logEnd, idx as "index", tail.commit_idx as "commit"
        from tail cross join partitions on partitions.partition = tail.partition
        where idx > last_idx and offset = 0 order by id`,
     ),
-    readTailConfigurations: database.prepare<
-      [],
-      { readonly partition: number; readonly index: number; readonly payload: Buffer }
-    >(
+    readTailConfigurations: database.prepare(
       `select tail.partition, idx as "index", payload
        from tail cross join partitions on partitions.partition = tail.partition
        where kind = 'config' and idx > last_idx order by id`,
     ),
-    readConfigurations: database.prepare<[number], { readonly index: number; readonly payload: Buffer }>(
+    readConfigurations: database.prepare(
       `select idx as "index", payload from log indexed by log_configurations
        where partition = ? and kind = 'config' order by idx`,
     ),
     readEntries: database
       .prepare<unknown[], RawEntryRow>(`select ${rawEntryColumns} from log where ${rowsBetween} order by id`)
       .raw() as Statement<[number, number, number, number], RawEntryRow>,
-    readTailEntry: database.prepare<[number], EntryRow>(`select ${entryColumns} from tail where id = ?`),
+    readTailEntry: database.prepare(`select ${entryColumns} from tail where id = ?`),
     readAggregate: events(
       `select ${eventColumns} from log indexed by log_by_aggregate
        where aggregate_type = ? and aggregate_id = ? and sequence >= ? and partition = ? and idx <= ?
        order by sequence limit ?`,
     ),
-    findCommandById: database.prepare<[FindCommand], FoundCommand>(
+    findCommandById: database.prepare(
       `select min(idx) filter (where aggregate_type = :type and aggregate_id = :id and idx <= :throughIndex) as "index",
          count(*) as looked
        from (select idx, aggregate_type, aggregate_id from log indexed by log_by_command
@@ -114,14 +101,14 @@ export function prepareReaderStatements(database: Database): ReaderStatements {
       `select idx from log indexed by log_by_command
        where partition = ? and command_id = ? and offset = 0 order by log.id desc limit ?`,
     ),
-    findCommandInStream: database.prepare<[FindCommand], FoundCommand>(
+    findCommandInStream: database.prepare(
       `select min(idx) filter (where partition = :partition and command_id = :commandId and offset = 0 and idx <= :throughIndex)
            as "index",
          count(*) as looked
        from (select partition, idx, offset, command_id from log indexed by log_by_aggregate
              where aggregate_type = :type and aggregate_id = :id order by sequence limit :limit)`,
     ),
-    findRemoved: database.prepare<[number, string]>(
+    findRemoved: database.prepare(
       `select 1 from log indexed by log_by_command
        where partition = ? and command_id = ? and offset = 0 and kind = 'removed' limit 1`,
     ),
@@ -129,7 +116,7 @@ export function prepareReaderStatements(database: Database): ReaderStatements {
       `select ${eventColumns} from log where ${rowsBetween} and kind = 'command' order by id`,
     ),
     readTailEvent: events(`select ${eventColumns} from tail where id = ? and kind = 'command'`),
-    readTailAggregates: database.prepare<[{ readonly type: string | null }], AggregateRow>(
+    readTailAggregates: database.prepare(
       // Skip rows that are also in the log. They may be outdated, because another replica's blocks can add later
       // events.
       `select aggregate_type as type, aggregate_id as id, tail.partition, idx, sequence
@@ -137,20 +124,18 @@ export function prepareReaderStatements(database: Database): ReaderStatements {
        where idx > last_idx and aggregate_type is not null and (:type is null or aggregate_type = :type)
        order by aggregate_type, aggregate_id, sequence desc`,
     ),
-    readSnapshot: database.prepare<[string, string], Omit<Snapshot, 'aggregate'>>(
+    readSnapshot: database.prepare(
       `select sequence, idx as "index", partition, state, definition, time_ms as timeMs from snapshots
        where aggregate_type = ? and aggregate_id = ?`,
     ),
-    readSnapshots: database.prepare<[string, string, number], AggregateKey & Omit<Snapshot, 'aggregate'>>(
+    readSnapshots: database.prepare(
       `select aggregate_type as type, aggregate_id as id, sequence, idx as "index", partition, state, definition,
          time_ms as timeMs
        from snapshots where (aggregate_type, aggregate_id) > (?, ?) order by aggregate_type, aggregate_id limit ?`,
     ),
-    readSetting: one<[string], string>('select value from settings where name = ?'),
-    readSettings: database.prepare<[string], { readonly name: string; readonly value: string }>(
-      'select name, value from settings where name <> ? order by name',
-    ),
-    readCounts: database.prepare<[], { readonly events: number; readonly entries: number }>(
+    readSetting: one('select value from settings where name = ?'),
+    readSettings: database.prepare('select name, value from settings where name <> ? order by name'),
+    readCounts: database.prepare(
       `with unfolded as (
          select kind, offset from tail cross join partitions on partitions.partition = tail.partition
          where idx > last_idx
@@ -165,22 +150,16 @@ export function prepareReaderStatements(database: Database): ReaderStatements {
       `select page_count * page_size as bytes, freelist_count * page_size as freeBytes
        from pragma_page_count(), pragma_page_size(), pragma_freelist_count()`,
     ),
-    nextAggregate: database.prepare<[string, string], AggregateKey>(
+    nextAggregate: database.prepare(
       `select aggregate_type as type, aggregate_id as id from log indexed by log_by_aggregate
        where aggregate_type is not null and (aggregate_type, aggregate_id) > (?, ?)
        order by aggregate_type, aggregate_id limit 1`,
     ),
-    readPositionAt: database.prepare<
-      [string, string, number],
-      { readonly idx: number; readonly sequence: number }
-    >(
+    readPositionAt: database.prepare(
       `select idx, sequence from log indexed by log_by_aggregate
        where aggregate_type = ? and aggregate_id = ? and sequence <= ? order by sequence desc limit 1`,
     ),
-    readPositions: database.prepare<
-      [string, string],
-      { readonly partition: number; readonly idx: number; readonly sequence: number }
-    >(
+    readPositions: database.prepare(
       `select partition, idx, sequence from log indexed by log_by_aggregate
        where aggregate_type = ? and aggregate_id = ? order by sequence desc`,
     ),

@@ -6,6 +6,7 @@ import { type EventFilter, passesStored } from '../../../core/events/event-filte
 import { markWithNext, type StoredEvent, withStamp } from '../../../core/events/record.ts'
 import { staysLocal } from '../../block-local-part.ts'
 import type { EventPage } from '../../event-page.ts'
+import type { PartitionRange as StoreRange } from '../../store.ts'
 import { type BlockReader, createBlockReader } from '../blocks/block-reader.ts'
 import { toStoreError, unlessCorrupt } from '../sqlite-errors.ts'
 import { uncountedKind } from '../tables/event-kinds.ts'
@@ -17,13 +18,7 @@ import { applicationId, formatsOf, migrations, readLevel } from '../tables/sqlit
 import { openReadConnection, readTransaction } from './sqlite-connection.ts'
 import { createTailIndex, type TailIndex } from './tail-follower.ts'
 
-export interface PartitionRange {
-  readonly afterIndex: number
-  readonly throughIndex: number
-  readonly limit: number
-  readonly filter?: EventFilter | undefined
-  readonly entriesMax?: number | undefined
-}
+type PartitionRange = StoreRange<EventFilter>
 
 export interface SqliteLogReader {
   /** See `LocalStore.readPartition`. Throws STORE_CORRUPT or EVENT_STORE_ERROR. */

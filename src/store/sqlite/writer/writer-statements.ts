@@ -34,7 +34,7 @@ export interface WriterStatements {
 
 export function prepareWriterStatements(database: Database): WriterStatements {
   return {
-    readPartitions: database.prepare<[], PartitionRow>(
+    readPartitions: database.prepare(
       'select partition, term, vote, commit_idx as "commit", last_idx as lastIndex, events from partitions',
     ),
     readLastId: database
@@ -42,7 +42,7 @@ export function prepareWriterStatements(database: Database): WriterStatements {
         'select max(folded_through, coalesce((select max(id) from tail), 0)) from tail_state',
       )
       .pluck(),
-    readTail: database.prepare<[], TailRow>(
+    readTail: database.prepare(
       `select partition, idx as "index", min(id) as firstId, count(*) as rows, sum(kind = 'command') as events,
          sum(length(coalesce(data, payload, ''))) as bytes, max(commit_idx) as "commit"
        from tail group by partition, idx order by partition, idx`,
@@ -61,17 +61,17 @@ export function prepareWriterStatements(database: Database): WriterStatements {
         `select count(*) from log where ${rowsBetween} and kind = 'command'`,
       )
       .pluck() as Statement<[number, number, number, number], number>,
-    truncateLog: database.prepare<[number, number, number, number]>(`delete from log where ${rowsBetween}`),
+    truncateLog: database.prepare(`delete from log where ${rowsBetween}`),
     truncateTail: database.prepare('delete from tail where partition = ? and idx >= ?'),
-    removeSnapshotsOfLog: database.prepare<[number, number, number, number, number]>(
+    removeSnapshotsOfLog: database.prepare(
       `delete from snapshots where idx >= ? and (aggregate_type, aggregate_id) in
          (select aggregate_type, aggregate_id from log where ${rowsBetween} and kind = 'command')`,
     ),
-    removeSnapshotsOfTail: database.prepare<[number, number, number]>(
+    removeSnapshotsOfTail: database.prepare(
       `delete from snapshots where idx >= ? and (aggregate_type, aggregate_id) in
          (select aggregate_type, aggregate_id from tail where partition = ? and idx >= ? and kind = 'command')`,
     ),
-    lowerCommitInTail: database.prepare<[number, number, number]>(
+    lowerCommitInTail: database.prepare(
       'update tail set commit_idx = ? where partition = ? and commit_idx > ?',
     ),
     nextEpoch: database.prepare('update tail_state set epoch = epoch + 1'),
