@@ -34,14 +34,18 @@ export async function seed(shop: Shop): Promise<void> {
   writeFileSync(progressFile, `${steps}`)
 }
 
-function sendBatch(node: ShopNode, commands: readonly ShopCommand[]): Promise<void> {
+async function sendBatch(node: ShopNode, commands: readonly ShopCommand[]): Promise<void> {
   const body = commands.map(command => JSON.stringify({ ...command, timeoutMs: 120_000 })).join('\n')
-  return until('a batch of commands', async () => {
+  let lastingFailure: string | undefined
+  await until('a batch of commands', async () => {
     const answers = (await node.call('/v1/batch', body)).trim().split('\n')
+    lastingFailure = answers.find(answer => answer.includes('"retryable":false'))
+    if (lastingFailure !== undefined) return true
     const failure = answers.find(answer => !answer.includes('"accepted"'))
     if (failure !== undefined) process.stderr.write(`repeating a batch after ${failure}\n`)
     return failure === undefined && answers.length === commands.length
   })
+  if (lastingFailure !== undefined) throw new Error(`the shop cannot be seeded: ${lastingFailure}`)
 }
 
 const ordersConfirmed = (node: ShopNode, steps: number): Promise<void> =>

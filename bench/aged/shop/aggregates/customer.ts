@@ -11,6 +11,16 @@ export interface CustomerEvent {
   readonly data: { readonly email?: string; readonly city: string }
 }
 
+const fields = {
+  email: (token: string) => `${token}@erased.invalid`,
+  name: () => 'Former customer',
+  city: () => '',
+  text: () => '',
+  reference: 'keep',
+  amount: 'keep',
+  currency: 'keep',
+} as const
+
 export default defineAggregate<Customer, { type: string; data: CustomerEvent['data'] }, CustomerEvent>({
   type: 'customer',
   emptyState: { email: '', city: '' },
@@ -18,9 +28,6 @@ export default defineAggregate<Customer, { type: string; data: CustomerEvent['da
   handle: (_, { type, data }) => ({ type: type === 'Register' ? 'Registered' : 'Moved', data }),
   apply: (state, { data }) => ({ email: data.email ?? state.email, city: data.city }),
   subject: (_, id) => `customer-${id}`,
-  personal: {
-    Registered: { email: token => `${token}@erased.invalid`, city: () => '' },
-    Moved: { email: token => `${token}@erased.invalid`, city: () => '' },
-  },
+  personal: { Registered: fields, Moved: fields },
   claims: ({ email }) => (email === '' ? [] : [`email:${email}`]),
 })
