@@ -28,7 +28,7 @@ await runPart(async ({ aged, chosenCases, folder, historyFolder, otherPackage },
   for (const name of chosenCases)
     if (!names.includes(name))
       throw new Error(`--case ${name}: there is no such case; allowed: ${names.join(', ')}`)
-  // No page shows the verification, and it replays the whole history twelve times.
+  // The verification replays the whole history twelve times.
   const chosen = allCases.filter(({ name, table }) =>
     chosenCases.length === 0 ? table !== 'aged-verification' : chosenCases.includes(name),
   )

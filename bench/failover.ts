@@ -7,7 +7,7 @@ const departures = [
   { signal: 'SIGKILL', label: labels.killed, goalMs: 1000 },
   { signal: 'SIGSTOP', label: labels.frozen, goalMs: 3000 },
   { signal: 'SIGTERM', label: 'is stopped (SIGTERM), and transfers its leadership', goalMs: 250 },
-  { signal: null, label: 'keeps running, for comparison', goalMs: null },
+  { signal: null, label: labels.undisturbed, goalMs: null },
 ] as const
 
 await runPart((settings, cleanUp) => measureFailover(settings, cleanUp, { table: 'failover', departures }))

@@ -75,10 +75,10 @@ await runPart(async (settings, cleanUp) => {
   const shop = join(folder, 'invoices')
   await (await startLibraryNode(shop, () => {})).close()
   const store = await openSqliteStore({ path: databaseIn(shop) })
-  await appendEvents(store, invoices(Math.min(invoicesMax, Math.ceil(events / 20))))
+  await appendEvents(store, invoices(Math.min(invoicesMax, Math.ceil(events / 10))))
   await store.close()
   found.push(...(await compare('invoices', shop, nodeName)))
-  await makeOrders(Math.min(ordersMax, Math.ceil(events / 40 / eventsPerOrder)))
+  await makeOrders(Math.min(ordersMax, Math.ceil(events / 10 / eventsPerOrder)))
   found.push(...(await compare('orders', folder, 'node')))
   return found
 

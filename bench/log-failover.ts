@@ -8,15 +8,10 @@ const departures = [
   { signal: 'SIGKILL', label: labels.killed, goalMs: 5000 },
   { signal: 'SIGSTOP', label: labels.frozen, goalMs: 5000 },
   { signal: 'SIGTERM', label: 'is stopped (SIGTERM), and transfers its leadership', goalMs: null },
+  { signal: null, label: labels.undisturbed, goalMs: null },
 ] as const
 
 await runPart(async (settings, cleanUp) => {
   const store = await startPostgres(settings.folder, cleanUp)
-  // Each round takes seconds, so each of the three nodes departs only once.
-  const failovers = Math.min(settings.failovers, 3)
-  return await measureFailover({ ...settings, failovers }, cleanUp, {
-    table: 'log-failover',
-    departures,
-    store,
-  })
+  return await measureFailover(settings, cleanUp, { table: 'log-failover', departures, store })
 })

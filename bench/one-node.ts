@@ -1,6 +1,6 @@
 // Measures one node over HTTP with one read model: commands to many accounts, and to a single one.
 // Commands are sent as plain requests, and then through `connect`, which combines them.
-import { comparisonRows, createDriver, rateRow } from './load/driver.ts'
+import { comparisonRows, createDriver, hotAggregateRows } from './load/driver.ts'
 import { startHttpCluster } from './load/glyn-bank.ts'
 import { labels } from './report/labels.ts'
 import { runPart } from './run-part.ts'
@@ -18,6 +18,6 @@ await runPart(async (settings, cleanUp) => {
   return [
     ...comparisonRows(labels.oneNode, spread),
     ...comparisonRows(labels.oneNodeClient, throughClient),
-    rateRow('hot-aggregate', 'one aggregate on one node', hot),
+    ...hotAggregateRows('one node', hot, spread),
   ]
 })

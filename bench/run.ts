@@ -5,31 +5,32 @@ import { join, resolve } from 'node:path'
 import { messageOf } from '../src/core/errors.ts'
 import { buildPackage } from '../test/support/build-package.ts'
 import { exitWithUsageError, parseFlags } from '../test/support/parse-flags.ts'
+import { type Job, measureSteadily } from './drift.ts'
 import { machineFacts } from './machine.ts'
 import { runPartProcess } from './part-process.ts'
-import { parts, selectParts } from './parts.ts'
+import { type Part, parts, selectParts } from './parts.ts'
 import { formatReport } from './report/markdown.ts'
 import { pages, writePages } from './report/pages.ts'
 import type { PartResult, Report } from './report/report.ts'
 import { type BenchSettings, fullSizes, quickSizes } from './settings.ts'
+import { probeSpeed } from './speed-probe.ts'
 
 const here = import.meta.dirname
 
 const usage = `  npm run bench                       runs all parts except the peers and the longest ones
-  npm run bench -- --readme           measures the README's table and its CPU times (about 12 minutes)
-  npm run bench -- --manual           measures all tables of the manual (over an hour, much of it for aged)
+  npm run bench -- --readme           measures the README's table and its CPU times (about 9 minutes)
+  npm run bench -- --manual           measures all tables of the manual (about 20 minutes, and at most 45 with repeats)
   npm run bench -- --only <part>      runs one part; can be repeated
   npm run bench -- --peers            adds Emmett, Restate and NATS JetStream, as --readme and --manual do
   npm run bench -- --quick            uses tiny sizes, to check that the parts work
   npm run bench -- --rounds <count>   repeats the parts, and reports medians (default: 1)
   npm run bench -- --json <file>      saves the report after each part
-  npm run bench -- --from <file>      continues a saved report, and measures only the parts that it lacks
+  npm run bench -- --from <file>      continues a saved report, and measures only the parts that it lacks or that drifted
   npm run bench -- --write            with --manual: updates the tables of the README and the manual
-  npm run bench -- --update           with --only or --readme: measures those parts again, in published.json and the pages
   npm run bench -- --dir <folder>     measures on the disk of this folder (default: bench/results)
-  npm run bench -- --events <count>   sets the size of history (default: 20,000,000, which take 8 GB, or 1,000,000 with --manual), and one size for aged, erasure, large-build and unique-values
+  npm run bench -- --events <count>   sets the size of history (default: 20,000,000, which take 8 GB, or 200,000 with --manual), and one size for aged, erasure, large-build and unique-values
   npm run bench -- --history <folder> keeps the data of aged, large-build, history, past and sql-events there for later runs
-  npm run bench -- --case <name>      limits aged or sweep to one row of its tables, such as join; can be repeated
+  npm run bench -- --case <name>      limits aged, paired or sweep to one case, such as join; can be repeated
   npm run bench -- --against <folder> compares this checkout with another one, in the part paired or that of --only
 
 Parts:
@@ -45,7 +46,6 @@ const flags = parseFlags(usage, {
   json: { type: 'string' },
   from: { type: 'string' },
   write: { type: 'boolean', default: false },
-  update: { type: 'boolean', default: false },
   dir: { type: 'string', default: join(here, 'results') },
   events: { type: 'string' },
   case: { type: 'string', multiple: true, default: [] },
@@ -68,35 +68,22 @@ if (!Number.isInteger(rounds) || rounds < 1 || rounds > 99)
   exitWithUsageError(`--rounds ${flags.rounds}: not a number of rounds; allowed: 1 to 99`)
 /** A shorter history does not fill a compressed block. */
 const historyEventsMin = 100_000
-const historyEvents = Number(flags.events ?? (flags.manual ? 1_000_000 : 20_000_000))
+const historyEvents = Number(flags.events ?? (flags.manual ? 200_000 : 20_000_000))
 if (!Number.isInteger(historyEvents) || historyEvents < historyEventsMin)
   exitWithUsageError(`--events ${flags.events}: not a number of events; allowed: ${historyEventsMin} or more`)
 if (flags.write && (!flags.manual || flags.quick))
   exitWithUsageError('--write publishes a complete run; allowed: with --manual, and without --quick')
-if (
-  flags.update &&
-  (flags.quick ||
-    flags.from !== undefined ||
-    flags.against !== undefined ||
-    !selectParts(flags).every(({ page }) => page !== undefined))
-)
-  exitWithUsageError(
-    '--update replaces published figures; allowed: with --readme or with --only and parts of the manual, and without --quick, --from and --against',
-  )
-const published = join(here, 'published.json')
-const earlierFile = flags.update ? published : flags.from
-const earlier = earlierFile === undefined ? null : readReport(earlierFile)
+const earlier = flags.from === undefined ? null : readReport(flags.from)
 
 const interruption = new AbortController()
 for (const signal of ['SIGINT', 'SIGTERM'] as const) process.on(signal, () => interruption.abort())
 
 const report = await measureParts()
 process.stdout.write(`${formatReport(report)}\n`)
-if (flags.write || flags.update) {
+if (flags.write) {
   try {
     if (interruption.signal.aborted) throw new Error('the run was interrupted')
     writePages(join(here, '..'), report)
-    if (flags.update) writeFileSync(published, `${JSON.stringify(report, null, 2)}\n`)
     printProgress(`updated ${pages.join(', ')}`)
   } catch (error) {
     printProgress(`no page was updated: ${messageOf(error)}`)
@@ -104,37 +91,35 @@ if (flags.write || flags.update) {
   }
 }
 
-/** Sets the exit code to 1 if a part fails. A skipped part or a missed goal is only reported. */
+/** Sets the exit code to 1 if a part fails. A skipped part, a drift or a missed goal is only reported. */
 async function measureParts(): Promise<Report> {
-  const replaced = flags.update ? selectParts(flags).map(({ name }) => name) : []
-  const results: PartResult[] = (earlier?.results ?? []).filter(({ part }) => !replaced.includes(part))
+  const results: PartResult[] = [...(earlier?.results ?? [])]
   const problems: string[] = []
-  const pendingIn = (round: number) =>
-    selectParts(flags).filter(({ name }) => !results.some(one => one.part === name && one.round === round))
-  const pending = Array.from({ length: rounds }, (_, index) => index + 1).flatMap(round =>
-    pendingIn(round).map(part => ({ part, round })),
-  )
+  const selected = selectParts(flags)
   const skipped = new Set<string>()
-  for (const { name, obstacle } of new Set(pending.map(({ part }) => part))) {
+  for (const { name, obstacle } of selected) {
     const reason = obstacle?.() ?? null
     if (reason === null) continue
     skipped.add(name)
     problems.push(`${name} was skipped: ${reason}`)
   }
   for (const problem of problems) printProgress(problem)
-  const runnable = pending.filter(({ part }) => !skipped.has(part.name))
+  const runnable = new Map(selected.filter(({ name }) => !skipped.has(name)).map(part => [part.name, part]))
+  const jobs = Array.from({ length: rounds }, (_, index) => index + 1).flatMap(round =>
+    [...runnable.keys()].map(part => ({ part, round })),
+  )
 
   mkdirSync(flags.dir, { recursive: true })
   const folder = mkdtempSync(join(resolve(flags.dir), 'run-'))
   try {
-    const machine = machineFacts({ date: new Date().toISOString(), folder })
-    const report: Report = { machine: earlier?.machine ?? machine, isQuick: flags.quick, results, problems }
+    const machine = earlier?.machine ?? machineFacts({ date: new Date().toISOString(), folder })
+    const report: Report = { machine, isQuick: flags.quick, results, problems }
     const save = (): void => {
       if (flags.json !== undefined) writeFileSync(flags.json, `${JSON.stringify(report, null, 2)}\n`)
     }
     save()
-    if (runnable.length === 0) return report
-    if (runnable.some(({ part }) => part.isPeer)) installPeers()
+    if (jobs.length === 0) return report
+    if (runnable.values().some(({ isPeer }) => isPeer)) installPeers()
     // Nodes in their own processes run the package as it is published.
     const built = join(here, 'results/package')
     buildPackage(built)
@@ -154,24 +139,42 @@ async function measureParts(): Promise<Report> {
       otherCheckout: flags.against === undefined ? null : resolve(flags.against),
       otherPackage: flags.against === undefined ? null : buildOtherPackage(resolve(flags.against), folder),
     }
-    for (const { part, round } of runnable) {
-      if (interruption.signal.aborted) break
-      const title = rounds === 1 ? part.name : `${part.name}, round ${round} of ${rounds}`
+    const measure = async ({ part, round }: Job): Promise<PartResult | null> => {
+      const title = rounds === 1 ? part : `${part}, round ${round} of ${rounds}`
       printProgress(`${title} …`)
       const startedMs = performance.now()
       try {
-        const output = await runPartProcess(part, settings, interruption.signal)
+        const output = await runPartProcess(runnable.get(part) as Part, settings, interruption.signal)
         const seconds = Math.round((performance.now() - startedMs) / 1000)
-        results.push({ part: part.name, round, seconds, ...output, ...(earlier === null ? {} : { machine }) })
-        // A part that --from adds later must not change the order of a table's rows.
-        results.sort((a, b) => partNames.indexOf(a.part) - partNames.indexOf(b.part))
         printProgress(`${title} took ${seconds} s`)
+        return { part, round, seconds, ...output }
       } catch (error) {
         problems.push(`${title} failed: ${messageOf(error)}`)
         process.exitCode = 1
+        return null
       }
-      save()
     }
+    const probe = async (): Promise<number> => {
+      const speed = await probeSpeed(folder)
+      printProgress(`probe: ${Math.round(speed)} steps per second`)
+      return speed
+    }
+    const drifts = await measureSteadily(jobs, [...results], {
+      measure,
+      // Only the published tables set figures of different parts side by side.
+      probe: (flags.manual || flags.readme) && !flags.quick ? probe : null,
+      elapsedMs: () => performance.now(),
+      onResults(all) {
+        // A part that is repeated or added later must not change the order of a table's rows.
+        const sorted = all.toSorted((a, b) => partNames.indexOf(a.part) - partNames.indexOf(b.part))
+        results.splice(0, results.length, ...sorted)
+        save()
+      },
+      onRepeat: reason => printProgress(`${reason}, so that part is repeated`),
+      signal: interruption.signal,
+    })
+    problems.push(...drifts)
+    save()
     return report
   } finally {
     rmSync(folder, { recursive: true, force: true })

@@ -14,8 +14,8 @@ export const fullSizes = {
   inFlight: [1, 32, 256],
   /** At least the largest number in flight, so that no account has to take two commands at once. */
   accounts: 500,
-  /** How often the failover part removes a leader in each way. */
-  failovers: 6,
+  /** How often a leader is removed in each way: once for each of the three nodes. */
+  failovers: 3,
   /** The overload lasts for this many windows. `factors` are the offered loads of the plot, relative to the capacity. */
   overload: { windowMs: 10_000, windows: 12, factors: [0.5, 1, 2, 3, 4] },
   /** The history for rebuilds, projections and replays. */
@@ -55,8 +55,8 @@ export const fullSizes = {
   cliRuns: 5,
   /** The sizes of the shop's history, and the number of commands in a load. */
   aged: { events: [0, 150_000, 1_500_000], commands: 24_000 },
-  /** The size of that history in the part `shop`. */
-  shopEvents: 150_000,
+  /** The size of that history in the part `shop`. It has more orders than a load visits, so every command is cold. */
+  shopEvents: 210_000,
   largeBuildEvents: [1_500_000, 10_000_000],
   /** The first history is the baseline of the others. */
   regroupEvents: [1_000_000],
@@ -125,7 +125,7 @@ export interface BenchSettings extends Readonly<Sizes> {
   readonly folder: string
   /** The number of deposits in the `history` part. */
   readonly historyEvents: number
-  /** The measurements that the parts `aged` and `sweep` take. If empty, they take all. */
+  /** The measurements that the parts `aged`, `paired` and `sweep` take. If empty, they take all. */
   readonly chosenCases: readonly string[]
   /** Where long histories are kept for the next run. If null, they are deleted. */
   readonly historyFolder: string | null

@@ -1,20 +1,84 @@
-// Measures a realistic application in the same run as the comparison: commands to orders of the shop that are not in memory.
+// Measures what sizing needs to know about a realistic application with a history: commands beside those to an empty
+// shop, bulk copies beside a copy of the files, and disk space. The part `aged` has more cases and larger sizes.
+import { execFileSync } from 'node:child_process'
+import { cpSync, globSync, statSync } from 'node:fs'
 import { join } from 'node:path'
 import { executable } from '../test/support/executable.ts'
-import { load, loadInFlight } from './aged/loads.ts'
+import { copies } from './aged/copies.ts'
+import { loads } from './aged/loads.ts'
+import { onCopy } from './aged/measure-case.ts'
 import { seed } from './aged/seed.ts'
-import type { Shop } from './aged/shop-node.ts'
+import { runCli, type Shop, startSettled } from './aged/shop-node.ts'
 import { perStep } from './aged/workload.ts'
-import { formatCount, inFlightColumn, row } from './report/figures.ts'
+import { formatCount, inSeconds, plain, type Row, row } from './report/figures.ts'
 import { runPart } from './run-part.ts'
 
-await runPart(async ({ aged, shopEvents, folder }, cleanUp) => {
-  const steps = Math.ceil(shopEvents / perStep.events)
-  const shop: Shop = { folder: join(folder, 'shop'), steps, executable, commands: aged.commands, cleanUp }
-  await seed(shop)
-  const figures = await load(shop, {})
-  const label = `glyn-node, one node, a shop with ${formatCount(steps * perStep.events)} events`
-  const column = inFlightColumn(loadInFlight)
-  // The part `aged` publishes the rate.
-  return [row('cpu-time', label, { [column]: figures['CPU time per command'] })]
+async function secondsOf(work: () => unknown): Promise<number> {
+  const startedMs = performance.now()
+  await work()
+  return (performance.now() - startedMs) / 1000
+}
+
+const onRunningNode =
+  (...args: readonly string[]) =>
+  async (shop: Shop): Promise<number> => {
+    await startSettled(shop)
+    return await secondsOf(() => runCli(shop, ...args, '--data-dir', 'data'))
+  }
+
+/** Each resolves with its seconds. */
+const bulkWork: Readonly<Record<string, (shop: Shop) => Promise<number>>> = {
+  'copying the files, for comparison': ({ folder }) =>
+    secondsOf(() => {
+      cpSync(join(folder, 'data'), join(folder, 'plain-copy'), { recursive: true })
+      execFileSync('sync', ['-f', folder])
+    }),
+  '`backup`': onRunningNode('backup', 'shop.backup'),
+  '`restore`': async shop => (await copies.restore(shop)).time.value,
+  '`queries rebuild orders`': onRunningNode('queries', 'rebuild', 'orders'),
+  'two nodes join, and build their read models': async shop => (await copies.join(shop)).time.value,
+}
+
+const bytesOf = ({ folder }: Shop, ...patterns: readonly string[]): number =>
+  globSync(patterns.map(pattern => join(folder, 'data', pattern)))
+    .map(path => statSync(path))
+    .reduce((sum, file) => sum + (file.isFile() ? file.size : 0), 0)
+
+await runPart(async ({ aged: { commands }, shopEvents, folder }, cleanUp) => {
+  async function seeded(steps: number): Promise<Shop> {
+    const shop = { folder: join(folder, `shop-${steps}`), steps, executable, commands, cleanUp }
+    await seed(shop)
+    return shop
+  }
+  const empty = await seeded(0)
+  const aged = await seeded(Math.ceil(shopEvents / perStep.events))
+  const events = aged.steps * perStep.events
+  const size = `${formatCount(events)} events`
+
+  const rows: Row[] = []
+  let emptyRate: number | undefined
+  for (const [label, shop, measure] of [
+    ['empty', empty, loads['cold commands']],
+    [size, aged, loads['cold commands']],
+    [`${size}, a read per write`, aged, loads['a read per write']],
+    [`${size}, slow disk`, aged, loads['slow disk']],
+  ] as const) {
+    const figures = await onCopy(shop, folder, measure)
+    const rate = figures['per second'].value
+    emptyRate ??= rate
+    rows.push(row('shop', label, { ...figures, '÷ empty': plain(rate / emptyRate) }))
+  }
+  for (const [label, measure] of Object.entries(bulkWork)) {
+    const seconds = await onCopy(aged, folder, measure)
+    const figures = { [`time for ${size}`]: inSeconds(seconds), 'events per second': plain(events / seconds) }
+    rows.push(row('shop-copies', label, figures))
+  }
+  const perEvent = (...patterns: readonly string[]) => ({
+    'bytes per event': plain(bytesOf(aged, ...patterns) / events),
+  })
+  return [
+    ...rows,
+    row('history', 'the shop', perEvent('glyn.db*')),
+    row('history', 'the shop, with its read models', perEvent('glyn.db*', 'queries/**')),
+  ]
 })

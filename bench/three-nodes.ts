@@ -1,7 +1,7 @@
 // Measures three nodes over HTTP, each with the read model. A command is acknowledged when two nodes have synced it.
 // Commands are sent as plain requests, and then through `connect`, which combines them. New projects have one partition.
 import { join } from 'node:path'
-import { comparisonRows, createDriver, rateRow } from './load/driver.ts'
+import { comparisonRows, createDriver, hotAggregateRows } from './load/driver.ts'
 import { startHttpCluster } from './load/glyn-bank.ts'
 import type { Row } from './report/figures.ts'
 import { labels } from './report/labels.ts'
@@ -21,13 +21,11 @@ await runPart(async (settings, cleanUp) => {
     const driver = createDriver(cluster.bank, settings)
     // Each of the three processes has to compile its code, with a third of the machine.
     await driver.warmUp(2 * settings.compileMs)
-    rows.push(...comparisonRows(plain, await driver.measure()))
+    const spread = await driver.measure()
+    rows.push(...comparisonRows(plain, spread))
     if (partitions > 1) {
       const hot = await driver.measure({ loads: [32], accounts: 1 })
-      rows.push(rateRow('hot-aggregate', 'one aggregate on three nodes', hot))
-      cluster.ignoreLeaders()
-      await driver.warmUp(settings.compileMs / 2)
-      rows.push(rateRow('variants', 'HTTP, three nodes, commands sent to any node', await driver.measure()))
+      rows.push(...hotAggregateRows('three nodes', hot, spread))
     }
     await cluster.useClient()
     await driver.warmUp(settings.compileMs / 2)

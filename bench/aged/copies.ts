@@ -18,7 +18,7 @@ const partitionsOf = async (node: ShopNode): Promise<readonly { term: number; vo
 const sumOfTerms = async (node: ShopNode): Promise<number> =>
   (await partitionsOf(node)).reduce((sum, { term }) => sum + term, 0)
 
-export const copies: Cases = {
+export const copies = {
   /** Two nodes join a third. The bytes are their mean. Each leadership that moves to them needs one new term. */
   async join(shop) {
     const source = await startSettled(shop)
@@ -50,4 +50,4 @@ export const copies: Cases = {
     const bytes = await runCli(shop, 'restore', 'shop.backup', '--data-dir', 'restored')
     return { time: inSeconds((performance.now() - startedMs) / 1000), written: inMegabytes(bytes) }
   },
-}
+} satisfies Cases

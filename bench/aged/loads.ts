@@ -76,8 +76,8 @@ export async function load(
   }
 }
 
-export const loads: Cases = {
+export const loads = {
   'cold commands': shop => load(shop, {}),
   'a read per write': shop => load(shop, { share: 1 / 2, hasReads: true }),
   'slow disk': shop => load(shop, { share: 3 / 8, hasSlowDisk: true }),
-}
+} satisfies Cases

@@ -16,6 +16,22 @@ const divide = (ours: Row['figures'], theirs: Row['figures']): Row['figures'] =>
     }),
   )
 
+/** Copies the shop into `folder`, and removes the copy and its nodes afterwards. */
+export async function onCopy<Result>(
+  seeded: Shop,
+  folder: string,
+  measure: (copy: Shop) => Promise<Result>,
+): Promise<Result> {
+  const scope = createScope(seeded.cleanUp)
+  const copy = join(folder, 'copy')
+  scope.cleanUp(() => rmSync(copy, { recursive: true }))
+  cpSync(join(seeded.folder, 'data'), join(copy, 'data'), { recursive: true })
+  chmodSync(join(copy, 'data'), 0o700)
+  // Otherwise the first fsync of the node would write the whole copy.
+  execFileSync('sync', ['-f', copy])
+  return await measure({ ...seeded, folder: copy, cleanUp: scope.cleanUp }).finally(scope.end)
+}
+
 /** The copies are made in `folder`. `other` is the executable of the other checkout. */
 export async function measureCase(
   {
@@ -26,24 +42,11 @@ export async function measureCase(
   seeded: Shop,
   { folder, other }: { readonly folder: string; readonly other: string | null },
 ): Promise<Row[]> {
-  async function onCopy(program: string): Promise<Row['figures']> {
-    const scope = createScope(seeded.cleanUp)
-    const copy = join(folder, 'copy')
-    scope.cleanUp(() => rmSync(copy, { recursive: true }))
-    cpSync(join(seeded.folder, 'data'), join(copy, 'data'), { recursive: true })
-    chmodSync(join(copy, 'data'), 0o700)
-    // Otherwise the first fsync of the node would write the whole copy.
-    execFileSync('sync', ['-f', copy])
-    return await measure({ ...seeded, folder: copy, executable: program, cleanUp: scope.cleanUp }).finally(
-      scope.end,
-    )
-  }
-
   const label = `${name}, ${formatCount(seeded.steps * perStep.events)} events`
   process.stderr.write(`${label} …\n`)
-  const ours = await onCopy(executable)
+  const ours = await onCopy({ ...seeded, executable }, folder, measure)
   if (other === null) return [row(table, label, ours)]
-  const theirs = await onCopy(other)
+  const theirs = await onCopy({ ...seeded, executable: other }, folder, measure)
   return [
     row(table, label, ours),
     row(table, `${label}, other checkout`, theirs),

@@ -196,6 +196,15 @@ export const rateRow = (table: TableName, label: string, samples: readonly Measu
     Object.fromEntries(samples.map(one => [inFlightColumn(one.inFlight), plain(one.perSecond)])),
   )
 
+/** Sets the rate of one aggregate beside that of many, at the same load. */
+export function hotAggregateRows(cluster: string, hot: readonly Sample[], spread: readonly Sample[]): Row[] {
+  const baseline = spread.filter(({ inFlight }) => hot.some(one => one.inFlight === inFlight))
+  return [
+    rateRow('hot-aggregate', `one aggregate on ${cluster}`, hot),
+    rateRow('hot-aggregate', `many aggregates on ${cluster}`, baseline),
+  ]
+}
+
 /** The rows of a system in the comparison. */
 export function comparisonRows(label: string, samples: readonly Sample[]): Row[] {
   return [

@@ -24,4 +24,5 @@ export const labels = {
   withRoute: 'commands through a route',
   killed: 'is killed (SIGKILL)',
   frozen: 'freezes (SIGSTOP)',
+  undisturbed: 'keeps running, for comparison',
 } as const

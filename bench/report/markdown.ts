@@ -1,4 +1,5 @@
 // Formats a report as Markdown, for the terminal and for the pages of the manual.
+import { driftOf, usualSpeed } from '../drift.ts'
 import { excerptOf } from './excerpts.ts'
 import { type Bound, type Figure, findFigure, type Row, type TableName, tableHeadings } from './figures.ts'
 import { labels } from './labels.ts'
@@ -34,13 +35,22 @@ function formatTable(heading: string, rows: readonly Row[], showsGoals = false):
     .join('\n')
 }
 
-function describeMachine({ machine, isQuick, results }: Report): string {
+function describeDrift({ results }: Report): string {
+  const usual = usualSpeed(results)
+  if (usual === null) return ''
+  const speed = formatFigure({ value: usual, unit: '' }, false)
+  const percent = Math.ceil(100 * driftOf(results, usual))
+  return `\nBetween the measurements, a fixed probe of CPU and disk stayed within ${percent} % of ${speed} steps per second.`
+}
+
+function describeMachine(report: Report): string {
+  const { machine, isQuick, results } = report
   const { date, cores, processor, memoryBytes, system, node, fsyncsPerSecond } = machine
   const software = [system, `Node.js ${node}`, ...new Set(results.flatMap(result => result.software))]
   return (
     `Measured on ${date.slice(0, 10)} with ${cores} cores (${processor}), ${Math.round(memoryBytes / 2 ** 30)} GiB of memory, ` +
     `and a disk that completes ${formatFigure({ value: fsyncsPerSecond, unit: '' }, false)} fsyncs per second.\n` +
-    `Software: ${list.format(software)}.${isQuick ? '\nThis was a --quick run, which is too short to quote.' : ''}`
+    `Software: ${list.format(software)}.${describeDrift(report)}${isQuick ? '\nThis was a --quick run, which is too short to quote.' : ''}`
   )
 }
 
@@ -93,17 +103,12 @@ function formatPlot(heading: string, { label, figures }: Row): string {
 /** Returns the blocks that a page can include, by name. A table without rows is absent. */
 export function blocksOf(report: Report, showsGoals = false): Map<string, string> {
   const rows = rowsOf(report)
-  const ofThisRun = report.results.filter(({ machine }) => machine === undefined)
-  const blocks = new Map([['machine', describeMachine({ ...report, results: ofThisRun })]])
+  const blocks = new Map([['machine', describeMachine(report)]])
   for (const [name, heading] of Object.entries(tableHeadings) as [TableName, string][]) {
     const own = rows.filter(({ table }) => table === name)
     if (own.length > 0) blocks.set(name, formatTable(heading, own, showsGoals))
     const excerpt = excerptOf(name, own)
     if (excerpt.length > 0) blocks.set(`${name}/excerpt`, formatTable(heading, excerpt))
-  }
-  for (const result of report.results) {
-    const { part, machine = report.machine } = result
-    blocks.set(`machine/${part}`, describeMachine({ ...report, machine, results: [result] }))
   }
   const curve = rows.find(({ table }) => table === 'overload-curve')
   if (curve !== undefined) blocks.set(curve.table, formatPlot(tableHeadings[curve.table], curve))

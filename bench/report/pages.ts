@@ -7,12 +7,8 @@ import type { Report } from './report.ts'
 export const pages: readonly string[] = [
   'README.md',
   'docs/operate/performance.md',
-  'docs/operate/sizing.md',
-  'docs/operate/stores.md',
   'docs/operate/tiered-storage.md',
-  'docs/start/designing-an-application.md',
   'docs/build/timers.md',
-  'bench/README.md',
 ]
 
 const block = /^(<!-- bench: (\S+) -->)\n(?:(?!<!-- bench:)[\s\S])*?^(<!-- \/bench -->)$/gm

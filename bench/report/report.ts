@@ -14,15 +14,15 @@ export interface PartResult extends PartOutput {
   readonly round: number
   /** How long the part took. */
   readonly seconds: number
-  /** Set if `--from` added the part later, perhaps on another machine. */
-  readonly machine?: MachineFacts
+  /** The steps per second of the probes before and after the part. Only runs for the pages have them. */
+  readonly speeds?: readonly number[]
 }
 
 export interface Report {
   readonly machine: MachineFacts
   readonly isQuick: boolean
   readonly results: readonly PartResult[]
-  /** The parts that were skipped or have failed, each with the reason. */
+  /** The parts that were skipped, have failed or have drifted, each with the reason. */
   readonly problems: readonly string[]
 }
 

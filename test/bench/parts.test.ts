@@ -24,7 +24,6 @@ t.test('the flags select parts', async t => {
     'restate',
     'nats',
     'nats-cluster',
-    'shop',
     'failover',
   ])
   t.same(selected({ only: ['history', 'nats'] }), ['nats', 'history'])

@@ -52,24 +52,19 @@ t.test("the README's table has throughput and failover, and says where a peer is
   ])
 })
 
-t.test('a part that was added later names its own machine', async t => {
-  const first = reportOf([])
-  const later = { ...first.results[0], part: 'later', machine: { ...machine, processor: 'Other CPU' } }
-  const blocks = blocksOf({ ...first, results: [...first.results, later] })
-  t.match(blocks.get('machine/test'), 'Test CPU')
-  t.match(blocks.get('machine/later'), 'Other CPU')
+t.test('the description of the machine says how steady its speed was', async t => {
+  const plainReport = reportOf([], [])
+  t.notMatch(blocksOf(plainReport).get('machine'), 'probe')
+  const results = plainReport.results.map((one, index) => ({ ...one, speeds: [2000, 2000 - 250 * index] }))
+  t.match(blocksOf({ ...plainReport, results }).get('machine'), 'within 13 % of 2,000 steps per second')
 })
 
-t.test('an excerpt has only the chosen rows and columns', async t => {
-  const figures = { 'updates per change': plain(1), p99: inMs(9), p50: inMs(4) }
-  const report = reportOf([
-    row('visitors', '50 over HTTP/1.1, Fastify and better-sqlite3', figures),
-    row('visitors', '50 over HTTP/1.1, this checkout', figures),
-  ])
-  t.same(blocksOf(report).get('visitors/excerpt')?.split('\n'), [
-    '| visitors | p50 | p99 |',
+t.test('an excerpt has only the chosen columns', async t => {
+  const report = reportOf([row('timers', '50', { memory: plain(9), other: plain(1), start: inMs(4) })])
+  t.same(blocksOf(report).get('timers/excerpt')?.split('\n'), [
+    '| waiting timers in a partition | start | memory |',
     '| --- | ---: | ---: |',
-    '| 50 over HTTP/1.1 | 4 ms | 9 ms |',
+    '| 50 | 4 ms | 9 |',
   ])
 })
 

@@ -1,4 +1,4 @@
-// `npm run sim:traffic`: prints the table of bench/README.md. The counts are the same on every machine.
+// `npm run sim:traffic`: prints the traffic per command and node, by cluster size. The counts are the same on every machine.
 import { countTraffic } from './count-traffic.ts'
 
 const head = [
