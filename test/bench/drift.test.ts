@@ -59,6 +59,11 @@ t.test('a momentary disturbance repeats only the probe', async t => {
   t.equal((await run({ speed: (ran, probes) => (probes < 2 ? slowAfterB(ran) : 100) })).ran, 'abcde')
 })
 
+t.test('a repeat begins with a new probe', async t => {
+  const { ran } = await run({ speed: (ran, probes) => (ran === 'abcde' && probes < 3 ? 50 : 100) })
+  t.equal(ran, 'abcdee')
+})
+
 t.test('a part that drifts three times is a problem, and a later run repeats only that part', async t => {
   const first = await run({ speed: ran => (ran.endsWith('e') ? 50 : 100) })
   t.equal(first.ran, 'abcdeee')
