@@ -128,6 +128,7 @@ async function measureParts(): Promise<Report> {
     const settings: BenchSettings = {
       ...sizes,
       aged: flags.events === undefined ? sizes.aged : { ...sizes.aged, events: [historyEvents] },
+      defaultsEvents: flags.events === undefined ? sizes.defaultsEvents : historyEvents,
       largeBuildEvents: flags.events === undefined ? sizes.largeBuildEvents : [historyEvents],
       regroupEvents: [...sizes.regroupEvents, ...(flags.events === undefined ? [] : [historyEvents])],
       erasureEvents: flags.events === undefined ? sizes.erasureEvents : historyEvents,

@@ -57,6 +57,8 @@ export const fullSizes = {
   aged: { events: [0, 150_000, 1_500_000], commands: 24_000 },
   /** The size of that history in the part `shop`. It has more orders than a load visits, so every command is cold. */
   shopEvents: 210_000,
+  /** The size of that history in the part `aged-defaults`. */
+  defaultsEvents: 30_000,
   largeBuildEvents: [1_500_000, 10_000_000],
   /** The first history is the baseline of the others. */
   regroupEvents: [1_000_000],
@@ -110,6 +112,7 @@ export const quickSizes: Sizes = {
   cliRuns: 1,
   aged: { events: [3000], commands: 480 },
   shopEvents: 3000,
+  defaultsEvents: 3000,
   largeBuildEvents: [3000],
   regroupEvents: [3000],
   claimHolders: 5000,

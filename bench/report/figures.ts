@@ -87,6 +87,7 @@ export const tableHeadings = {
   'aged-operations': 'operation beside a bystander',
   'aged-copies': 'copy of an aged shop',
   'aged-verification': 'queries verify',
+  'aged-defaults': 'defaults on an aged shop',
   'large-build': 'a new query',
   ratios: 'ratio',
 } as const

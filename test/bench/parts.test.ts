@@ -46,6 +46,7 @@ t.test('the flags select parts', async t => {
     'workflows',
     'scale-out',
     'aged',
+    'aged-defaults',
     'large-build',
     'history',
   ])
@@ -59,6 +60,7 @@ t.test('the flags select parts', async t => {
     'workflows',
     'scale-out',
     'aged',
+    'aged-defaults',
     'large-build',
     'history',
   ])
