@@ -107,6 +107,11 @@ t.test('what cannot be done in a group is an error that says so', async t => {
   const many = Array.from({ length: 1001 }, (_, n) => `course-7/seat-${n}`)
   fails(
     course,
+    enrol('ann', many.slice(0, 7), 'silent'),
+    /seat-3, seat\/course-7\/seat-4 and 2 more but returns/,
+  )
+  fails(
+    course,
     enrol('ann', many),
     /uses too many other aggregates, the last of which is seat\/course-7\/seat-1000; allowed: 1000/,
   )
@@ -139,5 +144,22 @@ t.test('what cannot be done in a group is an error that says so', async t => {
   })
   t.throws(() => defineAggregate({ ...seat, grouped: 'true' }), {
     message: /^aggregate: grouped is "true"; allowed: true or false without quotes, or the name of a group/,
+  })
+})
+
+t.test('a write to a frozen state is named, also after handle has read another member', async t => {
+  const room = defineAggregate({
+    type: 'room',
+    grouped: true,
+    frozenState: true,
+    emptyState: { holder: '' },
+    handle(state, _command, { group }) {
+      state.holder = group.state(seat, one).by
+      return []
+    },
+    apply: state => state,
+  })
+  t.throws(() => given(room, []).when({ type: 'Book', data: {} }, at).thenState({ holder: '' }), {
+    message: /the code changes "holder" in the state/,
   })
 })

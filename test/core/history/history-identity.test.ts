@@ -4,6 +4,7 @@ import t from 'tap'
 import {
   findLoss,
   forkHistory,
+  hasForkedSince,
   historyLost,
   identifyHistory,
 } from '../../../src/core/history/history-identity.ts'
@@ -88,5 +89,17 @@ t.test(
       },
     )
     await t.resolves(fc.assert(property, { seed, numRuns: 2000 }))
+  },
+)
+
+t.test(
+  'a cluster that was never recovered has not forked, even from an identity that has dropped its origin',
+  async t => {
+    let history = 'first'
+    for (let count = 0; count < 400; count += 1)
+      history = forkHistory(history, `first-${count}`, parseToken('1:10,2:20'))
+    t.notOk(history.endsWith('~first'), 'the origin was dropped')
+    t.equal(hasForkedSince({ clusterId: 'first', history }, { clusterId: 'first' }), false)
+    t.equal(hasForkedSince({ clusterId: 'first' }, { clusterId: 'first', history }), true)
   },
 )

@@ -15,8 +15,8 @@ const outdated = {
   message: /has entries that this cluster lacks.*restore s3:.*recover/,
 }
 
-/** Archives a total of 1, takes the snapshots, and archives a total of 11. Then all nodes are stopped and set back. */
-async function setBack(world: World, names: readonly string[]): Promise<void> {
+/** Archives a total of 1, takes the snapshots, and archives commands that add 10 each. Then all nodes are stopped and set back. */
+async function setBack(world: World, names: readonly string[], lostCommands = 1): Promise<void> {
   const nodes = []
   for (const name of names) nodes.push(await world.start(name, options))
   const [node] = nodes
@@ -24,7 +24,7 @@ async function setBack(world: World, names: readonly string[]): Promise<void> {
   await node.execute(counter, 'c', add(1))
   await node.archive.sync()
   const snapshots = names.map(name => ({ ...world.diskOf(name), store: copyOf(world.diskOf(name).store) }))
-  await node.execute(counter, 'c', add(10))
+  for (let sent = 0; sent < lostCommands; sent += 1) await node.execute(counter, 'c', add(10))
   await node.archive.sync()
   for (const [index, name] of names.entries()) {
     world.kill(name)
@@ -61,6 +61,19 @@ t.test('a single node takes no command, and the archive keeps its history', t =>
       await world.restore('restored', { archive })
       const node = await world.start('restored', options)
       t.match(await node.loadAggregate(counter, 'c'), { state: { total: 11 } })
+    },
+    raft,
+  ),
+)
+
+t.test('a node takes no command if its log ends long before the archive', t =>
+  onVirtualTime(
+    t,
+    async world => {
+      await setBack(world, ['a'], 20)
+      const accepted = []
+      t.match(await exitOf(world, 'a', accepted), outdated)
+      t.strictSame(accepted, [])
     },
     raft,
   ),

@@ -311,3 +311,26 @@ for (const concurrency of [undefined, 4])
         }
       }),
   )
+
+t.test('a failure blocks an aggregate of another type that has the same id, but not its own', t =>
+  onVirtualTime(t, async world => {
+    const invoice = defineAggregate({
+      type: 'invoice',
+      emptyState: {},
+      handle: () => ({ type: 'Sent', data: {} }),
+      apply: state => state,
+    })
+    const mail = defineHandler({
+      name: 'mail',
+      handle() {
+        throw new Error('no mail server')
+      },
+    })
+    const node = await world.start('a', { partitions: 1, aggregates: [order, invoice], handlers: [mail] })
+    for (const type of ['order', 'order', 'invoice'])
+      await node.execute(type, '7', { type: 'Place', data: {} })
+    await world.until(async () => (await failuresOf(node, 'handler', 'mail')).length > 0, 'the handler fails')
+    const [{ behind }] = await failuresOf(node, 'handler', 'mail')
+    t.strictSame(behind, [{ type: 'invoice', aggregates: 1 }])
+  }),
+)

@@ -146,3 +146,11 @@ t.test('a session forgets an earlier history, and fits into a header', async t =
   const [[type, token], ...others] = sent()
   t.same([type, others, coversToken(token, '1:7,200:7')], ['', [], true])
 })
+
+t.test('a session keeps its writes when the tokens gain a tag, as the level rises', async t => {
+  const writes = createOwnWrites()
+  writes.add('note', { partition: 1, index: 900 }, '1:900')
+  writes.add('note', { partition: 2, index: 4 }, '2:4@h0000001')
+  const [[, token]] = parseWritten(writes.applyTo({}).written)
+  t.ok(coversToken(token, '1:900,2:4'), token)
+})

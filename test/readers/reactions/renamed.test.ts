@@ -55,6 +55,18 @@ t.test('a renamed process keeps its timers and instances', t =>
   }),
 )
 
+t.test('a new process beside the work of a deleted one is advised to add formerly', t =>
+  onVirtualTime(t, async world => {
+    const first = await deploy(world, { processes: [deadline('payment')] })
+    await add(first, 'x')
+    await world.until(async () => (await reactionOf(first, 'payment'))?.timers === 1, 'the timer is set')
+    const second = await deploy(world, { processes: [deadline('billing')] })
+    const note = async () => (await second.status()).notes.find(text => text.includes('billing is new'))
+    await world.until(async () => (await note()) !== undefined, 'the note')
+    t.match(await note(), "if you renamed it, add formerly: 'payment' to its definition")
+  }),
+)
+
 t.test('a renamed process without its original name in formerly is stopped and reported', t =>
   onVirtualTime(t, async world => {
     const begun = await deploy(world, { processes: [deadline('b', 'a')] })
