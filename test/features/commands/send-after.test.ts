@@ -1,8 +1,8 @@
 // The commands of a batch to one aggregate share their commits, whatever disturbs the pipeline.
 import t, { type Test } from 'tap'
-import { defineAggregate } from '../../../src/index.ts'
+import { defineAggregate, reject } from '../../../src/index.ts'
 import { pause } from '../../../src/time/waiting.ts'
-import { startCluster } from '../../support/steering.ts'
+import { healAll, leaderOf, nextLeader, startCluster } from '../../support/steering.ts'
 import { onVirtualTime } from '../../support/virtual-cluster.ts'
 
 const lines = 300
@@ -67,3 +67,27 @@ t.test('the wait for the key of a subject costs a few commits', async t => {
   })
   t.ok(commits < 30, `${commits} commits`)
 })
+
+t.test('a rejected line is not decided again after its successor, when the leader changes', t =>
+  onVirtualTime(t, async world => {
+    const wallet = defineAggregate({
+      type: 'wallet',
+      emptyState: { isFilled: false },
+      handle: ({ isFilled }, { type }) =>
+        type === 'Spend' && !isFilled ? reject('empty', 'it is empty') : { type, data: {} },
+      apply: ({ isFilled }, { type }) => ({ isFilled: isFilled || type === 'Fill' }),
+    })
+    const nodes = await startCluster(world, 3, { aggregates: [wallet], partitions: 1 })
+    const leader = leaderOf(world, 1)
+    await leader.execute('wallet', 'w', { type: 'Open', data: {} })
+    // The followers get the leader's entries, but it never learns that.
+    for (const { peerId } of nodes) if (peerId !== leader.peerId) world.network.mute(peerId, leader.peerId)
+    const timeoutMs = 60_000
+    const spent = leader.execute('wallet', 'w', { type: 'Spend', data: {} }, { commandId: 'c1', timeoutMs })
+    const before = { commandId: 'c1', settled: spent.then(() => {}) }
+    const filled = leader.executeNext(before, 'wallet', 'w', { type: 'Fill', data: {} }, { timeoutMs })
+    await nextLeader(world, 1, leader)
+    healAll(world)
+    t.match(await Promise.all([spent, filled]), [{ type: 'rejected' }, { type: 'accepted' }])
+  }),
+)
