@@ -106,7 +106,7 @@ export const aggregateOperations = {
         name: 'Prefer',
         in: 'header',
         description:
-          'With `end-mark`, the last line is `{"end":true}` or `{"error"}`, and the node confirms with `Preference-Applied: end-mark`. A confirmed response without that line is truncated. With `key=<id>`, which may be repeated, events that are encrypted with other keys are omitted.',
+          'With `end-mark`, the last line is `{"end":true}` or `{"error"}`, and the node confirms with `Preference-Applied: end-mark`. A confirmed response without that line is truncated. With `key=<id>`, which may be repeated, events that are encrypted with other keys are omitted, and the response may have empty lines.',
         schema: { type: 'string' },
       },
     ],

@@ -66,8 +66,9 @@ export function addAggregateRoutes(app: FastifyInstance, context: ServerContext)
     const signal = createStreamSignal(reply, checkAccess)
     const node = context.node()
     const { prefer } = request.headers
-    const isWanted = ({ key }: EventEnvelope): boolean =>
-      key === undefined || !prefer?.includes(keyPreference) || prefers(prefer, keyPreference + key)
+    const isWanted = prefer?.includes(keyPreference)
+      ? ({ key }: EventEnvelope): boolean => key === undefined || prefers(prefer, keyPreference + key)
+      : undefined
     const pages = readAhead(readPages(node, { type, id, from, limit, timeoutMs, signal, isWanted }))
     // The first page determines the HTTP status. A later failure can only truncate the response.
     await pages.started
@@ -182,16 +183,16 @@ async function* readPages(
     /** The timeout for all pages together. If omitted, each page has the node's default. */
     readonly timeoutMs: number | undefined
     readonly signal: AbortSignal
-    readonly isWanted: (event: EventEnvelope) => boolean
+    readonly isWanted: ((event: EventEnvelope) => boolean) | undefined
   },
 ): AsyncGenerator<Uint8Array, void> {
   let fromSequence = range.from
   let pageEvents = pageLimits.firstEvents
   let rest = range.limit
-  const { timeoutMs } = range
+  const { timeoutMs, isWanted } = range
   const until = timeoutMs === undefined ? null : performance.now() + timeoutMs
   while (rest > 0) {
-    const limit = Math.min(rest, pageEvents)
+    const limit = isWanted === undefined ? Math.min(rest, pageEvents) : pageEvents
     const events = await node.loadEvents(range.type, range.id, {
       fromSequence,
       limit,
@@ -199,8 +200,9 @@ async function* readPages(
       signal: range.signal,
     })
     const lines = events.map(event => `${stringifyStored(event)}\n`)
-    const sent = lines.filter((_, at) => range.isWanted(events[at] as EventEnvelope))
-    yield Buffer.from(sent.join(''))
+    const sent = lines.filter((_, at) => isWanted?.(events[at] as EventEnvelope) ?? true).slice(0, rest)
+    // An empty line tells the client and proxies that the search continues.
+    yield Buffer.from(isWanted !== undefined && sent.length === 0 ? '\n' : sent.join(''))
     if (events.length < limit) return
     fromSequence = (events.at(-1)?.sequence ?? 0) + 1
     rest -= sent.length
