@@ -1,4 +1,5 @@
 // `events` prints the history of one aggregate or of all aggregates. With --follow, it also prints new events.
+import { Socket } from 'node:net'
 import { Command } from 'commander'
 import { suggesting } from '../../api/input/suggest.ts'
 import { fromSent, streamOptions } from '../../api/streams/subscribe-options.ts'
@@ -181,8 +182,8 @@ async function readAggregate(reading: Reading, type: string, id: string): Promis
 }
 
 async function print(io: Io, flags: EventsFlags, event: EventEnvelope): Promise<void> {
-  // The events of one response share a system call, which costs as much as everything else for an event.
-  if (io.stdout.writableCorked === 0) {
+  // The events of one response share a write to a pipe, which costs as much as everything else for an event.
+  if (io.stdout.writableCorked === 0 && io.stdout instanceof Socket) {
     io.stdout.cork()
     process.nextTick(() => io.stdout.uncork())
   }
