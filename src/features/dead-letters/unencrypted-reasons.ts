@@ -43,15 +43,21 @@ export function createPlainReasonFinder(
     const { key, partition } = list
     const read = known.getOrInsertComputed(aggregateName(key), () => ({ types: new Set(), sequence: 0 }))
     for (let after = about.some(({ type }) => read.types.has(type)) ? 0 : read.sequence; ;) {
-      const throughIndex = needs.engine.status(partition)?.commitIndex ?? 0
-      const range = { partition, fromSequence: after + 1, throughIndex, limit: pageMax }
+      const range = {
+        partition,
+        fromSequence: after + 1,
+        throughIndex: Number.MAX_SAFE_INTEGER,
+        limit: pageMax,
+      }
       const rows = needs.store.readAggregate(key, range)
       const plain = rows
         .flatMap(({ data }) => list.reasonsOf(JSON.parse(data)))
         .flatMap(({ aggregate, message }) => (message === reasonNotKept ? [] : (aggregate ?? [])))
       for (const { type } of plain) read.types.add(type)
       after = rows.at(-1)?.sequence ?? after
-      read.sequence = Math.max(read.sequence, after)
+      // A new leader may replace the entries that are not committed.
+      const commitIndex = needs.engine.status(partition)?.commitIndex ?? 0
+      read.sequence = Math.max(read.sequence, rows.findLast(row => row.index <= commitIndex)?.sequence ?? 0)
       if (plain.some(aggregate => names.has(aggregateName(aggregate)))) return true
       if (rows.length < pageMax) return false
       await needs.readBudget.nextPage('awaited')
