@@ -43,7 +43,7 @@ const cooldownMs = 30_000
 const silentMs = 10_000
 /** The limit on concurrent copies. For further partitions, the leader sends entries. */
 const copiesMax = 32
-/** Without pauses, one chunk travels while another is written. With pauses, the copies take turns. */
+/** On an idle receiver, one chunk travels while another is written. On a busy one, the copies take turns. */
 const unpacedChunksMax = 2
 /** The leader learns the progress at this interval. Otherwise it would report the move as stalled. */
 const reportMs = 10_000
@@ -272,7 +272,7 @@ export function createBulkCopies(init: {
   }
 
   function grantTurns(): void {
-    const turnsMax = senderPause.ratio > 0 || pace.pauseRatio() > 0 ? 1 : unpacedChunksMax
+    const turnsMax = pace.pauseRatio() > 0 ? 1 : unpacedChunksMax
     while (waiting.length > 0 && turns < turnsMax) {
       turns += 1
       waiting.shift()?.()

@@ -13,9 +13,9 @@ const undisturbedMs = 3000
 /** Commands count as delayed above this multiple of their usual latency, plus the slack. */
 const delayFactor = 1.5
 const slackMs = 1
-/** The limits of a pause, relative to the time that the chunk took. A copy always gets a third of the time. */
+/** The limits of a pause, relative to the time that the chunk took. A copy always gets half of the time. */
 const ratioMin = 0.25
-const ratioMax = 2
+const ratioMax = 1
 const ratioDecay = 0.8
 const pauseMsMax = 100
 

@@ -31,9 +31,9 @@ t.test('pauses grow while commands are delayed, up to a limit, and shrink afterw
   t.equal(after(100, 3.5), 0.25, 'that is nearly the usual latency')
   t.strictSame(
     [1, 2, 3, 4].map(() => after(100, 10)),
-    [0.5, 1, 2, 2],
+    [0.5, 1, 1, 1],
   )
-  t.equal(after(100, 2), 1.6)
+  t.equal(after(100, 2), 0.8)
   t.equal(Array.from({ length: 20 }, () => after(100, 2)).at(-1), 0.25)
 })
 
