@@ -3,7 +3,7 @@
 import { basename } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { fullMessage, GlynError } from '../core/errors.ts'
-import { errorLocationOf } from '../core/events/upcast.ts'
+import { errorLocationOf } from '../core/failures/located-message.ts'
 import { showValue } from '../core/text/format.ts'
 import { realCodeDeadlines } from '../time/code-deadlines.ts'
 import { withHardDeadline } from '../time/waiting.ts'

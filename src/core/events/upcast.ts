@@ -1,9 +1,10 @@
 // Upcasts stored events step by step to their current version, following renames and splits.
+
 import type { AnyAggregate } from '../aggregate/aggregate.ts'
 import { isOwnEvent } from '../aggregate/system-types.ts'
 import { isPromise } from '../code/check-definition.ts'
 import { fullMessage, GlynError } from '../errors.ts'
-import { stackOf } from '../failures/thrown-value.ts'
+import { errorLocationOf } from '../failures/located-message.ts'
 import { toJson } from '../json/json.ts'
 import { limits } from '../limits.ts'
 import { showValue } from '../text/format.ts'
@@ -224,17 +225,4 @@ const isList = (chain: UpcastChain): chain is readonly Upcast[] => Array.isArray
 function misfitError(aggregate: AnyAggregate, event: Required<DomainEvent>, misfit: Misfit): GlynError {
   const text = `${aggregate.type}: the history has ${describeMisfit(aggregate, event)}`
   return new GlynError('AGGREGATE_FAILED', text, { details: { misfit } })
-}
-
-/**
- * Returns the source location of an error in user code, such as ` (counter.ts:12)`, if the stack has one. For an error
- * inside a package, this is the call site.
- */
-export function errorLocationOf(cause: unknown): string {
-  const stack = stackOf(cause) ?? ''
-  const frame = stack
-    .split('\n')
-    .find(line => /^\s+at .*:\d+:\d+\)?$/.test(line) && !/node_modules|[( ]node:/.test(line))
-  const location = /([^/\\( ]+?)(?:\?[^/\\?:]*)?:(\d+):\d+\)?$/.exec(frame ?? '')
-  return location === null ? '' : ` (${location[1]}:${location[2]})`
 }

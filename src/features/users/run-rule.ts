@@ -2,7 +2,7 @@
 
 import { wasStopped } from '../../core/code/watched-calls.ts'
 import { fullMessage, GlynError } from '../../core/errors.ts'
-import { errorLocationOf } from '../../core/events/upcast.ts'
+import { errorLocationOf } from '../../core/failures/located-message.ts'
 import type { CodeGuard } from '../../time/code-guard.ts'
 
 /** Throws PLUGIN_FAILED, which names `what`. */

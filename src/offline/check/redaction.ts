@@ -1,7 +1,8 @@
 // Keeps the data of events out of the report, which ends up in CI logs. Error messages and the keys of a state can
 // contain any value, so a word is printed only if it also occurs in the application's source code or in a standard message.
+
 import { isGlynError, messageOf } from '../../core/errors.ts'
-import { errorLocationOf } from '../../core/events/upcast.ts'
+import { errorLocationOf } from '../../core/failures/located-message.ts'
 import { showValue } from '../../core/text/format.ts'
 
 /** The words of common errors from V8, SQLite and glyn-node. */

@@ -1,7 +1,8 @@
 // Decides the step that migrates an instance to the version of its process, and checks that the code may see it.
+
 import { isPromise } from '../../core/code/check-definition.ts'
 import { fullMessage } from '../../core/errors.ts'
-import { errorLocationOf } from '../../core/events/upcast.ts'
+import { errorLocationOf } from '../../core/failures/located-message.ts'
 import { toJson } from '../../core/json/json.ts'
 import { limits } from '../../core/limits.ts'
 import { copyState } from '../../core/state/own-state.ts'

@@ -1,8 +1,9 @@
 // Any thrown value becomes readable text, and the conversion never throws.
+
 import { runInNewContext } from 'node:vm'
 import t from 'tap'
 import { fullMessage } from '../../../src/core/errors.ts'
-import { errorLocationOf } from '../../../src/core/events/upcast.ts'
+import { errorLocationOf } from '../../../src/core/failures/located-message.ts'
 import { toErrorText } from '../../../src/plugin/error-text.ts'
 
 const bare = (fields: object): object => Object.assign(Object.create(null), fields)
@@ -90,4 +91,10 @@ t.test('an endless or huge value gives a short text', async t => {
   const many = Array.from({ length: 100_000 }, (_, index) => index)
   for (const value of [endlessCauses(0), endlessMembers(), { many }, new AggregateError(many)])
     t.match(fullMessage(value), /^.{10,400}$/)
+})
+
+t.test('a location names the code of the user, also if the package is linked', async t => {
+  const own = new URL('../../../src/core/errors.ts', import.meta.url)
+  const stack = `Error: failed\n    at read (${own}:482:7)\n    at react (file:///app/config/billing.ts:12:3)`
+  t.equal(errorLocationOf({ stack }), ' (billing.ts:12)')
 })
