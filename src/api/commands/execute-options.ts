@@ -9,7 +9,8 @@ import { showValue } from '../../core/text/format.ts'
 import { checkMetadata } from '../input/check-arguments.ts'
 import { pickOptions } from '../input/pick-options.ts'
 import type { ExecuteOptions } from '../node-api.ts'
-import { type Option, timeoutMsMax } from '../operations/operation.ts'
+import type { Option } from '../operations/option.ts'
+import { timeoutMsMax } from '../timeouts.ts'
 
 /** Every option except the signal can be serialised. */
 type SentOptions = Omit<ExecuteOptions, 'signal'>

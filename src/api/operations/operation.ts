@@ -5,6 +5,7 @@ import { type ErrorCode, GlynError } from '../../core/errors.ts'
 import type { MemberApi, NodeApi } from '../node-api.ts'
 import type { ConsumersApi } from '../readers/consumers-api.ts'
 import type { RequestName } from '../requests/requests.ts'
+import type { Option } from './option.ts'
 import type responses from './response-schemas.json'
 
 export { timeoutMsMax } from '../timeouts.ts'
@@ -160,20 +161,6 @@ export type Answer =
   /** Server-sent events. `messages` describes the `data` of unnamed events, and `named` that of named ones. */
   | { readonly messages: ResponseName; readonly named: Readonly<Record<string, ResponseName>> }
   | { readonly text: string }
-
-/** An option of the HTTP API and the CLI. */
-export interface Option {
-  /** The text for the OpenAPI document. */
-  readonly description?: string
-  /** JSON Schema. */
-  readonly schema: Readonly<Record<string, unknown>>
-  /** The CLI flag and its help text. Omitted if the CLI defines its own flag, such as `--timeout 5s`. */
-  readonly flag?: readonly [form: string, help: string]
-  /** Converts a CLI value that is not JSON to the required object. */
-  fromText?(text: string): object
-  /** Throws INVALID_ARGUMENT that names the option as its caller does, its value and what is allowed. */
-  check?(value: unknown, name: string): void
-}
 
 /** In the query string, unless `in` says otherwise. Never required. */
 export interface Parameter extends Option {

@@ -1,6 +1,6 @@
-// Maps API options to CLI flags. Each option declares its own flag; see `Option` in src/api/operations/operation.ts.
+// Maps API options to CLI flags. Each option declares its own flag; see `Option` in src/api/operations/option.ts.
 import { type Command, Option as Flag } from 'commander'
-import type { Option } from '../../api/operations/operation.ts'
+import type { Option } from '../../api/operations/option.ts'
 import { collect, parseJsonArgument } from './parse-arguments.ts'
 
 type Options = Readonly<Record<string, Option>>
