@@ -109,8 +109,8 @@ export function createBulkCopies(init: {
   /** The copies that wait for their turn, and the number that have one. */
   const waiting: (() => void)[] = []
   let turns = 0
-  /** The pause that the last sender asked for, and its end. */
-  let senderPause = { ratio: 0, untilMs: 0 }
+  /** The end of the pause that the last sender asked for. */
+  let pausedUntilMs = 0
   let isStopped = false
 
   const isActive = ({ group }: Copy): boolean => !isStopped && groupOf(group.partition) === group
@@ -133,13 +133,11 @@ export function createBulkCopies(init: {
     peer: string,
     call: () => Promise<Answer>,
   ): Promise<Answer | undefined> {
-    if (!copy.isFallingBehind && clock.now() < senderPause.untilMs)
-      await pause(clock, senderPause.untilMs - clock.now())
+    if (!copy.isFallingBehind && clock.now() < pausedUntilMs) await pause(clock, pausedUntilMs - clock.now())
     try {
       const startedAt = clock.now()
       const answer = await call()
-      const ratio = answer.pausePercent / 100
-      senderPause = { ratio, untilMs: clock.now() + pauseMsAfter(clock.now() - startedAt, ratio) }
+      pausedUntilMs = clock.now() + pauseMsAfter(clock.now() - startedAt, answer.pausePercent / 100)
       return answer
     } catch (error) {
       const { partition } = copy.group
