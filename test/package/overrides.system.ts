@@ -125,9 +125,9 @@ t.test('changed dependencies take effect, and load only when they are needed', a
   t.match(help.stdout, 'send-command')
   t.strictSame(ranIn(help.stdout), [], 'nor does --help')
   t.strictSame(
-    ranIn(cli(project, 'members', '--data-dir', 'data').stdout),
+    ranIn(cli(project, 'claims', 'bank_account', '--data-dir', 'data').stdout),
     ['undici'],
-    'a call loads only its client',
+    'a command with many calls loads only its client',
   )
   t.strictSame(ranIn(cli(project, 'status', '--data-dir', 'data').stdout), [], 'an everyday call needs none')
 })
