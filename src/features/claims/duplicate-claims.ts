@@ -8,6 +8,7 @@ import type { Log } from '../../core/log.ts'
 import type { PartitionEngine } from '../../replication/partition-engine.ts'
 import type { ClaimLookup, ClaimLookupNeeds } from './claim-lookup.ts'
 import type { ClaimReserver } from './claim-reserver.ts'
+import { codeOf } from './claims-code.ts'
 import { type Marker, type Markers, type Pair, type PassResult, pairsMax } from './pass-marker.ts'
 import type { Skipped, TypeCheck } from './type-check.ts'
 
@@ -56,15 +57,27 @@ export function trackDuplicateClaims(
   const { lookup, markers, reserver, allChecks, signal } = parts
   const counting = new Set<string>()
 
+  function ownCode(type: string): string | undefined {
+    const binding = needs.aggregates.get(type)
+    return binding && codeOf(binding)
+  }
+
+  /** Code that spells the values differently, as after a rollback, must leave the pairs to the code that found them. */
+  const mayClear = (type: string, { foundBy }: PassResult): boolean =>
+    foundBy === undefined || foundBy === ownCode(type)
+
   function countAgain(type: string, dueAt: number): void {
     if (counting.has(type)) return
     counting.add(type)
     reserver
       .countConflicts(type)
       .then(found =>
-        markers.update(type, ({ result }) =>
-          result.dueAt === dueAt ? { ...found, dueAt: undefined } : undefined,
-        ),
+        markers.update(type, ({ result }) => {
+          if (result.dueAt !== dueAt) return undefined
+          return found.count > 0 || mayClear(type, result)
+            ? { ...found, foundBy: ownCode(type), dueAt: undefined }
+            : { count: result.pairs?.length ?? 0, dueAt: undefined }
+        }),
       )
       // The next refresh starts another count.
       .catch((error: unknown) =>
@@ -83,12 +96,15 @@ export function trackDuplicateClaims(
     if (dueAt !== undefined && check.isTrusted()) countAgain(type, dueAt)
     const holders = await pairsAmong(pairs.flat())
     const unrecorded = count - pairs.length
-    if (holders.length === 0 && count > 0 && (unrecorded === 0 || dueAt === undefined))
+    const change = (fields: PassResult): Promise<void> =>
+      markers.update(type, ({ sequence }) => (sequence === marker.sequence ? fields : undefined))
+    const isOwn = mayClear(type, marker.result)
+    if (holders.length > 0) {
+      if (!isOwn && holders.length >= pairs.length) await change({ foundBy: ownCode(type) })
+    } else if (unrecorded > 0) {
       // Only another count can name the conflicts that were not recorded.
-      await markers.update(type, ({ sequence }) => {
-        if (sequence !== marker.sequence) return undefined
-        return unrecorded === 0 ? { count: 0, pairs: [] } : { dueAt: sequence }
-      })
+      if (dueAt === undefined) await change({ dueAt: marker.sequence })
+    } else if (count > 0 && isOwn) await change({ count: 0, pairs: [] })
     const skipped = check.skipped()
     if (holders.length + unrecorded + skipped.count === 0) return []
     return [{ type, count: holders.length + unrecorded, holders, skipped }]
@@ -133,7 +149,9 @@ export function trackDuplicateClaims(
 
   async function report(type: string, pairs: readonly Pair[]): Promise<void> {
     if (pairs.length === 0) return
-    const reported = reporting.then(() => markers.update(type, marker => withPairs(marker, pairs)))
+    const reported = reporting.then(() =>
+      markers.update(type, marker => withPairs(marker, pairs, ownCode(type))),
+    )
     reporting = Promise.allSettled([reported])
     await reported
   }
@@ -165,14 +183,18 @@ export function trackDuplicateClaims(
   }
 }
 
-function withPairs({ sequence, result }: Marker, found: readonly Pair[]): PassResult | undefined {
+function withPairs(
+  { sequence, result }: Marker,
+  found: readonly Pair[],
+  foundBy: string | undefined,
+): PassResult | undefined {
   const { count = 0, pairs = [], dueAt } = result
   const nameOf = (pair: Pair): string => pair.map(aggregateName).sort().join(' ')
   const known = new Set(pairs.map(nameOf))
   const added = found.filter(pair => !known.has(nameOf(pair)))
   if (added.length === 0) return undefined
   if (pairs.length + added.length <= pairsMax)
-    return { count: count + added.length, pairs: [...pairs, ...added] }
+    return { count: count + added.length, pairs: [...pairs, ...added], foundBy }
   // A count finds the conflicts that the marker has no room for.
   return dueAt === undefined ? { dueAt: sequence } : undefined
 }

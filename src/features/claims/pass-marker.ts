@@ -19,6 +19,8 @@ export const pairsMax = 100
 export interface PassResult extends Partial<Conflicts> {
   /** Present while the conflicts must be counted again: the marker's sequence at the change that asked for that. */
   readonly dueAt?: number | undefined
+  /** The hash of the aggregate's code that found the pairs. */
+  readonly foundBy?: string | undefined
 }
 
 export interface Marker {

@@ -3,7 +3,7 @@ import t from 'tap'
 import { claimCommand } from '../../../src/core/aggregate/claims.ts'
 import { defineAggregate } from '../../../src/index.ts'
 import { onVirtualTime, type World } from '../../support/virtual-cluster.ts'
-import { deploy, duplicatesIn, setEmail, withClaims, withoutClaims } from './accounts.ts'
+import { deploy, duplicatesIn, ignoringCase, setEmail, withClaims, withoutClaims } from './accounts.ts'
 
 async function withHolders(world: World, holders: readonly string[]) {
   const before = await deploy(world, 'a', withoutClaims)
@@ -117,5 +117,24 @@ t.test('duplicates that an import brings reach status, and stay taken', t =>
     t.equal(await duplicatesIn(node), 'a unique value has two holders: account/bob and account/ann')
     await setEmail(node, 'ann', 'own')
     t.equal(await setEmail(node, 'newcomer', 'shared'), 'claimed')
+  }),
+)
+
+t.test('status names the duplicates again after a rollback to code in which they differ', t =>
+  onVirtualTime(t, async world => {
+    const before = await deploy(world, 'a', withClaims)
+    for (const email of ['Bob', 'BOB']) await setEmail(before, email, email)
+    for (const [definition, isReported] of [
+      [ignoringCase, true],
+      [withClaims, false],
+      [ignoringCase, true],
+    ] as const) {
+      const node = await deploy(world, 'a', definition)
+      for (let check = 0; check < 3; check += 1) {
+        await duplicatesIn(node)
+        await world.advance(10_000)
+      }
+      t.equal((await duplicatesIn(node)) !== '', isReported)
+    }
   }),
 )
