@@ -71,32 +71,38 @@ t.test('no event of a busy instance overtakes an event of its aggregate at which
   }),
 )
 
-for (const partitions of [1, 6])
-  t.test(`a backlog shares commits again after a throw of correlate, with ${partitions} partitions`, t =>
-    onVirtualTime(t, async world => {
-      let isBroken = true
-      const correlate = ({ data }) => (isBroken && data.trip === 'odd' ? data.missing.trip : data.trip)
-      const react = ({ inputs }, { sequence }) => ({ state: { inputs: [...inputs, sequence] } })
-      const { node } = await startPaused(world, { correlate, react, onError: 'retry' }, partitions)
-      const trips = tripsOf('trip', 100)
-      await emitMany(node, ['odd', ...Array(30).fill(trips).flat()])
-      await node.processes.resume('saga')
-      await world.advance(1000)
-      const { store } = world.diskOf(node.peerId)
-      const { write } = store
-      const writes = t.capture(store, 'write', batch =>
-        pause(world.processOf(node.peerId).clock, 2).then(() => write(batch)),
-      )
-      isBroken = false
-      // New events make the cursor read on while the separate lane still has rows.
-      for (let round = 0; round < 40; round += 1) {
-        await emitMany(node, ['late'])
-        await world.advance(250)
-      }
-      await world.advance(30_000)
-      const count = writes().length
-      t.ok(count < 2000, `${count} commits for 3,000 events, of which 1,000 were read before the fix`)
-      const sequences = Array.from({ length: 30 }, (_, round) => 100 * round + 9)
-      t.same(await inputsOf(node, 'trip-7'), sequences)
-    }),
+for (const [order, partitions, commitsMax] of [
+  [undefined, 1, 2000],
+  [undefined, 6, 2000],
+  ['partition', 6, 1000],
+] as const)
+  t.test(
+    `a backlog shares commits again after a throw of correlate: ${order ?? 'causal'} order, ${partitions} partitions`,
+    t =>
+      onVirtualTime(t, async world => {
+        let isBroken = true
+        const correlate = ({ data }) => (isBroken && data.trip === 'odd' ? data.missing.trip : data.trip)
+        const react = ({ inputs }, { sequence }) => ({ state: { inputs: [...inputs, sequence] } })
+        const { node } = await startPaused(world, { correlate, react, order, onError: 'retry' }, partitions)
+        const trips = tripsOf('trip', 100)
+        await emitMany(node, ['odd', ...Array(30).fill(trips).flat()])
+        await node.processes.resume('saga')
+        await world.advance(1000)
+        const { store } = world.diskOf(node.peerId)
+        const { write } = store
+        const writes = t.capture(store, 'write', batch =>
+          pause(world.processOf(node.peerId).clock, 2).then(() => write(batch)),
+        )
+        isBroken = false
+        // New events make the cursor read on while the separate lane still has rows.
+        for (let round = 0; round < 40; round += 1) {
+          await emitMany(node, ['late'])
+          await world.advance(250)
+        }
+        await world.advance(30_000)
+        const count = writes().length
+        t.ok(count < commitsMax, `${count} commits for 3,000 events, of which 1,000 were read while it threw`)
+        const sequences = Array.from({ length: 30 }, (_, round) => 100 * round + 9)
+        t.same(await inputsOf(node, 'trip-7'), sequences)
+      }),
   )

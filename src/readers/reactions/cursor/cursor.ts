@@ -252,7 +252,7 @@ export function createCursor(init: CursorInit): Cursor {
     if (window.leave(row, owner, rank)) return
     window.open(row, owner)
     if (name !== undefined && rank !== undefined) ordered?.open(row, name, rank)
-    lanes.add(row, lane, name === undefined)
+    lanes.add(row, lane, name)
   }
 
   /** A row stays in its lane even if `correlate` has changed, like one that was in memory all the time. */
@@ -262,7 +262,7 @@ export function createCursor(init: CursorInit): Cursor {
       if (row !== undefined && laneOf(init, row) !== null && parked?.holds(row) !== true) {
         window.open(row, lane)
         ordered?.open(row, lane, one)
-        lanes.add(row, lane)
+        lanes.add(row, lane, lane)
       }
       ordered?.rows.leftTail(lane, one)
     })
@@ -327,6 +327,8 @@ export function createCursor(init: CursorInit): Cursor {
       if (window.tails.has(lane.name)) advance()
       const backpressure = init.whenRoom?.()
       if (backpressure !== undefined) await lane.waitFor('checkpoint', backpressure)
+      // In the causal order, the first row of the proper lane could wait for a row that is moved behind it.
+      if (ordered === undefined && lane.isCleared) lanes.disperse(lane)
       if (lanes.mustYield || (mayPerform() && ordered?.isDue(lane.rows) === false)) break
     }
     lanes.end(lane)

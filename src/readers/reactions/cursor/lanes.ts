@@ -20,6 +20,11 @@ export class OrderedLane extends Lane {
     this.rows = [...rows]
     this.released = released
   }
+
+  /** Whether this is a separate lane that holds only rows whose proper lanes are known. */
+  get isCleared(): boolean {
+    return this.unclearThrough > 0 && firstIndexOf(this) > this.unclearThrough
+  }
 }
 
 export class Lanes {
@@ -27,6 +32,7 @@ export class Lanes {
   readonly #byName = new Map<string, OrderedLane>()
   /** The lanes that wait for a free slot. */
   readonly #ready: OrderedLane[] = []
+  readonly #properNames = new WeakMap<StoredEvent, string>()
   #running = 0
   #released: StoredParkedEvent | undefined
 
@@ -57,13 +63,23 @@ export class Lanes {
     const unclear = `?${aggregateNameOfRow(row)}`
     if (name === undefined) return unclear
     const lane = this.#byName.get(unclear)
-    return lane === undefined || (hasCausalOrder && firstIndexOf(lane) > lane.unclearThrough) ? name : unclear
+    return lane === undefined || (hasCausalOrder && lane.isCleared) ? name : unclear
   }
 
-  add(row: StoredEvent, name: string, isUnclear = false): void {
-    const lane = this.#byName.get(name) ?? this.#create(new OrderedLane(name, []))
+  add(row: StoredEvent, name: string, properName: string | undefined): void {
+    const lane = this.#laneNamed(name)
     lane.rows.push(row)
-    if (isUnclear) lane.unclearThrough = row.index
+    if (properName === undefined) lane.unclearThrough = row.index
+    else if (properName !== name) this.#properNames.set(row, properName)
+  }
+
+  /** Moves the rows of a cleared lane to their proper lanes, where they can share commits. */
+  disperse(lane: OrderedLane): void {
+    for (const row of lane.rows.splice(0)) {
+      const { rows } = this.#laneNamed(this.#properNames.get(row) as string)
+      // The first row may be running.
+      rows.splice(Math.max(1, rows.findLastIndex(({ index }) => index <= row.index) + 1), 0, row)
+    }
   }
 
   addReleased(released: StoredParkedEvent, rows: readonly StoredEvent[]): void {
@@ -129,6 +145,10 @@ export class Lanes {
     this.#running += 1
     lane.send({ type: 'start' })
     return lane
+  }
+
+  #laneNamed(name: string): OrderedLane {
+    return this.#byName.get(name) ?? this.#create(new OrderedLane(name, []))
   }
 
   #create(lane: OrderedLane): OrderedLane {
