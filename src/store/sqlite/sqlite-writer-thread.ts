@@ -233,7 +233,7 @@ function run(): void {
 
   function takeHistory({ number, partition, history, following = [] }: TakeMessage): void {
     if (following.length > 0) checkpoints.finish(isWaitedFor)
-    if (history instanceof Uint8Array) checkpoints.postpone()
+    if (history instanceof Uint8Array) checkpoints.noteCopy()
     try {
       const end =
         history instanceof Uint8Array

@@ -17,10 +17,10 @@ const pagesMin = 16_000
 /** At this size (128 MB) the writer waits for the thread, so that commits slow down if the disk cannot keep up. */
 const pagesMax = 32_000
 /**
- * A copy of history raises both limits by this much (128 MB). It changes index pages all over the file, and a checkpoint
- * writes each of them once, however often it has changed.
+ * Replaces `pagesMin` during a copy of history (24 MB). A copy changes index pages all over the file, so nearly every page
+ * is a separate write, and commits on the same disk wait behind them. At 192 MB they waited for 300 ms, and a quarter less was written.
  */
-const postponedPages = 32_000
+const copyPagesMin = 6000
 /** A copy waits at most this long for a checkpoint, because its Raft group cannot store a vote meanwhile. */
 const finishMsMax = 1000
 const finishPollMs = 2
@@ -62,8 +62,8 @@ export const walBytesKept = pagesMax * pageBytes
 export interface Checkpoints {
   /** Must be called between transactions. Throws the error of the last checkpoint, if it failed. */
   keepUp(): void
-  /** Lets the WAL grow longer until its next reset. */
-  postpone(): void
+  /** Keeps the WAL shorter until its next reset. */
+  noteCopy(): void
   /**
    * Waits a while for a running checkpoint, unless `isWaitedFor`. Call it before a large transaction, whose pages would
    * otherwise need another pass. Throws like `keepUp`.
@@ -96,8 +96,7 @@ export function createCheckpoints(components: {
   /** The WAL's length when the checkpoint was requested, or 0 if the WAL was reset since. */
   let pagesAtRequest = 0
   let passes = 0
-  /** Added to `pagesMin` and `pagesMax` until the WAL is reset. */
-  let extraPages = 0
+  let duePages = pagesMin
   /**
    * The number of consecutive checkpoints that a reader kept from copying all requested pages. Commits wait neither for
    * readers nor for the backlog that they leave.
@@ -191,8 +190,8 @@ export function createCheckpoints(components: {
   }
 
   const checkpoints: Checkpoints = {
-    postpone() {
-      extraPages = postponedPages
+    noteCopy() {
+      duePages = copyPagesMin
     },
     finish(isWaitedFor) {
       const untilMs = performance.now() + finishMsMax
@@ -206,14 +205,14 @@ export function createCheckpoints(components: {
       purge()
       if (isAwaited) {
         if (Atomics.load(isRunning, 0) === 1) {
-          if (isBlocked() || wal.state().pages < pagesMax + extraPages) return
+          if (isBlocked() || wal.state().pages < pagesMax) return
           waitForEnd()
         }
         hasEnded()
         passes += 1
         const { pages, left } = wal.state()
         reportLength(pages)
-        const isFull = pages >= pagesMax + extraPages && !isBlocked()
+        const isFull = pages >= pagesMax && !isBlocked()
         if (left > restMax && passes < passesMax && !isFull) return
         // A long reader may leave gigabytes, which the thread must copy.
         if (left <= pagesMin) wal.checkpoint()
@@ -225,12 +224,12 @@ export function createCheckpoints(components: {
       const { pages } = wal.state()
       // The WAL has restarted. Its first transaction alone may exceed `pagesMin`.
       if (pages < pagesAtRequest) {
-        extraPages = 0
+        duePages = pagesMin
         pagesAtRequest = 0
         blockedPasses = 0
       }
-      if (pages < pagesMin + extraPages) {
-        nextCheckAtMs = now + (pagesMin + extraPages - pages) / pagesPerMsMax
+      if (pages < duePages) {
+        nextCheckAtMs = now + (duePages - pages) / pagesPerMsMax
         pagesAtRequest = 0
         blockedPasses = 0
         reportLength(pages)

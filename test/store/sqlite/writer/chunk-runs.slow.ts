@@ -79,7 +79,7 @@ t.test('a kill during a run loses only that run, and the copy resumes', async t 
   t.same(hashesOf(store.log(1).entries(1, 1200, 1e9)), hashesOf(chain.entries))
 })
 
-/** Returns the length of the WAL at each checkpoint, in pages, after a copy has postponed the first one. */
+/** Returns the length of the WAL at each checkpoint, in pages, after a copy. */
 async function checkpointsAfterCopy(t, { commits, pagesPerCommit }) {
   const { path } = await open(t)
   let nowMs = 0
@@ -94,7 +94,7 @@ async function checkpointsAfterCopy(t, { commits, pagesPerCommit }) {
     },
   }
   const checkpoints = createCheckpoints({ path, wal, onCrash: t.error, onLong: t.fail })
-  checkpoints.postpone()
+  checkpoints.noteCopy()
   for (; nowMs < commits * 1000; nowMs += 1000) {
     pages += pagesPerCommit
     checkpoints.keepUp()
@@ -104,10 +104,10 @@ async function checkpointsAfterCopy(t, { commits, pagesPerCommit }) {
   return checkpointedAt
 }
 
-t.test('a copy postpones one checkpoint', async t => {
-  t.same(await checkpointsAfterCopy(t, { commits: 80, pagesPerCommit: 1000 }), [48_000, 16_000, 16_000])
+t.test('a copy brings one checkpoint forward', async t => {
+  t.same(await checkpointsAfterCopy(t, { commits: 38, pagesPerCommit: 1000 }), [6000, 16_000, 16_000])
 })
 
 t.test('the threshold returns to normal even if the next transaction alone exceeds it', async t => {
-  t.same(await checkpointsAfterCopy(t, { commits: 4, pagesPerCommit: 20_000 }), [60_000, 20_000])
+  t.same(await checkpointsAfterCopy(t, { commits: 3, pagesPerCommit: 8000 }), [8000, 16_000])
 })
