@@ -19,7 +19,13 @@ await runPart(async ({ folder, sweepLoans, chosenCases }, cleanUp) => {
   async function costsAt(loans: number): Promise<readonly Cost[]> {
     const own = join(folder, `${loans}`)
     mkdirSync(own)
-    const argv = [join(import.meta.dirname, 'sweep/measure-size.ts'), own, `${loans}`, ...chosenCases]
+    const argv = [
+      '--expose-gc',
+      join(import.meta.dirname, 'sweep/measure-size.ts'),
+      own,
+      `${loans}`,
+      ...chosenCases,
+    ]
     const { stdout } = await promisify(execFile)(process.execPath, argv, { signal: stop.signal })
     return stdout
       .trim()

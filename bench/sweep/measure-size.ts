@@ -160,6 +160,9 @@ const wordsOf = (line: string): string[] =>
 async function measureAll(isOffline: true | undefined): Promise<void> {
   for (const [name, one] of Object.entries(cases)) {
     if (one.isOffline !== isOffline || (chosen.length > 0 && !chosen.includes(name))) continue
+    // A full collection costs as much as a hundred cheap calls, so it must not fall into a case by chance.
+    assert.ok(globalThis.gc, 'run this file with --expose-gc')
+    globalThis.gc()
     for (const [turn, through] of interfaces.entries())
       await measureCase(name, one, turn).catch(error => fail(`${name} (${through})`, error))
   }
