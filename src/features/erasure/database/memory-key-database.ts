@@ -2,7 +2,6 @@
 
 import { GlynError } from '../../../core/errors.ts'
 import { type SubjectKey, subjectsToForget } from '../../../store/key-store.ts'
-import { refuseAfterClose } from '../../../time/refuse-after-close.ts'
 import { type KeyDatabase, type KeyDatabaseOwner, ownedByOther } from './key-database.ts'
 
 /** Plain data, so `structuredClone` makes a backup. */
@@ -60,7 +59,7 @@ export function createMemoryKeyDatabase(
     tables.keys.set(key.id, { key: { ...key, key: bytes }, revision: nextRevision() })
   }
 
-  const database: KeyDatabase = {
+  return {
     location,
     owner: async () => tables.owner,
     async create(owner) {
@@ -101,13 +100,4 @@ export function createMemoryKeyDatabase(
     polls: async () => tables.polls,
     async close() {},
   }
-  return refuseAfterClose(database, `key store ${location}`, {
-    owner: 'rejects',
-    create: 'rejects',
-    transfer: 'rejects',
-    join: 'rejects',
-    changes: 'rejects',
-    polls: 'rejects',
-    close: 'closes',
-  })
 }
