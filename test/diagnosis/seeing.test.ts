@@ -253,6 +253,11 @@ const cases: readonly (readonly [
     { clockOffsetOf: peerId => ({ 'peer-a': 0, 'peer-b': -1500 })[peerId] ?? null },
     /^the clocks of a, b differ by up to 2 s, and no majority of them agrees/,
   ],
+  [
+    'two clocks differ, although each is near the third',
+    { clockOffsetOf: peerId => ({ 'peer-a': 0, 'peer-b': -900, 'peer-c': 900 })[peerId] ?? null },
+    /^the clocks of a, b, c differ by up to 2 s: synchronise the clocks/,
+  ],
   ['clocks differ by less than a second', { clockOffsetOf: peerId => (peerId === 'peer-b' ? 900 : 0) }],
   [
     'a member went back after the level had risen, which only its hello says',
