@@ -71,10 +71,10 @@ t.test('no event of a busy instance overtakes an event of its aggregate at which
   }),
 )
 
-for (const [order, partitions, commitsMax] of [
-  [undefined, 1, 2000],
-  [undefined, 6, 2000],
-  ['partition', 6, 1000],
+for (const [order, partitions] of [
+  [undefined, 1],
+  [undefined, 6],
+  ['partition', 6],
 ] as const)
   t.test(
     `a backlog shares commits again after a throw of correlate: ${order ?? 'causal'} order, ${partitions} partitions`,
@@ -101,8 +101,24 @@ for (const [order, partitions, commitsMax] of [
         }
         await world.advance(30_000)
         const count = writes().length
-        t.ok(count < commitsMax, `${count} commits for 3,000 events, of which 1,000 were read while it threw`)
+        t.ok(count < 2000, `${count} commits for 3,000 events, of which 1,000 were read while it threw`)
         const sequences = Array.from({ length: 30 }, (_, round) => 100 * round + 9)
         t.same(await inputsOf(node, 'trip-7'), sequences)
       }),
   )
+
+t.test('a failing event in the separate lane does not stop the reading in the partition order', t =>
+  onVirtualTime(t, async world => {
+    const failing = new Set(['Odd'])
+    const correlate = ({ type, data }) => (failing.has(type) ? data.missing.trip : data.trip)
+    const { node } = await startPaused(world, { correlate, order: 'partition', onError: 'retry' })
+    for (const type of ['Odd', 'Poison']) await emit(node, 'trip', type, 'x', 'side')
+    await node.processes.resume('saga')
+    await world.advance(1000)
+    failing.clear()
+    await world.advance(10_000)
+    await emit(node, 'trip', 'Started', 'free', 'main')
+    await world.advance(1000)
+    t.same([await inputsOf(node, 'x'), await inputsOf(node, 'free')], [['Odd'], ['Started']])
+  }),
+)

@@ -170,7 +170,10 @@ export function createCursor(init: CursorInit): Cursor {
     environment.writeStageOf?.(init.partition) === 'halted'
   const mayPerform = (lane?: OrderedLane): boolean =>
     isActive() && (!isWaitingForWrites() || (lane !== undefined && endsEntry(lane)))
-  const canRead = (): boolean => window.readIndex < init.commitIndex() && window.hasRoom && !isHeld()
+  /** Without the causal order, new rows of its aggregate would keep a separate lane alive, at a commit for each. */
+  const mayRead = (): boolean =>
+    !isHeld() && !(ordered === undefined && reaction.owners?.kind === 'instance' && lanes.isEmptying)
+  const canRead = (): boolean => window.readIndex < init.commitIndex() && window.hasRoom && mayRead()
   const isFull = (): boolean => window.readIndex < init.commitIndex() && !window.hasRoom
   const canRefill = (): boolean => window.canRefill && !isHeld()
   /** Marks cover the events behind a parked one, so its aggregate stays on the list until the cursor has passed them. */
@@ -226,7 +229,7 @@ export function createCursor(init: CursorInit): Cursor {
 
   function receive(range: RoutedRange): void {
     // A read or a release that is in progress relies on the read index.
-    if (isParkedOpen && !isPumping && !isOver() && !isHeld() && window.canReceive(range))
+    if (isParkedOpen && !isPumping && !isOver() && mayRead() && window.canReceive(range))
       takeAll(window.receive(range))
     else reader.declined(range.events.length)
     advance()
@@ -252,7 +255,7 @@ export function createCursor(init: CursorInit): Cursor {
     if (window.leave(row, owner, rank)) return
     window.open(row, owner)
     if (name !== undefined && rank !== undefined) ordered?.open(row, name, rank)
-    lanes.add(row, lane, name)
+    lanes.add(row, lane, name === undefined)
   }
 
   /** A row stays in its lane even if `correlate` has changed, like one that was in memory all the time. */
@@ -262,7 +265,7 @@ export function createCursor(init: CursorInit): Cursor {
       if (row !== undefined && laneOf(init, row) !== null && parked?.holds(row) !== true) {
         window.open(row, lane)
         ordered?.open(row, lane, one)
-        lanes.add(row, lane, lane)
+        lanes.add(row, lane)
       }
       ordered?.rows.leftTail(lane, one)
     })
@@ -327,8 +330,6 @@ export function createCursor(init: CursorInit): Cursor {
       if (window.tails.has(lane.name)) advance()
       const backpressure = init.whenRoom?.()
       if (backpressure !== undefined) await lane.waitFor('checkpoint', backpressure)
-      // In the causal order, the first row of the proper lane could wait for a row that is moved behind it.
-      if (ordered === undefined && lane.isCleared) lanes.disperse(lane)
       if (lanes.mustYield || (mayPerform() && ordered?.isDue(lane.rows) === false)) break
     }
     lanes.end(lane)

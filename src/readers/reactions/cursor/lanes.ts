@@ -32,7 +32,7 @@ export class Lanes {
   readonly #byName = new Map<string, OrderedLane>()
   /** The lanes that wait for a free slot. */
   readonly #ready: OrderedLane[] = []
-  readonly #properNames = new WeakMap<StoredEvent, string>()
+  readonly #separate = new Set<OrderedLane>()
   #running = 0
   #released: StoredParkedEvent | undefined
 
@@ -47,6 +47,14 @@ export class Lanes {
 
   get all(): readonly OrderedLane[] {
     return [...this.#byName.values()]
+  }
+
+  /** Whether a separate lane only has to finish its rows, and none of them is failing. */
+  get isEmptying(): boolean {
+    return (
+      this.#separate.size > 0 &&
+      [...this.#separate].some(lane => lane.isCleared && failingOf(lane).length === 0)
+    )
   }
 
   /** Whether a running lane must give up its slot after each row. With one slot, that preserves the log order. */
@@ -66,20 +74,12 @@ export class Lanes {
     return lane === undefined || (hasCausalOrder && lane.isCleared) ? name : unclear
   }
 
-  add(row: StoredEvent, name: string, properName: string | undefined): void {
-    const lane = this.#laneNamed(name)
+  add(row: StoredEvent, name: string, isUnclear = false): void {
+    const lane = this.#byName.get(name) ?? this.#create(new OrderedLane(name, []))
     lane.rows.push(row)
-    if (properName === undefined) lane.unclearThrough = row.index
-    else if (properName !== name) this.#properNames.set(row, properName)
-  }
-
-  /** Moves the rows of a cleared lane to their proper lanes, where they can share commits. */
-  disperse(lane: OrderedLane): void {
-    for (const row of lane.rows.splice(0)) {
-      const { rows } = this.#laneNamed(this.#properNames.get(row) as string)
-      // The first row may be running.
-      rows.splice(Math.max(1, rows.findLastIndex(({ index }) => index <= row.index) + 1), 0, row)
-    }
+    if (!isUnclear) return
+    lane.unclearThrough = row.index
+    this.#separate.add(lane)
   }
 
   addReleased(released: StoredParkedEvent, rows: readonly StoredEvent[]): void {
@@ -110,6 +110,7 @@ export class Lanes {
     lane.send({ type: 'yield' })
     if (lane.rows.length === 0) {
       this.#byName.delete(lane.name)
+      this.#separate.delete(lane)
       if (lane.released !== undefined) this.#released = undefined
     } else this.requeue(lane)
   }
@@ -145,10 +146,6 @@ export class Lanes {
     this.#running += 1
     lane.send({ type: 'start' })
     return lane
-  }
-
-  #laneNamed(name: string): OrderedLane {
-    return this.#byName.get(name) ?? this.#create(new OrderedLane(name, []))
   }
 
   #create(lane: OrderedLane): OrderedLane {
