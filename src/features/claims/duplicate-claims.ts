@@ -92,19 +92,20 @@ export function trackDuplicateClaims(
   > {
     if (needs.engine.status(partitionOf(await markers.keyOf(type)))?.role !== 'leader') return []
     const marker = await markers.read(type)
-    const { count = 0, pairs = [], dueAt } = marker.result
+    const { count = 0, pairs = [], dueAt, foundBy } = marker.result
     if (dueAt !== undefined && check.isTrusted()) countAgain(type, dueAt)
     const holders = await pairsAmong(pairs.flat())
     const unrecorded = count - pairs.length
     const change = (fields: PassResult): Promise<void> =>
       markers.update(type, ({ sequence }) => (sequence === marker.sequence ? fields : undefined))
-    const isOwn = mayClear(type, marker.result)
+    const mayClearAll = count > 0 && mayClear(type, marker.result)
     if (holders.length > 0) {
-      if (!isOwn && holders.length >= pairs.length) await change({ foundBy: ownCode(type) })
-    } else if (unrecorded > 0) {
+      if (foundBy !== ownCode(type) && holders.length >= pairs.length)
+        await change({ foundBy: ownCode(type) })
+    } else if (unrecorded > 0 || (mayClearAll && pairs.length === pairsMax)) {
       // Only another count can name the conflicts that were not recorded.
       if (dueAt === undefined) await change({ dueAt: marker.sequence })
-    } else if (count > 0 && isOwn) await change({ count: 0, pairs: [] })
+    } else if (mayClearAll) await change({ count: 0, pairs: [] })
     const skipped = check.skipped()
     if (holders.length + unrecorded + skipped.count === 0) return []
     return [{ type, count: holders.length + unrecorded, holders, skipped }]
@@ -186,13 +187,15 @@ export function trackDuplicateClaims(
 function withPairs(
   { sequence, result }: Marker,
   found: readonly Pair[],
-  foundBy: string | undefined,
+  code: string | undefined,
 ): PassResult | undefined {
   const { count = 0, pairs = [], dueAt } = result
   const nameOf = (pair: Pair): string => pair.map(aggregateName).sort().join(' ')
   const known = new Set(pairs.map(nameOf))
   const added = found.filter(pair => !known.has(nameOf(pair)))
   if (added.length === 0) return undefined
+  // No single code may clear the pairs of several.
+  const foundBy = pairs.length === 0 || result.foundBy === code ? code : 'several'
   if (pairs.length + added.length <= pairsMax)
     return { count: count + added.length, pairs: [...pairs, ...added], foundBy }
   // A count finds the conflicts that the marker has no room for.

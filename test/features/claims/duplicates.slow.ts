@@ -120,6 +120,34 @@ t.test('duplicates that an import brings reach status, and stay taken', t =>
   }),
 )
 
+/** Each look at the status starts a check. */
+async function duplicatesLater(world: World, node: Node): Promise<string> {
+  for (let check = 0; check < 4; check += 1) {
+    await duplicatesIn(node)
+    await world.advance(10_000)
+  }
+  return await duplicatesIn(node)
+}
+
+t.test('code that finds a duplicate of its own does not clear those of other code', t =>
+  onVirtualTime(t, async world => {
+    const trimming = defineAggregate({
+      ...withClaims,
+      apply: (_, { data }) => ({ email: data.email.trim() }),
+    })
+    const first = await deploy(world, 'a', trimming)
+    for (const email of ['Bob', 'BOB']) await setEmail(first, email, email)
+    const second = await deploy(world, 'a', ignoringCase)
+    await setEmail(second, 'eve', 'eve')
+    await setEmail(second, 'other', 'eve ')
+    const third = await deploy(world, 'a', trimming)
+    t.match(await duplicatesLater(world, third), 'account/eve')
+    await setEmail(third, 'other', 'own')
+    t.equal(await duplicatesLater(world, third), '')
+    t.match(await duplicatesLater(world, await deploy(world, 'a', ignoringCase)), 'account/Bob')
+  }),
+)
+
 t.test('status names the duplicates again after a rollback to code in which they differ', t =>
   onVirtualTime(t, async world => {
     const before = await deploy(world, 'a', withClaims)
@@ -130,11 +158,7 @@ t.test('status names the duplicates again after a rollback to code in which they
       [ignoringCase, true],
     ] as const) {
       const node = await deploy(world, 'a', definition)
-      for (let check = 0; check < 3; check += 1) {
-        await duplicatesIn(node)
-        await world.advance(10_000)
-      }
-      t.equal((await duplicatesIn(node)) !== '', isReported)
+      t.equal((await duplicatesLater(world, node)) !== '', isReported)
     }
   }),
 )
