@@ -52,12 +52,14 @@ export interface ClaimLookup {
   ): AsyncGenerator<{ readonly keys: readonly AggregateKey[]; readonly throughIndex: number }>
   /**
    * Returns the aggregate's values whose registers do not name it, or null if this code cannot load it. Both are read at
-   * `heads` or later, so a value that is changing hands may be among them.
+   * `heads` or later, so a value that is changing hands may be among them. `onShared` gets the first holder of each
+   * register that names the aggregate as a further one.
    */
   unreservedOf(
     binding: AggregateBinding,
     key: AggregateKey,
     heads: Positions,
+    onShared?: (first: AggregateKey) => void,
   ): Promise<readonly string[] | null>
   /** Whether the aggregate still holds one of these values after the leaders have confirmed that it is not reserved. */
   confirm(binding: AggregateBinding, key: AggregateKey, claims: readonly string[]): Promise<boolean>
@@ -117,16 +119,21 @@ export function createClaimLookup(needs: ClaimLookupNeeds, signal: AbortSignal):
     return { id: key.id, state, sequence: sequence === removedSequence ? 0 : sequence }
   }
 
-  async function isNamed(key: AggregateKey, claim: string, heads?: Positions): Promise<boolean> {
+  /** Returns the entry of a register that names the aggregate, also in its overflow. */
+  async function entryNaming(
+    key: AggregateKey,
+    claim: string,
+    heads?: Positions,
+  ): Promise<RegisterEntry | undefined> {
     for (const id of await needs.registersOf(claim)) {
       const { state } = await replay(registerBinding, { type: claimAggregate.type, id }, heads)
       const entry = state as RegisterEntry | null
       if (entry === null) continue
-      if (indexIn(entry, key) >= 0) return true
+      if (indexIn(entry, key) >= 0) return entry
       const holds = async (holder: AggregateKey) => actorName(holder) === actorName(key)
-      if ((await remainingHolders(entry, { holds, entryOf })) !== undefined) return true
+      if ((await remainingHolders(entry, { holds, entryOf })) !== undefined) return entry
     }
-    return false
+    return undefined
   }
 
   /** Returns the aggregates that a register named before this event. Other code may have answered that they have let go. */
@@ -178,11 +185,14 @@ export function createClaimLookup(needs: ClaimLookupNeeds, signal: AbortSignal):
         yield { keys, throughIndex: Math.min(page.throughIndex, range.throughIndex) }
       }
     },
-    async unreservedOf(binding, key, heads) {
+    async unreservedOf(binding, key, heads, onShared) {
       try {
         const unreserved = []
-        for (const claim of await claimsIn(binding.definition, await replay(binding, key, heads)))
-          if (!(await isNamed(key, claim, heads))) unreserved.push(claim)
+        for (const claim of await claimsIn(binding.definition, await replay(binding, key, heads))) {
+          const entry = await entryNaming(key, claim, heads)
+          if (entry === undefined) unreserved.push(claim)
+          else if (indexIn(entry, key) !== 0) onShared?.({ type: entry.type, id: entry.id })
+        }
         return unreserved
       } catch (error) {
         if (hasCode(error, 'AGGREGATE_FAILED')) return null
@@ -192,7 +202,7 @@ export function createClaimLookup(needs: ClaimLookupNeeds, signal: AbortSignal):
     async confirm(binding, key, claims) {
       for (const claim of claims)
         if (
-          !(await isNamed(key, claim)) &&
+          (await entryNaming(key, claim)) === undefined &&
           isAmong(await claimsIn(binding.definition, await replay(binding, key)), claim)
         )
           return true

@@ -118,8 +118,9 @@ export function createTypeCheck(
 
   async function verify(keys: readonly AggregateKey[], heads: Positions): Promise<void> {
     const isPassDue = phase === 'blocked' || phase === 'reserving'
+    const shared: Pair[] = []
     const needsReserving = async (key: AggregateKey): Promise<boolean | null> => {
-      const claims = await lookup.unreservedOf(binding, key, heads)
+      const claims = await lookup.unreservedOf(binding, key, heads, first => shared.push([key, first]))
       return (
         claims && claims.length > 0 && (phase === 'reserving' || (await lookup.confirm(binding, key, claims)))
       )
@@ -129,6 +130,8 @@ export function createTypeCheck(
       ? nextTurn(clock)
       : needs.readBudget.nextPage(phase === 'trusted' ? 'background' : 'awaited'))
     const results = await Promise.all(keys.map(needsReserving))
+    // The node that reserved these values may have crashed before it reported them.
+    await report(type, shared)
     const unreserved = keys.filter((_, at) => results[at] === true)
     const failed = keys.flatMap(({ id }, at) => (results[at] === null ? id : []))
     const [holder] = unreserved

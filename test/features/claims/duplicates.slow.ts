@@ -162,3 +162,17 @@ t.test('status names the duplicates again after a rollback to code in which they
     }
   }),
 )
+
+t.test('status names duplicates whose pass was interrupted before it could record them', t =>
+  onVirtualTime(t, async world => {
+    const before = await deploy(world, 'a', withoutClaims)
+    for (const id of ['ann', 'bob']) await setEmail(before, id, 'shared')
+    // This line is logged between the reservation and the record.
+    const lines = t.capture(world.logs, 'push', line => {
+      if (line.includes('have two holders')) throw new Error('interrupted')
+    })
+    const node = await deploy(world, 'a', withClaims)
+    t.match(await duplicatesLater(world, node), /two holders: account\/(ann|bob) and account\/(ann|bob)/)
+    t.equal(lines().filter(({ threw }) => threw).length, 1)
+  }),
+)
