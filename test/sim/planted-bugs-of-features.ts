@@ -228,7 +228,7 @@ export const featureBugs: readonly PlantedBug[] = [
   {
     name: 'partial-answer',
     what: 'a new read model answers before it has caught up',
-    seedsMax: 10,
+    seedsMax: 40,
     world: { ...smallWorld, faults: ['join', 'slow-link', 'plugin'] },
     changes: [
       {

@@ -12,7 +12,7 @@ export const plantedForkBugs: readonly PlantedBug[] = [
       {
         file: 'src/client/subscribe-resuming.ts',
         find: 'cursor, signal, subscription.history)',
-        replace: 'cursor, signal)',
+        replace: "cursor.replace(/@[0-9a-z]+/, ''), signal)",
       },
     ],
   },
