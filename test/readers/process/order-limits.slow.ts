@@ -122,3 +122,24 @@ t.test('a failing event in the separate lane does not stop the reading in the pa
     t.same([await inputsOf(node, 'x'), await inputsOf(node, 'free')], [['Odd'], ['Started']])
   }),
 )
+
+t.test('nor does a separate lane that waits for the full queue of an instance', t =>
+  onVirtualTime(t, async world => {
+    const failing = new Set(['Odd'])
+    const correlate = ({ type, data }) => (failing.has(type) ? data.missing.trip : data.trip)
+    const { node } = await startPaused(world, { correlate, order: 'partition' })
+    await node.processes.resume('saga')
+    await emit(node, 'trip', 'Poison', 'x')
+    await world.advance(20_000)
+    await emitMany(node, Array(1100).fill('x'))
+    await world.advance(10_000)
+    await emit(node, 'trip', 'Odd', 'y', 'side')
+    await emit(node, 'trip', 'Noted', 'x', 'side')
+    await world.advance(50)
+    failing.clear()
+    await world.advance(10_000)
+    await emit(node, 'trip', 'Started', 'free')
+    await world.advance(1000)
+    t.same([await inputsOf(node, 'y'), await inputsOf(node, 'free')], [['Odd'], ['Started']])
+  }),
+)

@@ -49,11 +49,11 @@ export class Lanes {
     return [...this.#byName.values()]
   }
 
-  /** Whether a separate lane only has to finish its rows, and none of them is failing. */
+  /** Whether a separate lane only has to finish its rows, and is not waiting for another attempt. */
   get isEmptying(): boolean {
     return (
       this.#separate.size > 0 &&
-      [...this.#separate].some(lane => lane.isCleared && failingOf(lane).length === 0)
+      [...this.#separate].some(lane => lane.isCleared && lane.phase !== 'backing-off')
     )
   }
 
