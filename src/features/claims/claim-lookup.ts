@@ -52,14 +52,12 @@ export interface ClaimLookup {
   ): AsyncGenerator<{ readonly keys: readonly AggregateKey[]; readonly throughIndex: number }>
   /**
    * Returns the aggregate's values whose registers do not name it, or null if this code cannot load it. Both are read at
-   * `heads` or later, so a value that is changing hands may be among them. `onShared` gets the first holder of each
-   * register that names the aggregate as a further one.
+   * `heads` or later, so a value that is changing hands may be among them.
    */
   unreservedOf(
     binding: AggregateBinding,
     key: AggregateKey,
     heads: Positions,
-    onShared?: (first: AggregateKey) => void,
   ): Promise<readonly string[] | null>
   /** Whether the aggregate still holds one of these values after the leaders have confirmed that it is not reserved. */
   confirm(binding: AggregateBinding, key: AggregateKey, claims: readonly string[]): Promise<boolean>
@@ -119,21 +117,16 @@ export function createClaimLookup(needs: ClaimLookupNeeds, signal: AbortSignal):
     return { id: key.id, state, sequence: sequence === removedSequence ? 0 : sequence }
   }
 
-  /** Returns the entry of a register that names the aggregate, also in its overflow. */
-  async function entryNaming(
-    key: AggregateKey,
-    claim: string,
-    heads?: Positions,
-  ): Promise<RegisterEntry | undefined> {
+  async function isNamed(key: AggregateKey, claim: string, heads?: Positions): Promise<boolean> {
     for (const id of await needs.registersOf(claim)) {
       const { state } = await replay(registerBinding, { type: claimAggregate.type, id }, heads)
       const entry = state as RegisterEntry | null
       if (entry === null) continue
-      if (indexIn(entry, key) >= 0) return entry
+      if (indexIn(entry, key) >= 0) return true
       const holds = async (holder: AggregateKey) => actorName(holder) === actorName(key)
-      if ((await remainingHolders(entry, { holds, entryOf })) !== undefined) return entry
+      if ((await remainingHolders(entry, { holds, entryOf })) !== undefined) return true
     }
-    return undefined
+    return false
   }
 
   /** Returns the aggregates that a register named before this event. Other code may have answered that they have let go. */
@@ -185,14 +178,11 @@ export function createClaimLookup(needs: ClaimLookupNeeds, signal: AbortSignal):
         yield { keys, throughIndex: Math.min(page.throughIndex, range.throughIndex) }
       }
     },
-    async unreservedOf(binding, key, heads, onShared) {
+    async unreservedOf(binding, key, heads) {
       try {
         const unreserved = []
-        for (const claim of await claimsIn(binding.definition, await replay(binding, key, heads))) {
-          const entry = await entryNaming(key, claim, heads)
-          if (entry === undefined) unreserved.push(claim)
-          else if (indexIn(entry, key) !== 0) onShared?.({ type: entry.type, id: entry.id })
-        }
+        for (const claim of await claimsIn(binding.definition, await replay(binding, key, heads)))
+          if (!(await isNamed(key, claim, heads))) unreserved.push(claim)
         return unreserved
       } catch (error) {
         if (hasCode(error, 'AGGREGATE_FAILED')) return null
@@ -202,7 +192,7 @@ export function createClaimLookup(needs: ClaimLookupNeeds, signal: AbortSignal):
     async confirm(binding, key, claims) {
       for (const claim of claims)
         if (
-          (await entryNaming(key, claim)) === undefined &&
+          !(await isNamed(key, claim)) &&
           isAmong(await claimsIn(binding.definition, await replay(binding, key)), claim)
         )
           return true

@@ -4,6 +4,7 @@ import type { AggregateBinding } from '../../aggregates/aggregate-host.ts'
 import { aggregateName } from '../../core/aggregate/aggregate-name.ts'
 import type { AggregateKey } from '../../core/aggregate/command.ts'
 import type { Clock } from '../../core/clock.ts'
+import { hasCode } from '../../core/errors.ts'
 import type { Log } from '../../core/log.ts'
 import type { PartitionEngine } from '../../replication/partition-engine.ts'
 import type { ClaimLookup, ClaimLookupNeeds } from './claim-lookup.ts'
@@ -16,6 +17,8 @@ import type { Skipped, TypeCheck } from './type-check.ts'
 const recheckIntervalMs = 5000
 /** A check that has not ended after this time is reported. */
 const overdueMs = 60_000
+/** Replaces `foundBy`, so that no single code clears the pairs of several. */
+const severalFinders = 'several'
 
 /** Unique values of a type that two aggregates hold. */
 export interface DuplicateClaims {
@@ -74,9 +77,14 @@ export function trackDuplicateClaims(
       .then(found =>
         markers.update(type, ({ result }) => {
           if (result.dueAt !== dueAt) return undefined
-          return found.count > 0 || mayClear(type, result)
-            ? { ...found, foundBy: ownCode(type), dueAt: undefined }
-            : { count: result.pairs?.length ?? 0, dueAt: undefined }
+          const foreign = mayClear(type, result) ? [] : (result.pairs ?? [])
+          const kept = without(foreign, found.pairs).slice(0, pairsMax - found.pairs.length)
+          return {
+            count: found.count + kept.length,
+            pairs: [...found.pairs, ...kept],
+            foundBy: kept.length === 0 ? ownCode(type) : found.count === 0 ? result.foundBy : severalFinders,
+            dueAt: undefined,
+          }
         }),
       )
       // The next refresh starts another count.
@@ -94,11 +102,11 @@ export function trackDuplicateClaims(
     const marker = await markers.read(type)
     const { count = 0, pairs = [], dueAt, foundBy } = marker.result
     if (dueAt !== undefined && check.isTrusted()) countAgain(type, dueAt)
-    const holders = await pairsAmong(pairs.flat())
+    const { holders, isComplete } = await pairsAmong(pairs.flat())
     const unrecorded = count - pairs.length
     const change = (fields: PassResult): Promise<void> =>
       markers.update(type, ({ sequence }) => (sequence === marker.sequence ? fields : undefined))
-    const mayClearAll = count > 0 && mayClear(type, marker.result)
+    const mayClearAll = count > 0 && isComplete && mayClear(type, marker.result)
     if (holders.length > 0) {
       if (foundBy !== ownCode(type) && holders.length >= pairs.length)
         await change({ foundBy: ownCode(type) })
@@ -112,18 +120,28 @@ export function trackDuplicateClaims(
   }
 
   /** Pairs the aggregates again, because two of three holders still conflict when their common partner has let go. */
-  async function pairsAmong(keys: readonly AggregateKey[]): Promise<readonly Pair[]> {
+  async function pairsAmong(
+    keys: readonly AggregateKey[],
+  ): Promise<{ readonly holders: readonly Pair[]; readonly isComplete: boolean }> {
+    let isComplete = true
+    // An aggregate that cannot be loaded must not hide the conflicts of others.
+    const skip = (error: unknown): readonly string[] => {
+      if (!hasCode(error, 'AGGREGATE_FAILED', 'AGGREGATE_QUARANTINED')) throw error
+      isComplete = false
+      return []
+    }
     const distinct = [...new Map(keys.map(key => [aggregateName(key), key])).values()]
     const held = await Promise.all(
       distinct.map(async key => {
         const definition = needs.aggregates.get(key.type)?.definition
-        const claims = definition === undefined ? [] : await lookup.heldNow(definition, key)
+        const claims = definition === undefined ? [] : await lookup.heldNow(definition, key).catch(skip)
         return claims.map(claim => ({ key, claim: claim.normalize() }))
       }),
     )
-    return [...Map.groupBy(held.flat(), ({ claim }) => claim).values()].flatMap(([first, ...others]) =>
-      first === undefined ? [] : others.map(({ key }): Pair => [first.key, key]),
+    const holders = [...Map.groupBy(held.flat(), ({ claim }) => claim).values()].flatMap(
+      ([first, ...others]) => (first === undefined ? [] : others.map(({ key }): Pair => [first.key, key])),
     )
+    return { holders, isComplete }
   }
 
   let conflicts: readonly DuplicateClaims[] = []
@@ -184,18 +202,21 @@ export function trackDuplicateClaims(
   }
 }
 
+function without(pairs: readonly Pair[], others: readonly Pair[]): readonly Pair[] {
+  const nameOf = (pair: Pair): string => pair.map(aggregateName).sort().join(' ')
+  const known = new Set(others.map(nameOf))
+  return pairs.filter(pair => !known.has(nameOf(pair)))
+}
+
 function withPairs(
   { sequence, result }: Marker,
   found: readonly Pair[],
   code: string | undefined,
 ): PassResult | undefined {
   const { count = 0, pairs = [], dueAt } = result
-  const nameOf = (pair: Pair): string => pair.map(aggregateName).sort().join(' ')
-  const known = new Set(pairs.map(nameOf))
-  const added = found.filter(pair => !known.has(nameOf(pair)))
+  const added = without(found, pairs)
   if (added.length === 0) return undefined
-  // No single code may clear the pairs of several.
-  const foundBy = pairs.length === 0 || result.foundBy === code ? code : 'several'
+  const foundBy = pairs.length === 0 || result.foundBy === code ? code : severalFinders
   if (pairs.length + added.length <= pairsMax)
     return { count: count + added.length, pairs: [...pairs, ...added], foundBy }
   // A count finds the conflicts that the marker has no room for.

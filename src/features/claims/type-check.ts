@@ -118,9 +118,8 @@ export function createTypeCheck(
 
   async function verify(keys: readonly AggregateKey[], heads: Positions): Promise<void> {
     const isPassDue = phase === 'blocked' || phase === 'reserving'
-    const shared: Pair[] = []
     const needsReserving = async (key: AggregateKey): Promise<boolean | null> => {
-      const claims = await lookup.unreservedOf(binding, key, heads, first => shared.push([key, first]))
+      const claims = await lookup.unreservedOf(binding, key, heads)
       return (
         claims && claims.length > 0 && (phase === 'reserving' || (await lookup.confirm(binding, key, claims)))
       )
@@ -130,8 +129,6 @@ export function createTypeCheck(
       ? nextTurn(clock)
       : needs.readBudget.nextPage(phase === 'trusted' ? 'background' : 'awaited'))
     const results = await Promise.all(keys.map(needsReserving))
-    // The node that reserved these values may have crashed before it reported them.
-    await report(type, shared)
     const unreserved = keys.filter((_, at) => results[at] === true)
     const failed = keys.flatMap(({ id }, at) => (results[at] === null ? id : []))
     const [holder] = unreserved
@@ -146,6 +143,9 @@ export function createTypeCheck(
       const changes = rollouts.changes()
       requireSameCode(changes, holder)
       phase = 'reserving'
+      // A count follows, because a crash would lose the pairs of a batch. In an odd sequence, a pass of 0.12.0 records them.
+      if (counts.reserved === 0)
+        await markers.update(type, ({ sequence }) => (sequence % 2 === 0 ? { dueAt: sequence } : undefined))
       const { pairs, skipped } = await reserver.reserve(unreserved)
       if (pairs.length > 0)
         log.error(
