@@ -27,11 +27,14 @@ export function forgetSubjects(
   const requested = new Set(forgettableSubjects.filter(wasForgotten))
   const confirmed = new Set<string>()
 
-  /** A removed node is not a member, even if it does not know of its removal yet, until it joins with a new identity. */
-  function isMember({ peerId, formerPeerIds }: SimulatedNode): boolean {
+  /**
+   * A removed node is not a member, even if it does not know of its removal yet, until it joins with a new identity. A new
+   * node loads a key database before it joins, and once more before it serves.
+   */
+  function isMember({ peerId, formerPeerIds, running }: SimulatedNode): boolean {
     const records = fleet.nodes.flatMap(({ parts }) => parts?.state().nodes.get(peerId) ?? [])
     return records.length === 0
-      ? formerPeerIds.length === 0
+      ? formerPeerIds.length === 0 && (init.plan.database === null || running !== undefined)
       : records.every(({ state }) => state !== 'removed')
   }
 

@@ -98,7 +98,7 @@ export function createDatabaseExchange(init: DatabaseExchangeInit, { sync }: Ext
         ? []
         : [
             `the key store ${sync.location}: no row holds the keys, but its files, WAL and backups do until they are overwritten or expire. Restoring such a backup brings the keys back`,
-            'the disks of nodes that have stopped and were removed may hold the keys: delete their data directories',
+            'the disks of nodes that have stopped and were removed, or that failed while they joined, may hold the keys: delete their data directories',
             ...(sync.exposure() === undefined
               ? []
               : [`the key store's server log may hold the keys: ${sync.exposure()}`]),
