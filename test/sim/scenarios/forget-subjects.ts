@@ -32,9 +32,10 @@ export function forgetSubjects(
    * node loads a key database before it joins, and once more before it serves.
    */
   function isMember({ peerId, formerPeerIds, running }: SimulatedNode): boolean {
+    if (init.plan.database !== null && running === undefined) return false
     const records = fleet.nodes.flatMap(({ parts }) => parts?.state().nodes.get(peerId) ?? [])
     return records.length === 0
-      ? formerPeerIds.length === 0 && (init.plan.database === null || running !== undefined)
+      ? formerPeerIds.length === 0
       : records.every(({ state }) => state !== 'removed')
   }
 
