@@ -36,12 +36,17 @@ export function createPullApi(needs: PullNeeds): Pick<ConsumersApi, 'pull' | 'ac
   ): Promise<PulledEvents> {
     refuseProjection(await list.find(name))
     const untilMs = clock.now() + timeoutMs
+    const throwIfEnded = (): void => {
+      signal?.throwIfAborted()
+      if (closed.aborted) throw new GlynError('SHUTTING_DOWN', 'this node is stopping')
+    }
     for (;;) {
+      // After either abort, the wait below returns at once, also if there is no peer to ask.
+      throwIfEnded()
       let failure: unknown
       let hasAnswer = false
       for (const peerId of leaders.peers()) {
-        signal?.throwIfAborted()
-        if (closed.aborted) throw new GlynError('SHUTTING_DOWN', 'this node is stopping')
+        throwIfEnded()
         try {
           const askMs = Math.min(callTimeoutMs, Math.max(answerMsMin, untilMs - clock.now()))
           const pulled = await leaders.ask(peerId, 'pull', { name, max, leaseMs }, askMs)
