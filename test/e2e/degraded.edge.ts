@@ -185,6 +185,7 @@ t.test('recover: what is left goes on, with all that it had, and the lost are ou
   t.equal(again.recovered, false, 'once is enough')
 
   await a.restart()
+  await ask(['resume', ...at(a)])
   // The last leader may have had it in its log, and what rests there is kept: who sends it again finds out.
   const retried = await send(a, 'acc-1', 'DepositMoney', { amount: 1 }, 'refused-1')
   t.match(retried, { type: 'accepted', sequence: 153 }, 'the history is whole, and goes on')

@@ -283,6 +283,7 @@ t.test('the runbook recovers a cluster from two point-in-time restores', async t
   await early.kill('SIGTERM')
   await cli(['store', 'adopt', '--yes', ...store])
   const e = await start('e')
+  await cli(['resume', ...on(e)])
   t.not(await keyOf(3), lostKey, 'an event that was stored before the adoption has a new key too')
   await deposit(e, 'bob', 4)
   await hasBalances(t, [e], { ...adopted, bob: 162 }, 'both new commands count')

@@ -150,6 +150,7 @@ t.test('a backup while one host is slow to speak', async t => {
   const found = await run(['claims', 'guest', '--data-dir', restored])
   t.equal(found.code, 0, `no seat has two guests: ${found.stdout}${found.stderr}`)
 
+  await ask(['resume', '--data-dir', restored])
   const member = ['--config', config, ...node.ready.addresses.flatMap(address => ['--bootstrap', address])]
   await Promise.all(['second', 'third'].map(name => place.start(name, member)))
   await settled(node, 3)

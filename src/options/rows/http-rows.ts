@@ -34,7 +34,7 @@ export const httpRows = {
         group: 'HTTP API',
         flag: [
           '--http-token-file <file>',
-          'the file with the access token of the HTTP API; or set GLYN_HTTP_TOKEN. Without either, `start` generates one in <data-dir>/http-token',
+          'the file with the access token of the HTTP API; or set GLYN_HTTP_TOKEN. Without either, `start` generates one in `<data-dir>/http-token`',
         ],
         value: () => connectionValues['http-token-file'],
       },

@@ -242,7 +242,14 @@ t.test('a rolling deployment', async t => {
       ['query', 'added', 'summary'],
       ['sql', 'added', 'select count(*) from orders'],
     ]) {
-      t.match(await runHere([...words, ...onA, '--timeout', '1s']), { code: 4, stderr: /still being built/ })
+      t.match(await runHere([...words, ...onA, '--timeout', '1s']), {
+        code: 1,
+        stderr: /added is failing: held/,
+      })
+      t.match(await runHere([...words, ...onA, '--stale', '--timeout', '1s']), {
+        code: 4,
+        stderr: /still being built/,
+      })
       t.match(await runHere([...words, ...onA, '--partial']), { code: 0 })
     }
     for (const targets of [names.map(urlOf), [`127.0.0.1:${ports.get('a').mesh}`]]) {
