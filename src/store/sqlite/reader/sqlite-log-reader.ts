@@ -133,7 +133,7 @@ export function preparePartitionReader(
     .raw() as Statement<[number], EventRow>
 
   /** The wanted kinds of events in log and blocks, and the index before the first of them. Nothing up to that index is read. */
-  function wantedKinds(partition: number, filter: EventFilter) {
+  function findWantedKinds(partition: number, filter: EventFilter) {
     const all = unlessCorrupt(
       () => readKinds.all(partition),
       () => [...scanKinds.all(partition, 0, partition, rowIndexMax), uncounted],
@@ -142,6 +142,13 @@ export function preparePartitionReader(
       kind => kind.aggregateType === uncounted.aggregateType || passesStored(filter, kind),
     )
     return { kinds, before: Math.min(...kinds.map(({ firstIndex }) => firstIndex)) - 1 }
+  }
+
+  /** One read has one partition and one filter, and needs the kinds up to three times. */
+  let kindsOfRead: ReturnType<typeof findWantedKinds> | undefined
+  function wantedKinds(partition: number, filter: EventFilter) {
+    kindsOfRead ??= findWantedKinds(partition, filter)
+    return kindsOfRead
   }
 
   function readFolded(partition: number, range: PartitionRange): EventRow[] {
@@ -243,6 +250,7 @@ export function preparePartitionReader(
   }
 
   return readTransaction(database, (partition: number, asked: PartitionRange) => {
+    kindsOfRead = undefined
     const range = bounded(partition, asked)
     const old = readBlocks(partition, { ...range, limit: Math.max(1, range.limit) })
     if (old === null) return readRowsLeft(partition, range)
