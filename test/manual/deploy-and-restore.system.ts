@@ -52,7 +52,7 @@ async function followDeploying(t: Test, cluster: Cluster): Promise<void> {
   await check(
     t,
     first,
-    'npx glyn-node check --config new/config --against old/config --url http://127.0.0.1:8080',
+    'npx glyn-node check --config new/config --against old/config --url http://127.0.0.1:8080 --accept query:last-seen',
     {
       output: /^! query balance: will be rebuilt/m,
     },

@@ -1,5 +1,6 @@
 // The events of one partition need no search, but those of a busy instance must still share their commits.
 import t from 'tap'
+import { partitionOf } from '../../../src/core/partitions/partition-of.ts'
 import { end } from '../../../src/index.ts'
 import { hangDeadlineMs } from '../../support/hang-deadline.ts'
 import { leaderOf, startCluster } from '../../support/steering.ts'
@@ -198,7 +199,7 @@ for (const partitions of [1, 6])
           },
         })
         const nodes = await startCluster(world, 3, { ...options, partitions })
-        const leader = leaderOf(world, 1)
+        const leader = leaderOf(world, partitionOf({ type: 'trip', id: 'a' }, partitions))
         const node = nodes.find(one => one !== leader)
         const stuck = tripsOf('A', 6)
         for (const [at, type] of stuck.entries()) {
