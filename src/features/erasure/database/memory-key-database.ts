@@ -2,6 +2,7 @@
 
 import { GlynError } from '../../../core/errors.ts'
 import { type SubjectKey, subjectsToForget } from '../../../store/key-store.ts'
+import { closableKeyDatabase } from './closable-key-database.ts'
 import { type KeyDatabase, type KeyDatabaseOwner, ownedByOther } from './key-database.ts'
 
 /** Plain data, so `structuredClone` makes a backup. */
@@ -59,7 +60,7 @@ export function createMemoryKeyDatabase(
     tables.keys.set(key.id, { key: { ...key, key: bytes }, revision: nextRevision() })
   }
 
-  return {
+  const database: KeyDatabase = {
     location,
     owner: async () => tables.owner,
     async create(owner) {
@@ -100,4 +101,5 @@ export function createMemoryKeyDatabase(
     polls: async () => tables.polls,
     async close() {},
   }
+  return closableKeyDatabase(database)
 }
