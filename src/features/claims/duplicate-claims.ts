@@ -1,6 +1,7 @@
 // Tracks the unique values that a pass or an append found with two holders, until commands have resolved them. It also reports
 // aggregates that a check has skipped, and a check that keeps commands waiting.
 import type { AggregateBinding } from '../../aggregates/aggregate-host.ts'
+import type { ClusterState } from '../../cluster/cluster-state.ts'
 import { aggregateName } from '../../core/aggregate/aggregate-name.ts'
 import type { AggregateKey } from '../../core/aggregate/command.ts'
 import type { Clock } from '../../core/clock.ts'
@@ -35,6 +36,7 @@ export interface DuplicateClaimsNeeds extends Pick<ClaimLookupNeeds, 'partitionO
   readonly log: Log
   readonly aggregates: ReadonlyMap<string, AggregateBinding>
   readonly engine: Pick<PartitionEngine, 'status'>
+  readonly state: () => ClusterState
 }
 
 export interface DuplicateTracker {
@@ -69,20 +71,30 @@ export function trackDuplicateClaims(
   const mayClear = (type: string, { foundBy }: PassResult): boolean =>
     foundBy === undefined || foundBy === ownCode(type)
 
-  function countAgain(type: string, dueAt: number): void {
+  /** During a rollout, the leaders of the holders may answer with other code. */
+  const mayUpdate = (check: TypeCheck): boolean => check.isTrusted() && needs.state().writes.stop === null
+
+  function countAgain(type: string, check: TypeCheck, { dueAt, pairs: before = [] }: PassResult): void {
     if (counting.has(type)) return
     counting.add(type)
     reserver
       .countConflicts(type)
       .then(found =>
         markers.update(type, ({ result }) => {
-          if (result.dueAt !== dueAt) return undefined
-          const foreign = mayClear(type, result) ? [] : (result.pairs ?? [])
-          const kept = without(foreign, found.pairs).slice(0, pairsMax - found.pairs.length)
+          if (result.dueAt !== dueAt || !mayUpdate(check)) return undefined
+          const isOwn = mayClear(type, result)
+          // The count says nothing about pairs that other code has found, or that were reported since it began.
+          const uncounted = without(result.pairs ?? [], isOwn ? [...before, ...found.pairs] : found.pairs)
+          const kept = uncounted.slice(0, pairsMax - found.pairs.length)
           return {
             count: found.count + kept.length,
             pairs: [...found.pairs, ...kept],
-            foundBy: kept.length === 0 ? ownCode(type) : found.count === 0 ? result.foundBy : severalFinders,
+            foundBy:
+              isOwn || kept.length === 0
+                ? ownCode(type)
+                : found.count === 0
+                  ? result.foundBy
+                  : severalFinders,
             dueAt: undefined,
           }
         }),
@@ -101,11 +113,13 @@ export function trackDuplicateClaims(
     if (needs.engine.status(partitionOf(await markers.keyOf(type)))?.role !== 'leader') return []
     const marker = await markers.read(type)
     const { count = 0, pairs = [], dueAt, foundBy } = marker.result
-    if (dueAt !== undefined && check.isTrusted()) countAgain(type, dueAt)
+    if (dueAt !== undefined && mayUpdate(check)) countAgain(type, check, marker.result)
     const { holders, isComplete } = await pairsAmong(pairs.flat())
     const unrecorded = count - pairs.length
     const change = (fields: PassResult): Promise<void> =>
-      markers.update(type, ({ sequence }) => (sequence === marker.sequence ? fields : undefined))
+      markers.update(type, ({ sequence }) =>
+        sequence === marker.sequence && mayUpdate(check) ? fields : undefined,
+      )
     const mayClearAll = count > 0 && isComplete && mayClear(type, marker.result)
     if (holders.length > 0) {
       if (foundBy !== ownCode(type) && holders.length >= pairs.length)

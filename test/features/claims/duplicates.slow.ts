@@ -2,8 +2,21 @@
 import t from 'tap'
 import { claimCommand } from '../../../src/core/aggregate/claims.ts'
 import { defineAggregate } from '../../../src/index.ts'
+import { hangDeadlineMs } from '../../support/hang-deadline.ts'
+import { startCluster, startMember } from '../../support/steering.ts'
 import { onVirtualTime, type World } from '../../support/virtual-cluster.ts'
-import { deploy, duplicatesIn, ignoringCase, setEmail, withClaims, withoutClaims } from './accounts.ts'
+import {
+  addOrdinary,
+  deploy,
+  duplicatesIn,
+  ignoringCase,
+  refactored,
+  setEmail,
+  withClaims,
+  withoutClaims,
+} from './accounts.ts'
+
+t.setTimeout(hangDeadlineMs)
 
 async function withHolders(world: World, holders: readonly string[]) {
   const before = await deploy(world, 'a', withoutClaims)
@@ -174,5 +187,50 @@ t.test('status names duplicates whose pass was interrupted before it could recor
     const node = await deploy(world, 'a', withClaims)
     t.match(await duplicatesLater(world, node), /two holders: account\/(ann|bob) and account\/(ann|bob)/)
     t.equal(lines().filter(({ threw }) => threw).length, 1)
+  }),
+)
+
+t.test('status names duplicates after a deployment during a stop of writes', t =>
+  onVirtualTime(t, async world => {
+    const node = await withHolders(world, ['ann', 'bob'])
+    await duplicatesLater(world, node)
+    await node.stopWrites()
+    t.match(await duplicatesLater(world, await deploy(world, 'a', refactored)), 'two holders')
+  }),
+)
+
+t.test('the count after a pass keeps the duplicates that are appended meanwhile', t =>
+  onVirtualTime(t, async world => {
+    await addOrdinary(await deploy(world, 'a', withoutClaims), 0, 600)
+    const node = await deploy(world, 'a', withClaims)
+    await setEmail(node, 'someone', 'someone')
+    for (let at = 0; at < 14; at += 1) {
+      await duplicatesIn(node)
+      await world.advance(500)
+      const events = [{ type: 'EmailSet', version: 1, data: `{"email":"${at}@x"}` }]
+      const aggregate = { type: 'account', id: `copy-${at}` }
+      await node.append([
+        { aggregate, commandId: 'copy', timeMs: 1, metadata: '{}', expectedSequence: 0, events },
+      ])
+    }
+    t.match(await duplicatesLater(world, node), /^14 unique/)
+  }),
+)
+
+t.test('status names the duplicates again after a rollback node by node', t =>
+  onVirtualTime(t, async world => {
+    const nodes = await startCluster(world, 3, { partitions: 6, aggregates: [withClaims] })
+    for (const email of ['Bob', 'BOB']) await setEmail(nodes[0], email, email)
+    const inAll = async () => (await Promise.all(world.nodes().map(duplicatesIn))).join('')
+    for (const definition of [ignoringCase, withClaims, ignoringCase])
+      for (const { peerId } of nodes) {
+        await world.stop(peerId)
+        await startMember(world, peerId, { partitions: 6, aggregates: [definition] })
+        for (let check = 0; check < 3; check += 1) {
+          await inAll()
+          await world.advance(10_000)
+        }
+      }
+    t.match(await inAll(), 'two holders')
   }),
 )
