@@ -39,12 +39,13 @@ async function start(name: string, options: object = { archive, keysTo }) {
 t.test('a survivor has missed a forget, and the key location is not mounted', async t => {
   const first = await start('a')
   await eventually(async () => (await first.status()).archive?.restorePoint != null, 'the archive has begun')
+  // A change of leader during this command would create a second key, and so a second tombstone.
+  await note(first, 'ann')
   const joining = { archive, keysTo, bootstrap: first.addresses() }
   const [second, third] = await Promise.all([start('b', joining), start('c', joining)])
   const isReplicated = async () =>
     (await first.status()).partitions.every(({ voters }) => voters.length === 3)
   await eventually(isReplicated, 'every partition has three voters')
-  await note(first, 'ann')
   const isOnThird = async () =>
     JSON.stringify(await Array.fromAsync(third.subscribe({ from: 'start', until: 'now' }))).includes(
       'secret of ann',
