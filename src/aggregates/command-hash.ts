@@ -16,9 +16,6 @@ import { GlynError } from '../core/errors.ts'
 import type { StoredEvent } from '../core/events/record.ts'
 import type { SubjectCipher } from '../store/subject-cipher.ts'
 
-/** 0.12.0 would show the hash to readers. */
-export const levelForCommandHashes = 13
-
 /** Two commands with equal hashes are only replayed, so 48 bits are enough. */
 const hashCharacters = 8
 /** Each event stores the ids of the keys, so a command with more subjects gets no hash. */

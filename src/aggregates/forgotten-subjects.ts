@@ -7,7 +7,7 @@ import { subjectsOf } from '../core/aggregate/subjects-of.ts'
 import { isSentByNodes } from '../core/aggregate/system-types.ts'
 import { invariant } from '../core/assert.ts'
 import type { RecordedEvent } from '../core/events/record.ts'
-import { formatErased, levelForErasedEvents } from '../core/events/sealed-data.ts'
+import { formatErased } from '../core/events/sealed-data.ts'
 import type { CodeGuard } from '../time/code-guard.ts'
 import { type AggregateActor, actorName } from './aggregate-actor.ts'
 import { type DecidedOrFailed, stateAfter } from './aggregate-code.ts'
@@ -25,15 +25,12 @@ interface Deciding {
 }
 
 export function createForgottenSubjects(
-  init: Pick<CommandAnswersInit, 'journal' | 'cluster'> & { readonly codeGuard: CodeGuard },
+  init: Pick<CommandAnswersInit, 'journal'> & { readonly codeGuard: CodeGuard },
 ) {
   const areForgotten = ({ definition, key }: AggregateActor, events: readonly RecordedEvent[]): boolean[] =>
     subjectsOf(definition, key.id, events).map(
       subject => subject !== undefined && init.journal.cipher.isForgotten(subject),
     )
-
-  const mayErase = ({ commandId }: CommandEnvelope): boolean =>
-    isSentByNodes(commandId) && init.cluster().level >= levelForErasedEvents
 
   /** Returns the erased events and the state that follows from them, or undefined if no subject is forgotten. */
   function eraseIn(actor: AggregateActor, events: readonly RecordedEvent[], { envelope, timeMs }: Deciding) {
@@ -65,7 +62,7 @@ export function createForgottenSubjects(
   /** Returns the decision of a client unchanged, because the client must learn of SUBJECT_FORGOTTEN. */
   function eraseForgotten(decided: Accepted, deciding: Deciding): Accepted {
     const { actor, others, envelope } = deciding
-    if (!mayErase(envelope)) return decided
+    if (!isSentByNodes(envelope.commandId)) return decided
     const changes = decided.others?.map(change => ({
       ...change,
       ...erase(others.get(actorName(change.aggregate)), change.events, deciding),
@@ -80,7 +77,7 @@ export function createForgottenSubjects(
     envelope: CommandEnvelope,
   ): boolean {
     const { subject, personal } = actor.definition
-    if (subject === undefined || (personal !== undefined && mayErase(envelope))) return false
+    if (subject === undefined || (personal !== undefined && isSentByNodes(envelope.commandId))) return false
     return areForgotten(actor, events).includes(true)
   }
 

@@ -92,7 +92,7 @@ export async function gatherAggregates(init: {
   return { bindings, records, problems, errors, parts: folder.parts, files }
 }
 
-/** 0.12.0 loads the same code, but drops erased events whole. Its snapshots would lack their kept fields. */
+/** 0.12.0 loaded the same code, but dropped erased events whole. Its stored snapshots lack their kept fields. */
 export const snapshotId = ({ personal }: AnyAggregate, codeId: string): string =>
   personal === undefined ? codeId : `${codeId}+personal`
 

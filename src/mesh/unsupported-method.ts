@@ -1,4 +1,4 @@
-// The error for an RPC method that a member does not serve. Release 0.12.0 recognizes it by the beginning of its message.
+// The error for an RPC method that a member does not serve.
 import { GlynError, hasCode } from '../core/errors.ts'
 
 export const unsupportedMethod = (method: string): GlynError =>

@@ -10,6 +10,8 @@ export interface NodeTuning {
   readonly blocks?: { readonly charactersMin?: number; readonly fetchedBytesMax?: number }
   /** Makes the node behave as another release, or shortens the period in which a downgrade is possible. */
   readonly release?: ReleaseLevels
+  /** Encrypts events without `personal`, as releases up to 0.12.0 did, so that a test gets such a history. */
+  readonly writesEarlyEvents?: boolean
   readonly archiveEveryMs?: number
   /** The pause between two archive objects that are verified. */
   readonly checkEveryMs?: number

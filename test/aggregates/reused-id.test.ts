@@ -98,12 +98,3 @@ t.test('the commands of a reaction are exempt, and generated ids store no hash',
       t.equal(storedHash((await send('Pay', {}, { commandId: given })).commandId), undefined)
   }),
 )
-
-t.test('below level 13, no hash is stored, and the id is replayed', t =>
-  onVirtualTime(t, async world => {
-    const { send, storedHash } = await start(world, { release: { understood: 12, needed: 12, wayBackMs: 0 } })
-    await send('Pay', {})
-    t.equal(storedHash(), undefined)
-    t.match(await send('Refund', {}), { replayed: true })
-  }),
-)

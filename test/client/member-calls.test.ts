@@ -145,18 +145,13 @@ t.test('a client of the mesh has every operation that any member answers', async
   await t.rejects(calls.query('none', 'all', {}), { code: 'UNKNOWN_QUERY' })
 })
 
-t.test('a client of 0.12.0 is answered', async t => {
+t.test('a call with too many arguments is refused', async t => {
   const { calls, rpc } = await connectTo(t, { a: thisRelease })
   t.ok(await calls.heads(), 'it is connected')
   const send = async (method: string, body: unknown): Promise<unknown> => {
     const answer = await rpc.request('a', method, Buffer.from(JSON.stringify(body)), { timeoutMs: 60_000 })
     return JSON.parse(Buffer.from(answer).toString())
   }
-  t.match(await send('client.status', null), { node: { peerId: 'a' } })
-  const question = { name: 'sum', question: 'echo', parameters: { id: 'a' }, after: null, timeoutMs: 30_000 }
-  t.strictSame(await send('client.query', question), { id: 'a' })
-  t.match(await send('client.subscribers', { timeoutMs: 30_000 }), [{ name: 'test', state: 'known' }])
-  t.match(await send('client.publish', { type: 'RateChanged' }), { id: /^[0-9a-f-]{36}$/ })
   const nonsense = { method: 'placement', args: ['too', 'many'], options: {} }
   await t.rejects(send('client.call', nonsense), { message: /^placement: args are .*; allowed: a list of 0/ })
 })

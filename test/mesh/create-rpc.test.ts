@@ -1,13 +1,12 @@
 import { PbfWriter } from 'pbf'
 import t from 'tap'
-import { GlynError, hasCode, isUsedInGroup } from '../../src/core/errors.ts'
+import { GlynError, hasCode } from '../../src/core/errors.ts'
 import type { Log } from '../../src/core/log.ts'
 import { createRpc } from '../../src/mesh/create-rpc.ts'
 import { createMemoryNetwork } from '../../src/mesh/memory/memory-mesh.ts'
 import { meshLimits } from '../../src/mesh/mesh-limits.ts'
 import type { RpcInit } from '../../src/mesh/rpc.ts'
 import { decodeRpcFrame, encodeAnswer } from '../../src/mesh/rpc-frame.ts'
-import { isUnsupportedMethod } from '../../src/mesh/unsupported-method.ts'
 import { createManualClock } from './manual-clock.ts'
 
 const bytes = (text: string): Uint8Array => Buffer.from(text)
@@ -99,23 +98,6 @@ t.test('an unknown method is refused by name', async t => {
     answer,
     'INVALID_ARGUMENT: rpc method is "two"; that member does not serve it: it is still starting, or runs another release',
   )
-})
-
-t.test('an error that 0.12.0 sends only in words gets its details', async t => {
-  const { client, server, clock } = await twoNodes()
-  server.serve('fail', (_from, body) => {
-    throw new GlynError('INVALID_ARGUMENT', text(body))
-  })
-  const errorOf = async (message: string): Promise<unknown> => {
-    const failed = client.request('b', 'fail', bytes(message), { timeoutMs }).catch(error => error)
-    await clock.advance(1)
-    return await failed
-  }
-  const unsupported = await errorOf('rpc method is "two"; that member does not serve it')
-  t.ok(isUnsupportedMethod(unsupported, 'two'))
-  t.notOk(isUnsupportedMethod(unsupported, 'tw'))
-  t.ok(isUsedInGroup(await errorOf('the command id y was already sent to purse/ann, which this command')))
-  t.notOk(isUnsupportedMethod(await errorOf('the id is rpc method is "two"'), 'two'))
 })
 
 t.test('after its deadline a request fails with TIMEOUT, and its late answer is ignored', async t => {

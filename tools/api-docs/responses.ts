@@ -63,7 +63,6 @@ import type {
 } from '../../src/api/status/inspection.ts'
 import type { FoundList, Story } from '../../src/api/status/story-api.ts'
 import type { SharedWatchMessage } from '../../src/api/streams/shared-watch-protocol.ts'
-import type { ConfirmedName } from '../../src/api/streams/subscribe-protocol.ts'
 import type { WatchHistory } from '../../src/api/streams/watch-api.ts'
 import type { AggregateKey } from '../../src/core/aggregate/command.ts'
 import type { Accepted, Outcome, Rejected } from '../../src/core/aggregate/outcome.ts'
@@ -175,7 +174,7 @@ export interface Responses {
   readonly RevokedToken: { readonly revoked: string }
   readonly SnapshotRebuildLine: Responses['SnapshotRebuildProgress' | 'SnapshotRebuildSummary' | 'Error']
   readonly Staying: { readonly staying: string }
-  readonly StreamReady: { readonly [Name in ConfirmedName]?: true } & {
+  readonly StreamReady: {
     /** Identifies the history of the ids in this stream. Send it as `history` when you resume. */
     readonly history?: string
   }

@@ -58,7 +58,7 @@ export function checkNewEvents({ metadata, events }: GivenAppend, where: string)
   for (const [index, { data }] of events.entries()) checkDepth(data, `${where}: event ${index + 1}: data`)
 }
 
-/** Marks an append of stored events only if it needs the mark, which nodes of release 0.12.0 refuse. */
+/** Marks an append of stored events only if it needs the mark. */
 export function asImported(append: GivenAppend): GivenAppend {
   try {
     checkNewEvents(append, 'the import')

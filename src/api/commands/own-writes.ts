@@ -1,7 +1,7 @@
 // A client's session: the positions of its own commands, by aggregate type. Its questions carry them in the option
 // `written`, so that any node can wait for those that the query reads. This file also runs in browsers.
 //
-// The option is an HTTP preference (RFC 7240), which a node of 0.12.0 ignores: `written="order=3:17@h0k3x9qa&seat=…"`.
+// The option is an HTTP preference (RFC 7240): `written="order=3:17@h0k3x9qa&seat=…"`.
 import { GlynError } from '../../core/errors.ts'
 import type { Position } from '../../core/history/position.ts'
 import { packToken, tagIn } from '../../core/history/token.ts'

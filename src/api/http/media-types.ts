@@ -31,7 +31,6 @@ export const inOrder = 'in-order'
 
 /**
  * With `Prefer: key=<id>`, which may be repeated, the events of an aggregate omit those that are encrypted with other keys.
- * A node of 0.12.0 ignores it.
  */
 export const keyPreference = 'key='
 

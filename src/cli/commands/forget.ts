@@ -154,8 +154,7 @@ async function show(io: Io, report: SubjectReport, { isStatus }: { isStatus: boo
   ])
   await write(io.stdout, formatTable(io, ['node', 'peer id', 'state', 'keys', 'note'], rows))
   if (report.keyCopy !== undefined) await writeLine(io.stdout, describeKeyCopy(report.keyCopy))
-  // A node of release 0.12.0 reports no read models.
-  for (const { node, query, text } of report.readModels ?? [])
+  for (const { node, query, text } of report.readModels)
     await writeLine(io.stdout, showText(`${query === null ? '' : `query ${query} on `}${node}: ${text}`))
   await writeLine(io.stdout, sumUp(io, report, isStatus))
   const { notReached } = report

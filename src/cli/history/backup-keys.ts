@@ -23,15 +23,9 @@ const keyFolderOf = (file: string): string => join(dirname(file), keyFolderName)
 /** Returns the location that has the keys of this backup. `file` is null for stdout. Throws if they could not be saved. */
 export async function saveKeys(
   { archive }: Pick<NodeApi, 'archive'>,
-  { cluster, nodeVersion }: BackupHeader,
+  { cluster }: BackupHeader,
   { file, log, signal }: { readonly file: string | null; readonly log: Log; readonly signal: AbortSignal },
 ): Promise<string> {
-  // A node of release 0.12.0 can only bring its key copy up to date.
-  if (nodeVersion === '0.12.0') {
-    const { keyLocation } = await archive.sync({ signal })
-    if (keyLocation === null) throw new GlynError('INVALID_ARGUMENT', 'the cluster has no key copy')
-    return keyLocation
-  }
   if (cluster.keyLocation !== undefined) return (await archive.saveKeys({ signal })).location
   if (file === null) throw new GlynError('INVALID_ARGUMENT', 'a backup to stdout has no folder for them')
   const folder = keyFolderOf(file)

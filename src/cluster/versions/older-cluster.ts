@@ -16,7 +16,7 @@ import { pause } from '../../time/waiting.ts'
 import { type ClusterDescription, type ClusterNode, members } from '../cluster-state.ts'
 import { foldController } from '../controller/fold-controller.ts'
 import { createFinder } from '../joining/finder.ts'
-import { describeMethod, helloMethod } from '../members/known-peers.ts'
+import { describeMethod } from '../members/known-peers.ts'
 import { removedError } from '../members/removed-peers.ts'
 import { oldestLevelRow, readContacts, storedLevel } from '../node-settings.ts'
 
@@ -40,10 +40,12 @@ export async function checkPeerLevel(
   { rpc, self, signal }: Asking,
   ownClusterId?: string,
 ): Promise<'upgraded' | 'waiting'> {
-  const ask = (method: string, body: unknown): Promise<Uint8Array> =>
-    rpc.request(peerId, method, encodeJson(body), { timeoutMs: askTimeoutMs, signal })
-  const { settings, nodes, levels } = decodeJson<ClusterDescription>(await ask(describeMethod, {}))
-  const { clusterId, topic } = settings
+  const answer = await rpc.request(peerId, describeMethod, encodeJson({}), {
+    timeoutMs: askTimeoutMs,
+    signal,
+  })
+  const { settings, nodes, levels } = decodeJson<ClusterDescription>(answer)
+  const { clusterId } = settings
   if (ownClusterId !== undefined && clusterId !== ownClusterId)
     throw new GlynError('CLUSTER_MISMATCH', `${peerId} belongs to cluster ${clusterId}`)
   // Members disconnect a removed node after one round trip, so it would never get to ask for more.
@@ -52,16 +54,6 @@ export async function checkPeerLevel(
   if (levels !== undefined && levels.cluster >= oldestLevel) return 'upgraded'
   if (levels !== undefined && levels.understood > oldestLevel) return 'waiting'
   if (nodes.length === 0) throw new GlynError('UNAVAILABLE', `${peerId} has no copy of the cluster state yet`)
-
-  // Release 0.12.0 reveals its cluster's level only by refusing the hello of a node below it.
-  const hello = (node: ClusterNode): Promise<Uint8Array> => ask(helloMethod, { clusterId, topic, node })
-  try {
-    await hello({ ...self, level: oldestLevel - 1 })
-  } catch (error) {
-    if (!hasCode(error, 'STORE_FORMAT')) throw error
-    await hello(self)
-    return 'upgraded'
-  }
   throw clusterTooOld(nodes.find(node => node.peerId === peerId)?.name ?? peerId)
 }
 

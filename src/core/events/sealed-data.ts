@@ -50,9 +50,6 @@ interface Erased {
   readonly key?: string | undefined
 }
 
-/** 0.12.0 would take the stored form of such an event for its data. */
-export const levelForErasedEvents = 13
-
 export const formatErased = ({ rest, key }: Erased): string =>
   JSON.stringify({ [sealedField]: { rest, key } })
 

@@ -7,9 +7,6 @@ import type { Positions } from './position.ts'
 import { entriesAfterStopMax, type Regrouping } from './regrouping.ts'
 import { parseToken, tagIn } from './token.ts'
 
-/** 0.12.0 parses a tag, but its nodes take it for the id of another global order. */
-const levelForTags = 13
-
 /** What is needed to place a token in a cluster's history. Projections store it, so this is a stored format. */
 export interface Lineage {
   readonly identity: string
@@ -20,7 +17,6 @@ export interface Lineage {
 
 /** The part of the cluster's state that determines its tokens. */
 export interface HistoryState {
-  readonly level: number
   readonly settings?:
     | { readonly clusterId: string; readonly history?: string; readonly regrouped?: Regrouping }
     | undefined
@@ -36,8 +32,8 @@ export function lineageOf({ settings }: HistoryState): Lineage | undefined {
 }
 
 /** Returns the suffix of the tokens that a cluster issues now, which may be empty. */
-export const issuedTag = ({ settings, level }: HistoryState): string =>
-  settings === undefined || level < levelForTags ? '' : tagOf(identifyHistory(settings))
+export const issuedTag = ({ settings }: HistoryState): string =>
+  settings === undefined ? '' : tagOf(identifyHistory(settings))
 
 /** Every outcome needs the tag. */
 let last = { identity: '', tag: '' }

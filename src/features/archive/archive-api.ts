@@ -30,9 +30,6 @@ import { defineWriterCall, type WriterCallsInit, withinCall } from './writer/wri
 /** A repair that ends between two calls keeps its result this long for the next call. */
 const resultKeptMs = 10_000
 
-/** A writer of release 0.12.0 copies the keys on request only together with the archive. */
-const levelForKeySync = 13
-
 /** The archive of a node that runs with `--archive`. */
 export interface RunningArchive {
   state(): ArchiveState
@@ -100,8 +97,7 @@ export function createArchiveApi(
         )
         return { location: folder }
       }
-      const call = init.state().level < levelForKeySync ? sync : syncKeys
-      const { keyLocation } = await call(null, { timeoutMs: timeoutMs ?? archiveSyncMsDefault, signal })
+      const { keyLocation } = await syncKeys(null, { timeoutMs: timeoutMs ?? archiveSyncMsDefault, signal })
       if (keyLocation === null) throw noKeyCopy()
       return { location: keyLocation }
     },

@@ -23,6 +23,7 @@ export interface ErasureNeeds {
   readonly externalKeys?: ExternalKeys | undefined
   /** Generates encryption keys. The default uses `node:crypto`. */
   readonly createSubjectKey?: CreateSubjectKey | undefined
+  readonly writesEarlyEvents?: boolean | undefined
   readonly clock: Clock
   readonly log: Log
   readonly scope: string
@@ -65,7 +66,7 @@ export function assembleErasure(init: ErasureNeeds): Erasure {
     partitions: init.dataPartitions,
     history: init.logCopy,
     pendingErasures: () => state().pendingErasures,
-    level: () => state().level,
+    writesEarlyEvents: init.writesEarlyEvents,
     leads(partition) {
       const status = engine.status(partition)
       return status?.role === 'leader' && status.canServe

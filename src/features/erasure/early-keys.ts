@@ -1,4 +1,4 @@
-// Release 0.12.0 writes events without `rest`, which an erasure removes whole, and its queries record no keys. A key from
+// Releases up to 0.12.0 wrote events without `rest`, which an erasure removes whole, and their queries recorded no keys. A key from
 // before level 13 is therefore *early*, and `forget` must read its events. Later keys have a mark, and need no such scan.
 import type { AggregateBindings } from '../../aggregates/aggregate-code.ts'
 import type { NodeApi } from '../../api/node-api.ts'
@@ -10,9 +10,6 @@ import { lacksRest } from '../../core/events/personal-fields.ts'
 import { counted } from '../../core/text/counted.ts'
 import type { EarlyEvent } from '../../readers/query/host/find-erased-data.ts'
 import type { SubjectKey } from '../../store/key-store.ts'
-
-/** Release 0.12.0 would drop an erased event whole, although it has a `rest`. */
-export const levelForErasure = 13
 
 /** The base64url of 16 bytes never ends with it, and ids are only compared. */
 const mark = '_'

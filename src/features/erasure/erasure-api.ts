@@ -13,12 +13,11 @@ import { timeoutMsMax } from '../../api/operations/operation.ts'
 import type { ReadOptions } from '../../api/readers/queries-api.ts'
 import { callTimeoutMs } from '../../api/timeouts.ts'
 import { type ClusterState, members } from '../../cluster/cluster-state.ts'
-import type { ControllerLog } from '../../cluster/controller/controller-log.ts'
 import type { MemberContacts } from '../../cluster/fitness/member-contacts.ts'
 import type { MemberCalls } from '../../cluster/member-calls.ts'
 import type { AggregateKey } from '../../core/aggregate/command.ts'
 import { checkName } from '../../core/aggregate/names.ts'
-import { GlynError, messageOf, writesStopped } from '../../core/errors.ts'
+import { GlynError, writesStopped } from '../../core/errors.ts'
 import type { QueryHost } from '../../readers/query/query-host.ts'
 import type { Reactions } from '../../readers/reaction-host/reactions.ts'
 import type { ReaderView } from '../../readers/reader-view.ts'
@@ -26,25 +25,17 @@ import type { PartitionEngine } from '../../replication/partition-engine.ts'
 import type { KeyStore, SubjectKey } from '../../store/key-store.ts'
 import type { LocalStore } from '../../store/store.ts'
 import { withLinkedSignal } from '../../time/linked-signal.ts'
-import { pause, withHardDeadline } from '../../time/waiting.ts'
-import {
-  type Deadline,
-  type EarlyKeysNeeds,
-  isEarly,
-  levelForErasure,
-  requireForgotten,
-} from './early-keys.ts'
+import { withHardDeadline } from '../../time/waiting.ts'
+import { type Deadline, type EarlyKeysNeeds, isEarly, requireForgotten } from './early-keys.ts'
 import type { Erasure } from './erasure.ts'
 import { createPendingReadModels } from './pending-read-models.ts'
 import { createRemainingCopies, findEndedAggregates, listLocalRemainingCopies } from './remaining-copies.ts'
 
 const forgetTimeoutMs = 10_000
 const statusTimeoutMs = 2000
-const levelPollMs = 250
 
 export interface ErasureApiNeeds extends EarlyKeysNeeds {
   readonly members: MemberCalls
-  readonly controller: Pick<ControllerLog, 'requireLevel'>
   readonly keys: Pick<KeyStore, 'keysOf'>
   readonly queries: { readonly host: Pick<QueryHost, 'findErasedData'> }
   readonly state: () => ClusterState
@@ -109,20 +100,6 @@ export function createErasureApi(
     if (needs.state().writes.stop?.isComplete === true) throw writesStopped()
   }
 
-  async function awaitLevel({ timeoutMs, signal }: Deadline): Promise<void> {
-    const lastPollMs = clock.now() + timeoutMs - 2 * levelPollMs
-    while (needs.state().level < levelForErasure && clock.now() < lastPollMs) {
-      await pause(clock, levelPollMs, signal)
-      signal?.throwIfAborted()
-    }
-    try {
-      await needs.controller.requireLevel(levelForErasure, 'erasing single fields', 'UNAVAILABLE')
-    } catch (cause) {
-      const text = `nothing was erased, because release 0.12.0 would drop whole events. Run forget again at level ${levelForErasure}: ${messageOf(cause)}`
-      throw new GlynError('UNAVAILABLE', text, { cause, details: { level: levelForErasure } })
-    }
-  }
-
   /** Adds the key copy, the read models and the remaining copies of the data to the members' report on a subject. */
   async function reportOn(
     asked: Promise<KeysReport>,
@@ -183,7 +160,6 @@ export function createErasureApi(
         throw new GlynError('INVALID_ARGUMENT', `until is ${JSON.stringify(until)}; allowed: clean, due`)
       refuseIfStopped()
       const deadline = clock.now() + checkPositive('timeoutMs', timeoutMs)
-      if (needs.state().level < levelForErasure) await awaitLevel({ ...options, timeoutMs })
       const bounded = { ...options, timeoutMs: Math.max(1, Math.ceil(deadline - clock.now())) }
       return await reportOn(erasure.forget(subject, { ...bounded, beforeDestroying }), bounded, until)
     },

@@ -9,7 +9,7 @@ import { type CreateSubjectKey, createSubjectKey } from '../../store/event-ciphe
 import type { KeyStore, SubjectKey } from '../../store/key-store.ts'
 import type { SubjectCipher } from '../../store/subject-cipher.ts'
 import { createDatabaseExchange, type ExternalKeys } from './database/database-exchange.ts'
-import { levelForErasure, withMark } from './early-keys.ts'
+import { withMark } from './early-keys.ts'
 import { findSubject } from './find-subject.ts'
 import { createForgetting, type Forgetting, resolveSubject } from './forgetting.ts'
 import { type GatherKeysInit, gatherKeys } from './gather-keys.ts'
@@ -53,7 +53,8 @@ export interface ErasureInit extends MemberMethodNeeds {
   readonly partitions: LostKeySearchInit['partitions']
   readonly history: LostKeySearchInit['history']
   readonly pendingErasures: () => PendingErasures | null
-  readonly level: () => number
+  /** See `NodeTuning`. */
+  readonly writesEarlyEvents?: boolean | undefined
 }
 
 export interface Erasure extends Forgetting, Pick<KeyExchange, 'problem' | 'exposure' | 'remainingCopies'> {
@@ -128,7 +129,7 @@ export function createErasure(init: ErasureInit): Erasure {
       clock,
       createKey(subject, aggregate) {
         const key = (init.createSubjectKey ?? createSubjectKey)(subject, aggregate)
-        return init.level() >= levelForErasure ? withMark(key) : key
+        return init.writesEarlyEvents === true ? key : withMark(key)
       },
     }),
     recoveryGate,

@@ -33,8 +33,7 @@ export interface FoundEnd {
   /** The last step, or 0 if the instance has not begun. */
   readonly sequence: number
   readonly run: number
-  /** A leader of release 0.12.0 omits it. */
-  readonly isParked?: boolean
+  readonly isParked: boolean
   readonly end: FinishedInstance | null
 }
 

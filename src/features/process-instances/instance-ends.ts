@@ -86,7 +86,7 @@ export function createInstanceEnds(
           woken = new AbortController()
           const found = await ask(fromSequence)
           const { end, sequence } = found
-          isParked = found.isParked === true
+          isParked = found.isParked
           if (end !== null) return end as FinishedInstance<State>
           fromSequence = Math.max(fromSequence ?? 1, sequence + 1)
           await pause(clock, left().timeoutMs, woken.signal)

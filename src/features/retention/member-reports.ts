@@ -58,8 +58,6 @@ export interface MemberAnswer {
   readonly copies: readonly (Omit<RunningCopy, 'ends'> & { readonly index: number })[]
   /** The last index that this member has verified in the archive, or null if it has no archive. */
   readonly archived: number | null
-  /** The member overwrites removed events in its database. Leaders of 0.12.0 read this field. */
-  readonly erasesRows?: true
 }
 
 /** `answer` is the error message if the member did not answer. */
@@ -106,7 +104,6 @@ export function createMemberReports(needs: MemberReportsNeeds): MemberReports {
         .list(isDeleting === true ? asker : undefined)
         .map(({ ends, ...copy }) => ({ ...copy, index: ends.get(partition) ?? 0 })),
       archived: archivedIndexOf(needs.archive(), partition),
-      erasesRows: true,
     }),
   )
 

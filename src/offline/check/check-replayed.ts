@@ -1,4 +1,4 @@
-// Names the definitions whose replayed code uses the clock or random values. Releases up to 0.12.0 gave it the real ones.
+// Names the definitions whose replayed code draws secure random values, some of which release 0.13.0 let through.
 import { replayedUses } from '../../core/code/replayed.ts'
 import { type CheckName, finding, type ReleaseFinding, type Subject } from './finding.ts'
 
@@ -8,26 +8,15 @@ export async function withReplayedUses(
   subject: Subject,
   replay: () => Promise<readonly ReleaseFinding[]>,
 ): Promise<readonly ReleaseFinding[]> {
-  const before = { ...replayedUses }
+  const before = replayedUses.refusals
   const findings = await replay()
   const code = `${subject.kind === 'query' ? '`handle`' : '`apply`'} or an upcaster`
   // Both releases fail at such an event, so the check itself takes it for an old fault.
-  if (replayedUses.refusals > before.refusals) {
+  if (replayedUses.refusals > before) {
     const text = `${code} draws secure random values, which a replay cannot repeat`
     const remedy =
       "Make the value in the aggregate's `handle`, and store it in the event. For old events, derive it from their data."
     return [...findings, finding('failed', check, subject, text, remedy)]
   }
-  if (replayedUses.reads === before.reads) return findings
-  const text = `${code} reads the clock or a random number, which follows from the event and not from the moment of the call`
-  return [
-    ...findings,
-    finding(
-      'warning',
-      check,
-      subject,
-      text,
-      'If it needs the real time, read that in an answer, or in the `handle` of the aggregate.',
-    ),
-  ]
+  return findings
 }

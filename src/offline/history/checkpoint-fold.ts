@@ -1,10 +1,7 @@
 // Follows the checkpoints of handlers and process managers while the log is read.
 import type { StoredEvent } from '../../core/events/record.ts'
 import type { CheckpointChange } from '../../readers/reactions/checkpoint/checkpoint-aggregate.ts'
-import {
-  type CheckpointPositions,
-  entriesOfType,
-} from '../../readers/reactions/checkpoint/checkpoint-keys.ts'
+import type { CheckpointPositions } from '../../readers/reactions/checkpoint/checkpoint-keys.ts'
 import { ownersOf, processKeys } from '../../readers/reactions/names.ts'
 import { type ProcessStart, processStartsIn } from '../../readers/reactions/partition/first-seen.ts'
 
@@ -34,14 +31,6 @@ export class CheckpointFold {
   /** The handlers and process managers that have a checkpoint, such as `handler mail`. */
   owners(): ReadonlySet<string> {
     return new Set([...this.#positions.values()].flatMap(ownersOf))
-  }
-
-  /** A process manager that starts at the beginning has only its filter here until it has read an event. */
-  hasRun(process: string): boolean {
-    const key = processKeys(process).in
-    return this.#positions
-      .values()
-      .some(positions => key in positions || entriesOfType(positions, 'reading', `${key}#`).length > 0)
   }
 
   /** Call it after the last `add`. Returns undefined for a process manager that is new, or has run only on release 0.12.0. */

@@ -79,7 +79,7 @@ export const nodeRows = {
       }),
     },
   },
-  // Every project that `init` of release 0.12.0 has made sets it to `rebuild`.
+  // Every project that `init` of releases up to 0.12.0 has made sets it to `rebuild`.
   onLateEntries: {
     check(mode) {
       if (mode !== 'rebuild')

@@ -3,7 +3,7 @@
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import type { FastifyInstance, FastifyRequest } from 'fastify'
 import { eventStream, streamHeaders, streamHeartbeatMs } from '../../api/http/media-types.ts'
-import { confirm, fromSent, streamParameters } from '../../api/streams/subscribe-options.ts'
+import { fromSent, streamParameters } from '../../api/streams/subscribe-options.ts'
 import type { About } from '../../core/access/rights.ts'
 import { InvariantError } from '../../core/assert.ts'
 import { GlynError, isGlynError } from '../../core/errors.ts'
@@ -62,7 +62,6 @@ export function addEventRoutes(app: FastifyInstance, context: ServerContext): vo
       return reply.headers(streamHeaders(eventStream)).send()
     }
     const ready = {
-      ...confirm(options),
       history: options.history === undefined ? undefined : historyFor(caller, events.history),
     }
     const response = beginStream(reply, streamHeaders(eventStream), 'subscription', node)

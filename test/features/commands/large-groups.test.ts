@@ -196,17 +196,6 @@ t.test('a command beyond a limit is refused as soon as it gets there', t =>
   }),
 )
 
-t.test('below level 13, a command changes at most 100 other aggregates', t =>
-  onVirtualTime(t, async world => {
-    const node = await world.start('a', options, { release: { understood: 12, needed: 12, wayBackMs: 0 } })
-    await t.rejects(node.execute('cell', 'top', add({ size: 101 })), {
-      message: /changes 101 other aggregates; allowed: 100 until the cluster has level 13/,
-    })
-    t.match(await node.execute('cell', 'top', add({ size: 100 })), { type: 'accepted', sequence: 1 })
-    t.match(await node.execute('cell', 'top', add({ size: 500, each: { events: 0 } })), { type: 'accepted' })
-  }),
-)
-
 t.test('a rejected attempt leaves no event or claim, and explain, story and the map show it', t =>
   onVirtualTime(t, async world => {
     const node = await world.start('a', options)

@@ -4,7 +4,7 @@ import t from 'tap'
 import { z } from 'zod'
 import { exportToStream, runImport, runningSource } from '../../../src/features/export/index.ts'
 import { defineAggregate, defineProcess, send } from '../../../src/index.ts'
-import { atLevel, entriesOf, startCluster, startMember } from '../../support/steering.ts'
+import { entriesOf, startCluster, startMember } from '../../support/steering.ts'
 import { onVirtualTime } from '../../support/virtual-cluster.ts'
 import { regroup } from '../regroup/regrouping.ts'
 
@@ -180,11 +180,4 @@ for (const format of ['ndjson', 'cloudevents'])
         t.match(await stateOf(node, 'a'), { 1: standIn, 2: 'bob@example.org', 3: standIn })
         t.strictSame(await marksOf(node), [true, false, true, false])
       })
-    await onVirtualTime(t, async world => {
-      const node = await startMember(world, 'older', options, atLevel(12))
-      await t.rejects(
-        load(node, files.whole.text),
-        /erased events can be imported once the cluster has level 13/,
-      )
-    })
   })

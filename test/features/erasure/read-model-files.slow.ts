@@ -6,7 +6,7 @@ import { defineQuery } from '../../../src/readers/query/define-query.ts'
 import { directoryOf } from '../../support/directory-of.ts'
 import { onVirtualTime } from '../../support/virtual-cluster.ts'
 import { customer, filesWith, tell } from './customers.ts'
-import { level13, writeOlderEvents } from './older-events.ts'
+import { writeOlderEvents } from './older-events.ts'
 
 function setUp(t, world, fields = {}) {
   const path = directoryOf(t)
@@ -28,7 +28,7 @@ function setUp(t, world, fields = {}) {
     openDirectory: async request => ({ ...(await ports.openDirectory(request)), path }),
   })
   const start = (aggregates = [customer]) =>
-    world.start('a', { aggregates, queries: [names], partitions: 1 }, level13, onDisk)
+    world.start('a', { aggregates, queries: [names], partitions: 1 }, {}, onDisk)
   const rows = (sql?: string) => world.nodes()[0].query('names', 'rows', { sql }, { after: 'now' })
   const isOnDisk = (): boolean => filesWith(path, 'zebulon').length > 0
   return {

@@ -8,7 +8,7 @@ import { directoryOf } from '../../support/directory-of.ts'
 import { onVirtualTime } from '../../support/virtual-cluster.ts'
 import { filesWith } from './customers.ts'
 import { book, hotelWith, olderHotel, queryOf, rowsOf } from './hotel.ts'
-import { level12 } from './older-events.ts'
+import { early } from './older-events.ts'
 
 const [minute, hour] = [60_000, 3600_000]
 const test = (name, run) => t.test(name, t => onVirtualTime(t, world => run(t, world)))
@@ -231,25 +231,12 @@ test('accepted rows wait for an operator, and a verification shows no sample of 
   t.match(await node.forget('g1'), { complete: true })
 })
 
-const level13 = { release: { understood: 13, needed: 13, wayBackMs: 5000 } }
 const forgotten = state => state
 
-test('forget waits for level 13, and erases nothing before', async (t, world) => {
-  await startFilled(world, [], { tuning: level12 })
-  await world.stop('a')
-  const node = await start(world, [], { tuning: level13 })
-  await t.rejects(node.forget('g1', { timeoutMs: 1000 }), {
-    code: 'UNAVAILABLE',
-    message: /nothing was erased/,
-  })
-  t.match(await node.loadEvents('hotel', 'h'), [{ data: { name: 'Zebulon' } }, {}])
-  t.match(await node.forget('g1'), { complete: true })
-})
-
 test('older events are refused without `forgotten`, also with force', async (t, world) => {
-  await book(await startFilled(world, [], { tuning: level12, aggregate: olderHotel }), 'g1', 'Zebulon')
+  await book(await startFilled(world, [], { tuning: early, aggregate: olderHotel }), 'g1', 'Zebulon')
   await world.stop('a')
-  const node = await start(world, [], { tuning: level13 })
+  const node = await start(world, [])
   await t.rejects(node.forget('g1', { force: true }), {
     code: 'INVALID_ARGUMENT',
     message: /2 older events.*hotel\/h.*add `forgotten/,
@@ -261,10 +248,9 @@ test('no rebuild takes the amounts of older events away by itself', async (t, wo
   const path = directoryOf(t)
   const totals = queryOf('totals', 'cents')
   const notified = queryOf('notified', 'name', { filter: { eventTypes: ['Booked', 'glyn.Forgotten'] } })
-  await startFilled(world, [totals, notified], { tuning: level12, aggregate: olderHotel, path })
+  await startFilled(world, [totals, notified], { tuning: early, aggregate: olderHotel, path })
   await world.stop('a')
   const node = await start(world, [totals, notified], {
-    tuning: level13,
     aggregate: hotelWith({ forgotten }),
     path,
   })
@@ -278,7 +264,7 @@ test('no rebuild takes the amounts of older events away by itself', async (t, wo
 test('a read model that release 0.12.0 has advanced holds all its keys, from the next erasure on', async (t, world) => {
   const path = directoryOf(t)
   const names = queryOf('names', 'name')
-  await startFilled(world, [names], { tuning: level12, path })
+  await startFilled(world, [names], { tuning: early, path })
   await world.stop('a')
   const db = new Sqlite(join(path, 'queries', 'names.db'))
   db.exec(`update glyn_inputs set positions = positions + 1, events = events, erased = erased, messages = messages;
@@ -289,7 +275,7 @@ test('a read model that release 0.12.0 has advanced holds all its keys, from the
     'the verification of that release finds no unknown rows',
   )
   db.close()
-  const node = await start(world, [names], { tuning: level13, path })
+  const node = await start(world, [names], { path })
   names.counts.builds = 0
   await world.advance(minute)
   t.equal(names.counts.builds, 0)

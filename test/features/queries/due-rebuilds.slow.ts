@@ -4,7 +4,7 @@ import { defineAggregate, defineQuery } from '../../../src/index.ts'
 import { counter } from '../../support/counter.ts'
 import { add, idIn } from '../../support/steering.ts'
 import { onVirtualTime } from '../../support/virtual-cluster.ts'
-import { level13, writeOlderEvents } from '../erasure/older-events.ts'
+import { writeOlderEvents } from '../erasure/older-events.ts'
 import { readModelsOnDisk } from './read-models-on-disk.ts'
 
 const person = defineAggregate({
@@ -62,7 +62,7 @@ async function startScene(world, { fields, limits, options, ports, ...own } = {}
       partitions: 2,
       ...options,
     },
-    { ...level13, dueRebuilds: { includesInline: true, ...limits } },
+    { dueRebuilds: { includesInline: true, ...limits } },
     ports,
   )
   const status = async () => (await node.queries.list())[0]

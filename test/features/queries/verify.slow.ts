@@ -5,7 +5,7 @@ import { defineAggregate, defineQuery } from '../../../src/index.ts'
 import { sqliteError } from '../../readers/query/open-runner.ts'
 import { counter } from '../../support/counter.ts'
 import { onVirtualTime } from '../../support/virtual-cluster.ts'
-import { level13, writeOlderEvents } from '../erasure/older-events.ts'
+import { writeOlderEvents } from '../erasure/older-events.ts'
 
 const person = defineAggregate({
   type: 'person',
@@ -49,7 +49,7 @@ async function start(world, query, options = {}) {
       partitions: 4,
       ...options,
     },
-    level13,
+    {},
   )
   for (let number = 0; number < 12; number += 1) await add(node, `c-${Math.floor(number / 2)}`, number)
   await world.advance(3000)

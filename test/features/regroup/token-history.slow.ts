@@ -113,11 +113,3 @@ t.test('after a regrouping, old tokens are translated, and a new one waits for t
     t.equal((await centsFrom(node, before)).length, count - 40)
   }),
 )
-
-t.test('tokens have no tag while a member may run the previous release', t =>
-  onVirtualTime(t, async world => {
-    const node = await world.start('a', layout(1), { release: { understood: 12, needed: 12, wayBackMs: 0 } })
-    const tokens = [(await node.execute('till', 'ann', pay(1))).token, await node.heads()]
-    for (const token of [...tokens, node.subscribe({ from: 'now' }).token()]) t.match(token, /^1:\d+$/)
-  }),
-)

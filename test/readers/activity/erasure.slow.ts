@@ -248,14 +248,12 @@ t.test('an activity can forget the subject of its own event', t =>
 async function payBeforeUpgrade(world: World, activity) {
   const older = defineAggregate({ ...order, subject: (_, id) => id, forgotten: state => state })
   const options = optionsOf(activity, { aggregates: [older] })
-  const node = await startMember(world, 'a', options, {
-    release: { understood: 12, needed: 12, wayBackMs: 0 },
-  })
+  const node = await startMember(world, 'a', options, { writesEarlyEvents: true })
   await pay(node, 'o1', ann)
   await world.advance(500)
   await world.stop('a')
   const upgraded = optionsOf(activity, { aggregates: [defineAggregate({ ...older, ...personalOrder })] })
-  return await startMember(world, 'a', upgraded, { release: { understood: 13, needed: 13, wayBackMs: 0 } })
+  return await startMember(world, 'a', upgraded)
 }
 
 t.test('the waiting retry of an older event stays parked until an operator drops it', t =>

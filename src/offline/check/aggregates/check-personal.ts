@@ -8,7 +8,7 @@ import { finding, plural, type ReleaseFinding } from '../finding.ts'
 import type { Definition } from '../release.ts'
 
 const classify =
-  "In `personal`, give each field 'keep', or a stand-in such as () => 'erased'. Release 0.12.0 ignores `personal`, so you can deploy it before the upgrade. See docs/build/erasure.md."
+  "In `personal`, give each field 'keep', or a stand-in such as () => 'erased'. See docs/build/erasure.md."
 
 /** The names of fields by event type. */
 class FieldList {

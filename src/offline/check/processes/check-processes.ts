@@ -1,4 +1,4 @@
-import { isAboutUnknownField } from '../../../core/code/unknown-fields.ts'
+import { basename, dirname } from 'node:path'
 import type { AnyProcess } from '../../../readers/process/define-process.ts'
 import { StepRefusal } from '../../../readers/process/step-refusal.ts'
 import { commandRollback, namedNewCommands } from '../check-rollback.ts'
@@ -8,13 +8,6 @@ import { finding, plural, type ReleaseFinding } from '../finding.ts'
 import type { Definition, Release } from '../release.ts'
 import { unlessStalled } from '../user-code.ts'
 import { checkInstances, observeReplay } from './check-instances.ts'
-import {
-  type ChangedDefault,
-  checkDefaults,
-  isUpgrade,
-  shownFile,
-  watchDefaults,
-} from './check-process-defaults.ts'
 import { checkWaiting } from './check-waiting.ts'
 import { PastTimers } from './past-timers.ts'
 import { type RunObserver, runProcess } from './run-process.ts'
@@ -28,6 +21,8 @@ interface Run {
   /** The commands that only the old release refuses. */
   readonly refusedByOld: ReadonlyMap<string, string>
 }
+
+const shownFile = (file: string): string => `${basename(dirname(file))}/${basename(file)}`
 
 async function run(
   context: CheckContext,
@@ -88,33 +83,23 @@ async function checkDecisions(
 ): Promise<readonly ReleaseFinding[]> {
   const { next, old, redaction } = context
   const before = old?.processes.get(process.storedName)
-  const defaults = isUpgrade(context, process) ? new Set<ChangedDefault>() : undefined
-  const now = await run(
-    context,
-    next,
-    defaults ? watchDefaults(process.definition, defaults) : process.definition,
-    observer,
-  )
+  const now = await run(context, next, process.definition, observer)
   const hasDoubts = now.failures.size + now.refused.size > 0
   // The run differs from what happened in the cluster, so a fault counts only if the old code does not show it too.
   const earlier =
     hasDoubts && old !== null && before !== undefined ? await run(context, old, before.definition) : null
 
-  const findings = defaults ? [...checkDefaults(process, defaults)] : []
+  const findings: ReleaseFinding[] = []
   const refusals = new Map<string, ReleaseFinding>()
   for (const [id, error] of now.failures) {
     if (!(error instanceof StepRefusal) || refusals.has(error.what)) continue
-    // The old code runs on this release here, so it shows a refusal that release 0.12.0 did not make.
-    const state = defaults === undefined && earlier?.failures.has(id) === true ? 'warning' : 'failed'
+    const state = earlier?.failures.has(id) === true ? 'warning' : 'failed'
     const text = `${shownFile(process.parts[0]?.file ?? '')} would fail at an event such as ${id}: ${error.what}`
     refusals.set(error.what, finding(state, 'process', process, text, `${error.remedy}.`))
   }
   findings.push(...refusals.values())
   const thrown = [...now.failures].filter(([, error]) => !(error instanceof StepRefusal))
-  // Release 0.12.0 ignored an unknown field, although its code throws here.
-  const fresh = thrown.filter(
-    ([id, error]) => earlier?.failures.has(id) !== true || isAboutUnknownField(error),
-  )
+  const fresh = thrown.filter(([id]) => earlier?.failures.has(id) !== true)
   const shown = fresh.length > 0 ? fresh : thrown
   const [first] = shown
   if (first !== undefined) {
