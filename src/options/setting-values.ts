@@ -1,21 +1,23 @@
 // The kinds of values that flags, GLYN_* variables and glyn.yaml can hold. The rows of the option table get
 // `valueKinds` as an argument, so that a program loads a schema library only if it has a glyn.yaml.
+
 import { multiaddr } from '@multiformats/multiaddr'
 import { z } from 'zod'
 import { archiveLocations, isArchiveLocation } from '../api/history/archive-location.ts'
+import { durationMs } from '../core/text/delay.ts'
 import { contactAddresses, parseContactAddress, toMultiaddr } from '../mesh/listen-address.ts'
 import { file, identifier, isHttpUrl } from './text-values.ts'
 
-const msOfUnit: Readonly<Record<string, number>> = { s: 1000, m: 60_000, h: 3_600_000, d: 86_400_000 }
+const durationMsMax = durationMs('999999d')
 
 export const valueKinds = {
   z,
   wholeNumber: (min: number, max: number) => z.coerce.number().int().min(min).max(max),
-  /** Parses a duration to milliseconds. Only 0 needs no unit. */
+  /** Parses a duration of whole seconds to milliseconds. Only 0 needs no unit. */
   duration: z.coerce
     .string()
-    .regex(/^(0|\d{1,6}[smhd])$/)
-    .transform(value => Number.parseInt(value, 10) * (msOfUnit[value.at(-1) ?? ''] ?? 0)),
+    .transform(value => (value === '0' ? 0 : durationMs(value)))
+    .refine(ms => ms % 1000 === 0 && ms <= durationMsMax),
   tcpAddress: z.string().refine(isTcpAddress),
   hostAndPort: z
     .string()

@@ -11,7 +11,7 @@ import type { EventEnvelope } from '../core/events/event.ts'
 import { passesFilter } from '../core/events/event-filter.ts'
 import { deepFreeze } from '../core/state/deep-freeze.ts'
 import { accessTo, onCopies, type StateAccess } from '../core/state/state-access.ts'
-import { parseDelay } from '../core/text/delay.ts'
+import { type Duration, parseDelay } from '../core/text/delay.ts'
 import type { After, Send } from '../readers/process/actions.ts'
 import { instanceOf } from '../readers/process/correlator.ts'
 import { versionOf } from '../readers/process/define-migrations.ts'
@@ -69,12 +69,12 @@ export interface GivenProcess<Process extends AnyProcess> {
    */
   whenReleased<Next extends AnyProcess>(next: Next): GivenProcess<Next>
   /** Advances the clock by a delay such as `'28d'`, and fires the due timers in order. */
-  after(delay: string): GivenProcess<Process>
+  after(delay: Duration): GivenProcess<Process>
   /**
    * Advances the clock as if the cluster were down meanwhile. The due timers then fire late, unless `skipAfter` skips
    * them, and a schedule fires once for all missed occurrences, or once for each with `catchUp`.
    */
-  afterDowntime(delay: string): GivenProcess<Process>
+  afterDowntime(delay: Duration): GivenProcess<Process>
   /**
    * Simulates the rejection of a command that the process manager has sent. With the code AGGREGATE_ENDED, a schedule
    * stops sending to that aggregate, as it does on a node.

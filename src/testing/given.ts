@@ -38,6 +38,7 @@ import { checkAllCalls } from '../core/state/frozen-calls.ts'
 import { contentOf, hasChanged } from '../core/state/mutation-watch.ts'
 import { copyState } from '../core/state/own-state.ts'
 import { accessTo, onCopies, type StateAccess } from '../core/state/state-access.ts'
+import { type Moment, momentText } from '../time/moment.ts'
 import { findCarriedData } from './carried-data.ts'
 import { compare, type From, throughJson } from './compare.ts'
 import { warnOfNonJson, warnOfState } from './non-json-warnings.ts'
@@ -61,7 +62,7 @@ export interface GivenContext {
   /** The aggregate's id. Defaults to `a`. */
   readonly id?: string
   /** An ISO 8601 string or a date. Defaults to the start of 2026. */
-  readonly time?: string | Date
+  readonly time?: Moment
   readonly commandId?: string
   readonly metadata?: Metadata
   /** The signed-in user who sends the command, such as `givenUser(users, claims).user`. Defaults to none. */
@@ -182,7 +183,7 @@ const givenId = 'a'
 
 function contextOf(sequence: number, given: GivenContext): Omit<CommandContext, 'group'> {
   const { id = givenId, commandId = `command-${sequence + 1}`, metadata = {}, time = givenTime } = given
-  const date = new Date(time)
+  const date = new Date(String(momentText(time)))
   if (Number.isNaN(date.getTime()))
     throw new GlynError('INVALID_ARGUMENT', `time is ${JSON.stringify(time)}; allowed: a date, or ISO 8601`)
   const sender = given.user && {

@@ -5,6 +5,25 @@ import { GlynError } from '../core/errors.ts'
 import { isTemporal } from '../core/state/is-temporal.ts'
 import { showValue } from '../core/text/format.ts'
 
+/**
+ * A point in time: a string such as `2026-12-24T18:00:00Z`, a `Date`, a `Temporal.Instant` or a
+ * `Temporal.ZonedDateTime`. A `Temporal.PlainDateTime` or `PlainDate` counts as a string without an offset.
+ */
+export type Moment =
+  | string
+  | Date
+  | {
+      readonly [Symbol.toStringTag]: `Temporal.${'Instant' | 'ZonedDateTime' | 'PlainDateTime' | 'PlainDate'}`
+    }
+
+/** Returns a {@link Moment} as a string. Anything else, such as an invalid date, is returned for the caller to refuse. */
+export function momentText<Value>(value: Value): Value | string {
+  if (value instanceof Date) return Number.isNaN(value.getTime()) ? value : value.toISOString()
+  const text = isTemporal(value) ? String(value) : value
+  // The string of a ZonedDateTime ends with its zone and calendar, which add nothing to its offset.
+  return typeof text === 'string' ? text.replace(/(?<=[+-]\d\d:\d\d|Z)(\[[^[\]]+\]){1,2}$/, '') : text
+}
+
 const minuteMs = 60_000
 /** The last millisecond with a four-digit year. Later timestamps do not sort chronologically as strings. */
 export const latestMomentMs = 253_402_300_799_999
@@ -54,7 +73,7 @@ const zones: Readonly<Record<string, number>> = {
  * machine's zone.
  */
 function readMoment(input: string): number | string {
-  const text = input.trim()
+  const text = momentText(input.trim())
   const parts = partsOf(text)
   if (parts === undefined) return /^\+?\d{5,}-/.test(text) ? tooLate : ''
   // In `GMT+0100 (CET)` the name is redundant, but `(CET)` alone would be silently ignored.
@@ -102,7 +121,7 @@ export function parseMoment(text: string): number {
 
 /** Whether a valid timestamp has its own offset or zone, such as `Z` or `+01:00`. */
 export function statesOffset(text: string): boolean {
-  const parts = partsOf(text.trim())
+  const parts = partsOf(momentText(text.trim()))
   return parts?.['hour'] === undefined ? /Z\s*(\(|$)/i.test(text) : parts['stated']?.trim() !== ''
 }
 

@@ -2,7 +2,8 @@
 import { Command } from 'commander'
 import type { TokenStatus } from '../../api/access/tokens-api.ts'
 import { suggesting } from '../../api/input/suggest.ts'
-import { checkMoment } from '../../time/moment.ts'
+import { durationMs } from '../../core/text/delay.ts'
+import { checkMoment, latestMomentMs } from '../../time/moment.ts'
 import { collect } from '../arguments/parse-arguments.ts'
 import { type CommandContext, createPaint, write, writeJson, writeLine } from '../io.ts'
 import { formatTable } from '../output/table.ts'
@@ -124,14 +125,9 @@ export function createTokenCommand({ io }: CommandContext): Command {
 const describe = ({ name, may, expires }: TokenStatus): string =>
   `${name} may ${may.join(', ')}${expires === null ? '' : `, until ${expires}`}`
 
-const msOf: Readonly<Record<string, number>> = { m: 60_000, h: 3_600_000, d: 86_400_000 }
-
 function parseExpires(text: string): string {
-  const [, count, unit = ''] = /^(\d{1,5})([mhd])$/.exec(text) ?? []
+  const fromNowMs = Date.now() + durationMs(text)
   const allowed = 'a time from now such as 12h or 90d, or a date such as 2030-01-31'
-  const timeMs =
-    count === undefined
-      ? checkMoment('--expires', text, allowed)
-      : Date.now() + Number(count) * (msOf[unit] ?? 0)
+  const timeMs = fromNowMs <= latestMomentMs ? fromNowMs : checkMoment('--expires', text, allowed)
   return new Date(timeMs).toISOString()
 }

@@ -4,7 +4,7 @@ import { isOwnEvent, type Removed, removedEventType } from '../aggregate/system-
 import type { RecordedEvent } from '../events/record.ts'
 import { isTemporal } from '../state/is-temporal.ts'
 import { isPlain } from '../state/own-state.ts'
-import { durationMs } from '../text/delay.ts'
+import { type Duration, durationMs } from '../text/delay.ts'
 
 /** A retention rule: the events that make history removable, and how long that history is still kept. */
 export interface Retention<Type extends string = string> {
@@ -13,10 +13,10 @@ export interface Retention<Type extends string = string> {
    * A duration such as `90d` or `12h`. It starts when the cluster sees such an event and counts only time in which the
    * cluster runs.
    */
-  readonly keepFor: string
+  readonly keepFor: Duration
 }
 
-export const keepForAllowed = 'a whole number with s, m, h or d, such as "90d"'
+export const keepForAllowed = 'a duration such as "90d" or "12w"'
 
 /** Validates the `ends` and `carry` fields of an aggregate definition. */
 export function checkRetentions(

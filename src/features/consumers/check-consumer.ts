@@ -6,7 +6,7 @@ import { GlynError } from '../../core/errors.ts'
 import { checkEventFilter, type EventFilter } from '../../core/events/event-filter.ts'
 import { parseToken } from '../../core/history/token.ts'
 import { filterBeforeReset, isTime, isToken, type StoredConsumer } from '../../readers/consumer/consumer.ts'
-import { checkMoment } from '../../time/moment.ts'
+import { checkMoment, momentText } from '../../time/moment.ts'
 
 export const defaults = { max: 100, leaseMs: 30_000, maxAttempts: 10 } as const
 const bounds = { max: 1000, leaseMs: 3_600_000, maxAttempts: 1_000_000 } as const
@@ -43,7 +43,8 @@ export function checkNew(
   checkEventFilter(filter)
   if (order !== undefined && order !== 'cluster') throw invalid('order', order, 'cluster, or nothing')
   const inOrder = order === undefined ? {} : { order }
-  return { from, filter, ...inOrder, maxAttempts: checkBound('maxAttempts', maxAttempts) }
+  // Release 0.13.0 cannot read the name of a time zone after the offset.
+  return { from: momentText(from), filter, ...inOrder, maxAttempts: checkBound('maxAttempts', maxAttempts) }
 }
 
 function checkToken(from: string, partitions: number): void {

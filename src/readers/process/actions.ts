@@ -8,9 +8,9 @@ import { isSystemType, systemPrefix } from '../../core/aggregate/system-types.ts
 import { checkOptionNames, type FieldNames, refuseUnknownFields } from '../../core/code/unknown-fields.ts'
 import { GlynError } from '../../core/errors.ts'
 import type { EventEnvelope } from '../../core/events/event.ts'
-import { durationMs, parseDelay } from '../../core/text/delay.ts'
+import { type Duration, durationMs, parseDelay } from '../../core/text/delay.ts'
 import { showValue } from '../../core/text/format.ts'
-import { checkMoment, statesOffset } from '../../time/moment.ts'
+import { checkMoment, type Moment, momentText, statesOffset } from '../../time/moment.ts'
 import { parseSchedule, type Schedule, type ScheduleDay } from './schedule.ts'
 import { checkTimeZone, toUtc } from './time-zone.ts'
 
@@ -67,6 +67,22 @@ export interface End {
 
 /** An action of a process manager. Create it with `send`, `after`, `at`, `every`, `cancel` or `end`. */
 export type ProcessAction = Send | After | CancelTimer | End
+
+/** The value of `condition && action` if the condition does not hold. It is skipped. */
+type NoAction = false | null | undefined | 0 | ''
+
+/** One action, or a list of them. Each may be conditional, as in `[isDue && send(…)]`. */
+export type OneOrMore<Action> = Action | NoAction | readonly (Action | NoAction)[]
+
+/** Returns the actions whose conditions hold. */
+export const listOf = <Action>(actions: OneOrMore<Action>): readonly Action[] =>
+  (Array.isArray(actions) ? actions : [actions]).filter(Boolean)
+
+/** The commands of a timer. */
+export type TimerSends = Send | readonly (Send | NoAction)[]
+
+/** What a timer does when it is due. */
+type TimerWork = TimerSends | Again
 
 /** Every timer fires slightly late, so a lower limit would skip timers at random. */
 const skipAfterMsMin = 1000
@@ -128,7 +144,7 @@ export interface TimerOptions {
    * Skips the timer if it would fire more than this long after it was due, such as `10m`, for example after downtime. A
    * schedule continues with its next occurrence. If omitted, a timer that was set fires however late.
    */
-  readonly skipAfter?: string
+  readonly skipAfter?: Duration
 }
 
 /** The options of a timer that is due at a date. */
@@ -138,14 +154,14 @@ export interface DatedTimerOptions extends TimerOptions {
    * It defaults to `skipAfter`. Without either, the timer fires however late, unless its event is backfilled or older
    * than the process manager. `forever` fires it then too.
    */
-  readonly late?: string
+  readonly late?: Duration
 }
 
 /** The options of `at`. */
 export interface AtOptions extends DatedTimerOptions {
   /**
    * The time zone, such as `Europe/Berlin`, of a string without an offset. It defaults to UTC, and has no effect on a
-   * `Date` or a string with an offset.
+   * date that has an offset, such as a `Date` or a `Temporal.ZonedDateTime`.
    */
   readonly timeZone?: string
 }
@@ -195,8 +211,8 @@ const scheduleFields: FieldNames<ScheduleOptions> = {
  * state. The delay starts when the process receives the event or, with `since: event`, when the event happened.
  */
 export function after(
-  delay: string,
-  sends: Send | readonly Send[] | Again,
+  delay: Duration,
+  sends: TimerWork,
   options: TimerOptions | (DatedTimerOptions & { readonly since: Pick<EventEnvelope, 'time'> }) = {},
 ): After {
   const delayMs = parseDelay(delay)
@@ -214,18 +230,17 @@ export function after(
 }
 
 /**
- * Sends commands at a date: `at(visit.remindAt, send(…), { name: 'reminder' })`. The date is a `Date` or a string such
- * as `2026-12-24T18:00:00Z`. A string without an offset is in `timeZone`, or else UTC. If the date has already
- * passed, the timer fires at once, unless `late` limits that.
+ * Sends commands at a date: `at(visit.remindAt, send(…), { name: 'reminder' })`. A date without an offset is in
+ * `timeZone`, or else UTC. If the date has already passed, the timer fires at once, unless `late` limits that.
  */
-export function at(
-  moment: string | Date,
-  sends: Send | readonly Send[] | Again,
-  options: AtOptions = {},
-): After {
+export function at(moment: Moment, sends: TimerWork, options: AtOptions = {}): After {
   checkOptionNames('at', options, atFields)
-  const text = moment instanceof Date && !Number.isNaN(moment.getTime()) ? moment.toISOString() : moment
-  const atMs = checkMoment('at: the date', text, 'a valid Date, or a string such as 2026-12-24T18:00:00Z')
+  const text = momentText(moment)
+  const atMs = checkMoment(
+    'at: the date',
+    text,
+    'a valid Date, a Temporal date, or a string such as 2026-12-24T18:00:00Z',
+  )
   const { timeZone } = options
   if (timeZone === undefined) return timer('at', dated('at', atMs, options), sends, options)
   checkTimeZone('at', timeZone)
@@ -239,7 +254,7 @@ export function at(
  * month. `every('15m', …)` fires at intervals. The time zone defaults to UTC. After missed occurrences, the timer fires
  * once, or once for each with `catchUp: true`. Setting the same schedule again does not restart it.
  */
-export function every(when: string, sends: Send | readonly Send[] | Again, options: ScheduleOptions): After {
+export function every(when: Duration, sends: TimerWork, options: ScheduleOptions): After {
   const { name, since, catchUp = false, keep } = options
   checkTimerName(name)
   if (typeof catchUp !== 'boolean') throw invalid('every: catchUp', catchUp, 'true or false')
@@ -274,7 +289,7 @@ function parseSkipAfter(kind: 'after' | 'at' | 'every', skipAfter: unknown): num
 function timer(
   kind: 'after' | 'at' | 'every',
   when: Due,
-  sends: Send | readonly Send[] | Again,
+  sends: TimerWork,
   { name, skipAfter }: TimerOptions,
 ): After {
   const skipAfterMs = parseSkipAfter(kind, skipAfter)
@@ -283,8 +298,9 @@ function timer(
     checkTimerName(name)
     return { type: 'after', ...due, name: name ?? null, sends: [], again: true }
   }
-  const list = Array.isArray(sends) ? (sends as readonly Send[]) : [sends as Send]
-  if (list.length === 0 || list.some(one => one?.type !== 'send'))
+  const list = listOf(sends as OneOrMore<Send>)
+  // A list whose conditions all fail still sets a timer, which replaces the earlier one of its name.
+  if (!sends || (sends as readonly Send[]).length === 0 || list.some(one => one.type !== 'send'))
     throw invalid(`${kind}: what to do`, sends, 'send(…), a list of those, or again()')
   if (name !== undefined) checkTimerName(name)
   return { type: 'after', ...due, name: name ?? null, sends: list }
@@ -323,18 +339,20 @@ const actionFields: { readonly [Action in ProcessAction as Action['type']]: Fiel
   end: { type: true },
 }
 
-/** Groups actions by kind. Throws INVALID_ARGUMENT if they are invalid. */
+export const isAction = (value: object): boolean =>
+  'type' in value && typeof value.type === 'string' && Object.hasOwn(actionFields, value.type)
+
+/** Groups one action or a list of actions by kind. Throws INVALID_ARGUMENT if they are invalid. */
 export function sortActions(actions: unknown): Actions {
-  if (!Array.isArray(actions)) throw invalid('the actions', actions, 'a list')
   const sends: Send[] = []
   const timers: After[] = []
   const cancelled: string[] = []
   let ends = false
-  for (const action of actions as readonly ProcessAction[]) {
-    if (action?.type === 'send') sends.push(action)
-    else if (action?.type === 'after') timers.push(action)
-    else if (action?.type === 'cancel') cancelled.push(action.name)
-    else if (action?.type === 'end') ends = true
+  for (const action of listOf(actions as OneOrMore<ProcessAction>)) {
+    if (action.type === 'send') sends.push(action)
+    else if (action.type === 'after') timers.push(action)
+    else if (action.type === 'cancel') cancelled.push(action.name)
+    else if (action.type === 'end') ends = true
     else throw invalid('an action', action, 'send(…), after(…), at(…), every(…), cancel(…), end()')
     // An action may be written by hand, or extended as in `{ ...send(…), delay: '1h' }`.
     refuseUnknownFields(`a field of ${action.type}(…)`, action, actionFields[action.type])

@@ -2,7 +2,7 @@
 
 import { toJson } from '../../core/json/json.ts'
 import { showValue } from '../../core/text/format.ts'
-import { type After, noActions } from './actions.ts'
+import { type After, listOf, noActions, type OneOrMore } from './actions.ts'
 import { type InstanceState, runOf } from './instance-state.ts'
 import { applyTimers, setTimers } from './instance-timers.ts'
 import type { MigratingTimer } from './migrate-timers.ts'
@@ -14,9 +14,9 @@ export function addedTimers(
   instance: InstanceState,
   timeMs: number,
 ): readonly MigratingTimer[] {
-  return [(result ?? []) as After | readonly (After | null)[]].flat().flatMap(action => {
+  return listOf(result as OneOrMore<After>).flatMap(action => {
     // The name lets `react` cancel the timer, and shows a duplicate. `again()` would have no event to deliver.
-    if (action?.type !== 'after' || action.name === null || action.again === true)
+    if (action.type !== 'after' || action.name === null || action.again === true)
       throw new Error(
         `addTimers returned ${showValue(action, 200)}; allowed: after(…), at(…) and every(…), with a name and send(…)`,
       )

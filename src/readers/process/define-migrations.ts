@@ -1,6 +1,8 @@
 // Defines and validates the version of a process manager, and the migrations that bring stored instances to it.
 import { checkSynchronous } from '../../core/code/check-definition.ts'
-import type { After, ScheduleOptions, Send } from './actions.ts'
+import type { Duration } from '../../core/text/delay.ts'
+import type { Moment } from '../../time/moment.ts'
+import type { After, OneOrMore, ScheduleOptions, Send, TimerSends } from './actions.ts'
 
 /** A waiting timer, as a migration sees it. */
 export interface WaitingTimer {
@@ -23,13 +25,13 @@ export interface WaitingTimer {
 export type TimerMigration =
   | {
       readonly name?: string | null
-      readonly sends?: Send | readonly Send[]
+      readonly sends?: TimerSends
       /** The new due time. As in `at`, a string without an offset is in `timeZone`, or else UTC. */
-      readonly dueAt?: string | Date
+      readonly dueAt?: Moment
       readonly timeZone?: string
-      readonly schedule?: WaitingTimer['schedule']
+      readonly schedule?: ({ readonly every: Duration } & Pick<ScheduleOptions, 'timeZone' | 'on'>) | null
       /** How far the new time may be in the past, such as `1h`. An older one is dropped. It defaults to `forever`. */
-      readonly late?: string
+      readonly late?: Duration
     }
   | 'cancel'
   | undefined
@@ -49,7 +51,7 @@ export interface ProcessMigration<State = unknown> {
     readonly id: string
     readonly state: State
     readonly timers: readonly WaitingTimer[]
-  }): After | readonly After[] | undefined
+  }): OneOrMore<After>
   /**
    * The `emptyState` of version 1, for the migration to version 2. An instance whose `react` never returned a state is
    * migrated from it. If omitted, such an instance gets the current `emptyState`.

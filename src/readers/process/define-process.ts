@@ -16,7 +16,7 @@ import type {
 import { withCheckedFilter } from '../../core/events/filter-types.ts'
 import { keepForAllowed } from '../../core/history/retention.ts'
 import type { JsonForm, UnlessJson } from '../../core/json/json-form.ts'
-import { durationMs } from '../../core/text/delay.ts'
+import { type Duration, durationMs } from '../../core/text/delay.ts'
 import {
   checkAttempts,
   checkBackfill,
@@ -27,7 +27,7 @@ import {
   type EventFilter,
   invalidField,
 } from '../reactions/check-options.ts'
-import type { Firing, ProcessAction } from './actions.ts'
+import type { Firing, OneOrMore, ProcessAction } from './actions.ts'
 import { checkMigrations, type ProcessMigrations } from './define-migrations.ts'
 import { checkStateSchema } from './state-schema.ts'
 
@@ -41,13 +41,12 @@ export interface ProcessRejection {
 }
 
 /**
- * The next state and the actions to take. A plain list of actions keeps the state, and returning nothing changes
+ * The next state and the actions to take. Returning only actions keeps the state, and returning nothing changes
  * nothing.
  */
 export type ProcessReaction<State> =
-  | { readonly state?: State; readonly do?: readonly ProcessAction[] }
-  | readonly ProcessAction[]
-  | undefined
+  | { readonly state?: State; readonly do?: OneOrMore<ProcessAction> }
+  | OneOrMore<ProcessAction>
   // biome-ignore lint/suspicious/noConfusingVoidType: a case of `react` may end without a return.
   | void
 
@@ -112,7 +111,7 @@ export interface ProcessDefinition<State, Event extends DomainEvent = DomainEven
    * events are compressed, which frees their disk space, and otherwise to `forever`. It cannot be combined with
    * `restartOn`.
    */
-  readonly keepFor?: string
+  readonly keepFor?: Duration
   /**
    * Reacts to the rejection of a command that this instance sent. It must be pure. If omitted, or if the instance has
    * ended, the command is listed by `glyn-node processes refused`. To type the commands and codes, declare the parameter

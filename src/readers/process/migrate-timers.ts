@@ -2,7 +2,7 @@
 
 import { toJson } from '../../core/json/json.ts'
 import { showValue } from '../../core/text/format.ts'
-import { checkTimerName, type Send, send } from './actions.ts'
+import { checkTimerName, listOf, type Send, send } from './actions.ts'
 import type { TimerMigration, WaitingTimer } from './define-migrations.ts'
 import type { InstanceState, Reacted } from './instance-state.ts'
 import { type ChangedTimer, type InstanceTimer, storedSend, withTime } from './instance-timers.ts'
@@ -64,7 +64,7 @@ function withResult(timer: MigratingTimer, result: unknown): MigratingTimer | re
   if (sends === undefined) return renamed
   const list = [sends].flat() as readonly (Send | null)[]
   if (list.length === 0) return (timer.sends ?? timer.stored.sends).length === 0 ? renamed : refuse()
-  const checked = list.map(one =>
+  const checked = (Array.isArray(sends) ? listOf(list) : list).map(one =>
     one?.type === 'send' ? storedSend(send(one.aggregate.type, one.aggregate.id, one.command)) : refuse(),
   )
   return { ...renamed, sends: toJson(checked, 'sends') as InstanceTimer['sends'] }

@@ -1,7 +1,7 @@
 // Recurring schedules: at a fixed interval, or at a time of day in a time zone, including daylight saving changes.
 
 import { GlynError } from '../../core/errors.ts'
-import { parseDelay } from '../../core/text/delay.ts'
+import { durationMs, parseDelay } from '../../core/text/delay.ts'
 import { showValue } from '../../core/text/format.ts'
 import { checkTimeZone, offsetMs, toUtc } from './time-zone.ts'
 
@@ -59,12 +59,8 @@ export function parseSchedule(
       )
     return { time: when, timeZone: timeZone ?? 'UTC', ...(on === undefined ? {} : { on }) }
   }
-  if (typeof when !== 'string' || !/^\d+[a-z]+$/.test(when))
-    throw invalid(
-      'when',
-      when,
-      'a time of day such as "08:00", or a whole number with s, m, h or d, such as "15m"',
-    )
+  if (Number.isNaN(durationMs(when)))
+    throw invalid('when', when, 'a time of day such as "08:00", or a duration such as "15m" or "1w"')
   if (timeZone !== undefined || on !== undefined)
     throw invalid('timeZone and on', { timeZone, on }, 'only with a time of day such as "08:00"')
   const everyMs = parseDelay(when)

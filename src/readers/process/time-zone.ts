@@ -19,7 +19,20 @@ export function checkTimeZone(action: 'at' | 'every', timeZone: unknown): void {
   throw new GlynError('INVALID_ARGUMENT', text)
 }
 
-export const isAbbreviation = (timeZone: string): boolean => /^(?!GMT|UCT)[a-z]{2}t$/i.test(timeZone)
+/** The European names have one meaning each, and include daylight saving time. */
+const isAbbreviation = (timeZone: string): boolean => /^(?!GMT|UCT|[CEMW]ET)[a-z]{2}t$/i.test(timeZone)
+
+/** The usual meanings of the abbreviations that JavaScript reads differently. */
+const likelyRegions: Readonly<Record<string, string>> = {
+  ART: 'America/Argentina/Buenos_Aires',
+  AST: 'America/Halifax',
+  BST: 'Europe/London',
+  ECT: 'America/Guayaquil',
+  EST: 'America/New_York',
+  MST: 'America/Denver',
+  NST: 'America/St_Johns',
+  SST: 'Pacific/Pago_Pago',
+}
 
 /**
  * Throws for an abbreviation. JavaScript maps each one to a single region, which is often not the intended one: `BST` is
@@ -30,7 +43,7 @@ export function refuseAbbreviation(timeZone: string | undefined): void {
   const region = formatOf(timeZone).resolvedOptions().timeZone
   throw new StepRefusal(
     `the time zone ${timeZone} is ambiguous`,
-    `Replace ${timeZone} with the name of a region, such as Europe/London. JavaScript reads it as ${region}`,
+    `Replace ${timeZone} with the name of a region, such as ${likelyRegions[timeZone.toUpperCase()] ?? region}. JavaScript reads it as ${region}`,
   )
 }
 

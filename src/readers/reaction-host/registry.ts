@@ -3,6 +3,7 @@
 import { GlynError } from '../../core/errors.ts'
 import type { EventEnvelope } from '../../core/events/event.ts'
 import type { EventFilter } from '../../core/events/event-filter.ts'
+import type { Duration } from '../../core/text/delay.ts'
 import type { DefinitionCode } from '../../plugin/code-hash.ts'
 import { WorkMeter } from '../../time/work-meter.ts'
 import type { ReactionEnvironment } from '../reactions/reaction.ts'
@@ -26,7 +27,7 @@ export interface DefinitionLists {
   ending(): readonly {
     readonly name: string
     readonly formerly: string
-    readonly keepFor?: string | undefined
+    readonly keepFor?: Duration | undefined
   }[]
 }
 

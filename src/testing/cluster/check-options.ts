@@ -4,6 +4,7 @@ import { checkPositive } from '../../api/input/check-arguments.ts'
 import type { FieldNames } from '../../core/code/unknown-fields.ts'
 import { GlynError } from '../../core/errors.ts'
 import { showValue } from '../../core/text/format.ts'
+import { momentText } from '../../time/moment.ts'
 import { partitionsOfProject } from './load-application.ts'
 import type { TestClusterOptions, TestNodeName, TestRelease } from './test-cluster.ts'
 
@@ -51,7 +52,8 @@ export function checkOptions(options: TestClusterOptions): ClusterSettings {
   if (typeof exactRetries !== 'boolean') throw invalid('exactRetries', exactRetries, 'true or false')
   if (nodes !== 1 && nodes !== 3) throw invalid('nodes', nodes, '1 or 3')
   if (!Number.isSafeInteger(seed)) throw invalid('seed', seed, 'a whole number')
-  const startTimeMs = startTime === undefined ? undefined : new Date(startTime).getTime()
+  const startTimeMs =
+    startTime === undefined ? undefined : new Date(momentText(startTime) as string).getTime()
   if (startTimeMs !== undefined && !(startTimeMs >= 0))
     throw invalid(
       'startTime',

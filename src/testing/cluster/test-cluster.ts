@@ -2,8 +2,10 @@
 
 import type { GlynNode } from '../../api/glyn-node.ts'
 import type { QueryVerification } from '../../api/readers/queries-api.ts'
+import type { Duration } from '../../core/text/delay.ts'
 import type { RouteDefinition } from '../../features/routes/index.ts'
 import type { NodeOptions } from '../../options/node-options.ts'
+import type { Moment } from '../../time/moment.ts'
 import type { GivenClaims } from '../given-user.ts'
 
 /** The name of a node in a test cluster. A cluster of one node has only `a`. */
@@ -21,7 +23,7 @@ export interface TestClusterOptions<Size extends 1 | 3 = 1 | 3>
   /** Determines network delays, elections and generated ids. The same seed gives the same run. Default 1. */
   readonly seed?: number
   /** The cluster's time at the start, as a `Date` or in ISO 8601. Default `2026-01-01T00:00:00Z`. */
-  readonly startTime?: Date | string
+  readonly startTime?: Moment
   /** The number of data partitions. Defaults to that of glyn.yaml in `configDirectory`, or else 4. */
   readonly partitions?: number
   /** The real time that one call of a handler, or of a query function, may spend on I/O before the test fails. Default 3000. */
@@ -80,7 +82,7 @@ export interface TestCluster<Size extends 1 | 3 = 1 | 3> extends AsyncDisposable
    * Moves the clock forward and skips the idle time. Timers and schedules fire in order, each at its time, and the whole duration counts for
    * `keepFor`. Work in progress may add up to a second before and after.
    */
-  advance(duration: string): Promise<void>
+  advance(duration: Duration): Promise<void>
   /**
    * Runs until every partition has a leader, and all queries, handlers and processes have caught up. Throws TIMEOUT if that takes more than two
    * minutes of virtual time, as it does while a link is cut or a handler keeps failing.
@@ -99,7 +101,7 @@ export interface TestCluster<Size extends 1 | 3 = 1 | 3> extends AsyncDisposable
    */
   verifyErasure(subject: string): Promise<readonly string[]>
   /** Waits for virtual time, which includes the time that `advance` skips meanwhile. A mock uses it to be slow. */
-  sleep(duration: string): Promise<void>
+  sleep(duration: Duration): Promise<void>
   /**
    * Lets the clock run until the promise settles. A mock uses it to block until the test releases it. A test uses it to wait for a mock, and
    * gets TIMEOUT after two minutes of virtual time.

@@ -76,7 +76,7 @@ t.test('an invalid result fails with the reason', async t => {
     after('1h', ring('x')),
     after('1h', again(), { name }),
     ring('x'),
-    [null],
+    [true],
     Promise.resolve(),
   ])
     t.throws(() => adding(result).when(touch()), /addTimers returned .*with a name and send/)

@@ -83,8 +83,8 @@ t.test('an invalid argument of an action is refused by name', async t => {
     [() => daily({ catchUp: 1 }), /every: catchUp/],
     [() => daily({ keep: 1 }), /every: keep/],
     ...['monday', [], [0], [1.5], [32]].map(on => [() => daily({ on }), /every: on is/]),
-    [() => sortActions(bill), /the actions.*a list/],
-    [() => sortActions([null]), /an action/],
+    [() => sortActions(bill.command), /an action: found/],
+    [() => sortActions([true]), /an action/],
     [() => sortActions([daily(), end()]), /together with end/],
     [() => sortActions([daily(), daily()]), /each name once/],
   ])

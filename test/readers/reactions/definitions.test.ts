@@ -44,7 +44,7 @@ t.test('delays are whole numbers with a unit', async t => {
     900,
     null,
   ]) {
-    t.throws(() => parseDelay(wrong), invalid(/delay is .*; allowed: a whole number with ms, s, m, h or d/))
+    t.throws(() => parseDelay(wrong), invalid(/delay is .*; allowed: up to ten years, in whole numbers/))
   }
 })
 
@@ -65,7 +65,7 @@ t.test('actions name what is wrong with them', async t => {
   t.throws(() => after('1s', sent, { name: '__proto__' }), invalid(/name of a timer/))
   t.throws(() => cancel(''), invalid(/name of a timer/))
   t.throws(() => sortActions([{ type: 'sned' }]), invalid(/an action: found .*sned/))
-  t.throws(() => sortActions('no'), invalid(/allowed: a list/))
+  t.throws(() => sortActions('no'), invalid(/an action: found "no"/))
   t.equal(sortActions(Array(101).fill(sent)).sends.length, 101)
   t.throws(() => sortActions([after('1s', sent), end()]), invalid(/together with end/))
   const twice = [after('1s', sent, { name: 'x' }), after('2s', sent, { name: 'x' })]
@@ -187,12 +187,9 @@ t.test('dates of timers are dates', async t => {
   )
   t.throws(
     () => at(new Date('x'), sent),
-    invalid(/at: the date is a Date; allowed: a valid Date, or a string/),
+    invalid(/at: the date is a Date; allowed: a valid Date, a Temporal date, or a string/),
   )
-  t.throws(
-    () => at(Temporal.Instant.from('2026-03-01T00:00Z'), sent),
-    invalid(/the date is a Temporal object; allowed/),
-  )
+  t.throws(() => at(Temporal.PlainTime.from('08:00'), sent), invalid(/the date is "08:00:00"; allowed/))
   t.throws(() => at('2026-03-01', []), invalid(/at: what to do: found \[\]; allowed: send/))
   t.throws(
     () => at('2026-03-01', sent, { late: 'ever' }),

@@ -1,7 +1,8 @@
 // The errors with which a handler or an activity says whether and when its call is retried.
 
 import { fieldOf } from '../../../core/failures/thrown-value.ts'
-import { durationMs } from '../../../core/text/delay.ts'
+import { type Duration, durationMs } from '../../../core/text/delay.ts'
+import { type Moment, momentText } from '../../../time/moment.ts'
 
 /** What an error says about retries. It is plain data, so that it can leave the handler's thread. */
 export interface RetryAdvice {
@@ -37,14 +38,14 @@ export class PermanentError extends Error {
 
 /**
  * Throw this to choose when the event is retried: `new RetryAfterError(response.headers.get('retry-after'))`. `when` is
- * a delay such as `30s`, a `Date`, or the value of a `Retry-After` header (seconds or an HTTP date). If it is missing,
+ * a duration such as `30s`, a date, or the value of a `Retry-After` header (seconds or an HTTP date). If it is missing,
  * malformed, zero or in the past, the usual backoff applies. The delay is at most one day, and does not postpone giving up.
  */
 export class RetryAfterError extends Error {
   override readonly name = 'RetryAfterError'
 
   constructor(
-    when: string | Date | null | undefined,
+    when: Duration | Moment | null | undefined,
     message = 'the call is to be retried later',
     options?: ErrorOptions,
   ) {
@@ -66,8 +67,8 @@ export function resolveRetryAfter(error: unknown, wallTimeMs: number): unknown {
   return withAdvice(copy, { afterMs: Math.min(retryAfterMsMax, delayMs) })
 }
 
-function delayMsOf(when: unknown, wallTimeMs: number): number {
-  if (when instanceof Date) return when.getTime() - wallTimeMs
+function delayMsOf(value: unknown, wallTimeMs: number): number {
+  const when = momentText(value)
   if (typeof when !== 'string' && typeof when !== 'number') return Number.NaN
   const text = String(when).trim()
   // Some providers send fractions or an ISO 8601 time, although HTTP allows neither.

@@ -6,7 +6,7 @@ import { aggregateName } from '../../../core/aggregate/aggregate-name.ts'
 import { forgottenEventType, type Removed, removedEventType } from '../../../core/aggregate/system-types.ts'
 import { eventIdOf, type StoredEvent } from '../../../core/events/record.ts'
 import { currentTypes } from '../../../core/events/upcast.ts'
-import { durationMs } from '../../../core/text/delay.ts'
+import { type Duration, durationMs } from '../../../core/text/delay.ts'
 import { activityProcess, endedInstancesKeptFor } from '../../../readers/activity/activity-steps.ts'
 import type { AnyProcess } from '../../../readers/process/define-process.ts'
 import {
@@ -72,7 +72,7 @@ export function createRemovalWatch(init: {
 }): RemovalWatch {
   const { now } = init
   const definitions = new Map(init.aggregates.map(definition => [definition.type, definition]))
-  const keepFor = new Map<string, string | undefined>([
+  const keepFor = new Map<string, Duration | undefined>([
     ...init.aggregates.flatMap(({ type, ends, carry }) => [
       [`ended/${type}`, ends?.keepFor] as const,
       [`carried/${type}`, carry?.keepFor] as const,

@@ -1,10 +1,12 @@
 // Checks the versions and migrations of process managers against the committed log. The expected result of a migration
 // is computed here from the definitions, without the code that nodes use for it.
+
 import { isDeepStrictEqual } from 'node:util'
 import { aggregateName } from '../../../core/aggregate/aggregate-name.ts'
 import type { StoredEvent } from '../../../core/events/record.ts'
 import type { Position } from '../../../core/history/position.ts'
 import { toJson } from '../../../core/json/json.ts'
+import { listOf } from '../../../readers/process/actions.ts'
 import {
   type ProcessMigration,
   versionOf,
@@ -146,13 +148,16 @@ function migrated(old: Content, migration: ProcessMigration, id: string, timeMs:
   const timers = Object.entries(old.timers).flatMap(([name, timer]): [string, InstanceTimer][] => {
     const change = migration.timer?.(waitingTimer(name, timer), { id, state })
     if (change === 'cancel') return []
-    const sends = [change?.sends ?? timer.sends]
-      .flat()
-      .map(({ aggregate, command }) => ({ aggregate, command }))
+    const sends = listOf<InstanceTimer['sends'][number]>(change?.sends ?? timer.sends).map(
+      ({ aggregate, command }) => ({
+        aggregate,
+        command,
+      }),
+    )
     return [[change?.name ?? name, { ...timer, sends }]]
   })
   const waiting = timers.map(([name, timer]) => waitingTimer(name, timer))
-  for (const action of [migration.addTimers?.({ id, state, timers: waiting }) ?? []].flat()) {
+  for (const action of listOf(migration.addTimers?.({ id, state, timers: waiting }))) {
     const { name, sends, moment, every: schedule, delayMs } = action
     const dueMs = moment?.atMs ?? timeMs + delayMs
     const due = schedule === undefined ? { dueMs } : { every: { schedule, turnMs: dueMs } }
