@@ -80,8 +80,17 @@ export function splitFixed(parameters: unknown): {
 
 const unwatched = (parameters: unknown): WatchedParameters => ({ parameters, checkRead() {} })
 
-/** These reveal no row, and an answer may return them before it needs its parameters. */
-const emptyAnswers = ['null', '[]', '{}']
+const blanks: readonly unknown[] = [null, false, 0, '']
+
+/**
+ * Whether a value reveals no row, as in `{ items: [], next: null, limit: 20 }`, where `limit` repeats a parameter. An answer
+ * may return such a value before it needs its fixed parameters.
+ */
+function isEmpty(value: unknown, received: Parameters): boolean {
+  if (Array.isArray(value)) return value.length === 0
+  if (!isObject(value)) return blanks.includes(value)
+  return Object.entries(value).every(([name, field]) => field === received[name] || isEmpty(field, received))
+}
 
 /** Uses getters, because SQLite binds only plain objects. The answer must read all names of one choice. */
 function watchReads(received: Parameters, choices: readonly (readonly string[])[]): WatchedParameters {
@@ -103,7 +112,8 @@ function watchReads(received: Parameters, choices: readonly (readonly string[])[
   return {
     parameters,
     checkRead(json) {
-      if (emptyAnswers.includes(json) || choices.some(names => !names.some(name => unread.has(name)))) return
+      if (choices.some(names => !names.some(name => unread.has(name)))) return
+      if (isEmpty(JSON.parse(json), received)) return
       throw new GlynError('FORBIDDEN', ignoredText([...unread]))
     },
   }

@@ -50,6 +50,8 @@ export interface Permission {
   readonly patterns: readonly Pattern[]
   /** Restricts a user's question. `covers` ignores it, so the answering node must also call {@link choicesFor}. */
   readonly fixed?: FixedParameters
+  /** The only other parameters that the question may pass. If omitted, all others are free. */
+  readonly free?: readonly string[]
 }
 
 export type Rights = readonly Permission[]
@@ -165,10 +167,22 @@ export function choicesFor(
   const choices: FixedParameters[] = []
   for (const right of rights) {
     if (!covers([right], 'query', { about: { name, question } })) continue
+    if (!allowsParameters(right, parameters)) continue
     if (right.fixed === undefined) return 'any'
-    if (isSentAs(right.fixed, parameters)) choices.push(right.fixed)
+    choices.push(right.fixed)
   }
   return choices
+}
+
+/** Returns those of `names` that the permission neither fixes nor leaves free. */
+export const unnamedBy = ({ fixed = {}, free }: Permission, names: readonly string[]): readonly string[] =>
+  free === undefined ? [] : names.filter(name => !Object.hasOwn(fixed, name) && !free.includes(name))
+
+function allowsParameters(right: Permission, parameters: unknown): boolean {
+  if (right.fixed !== undefined && !isSentAs(right.fixed, parameters)) return false
+  if (right.free === undefined) return true
+  const sent = Object.entries(parameters ?? {}).flatMap(([name, value]) => (value === undefined ? [] : name))
+  return unnamedBy(right, sent).length === 0
 }
 
 /** A call of a user. A question also has its parameters, as they were sent. */
@@ -180,10 +194,7 @@ export interface UserCall {
 
 export const coversCall = (rights: Rights, { verb, about, parameters }: UserCall): boolean =>
   rights.some(
-    right =>
-      right.verb === verb &&
-      covers([right], verb, { about }) &&
-      (right.fixed === undefined || isSentAs(right.fixed, parameters)),
+    right => right.verb === verb && covers([right], verb, { about }) && allowsParameters(right, parameters),
   )
 
 export const coversEverything = (rights: Rights): boolean => rights.some(({ verb }) => verb === everything)

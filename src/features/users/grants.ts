@@ -44,6 +44,8 @@ export type GrantedIds =
 export interface Allow {
   /** Selects all aggregates of a type, of every tenant. */
   readonly anyId: symbol
+  /** Leaves a parameter of a question to the caller, as in `{ page: allow.anyValue }`. */
+  readonly anyValue: symbol
   /**
    * Selects the aggregates for whose state `condition` returns true. Use the result as an id, a `within` or a fixed
    * parameter, and never as a boolean. The node checks only the aggregate that a request names. The condition must be
@@ -64,8 +66,8 @@ export interface Allow {
   /** Allows reading and following the events with their metadata, and seeing them in the outcomes of commands. */
   events(aggregate: AnyAggregate | string, ids: GrantedIds): Grant
   /**
-   * Allows asking and watching a question. The parameters in `fixed` must have these values, and the others are free. If
-   * `fixed` is passed but is empty, or has a missing or empty value, nothing is granted.
+   * Allows asking and watching a question. The parameters in `fixed` must have these values. The others are free in `may`,
+   * and refused in `public`. If `fixed` is passed but is empty, or has a missing or empty value, nothing is granted.
    */
   query<
     Target extends AnyQuery | string,
@@ -80,19 +82,21 @@ export interface Allow {
             | number
             | boolean
             | IdSelector
+            | Allow['anyValue']
             | undefined
         }
-      : Readonly<Record<string, string | number | boolean | IdSelector | undefined>>,
+      : Readonly<Record<string, string | number | boolean | IdSelector | Allow['anyValue'] | undefined>>,
   ): Grant
 }
 
 /** Creates the grants that `public` returns. Only questions can be public. */
-export interface PublicAllow extends Pick<Allow, 'query'> {}
+export interface PublicAllow extends Pick<Allow, 'query' | 'anyValue'> {}
 
 /** Every request scans the user's permissions. */
 const permissionsMax = 1000
 
 const anyId = Symbol('any id')
+const anyValue = Symbol('any value')
 
 class Granted implements Grant {
   readonly '~grant' = true
@@ -123,15 +127,25 @@ function selectIds(ids: unknown, separator: string): readonly [Pattern, ...Place
   return isTenantId(within, separator) ? [startingWith(within + separator)] : null
 }
 
-function selectParameters(fixed: unknown): readonly [FixedParameters, ...PlacedSelector[]] | null {
-  if (typeof fixed !== 'object' || fixed === null || Array.isArray(fixed)) return null
-  const entries = Object.entries(fixed)
+interface SelectedParameters {
+  /** Undefined if all named parameters are free. */
+  readonly fixed: FixedParameters | undefined
+  readonly free: readonly string[]
+  readonly selectors: readonly PlacedSelector[]
+}
+
+const noParameters: SelectedParameters = { fixed: undefined, free: [], selectors: [] }
+
+function selectParameters(named: unknown): SelectedParameters | null {
+  if (typeof named !== 'object' || named === null || Array.isArray(named)) return null
+  const entries = Object.entries(named)
+  const free = entries.flatMap(([name, one]) => (one === anyValue ? name : []))
   const values = entries.filter(([, one]) => isText(one) || Number.isFinite(one) || typeof one === 'boolean')
   const selectors = entries.flatMap(([name, selector]): PlacedSelector[] =>
     selector instanceof Selector ? [{ type: 'parameter', name, selector }] : [],
   )
-  const isComplete = entries.length > 0 && values.length + selectors.length === entries.length
-  return isComplete ? [Object.fromEntries(values), ...selectors] : null
+  if (entries.length === 0 || free.length + values.length + selectors.length < entries.length) return null
+  return { fixed: free.length === entries.length ? undefined : Object.fromEntries(values), free, selectors }
 }
 
 function idsWhere(aggregate: AnyAggregate | string, condition: (state: never) => unknown): Selector {
@@ -149,7 +163,7 @@ function idsWhere(aggregate: AnyAggregate | string, condition: (state: never) =>
   )
 }
 
-export function createAllow(separator = '/'): Allow {
+export function createAllow(separator = '/', { isPublic = false } = {}): Allow {
   const granted = (permissions: readonly Permission[], selectors: readonly PlacedSelector[] = []): Grant =>
     new Granted(permissions.map(widest => ({ widest, selectors, separator })))
 
@@ -169,6 +183,7 @@ export function createAllow(separator = '/'): Allow {
 
   return Object.freeze<Allow>({
     anyId,
+    anyValue,
     idsWhere,
     execute(aggregate, ids, commands) {
       if (!Array.isArray(commands))
@@ -184,9 +199,13 @@ export function createAllow(separator = '/'): Allow {
         [nameOf('the question of allow.query', question)],
       ]
       // An argument that is undefined comes from a missing claim, and must not mean that all parameters are free.
-      if (rest.length === 0) return granted([{ verb: 'query', patterns }])
-      const [fixed, ...selectors] = selectParameters(rest[0]) ?? []
-      return granted(fixed === undefined ? [] : [{ verb: 'query', patterns, fixed }], selectors)
+      const selected = rest.length === 0 ? noParameters : selectParameters(rest[0])
+      if (selected === null) return granted([])
+      const { fixed, free, selectors } = selected
+      return granted(
+        [{ verb: 'query', patterns, ...(fixed && { fixed }), ...(isPublic && { free }) }],
+        selectors,
+      )
     },
   })
 }
@@ -220,7 +239,8 @@ export function toRights(grants: unknown): UserRights {
 /** Returns the permissions that everybody has. Throws PLUGIN_FAILED if the function fails, or grants anything but questions. */
 export function toPublicRights(list: ((allow: PublicAllow) => Grants) | undefined): Rights {
   return runRule('public', () => {
-    const { rights, conditional } = toRights(list === undefined ? [] : list(createAllow()))
+    const allow = createAllow(undefined, { isPublic: true })
+    const { rights, conditional } = toRights(list === undefined ? [] : list(allow))
     if (conditional.length > 0 || rights.some(({ verb }) => verb !== 'query'))
       throw new Error('only allow.query without allow.idsWhere can be public. Send commands through a route')
     return rights

@@ -51,7 +51,7 @@ export const notGranted = ({ type }: Pick<EndUserSession, 'type'>, what: string)
       )
     : new GlynError(
         'UNAUTHORIZED',
-        `a visitor may not ${what}. Sign in. \`public\` in config/users.ts lists the questions that need no JWT`,
+        `a visitor may not ${what}. Sign in. \`public\` in config/users.ts lists the questions that need no JWT, each with all its parameters: a fixed value, or allow.anyValue`,
       )
 
 export function describeCall(verb: Verb, { type, id, command, name, question }: About): string {

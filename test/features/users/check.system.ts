@@ -56,21 +56,29 @@ t.test('a question that becomes public is reported with its free parameters', as
   t.match(textsOf(await check(granting("'find', { shop: 'a' }")), 'failed'), [
     /orders.find: the answer never reads shop/,
   ])
+  t.same(textsOf(await check(granting("'of', { shop: 'a' }")), 'failed'), [
+    'file users.js: orders.of refuses visitors who pass page, which its grant does not name',
+  ])
   const checked = await check(
-    granting("'of', { shop: 'a', page: 1 }", "'of', { shop: 'b' }", "'of'", "'all'", "'find'", "'al'"),
+    granting(
+      "'of', { shop: 'a' }",
+      "'of', { shop: 'a', page: allow.anyValue }",
+      "'of', { shop: allow.anyValue, page: 1 }",
+      "'all'",
+      "'find'",
+      "'al'",
+    ),
   )
+  t.same(textsOf(checked, 'failed'), [], 'a second grant names what the first one omits')
   t.same(textsOf(checked, 'warning').slice(1), [
-    'file users.js: orders.of becomes public for {"shop":"b"}. Free parameters: page',
-    'file users.js: orders.of becomes public. Free parameters: shop, page',
-    'file users.js: orders.all becomes public. Free parameters: all, because no schema lists them',
-    'file users.js: orders.find becomes public. Free parameters: all, because no schema lists them',
+    'file users.js: orders.of becomes public for {"shop":"a"}. Free parameters: page',
+    'file users.js: orders.of becomes public for {"page":1}. Free parameters: shop',
+    'file users.js: orders.all becomes public. Free parameters: none',
+    'file users.js: orders.find becomes public. Free parameters: none',
+    'file users.js: orders.find refuses visitors who pass id, which its grant does not name',
     "file users.js: orders.find has no schema, so a visitor's parameters can make it throw",
     'file users.js: `public` lists orders.al, but this release has no such question',
   ])
-  t.match(
-    textsOf(checked, 'ok').join('\n'),
-    'orders.of is public for {"shop":"a","page":1}. Free parameters: none',
-  )
 })
 
 t.test('an answer that ignores the grant of a signed-in user fails', async t => {

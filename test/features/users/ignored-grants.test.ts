@@ -24,6 +24,17 @@ const reading = {
   optional: (db, asked) => db.prepare(`${all} where org = ?`).pluck().all(asked?.[tenant]),
   bound: async (db, asked) => db.prepare(`${all} where org = @org`).pluck().all(asked),
 }
+/** These return without reading the tenant. */
+const empty = {
+  page: () => ({ items: [], next: null }),
+  counted: (_db, { limit }) => ({ items: [], total: 0, limit, pageInfo: { hasMore: false, cursor: '' } }),
+  count: () => 0,
+}
+const revealing = {
+  total: () => ({ items: [], total: 2 }),
+  cursor: () => ({ items: [], next: 'globex/1' }),
+  blankRows: () => ({ items: [null, null] }),
+}
 const desk = defineQuery({
   name: 'desk',
   init: db => db.exec('create table if not exists tickets (id text, org text)'),
@@ -31,12 +42,17 @@ const desk = defineQuery({
   answer: {
     ...ignoring,
     ...reading,
+    ...empty,
+    ...revealing,
     unbound: (db, asked) => db.prepare(`${all} limit @limit`).pluck().all(asked),
     early: (db, asked) => (asked.text === undefined ? [] : reading.member(db, asked)),
   },
 })
 const users = defineUsers({
-  public: allow => Object.keys(desk.answer).map(question => allow.query(desk, question, { org: 'acme' })),
+  public: allow =>
+    Object.keys(desk.answer).map(question =>
+      allow.query(desk, question, { org: 'acme', limit: allow.anyValue }),
+    ),
 })
 const asked = { org: 'acme', limit: 5 }
 
@@ -47,10 +63,12 @@ t.test('a node refuses the answer', async t => {
     await cluster.nodes[0].execute(ticket, id, { type: 'Open', data: {} })
   await cluster.settle()
   const ask = question => cluster.as(null).query(desk, question, asked)
-  for (const question of [...Object.keys(ignoring), 'unbound'])
+  for (const question of [...Object.keys({ ...ignoring, ...revealing }), 'unbound'])
     await t.rejects(ask(question), { code: 'FORBIDDEN', message: /never reads org/ }, question)
   for (const question of Object.keys(reading)) t.strictSame(await ask(question), ['acme/1'], question)
   t.strictSame(await ask('early'), [], 'an empty answer reveals no row')
+  for (const [question, answer] of Object.entries(empty))
+    t.strictSame(await ask(question), answer(undefined, asked), question)
   await t.rejects(cluster.as(null).query(desk, 'bound', asked, { afer: 'now' }), /afer is not an option/)
   t.equal((await cluster.nodes[0].query(desk, 'none', asked)).length, 2, 'the application has no grant')
 })

@@ -23,7 +23,8 @@ async function serve(t: Test) {
   const node = await startMemoryNode(t, { queries: [shop] })
   const served = await serveUsers(t, node, {
     protocol: 'HTTP/1.1',
-    public: allow => Object.keys(shop.answer).map(question => allow.query(shop, question)),
+    public: allow =>
+      Object.keys(shop.answer).map(question => allow.query(shop, question, { id: allow.anyValue })),
   })
   return { node, ...served }
 }
