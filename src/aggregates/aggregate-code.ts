@@ -23,7 +23,7 @@ import { wasStopped } from '../core/code/watched-calls.ts'
 import { GlynError, hasCode } from '../core/errors.ts'
 import type { RecordedEvent, StoredEvent } from '../core/events/record.ts'
 import { openErased } from '../core/events/sealed-data.ts'
-import { isCurrent, type Misfit } from '../core/events/upcast.ts'
+import { isCurrent, type Misfit, toApplied } from '../core/events/upcast.ts'
 import { deepFreeze } from '../core/state/deep-freeze.ts'
 import { copyState } from '../core/state/own-state.ts'
 import { accessFor, onLoan } from '../core/state/state-access.ts'
@@ -166,11 +166,11 @@ export function stateAfter(
   const access = accessFor(definition, onLoan(definition))
   let next = state
   const { aggregate, expectedSequence, timeMs, events } = append
-  for (const [offset, { type, version, data }] of events.map(openErased).entries()) {
+  for (const [offset, recorded] of events.entries()) {
     const sequence = expectedSequence + offset + 1
     const origin = { aggregateType: aggregate.type, aggregateId: aggregate.id, sequence, timeMs }
-    const event = { type, version, data: JSON.parse(data) as unknown }
-    next = access.change(next, type, own => applyNew(definition, own, event, origin))
+    const event = toApplied(openErased(recorded))
+    next = access.change(next, event.type, own => applyNew(definition, own, event, origin))
   }
   return next
 }
@@ -189,13 +189,12 @@ export interface MisfitDetails {
  */
 export function applyStored(definition: AnyAggregate, state: unknown, event: StoredEvent): unknown {
   if (definition === opaqueAggregate) return null
-  const { type, version } = event
-  const data = JSON.parse(event.data) as unknown
+  const applied = toApplied(event)
   try {
     return applyEvent(
       definition,
       definition.frozenState === true ? state : copyState(state, false),
-      timed(definition, { type, version, data }, event.timeMs),
+      timed(definition, applied, event.timeMs),
       event,
     )
   } catch (error) {

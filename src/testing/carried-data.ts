@@ -1,9 +1,9 @@
 // Finds personal data that a carry event copies out of encrypted events, where `forget` cannot erase it. A node cannot find
 // it, because it decides from a state, and no longer knows which event a value came from.
 import type { AnyAggregate } from '../core/aggregate/aggregate.ts'
+import type { Rule } from '../core/aggregate/personal-types.ts'
 import { subjectsOf } from '../core/aggregate/subjects-of.ts'
 import { fullMessage } from '../core/errors.ts'
-import type { DomainEvent } from '../core/events/event.ts'
 import { hasFields } from '../core/events/personal-fields.ts'
 import type { RecordedEvent } from '../core/events/record.ts'
 import { carriedIn } from '../core/history/retention.ts'
@@ -30,7 +30,7 @@ export function findCarriedData(
       type,
       subject,
       strings: stringsIn(event.data),
-      kept: stringsIn(subject === undefined ? event.data : keptIn(aggregate, event)),
+      kept: stringsIn(subject === undefined ? event.data : keptIn(aggregate.personal?.[type], event.data)),
     }
   })
   return described.slice(past.length).flatMap(({ type, subject, strings, kept }) => {
@@ -47,11 +47,10 @@ export function findCarriedData(
   })
 }
 
-function keptIn({ personal }: AnyAggregate, { type, data }: DomainEvent): unknown {
-  const rules = personal?.[type]
-  if (rules === 'keep') return data
-  if (typeof rules !== 'object' || !hasFields(data)) return null
-  return Object.keys(data).map(name => (rules[name] === 'keep' ? data[name] : null))
+function keptIn(rule: Rule | undefined, value: unknown): unknown {
+  if (typeof rule !== 'object') return rule === 'keep' ? value : null
+  if (Array.isArray(value)) return value.map(item => keptIn(rule, item))
+  return hasFields(value) ? Object.keys(rule).map(name => keptIn(rule[name], value[name])) : null
 }
 
 function stringsIn(value: unknown): readonly string[] {

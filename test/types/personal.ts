@@ -98,3 +98,34 @@ defineAggregate<number, Command, Paid>({
 })
 // @ts-expect-error: the fields of every member of a union count.
 defineAggregate<number, Command, Paid>({ ...declared, personal: { Paid: { cents: 'keep', card: () => '' } } })
+
+// Rules nest, and the whole top-level field counts as personal.
+const Placed = z.object({
+  lines: z.array(z.object({ guest: z.string(), price: z.int() })).optional(),
+  to: z.object({ city: z.string() }).nullable(),
+  extra: z.json(),
+})
+const orders = { ...withSchemas, events: { Placed } }
+const others = { to: { city: 'keep' }, extra: 'keep' } as const
+const order = defineAggregate({
+  ...orders,
+  personal: { Placed: { ...others, lines: { guest: token => token.slice(0, 8), price: 'keep' } } },
+})
+same<PersonalFieldOf<typeof order, 'Placed'>, 'lines'>()
+// @ts-expect-error: `price` is not classified.
+defineAggregate({ ...orders, personal: { Placed: { ...others, lines: { guest: () => '' } } } })
+// @ts-expect-error: the stand-in has another type.
+defineAggregate({ ...orders, personal: { Placed: { ...others, lines: { guest: () => 0, price: 'keep' } } } })
+
+// An inferred event needs no rules for the fields of the other events, and `apply` can tell that it is erased.
+defineAggregate({
+  ...base,
+  handle(_state, { data }) {
+    if (data.seat > 0) return { type: 'Booked', data: { name: data.name, to: { email: data.email } } }
+    return { type: 'Escalated', data: { level: 1, to: { desk: 2 } } }
+  },
+  apply: (state, event) => (event.type === 'Booked' && !event.isErased ? event.data.name.length : state),
+  subject: (event, id) => (event.type === 'Booked' ? id : undefined),
+  personal: { Booked: { name: () => '', to: { email: () => '' } } },
+})
+defineAggregate<number, Command, Paid>({ ...declared, apply: (_state, event) => (event.isErased ? 0 : 1) })

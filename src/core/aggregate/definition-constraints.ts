@@ -1,6 +1,6 @@
 // The parameter types of `defineAggregate`: the shapes that the compiler infers from, and the mistakes that it reports.
 import type { StandardSchemaV1 } from '@standard-schema/spec'
-import type { DomainEvent, ReceivedEvent } from '../events/event.ts'
+import type { DomainEvent, ErasedMark, ReceivedEvent } from '../events/event.ts'
 import type { EventRename, EventSplit, Upcasts } from '../events/upcast-chains.ts'
 import type { Retention } from '../history/retention.ts'
 import type { JsonForm, UnlessJson } from '../json/json-form.ts'
@@ -32,7 +32,7 @@ export interface Inferred<
   readonly grouped?: Grouped
   readonly emptyState: State
   handle(state: State, command: Cmd, context: CommandContext): Result | NamedEvents
-  apply(state: State, event: Known): Next
+  apply(state: State, event: Known & ErasedMark): Next
   forgotten?(state: State, eventType: Known['type']): Erased
   readonly upcast?: Upcasters
   claims?(state: State, aggregateId: string): Claim
@@ -121,7 +121,7 @@ type Whole<State> = unknown extends State
 
 /** Always `unknown`. It lets an annotation of `apply` decide the event types, which `ReceivedEvent` would obscure. */
 type InfersFromApply<State, Event, Call> = [Call] extends [never]
-  ? { apply(state: State, event: Event): State }
+  ? { apply(state: State, event: Event & ErasedMark): State }
   : unknown
 
 /** The shape of a definition whose types are passed as type arguments. */

@@ -1,7 +1,7 @@
 // The type of an aggregate's definition: a type name, an initial state, `handle` to decide commands and `apply` to fold
 // events into the state.
 import type { StandardSchemaV1 } from '@standard-schema/spec'
-import type { DomainEvent, ReceivedEvent } from '../events/event.ts'
+import type { DomainEvent, ErasedMark, ReceivedEvent } from '../events/event.ts'
 import type { EventRename, EventSplit, UpcastChain, Upcasts } from '../events/upcast-chains.ts'
 import type { Retention } from '../history/retention.ts'
 import type { Command, CommandContext, Rejection } from './command.ts'
@@ -38,7 +38,7 @@ export interface Aggregate<
    * Returns the state after an event. It must be pure and must not mutate `state`. The event's data has passed through
    * JSON, so a `Date` arrives as a string.
    */
-  apply(state: State, event: ReceivedEvent<Event>): State
+  apply(state: State, event: ReceivedEvent<Event> & ErasedMark): State
   /**
    * Gives the code a frozen state instead of a copy, so that a command costs only what it changes. A mutation then fails
    * with its line. The state must consist of plain objects, arrays and primitives.
@@ -83,9 +83,10 @@ export interface Aggregate<
    */
   subject?(event: ReceivedEvent<Event>, aggregateId: string): string | undefined
   /**
-   * Classifies every top-level field of each event type that has a subject: `Booked: { seat: 'keep', name: () => 'Former
+   * Classifies every field of each event type that has a subject: `Booked: { seat: 'keep', name: () => 'Former
    * guest', email: token => `${token}@erased.invalid` }`. After an erasure, the event keeps its type and its kept fields,
-   * and each personal field has its stand-in. Kept fields are stored unencrypted.
+   * and each personal field has its stand-in. Kept fields are stored unencrypted. Rules nest, for an object and for each
+   * item of a list: `lines: { guest: () => 'Former guest', price: 'keep' }`.
    */
   readonly personal?: PersonalRules
   /** Replaces `apply` for an erased event that was written without `personal`, and so has lost all its data. It must be pure. */

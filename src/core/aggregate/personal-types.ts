@@ -1,16 +1,14 @@
-// The types of an aggregate's `personal`, which classifies each top-level field of the events that have a subject.
+// The types of an aggregate's `personal`, which classifies each field of the events that have a subject.
 import type { DomainEvent } from '../events/event.ts'
 
 /** Returns the value that replaces a personal one after an erasure. Equal values in one aggregate get the same token. */
 export type StandIn<Value = unknown> = (token: string) => Value
 
-export type FieldRule<Value = unknown> = 'keep' | StandIn<Value>
-
-/** The rule for each field of one event type, or one rule for its whole data. */
-export type EventRules<Value = unknown> = FieldRule<Value> | { readonly [field: string]: FieldRule<Value> }
+/** Keeps a value, replaces it, or has a rule for each field of an object, or of each item in a list. */
+export type Rule<Value = unknown> = 'keep' | StandIn<Value> | { readonly [field: string]: Rule<Value> }
 
 export interface PersonalRules<Value = unknown> {
-  readonly [eventType: string]: EventRules<Value> | undefined
+  readonly [eventType: string]: Rule<Value> | undefined
 }
 
 /** The compiler types `() => 'unknown'` before it knows the events. These literals keep it from widening the result. */
@@ -29,19 +27,40 @@ type DataOf<Event, Type> = Event extends DomainEvent
     : never
   : never
 
+/** `'keep'` is no rule for data with fields, because it would also keep a new one. */
 type RulesFor<Data> = unknown extends Data
-  ? EventRules
-  : [WithFields<Data>] extends [never]
-    ? FieldRule<Data> | Record<string, never>
-    : StandIn<Data> | { readonly [Name in NameIn<WithFields<Data>>]: FieldRule<ValueIn<Data, Name>> }
+  ? Rule
+  : [Exclude<Extract<Data, object>, readonly unknown[]>] extends [never]
+    ? RuleFor<Data> | Record<string, never>
+    : StandIn<Data> | FieldRules<Extract<ItemOf<Data>, object>>
 
-type WithFields<Data> = Exclude<Extract<Data, object>, readonly unknown[]>
+type RuleFor<Value> = unknown extends Value
+  ? Rule
+  : 'keep' | StandIn<Value> | NestedRules<NonNullable<ItemOf<Value>>>
+
+type NestedRules<Item> = [Item] extends [object] ? FieldRules<Item> : never
+
+type FieldRules<Item> = { readonly [Name in NameIn<Item>]: RuleFor<ValueIn<Item, Name>> } & {
+  readonly [Name in Exclude<AnyNameIn<Item>, NameIn<Item>>]?: Rule
+}
+
+/** The depth is limited, because a type may be a list of itself. */
+type ItemOf<Value, Depth extends unknown[] = []> = Value extends readonly (infer Item)[]
+  ? Depth['length'] extends 4
+    ? unknown
+    : ItemOf<Item, [...Depth, 0]>
+  : Value
 
 // The data of one event type may be a union, whose members have different fields.
-type NameIn<Data> = Data extends unknown ? keyof Data : never
+type AnyNameIn<Data> = Data extends unknown ? keyof Data : never
 type ValueIn<Data, Name> = Data extends unknown ? Data[Name & keyof Data] : never
 
-/** The fields with a stand-in, by event type. `'*'` stands for the whole data. */
+/** If `handle` returns several object literals, the compiler gives each the fields of the others, as `name?: undefined`. */
+type NameIn<Data> = Data extends unknown
+  ? keyof { [Name in keyof Data as [Data[Name]] extends [undefined] ? never : Name]: 0 }
+  : never
+
+/** The top-level fields that have or contain a stand-in, by event type. `'*'` stands for the whole data. */
 export type PersonalNames<Rules> = string extends keyof Rules
   ? unknown
   : { readonly [Type in keyof Rules]: NamesWithStandIn<Rules[Type]> }
@@ -49,7 +68,7 @@ export type PersonalNames<Rules> = string extends keyof Rules
 type NamesWithStandIn<Rules> = Rules extends StandIn
   ? '*'
   : Rules extends object
-    ? { [Name in keyof Rules]: Rules[Name] extends StandIn ? Name : never }[keyof Rules]
+    ? { [Name in keyof Rules]: [NamesWithStandIn<Rules[Name]>] extends [never] ? never : Name }[keyof Rules]
     : never
 
 /** Removes the fields in `Names`, a result of {@link PersonalNames}, from each event. */

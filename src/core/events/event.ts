@@ -10,6 +10,12 @@ export interface DomainEvent<Type extends string = string, Data = unknown> {
   readonly version?: number
 }
 
+/** What `apply` learns about an event, beyond what was written. */
+export interface ErasedMark {
+  /** Present if the event's subject was forgotten, so that its personal fields hold stand-ins. */
+  readonly isErased?: true
+}
+
 /** Only these fields of an event are stored. */
 export const eventFields = { type: true, version: true, data: true } as const
 

@@ -7,8 +7,10 @@ export const sealedField = '$encrypted'
 export interface Rest {
   /** The JSON of the kept fields and the stand-ins. */
   readonly rest: string
-  /** The names of the fields that have a stand-in. */
+  /** The names of the top-level fields that have a stand-in, or contain one. */
   readonly personal: readonly string[]
+  /** The paths of the values that nested rules have kept within those fields, such as `lines.price`. */
+  readonly kept?: readonly string[]
   /** Set if `rest` was computed after upcasting, because the event was written in an older version. */
   readonly restAs?: { readonly type: string; readonly version: number }
 }

@@ -8,8 +8,9 @@ import { errorLocationOf } from '../failures/located-message.ts'
 import { toJson } from '../json/json.ts'
 import { limits } from '../limits.ts'
 import { showValue } from '../text/format.ts'
-import type { DomainEvent } from './event.ts'
+import type { DomainEvent, ErasedMark } from './event.ts'
 import type { RenamedTypes } from './event-filter.ts'
+import type { RecordedEvent } from './record.ts'
 import {
   type EventRename,
   type EventSplit,
@@ -75,13 +76,20 @@ export function misfitOf(
 const isRetired = (aggregate: AnyAggregate, type: string): boolean =>
   currentTypes(aggregate, type).length === 0
 
+/** Returns a stored event in the form that upcasting and `apply` take. */
+export function toApplied(event: RecordedEvent & ErasedMark): Required<DomainEvent> & ErasedMark {
+  const { type, version, isErased } = event
+  const data = JSON.parse(event.data) as unknown
+  return isErased ? { type, version, data, isErased } : { type, version, data }
+}
+
 /**
  * Returns the event in its newest version and under its current type name. For a split type, returns all parts in
  * order. Throws AGGREGATE_FAILED with `details: { misfit }`.
  */
 export function upcastEvent(
   aggregate: AnyAggregate,
-  event: Required<DomainEvent>,
+  event: Required<DomainEvent> & ErasedMark,
 ): readonly Required<DomainEvent>[] {
   const steps = stepsOf(aggregate, event.type)
   const misfit = misfitOf(aggregate, event)
@@ -89,6 +97,7 @@ export function upcastEvent(
   const replacement = replacementOf(aggregate, event.type)
   if (event.version > steps.length && replacement === undefined) return [event]
   let { data, version } = event
+  const mark = event.isErased && { isErased: event.isErased }
   for (const step of steps.slice(version - 1)) {
     const call = `${aggregate.type}: upcast of ${event.type} v${version} to v${version + 1}`
     try {
@@ -106,10 +115,11 @@ export function upcastEvent(
     requireSyncResult(data, call, 'upcast-failed')
     version += 1
   }
-  if (replacement === undefined) return [{ type: event.type, version, data }]
-  if (!isSplit(replacement)) return upcastEvent(aggregate, { type: replacement.to, version: 1, data })
+  if (replacement === undefined) return [{ type: event.type, version, data, ...mark }]
+  if (!isSplit(replacement))
+    return upcastEvent(aggregate, { type: replacement.to, version: 1, data, ...mark })
   return partsOf(aggregate, { type: event.type, version, data }, replacement).flatMap(part =>
-    upcastEvent(aggregate, part),
+    upcastEvent(aggregate, { ...part, ...mark }),
   )
 }
 

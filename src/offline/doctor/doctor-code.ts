@@ -6,6 +6,7 @@ import { stateText } from '../../aggregates/aggregate-snapshot.ts'
 import type { AnyAggregate } from '../../core/aggregate/aggregate.ts'
 import { applyEvent } from '../../core/aggregate/decide.ts'
 import { eventIdOf, type StoredEvent } from '../../core/events/record.ts'
+import { toApplied } from '../../core/events/upcast.ts'
 import { explainState, type NonJsonValue } from '../../core/json/non-json-values.ts'
 import { deepFreeze } from '../../core/state/deep-freeze.ts'
 import { copyState } from '../../core/state/own-state.ts'
@@ -113,8 +114,7 @@ export function createCodeWatch(showPath?: (value: NonJsonValue) => string): Cod
 
 function canApply(definition: AnyAggregate, frozen: unknown, event: StoredEvent): boolean {
   try {
-    const { type, version, data } = event
-    applyEvent(definition, frozen, { type, version, data: JSON.parse(data) as unknown }, event)
+    applyEvent(definition, frozen, toApplied(event), event)
     return true
   } catch {
     return false

@@ -1,9 +1,11 @@
 // `personal` classifies every field of an event that has a subject, and yields the event's erased form.
 import t from 'tap'
 import { z } from 'zod'
+import { applyStored, stateAfter } from '../../../src/aggregates/aggregate-code.ts'
 import { restOf } from '../../../src/core/aggregate/personal.ts'
 import { fitRow } from '../../../src/core/events/fit-event.ts'
 import { watchPersonal } from '../../../src/core/events/personal-fields.ts'
+import { formatErased } from '../../../src/core/events/sealed-data.ts'
 import { defineAggregate, defineQuery } from '../../../src/index.ts'
 import { eventsOf, given, givenEvents } from '../../../src/testing/index.ts'
 
@@ -69,6 +71,80 @@ t.test('a wrong declaration is refused when the aggregate is defined', async t =
   )
   t.throws(() => show({ events: ['Paid'] }), /personal, a key is "Booked"; allowed: one of events: Paid/)
   t.throws(() => show({ subject: undefined }), /subject is .*because of `personal`/)
+})
+
+const lines = { guest: token => token, price: 'keep' }
+const order = changes =>
+  show({ personal: { Placed: { lines, to: { city: 'keep' } }, Listed: lines }, ...changes })
+
+t.test('rules nest, for an object and for each item of a list', async t => {
+  const data = { lines: [{ guest: 'Ann', price: 30 }, null, [{ guest: null }]], to: { city: 'Bern' } }
+  t.strictSame(restIn(order({}), JSON.stringify(data), 'Placed'), {
+    rest: '{"lines":[{"guest":"t5","price":30},null,[{"guest":null}]],"to":{"city":"Bern"}}',
+    personal: ['lines'],
+    kept: ['lines.price'],
+  })
+  t.equal(restIn(order({}), '{"lines":{"guest":"Ann"}}', 'Placed').rest, '{"lines":{"guest":"t5"}}')
+  t.has(restIn(order({}), '[{"guest":"Ann","price":1}]', 'Listed'), {
+    rest: '[{"guest":"t5","price":1}]',
+    personal: ['*'],
+  })
+})
+
+t.test('a command fails if a nested value has no rule, or no subject', async t => {
+  const place = (data, changes = {}) =>
+    given(order(changes)).when({ type: 'Placed', data }).then({ type: 'Placed', data })
+  t.throws(() => place({ lines: [{ note: 'a' }, { note: 'b' }] }), /does not classify lines\.note\. Write/)
+  t.throws(() => place({ lines: ['Ann'] }), /does not classify lines\. Write/)
+  const subject = () => undefined
+  t.throws(() => place({ lines: [{ guest: 'Ann' }] }, { subject }), /personal lines of Placed could never/)
+  place({ lines: [{ price: 30 }] }, { subject })
+})
+
+t.test('a rule that matches nothing is refused', async t => {
+  const load = (Placed, schema?) =>
+    given(show({ personal: { Placed }, ...(schema && { events: { Placed: schema } }) }))
+  const erased = () => ''
+  for (const path of ['lines.guest', 'lines[].guest', 'lines.*.guest', 'lines.0.guest'])
+    t.throws(() => load({ lines: 'keep', [path]: erased }), /Nest the rules, as in lines: \{ guest: /, path)
+  const line = z.strictObject({ guest: z.string() })
+  const closed = z.strictObject({ lines: z.array(line.nullable()).optional(), note: z.string() })
+  t.throws(() => load({ gest: erased }, closed), /personal\.Placed has a rule for gest, but .* no such field/)
+  t.throws(() => load({ lines: { gest: erased } }, closed), /personal\.Placed\.lines has a rule for gest/)
+  t.throws(() => load({ note: { text: erased } }, closed), /personal\.Placed\.note has a rule for text/)
+  t.throws(() => load({ lines: { guest: 'drop' } }), /personal\.Placed\.lines\.guest is .*allowed: 'keep'/)
+
+  load({ lines: { guest: erased }, note: 'keep' }, closed)
+  load({ 'user.email': erased })
+  load({ user: 'keep', 'user.email': erased }, z.object({ user: z.int(), 'user.email': z.string() }))
+  load({ phone: erased }, z.object({}))
+  load({ guest: erased, note: 'keep' }, z.union([line, closed]))
+  load({ extra: { phone: erased } }, z.strictObject({ extra: z.unknown() }))
+})
+
+t.test('apply gets isErased, also after upcasting', async t => {
+  const aggregate = show({
+    emptyState: [],
+    apply: (marks, { isErased = false }) => [...marks, isErased],
+    upcast: {
+      Booked: [data => data],
+      Reserved: { to: 'Booked' },
+      Pair: { into: ['Booked'], split: data => [{ type: 'Booked', data }] },
+    },
+  })
+  for (const [type, version] of [
+    ['Booked', 2],
+    ['Booked', 1],
+    ['Reserved', 1],
+    ['Pair', 1],
+  ]) {
+    const row = { ...origin, type, version, data: '{}' }
+    const marks = applyStored(aggregate, applyStored(aggregate, [], row), { ...row, isErased: true })
+    t.strictSame(marks, [false, true], `${type} v${version}`)
+  }
+  const events = [{ type: 'Booked', version: 2, data: formatErased({ rest: '{}' }) }]
+  const append = { aggregate: { type: 'show', id: 'a' }, expectedSequence: 0, timeMs: 0, events }
+  t.strictSame(stateAfter(aggregate, [], append), [true], 'an event that is erased when it is written')
 })
 
 const upcast = { Booked: [({ seat, guest }) => ({ seat, name: guest, note: `for ${guest}` })] }
