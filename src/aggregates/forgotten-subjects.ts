@@ -8,6 +8,7 @@ import { isSentByNodes } from '../core/aggregate/system-types.ts'
 import { invariant } from '../core/assert.ts'
 import type { RecordedEvent } from '../core/events/record.ts'
 import { formatErased } from '../core/events/sealed-data.ts'
+import { carriedIn } from '../core/history/retention.ts'
 import type { CodeGuard } from '../time/code-guard.ts'
 import { type AggregateActor, actorName } from './aggregate-actor.ts'
 import { type DecidedOrFailed, stateAfter } from './aggregate-code.ts'
@@ -36,7 +37,7 @@ export function createForgottenSubjects(
   function eraseIn(actor: AggregateActor, events: readonly RecordedEvent[], { envelope, timeMs }: Deciding) {
     const { definition, key, proposedState, proposedSequence } = actor
     const isForgotten = areForgotten(actor, events)
-    if (!isForgotten.includes(true)) return undefined
+    if (!isForgotten.includes(true) || !mayErase(actor, events, isForgotten, envelope)) return undefined
     const tokenOf = keylessTokens(`${actor.name} ${envelope.commandId}`)
     const first = proposedSequence + 1 + withCarryRemoval(actor, events).length - events.length
     const erased = events.map((event, offset): RecordedEvent => {
@@ -53,16 +54,17 @@ export function createForgottenSubjects(
     invariant(actor !== undefined, 'a member that the command changes is held in memory')
     if (actor.definition.personal === undefined) return undefined
     const { command, commandId } = deciding.envelope
+    if (!isSentByNodes(commandId) && carriedIn(actor.definition, events) === undefined) return undefined
     return init.codeGuard.call(
       () => stateCall(actor, { input: `personal after ${command.type}`, dataId: commandId }),
       () => eraseIn(actor, events, deciding),
     )
   }
 
-  /** Returns the decision of a client unchanged, because the client must learn of SUBJECT_FORGOTTEN. */
   function eraseForgotten(decided: Accepted, deciding: Deciding): Accepted {
     const { actor, others, envelope } = deciding
-    if (!isSentByNodes(envelope.commandId)) return decided
+    const mayCarry = actor.definition.carry !== undefined || decided.others !== undefined
+    if (!mayCarry && !isSentByNodes(envelope.commandId)) return decided
     const changes = decided.others?.map(change => ({
       ...change,
       ...erase(others.get(actorName(change.aggregate)), change.events, deciding),
@@ -78,10 +80,27 @@ export function createForgottenSubjects(
   ): boolean {
     const { subject, personal } = actor.definition
     if (subject === undefined || (personal !== undefined && isSentByNodes(envelope.commandId))) return false
-    return areForgotten(actor, events).includes(true)
+    const isForgotten = areForgotten(actor, events)
+    return isForgotten.includes(true) && !mayErase(actor, events, isForgotten, envelope)
   }
 
   return { eraseForgotten, isRefused }
+}
+
+/**
+ * A client must learn of SUBJECT_FORGOTTEN, unless its command only carries the person forward beside other events.
+ * Otherwise one erasure would keep a shared aggregate from ever closing its books.
+ */
+function mayErase(
+  { definition: { personal, carry } }: AggregateActor,
+  events: readonly RecordedEvent[],
+  isForgotten: readonly boolean[],
+  { commandId }: CommandEnvelope,
+): boolean {
+  if (personal === undefined) return false
+  if (isSentByNodes(commandId)) return true
+  const onlyCarries = events.every(({ type }, at) => !isForgotten[at] || carry?.events.includes(type))
+  return onlyCarries && isForgotten.includes(false)
 }
 
 /**
