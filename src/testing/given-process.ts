@@ -407,8 +407,7 @@ function advanceClock(process: AnyProcess, begun: Scenario, untilMs: number): Sc
 
 /** Runs one step of an instance and records the resulting timers and commands. */
 function runStep(process: AnyProcess, scenario: Scenario, instance: string, command: Command): Scenario {
-  const startKinds = new Set([...scenario.instances.values()].flatMap(({ startedBy }) => startedBy ?? []))
-  const aggregate = processAggregate(process, { startKinds })
+  const aggregate = processAggregate(process)
   const before = (scenario.instances.get(instance) ?? aggregate.emptyState) as InstanceState
   const context = {
     id: instance,

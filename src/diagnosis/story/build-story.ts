@@ -11,7 +11,8 @@ import { GlynError, hasCode } from '../../core/errors.ts'
 import type { EventEnvelope } from '../../core/events/event.ts'
 import { parseEventId } from '../../core/events/record.ts'
 import { type RefusedCommand, refusedKey } from '../../readers/dead-letters/refused-commands.ts'
-import { outputEntry, outputId, refusedId } from '../../readers/process/derived-id.ts'
+import { outputEntry, outputId, refusedId, renewedId } from '../../readers/process/derived-id.ts'
+import { hasOtherCause } from '../../readers/process/imported-ids.ts'
 import {
   instanceType,
   processOf,
@@ -63,7 +64,9 @@ export interface StorySources {
 export function stepOfCommand(
   commandId: string,
 ): { readonly process: string; readonly instance: string; readonly sequence: number } | null {
-  const match = /^glyn:(?:out\/([^/]+)|again\/([^/]+)\/\d+)\/(\d+)\.\d+\/(.+)$/s.exec(commandId)
+  const match = /^glyn:(?:out\/([^/]+)\/(?:\w+~)?|again\/([^/]+)\/(?:\w+~)?\d+\/)(\d+)\.\d+\/(.+)$/s.exec(
+    commandId,
+  )
   if (match === null) return null
   const [, sent, again, sequence = '', instance = ''] = match
   return { process: sent ?? again ?? '', instance, sequence: Number(sequence) }
@@ -304,7 +307,12 @@ export async function buildStory(
     const hasEnded = box.isEnd || reacted.some(({ data }) => data.ended === true)
     const results = await Promise.all(
       sends.map(async ({ aggregate }, ordinal) => {
-        const result = await sources.resultOf(aggregate, ids[ordinal] ?? '')
+        const id = ids[ordinal] ?? ''
+        let result = await sources.resultOf(aggregate, id)
+        if (result.type === 'accepted' && hasOtherCause(result.events[0], step.metadata)) {
+          const own = await sources.resultOf(aggregate, renewedId(id, step.metadata))
+          if (own.type !== 'unknown') result = own
+        }
         return result.type === 'unknown' && hasEnded
           ? await listedResult(instance, sequence, ordinal)
           : result

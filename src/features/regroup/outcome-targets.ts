@@ -8,7 +8,7 @@ import { type ActivityStep, activityOf, activityProcess } from '../../readers/ac
 import { openStep } from '../../readers/activity/step-store.ts'
 import { createReasons } from '../../readers/dead-letters/reasons.ts'
 import type { RefusedCommand } from '../../readers/dead-letters/refused-commands.ts'
-import { outputAgainId, outputId, outputPrefix } from '../../readers/process/derived-id.ts'
+import { outputAgainId, outputId, outputPrefix, renewedId } from '../../readers/process/derived-id.ts'
 import { processOf, reactedType } from '../../readers/process/process-aggregate.ts'
 import { openState } from '../../store/event-cipher.ts'
 import type { KeyReader } from '../../store/key-store.ts'
@@ -22,12 +22,14 @@ export class OutcomeTargets {
   /** By the outcome's id. The value is null until the target is known. */
   readonly #targets = new Map<string, AggregateKey | null>()
   #hasHashedRetries = false
+  #hasRenewedIds = false
 
   /** Called in the first pass, so that only the commands with a stored outcome are remembered. */
   expect(id: string): void {
     if (retriesPattern.test(id) || this.#targets.has(id)) return
     this.#targets.set(id, null)
     this.#hasHashedRetries ||= id.startsWith(retriesPrefix)
+    this.#hasRenewedIds ||= /~|sha256-/.test(id)
   }
 
   /** The list of refused commands names the target of an operator's next attempt. */
@@ -40,7 +42,7 @@ export class OutcomeTargets {
   }
 
   /** Called for each record in the second pass. A step names the targets of its commands. */
-  take({ aggregate, events, firstSequence }: CommandRecord, keys: KeyReader): void {
+  take({ aggregate, events, firstSequence, metadata }: CommandRecord, keys: KeyReader): void {
     if (this.#targets.size === 0) return
     if (this.#hasHashedRetries) this.#learn(retriesKey(aggregate).id, aggregate)
     const process = processOf(aggregate.type)
@@ -48,11 +50,11 @@ export class OutcomeTargets {
     for (const [offset, { type, data }] of events.entries()) {
       if (type !== reactedType || !/"(sends|sealed)"/.test(data)) continue
       const { sends = [] } = this.#open(JSON.parse(data), aggregate.type, keys)
-      for (const [ordinal, send] of sends.entries())
-        this.#learn(
-          outputId(process, aggregate.id, { sequence: firstSequence + offset, ordinal }),
-          send.aggregate,
-        )
+      for (const [ordinal, send] of sends.entries()) {
+        const id = outputId(process, aggregate.id, { sequence: firstSequence + offset, ordinal })
+        this.#learn(id, send.aggregate)
+        if (this.#hasRenewedIds) this.#learn(renewedId(id, JSON.parse(metadata)), send.aggregate)
+      }
     }
   }
 

@@ -29,26 +29,25 @@ export function startKindOf(before: Before, { input, sends, timers, state }: Rea
   return isIdle ? undefined : `${parseEventId(input.id)?.aggregate.type}/${input.event}`
 }
 
-/** `startKinds` are known to begin instances. `firstStep` returns what a new instance would do with the event. */
+/** `firstStep` returns what a new instance would do with the event. */
 export function refuseStartAfterEnd(
   { name, formerly = name, harmlessAfterEnd, emptyState }: AnyProcess,
   { id, startedBy }: Pick<InstanceState, 'startedBy'> & { readonly id: string },
   { aggregate, type, commandId }: EventEnvelope,
-  { startKinds, firstStep }: { readonly startKinds: ReadonlySet<string>; readonly firstStep: () => Reacted },
+  firstStep: () => Reacted,
 ): void {
   if (harmlessAfterEnd?.events?.includes(type) === true) return
   // The last commands of an instance yield their events after its end.
   if (decidingStep(commandId, formerly, id) !== undefined) return
-  const kind = `${aggregate.type}/${type}`
-  const isKnown = kind === startedBy || startKinds.has(kind)
-  if (!isKnown && startedBy !== undefined) return
+  const hasBegunThis = startedBy === `${aggregate.type}/${type}`
   try {
     const step = firstStep()
-    if (startKindOf({ state: emptyState, sequence: 0 }, step) === undefined || (step.ended && !isKnown))
-      return
+    if (startKindOf({ state: emptyState, sequence: 0 }, step) === undefined) return
+    // An event that would end a new instance at once is usually the late end of this run.
+    if (step.ended === true && !hasBegunThis) return
   } catch {
     // The code does not expect this event in a new instance, or else has a fault at a start.
-    if (!isKnown) return
+    if (!hasBegunThis) return
   }
   throw new StepRefusal(
     `the instance has ended, but ${type} starts instances`,

@@ -103,7 +103,7 @@ export interface ProcessDefinition<State, Event extends DomainEvent = DomainEven
   react(state: State, event: EnvelopeOf<Event>, timer?: string, firing?: Firing): ProcessReaction<State>
   /**
    * Whether this event restarts an ended instance with `emptyState`, for an entity that is recreated under its old id.
-   * It must be pure. If omitted, an event that starts instances is parked when it finds an ended one, and others are ignored.
+   * It must be pure. If omitted, an event that would begin another run is parked when it finds an ended one, and others are ignored.
    */
   restartOn?(event: EnvelopeOf<Event>): boolean
   /**

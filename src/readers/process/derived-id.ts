@@ -1,6 +1,7 @@
 // Derives command ids from their causes, so a command that is sent again always has the same id.
 import { createHash } from 'node:crypto'
-import { ownIdPrefix } from '../../core/aggregate/system-types.ts'
+import type { Metadata } from '../../core/aggregate/command.ts'
+import { causationName, ownIdPrefix, scheduledForName } from '../../core/aggregate/system-types.ts'
 import { limits } from '../../core/limits.ts'
 
 /** The id that delivers an event to a process. See `restores.ts` for `restore`. */
@@ -10,6 +11,17 @@ export const inputId = (process: string, eventId: string, restore?: number): str
 /** The id of command number `ordinal` in an instance's step `sequence`. */
 export const outputId = (process: string, instance: string, step: { sequence: number; ordinal: number }) =>
   derived('out', process, outputEntry(instance, step))
+
+/** Names the event and the timer's date that have caused a command. It is empty if the metadata has neither. */
+export const causeOf = (metadata: Metadata): string =>
+  `${metadata[scheduledForName] ?? ''}${metadata[causationName] ?? ''}`
+
+/** The id of a command whose own id belongs to an imported command; see `imported-ids.ts`. */
+export function renewedId(commandId: string, metadata: Metadata): string {
+  const [kind = '', process = '', ...entry] = commandId.slice(ownIdPrefix.length).split('/')
+  const mark = createHash('sha256').update(causeOf(metadata)).digest('hex').slice(0, 16)
+  return derived(kind, process, `${mark}~${entry.join('/')}`)
+}
 
 /** The start of the id of every command that a step of this process has decided. */
 export const outputPrefix = (process: string): string => `${ownIdPrefix}out/${process}/`
@@ -21,7 +33,7 @@ export const outputPrefix = (process: string): string => `${ownIdPrefix}out/${pr
 export function decidingStep(commandId: string, process: string, instance: string): number | undefined {
   const prefix = outputPrefix(process)
   if (!commandId.startsWith(prefix)) return undefined
-  const [, sequence, sender] = /^(\d+)\.\d+\/(.*)$/s.exec(commandId.slice(prefix.length)) ?? []
+  const [, sequence, sender] = /^(?:\w+~)?(\d+)\.\d+\/(.*)$/s.exec(commandId.slice(prefix.length)) ?? []
   if (sequence === undefined) return Number.POSITIVE_INFINITY
   return sender === instance ? Number(sequence) : undefined
 }

@@ -67,9 +67,12 @@ t.test('a command is listed if rejected changes the state without returning it',
 const bill = (id: string) => send('bike', id, { type: 'Billed' })
 const billing = {
   react: (_, { type, aggregate }) =>
-    ({ Rented: [bill(aggregate.id)], Reserved: [bill('desk')], Washed: [bill('wash')], Returned: [end()] })[
-      type
-    ],
+    ({
+      Rented: [bill(aggregate.id)],
+      Reserved: [bill('desk')],
+      Washed: [bill('wash'), end()],
+      Returned: [end()],
+    })[type],
 }
 const parked = {
   command: 'Rented',
@@ -78,7 +81,11 @@ const parked = {
 
 t.test('a start event after the end stays parked through restarts, until restartOn takes it', async t => {
   const { cluster, listedAfter, stateOf, billsOf } = await start(t, { ...billing, keepFor: '1h' })
-  t.same(await listedAfter('b-1', 'Rented', 'Returned', 'Washed'), [], 'other types are ignored')
+  t.same(
+    await listedAfter('b-1', 'Rented', 'Returned', 'Washed'),
+    [],
+    'an event that would end a new instance is ignored',
+  )
   await cluster.restart('a')
   t.match(await listedAfter('b-1', 'Rented', 'Returned'), [parked])
   await cluster.restart('a')
@@ -109,10 +116,13 @@ t.test('an operator can drop a start event, and the next one behind it is then p
   t.same([await listedAfter('b-1'), await billsOf('b-1')], [[], 1])
 })
 
-t.test('a type starts instances if it has begun another one', async t => {
-  const { listedAfter } = await start(t, billing)
+t.test('an event that would begin a run is parked, whatever the node has seen', async t => {
+  const { cluster, listedAfter } = await start(t, billing)
+  t.match(await listedAfter('b-1', 'Reserved', 'Returned', 'Rented'), [parked], 'it has begun no instance')
   await listedAfter('b-2', 'Rented')
-  t.match(await listedAfter('b-1', 'Reserved', 'Returned', 'Rented'), [parked])
+  await listedAfter('b-3', 'Reserved', 'Returned')
+  await cluster.restart('a')
+  t.match(await listedAfter('b-3', 'Rented'), [parked, parked], 'it has begun one before a restart')
 })
 
 t.test('an instance that ended at its first event parks an event that would begin one', async t => {

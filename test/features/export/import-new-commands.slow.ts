@@ -1,0 +1,144 @@
+// After an import, instances count their steps from 1 again. Their new commands must not pass for the imported ones.
+import { Readable } from 'node:stream'
+import t from 'tap'
+import { exportToStream, runImport, runningSource } from '../../../src/features/export/index.ts'
+import {
+  after,
+  again,
+  defineActivity,
+  defineAggregate,
+  defineProcess,
+  every,
+  reject,
+  send,
+} from '../../../src/index.ts'
+import { onVirtualTime } from '../../support/virtual-cluster.ts'
+
+const signal = new AbortController().signal
+const order = defineAggregate({
+  type: 'order',
+  emptyState: {},
+  handle: (_, { data }) => ({ type: 'Paid', data }),
+  apply: state => state,
+})
+const wallet = defineAggregate({
+  type: 'wallet',
+  emptyState: {},
+  handle: (_, { data }) => (data.cents < 0 ? reject('negative', 'no') : { type: 'Credited', data }),
+  apply: state => state,
+})
+const base = { aggregates: [order, wallet], partitions: 2 }
+const filter = { eventTypes: ['Paid'] }
+const credit = (cents: number) => send('wallet', 'shop', { type: 'Credit', data: { cents } })
+const payout = (react, fields = {}) => ({
+  processes: [
+    defineProcess({ name: 'payout', filter, emptyState: {}, correlate: () => 'o-1', react, ...fields }),
+  ],
+})
+const replaying = { startFrom: 'beginning' }
+const atOnce = (_, { data }) => credit(data.cents)
+const creditsOf = async node => (await node.loadEvents('wallet', 'shop')).map(({ data }) => data.cents)
+
+async function pay(world, node, cents: number, waitMs = 1000) {
+  await node.execute('order', 'o-1', { type: 'Pay', data: { cents } })
+  await world.advance(waitMs)
+}
+
+/** Runs a cluster with these readers, on an earlier one's export if there is one. Returns its own export. */
+async function runCluster(t, earlier, readers, work) {
+  const own = { text: '', endMs: 0 }
+  await onVirtualTime(t, async world => {
+    if (earlier !== null) {
+      await world.advance(earlier.endMs + 1000 - world.clock.wallTime())
+      const empty = await world.start('a', base)
+      await runImport(Readable.from([earlier.text]), 'file', empty, { signal, timeoutMs: 10_000 })
+      await world.stop('a')
+    }
+    const first = await world.start('a', { ...base, ...readers })
+    await world.advance(1000)
+    const node = (await work(world, first)) ?? first
+    const put = async lines => {
+      own.text += lines
+    }
+    await exportToStream(await runningSource(node), put, { format: 'ndjson', from: '', types: null, signal })
+    own.endMs = world.clock.wallTime()
+  })
+  return own
+}
+
+for (const [kind, readers] of [
+  ['a process manager', payout(atOnce)],
+  ['a timer', payout((_, { data }) => after('100ms', credit(data.cents)))],
+  [
+    'an activity',
+    { handlers: [defineActivity({ name: 'payout', filter, handle: ({ data }) => credit(data.cents) })] },
+  ],
+])
+  t.test(`the command of ${kind} for a new event takes effect once, after each import`, async t => {
+    const first = await runCluster(t, null, readers, (world, node) => pay(world, node, 1))
+    const second = await runCluster(t, first, readers, async (world, node) => {
+      await pay(world, node, 2)
+      world.kill('a')
+      const restarted = await world.start('a', { ...base, ...readers })
+      await world.advance(3000)
+      t.same(await creditsOf(restarted), [1, 2])
+      return restarted
+    })
+    await runCluster(t, second, readers, async (world, node) => {
+      await pay(world, node, 3)
+      t.same(await creditsOf(node), [1, 2, 3])
+      for (const about of ['order/o-1/3', 'wallet/shop/3'])
+        t.match(
+          JSON.stringify(await node.story(about)),
+          /order\/o-1\/3.*wallet\/shop\/3/,
+          `the story of ${about}`,
+        )
+    })
+  })
+
+t.test('the rejection of a new command reaches its instance', async t => {
+  const readers = payout(atOnce, { rejected: () => credit(7) })
+  const first = await runCluster(t, null, readers, async (world, node) => {
+    for (const cents of [1, 2]) await pay(world, node, cents)
+  })
+  await runCluster(t, first, readers, async (world, node) => {
+    await pay(world, node, -1, 3000)
+    t.same(await creditsOf(node), [1, 2, 7])
+  })
+})
+
+t.test('a replay whose steps have other numbers repeats nothing, and loses no new command', async t => {
+  const react = (_, { data }) => [credit(data.cents), data.cents === 1 && after('5s', credit(100))]
+  const first = await runCluster(t, null, payout(react), async (world, node) => {
+    await pay(world, node, 1, 6000)
+    for (const cents of [2, 3]) await pay(world, node, cents)
+  })
+  await runCluster(t, first, payout(react, replaying), async (world, node) => {
+    await world.advance(8000)
+    t.same(await creditsOf(node), [1, 100, 2, 3])
+  })
+  await runCluster(t, first, payout(react, replaying), async (world, node) => {
+    await pay(world, node, 4)
+    t.same(await creditsOf(node), [1, 100, 2, 3, 4])
+  })
+})
+
+t.test('a replayed schedule sends the commands of its future dates', async t => {
+  const react = () => every('5s', credit(9), { name: 'bill' })
+  const first = await runCluster(t, null, payout(react), (world, node) => pay(world, node, 1, 12_000))
+  await runCluster(t, first, payout(react, replaying), async (world, node) => {
+    t.same(await creditsOf(node), [9, 9])
+    await world.advance(6000)
+    t.same(await creditsOf(node), [9, 9, 9])
+  })
+})
+
+t.test('an operator decides whether a replayed schedule with again() repeats its firings', async t => {
+  const react = (_, __, timer) => (timer === undefined ? every('5s', again(), { name: 'bill' }) : credit(9))
+  const first = await runCluster(t, null, payout(react), (world, node) => pay(world, node, 1, 7000))
+  await runCluster(t, first, payout(react, replaying), async (world, node) => {
+    await world.advance(6000)
+    t.match(await node.processes.refused('payout'), [{ command: 'Credit', code: 'answered_before_import' }])
+    t.same(await creditsOf(node), [9])
+  })
+})
