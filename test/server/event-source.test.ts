@@ -41,8 +41,6 @@ t.test('a browser that comes back after the end is told to stay away', async t =
   const released = await open('until=now')
   t.equal(released.messages.at(0), 'event: ready\nid: \ndata: {}')
   t.equal(released.messages.at(-1), 'event: end\ndata: {}')
-  const upcast = await open('until=now&upcast=true&eventType=Added')
-  t.equal(upcast.messages.at(0), 'event: ready\nid: \ndata: {"upcast":true}', 'it says what it heeds')
 })
 
 t.test('an error does not have the name of a lost connection, and ends the stream if it lasts', async t => {

@@ -2,6 +2,7 @@
 import t from 'tap'
 import { createJoin } from '../../../src/cluster/joining/joining.ts'
 import { GlynError } from '../../../src/core/errors.ts'
+import { oldestLevel } from '../../../src/core/level.ts'
 import { createManualClock } from '../../mesh/manual-clock.ts'
 
 /** Returns the peers that a node asks, if its first request is refused with these details. */
@@ -17,7 +18,7 @@ async function askedAfter(details) {
   }
   async function request(peerId, method) {
     if (method === 'cluster.describe')
-      return Buffer.from('{"settings":{},"nodes":[],"levels":{"cluster":12}}')
+      return Buffer.from(JSON.stringify({ settings: {}, nodes: [], levels: { cluster: oldestLevel } }))
     if (asked.push(peerId) === 1) throw new GlynError('NOT_LEADER', 'it does not lead', { details })
     return Buffer.from('{}')
   }
