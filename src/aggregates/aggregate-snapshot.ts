@@ -4,6 +4,7 @@ import { isDeepStrictEqual } from 'node:util'
 import { aggregateName } from '../core/aggregate/aggregate-name.ts'
 import type { AggregateKey } from '../core/aggregate/command.ts'
 import type { Clock } from '../core/clock.ts'
+import { leastJsonBytes } from '../core/json/json-size.ts'
 import { explainState } from '../core/json/non-json-values.ts'
 import type { Log } from '../core/log.ts'
 import { copyState } from '../core/state/own-state.ts'
@@ -84,8 +85,18 @@ export function snapshotOf(
   }
 }
 
-/** Returns undefined for a state that does not survive a JSON round trip, such as a Map, a Date or a class instance. */
+/** A state may repeat one large value many times, and encoding all of them would exhaust the memory. */
+export const stateBytesMax = 128 * 1024 * 1024
+
+export const isTooLargeState = (state: unknown): boolean =>
+  leastJsonBytes(state, stateBytesMax) > stateBytesMax
+
+/**
+ * Returns undefined for a state that is too large, or does not survive a JSON round trip, such as a Map, a Date or a class
+ * instance.
+ */
 export function stateText(state: unknown): string | undefined {
+  if (isTooLargeState(state)) return undefined
   try {
     const text = JSON.stringify(state)
     return isDeepStrictEqual(JSON.parse(text), copyState(state, true)) ? text : undefined
@@ -106,10 +117,15 @@ const missed = new WeakMap<object, MissedSnapshot>()
 /** Returns the last aggregate of this definition that missed a snapshot, unless it has got one since. */
 export const missedSnapshotOf = (definition: object): MissedSnapshot | undefined => missed.get(definition)
 
+const tooLarge = {
+  because: `its JSON would have more than ${stateBytesMax} bytes`,
+  todo: 'Keep only what `handle` needs in it',
+}
+
 function textOf({ key, committedState, definition }: Snapped, log: Log): string | undefined {
   const text = stateText(committedState)
   if (text === undefined) {
-    const { because, todo } = explainState(committedState)
+    const { because, todo } = isTooLargeState(committedState) ? tooLarge : explainState(committedState)
     missed.set(definition, { aggregate: key, because, todo })
     const fields = { aggregate: aggregateName(key), error: `${because}. ${todo}` }
     log.warn(fields, 'aggregate: no snapshot, because the state is not JSON')

@@ -88,7 +88,7 @@ export function createRefusals(init: {
 
   function add(aggregate: AggregateKey, found: Omit<Refusal, 'time'>, isPersonal: boolean): void {
     const time = new Date(clock.wallTime()).toISOString()
-    const message = isPersonal ? reasonNotKept : found.message.slice(0, messageCharactersMax)
+    const message = isPersonal ? reasonNotKept : beginningOf(found.message)
     const name = actorName(aggregate)
     // A caller may send the same command several times.
     const before = known.get(name)
@@ -150,6 +150,10 @@ export function createRefusals(init: {
     },
   }
 }
+
+/** Returns a copy, because a slice would keep the whole message in memory. */
+const beginningOf = (message: string): string =>
+  Buffer.from(message.slice(0, messageCharactersMax)).toString()
 
 const isPassedToSender = ({ caller, isTried }: GroupCall): boolean => !isTried && caller?.caller === undefined
 

@@ -7,6 +7,8 @@ import type { GivenAppend, GivenAppendResult } from '../api/node-api.ts'
 import { type ErrorBody, fromErrorBody, GlynError } from '../core/errors.ts'
 import type { EventEnvelope } from '../core/events/event.ts'
 import { fromJsonToWrite } from '../core/json/json.ts'
+import { checkEncodable } from '../core/json/json-size.ts'
+import { limits } from '../core/limits.ts'
 import { toStoredEvent } from '../store/event-envelope.ts'
 import { type HttpCalls, inBodies } from './http-calls.ts'
 
@@ -34,6 +36,8 @@ export async function sendAppends(
 ): Promise<readonly GivenAppendResult[]> {
   const results: (GivenAppendResult | undefined)[] = appends.map(() => undefined)
   const errors: GlynError[] = []
+  for (const [index, { events }] of appends.entries())
+    checkEncodable(`append ${index + 1} has`, events, limits.entryBytesMax)
   const lines = appends.map((append, key) => ({
     line: `${JSON.stringify({ key, ...toLine(append), timeoutMs })}\n`,
   }))

@@ -6,6 +6,7 @@ import { GlynError } from '../../core/errors.ts'
 import type { RecordedEvent } from '../../core/events/record.ts'
 import { isLikeSealed, parseErased, parseSealed, sealedField } from '../../core/events/sealed-data.ts'
 import { checkDepth } from '../../core/json/json-depth.ts'
+import { checkEncodable } from '../../core/json/json-size.ts'
 import { checkMetadataCopies, limits } from '../../core/limits.ts'
 import { latestMomentMs } from '../../time/moment.ts'
 import { checkAt, checkMetadata, refuseField } from '../input/check-arguments.ts'
@@ -42,6 +43,7 @@ export function checkAppend(input: GivenAppend, where: string): GivenAppend {
     refuseField(where, 'events', events, 'at least one event')
   if (events.length > limits.eventsPerCommandMax)
     tooLarge(where, `${events.length} events`, `${limits.eventsPerCommandMax}`)
+  checkEncodable(`${where} has`, events, limits.entryBytesMax)
   return {
     aggregate: { type: aggregate.type, id: aggregate.id },
     expectedSequence,

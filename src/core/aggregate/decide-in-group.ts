@@ -1,8 +1,9 @@
 // Decides a command that spans several aggregates of a group. The addressed aggregate may read the others and run
 // commands on them, and so may they. The combined result is atomic.
 
-import { GlynError, messageOf } from '../errors.ts'
+import { GlynError, hasCode, messageOf } from '../errors.ts'
 import type { RecordedEvent } from '../events/record.ts'
+import { checkEncodable, leastJsonBytes } from '../json/json-size.ts'
 import { checkEventCount, limits } from '../limits.ts'
 import { groupOf } from '../partitions/partition-of.ts'
 import { accessFor, onCopies, type StateAccess } from '../state/state-access.ts'
@@ -53,6 +54,9 @@ interface Size {
   readonly events: number
   readonly characters: number
 }
+
+/** The rejections of tried commands stay in memory until the whole command is answered. */
+const rejectionBytesMax = 16 * 1024 * 1024
 
 type Target = Parameters<AggregateGroup['state']>[0]
 
@@ -105,6 +109,7 @@ export function decideInGroup(
   /** Belongs to the innermost running command. The outermost needs none, because its rejection discards everything. */
   let undo: Undo | undefined
   let size: Size = { events: 0, characters: 0 }
+  let rejectionBytes = 0
   let missing: AggregateKey | undefined
   /** The last error that is the fault of the command's sender. It keeps its code on the way through each `handle`. */
   let sendersError: GlynError | undefined
@@ -178,6 +183,7 @@ export function decideInGroup(
       try(target, otherId, sent) {
         const at = answers.push(undefined) - 1
         const { rejection } = send(take(target, otherId), sent as Command, caller, true)
+        if (rejection !== undefined) countRejection(rejection)
         answers[at] = () => structuredClone(rejection)
         return rejection
       },
@@ -200,6 +206,7 @@ export function decideInGroup(
     undo = own
     let isAccepted = false
     try {
+      checkEncodable(`command ${type} has`, data, limits.commandBytesMax)
       const decided = run(member, toJsonCommand({ type, data }), call)
       if (decided.type === 'accepted' && chainOf(call).some(one => one.isTried))
         call.rejection = checkAttempt(member, decided)
@@ -210,6 +217,9 @@ export function decideInGroup(
         member.events.push(...decided.events)
         isAccepted = true
       }
+    } catch (error) {
+      if (hasCode(error, 'MESSAGE_TOO_LARGE')) sendersError = error
+      throw error
     } finally {
       undo = before.undo
       if (!isAccepted) size = before.size
@@ -250,6 +260,15 @@ export function decideInGroup(
       )
     if (characters > limits.entryBytesMax && others.size > 0)
       refuseSender('MESSAGE_TOO_LARGE', `yields ${characters} bytes; allowed: ${limits.entryBytesMax}`)
+  }
+
+  function countRejection({ message, details }: Rejection): void {
+    rejectionBytes += leastJsonBytes([message, details], rejectionBytesMax)
+    if (rejectionBytes > rejectionBytesMax)
+      refuseSender(
+        'MESSAGE_TOO_LARGE',
+        `tries commands whose rejections have ${rejectionBytes} bytes together; allowed: ${rejectionBytesMax}`,
+      )
   }
 
   /** Calls `handle`. The rejection of a command that it has executed stands, even if it has caught the exception. */

@@ -5,6 +5,7 @@ import { checkAggregateKey, checkName } from '../aggregate/names.ts'
 import { GlynError } from '../errors.ts'
 import { NotJson, toJson } from '../json/json.ts'
 import { checkDepth } from '../json/json-depth.ts'
+import { checkEncodable } from '../json/json-size.ts'
 import { checkBytes, limits } from '../limits.ts'
 import { showValue } from '../text/format.ts'
 
@@ -50,6 +51,7 @@ export function checkMessage(message: unknown): CheckedMessage {
       throw invalid('aggregate', aggregate, '{ type, id }')
     checkAggregateKey(aggregate as AggregateKey)
   }
+  checkEncodable(`message ${type} has`, data, limits.messageBytesMax)
   const text = textOf(data)
   checkBytes(`message ${type}`, text, limits.messageBytesMax)
   checkDepth(text, `message ${type}: data`)

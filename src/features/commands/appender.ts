@@ -214,17 +214,20 @@ export function createAppender(init: {
 
   return {
     async append(input, options) {
-      const checked = input.map((one, index) => prepareAppend(one, `append ${index + 1}`, partitionOf))
-      const more = checked.reduce((sum, { record }) => sum + record.length, 0)
-      if (count + checked.length > waitingMax || bytes + more > waitingBytesMax) {
+      let more = 0
+      // The limit applies after each append, so that a list beyond it is never encoded as a whole.
+      const checked = input.map((one, index) => {
+        const prepared = prepareAppend(one, `append ${index + 1}`, partitionOf)
+        more += prepared.record.length
+        if (count + input.length <= waitingMax && bytes + more <= waitingBytesMax) return prepared
         const error = new GlynError(
           'OVERLOADED',
-          `${count} appends of ${bytes} bytes are waiting on this node, and the call adds ${checked.length} ` +
-            `of ${more} bytes; allowed: ${waitingMax} of ${waitingBytesMax} bytes`,
+          `${count} appends of ${bytes} bytes are waiting on this node, and the call adds ${input.length} ` +
+            `of at least ${more} bytes; allowed: ${waitingMax} of ${waitingBytesMax} bytes`,
         )
         if (options.list !== undefined) laneOf(0, options.list).failure = error
         throw error
-      }
+      })
       return await Promise.all(checked.map(one => enqueue(one, options)))
     },
     pendingCount: () => count,

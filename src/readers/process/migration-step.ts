@@ -4,6 +4,7 @@ import { isPromise } from '../../core/code/check-definition.ts'
 import { fullMessage } from '../../core/errors.ts'
 import { errorLocationOf } from '../../core/failures/located-message.ts'
 import { toJson } from '../../core/json/json.ts'
+import { checkEncodable, sizeAbove } from '../../core/json/json-size.ts'
 import { limits } from '../../core/limits.ts'
 import { copyState } from '../../core/state/own-state.ts'
 import { addedTimers } from './add-timers.ts'
@@ -89,9 +90,9 @@ export function migrationStep(
     ...(instance.omitted && { omitted: instance.omitted }),
     ...timerChanges(instance, timers, timeMs),
   }
-  const bytes = Buffer.byteLength(JSON.stringify(step))
-  if (bytes > limits.dataBytesMax)
-    throw instanceMisfit(`the migration yields ${bytes} bytes; allowed: ${limits.dataBytesMax}`)
+  const size = sizeAbove(step, limits.dataBytesMax)
+  if (size !== undefined)
+    throw instanceMisfit(`the migration yields ${size}; allowed: ${limits.dataBytesMax}`)
   return step
 }
 
@@ -101,6 +102,7 @@ function migrateState(migration: ProcessMigration, old: unknown, id: string): un
   const state = migration.state(toJson(old, 'state') as never, { id })
   if (state === undefined || isPromise(state))
     throw new Error(`state returned ${state === undefined ? 'nothing' : 'a promise'}; allowed: the new state`)
+  checkEncodable('state returned', state, limits.dataBytesMax)
   return toJson(state, 'state')
 }
 

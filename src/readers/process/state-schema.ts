@@ -2,7 +2,9 @@
 import type { StandardSchemaV1 } from '@standard-schema/spec'
 import { messageOf } from '../../core/errors.ts'
 import { toJson } from '../../core/json/json.ts'
+import { checkEncodable } from '../../core/json/json-size.ts'
 import { schemaIssues, validateSync } from '../../core/json/schema-issues.ts'
+import { limits } from '../../core/limits.ts'
 
 interface WithSchema {
   readonly stateSchema?: StandardSchemaV1 | undefined
@@ -11,6 +13,7 @@ interface WithSchema {
 /** Returns what is wrong with the stored form of the state, or null. Throws if the schema throws or is asynchronous. */
 export function stateIssues({ stateSchema }: WithSchema, state: unknown): string | null {
   if (stateSchema === undefined) return null
+  checkEncodable('the state has', state, limits.dataBytesMax)
   const { issues } = validateSync(stateSchema, toJson(state, 'state'), 'stateSchema')
   return issues === undefined ? null : schemaIssues(issues).text
 }
