@@ -32,6 +32,8 @@ export interface LoadedState {
   readonly index: number
   /** Set if the aggregate has ended or was deleted. */
   readonly hasEnded?: true
+  /** The keys of the personal data that the state may hold. A leader of release 0.13.0 omits them. */
+  readonly keys?: readonly string[]
 }
 
 /** The journal of one partition while this node leads it. */

@@ -1,10 +1,9 @@
 // The rejection of a process manager's command is stored permanently, because the process decides on it and it may be
-// redelivered after a crash. If the aggregate has a `subject`, the rejection may contain personal data. It is then
-// encrypted with the keys of the aggregate's state, and erased with any of them. The same goes for the members of its
-// group that the command has used.
+// redelivered after a crash. The rejection may quote personal data: of the command, of the aggregate's state, or of a member
+// of its group that the command has used. It is therefore encrypted with the keys of all of those, and erased with any of them.
 import { type Rejection, reject } from '../core/aggregate/aggregate.ts'
 import type { AggregateKey, CommandEnvelope } from '../core/aggregate/command.ts'
-import { reasonNotKept } from '../core/aggregate/outcome.ts'
+import { type RejectedAt, reasonNotKept } from '../core/aggregate/outcome.ts'
 import { subjectUseOf } from '../core/aggregate/subject-use.ts'
 import type { SubjectCipher } from '../store/subject-cipher.ts'
 
@@ -22,7 +21,7 @@ const sealContextOf = ({ aggregate, commandId }: CommandRef) => ({
   definition: `glyn.outcome/${commandId}`,
 })
 
-/** Returns the rejection unchanged if the aggregate has no subject data yet. */
+/** Returns the rejection unchanged if there are no keys. */
 export function sealRejection(
   cipher: Pick<SubjectCipher, 'sealState'>,
   { key: aggregate, keys }: { readonly key: AggregateKey; readonly keys: ReadonlySet<string> },
@@ -43,9 +42,9 @@ export function openRejection(
   cipher: Pick<SubjectCipher, 'openState'>,
   { sealed, ...rejection }: KeptRejection,
   envelope: CommandRef,
-): Rejection {
+): Rejection & Pick<RejectedAt, 'keys'> {
   const opened = sealed === undefined ? undefined : cipher.openState(sealed, sealContextOf(envelope))
   if (opened === undefined) return rejection
   const { message, details } = JSON.parse(opened.state) as Pick<Rejection, 'message' | 'details'>
-  return { ...reject(rejection.code, message, details), ...subjectUseOf(rejection) }
+  return { ...reject(rejection.code, message, details), ...subjectUseOf(rejection), keys: opened.keys }
 }

@@ -12,8 +12,8 @@ export interface MemberMemory {
    */
   readonly state: 'forgotten' | 'remembers' | 'unknown'
   /**
-   * The number of the subject's keys, destroyed or not, with one per aggregate. It is null if the member did not
-   * answer. @count
+   * The number of the subject's keys, destroyed or not, with one per aggregate and per activity that has loaded its data. It is
+   * null if the member did not answer. @count
    */
   readonly keys: number | null
   /**
@@ -46,6 +46,11 @@ export interface SubjectReport extends KeysReport {
   /** The read models that are not clean yet, on the members that have destroyed the keys. */
   readonly readModels: readonly PendingReadModel[]
   /**
+   * The work that still needs data which it has derived from the subject, such as the unsent result of an activity. That
+   * data is erased when the work ends. Omitted if there is none.
+   */
+  readonly unfinishedWork?: readonly string[] | undefined
+  /**
    * Where the data may remain, each with advice and the names of the affected members: function queries,
    * handlers, consumers and files unknown to glyn-node. It is empty if nothing was encrypted for the subject.
    */
@@ -77,7 +82,7 @@ export interface KeysReport {
   readonly reference: string
   /**
    * True once every member has destroyed the keys, every affected aggregate has a tombstone in its log, the keys
-   * have left the key copy, and no read model is pending. With `until: 'due'`, read models may be pending.
+   * have left the key copy, and no read model or work is pending. With `until: 'due'`, both may be pending.
    */
   readonly complete: boolean
   readonly members: readonly MemberMemory[]

@@ -42,8 +42,8 @@ version answers. The output ends with the copies that you must erase yourself,
 such as external read models and logs. See docs/build/erasure.md.
 
 Exit code: 0 if the keys have left every member and the key copy (--keys-to),
-and every read model is clean. 4 while any of these is pending at the timeout;
-the work then continues.`
+and every read model and result of an activity is clean. 4 while any of these is
+pending at the timeout; the work then continues.`
 
 interface ForgetFlags extends TargetFlags {
   readonly lostKeys?: boolean
@@ -156,6 +156,7 @@ async function show(io: Io, report: SubjectReport, { isStatus }: { isStatus: boo
   if (report.keyCopy !== undefined) await writeLine(io.stdout, describeKeyCopy(report.keyCopy))
   for (const { node, query, text } of report.readModels)
     await writeLine(io.stdout, showText(`${query === null ? '' : `query ${query} on `}${node}: ${text}`))
+  for (const text of report.unfinishedWork ?? []) await writeLine(io.stdout, showText(text))
   await writeLine(io.stdout, sumUp(io, report, isStatus))
   const { notReached } = report
   if (notReached.length === 0) return
@@ -192,6 +193,8 @@ function sumUp(io: Io, report: SubjectReport, isStatus: boolean): string {
     return `the keys of ${subject} are destroyed on ${everyMember}, but a restore could still bring them back. The cluster keeps trying; check with ${check}`
   if (report.readModels?.some(({ state }) => state === 'blocked'))
     return `the keys of ${subject} are destroyed, but read models keep the data until you act as shown above. Then check with ${check}`
+  if (count === members.length && report.unfinishedWork !== undefined)
+    return `the keys of ${subject} are destroyed, but the work above keeps derived data until it ends. Check with ${check}`
   if (count === members.length)
     return `the keys of ${subject} are destroyed on ${everyMember}; read models will follow automatically. Check with ${check}`
   return `${subject} is forgotten on ${count} of ${members.length} members; the others will follow automatically. Check with ${check}`

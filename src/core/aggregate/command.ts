@@ -172,6 +172,8 @@ export interface CommandEnvelope extends CommandOptions {
    * commands need this, because deciding a retry again would amount to a second command.
    */
   readonly keepsOutcome?: boolean
+  /** The keys with which the sender has encrypted the command's data. A stored rejection may quote it, and is erased with them. */
+  readonly keys?: readonly string[]
   /**
    * True if an earlier attempt with this id has an unknown outcome and may still arrive. A rejection or an outcome
    * without events is then logged before the reply, so that no other attempt can take effect later.

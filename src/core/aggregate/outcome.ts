@@ -36,6 +36,8 @@ export interface Rejected<Code extends string = string> {
 /** A rejection as process managers receive it. The events that caused it were committed before `position`. */
 export interface RejectedAt extends Rejected {
   readonly position: Position
+  /** The keys of the personal data that the message and the details may quote. */
+  readonly keys?: readonly string[]
 }
 
 /** The result of a command: accepted or rejected. */

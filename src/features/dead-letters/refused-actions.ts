@@ -17,6 +17,7 @@ import { type ActivityStep, isActivityProcess } from '../../readers/activity/act
 import type { ParkedAction } from '../../readers/dead-letters/parked-events.ts'
 import { type RefusedCommand, refusedKey } from '../../readers/dead-letters/refused-commands.ts'
 import { outputAgainId, refusedId } from '../../readers/process/derived-id.ts'
+import { sendAsNew } from '../../readers/process/imported-ids.ts'
 import { instanceType, type Reacted } from '../../readers/process/process-aggregate.ts'
 import { targetFaults } from '../../readers/process/process-sends.ts'
 import {
@@ -95,7 +96,8 @@ export function createRefusedAction(needs: RefusedActionsNeeds): RefusedAction {
     const sent = sends?.[ordinal]
     if (step === undefined || (sent === undefined && waits?.type !== 'event'))
       throw new GlynError('INTERNAL', `process ${name} has no step that decided ${entry}`)
-    return { step, sent, parked: waits?.type === 'event' ? waits : undefined }
+    const keys = opened?.key === undefined ? {} : { keys: [opened.key] }
+    return { step, sent: sent && { ...sent, ...keys }, parked: waits?.type === 'event' ? waits : undefined }
   }
 
   /** Returns undefined if the command is accepted. */
@@ -114,7 +116,7 @@ export function createRefusedAction(needs: RefusedActionsNeeds): RefusedAction {
     const time = new Date(clock.wallTime()).toISOString()
     let outcome: Outcome | undefined
     try {
-      for (const envelope of envelopes) outcome = await send(envelope, options())
+      for (const envelope of envelopes) outcome = await sendAsNew(envelope, one => send(one, options()))
     } catch (error) {
       // The command has no outcome yet, so it keeps its id and its position in the list.
       if (!hasCode(error, ...targetFaults)) throw error

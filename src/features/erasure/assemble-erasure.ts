@@ -10,6 +10,7 @@ import { peerIdOf } from '../../core/partitions/replica-id.ts'
 import type { Mesh } from '../../mesh/mesh.ts'
 import type { LogCopy } from '../../readers/log-copy.ts'
 import type { PartitionEngine } from '../../replication/partition-engine.ts'
+import type { WhyKept } from '../../store/derived-subjects.ts'
 import type { CreateSubjectKey } from '../../store/event-cipher.ts'
 import type { KeyStore } from '../../store/key-store.ts'
 import type { ExternalKeys } from './database/database-exchange.ts'
@@ -37,6 +38,7 @@ export interface ErasureNeeds {
   readonly whenLocated: (type: string) => Promise<void> | undefined
   readonly host: () => Pick<AggregateHost, 'execute' | 'forgetKeysOf'>
   readonly logCopy: () => Pick<LogCopy, 'head' | 'entries'>
+  readonly whyKept: WhyKept
 }
 
 export function assembleErasure(init: ErasureNeeds): Erasure {
@@ -65,6 +67,8 @@ export function assembleErasure(init: ErasureNeeds): Erasure {
     whenLocated: init.whenLocated,
     partitions: init.dataPartitions,
     history: init.logCopy,
+    level: () => state().level,
+    whyKept: init.whyKept,
     pendingErasures: () => state().pendingErasures,
     writesEarlyEvents: init.writesEarlyEvents,
     leads(partition) {

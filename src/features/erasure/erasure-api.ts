@@ -26,6 +26,7 @@ import type { KeyStore, SubjectKey } from '../../store/key-store.ts'
 import type { LocalStore } from '../../store/store.ts'
 import { withLinkedSignal } from '../../time/linked-signal.ts'
 import { withHardDeadline } from '../../time/waiting.ts'
+import { isLink } from './derived-subjects.ts'
 import { type Deadline, type EarlyKeysNeeds, isEarly, requireForgotten } from './early-keys.ts'
 import type { Erasure } from './erasure.ts'
 import { createPendingReadModels } from './pending-read-models.ts'
@@ -63,7 +64,7 @@ export function createErasureApi(
   const notReached = createRemainingCopies({
     ...needs,
     async here(reference) {
-      const keys = needs.keys.keysOf(reference)
+      const keys = needs.keys.keysOf(reference).filter(key => !isLink(key))
       const lines = await listLocalRemainingCopies({
         aggregates: keys.map(({ aggregate }) => aggregate),
         early: keys.filter(isEarly).map(({ aggregate }) => aggregate),
@@ -115,7 +116,19 @@ export function createErasureApi(
         ? !hasEarlyKeys || pending.every(({ state }) => state !== 'unknown')
         : pending.length === 0
     const withCopies = async (): Promise<SubjectReport> => {
-      const report = { ...keys, readModels: [], notReached: await notReached(keys.reference) }
+      // The key copy is checked afterwards, so that it covers the derived subjects.
+      const waiting = { timeoutMs: deadline - clock.now(), signal, waits: until === 'clean' }
+      const unfinishedWork = keys.members.some(({ state }) => state === 'forgotten')
+        ? await erasure.eraseDerived(keys.reference, waiting)
+        : []
+      const report = {
+        ...keys,
+        // The caller may be that work itself.
+        complete: keys.complete && (until === 'due' || unfinishedWork.length === 0),
+        ...(unfinishedWork.length > 0 && { unfinishedWork }),
+        readModels: [],
+        notReached: await notReached(keys.reference),
+      }
       return await needs.addKeyCopy(report, { timeoutMs: deadline - clock.now(), signal })
     }
     const isDone = until === 'checked' ? () => true : isEnough

@@ -1,14 +1,18 @@
 // Wires together the parts that encrypt the data of subjects and erase it by destroying keys.
+
 import type { FoundSubject } from '../../api/history/erasure-reports.ts'
 import type { PendingErasures } from '../../cluster/cluster-state.ts'
 import type { AggregateKey, CommandEnvelope } from '../../core/aggregate/command.ts'
 import type { Clock } from '../../core/clock.ts'
 import type { Log } from '../../core/log.ts'
 import type { DestroyedKey } from '../../readers/query/query.ts'
+import type { DerivedSubjects, WhyKept } from '../../store/derived-subjects.ts'
 import { type CreateSubjectKey, createSubjectKey } from '../../store/event-cipher.ts'
 import type { KeyStore, SubjectKey } from '../../store/key-store.ts'
 import type { SubjectCipher } from '../../store/subject-cipher.ts'
 import { createDatabaseExchange, type ExternalKeys } from './database/database-exchange.ts'
+import { createDerivedErasure, type DerivedErasure } from './derived-erasure.ts'
+import { createDerivedSubjects } from './derived-subjects.ts'
 import { withMark } from './early-keys.ts'
 import { findSubject } from './find-subject.ts'
 import { createForgetting, type Forgetting, resolveSubject } from './forgetting.ts'
@@ -53,6 +57,8 @@ export interface ErasureInit extends MemberMethodNeeds {
   readonly partitions: LostKeySearchInit['partitions']
   readonly history: LostKeySearchInit['history']
   readonly pendingErasures: () => PendingErasures | null
+  readonly level: () => number
+  readonly whyKept: WhyKept
   /** See `NodeTuning`. */
   readonly writesEarlyEvents?: boolean | undefined
 }
@@ -60,6 +66,8 @@ export interface ErasureInit extends MemberMethodNeeds {
 export interface Erasure extends Forgetting, Pick<KeyExchange, 'problem' | 'exposure' | 'remainingCopies'> {
   readonly lostKeys: LostKeySearch
   readonly cipher: SubjectCipher
+  readonly derived: DerivedSubjects
+  readonly eraseDerived: DerivedErasure['eraseDerived']
   /** Returns a list that only grows, and does so before the listeners of `onForgotten` are called. */
   destroyedKeys(): readonly DestroyedKey[]
   readonly gate: KeyGate
@@ -87,7 +95,7 @@ export interface Erasure extends Forgetting, Pick<KeyExchange, 'problem' | 'expo
 
 export function createErasure(init: ErasureInit): Erasure {
   const { self, scope, store, clock } = init
-  const tombstones = createTombstones(init)
+  const tombstones = createTombstones({ ...init, eraseLinked: links => derivedErasure.eraseLinked(links) })
   const listeners: (() => void)[] = []
   const newKeyListeners: ((keys: readonly SubjectKey[]) => void)[] = []
   const lost = lostReference(scope)
@@ -119,19 +127,18 @@ export function createErasure(init: ErasureInit): Erasure {
   const gate = createKeyGate({ self, exchange, clock, isUsed })
   const forgetting = createForgetting({ ...init, exchange, tombstones })
   const recoveryGate = createRecoveryGate({ scope, clock, pendingErasures: init.pendingErasures })
+  const createKey: CreateSubjectKey = (subject, aggregate) => {
+    const key = (init.createSubjectKey ?? createSubjectKey)(subject, aggregate)
+    return init.writesEarlyEvents === true ? key : withMark(key)
+  }
+  const cipher = createSubjectKeys({ scope, store, exchange, recoveryGate, clock, createKey })
+  const derived = createDerivedSubjects({ scope, store, exchange, cipher, createKey, level: init.level })
+  const derivedErasure = createDerivedErasure({ ...init, exchange, derived })
   return {
     ...forgetting,
-    cipher: createSubjectKeys({
-      scope,
-      store,
-      exchange,
-      recoveryGate,
-      clock,
-      createKey(subject, aggregate) {
-        const key = (init.createSubjectKey ?? createSubjectKey)(subject, aggregate)
-        return init.writesEarlyEvents === true ? key : withMark(key)
-      },
-    }),
+    cipher,
+    derived,
+    eraseDerived: derivedErasure.eraseDerived,
     recoveryGate,
     join: exchange.join,
     problem: exchange.problem,

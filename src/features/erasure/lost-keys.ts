@@ -1,8 +1,10 @@
 // Finds keys that events need but no member has, because all copies were lost or a backup was restored without them.
 // Readers wait for such a key, since a member that is down may still have it. An operator can declare it lost, and it
 // then counts as destroyed.
+
 import type { LostKeys } from '../../api/history/erasure-reports.ts'
 import type { AggregateKey } from '../../core/aggregate/command.ts'
+import { processPrefix } from '../../core/aggregate/system-types.ts'
 import type { Clock } from '../../core/clock.ts'
 import { GlynError } from '../../core/errors.ts'
 import { parseSealed } from '../../core/events/sealed-data.ts'
@@ -122,7 +124,10 @@ function keysOf({
   if (kind !== 'command') return []
   const { aggregate, events } = decodeRecord(payload)
   return events.flatMap(({ data }) => {
-    const id = parseSealed(data)?.keys[0]
+    const id =
+      aggregate.type.startsWith(processPrefix) && data.includes('"derivedKey"')
+        ? (JSON.parse(data) as { readonly derivedKey?: string }).derivedKey
+        : parseSealed(data)?.keys[0]
     return id === undefined ? [] : [{ id, aggregate }]
   })
 }

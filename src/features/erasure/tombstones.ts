@@ -1,6 +1,6 @@
 // Writes a tombstone into an aggregate's log when one of its keys is destroyed. Queries and other readers receive it
 // like any event, in order and exactly once. The aggregate's current leader writes it, so the original request need not
-// be remembered.
+// be remembered. A link has no aggregate to notify. It counts as recorded once its derived subject is erased.
 
 import type { AggregateKey, CommandEnvelope } from '../../core/aggregate/command.ts'
 import { type Forgotten, forgetIdPrefix } from '../../core/aggregate/system-types.ts'
@@ -9,6 +9,8 @@ import { hasCode } from '../../core/errors.ts'
 import { faultOf } from '../../core/failures/faults.ts'
 import type { Log } from '../../core/log.ts'
 import type { KeyStore, SubjectKey } from '../../store/key-store.ts'
+import type { DerivedErasure } from './derived-erasure.ts'
+import { isDerivedKey, isLink } from './derived-subjects.ts'
 import { lostReference } from './lost-keys.ts'
 
 /** The delay before a retry, for example after a loss of quorum. */
@@ -44,6 +46,7 @@ export function createTombstones(init: {
   readonly whenLocated: (type: string) => Promise<void> | undefined
   readonly leads: (partition: number) => boolean
   readonly execute: (partition: number, command: CommandEnvelope) => Promise<unknown>
+  readonly eraseLinked: DerivedErasure['eraseLinked']
 }): Tombstones {
   const { store, clock, log } = init
   const lost = lostReference(init.scope)
@@ -91,7 +94,8 @@ export function createTombstones(init: {
         }) ?? [],
     )
     if (locating.length > 0) await Promise.all(locating)
-    const waiting = keys.filter(key => !unlocated.has(key.aggregate.type) && isMine(key))
+    const mine = keys.filter(key => !unlocated.has(key.aggregate.type) && isMine(key))
+    const waiting = mine.filter(key => !isLink(key))
     let isDone = unlocated.size === 0
     const lane = async (): Promise<void> => {
       for (let key = waiting.pop(); key !== undefined && !isStopped; key = waiting.pop()) {
@@ -100,12 +104,23 @@ export function createTombstones(init: {
       }
     }
     await Promise.all(Array.from({ length: Math.min(lanesMax, waiting.length) }, lane))
-    return isDone
+    return (await followLinks(mine.filter(isLink))) && isDone
   }
 
-  async function writeTombstone({ id, aggregate, subject }: SubjectKey): Promise<boolean> {
-    if (subject === lost) {
-      // A lost key is not an erasure, and read models may hold the only remaining copy of the data.
+  async function followLinks(links: readonly SubjectKey[]): Promise<boolean> {
+    if (links.length === 0 || isStopped) return true
+    const done = await init.eraseLinked(links).catch((error: unknown) => {
+      log.debug({ error: String(error) }, 'forgetting: derived data could not be erased yet; retrying')
+      return []
+    })
+    if (done.length > 0) await store.markRecorded(done.map(({ id }) => id))
+    return done.length === links.length
+  }
+
+  async function writeTombstone(key: SubjectKey): Promise<boolean> {
+    const { id, aggregate, subject } = key
+    // A lost key is not an erasure, and read models may hold the only remaining copy of the data. No reader has derived data.
+    if (subject === lost || isDerivedKey(key)) {
       await store.markRecorded([id])
       return true
     }
@@ -134,7 +149,7 @@ export function createTombstones(init: {
     wake,
     progress(subject) {
       const untold = new Set(store.unrecorded().map(({ id }) => id))
-      const destroyed = store.keysOf(subject).filter(({ key }) => key === null)
+      const destroyed = store.keysOf(subject).filter(one => one.key === null && !isLink(one))
       const logs = [...Map.groupBy(destroyed, ({ aggregate }) => init.partitionOf(aggregate))].map(
         ([partition, keys]) => ({
           partition,

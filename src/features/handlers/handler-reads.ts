@@ -1,22 +1,29 @@
 // Answers `load` and `query` for the code of handlers and activities, and `forget` for activities.
+import type { CommandPath } from '../../aggregates/command-path.ts'
+import { createLeaderReads } from '../../aggregates/leader-reads.ts'
 import { callTimeoutMs } from '../../api/glyn-node.ts'
+import { suggesting } from '../../api/input/suggest.ts'
 import type { NodeApi } from '../../api/node-api.ts'
+import type { AggregateKey } from '../../core/aggregate/command.ts'
+import { checkAggregateKey } from '../../core/aggregate/names.ts'
 import type { Clock } from '../../core/clock.ts'
 import { GlynError } from '../../core/errors.ts'
 import { parseToken } from '../../core/history/token.ts'
 import { decodeJson, encodeJson } from '../../core/json/json.ts'
-import type { Read } from '../../readers/handler/read-context.ts'
+import type { OnLoad, Read } from '../../readers/handler/read-context.ts'
 import type { QueryHost } from '../../readers/query/query-host.ts'
-import { sharingNext, withDeadline } from '../../time/waiting.ts'
+import { pause, sharingNext, withDeadline } from '../../time/waiting.ts'
 import type { PlacedQueries } from '../placed-queries/index.ts'
 
-export interface HandlerReadsNeeds {
+const reloadDelayMs = 50
+
+export interface HandlerReadsNeeds extends CommandPath {
   readonly clock: Clock
   readonly queries: {
     readonly host: Pick<QueryHost, 'ask'>
     readonly placed: Pick<PlacedQueries, 'method' | 'isPlaced'>
   }
-  readonly node: Pick<NodeApi, 'loadAggregate' | 'query' | 'heads' | 'forget'> & {
+  readonly node: Pick<NodeApi, 'query' | 'heads' | 'forget'> & {
     readonly queries: Pick<NodeApi['queries'], 'parked'>
   }
 }
@@ -27,7 +34,9 @@ interface Question {
   readonly after: string
 }
 
-export function createHandlerReads({ clock, node, queries }: HandlerReadsNeeds): Read {
+export function createHandlerReads(needs: HandlerReadsNeeds): Read {
+  const { clock, node, queries, router, host, remote, partitionOf } = needs
+  const reads = createLeaderReads({ router, host: () => host, remote, partitionOf })
   // Concurrent calls share one request to the leaders.
   const heads = sharingNext(() => withDeadline(clock, callTimeoutMs, signal => node.heads({ signal })))
 
@@ -70,9 +79,24 @@ export function createHandlerReads({ clock, node, queries }: HandlerReadsNeeds):
     )
   }
 
-  return async request => {
+  async function load(aggregate: AggregateKey, onLoad: OnLoad | undefined): Promise<unknown> {
+    checkAggregateKey(aggregate)
+    const deadline = clock.now() + callTimeoutMs
+    for (let timeoutMs = callTimeoutMs; timeoutMs > 0; timeoutMs = Math.floor(deadline - clock.now())) {
+      const loading = reads.load(aggregate, { timeoutMs, signal: undefined })
+      const found = await suggesting({ UNKNOWN_AGGREGATE_TYPE: aggregate.type }, loading)
+      const { sequence, state, partition, index, keys } = found
+      if (keys === undefined || onLoad === undefined || (await onLoad(keys)))
+        return { aggregate, sequence, state, position: { partition, index } }
+      // This node has learnt of an erasure before the aggregate's leader.
+      await pause(clock, reloadDelayMs)
+    }
+    throw new GlynError('UNAVAILABLE', `the leader of a ${aggregate.type} has not applied an erasure yet`)
+  }
+
+  return async (request, onLoad) => {
     if (request.type === 'forget') return await forget(request.subject)
-    if (request.type === 'load') return await node.loadAggregate(request.aggregate.type, request.aggregate.id)
+    if (request.type === 'load') return await load(request.aggregate, onLoad)
     const { name, question, parameters = {} } = request
     const after = await heads()
     if (queries.placed.isPlaced(name))

@@ -1,22 +1,16 @@
 // A result is encrypted with the key of its event, so an erasure would lose the commands that it has not sent yet. `forget`
 // therefore sends them first. It does not wait for the activity, which may be paused, or may be the caller of `forget`.
+
 import type { AggregateKey } from '../../core/aggregate/command.ts'
 import { fullMessage, GlynError } from '../../core/errors.ts'
 import { parseEventId } from '../../core/events/record.ts'
-import { parseSealed } from '../../core/events/sealed-data.ts'
-import { parkedCommand } from '../dead-letters/parked-command.ts'
-import { type RefusedCommands, refusedKey } from '../dead-letters/refused-commands.ts'
 import { sendTimeoutMs } from '../process/process-sends.ts'
 import type { ErasedKey } from '../reactions/reaction.ts'
 import { readsType } from '../reader.ts'
-import {
-  type ActivityState,
-  type ActivityStep,
-  activityProcess,
-  instanceOfAggregate,
-} from './activity-steps.ts'
+import { type ActivityState, instanceOfAggregate } from './activity-steps.ts'
 import { type ActivityInit, sendContextOf } from './perform-activity.ts'
 import { sendResult } from './send-result.ts'
+import { whyListed } from './why-kept.ts'
 
 /** The number of aggregates whose results are looked up at once. */
 const lookupsMax = 64
@@ -29,7 +23,6 @@ export async function sendBeforeErasure(
 ): Promise<void> {
   const { environment } = init
   const { name, formerly, filter } = init.settings()
-  const process = activityProcess(formerly)
   const options = { timeoutMs: sendTimeoutMs, signal }
   const read = keys.filter(({ aggregate }) => readsType(filter, aggregate))
   if (read.length === 0) return
@@ -45,24 +38,10 @@ export async function sendBeforeErasure(
       const [row] = locator === null ? [] : await environment.readEvent(locator, options)
       // An aggregate may have events of several subjects.
       if (row?.key === undefined || !ids.has(row.key)) continue
-      const context = sendContextOf(init, row, signal)
+      const context = sendContextOf(init, row, { signal })
       const step = await context.steps.find(commandId)
-      if (step !== undefined && step.isErased !== true) await sendResult(context, step)
-    }
-  }
-
-  async function refuseListed(): Promise<void> {
-    const listed = (await environment.readState(refusedKey(process), options)) as RefusedCommands
-    for (const { entry, instance, attempt } of Object.values(listed)) {
-      const aggregate = instances.get(instance)
-      // A later attempt follows a rejection, which is an outcome.
-      if (aggregate === undefined || attempt > 1) continue
-      const [row] = await environment.readEvent({ aggregate, sequence: Number.parseInt(entry, 10) }, options)
-      const sealed = row && (JSON.parse(row.data) as ActivityStep).sealed
-      if (sealed && parseSealed(sealed.text)?.keys.some(id => ids.has(id)))
-        throw new Error(
-          `${entry} waits for an operator. Retry or drop it: ${parkedCommand('process', process)}`,
-        )
+      // A result with a derived key outlives this erasure until it is sent.
+      if (step !== undefined && step.key === row.key) await sendResult(context, step)
     }
   }
 
@@ -70,7 +49,8 @@ export async function sendBeforeErasure(
     const all = [...instances.values()]
     for (let at = 0; at < all.length; at += lookupsMax)
       await Promise.all(all.slice(at, at + lookupsMax).map(sendUnsent))
-    await refuseListed()
+    const listed = await whyListed(environment, all, { name, formerly, keys: ids, signal })
+    if (listed !== undefined) throw new Error(listed)
   } catch (cause) {
     const text = `nothing was erased, because activity ${name} might lose a command that it has recorded for the subject: ${fullMessage(cause)}`
     throw new GlynError('UNAVAILABLE', text)

@@ -4,14 +4,17 @@
 
 import { fullMessage, messageOf } from '../../core/errors.ts'
 import type { EventEnvelope } from '../../core/events/event.ts'
+import { isReadablePersonal } from '../../core/events/personal-fields.ts'
 import type { StoredEvent } from '../../core/events/record.ts'
 import { locatedMessage } from '../../core/failures/located-message.ts'
 import { durationMs } from '../../core/text/delay.ts'
+import type { DerivedRecord } from '../../store/derived-subjects.ts'
 import { toEventEnvelope } from '../../store/event-envelope.ts'
 import { pause } from '../../time/waiting.ts'
-import { unknownAfterErasure } from '../dead-letters/reasons.ts'
+import { unknownAfterErasure, unknownKey } from '../dead-letters/reasons.ts'
 import type { HandlerSettings } from '../handler/define-handler.ts'
 import type { HandlerRuntime } from '../handler/handler-runtime.ts'
+import type { OnLoad } from '../handler/read-context.ts'
 import type { CallHandler, HandlerCall } from '../handler/run-handler.ts'
 import { sendTimeoutMs } from '../process/process-sends.ts'
 import { metadataOf } from '../process/process-waiting.ts'
@@ -43,6 +46,15 @@ import { createStepStore, type StepStore } from './step-store.ts'
 /** If a call has waited longer than this since the lookup of its result, the lookup is repeated. */
 const lookupFreshMs = 1000
 
+/** The error that an activity gives up on. `keys` are those of the personal data that it may quote. */
+interface Failure {
+  readonly message: string
+  readonly logged?: string
+  readonly keys: readonly string[]
+}
+
+const erasedFailure: Failure = { message: 'the error was erased with the data of a person', keys: [] }
+
 export interface ActivityInit {
   readonly settings: () => HandlerSettings
   readonly call: CallHandler
@@ -65,7 +77,11 @@ export async function performActivity(
 }
 
 /** `signal` stops the sending. */
-export function sendContextOf(init: ActivityInit, row: StoredEvent, signal: AbortSignal): SendContext {
+export function sendContextOf(
+  init: ActivityInit,
+  row: StoredEvent,
+  { signal, markPersonal }: Pick<PerformContext, 'signal'> & Partial<Pick<PerformContext, 'markPersonal'>>,
+): SendContext {
   const { environment, runtime, call, brokenSince } = init
   const { formerly, activity } = init.settings()
   const event = toEventEnvelope(row)
@@ -76,6 +92,7 @@ export function sendContextOf(init: ActivityInit, row: StoredEvent, signal: Abor
     steps: createStepStore({ environment, instance, row, closed: runtime.closed }),
     signal,
     isPersonal: row.key !== undefined,
+    markPersonal,
     senders: runtime.senders,
     brokenSince,
     rejected:
@@ -133,6 +150,8 @@ class ActivityRun {
   readonly #deadlineMs: number
   #progress: PageProgress
   #lookedUpMs = 0
+  /** The step of the page before the current one, if this run has seen it. */
+  #previous: FoundStep | undefined
 
   constructor(init: ActivityInit, row: StoredEvent, context: PerformContext, turn: LaneTurn) {
     const { environment } = init
@@ -142,7 +161,7 @@ class ActivityRun {
     this.#context = context
     this.#turn = turn
     this.#settings = init.settings()
-    this.#sending = sendContextOf(init, row, context.signal)
+    this.#sending = sendContextOf(init, row, context)
     this.#steps = this.#sending.steps
     const giveUpAfter = this.#settings.activity?.giveUpAfter
     this.#deadlineMs =
@@ -155,6 +174,7 @@ class ActivityRun {
     let step = await this.#find(this.#page)
     for (;;) {
       step ??= await this.#obtain()
+      this.#previous = step
       const { cursor, sends = [] } = step
       if (step.isErased === true && step.erasable !== undefined) {
         if (await this.#has(sentId(this.#sending.process, step.sequence))) return
@@ -208,7 +228,9 @@ class ActivityRun {
   async #send(step: FoundStep): Promise<void> {
     const { environment, runtime } = this.#init
     await orPostponed(sendResult(this.#sending, step)).catch((error: unknown) => {
-      if (step.erasable === undefined || !environment.wasErased(this.#row)) throw error
+      const isOnlyCopy =
+        step.erasable !== undefined && step.key !== undefined && environment.derived.isDestroyed(step.key)
+      if (!isOnlyCopy) throw error
       const sending = { ...this.#sending, signal: runtime.closed }
       return this.#insist('its erased result is not sent yet', () => sendResult(sending, step))
     })
@@ -226,6 +248,7 @@ class ActivityRun {
     const { clock } = environment
     const turn = this.#turn
     const id = this.#idOf(this.#page)
+    if (this.#page > 1) this.#previous ??= await orPostponed(this.#steps.find(this.#idOf(this.#page - 1)))
     // This node may have lost and regained the leadership during a call.
     const running = runtime.calls.get(id)
     const earlier = running && (await running.catch(() => undefined))
@@ -244,7 +267,7 @@ class ActivityRun {
       if (step !== undefined) return step
     }
     if (turn.isDropped())
-      return await this.#giveUp('dropped', turn.lastMessage ?? 'an operator dropped the event')
+      return await this.#giveUp('dropped', this.#lastFailure('an operator dropped the event'))
     turn.throwIfHalted()
     const text = `giveUpAfter (${this.#settings.activity?.giveUpAfter}) has passed`
     const delayMs = this.#giveUpMs - clock.wallTime()
@@ -253,7 +276,25 @@ class ActivityRun {
         delayMs,
         waitsFor: 'giving-up',
       })
-    return await this.#giveUp('expired', turn.lastMessage ?? text)
+    return await this.#giveUp('expired', this.#lastFailure(text))
+  }
+
+  #lastFailure(fallback: string): Failure {
+    const { lastMessage: message, lastKeys } = this.#turn
+    return message === undefined
+      ? { message: fallback, keys: [] }
+      : { message, keys: lastKeys.filter(key => key !== unknownKey) }
+  }
+
+  /** A cursor may hold what the previous page has loaded, so the pages of an event share their derived key. */
+  #openRecord(): DerivedRecord {
+    const row = this.#row
+    return this.#init.environment.derived.open({
+      holder: this.#steps.instance,
+      partition: this.#context.partition,
+      key: this.#previous?.isErased === true ? undefined : this.#previous?.derivedKey,
+      fallbackKey: isReadablePersonal(row) ? row.key : undefined,
+    })
   }
 
   /**
@@ -267,6 +308,15 @@ class ActivityRun {
     const beganMs = clock.wallTime()
     let traceparent: string | undefined
     let result: CallResult | undefined
+    using record = this.#openRecord()
+    const loaded = new Set<string>()
+    const onLoad: OnLoad = async keys => {
+      if (!(await record.link(keys))) return false
+      for (const key of keys) loaded.add(key)
+      this.#context.markPersonal(keys)
+      return true
+    }
+    if (record.key !== undefined) this.#context.markPersonal([record.key])
     try {
       if (environment.wasErased(this.#row))
         throw new Postponed('its subject was forgotten while it waited', { delayMs: 0 })
@@ -279,14 +329,21 @@ class ActivityRun {
       this.#turn.throwIfHalted()
       const calling = (span: string | undefined): ReturnType<CallHandler> => {
         traceparent = span
-        return call({ ...this.#callOf(), traceparent, notAfterMs: this.#deadlineMs }, runtime.closed, () =>
-          readmit(gate, this.#context.halt, this.#turn, this.#deadlineMs),
+        return call(
+          { ...this.#callOf(), traceparent, notAfterMs: this.#deadlineMs },
+          runtime.closed,
+          () => readmit(gate, this.#context.halt, this.#turn, this.#deadlineMs),
+          onLoad,
         )
       }
       result = await traceHandler(this.#settings.name, event, calling)
     } catch (error) {
       if (adviceOf(error)?.never !== 'permanent' || this.#settings.activity?.hasOnGiveUp !== true) throw error
-      return this.#giveUp('permanent', fullMessage(error), locatedMessage(error))
+      return this.#giveUp('permanent', {
+        message: fullMessage(error),
+        logged: locatedMessage(error),
+        keys: [...loaded],
+      })
     } finally {
       release()
     }
@@ -294,7 +351,7 @@ class ActivityRun {
     if (result.cursor !== undefined && result.cursor === this.#progress.cursor)
       throw invalidResult('handle returned the cursor that it received, so its pages would never end')
     const metadata = { ...metadataOf(event), ...(traceparent === undefined ? {} : { traceparent }) }
-    const step = this.#stepOf(result)
+    const step = this.#stepOf(result, record)
     const winner = await this.#steps.record(this.#idOf(this.#page), step, metadata)
     if (winner.gaveUp !== undefined || winner.sequence === 0) {
       this.#warn('its call returned after the activity had given up')
@@ -320,7 +377,10 @@ class ActivityRun {
   }
 
   /** Giving up competes for the same step as a result, which wins if it was recorded first. */
-  async #giveUp(code: GiveUpReason['code'], message: string, logged = message): Promise<FoundStep> {
+  async #giveUp(code: GiveUpReason['code'], failure: Failure): Promise<FoundStep> {
+    using record = this.#openRecord()
+    const isReadable = await orPostponed(record.link(failure.keys))
+    const { message, logged = message } = isReadable ? failure : erasedFailure
     const { cursor } = this.#progress
     const reason = { code, message, ...(cursor === undefined ? {} : { cursor }) }
     const result = await decide(this.#init, this.#event, { type: 'onGiveUp', reason }).catch(
@@ -328,7 +388,7 @@ class ActivityRun {
         throw invalidResult(`onGiveUp failed (${code}): ${locatedMessage(error)}`)
       },
     )
-    const step = { ...this.#stepOf(result), gaveUp: code }
+    const step = { ...this.#stepOf(result, record), gaveUp: code }
     const winner = await this.#steps.record(this.#idOf(this.#page), step, metadataOf(this.#event))
     if (winner.gaveUp !== undefined) this.#warn(`gave up (${winner.gaveUp}): ${logged}`)
     return winner
@@ -341,7 +401,7 @@ class ActivityRun {
     return { event, idempotencyKey, attempt: this.#turn.attempt(), cursor: this.#progress.cursor }
   }
 
-  #stepOf({ sends, cursor }: CallResult): ActivityStep {
+  #stepOf({ sends, cursor }: CallResult, { key: derivedKey }: DerivedRecord): ActivityStep {
     const { id, type } = this.#event
     const { lastRestore: restore } = this.#turn
     return {
@@ -350,6 +410,7 @@ class ActivityRun {
       ...(sends.length === 0 ? {} : { sends }),
       ...(cursor === undefined ? {} : { cursor }),
       ...(restore === undefined ? {} : { restore }),
+      ...(derivedKey === undefined || (sends.length === 0 && cursor === undefined) ? {} : { derivedKey }),
     }
   }
 

@@ -1,11 +1,12 @@
-// Finds and records the steps of one event on the current leader of their instance. The result of an encrypted event is
-// encrypted with the event's key, so that it is erased with it.
+// Finds and records the steps of one event on the current leader of their instance. A result is encrypted with its derived
+// key or with the key of its event, so that it is erased with the people whose data it may hold.
 
 import { isDeepStrictEqual } from 'node:util'
 import type { AggregateKey, Metadata } from '../../core/aggregate/command.ts'
 import { invariant } from '../../core/assert.ts'
 import { isReadablePersonal } from '../../core/events/personal-fields.ts'
 import { eventIdOf, type StoredEvent } from '../../core/events/record.ts'
+import { parseSealed } from '../../core/events/sealed-data.ts'
 import { limits } from '../../core/limits.ts'
 import { throttledLog } from '../../time/throttled-log.ts'
 import { pause } from '../../time/waiting.ts'
@@ -42,8 +43,14 @@ export function createStepStore(init: {
   readonly closed: AbortSignal
 }): StepStore {
   const { environment, instance, row, closed } = init
-  const { clock, log, reasons } = environment
+  const { clock, log, reasons, derived } = environment
   const options = { timeoutMs: sendTimeoutMs, signal: undefined }
+
+  /** Unlike the key of the event, a derived key may not have reached this node yet. */
+  async function open(step: ActivityStep): Promise<ActivityStep> {
+    if (step.derivedKey !== undefined) await derived.fetch(step.derivedKey)
+    return openStep(reasons, step)
+  }
 
   return {
     instance,
@@ -51,7 +58,7 @@ export function createStepStore(init: {
       const [found] = await environment.readCommand({ aggregate: instance, commandId }, options)
       if (found === undefined) return undefined
       if (found.type !== reactedType) return removed
-      const step = openStep(reasons, JSON.parse(found.data) as ActivityStep)
+      const step = await open(JSON.parse(found.data) as ActivityStep)
       return { ...step, sequence: found.sequence, metadata: JSON.parse(found.metadata) as Metadata }
     },
     async note(commandId, progress) {
@@ -59,9 +66,10 @@ export function createStepStore(init: {
       await environment.send({ aggregate: instance, command, commandId, metadata: {} }, options)
     },
     async record(commandId, step, metadata) {
-      const sealed = sealStep(reasons, step, row)
-      const mark = sealed !== step &&
-        row.personal !== undefined && { erasable: { id: commandId, timeMs: clock.wallTime() } }
+      const key = step.derivedKey ?? (isReadablePersonal(row) ? row.key : undefined)
+      const sealed = sealStep(reasons, step, { event: eventIdOf(row), key })
+      const isErasable = sealed !== step && (step.derivedKey ?? row.personal) !== undefined
+      const mark = isErasable && { erasable: { id: commandId, timeMs: clock.wallTime() } }
       const data = { ...sealed, ...mark }
       checkSize(data, step.sends?.length ?? 0)
       const envelope = { aggregate: instance, command: { type: 'Record', data }, commandId, metadata }
@@ -74,8 +82,8 @@ export function createStepStore(init: {
           // If the key was destroyed meanwhile, this node has the only copy of its own commands.
           const winner =
             mark && isDeepStrictEqual(event.data, data)
-              ? { ...step, ...mark }
-              : openStep(reasons, event.data as ActivityStep)
+              ? { ...step, ...mark, ...(key !== undefined && { key }) }
+              : await open(event.data as ActivityStep)
           return { ...winner, sequence: event.sequence, metadata: event.metadata }
         } catch (error) {
           closed.throwIfAborted()
@@ -96,12 +104,15 @@ export function checkSize(data: ActivityStep, commands: number): void {
   )
 }
 
-function sealStep(reasons: Reasons, step: ActivityStep, row: StoredEvent): ActivityStep {
+function sealStep(
+  reasons: Reasons,
+  step: ActivityStep,
+  { event, key }: { readonly event: string; readonly key: string | undefined },
+): ActivityStep {
   const { sends, cursor, ...rest } = step
   const isEmpty = sends === undefined && cursor === undefined
-  if (!isReadablePersonal(row) || isEmpty) return step
-  const event = eventIdOf(row)
-  const text = reasons.seal(JSON.stringify({ sends, cursor }), { event, key: row.key })
+  if (key === undefined || isEmpty) return step
+  const text = reasons.seal(JSON.stringify({ sends, cursor }), { event, key })
   return text === undefined ? { ...rest, isErased: true } : { ...rest, sealed: { event, text } }
 }
 
@@ -110,7 +121,8 @@ export function openStep(reasons: Reasons, step: ActivityStep): ActivityStep {
   const { sealed, ...rest } = step
   if (sealed === undefined) return step
   const text = reasons.open(sealed.text, sealed.event)
-  return text === undefined
+  const key = parseSealed(sealed.text)?.keys[0]
+  return text === undefined || key === undefined
     ? { ...rest, isErased: true }
-    : { ...rest, ...(JSON.parse(text) as Partial<ActivityStep>) }
+    : { ...rest, key, ...(JSON.parse(text) as Partial<ActivityStep>) }
 }

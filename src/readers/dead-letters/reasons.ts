@@ -1,6 +1,6 @@
 // Prepares failure reasons for permanent storage in the log. Error messages often contain personal data, so a reason is
-// encrypted with its event's key and erased with it. If there is no key and the type has a `subject`, the reason is not
-// stored.
+// encrypted with the keys of its event and of what its call has loaded, and is erased with any of them. If the event has no
+// key and its type has a `subject`, the reason is not stored.
 import type { IsPersonal } from '../../aggregates/personal-reasons.ts'
 import type { AggregateKey } from '../../core/aggregate/command.ts'
 import { reasonNotKept } from '../../core/aggregate/outcome.ts'
@@ -16,10 +16,11 @@ export interface KeptReason {
 
 export interface Reasons {
   readonly isPersonal: IsPersonal
-  keep(message: string, row: StoredEvent): KeptReason
+  /** `otherKeys` are those of other personal data that the message may quote. */
+  keep(message: string, row: StoredEvent, otherKeys?: readonly string[]): KeptReason
   /** `sequence` is that of the event that failed. */
   read(kept: KeptReason, about: { readonly aggregate: AggregateKey; readonly sequence: number }): string
-  /** Encrypts the result of an activity with the key of its event. Returns undefined if the key is destroyed. */
+  /** Encrypts the result of an activity for its event. Returns undefined if the key is destroyed. */
   seal(text: string, source: { readonly event: string; readonly key: string }): string | undefined
   /** Returns undefined if the key is destroyed or not on this node. */
   open(sealed: string, event: string): string | undefined
@@ -29,7 +30,12 @@ export interface Reasons {
 export const unknownAfterErasure =
   'its subject was forgotten, so it cannot be retried, and the outcome of its calls is unknown'
 
+/** Stands for personal data whose key is not known. A reason that may quote it is not stored. */
+export const unknownKey = ''
+
 const definition = 'glyn.reason'
+/** A reason stores the ids of its keys, so one with more keys is not stored. */
+const keysMax = 16
 
 /** Binds an encrypted result to its event. */
 const resultOf = (event: string): StateIdentity => ({
@@ -47,11 +53,13 @@ export function createReasons(
 ): Reasons {
   return {
     isPersonal,
-    keep(message, { key, aggregateType: type, aggregateId: id, sequence }) {
+    keep(message, { key, aggregateType: type, aggregateId: id, sequence }, otherKeys = []) {
       if (message === unknownAfterErasure) return { message }
-      if (key === undefined) return { message: isPersonal(type) ? reasonNotKept : message }
+      const keys = [...new Set(key === undefined ? otherKeys : [key, ...otherKeys])]
+      if ((key === undefined && isPersonal(type)) || keys.length > keysMax) return { message: reasonNotKept }
+      if (keys.length === 0) return { message }
       const context = { aggregate: { type, id }, sequence, definition }
-      const sealed = cipher.sealState(message, { ...context, keys: [key] })
+      const sealed = cipher.sealState(message, { ...context, keys })
       return { message: reasonNotKept, ...(sealed === undefined ? {} : { sealed }) }
     },
     read: ({ message, sealed }, about) =>

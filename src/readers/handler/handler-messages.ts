@@ -32,7 +32,8 @@ export type FromHandler =
   | { readonly type: 'sent'; readonly aggregateType: string }
   /** A promise that nobody awaits was rejected. `event` is null unless a call has created the promise. */
   | { readonly type: 'unhandled'; readonly error: ErrorText; readonly event: string | null }
-  | { readonly type: 'read'; readonly id: number; readonly request: ReadRequest }
+  /** `call` is the id of the call whose code reads. */
+  | { readonly type: 'read'; readonly id: number; readonly call: number; readonly request: ReadRequest }
   | { readonly type: 'done'; readonly id: number; readonly result?: CallResult | undefined }
   | {
       readonly type: 'failed'

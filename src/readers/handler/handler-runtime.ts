@@ -51,7 +51,7 @@ export function createHandlerRuntime(
     calls: new Map(),
     handlerCalls: { running: 0 },
     senders: { free: sendersMax },
-    read: async request => await (await reads.promise)(request),
+    read: async (request, onLoad) => await (await reads.promise)(request, onLoad),
     serveReads: reads.resolve,
     gateOf(settings) {
       const { formerly } = settings()

@@ -24,7 +24,7 @@ import type { UnhandledRejections } from '../reactions/concurrent/call-status.ts
 import { withAdvice } from '../reactions/lane/call-errors.ts'
 import type { HandlerSettings } from './define-handler.ts'
 import type { FromHandler, ToHandler } from './handler-messages.ts'
-import type { Read } from './read-context.ts'
+import type { OnLoad, Read } from './read-context.ts'
 import type { CallHandler } from './run-handler.ts'
 
 /** A timed-out call that still has not returned after this grace period blocks its thread, which is then terminated. */
@@ -63,6 +63,7 @@ interface Call {
    */
   state: 'admitted' | 'dispatched' | 'delayed' | 'readmitting'
   readonly readmit: (() => Promise<void>) | undefined
+  readonly onLoad: OnLoad | undefined
   stopTimer: Cancel
   readonly finish: (error?: Error, result?: CallResult) => void
 }
@@ -181,10 +182,10 @@ export function createHandlerThread(init: {
     }
   }
 
-  async function answerRead({ id, request }: Extract<FromHandler, { type: 'read' }>): Promise<void> {
+  async function answerRead({ id, call, request }: Extract<FromHandler, { type: 'read' }>): Promise<void> {
     const asker = generation
     try {
-      const value = await init.read(request)
+      const value = await init.read(request, calls.get(call)?.onLoad)
       if (asker === generation) postDeep({ type: 'read-done', id, value }, 'value')
     } catch (error) {
       const code = isGlynError(error) ? error.code : 'INTERNAL'
@@ -288,7 +289,7 @@ export function createHandlerThread(init: {
     state: () => thread.state,
     lastError: () => lastError.last,
     unhandledRejections: recentlyUnhandled,
-    call(handling, signal, readmit) {
+    call(handling, signal, readmit, onLoad) {
       lastId += 1
       const id = lastId
       return new Promise((resolve, reject) => {
@@ -300,6 +301,7 @@ export function createHandlerThread(init: {
           message: { type: 'handle', id, ...handling },
           state: 'admitted',
           readmit,
+          onLoad,
           stopTimer: () => {},
           finish(error, result) {
             calls.delete(id)

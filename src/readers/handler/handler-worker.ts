@@ -56,10 +56,10 @@ function runHandlerFile(thread: InsideThread<ToHandler, FromHandler>): void {
   }
 
   /** The node answers every read, at the latest when its timeout ends. */
-  function read(request: ReadRequest): Promise<unknown> {
+  function read(request: ReadRequest, call: number): Promise<unknown> {
     lastReadId += 1
     const id = lastReadId
-    thread.post({ type: 'read', id, request })
+    thread.post({ type: 'read', id, call, request })
     const answer = Promise.withResolvers<unknown>()
     reads.set(id, answer)
     return answer.promise
@@ -82,7 +82,7 @@ function runHandlerFile(thread: InsideThread<ToHandler, FromHandler>): void {
       const result = await runHandler(handler, call, {
         signal: ending.signal,
         clock: systemClock,
-        read,
+        read: request => read(request, id),
         onSent: aggregateType => thread.post({ type: 'sent', aggregateType }),
       })
       thread.post({ type: 'done', id, result })

@@ -53,8 +53,14 @@ export type ReadRequest =
       readonly parameters: Readonly<Record<string, unknown>>
     }
 
+/**
+ * Receives the keys of the personal data in a loaded state, before the code gets that state. If it resolves with false, one
+ * of those people is forgotten, and the state is loaded again.
+ */
+export type OnLoad = (keys: readonly string[]) => Promise<boolean>
+
 /** Answers a read. Throws what `loadAggregate` and `query` of a node throw. */
-export type Read = (request: ReadRequest) => Promise<unknown>
+export type Read = (request: ReadRequest, onLoad?: OnLoad) => Promise<unknown>
 
 /** Invalid arguments pass through, so that the node's own validation reports them. */
 export function readContextOf(read: Read): ReadContext {

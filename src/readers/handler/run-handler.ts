@@ -14,7 +14,7 @@ import { becauseOf } from '../reactions/cause.ts'
 import { resolveRetryAfter } from '../reactions/lane/call-errors.ts'
 import type { NormalHandler } from './define-handler.ts'
 import { idempotencyUuidOf } from './idempotency-uuid.ts'
-import { type Read, readContextOf } from './read-context.ts'
+import { type OnLoad, type Read, readContextOf } from './read-context.ts'
 
 export interface HandlerCall {
   readonly event: EventEnvelope
@@ -40,6 +40,7 @@ export type CallHandler = (
   call: HandlerCall,
   signal: AbortSignal,
   readmit?: () => Promise<void>,
+  onLoad?: OnLoad,
 ) => Promise<CallResult | undefined>
 
 const noRead: Read = () =>

@@ -7,9 +7,16 @@ import type { AggregateFile } from '../../plugin/aggregate-files.ts'
 import { hashOfDefinition } from '../../plugin/code-hash.ts'
 import { type PluginFile, stemOf } from '../../plugin/plugin-files.ts'
 import type { StartThread } from '../../plugin/start-thread.ts'
+import type { WhyKept } from '../../store/derived-subjects.ts'
 import { within } from '../../time/waiting.ts'
-import { activityInstance, activityProcess, endedInstancesKeptFor } from '../activity/activity-steps.ts'
+import {
+  activityInstance,
+  activityOf,
+  activityProcess,
+  endedInstancesKeptFor,
+} from '../activity/activity-steps.ts'
 import type { AnyActivity } from '../activity/define-activity.ts'
+import { whyResultIsKept } from '../activity/why-kept.ts'
 import { checkUpcastersAreCurrent } from '../handler/check-upcasters.ts'
 import type { HandlerSettings } from '../handler/define-handler.ts'
 import { type AnyHandler, type AnyHandlerFunction, normalizeHandler } from '../handler/define-handler.ts'
@@ -43,6 +50,7 @@ export interface HostedHandlers {
   unloadedFiles(): readonly string[]
   /** Returns the process name under which each loaded activity stores its results and its refused commands. */
   activityProcesses(): readonly string[]
+  readonly whyKept: WhyKept
   readonly runtime: Pick<HandlerRuntime, 'handlerCalls' | 'calls' | 'serveReads'>
   /** The timings of handlers, by name. */
   readonly timings: Timings
@@ -123,8 +131,8 @@ export function createHostedHandlers(
     checkFilterTypes(handler.filter, environment.definitionOf)
     registry.add(handler, handlerKey(handler), null)
     const onSent = (aggregateType: string): void => sentByHandlers.add(handler.name, aggregateType)
-    const handle = timed(handler, (call, signal) =>
-      runHandler(handler, call, { signal, clock, onSent, read }),
+    const handle = timed(handler, (call, signal, _, onLoad) =>
+      runHandler(handler, call, { signal, clock, onSent, read: request => read(request, onLoad) }),
     )
     const reaction = handlerReaction(() => handler, handle, environment, runtime)
     inline.push({ settings: handler, reaction, hash: hashOfDefinition(hosted) })
@@ -136,14 +144,14 @@ export function createHostedHandlers(
     handle: CallHandler,
   ): CallHandler {
     const meter = registry.meterOf(formerly)
-    return async (call, signal, readmit) => {
+    return async (call, signal, readmit, onLoad) => {
       if (call.task !== undefined) return await meter.time(0, () => handle(call, signal))
       const startedMs = clock.now()
       let end: 'done' | 'failed' = 'failed'
       try {
         // The later pages of an activity belong to the same event.
         const result = await meter.time(call.cursor === undefined ? 1 : 0, () =>
-          handle(call, signal, readmit),
+          handle(call, signal, readmit, onLoad),
         )
         end = 'done'
         return result
@@ -197,6 +205,20 @@ export function createHostedHandlers(
     },
     unloadHandler,
     unloadedFiles: () => threads.flatMap(thread => (thread.settings() === undefined ? [thread.file] : [])),
+    async whyKept(holder, keys) {
+      const formerly = activityOf(holder.type)
+      const activity = activities().find(one => one.formerly === formerly)
+      // A removed activity sends nothing any more, but a file that has not loaded may define it.
+      if (formerly === undefined || (activity === undefined && own.unloadedFiles().length === 0))
+        return undefined
+      const search = {
+        name: activity?.name ?? formerly,
+        formerly,
+        keys: new Set(keys),
+        signal: runtime.closed,
+      }
+      return await whyResultIsKept(environment, holder, search)
+    },
   }
 
   return {

@@ -104,7 +104,7 @@ export class AggregateLane extends Lane {
       sequence: row.sequence,
       index: row.index,
       attempts: count,
-      ...reasons.keep(reason ?? `it has not failed; ${why}`, row),
+      ...reasons.keep(reason ?? `it has not failed; ${why}`, row, this.failureKeys),
       time: failure?.time ?? new Date(clock.wallTime()).toISOString(),
       state: 'retrying',
       ...(this.entry?.reader !== undefined && { reader: this.entry.reader }),

@@ -141,7 +141,17 @@ export function createLaneRunner(init: CursorInit, parts: RunnerParts): LaneRunn
     try {
       const restore = restores.before(row.index)
       const attempt = turn.attempt()
-      const context = { partition, signal, halt, attempt, restore, isLate: isLate(init, row), turn }
+      const markPersonal = (keys: readonly string[]): void => lane.markPersonal(keys)
+      const context = {
+        partition,
+        signal,
+        halt,
+        attempt,
+        restore,
+        isLate: isLate(init, row),
+        turn,
+        markPersonal,
+      }
       await reaction.perform(row, context)
       return undefined
     } catch (error) {

@@ -9,6 +9,8 @@ export interface LaneTurn {
   readonly progress: PageProgress | undefined
   /** The error message of the last failed call. */
   readonly lastMessage: string | undefined
+  /** The keys of the personal data that it may quote. */
+  readonly lastKeys: readonly string[]
   /** What the previous attempt at this event was postponed for. */
   readonly waitedFor: Blocker | undefined
   /** The number of the partition's last restore. */
@@ -46,6 +48,7 @@ export function createLaneTurn(
   return {
     progress: lane.attempts.progress,
     lastMessage: lane.attempts.callMessage,
+    lastKeys: lane.failureKeys,
     waitedFor: lane.attempts.blocker,
     lastRestore: init.lastRestore,
     attempt: () => lane.attempts.count + 1,

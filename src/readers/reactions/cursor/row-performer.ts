@@ -58,6 +58,7 @@ export function createRowPerformer(init: RowPerformerInit): RowPerformer {
       isParkRequested: lane.attempts.request === 'park',
       isLate: isLate(row),
       isWindowFull: init.isWindowFull,
+      markPersonal: (keys: readonly string[]) => lane.markPersonal(keys),
       withoutSlot: <Result>(step: RunStep, waiting: Promise<Result>) =>
         lane.waitFor(step, init.lendSlot(waiting)),
     }
@@ -103,7 +104,7 @@ export function createRowPerformer(init: RowPerformerInit): RowPerformer {
     parking.add(over)
     try {
       await reaction.onPark?.(row, { message, attempts }, { signal, restore: restores.before(row.index) })
-      await parked.park(row, { message, attempts })
+      await parked.park(row, { message, attempts }, lane.failureKeys)
     } catch (error) {
       if (!signal.aborted) policy.reportError(error)
       return false

@@ -4,6 +4,8 @@ import { eventIdOf, type StoredEvent } from '../../../core/events/record.ts'
 import { type LaneInput, type LaneState, newLane, nextLaneState, type RunStep, waitOf } from './lane-state.ts'
 import type { WaitReason, Waits } from './waits.ts'
 
+const noKeys: readonly string[] = []
+
 export class Lane {
   readonly name: string
   /** The unfinished rows, in log order. */
@@ -15,6 +17,9 @@ export class Lane {
   #cancelBackoff: Cancel | undefined
   /** Set during a wait that a drop should end. */
   #onDrop: (() => void) | undefined
+  /** The keys of the personal data that the current attempt has received since its last page. */
+  #attemptKeys: Set<string> | undefined
+  #failureKeys: readonly string[] = noKeys
 
   constructor(name: string, state: LaneState = newLane) {
     this.name = name
@@ -47,8 +52,25 @@ export class Lane {
     return [...(this.isInEntry ? this.#finishedEvents : []), ...this.rows.slice(0, 1).map(eventIdOf)]
   }
 
+  /** The keys of the personal data that the messages of the current event's failures may quote. */
+  get failureKeys(): readonly string[] {
+    return this.#failureKeys
+  }
+
+  markPersonal(keys: readonly string[]): void {
+    this.#attemptKeys ??= new Set()
+    for (const key of keys) this.#attemptKeys.add(key)
+  }
+
   send(input: LaneInput): void {
+    if (input.type === 'begin' || input.type === 'progress') this.#attemptKeys = undefined
+    if (input.type === 'fail') {
+      // The message of the last failed call outlasts other failures.
+      const earlier = input.failure.kind === 'call' ? noKeys : this.#failureKeys
+      this.#failureKeys = [...new Set([...earlier, ...(this.#attemptKeys ?? noKeys)])]
+    }
     if (input.type === 'finish') {
+      this.#failureKeys = noKeys
       if (this.#finishedIndex !== this.#state.index) this.#finishedEvents = []
       this.#finishedIndex = this.#state.index
       if (this.attempts.event !== undefined) this.#finishedEvents.push(this.attempts.event)
