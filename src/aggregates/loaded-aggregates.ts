@@ -92,9 +92,14 @@ export async function gatherAggregates(init: {
   return { bindings, records, problems, errors, parts: folder.parts, files }
 }
 
-/** 0.12.0 loaded the same code, but dropped erased events whole. Its stored snapshots lack their kept fields. */
-export const snapshotId = ({ personal }: AnyAggregate, codeId: string): string =>
-  personal === undefined ? codeId : `${codeId}+personal`
+/**
+ * Earlier releases computed other states with the same code, and their snapshots must not be used. 0.12.0 dropped erased
+ * events whole, and 0.13.0 did not pass `isErased` to `apply`.
+ */
+export function snapshotId({ personal, apply }: AnyAggregate, codeId: string): string {
+  if (personal === undefined) return codeId
+  return `${codeId}+personal${String(apply).includes('isErased') ? '+isErased' : ''}`
+}
 
 /** The `steps` of a renamed type are nested one level deeper. */
 const functionsIn = (value: unknown): unknown =>

@@ -104,3 +104,34 @@ t.test('the error of a mistake in the short form names that mistake', { timeout:
   for (const [mistake, [, , expected]] of Object.entries(mistakes))
     t.match(errors.filter(error => error.includes(`wrong-${mistake}.ts`)).join('\n'), expected, mistake)
 })
+
+t.test('a mistake in `personal` gives one error, on its line', { timeout: 120_000 }, async t => {
+  const declarations = {
+    schemas: 'events: { Opened: z.object({ title: z.string(), level: z.int() }) },',
+    list: "events: ['Opened'],",
+    inferred: '',
+  }
+  const directory = directoryOf(t)
+  const files = Object.entries(declarations).map(([name, events]) => {
+    writeFileSync(
+      join(directory, `${name}.ts`),
+      `import { z } from 'zod'
+      import { type CodeOf, defineAggregate, type EventOf, reject } from 'glyn-node'
+      const ticket = defineAggregate({ type: 'ticket', emptyState: 0, ${events}
+        commands: { Open: z.object({ title: z.string() }) },
+        handle: (level, { data }) => level > 3 ? reject('busy', '') : { type: 'Opened', data: { ...data, level } },
+        apply: (_state, event) => event.data.level,
+        subject: (_event, id) => id,
+        personal: { Opened: { title: () => '' } } })
+      export const titleOf = (event: EventOf<typeof ticket>): string => event.data.title
+      export const code: CodeOf<typeof ticket> = 'busy'`,
+    )
+    return `${name}.ts`
+  })
+  const project = { extends: join(checkout, 'tsconfig.json'), include: [], files }
+  writeFileSync(join(directory, 'tsconfig.json'), JSON.stringify(project))
+
+  const { stdout } = compile(directory)
+  t.strictSame(stdout.match(/\w+\.ts\(\d+/g), ['inferred.ts(8', 'list.ts(8', 'schemas.ts(8'])
+  t.equal(stdout.match(/Property 'level' is missing/g)?.length, 3)
+})

@@ -37,7 +37,8 @@ export interface Inferred<
   readonly upcast?: Upcasters
   claims?(state: State, aggregateId: string): Claim
   subject?(event: Known, aggregateId: string): Subject
-  readonly personal?: Rules & NoInfer<Personal<Known>>
+  /** The check waits for the result of `handle`. If it failed earlier, the compiler would also blame the functions. */
+  readonly personal?: Rules & NoInfer<[Result] extends [never] ? unknown : Personal<Known>>
   /** The names have type parameters of their own, so that they do not override the types inferred from `handle`. */
   readonly events?: Listing
   readonly eventSchemas?: { readonly [type: string]: StandardSchemaV1 }
