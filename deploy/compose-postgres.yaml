@@ -1,5 +1,5 @@
 # Three disposable nodes whose log is in PostgreSQL, on one machine. Only the database keeps data. In a checkout:
-#   npx glyn-node keygen deploy/swarm.key && chmod 644 deploy/swarm.key
+#   mkdir -m 700 deploy/secrets && npx glyn-node keygen deploy/secrets/swarm.key && chmod 644 deploy/secrets/swarm.key
 #   export POSTGRES_PASSWORD="$(openssl rand -hex 16)"
 #   GLYN_NEW_CLUSTER="$(date -u +%FT%TZ)" docker compose -f deploy/compose-postgres.yaml up --build --wait
 #   docker compose -f deploy/compose-postgres.yaml exec node glyn-node status
@@ -51,4 +51,5 @@ volumes:
 
 secrets:
   swarm.key:
-    file: ./swarm.key
+    # The containers' user can read the mounted file. Its folder keeps the other accounts of this machine out.
+    file: ./secrets/swarm.key

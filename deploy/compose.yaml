@@ -1,5 +1,5 @@
 # Three nodes that form one cluster, on one machine. In a checkout:
-#   npx glyn-node keygen deploy/swarm.key && chmod 644 deploy/swarm.key
+#   mkdir -m 700 deploy/secrets && npx glyn-node keygen deploy/secrets/swarm.key && chmod 644 deploy/secrets/swarm.key
 #   GLYN_NEW_CLUSTER="$(date -u +%FT%TZ)" docker compose -f deploy/compose.yaml up --build --wait
 #   docker compose -f deploy/compose.yaml exec node-1 glyn-node status
 x-node: &node
@@ -7,7 +7,8 @@ x-node: &node
   build:
     context: ..
     dockerfile: deploy/Dockerfile
-  restart: on-failure
+  # Unlike on-failure, this also starts the nodes after a reboot.
+  restart: unless-stopped
   stop_grace_period: 20s
   secrets: [swarm.key]
   networks:
@@ -48,4 +49,5 @@ volumes:
 
 secrets:
   swarm.key:
-    file: ./swarm.key
+    # The containers' user can read the mounted file. Its folder keeps the other accounts of this machine out.
+    file: ./secrets/swarm.key

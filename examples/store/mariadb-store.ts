@@ -1,14 +1,36 @@
-// A complete store in one table of MariaDB. The server needs max_allowed_packet=32M, and log_bin with sync_binlog=1,
-// because InnoDB otherwise shows a commit to other sessions before it is on disk.
+// A complete store in one table of MariaDB. It refuses a server that lacks the settings in `checkServer`.
+import type { Socket } from 'node:net'
 import type { Row, RowChange, Store } from 'glyn-node'
 import { createPool, format, type PoolConnection, type RowDataPacket } from 'mysql2/promise'
 
+// Unlike ascii_bin, this collation does not ignore trailing spaces. Nodes also work with a table that has ascii_bin.
 const createTable = `create table if not exists glyn (
-  id varchar(255) character set ascii collate ascii_bin primary key,
+  id varchar(255) character set ascii collate ascii_nopad_bin primary key,
   value longtext character set utf8mb4 not null) engine = InnoDB`
 
-// The timeouts take the locks from a frozen node. Read committed locks no gaps between rows.
-const setSession = `set idle_transaction_timeout = 2, innodb_lock_wait_timeout = 5, tx_isolation = 'READ-COMMITTED'`
+// The timeouts take the locks from a frozen node. Read committed locks no gaps between rows. The driver escapes values
+// with backslashes, so the session must not inherit the server's sql_mode.
+const setSession = `set idle_transaction_timeout = 2, innodb_lock_wait_timeout = 5, tx_isolation = 'READ-COMMITTED',
+  autocommit = 1, sql_mode = 'STRICT_ALL_TABLES,NO_ENGINE_SUBSTITUTION'`
+
+/** Without a synced binary log, InnoDB shows a commit to other sessions before it is on disk. */
+async function checkServer(connection: PoolConnection): Promise<void> {
+  const [[settings = {}]] = await connection.query<RowDataPacket[]>(`select
+    @@log_bin and @@sql_log_bin as log_bin,
+    @@sync_binlog = 1 as 'sync_binlog=1',
+    @@innodb_flush_log_at_trx_commit in (1, 3) as 'innodb_flush_log_at_trx_commit=1',
+    @@max_allowed_packet >= 32 * 1024 * 1024 as 'max_allowed_packet=32M'`)
+  const missing = Object.entries(settings).flatMap(([name, isSet]) => (Number(isSet) === 1 ? [] : name))
+  if (missing.length > 0)
+    throw new Error(`the server's settings are unsafe. Start it with ${missing.join(', ')}`)
+}
+
+/** The driver's `destroy` only asks the server to close the socket, and a silent server never does. */
+function discard(connection: PoolConnection): void {
+  connection.destroy()
+  const { stream } = connection.connection as unknown as { stream: Socket }
+  stream.destroy()
+}
 
 /** Begins the transaction, and returns false if a condition fails. */
 async function apply(connection: PoolConnection, changes: readonly RowChange[]): Promise<boolean> {
@@ -37,33 +59,61 @@ async function apply(connection: PoolConnection, changes: readonly RowChange[]):
 
 export function mariadbStore(url: string): Store {
   const pool = createPool({ uri: url, connectionLimit: 10, charset: 'utf8mb4' })
-  const prepared = new WeakSet<object>()
   const { host, pathname } = new URL(url)
+  /** Rises with each abandoned call. Connections from before it have probably gone silent too, and are replaced. */
+  let generation = 0
+  const generations = new WeakMap<object, number>()
 
-  async function withConnection<Result>(action: (connection: PoolConnection) => Promise<Result>) {
+  async function takeConnection(): Promise<PoolConnection> {
     const connection = await pool.getConnection()
-    try {
-      if (!prepared.has(connection.connection))
+    if ((generations.get(connection.connection) ?? generation) === generation) return connection
+    discard(connection)
+    return takeConnection()
+  }
+
+  async function withConnection<Result>(
+    { signal }: Parameters<Store['read']>[1] = {},
+    action: (connection: PoolConnection) => Promise<Result>,
+  ): Promise<Result> {
+    signal?.throwIfAborted()
+    const abandoned = Promise.withResolvers<never>()
+    const abandon = (): void => {
+      generation += 1
+      abandoned.reject(signal?.reason)
+    }
+    async function run(connection: PoolConnection): Promise<Result> {
+      if (!generations.has(connection.connection)) {
+        generations.set(connection.connection, generation)
+        await checkServer(connection)
         for (const sql of [setSession, createTable]) await connection.query(sql)
-      prepared.add(connection.connection)
-      const result = await action(connection)
+      }
+      return action(connection)
+    }
+    signal?.addEventListener('abort', abandon)
+    const taken = takeConnection()
+    try {
+      const connection = await Promise.race([taken, abandoned.promise])
+      const result = await Promise.race([run(connection), abandoned.promise])
       connection.release()
       return result
     } catch (error) {
-      connection.destroy()
+      // The connection may arrive only later. If it does not, `error` already reports the failure.
+      taken.then(discard, () => {})
       throw error
+    } finally {
+      signal?.removeEventListener('abort', abandon)
     }
   }
 
   return {
     location: `mariadb://${host}${pathname}`,
-    read: ({ from, to, limit }) =>
-      withConnection(async connection => {
+    read: ({ from, to, limit }, options) =>
+      withConnection(options, async connection => {
         const sql = 'select id as `key`, value from glyn where id >= ? and id < ? order by id limit ?'
         return (await connection.query<(Row & RowDataPacket)[]>(sql, [from, to, limit]))[0]
       }),
-    write: changes =>
-      withConnection(async connection => {
+    write: (changes, options) =>
+      withConnection(options, async connection => {
         const isApplied = await apply(connection, changes).catch(error => {
           if (error.code === 'ER_DUP_ENTRY' || error.code === 'ER_LOCK_DEADLOCK') return false
           throw error

@@ -10,8 +10,8 @@ export const borrowRows = (store: Store, clock: Clock): Rows =>
   rowsOf(
     {
       location: store.location,
-      read: range => store.read(range),
-      write: changes => store.write(changes),
+      read: (range, options) => store.read(range, options),
+      write: (changes, options) => store.write(changes, options),
       async close() {},
     },
     clock,

@@ -1,8 +1,12 @@
 // examples/store, unchanged, on a real MariaDB: its check passes, and three nodes survive a kill and a freeze.
 import { execFile } from 'node:child_process'
+import { once } from 'node:events'
+import { connect, createServer, type Socket } from 'node:net'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
-import t from 'tap'
+import { createConnection } from 'mysql2/promise'
+import t, { type Test } from 'tap'
+import { mariadbStore } from '../../examples/store/mariadb-store.ts'
 import { createControlClient } from '../../src/client/control-client.ts'
 import {
   askInWords,
@@ -29,7 +33,69 @@ t.test('the example passes checkStore', async t => {
   const { stdout } = await promisify(execFile)(
     ...withoutTapHooks(process.execPath, ['--import', resolver, join(example, 'check.ts')]),
   )
-  t.equal(stdout.match(/^✓ /gm)?.length, 8)
+  t.equal(stdout.match(/^✓ /gm)?.length, 9)
+})
+
+const range = { from: 'a', to: 'b', limit: 10 }
+
+/** Returns the URL of a new database, and a connection to it. */
+async function createDatabase(t: Test, name: string) {
+  const admin = await createConnection(server.url)
+  t.teardown(() => admin.end())
+  await admin.query(`create database ${name}`)
+  await admin.query(`use ${name}`)
+  return { admin, url: new URL(name, server.url) }
+}
+
+t.test('it opens the table of release 0.13.0, whatever the sql_mode of the server', async t => {
+  const { admin, url } = await createDatabase(t, 'earlier')
+  await admin.query(`create table glyn (id varchar(255) character set ascii collate ascii_bin primary key,
+    value longtext character set utf8mb4 not null) engine = InnoDB`)
+  await admin.query(`insert into glyn values ('a1', 'old')`)
+  await admin.query(`set global sql_mode = 'NO_BACKSLASH_ESCAPES,EMPTY_STRING_IS_NULL'`)
+  const store = mariadbStore(url.href)
+  t.teardown(() => store.close())
+  const rows = [
+    { key: 'a2', value: String.raw`{"it's":"a\\b"}` },
+    { key: 'a3', value: '' },
+  ]
+  const isWritten = await store.write(rows).finally(() => admin.query('set global sql_mode = default'))
+  t.strictSame([isWritten, await store.read(range)], [true, [{ key: 'a1', value: 'old' }, ...rows]])
+})
+
+t.test('it refuses a server that could show a commit and then lose it', async t => {
+  const { admin, url } = await createDatabase(t, 'unsafe')
+  await admin.query('set global sync_binlog = 0')
+  const store = mariadbStore(url.href)
+  t.teardown(() => store.close())
+  await t.rejects(store.read(range), /settings are unsafe. Start it with sync_binlog=1$/)
+  await admin.query('set global sync_binlog = 1')
+  t.strictSame(await store.read(range), [])
+})
+
+t.test('one abandoned call replaces all connections that have gone silent', async t => {
+  const { url } = await createDatabase(t, 'silent')
+  const serverPort = Number(url.port)
+  const links = new Map<Socket, Socket>()
+  const proxy = createServer(client => {
+    const upstream = connect(serverPort, '127.0.0.1').on('error', () => client.destroy())
+    links.set(client, upstream)
+    client.on('error', () => upstream.destroy()).on('close', () => links.delete(client))
+    client.pipe(upstream).pipe(client)
+  }).listen(0, '127.0.0.1')
+  await once(proxy, 'listening')
+  url.port = String(proxy.address().port)
+  const store = mariadbStore(url.href)
+  t.teardown(() => store.close().finally(() => proxy.close()))
+  await Promise.all(Array.from({ length: 20 }, () => store.read(range)))
+  t.equal(links.size, 10)
+  for (const [client, upstream] of links) {
+    client.unpipe().resume()
+    upstream.unpipe().destroy()
+  }
+  await t.rejects(store.read(range, { signal: AbortSignal.timeout(100) }), { name: 'TimeoutError' })
+  t.strictSame(await store.read(range), [])
+  await eventually(() => links.size === 1, 'the silent connections are closed')
 })
 
 t.test('three nodes lose and double nothing through a kill, a freeze and the loss of all disks', async t => {

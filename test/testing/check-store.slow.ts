@@ -10,7 +10,7 @@ t.test('the store in memory passes, is closed, and keeps only the rows that it h
   await memory.write(own)
   let closed = 0
   const names = await checkStore(() => ({ ...memory, close: async () => void closed++ }))
-  t.strictSame([names.length, closed], [8, 2])
+  t.strictSame([names.length, closed], [9, 2])
   t.strictSame(await memory.read({ from: '', to: '~', limit: 10 }), own)
 })
 

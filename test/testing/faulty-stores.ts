@@ -28,6 +28,21 @@ export const faultyStores: Record<string, readonly [Make, RegExp, RegExp]> = {
     /^keys are compared/,
     /binary collation/,
   ],
+  'a collation that ignores trailing spaces': [
+    mapped(({ key }) => ({ key: key.trimEnd() })),
+    /^keys are compared/,
+    /ascii_bin ignores trailing spaces/,
+  ],
+  'a server that keeps the backslashes of the driver': [
+    stored(text => text.replaceAll('\\', '\\\\')),
+    /^a value is returned exactly/,
+    /NO_BACKSLASH_ESCAPES/,
+  ],
+  'a signal that is ignored': [
+    memory => ({ write: changes => memory.write(changes) }),
+    /^a call whose signal is aborted/,
+    /already aborted.*close the connection/s,
+  ],
   'an inclusive end of the range': [
     memory => ({ read: range => memory.read({ ...range, to: `${range.to} ` }) }),
     /^keys are compared/,

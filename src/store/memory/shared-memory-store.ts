@@ -27,11 +27,13 @@ export function sharedMemoryStore(): Store {
 
   return {
     location: 'memory',
-    async read({ from, to, limit }) {
+    async read({ from, to, limit }, options) {
+      options?.signal?.throwIfAborted()
       const start = seek(from)
       return rows.slice(start, Math.min(seek(to), start + limit))
     },
-    async write(changes) {
+    async write(changes, options) {
+      options?.signal?.throwIfAborted()
       if (changes.some(({ key, expected }) => expected !== undefined && expected !== get(key))) return false
       for (const { key, value } of changes) {
         const at = seek(key)

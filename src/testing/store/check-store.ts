@@ -64,17 +64,20 @@ async function check({ run, fix }: Requirement, stores: readonly [Store, Store])
   const prefix = `check/${randomUUID().slice(0, 8)}/`
   const written = new Set<string>()
   const within = (store: Store): Pick<Store, 'read' | 'write'> => ({
-    async read({ from, to, limit }) {
-      const rows = await store.read({ from: prefix + from, to: prefix + to, limit })
+    async read({ from, to, limit }, options) {
+      const rows = await store.read({ from: prefix + from, to: prefix + to, limit }, options)
       return rows.map(({ key, value }) => ({
         key: typeof key === 'string' ? key.replace(prefix, '') : key,
         value,
       }))
     },
-    write(changes) {
+    write(changes, options) {
       const moved = changes.map(change => ({ ...change, key: prefix + change.key }))
       for (const { key } of moved) written.add(key)
-      return store.write(moved.sort((one, other) => (one.key < other.key ? -1 : 1)))
+      return store.write(
+        moved.sort((one, other) => (one.key < other.key ? -1 : 1)),
+        options,
+      )
     },
   })
   try {

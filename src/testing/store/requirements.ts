@@ -1,6 +1,7 @@
 // What `checkStore` requires of a Store.
 import { inspect, isDeepStrictEqual } from 'node:util'
 import type { Row, RowChange, Store } from '../../store/row-store.ts'
+import { realTimers } from '../../time/waiting.ts'
 
 type Subject = Pick<Store, 'read' | 'write'>
 
@@ -50,7 +51,7 @@ export const requirements: readonly Requirement[] = [
   },
   {
     name: 'keys are compared and ordered by their bytes',
-    fix: 'Give the key column a binary collation, such as collate "C" in PostgreSQL or ascii_bin in MariaDB, and room for 255 bytes. Read with key >= from and key < to, ordered by key, with the limit.',
+    fix: 'Give the key column a binary collation, such as collate "C" in PostgreSQL or ascii_nopad_bin in MariaDB (ascii_bin ignores trailing spaces), and room for 255 bytes. Read with key >= from and key < to, ordered by key, with the limit.',
     async run(store) {
       const keys = [
         '%',
@@ -62,6 +63,7 @@ export const requirements: readonly Requirement[] = [
         'Z',
         '_',
         'a',
+        'a ',
         'a!',
         'a/b',
         'a0',
@@ -72,15 +74,16 @@ export const requirements: readonly Requirement[] = [
       for (const key of keys.toReversed()) await put(store, rowsOf([key]))
       expect('The order of the keys', keysOf(await all(store)), keys)
       const read = async (limit: number) => keysOf(await store.read({ from: 'Z', to: 'a/b', limit }))
-      expect('The keys from Z to a/b', await read(10), ['Z', '_', 'a', 'a!'])
+      expect('The keys from Z to a/b', await read(10), ['Z', '_', 'a', 'a ', 'a!'])
       expect('The first two keys from Z', await read(2), ['Z', '_'])
     },
   },
   {
     name: 'a value is returned exactly as it was written',
-    fix: 'Use a text column in UTF-8 (utf8mb4 in MariaDB). A JSON column reorders fields, and changes spaces and numbers.',
+    fix: 'Use a text column in UTF-8 (utf8mb4 in MariaDB). A JSON column reorders fields, and changes spaces and numbers. If the driver escapes values with backslashes, set a sql_mode without NO_BACKSLASH_ESCAPES.',
     async run(store) {
       const values = [
+        '"a\\\\b"',
         '{"z":1, "a":1.50,"n":12345678901234567890}',
         '{"a":"\\u0000\\ud800\\u00e9"}',
         '"é😀 \'?%\\\\" ',
@@ -185,6 +188,32 @@ export const requirements: readonly Requirement[] = [
           expect("The winner's row", await get(one, key), expected)
         }
       }
+    },
+  },
+  {
+    name: 'a call whose signal is aborted ends, and releases what it holds',
+    fix: 'Pass { signal }, the second argument of read and write, to the driver, or close the connection of the call when the signal is aborted. Otherwise connections that never answer fill the pool.',
+    async run(store) {
+      const range = { from: '', to: '~', limit: 10 }
+      const calls = (value: string, signal: AbortSignal) =>
+        Promise.allSettled([
+          store.write(rowsOf(['a', 'b'], value), { signal }),
+          store.read(range, { signal }),
+        ])
+      const outcomes = (await calls('0', AbortSignal.abort())).map(({ status }) => status)
+      expect('A write and a read whose signal is already aborted', outcomes, ['rejected', 'rejected'])
+      expect('The rows after that write', await all(store), [])
+      // A pool that keeps the connections of these calls runs out.
+      for (let round = 1; round <= rounds; round += 1) {
+        const abandoned = new AbortController()
+        const running = calls(`${round}`, abandoned.signal)
+        await new Promise(resolve => realTimers.after(round % 3, () => resolve(abandoned.abort())))
+        await running
+        const rows = await all(store)
+        if (rows.length > 0)
+          expect('The rows after an aborted write', rows, rowsOf(['a', 'b'], rows[0]?.value))
+      }
+      await put(store, rowsOf(['a', 'b']))
     },
   },
 ]

@@ -16,6 +16,29 @@ const troubles = {
   },
 }
 
+t.test('calls that the node gives up on return their connections', t =>
+  onVirtualTime(t, async world => {
+    const memory = sharedMemoryStore()
+    const pool = { isSilent: false, held: 0, released: 0 }
+    const through =
+      method =>
+      (argument, { signal }) => {
+        if (!pool.isSilent) return method(argument)
+        pool.held += 1
+        signal.addEventListener('abort', () => pool.released++)
+        return never()
+      }
+    const store = { ...memory, read: through(memory.read), write: through(memory.write) }
+    await world.start('a', { aggregates: [counter], partitions: 1, store, bootstrap: [] })
+    pool.isSilent = true
+    await pause(world.clock, 9000)
+    pool.isSilent = false
+    t.strictSame([pool.held > 0, pool.released], [true, 0])
+    await pause(world.clock, 11_000)
+    t.equal(pool.released, pool.held)
+  }),
+)
+
 for (const [name, trouble] of Object.entries(troubles))
   t.test(`a store that ${name} gives UNAVAILABLE in time, and nothing is lost or doubled`, t =>
     onVirtualTime(t, async world => {

@@ -8,7 +8,7 @@ import { GlynError, messageOf } from '../../../core/errors.ts'
 import { showValue } from '../../../core/text/format.ts'
 import { GuardedWorker } from '../../../threads/guarded-worker.ts'
 import { makeDirectory } from '../../make-directory.ts'
-import type { Store } from '../../row-store.ts'
+import type { Store, StoreCallOptions } from '../../row-store.ts'
 import { fromErrorMessage } from '../sqlite-errors.ts'
 import type { FileCall, FromSharedFile } from './shared-file-thread.ts'
 
@@ -68,7 +68,9 @@ function createStore(path: string): Store {
     return { worker, exited: new Promise(done => worker.on('exit', done)) }
   }
 
-  async function send<Value>(call: FileCall): Promise<Value> {
+  /** The thread cannot drop a call that it has received, so an abandoned one counts as waiting until it ends. */
+  async function send<Value>(call: FileCall, { signal }: StoreCallOptions = {}): Promise<Value> {
+    signal?.throwIfAborted()
     if (isClosed) throw unavailable('it is closed')
     if (waiting.size >= waitingCallsMax) throw unavailable(`${waiting.size} calls are waiting for the disk`)
     thread ??= start()
@@ -82,8 +84,8 @@ function createStore(path: string): Store {
   return {
     location: path,
     file: resolve(path),
-    read: range => send({ type: 'read', range }),
-    write: changes => send({ type: 'write', changes }),
+    read: (range, options) => send({ type: 'read', range }, options),
+    write: (changes, options) => send({ type: 'write', changes }, options),
     async close() {
       if (!isClosed) thread?.worker.postMessage({ type: 'close' } satisfies FileCall)
       isClosed = true

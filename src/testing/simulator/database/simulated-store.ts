@@ -114,10 +114,10 @@ export function createSimulatedStore(
         return await send(changes).catch(() => Promise.reject(error))
       }
     }
-    return rowsOf({ ...link, write: writeOrRepeat }, client.process.clock)
+    return rowsOf({ ...link, read: range => link.read(range), write: writeOrRepeat }, client.process.clock)
   }
 
-  const direct = rowsOf({ ...memory, write }, time)
+  const direct = rowsOf({ ...memory, write: changes => write(changes) }, time)
   return {
     admin: createRowLogAdmin(direct),
     keys: createRowKeyDatabase(direct),

@@ -20,7 +20,7 @@ function open(t: Test, path: string) {
 
 t.test('it passes checkStore, in a folder that it creates', async t => {
   const path = join(t.testdir(), 'not', 'there', 'yet.db')
-  t.equal((await checkStore(() => sharedSqliteStore({ path }))).length, 8)
+  t.equal((await checkStore(() => sharedSqliteStore({ path }))).length, 9)
 })
 
 t.test('processes that race and are killed lose and repeat no acknowledged write', async t => {
