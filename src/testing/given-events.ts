@@ -11,6 +11,7 @@ import { fullMessage, GlynError } from '../core/errors.ts'
 import type { DomainEvent, EventEnvelope } from '../core/events/event.ts'
 import { fitEvent } from '../core/events/fit-event.ts'
 import { marksOf } from '../core/events/personal-fields.ts'
+import { withDefaults } from '../core/events/stored-type/with-defaults.ts'
 import { currentVersion } from '../core/events/upcast.ts'
 import { assertNodeVersion } from '../platform/version.ts'
 import { withPersonal } from '../readers/process/personal-reads.ts'
@@ -87,7 +88,8 @@ export function eventsOf<Definition extends AnyAggregate>(
   return events.flatMap((event: DomainEvent & Pick<QueryEvent, 'time'>, index) => {
     const { type, version = currentVersion(aggregate, type), data = {}, time = givenTime } = event
     const origin = { aggregateType: aggregate.type, aggregateId: id, sequence: index + 1, time }
-    const parts = replayed(origin, () => fitEvent(aggregate, { type, version, data: throughJson(data) }))
+    const stored = withDefaults(aggregate, { type, version, data: throughJson(data) })
+    const parts = replayed(origin, () => fitEvent(aggregate, { type, version, data: stored }))
     return parts.map(part => withPersonal(aggregate, { ...event, ...part, aggregate: key }))
   })
 }

@@ -1,20 +1,28 @@
 // Decides whether an event fits its declaration. Aggregates, readers, appends and the release gate all ask here, and no
 // application code receives an event that does not fit.
 //
-// A misfit has an unknown type or version, an upcaster that fails, a missing field or a field of another type. An event
-// that only breaks a limit, or has a spare field, fits.
+// A misfit has an unknown type or version, an upcaster that fails, or data outside the type that `stored-type/` reads from
+// its schema. An event that only breaks a limit, or has a spare field, fits.
 import type { AnyAggregate } from '../aggregate/aggregate.ts'
 import { personalAfterUpcast } from '../aggregate/personal.ts'
-import { outsideReplay, replayed } from '../code/replayed.ts'
+import { replayed } from '../code/replayed.ts'
 import { GlynError, hasCode, messageOf } from '../errors.ts'
 import { stringifyStored } from '../json/deep-json.ts'
-import { validateSync } from '../json/schema-issues.ts'
 import type { DomainEvent } from './event.ts'
 import { type EventFilter, passesSinceRenamed, type RenamedTypes } from './event-filter.ts'
-import { findMisfitField, type MisfitField } from './misfit-issues.ts'
 import type { RecordedEvent, StoredEvent } from './record.ts'
 import { parseErased, parseSealed } from './sealed-data.ts'
+import { type FieldFault, findMisfit, type MisfitField } from './stored-type/find-misfit.ts'
+import { typeOf } from './stored-type/type-of.ts'
 import { describeMisfit, isCurrent, type Misfit, misfitOf, upcastEvent } from './upcast.ts'
+
+const faultTexts: Readonly<Record<FieldFault, string>> = {
+  missing: 'is missing',
+  'missing-default': 'is missing, and its default applies only when an event is written',
+  'other-type': 'has another type',
+  'other-value': 'has a value that its schema does not list',
+  'no-option': 'fits no option of its union',
+}
 
 /**
  * Returns the event as the aggregate declares it: upcast, and split into its parts. Throws AGGREGATE_FAILED with
@@ -32,21 +40,13 @@ export function fitEvent(
     if (schema === undefined) continue
     let field: MisfitField | undefined
     try {
-      // The output is ignored, so a default such as `randomUUID` does no harm.
-      const { issues } = outsideReplay(() => validateSync(schema, part.data, 'its schema'))
-      field = issues && findMisfitField(schema, part.data, issues)
+      field = findMisfit(typeOf(schema), part.data)
     } catch (cause) {
       throw invalidData(aggregate, event, part, messageOf(cause))
     }
     if (field === undefined) continue
     const name = field.path.length === 0 ? 'the data' : `the field ${field.path.map(String).join('.')}`
-    throw invalidData(
-      aggregate,
-      event,
-      part,
-      `${name} ${field.isMissing ? 'is missing' : 'has another type'}`,
-      field.path,
-    )
+    throw invalidData(aggregate, event, part, `${name} ${faultTexts[field.fault]}`, field)
   }
   return parts
 }
@@ -56,12 +56,12 @@ function invalidData(
   stored: Required<DomainEvent>,
   part: Required<DomainEvent>,
   why: string,
-  path?: readonly PropertyKey[],
+  field?: MisfitField,
 ): GlynError {
   const upcast = part === stored ? '' : `, upcast to ${part.type} v${part.version},`
   const text = `${aggregate.type}: ${stored.type} v${stored.version}${upcast} does not fit its schema: ${why}`
   return new GlynError('AGGREGATE_FAILED', text, {
-    details: { misfit: 'invalid-data' satisfies Misfit, path },
+    details: { misfit: 'invalid-data' satisfies Misfit, ...field },
   })
 }
 
@@ -122,6 +122,17 @@ export function remedyFor(misfit: Misfit, aggregateType: string, eventType: stri
 export const misfitIn = (error: unknown): Misfit =>
   (hasCode(error, 'AGGREGATE_FAILED') && (error.details as { misfit?: Misfit } | undefined)?.misfit) ||
   'upcast-failed'
+
+/** Returns the field at fault for an error of {@link fitEvent}, if it has one. */
+export const misfitFieldIn = (error: unknown): Partial<MisfitField> =>
+  (hasCode(error, 'AGGREGATE_FAILED') && (error.details as Partial<MisfitField> | undefined)) || {}
+
+/** Like {@link remedyFor}, for an error of {@link fitEvent} at this row. */
+export function remedyForError(error: unknown, { aggregateType, type }: StoredEvent): string {
+  const remedy = remedyFor(misfitIn(error), aggregateType, type)
+  if (misfitFieldIn(error).fault !== 'missing-default') return remedy
+  return `${remedy}. Or, if your code can do without the field, write .optional() in place of its default in the event's schema`
+}
 
 /**
  * Returns why an event that is about to be stored would be a misfit, or null if it fits. Of encrypted data, only the type

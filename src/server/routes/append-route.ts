@@ -37,9 +37,9 @@ export function addAppendRoute(app: FastifyInstance, context: ServerContext): vo
         lane: String(lineNumber),
         async run({ node, caller, signal, list }) {
           try {
-            if (isNew) checkSchemas(append, where, node.definitions())
+            const checked = isNew ? checkSchemas(append, where, node.definitions()) : append
             const call = { ...options, signal, [inList]: list }
-            const results = await node.append([signedAppend(append, caller)], call)
+            const results = await node.append([signedAppend(checked, caller)], call)
             return { key, result: results.map(toAppendBody)[0] }
           } catch (error) {
             return { key, error: toErrorBody(error) }
@@ -131,20 +131,24 @@ function parseAppendRequest(value: unknown, where: string): AppendRequest {
   return { append, isNew, ...(timeoutMs === undefined ? {} : { timeoutMs: timeoutMs as number }) }
 }
 
-/** Throws INVALID_ARGUMENT for data that their schema refuses. */
+/** Adds the defaults of the events' schemas. Throws INVALID_ARGUMENT for data that their schema refuses. */
 function checkSchemas(
-  { aggregate: { type: aggregateType }, events }: GivenAppend,
+  append: GivenAppend,
   where: string,
-  { eventIssues }: Partial<LoadedDefinitions> = {},
-): void {
-  for (const [index, { type, version, data }] of events.entries()) {
+  { eventIssues, dataWithDefaults }: Partial<LoadedDefinitions> = {},
+): GivenAppend {
+  const aggregateType = append.aggregate.type
+  const events = append.events.map((event, index) => {
+    const { type, version, data } = event
     const issues = eventIssues?.(aggregateType, { type, version, data: JSON.parse(data) })
     if (typeof issues === 'string')
       throw new GlynError(
         'INVALID_ARGUMENT',
         `${where}: event ${index + 1}: the data of ${type} does not match its schema in ${aggregateType}: ${issues}`,
       )
-  }
+    return { ...event, data: dataWithDefaults?.(aggregateType, event) ?? data }
+  })
+  return { ...append, events }
 }
 
 /** `dataText` is serialised JSON, which is stored verbatim. */

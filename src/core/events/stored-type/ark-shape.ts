@@ -1,0 +1,124 @@
+// Reads the structure of a schema of ArkType 2 or 3. Its `in` and its JSON Schema would omit defaults.
+import type { StandardSchemaV1 } from '@standard-schema/spec'
+import {
+  checkedBy,
+  convertedBy,
+  optional,
+  type Shape,
+  type StoredType,
+  type TypeOf,
+  typeWith,
+} from './stored-type.ts'
+
+/** Its `kind` says which fields `inner` has. */
+interface Node extends StandardSchemaV1 {
+  readonly kind?: string
+  readonly branches: readonly Node[]
+  readonly resolution: Node
+  readonly inner: {
+    readonly unit: unknown
+    /** In an intersection, these two are nodes. */
+    readonly domain?: unknown
+    readonly proto?: unknown
+    readonly structure?: { readonly inner: Structure }
+    readonly predicate?: unknown
+    /** ArkType 3 has the input as the first of `morphs` instead. */
+    readonly in?: Node
+    readonly morphs: readonly Node[]
+  }
+}
+
+interface Property {
+  readonly inner: { readonly key: string | symbol; readonly value: Node; readonly default?: unknown }
+}
+
+interface Structure {
+  readonly required?: readonly Property[]
+  readonly optional?: readonly Property[]
+  readonly index?: readonly { readonly inner: { readonly signature: Node; readonly value: Node } }[]
+  readonly sequence?: { readonly inner: Sequence }
+}
+
+interface Sequence extends Readonly<Partial<Record<'prefix' | 'optionals' | 'postfix', readonly Node[]>>> {
+  readonly defaultables?: readonly (readonly [Node, unknown])[]
+  readonly variadic?: Node
+}
+
+/** Returns undefined for a version of ArkType whose structure is unknown. */
+export function arkShape(schema: StandardSchemaV1, typeOf: TypeOf): Shape | undefined {
+  const node = schema as Node
+  const { kind, inner } = node
+  switch (kind) {
+    case 'unit':
+      return { type: 'values', values: [inner.unit] }
+    case 'domain':
+      return { type: 'basic', name: inner.domain as string }
+    case 'proto':
+      return inner.proto === Array ? { type: 'list', items: [] } : checkedBy(node)
+    case 'union':
+      return { type: kind, parts: node.branches.map(typeOf) }
+    case 'alias':
+      return typeOf(node.resolution).shape
+    case 'morph':
+      return morphShape(node, typeOf)
+    case 'intersection': {
+      const structure = inner.structure?.inner
+      if (structure?.sequence !== undefined) return listShape(structure.sequence.inner, typeOf)
+      if (structure !== undefined) return objectShape(structure, typeOf)
+      const basis = (inner.domain ?? inner.proto) as Node | undefined
+      if (basis !== undefined) return typeOf(basis).shape
+      // Only its predicate says what a narrowed `unknown` is.
+      return inner.predicate === undefined ? { type: 'any' } : checkedBy(node)
+    }
+    default:
+      return undefined
+  }
+}
+
+function morphShape(schema: Node, typeOf: TypeOf): Shape {
+  const { in: given, morphs } = schema.inner
+  const [input, ...later] = given === undefined ? morphs : [given, ...morphs]
+  const shape = input?.kind === undefined ? undefined : typeOf(input).shape
+  if (shape !== undefined && shape.type !== 'any') return shape
+  const target = later.find(({ kind }) => kind !== undefined)
+  return target === undefined ? convertedBy(later[0]) : { type: 'converted', inner: typeOf(target), schema }
+}
+
+const withDefault = (inner: StoredType, given: unknown): StoredType =>
+  typeWith({ type: 'default', inner, create: () => (typeof given === 'function' ? given() : given) })
+
+function listShape(
+  { prefix = [], defaultables = [], optionals = [], variadic, postfix }: Sequence,
+  typeOf: TypeOf,
+): Shape {
+  const items = [
+    ...prefix.map(typeOf),
+    ...defaultables.map(([item, given]) => withDefault(typeOf(item), given)),
+    ...optionals.map(item => typeWith(optional(typeOf(item)))),
+  ]
+  return { type: 'list', items, rest: variadic && typeOf(variadic), last: postfix?.map(typeOf) }
+}
+
+function objectShape(
+  { required = [], optional: omittable = [], index = [] }: Structure,
+  typeOf: TypeOf,
+): Shape {
+  const fields = new Map(required.map(({ inner }) => [String(inner.key), typeOf(inner.value)]))
+  for (const { inner } of omittable) {
+    const value = typeOf(inner.value)
+    const field = 'default' in inner ? withDefault(value, inner.default) : typeWith(optional(value))
+    fields.set(String(inner.key), field)
+  }
+  const others = index.map(({ inner }) => ({
+    value: typeOf(inner.value),
+    names: inner.signature.inner.domain === 'string' ? undefined : inner.signature,
+  }))
+  const object: Shape = { type: 'object', fields, others }
+  // `object.json` is a recursive record, which stands for lists too.
+  const isJson = fields.size === 0 && index[0]?.inner.value.branches.some(({ kind }) => kind === 'alias')
+  if (!isJson) return object
+  return {
+    type: 'union',
+    parts: [object, { type: 'list', items: [], rest: others[0]?.value } as const].map(typeWith),
+  }
+}
