@@ -6,9 +6,10 @@ import { upcastCall } from '../aggregates/code-calls.ts'
 import type { AnyAggregate } from '../core/aggregate/aggregate.ts'
 import type { Clock } from '../core/clock.ts'
 import { replacedGlobals } from '../core/code/replayed.ts'
+import { wasStopped } from '../core/code/watched-calls.ts'
 import { messageOf } from '../core/errors.ts'
 import type { RenamedTypes } from '../core/events/event-filter.ts'
-import { fitRow, fitsUnread, misfitIn, remedyFor } from '../core/events/fit-event.ts'
+import { fitRow, fitsUnread, remedyForError } from '../core/events/fit-event.ts'
 import { eventIdOf, type StoredEvent } from '../core/events/record.ts'
 import { hasUpcasters, renamedTypes } from '../core/events/upcast.ts'
 import type { Feed } from '../pubsub/feed.ts'
@@ -36,6 +37,9 @@ export interface EventUpcaster {
 /** The page size after a page whose events were all dropped by upcasting. */
 const skipPageEvents = 500
 
+/** After stops at this many events of one type and version, the loop is not the fault of one event's data. */
+const stoppedEventsMax = 2
+
 const storedRows = new WeakMap<StoredEvent, StoredEvent>()
 
 /** Returns the row from which this one was upcast, or undefined if it is as stored. */
@@ -61,6 +65,10 @@ export function createEventUpcaster(init: {
   const listeners: ((types: readonly string[]) => void)[] = []
   /** The number of changes of each aggregate type. */
   const revisions = new Map<string, number>()
+  /** The events at which the code was stopped, by their kind. Each further try would stall the node as long. */
+  const stops = new Map<string, { readonly ids: Set<string>; readonly error: unknown }>()
+  const kindOf = ({ aggregateType, type, version }: StoredEvent): string =>
+    `${aggregateType}/${version}/${type}`
 
   /** Returns undefined if the row needs neither upcasting nor validation. */
   function definitionToUpcast(row: StoredEvent): AnyAggregate | undefined {
@@ -71,6 +79,8 @@ export function createEventUpcaster(init: {
   function upcast(row: StoredEvent): readonly StoredEvent[] {
     const definition = definitionToUpcast(row)
     if (definition === undefined) return [row]
+    const stopped = stops.size === 0 ? undefined : stops.get(kindOf(row))
+    if (stopped?.ids.size === stoppedEventsMax) return asMisfit(row, stopped.error)
     const rows = codeGuard.call(
       () => upcastCall(definition, row),
       () => fitRow(definition, row),
@@ -79,9 +89,14 @@ export function createEventUpcaster(init: {
     return rows
   }
 
+  function onError(row: StoredEvent, error: unknown): readonly StoredEvent[] {
+    if (wasStopped(error)) stops.getOrInsert(kindOf(row), { ids: new Set(), error }).ids.add(eventIdOf(row))
+    return asMisfit(row, error)
+  }
+
   function upcastAll(rows: readonly StoredEvent[]): readonly StoredEvent[] {
     if (!rows.some(definitionToUpcast)) return rows
-    const all = () => shareAmong(codeGuard, rows, upcast, asMisfit).flat()
+    const all = () => shareAmong(codeGuard, rows, upcast, onError).flat()
     return isNeeded && rows.length > 1 ? replacedGlobals.amortize(all) : all()
   }
 
@@ -93,6 +108,7 @@ export function createEventUpcaster(init: {
       types.reduce((sum, type) => sum + (revisions.get(type) ?? 0), 0),
     codeChanged(types = []) {
       for (const type of types) revisions.set(type, (revisions.get(type) ?? 0) + 1)
+      stops.clear()
       findRenamed()
       for (const listener of listeners) listener(types)
     },
@@ -101,7 +117,7 @@ export function createEventUpcaster(init: {
 }
 
 function asMisfit(row: StoredEvent, error: unknown): readonly StoredEvent[] {
-  const remedy = remedyFor(misfitIn(error), row.aggregateType, row.type)
+  const remedy = remedyForError(error, row)
   return [{ ...row, misfit: `${eventIdOf(row)} cannot be read: ${messageOf(error)}. What to do: ${remedy}` }]
 }
 

@@ -312,6 +312,31 @@ t.test('an upcaster that loops refuses the release, and readers wait at its even
   }),
 )
 
+for (const [what, options, stallsMax, problem] of [
+  ['refuses the release at its first event', {}, 1, /the file of loan is refused.*did not return/],
+  ['is tried once, if it is accepted', { acceptMisfits: ['loan/Paid/v1'] }, 1],
+  [
+    'is tried at two events for readers',
+    { handlers: [{ name: 'all', startFrom: 'beginning', handle() {} }] },
+    3,
+    /cannot be read: .*did not return/,
+  ],
+])
+  t.test(`an upcaster that always loops ${what}`, t =>
+    onVirtualTime(t, async world => {
+      const stalls: Stall[] = []
+      const old = await start(world, 'a', stalls)
+      for (let id = 0; id < 20; id += 1) await old.execute('loan', `l-${id}`, pay())
+      await world.stop('a')
+      const aggregates = [{ ...loan, upcast: { Paid: [loop] } }]
+      const node = await start(world, 'a', stalls, { aggregates, ...options })
+      await world.advance(300_000)
+      t.ok(stalls.length > 0 && stalls.length <= stallsMax, `it has stalled the node ${stalls.length} times`)
+      if (problem !== undefined) t.match((await findingsOf(node)).problems, problem)
+      else t.notMatch((await findingsOf(node)).problems, /is refused/)
+    }),
+  )
+
 t.test('a looping correlate parks its event', t =>
   onVirtualTime(t, async world => {
     const stalls: Stall[] = []

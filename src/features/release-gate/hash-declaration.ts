@@ -4,6 +4,8 @@ import { createHash } from 'node:crypto'
 import type { StandardSchemaV1 } from '@standard-schema/spec'
 import type { AggregateBinding } from '../../aggregates/aggregate-code.ts'
 import { type Declaration, fieldsOfEvents } from '../../core/events/declaration.ts'
+import { StoredType } from '../../core/events/stored-type/stored-type.ts'
+import { typeOf } from '../../core/events/stored-type/type-of.ts'
 import { toJsonSchema } from '../../core/json/json-schema.ts'
 import { hashOfDefinition } from '../../plugin/code-hash.ts'
 
@@ -12,6 +14,10 @@ const hashOf = (value: unknown): string =>
 
 /** The hash of an event type without a schema or upcasters. */
 const plain = hashOf([null, null, []])
+/** Raise it when an event that used to fit becomes a misfit, so that every cluster scans again. */
+const rulesVersion = 2
+/** A recursive schema may create parts indefinitely. */
+const partsMax = 10_000
 
 /** Returns `plain` or a marker for a type that the declaration does not name. */
 export function hashOfEvent({ events, isListed }: Declaration, eventType: string): string | undefined {
@@ -22,7 +28,7 @@ export function hashOfEvent({ events, isListed }: Declaration, eventType: string
 export const declaresNothing = ({ events, isListed }: Declaration): boolean =>
   !isListed && Object.keys(events).length === 0
 
-/** A default may be a new time or id at each start, and no default decides whether an event fits. */
+/** A default may be a new time or id at each start, and its value never decides whether an event fits. */
 function withoutDefaults(described: object | undefined): string {
   const fieldMaps = new Set<unknown>()
   return JSON.stringify(described, function (this: unknown, key, value: unknown) {
@@ -31,6 +37,30 @@ function withoutDefaults(described: object | undefined): string {
     return key === 'default' ? undefined : value
   })
 }
+
+/**
+ * Describes what decides whether data fits. JSON Schema omits some of that, such as a custom type. `recordHash` covers what
+ * the schema's functions call.
+ */
+function outlineOf(schema: StandardSchemaV1, recordHash: string | undefined): readonly string[] {
+  const numbers = new Map([[typeOf(schema), 0]])
+  function replace(key: string, value: unknown): unknown {
+    if (value instanceof StoredType) return numbers.getOrInsert(value, numbers.size)
+    if (key === 'create') return undefined
+    if (key === 'check') return recordHash ?? String(value)
+    if (key === 'schema' || key === 'names') return value && (recordHash ?? key)
+    if (key === 'values') return (value as unknown[]).map(one => `${typeof one} ${String(one)}`)
+    return value instanceof Map ? [...value] : value
+  }
+  // The iterator also yields the parts that `replace` adds.
+  const parts = numbers.keys().take(partsMax)
+  return parts.map(({ shape }) => JSON.stringify(shape, replace)).toArray()
+}
+
+const hasFunction = (value: unknown): boolean =>
+  typeof value === 'object' && value !== null
+    ? Object.values(value).some(hasFunction)
+    : typeof value === 'function'
 
 /** `unique` stands in for a schema that nothing identifies, which then counts as changed at each start. */
 export function declarationOf(
@@ -51,7 +81,14 @@ export function declarationOf(
   function hashEvent(type: string): string {
     const [schema, upcast] = [schemas.get(type), upcasts.get(type)]
     const { to, into = to === undefined ? [] : [to] } = (upcast ?? {}) as { to?: string; into?: string[] }
-    return hashOf([schema && describe(schema), upcast && hashOfDefinition(upcast), into.map(hashEvent)])
+    if (schema === undefined && upcast === undefined) return plain
+    return hashOf([
+      rulesVersion,
+      schema && [describe(schema), outlineOf(schema, recordHash)],
+      // An upcaster may call anything in its file or in that file's imports.
+      upcast && [hashOfDefinition(upcast), hasFunction(upcast) && recordHash],
+      into.map(hashEvent),
+    ])
   }
 
   const types = [...new Set([...(definition.events ?? []), ...schemas.keys(), ...upcasts.keys()])].sort()

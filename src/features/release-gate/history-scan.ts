@@ -4,6 +4,7 @@ import { upcastCall } from '../../aggregates/code-calls.ts'
 import { isOwnEvent } from '../../core/aggregate/system-types.ts'
 import type { Clock } from '../../core/clock.ts'
 import { replacedGlobals } from '../../core/code/replayed.ts'
+import { wasStopped } from '../../core/code/watched-calls.ts'
 import { isGlynError, messageOf } from '../../core/errors.ts'
 import { createFindRenamed, type Declaration, type FindRenamed } from '../../core/events/declaration.ts'
 import { fitsUnread } from '../../core/events/fit-event.ts'
@@ -22,7 +23,7 @@ const pageEvents = 500
 const refusalsMax = 10
 
 export interface ScanNeeds {
-  /** It decrypts, but does not upcast. */
+  /** It decrypts and adds the erased forms, but does not upcast. */
   readonly feed: Pick<Feed, 'read' | 'heads'>
   readonly store: Pick<LocalStore, 'eventKinds' | 'archivable'>
   readonly clock: Clock
@@ -47,6 +48,10 @@ export class HistoryScan {
   readonly #findRenamed: FindRenamed
   /** Invariant: all events up to these indexes were judged, or cannot be read. */
   readonly #reached = new Map<number, number>()
+  /** The types and versions at which a call was stopped. Each further event could stall the node as long. */
+  readonly #stoppedKinds = new Set<string>()
+  /** Set once a stopped call has refused the release. Other upcasters may share the loop. */
+  #isSettled = false
 
   /** `previous` is the latest recorded declaration. `own` has the accepted misfits. */
   constructor(
@@ -122,14 +127,16 @@ export class HistoryScan {
     for (;;) {
       const offloaded = store.archivable?.lastArchived(partition)?.lastIndex ?? 0
       const afterIndex = Math.max(offloaded, this.#reached.get(partition) ?? 0)
-      if (afterIndex >= head) return
+      if (afterIndex >= head || this.#isSettled) return
       // The budget would leave most of the time to the very commands that wait for this scan.
       await (this.isAwaited ? nextTurn(clock) : readBudget.nextPage('awaited'))
       signal.throwIfAborted()
       const page = await feed.read(partition, { afterIndex, limit: pageEvents, filter }, { signal })
       this.#judge(
         page.events.filter(
-          row => row.aggregateType === filter.aggregateTypes[0] && eventTypes.includes(row.type),
+          // An erased event may have the name to which its type was renamed.
+          row =>
+            row.aggregateType === filter.aggregateTypes[0] && (eventTypes.includes(row.type) || row.isErased),
         ),
       )
       this.#reached.set(partition, page.throughIndex)
@@ -139,13 +146,24 @@ export class HistoryScan {
   #judge(rows: readonly StoredEvent[]): void {
     const { codeGuard } = this.#needs
     const { definition } = this.#binding
-    const judge = (row: StoredEvent): Objection | undefined =>
-      codeGuard.call(
+    const kindOf = ({ type, version }: StoredEvent): string => `${version} ${type}`
+    const judge = (row: StoredEvent): Objection | undefined => {
+      if (this.#isSettled || this.#stoppedKinds.has(kindOf(row))) return undefined
+      return codeGuard.call(
         () => upcastCall(definition, row),
         () => judgeStored(definition, row, this.#findRenamed),
       )
+    }
+    const onError = (row: StoredEvent, error: unknown): Objection => {
+      const objection = objectionFor(row, error)
+      if (wasStopped(error)) {
+        this.#stoppedKinds.add(kindOf(row))
+        this.#isSettled = !this.#own.accepted.includes(objection.name)
+      }
+      return objection
+    }
     this.events += rows.length
-    const objections = replacedGlobals.amortize(() => shareAmong(codeGuard, rows, judge, objectionFor))
+    const objections = replacedGlobals.amortize(() => shareAmong(codeGuard, rows, judge, onError))
     for (const [at, found] of objections.entries()) {
       if (found === undefined || this.#own.accepted.includes(found.name)) continue
       if (!this.refusals.has(found.name) && this.refusals.size < refusalsMax)

@@ -1,6 +1,6 @@
 // Refuses a release that would misread the stored events. See the README.
 import type { AggregateBinding } from '../../aggregates/aggregate-code.ts'
-import { type ClusterState, commandLevels } from '../../cluster/cluster-state.ts'
+import type { ClusterState } from '../../cluster/cluster-state.ts'
 import type { ControllerLog } from '../../cluster/controller/controller-log.ts'
 import type { MemberCalls } from '../../cluster/member-calls.ts'
 import { fullMembers } from '../../cluster/versions/process-versions.ts'
@@ -8,8 +8,8 @@ import type { AggregateKey } from '../../core/aggregate/command.ts'
 import { forgetIdPrefix, removeIdPrefix } from '../../core/aggregate/system-types.ts'
 import { GlynError, isGlynError, messageOf } from '../../core/errors.ts'
 import type { Declaration } from '../../core/events/declaration.ts'
-import { eventIdOf } from '../../core/events/record.ts'
-import { levelOf } from '../../core/level.ts'
+import { withErasedForm } from '../../core/events/judge-stored.ts'
+import { eventIdOf, type StoredEvent } from '../../core/events/record.ts'
 import { quoted } from '../../machine/shell-syntax.ts'
 import type { Feed } from '../../pubsub/feed.ts'
 import { decryptingFeed } from '../../readers/decrypt-events.ts'
@@ -21,7 +21,6 @@ import { HistoryScan, type ScanNeeds } from './history-scan.ts'
 
 const pollIntervalMs = 1000
 const callTimeoutMs = 2000
-const recordLevel = commandLevels['record-declaration'] ?? 0
 /** A shorter scan is not worth a line in the log. */
 const reportedMsMin = 1000
 
@@ -79,7 +78,8 @@ interface Check {
 
 export function createReleaseGate(needs: ReleaseGateNeeds): ReleaseGate {
   const { aggregates, clock, log, members, state } = needs
-  const scanNeeds = { ...needs, feed: decryptingFeed(needs.feed, needs.cipher) }
+  const open = (row: StoredEvent): StoredEvent => withErasedForm(needs.cipher.open(row), row.data)
+  const scanNeeds = { ...needs, feed: decryptingFeed(needs.feed, { ...needs.cipher, open }) }
   const checks = new Map<string, Check>()
   const declarations = new WeakMap<AggregateBinding, Declaration>()
   const listeners: (() => void)[] = []
@@ -132,16 +132,12 @@ export function createReleaseGate(needs: ReleaseGateNeeds): ReleaseGate {
     while (!signal.aborted && check.verdict !== 'refused' && needsRecord(type, check)) {
       const { verdict } = check
       try {
-        const mayRecord = state().level >= recordLevel
-        const isLastPass =
-          verdict === 'passed' &&
-          (mayRecord || check.scan !== undefined) &&
-          (await isRolledOut(type, check, signal))
+        const isLastPass = verdict === 'passed' && (await isRolledOut(type, check, signal))
         const isComplete = await advance(type, check, unknownHeads, signal)
         if (isLastPass && isComplete) {
           // A later misfit comes from the next release, whose rollout needs this node to stay ready.
           check.scan = undefined
-          if (mayRecord) await record(type, check)
+          await record(type, check)
         }
       } catch (error) {
         const problem = `${type}: its stored events cannot be checked against its file: ${messageOf(error)}`
@@ -203,9 +199,7 @@ export function createReleaseGate(needs: ReleaseGateNeeds): ReleaseGate {
   }
 
   async function isRolledOut(type: string, { own }: Check, signal: AbortSignal): Promise<boolean> {
-    const nodes = fullMembers(state())
-    if (nodes.some(node => levelOf(node) < recordLevel)) return false
-    const peerIds = nodes.map(({ peerId }) => peerId)
+    const peerIds = fullMembers(state()).map(({ peerId }) => peerId)
     const replies = await askHash.onAll(type, { peerIds, timeoutMs: callTimeoutMs, signal })
     return replies.every(reply => reply.failure === null && reply.answer === own.hash)
   }

@@ -9,6 +9,7 @@ import {
   removedEventType,
 } from '../../core/aggregate/system-types.ts'
 import { hasCode } from '../../core/errors.ts'
+import { type JudgedEvent, withErasedForm } from '../../core/events/judge-stored.ts'
 import { type ErasureMarks, marksOf } from '../../core/events/personal-fields.ts'
 import type { StoredEvent } from '../../core/events/record.ts'
 import { erasedPrefix, isLikeSealed, sealedField } from '../../core/events/sealed-data.ts'
@@ -38,6 +39,8 @@ type Row = readonly [
   string,
   number,
   /** The JSON of the marks, for an event that a node has decrypted. */
+  (string | null)?,
+  /** The data that such an event had before. */
   (string | null)?,
 ]
 type Pages = Iterable<readonly StoredEvent[]>
@@ -98,13 +101,13 @@ export class ScratchHistory {
     this.#db.unsafeMode(true)
     this.#db.exec(`
       pragma journal_mode = off;
-      create table events (${columns}, merge_key, command_entry, marks);
+      create table events (${columns}, merge_key, command_entry, marks, sealed);
       create table turns (list, partition, through, turn, primary key (list, partition, through)) without rowid;
       create table cutoffs (aggregate_type, aggregate_id, sequence, primary key (aggregate_type, aggregate_id)) without rowid;
       begin`)
     this.outcomes = new ScratchOutcomes(this.#db)
     this.#insert = this.#db.prepare(
-      'insert into events values (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, null)',
+      'insert into events values (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, null, null)',
     )
     this.#insertTurn = this.#db.prepare('insert or ignore into turns values (?, ?, ?, ?)')
   }
@@ -189,7 +192,7 @@ export class ScratchHistory {
   /** Returns a function that replaces an encrypted event with the form in which a node has delivered it. */
   replacer(): (event: StoredEvent) => void {
     const update = this.#db.prepare(
-      'update events set type = ?, version = ?, data = ?, marks = ? where aggregate_type = ? and aggregate_id = ? and sequence = ?',
+      'update events set type = ?, version = ?, sealed = data, data = ?, marks = ? where aggregate_type = ? and aggregate_id = ? and sequence = ?',
     )
     return event =>
       void update.run(
@@ -286,8 +289,9 @@ export class ScratchHistory {
   }
 
   /** The events of one type, one aggregate after the other. */
-  byAggregate(type: string): Pages {
-    return this.#select('aggregate_type = ? order by aggregate_id, sequence', [type])
+  byAggregate(type: string): Iterable<readonly JudgedEvent[]> {
+    const where = 'aggregate_type = ? order by aggregate_id, sequence'
+    return this.#select(where, [type], row => withErasedForm(this.#open(row), row[13] ?? row[8]))
   }
 
   ofAggregate(
@@ -324,12 +328,14 @@ export class ScratchHistory {
     ])
   }
 
-  #select(where: string, parameters: readonly unknown[]): Pages {
-    const statement = this.#db.prepare(`select ${columns}, marks from events where ${where}`)
-    return pagesOf(statement, parameters, (row: Row) => {
-      const marks = row[12] == null ? undefined : (JSON.parse(row[12]) as ErasureMarks)
-      return marks === undefined ? openRow(this.#keys, toEvent(row)) : { ...toEvent(row), ...marks }
-    })
+  #select(where: string, parameters: readonly unknown[], open = (row: Row) => this.#open(row)): Pages {
+    const statement = this.#db.prepare(`select ${columns}, marks, sealed from events where ${where}`)
+    return pagesOf(statement, parameters, open)
+  }
+
+  #open(row: Row): StoredEvent {
+    const marks = row[12] == null ? undefined : (JSON.parse(row[12]) as ErasureMarks)
+    return marks === undefined ? openRow(this.#keys, toEvent(row)) : { ...toEvent(row), ...marks }
   }
 
   close(): void {

@@ -59,3 +59,28 @@ t.test('a query that reads the log file fails at an accepted misfit', async t =>
   await eventually(async () => (await errorOf()) !== null, 'the query fails')
   t.match(await errorOf(), { message: /account\/ann\/1 cannot be read: .*the field cents is missing/ })
 })
+
+t.test('a change in the helper of an upcaster is checked against the events', async t => {
+  const place = createPlace(t)
+  place.write(account('amount: z.int()'))
+  const before = await place.start({ partitions: 1 })
+  await send(before, 'ann', 'Deposited', { amount: 1 })
+  await before.close()
+  const helper = (field: string) => ({
+    'lib/convert.ts': `export const convert = data => ({ cents: data.${field} })`,
+  })
+  const upcasting = account('cents: z.int()')
+    ['aggregates/account.ts'].replace(
+      'export default',
+      "import { convert } from '../lib/convert.ts'\nexport default",
+    )
+    .replace('handle:', 'upcast: { Deposited: [data => convert(data)] }, handle:')
+  place.write({ 'aggregates/account.ts': upcasting, ...helper('amount') })
+  const node = await place.start({ reload: true })
+  await send(node, 'bob', 'Deposited', { cents: 1 })
+
+  place.write(helper('euros'))
+  const refusal = /the file of account is refused.*account\/ann\/1.*the field cents is missing/
+  await eventually(() => place.lines.some(({ message }) => refusal.test(message)), 'the file is refused')
+  await t.rejects(send(node, 'bob', 'Deposited', { cents: 1 }), { code: 'AGGREGATE_QUARANTINED' })
+})

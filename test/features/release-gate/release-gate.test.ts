@@ -1,6 +1,7 @@
 // A node refuses a release that would misread the stored events, and no other release.
 import t from 'tap'
 import { z } from 'zod'
+import { declarationOf } from '../../../src/features/release-gate/hash-declaration.ts'
 import { checkNodeValues } from '../../../src/options/check-node-options.ts'
 import { counter } from '../../support/counter.ts'
 
@@ -9,18 +10,17 @@ import { account, deploy, deposit, inAmount, inCents, withoutUpcaster } from './
 
 const refused = { code: 'AGGREGATE_QUARANTINED', message: /^the file of account is refused/ }
 const accepted = { type: 'accepted' }
-const atLevel12 = { release: { understood: 13, needed: 12, wayBackMs: 0 } }
 
-async function startWith(world, definition, data, tuning = {}) {
-  const node = await world.start('a', { aggregates: [definition] }, tuning)
+async function startWith(world, definition, data) {
+  const node = await world.start('a', { aggregates: [definition] })
   await deposit(node, 'ann', data)
   return node
 }
 
-async function startThree(world, tuning = {}) {
-  const a = await world.start('a', { aggregates: [inAmount] }, tuning)
-  const b = await world.start('b', { aggregates: [inAmount] }, tuning)
-  await world.start('c', { aggregates: [inAmount] }, tuning)
+async function startThree(world) {
+  const a = await world.start('a', { aggregates: [inAmount] })
+  const b = await world.start('b', { aggregates: [inAmount] })
+  await world.start('c', { aggregates: [inAmount] })
   await world.untilVoters(a, 3)
   return b
 }
@@ -28,7 +28,7 @@ async function startThree(world, tuning = {}) {
 /** Returns the definition, and the data that its schema of `Deposited` has validated. */
 function watched(shape, more = {}) {
   const seen = []
-  const Deposited = z.object(shape).refine(data => seen.push(data))
+  const Deposited = z.object(shape).and(z.custom(data => seen.push(data)))
   return { seen, definition: account({}, { events: { Deposited, Noted: z.object({}), ...more } }) }
 }
 
@@ -109,20 +109,79 @@ t.test('a default that differs at each start is no change of a schema', t =>
   }),
 )
 
-t.test('below level 13, the events of the next release do not make the running members unready', t =>
+t.test('a new field with a default is refused, until either edit that the refusal prints is made', t =>
   onVirtualTime(t, async world => {
-    const b = await startThree(world, atLevel12)
-    const a = await deploy(world, 'a', inCents, {}, atLevel12)
-    const c = await deploy(world, 'c', inCents, {}, atLevel12)
-    await world.until(() => a.readiness().isReady && c.readiness().isReady, 'the new members are ready')
-    // The pause moves the leaders to the new members.
-    world.processOf('b').pause()
-    await world.advance(10_000)
-    t.match(await deposit(a, 'ann', { cents: 1 }), accepted)
-    world.processOf('b').resume()
-    await world.advance(10_000)
-    t.match(b.readiness(), { isReady: true })
-    t.notMatch((await b.status()).problems.join(), /is refused/)
+    await startWith(world, inAmount, { amount: 100 })
+    const withDefault = { amount: z.int(), fee: z.int().default(0) }
+    let node = await deploy(world, 'a', account(withDefault))
+    await t.rejects(deposit(node, 'ann', { amount: 1, fee: 0 }), {
+      ...refused,
+      message:
+        /the field fee is missing, and its default .* upcast: { Deposited: .* write \.optional\(\) in place/,
+    })
+    node = await deploy(world, 'a', account({ amount: z.int(), fee: z.int().optional() }))
+    t.strictSame((await node.loadAggregate('account', 'ann')).state, [{ amount: 100 }])
+    node = await deploy(
+      world,
+      'a',
+      account(withDefault, { upcast: { Deposited: [data => ({ fee: 2, ...data })] } }),
+    )
+    t.strictSame((await node.loadAggregate('account', 'ann')).state, [{ amount: 100, fee: 2 }])
+    t.same((await node.status()).problems, [])
+  }),
+)
+
+for (const [change, before, after] of [
+  ['an optional field gets a default', z.int().optional(), z.int().default(0)],
+  ['a custom type changes', z.custom(value => value === undefined), z.custom(Number.isInteger)],
+])
+  t.test(`the events are read again if ${change}, which JSON Schema does not show`, t =>
+    onVirtualTime(t, async world => {
+      const upcast = { Deposited: [data => data] }
+      await startWith(world, inAmount, { amount: 100 })
+      let node = await deploy(world, 'a', account({ amount: z.int(), fee: before }, { upcast }))
+      t.match(await node.execute('account', 'bob', { type: 'Note', data: {} }), accepted)
+      node = await deploy(world, 'a', account({ amount: z.int(), fee: after }, { upcast }))
+      await t.rejects(deposit(node, 'bob', { amount: 1, fee: 1 }), refused)
+    }),
+  )
+
+t.test('what 0.13.0 has recorded does not spare the scan, because its rules were weaker', async t => {
+  const { events } = declarationOf({ definition: inAmount }, () => 'once')
+  t.not(events.Deposited, '5d1a447e43fba843')
+})
+
+t.test('an upcaster must also convert the stand-ins of events that are not erased yet', t =>
+  onVirtualTime(t, async world => {
+    const subject = (_event, id) => id
+    const named = account(
+      { name: z.string() },
+      { subject, personal: { Deposited: { name: () => 'erased' } } },
+    )
+    await startWith(world, named, { name: 'Ann Archer' })
+    const splitting = split =>
+      account(
+        { first: z.string(), last: z.string() },
+        {
+          subject,
+          personal: { Deposited: { first: () => '', last: () => '' } },
+          upcast: { Deposited: [split] },
+        },
+      )
+    const split = ({ name }) => ({ first: name.split(' ')[0], last: name.split(' ')[1] })
+    let node = await deploy(world, 'a', splitting(split))
+    await t.rejects(deposit(node, 'bob', { first: 'Bob', last: 'Baker' }), {
+      ...refused,
+      message:
+        /account\/ann\/1: once its subject is erased, .* the field last is missing\. .* convert the stand-ins/,
+    })
+    node = await deploy(
+      world,
+      'a',
+      splitting(data => ({ ...split(data), last: split(data).last ?? '' })),
+    )
+    await node.forget('ann')
+    t.strictSame((await node.loadAggregate('account', 'ann')).state, [{ first: 'erased', last: '' }])
   }),
 )
 
@@ -192,22 +251,6 @@ t.test('accepted misfits never block again, but other ones do', t =>
     t.match(await deposit(node, 'bob', { cents: 1 }), accepted)
     node = await deploy(world, 'a', account({ cents: z.int(), currency: z.string() }))
     await t.rejects(deposit(node, 'eve', { cents: 1, currency: 'eur' }), refused)
-  }),
-)
-
-t.test('below level 13 nothing is recorded, so each start checks all events', t =>
-  onVirtualTime(t, async world => {
-    const { seen, definition } = watched({ amount: z.int() })
-    await startWith(world, definition, { amount: 100 }, atLevel12)
-    await world.advance(3000)
-    seen.length = 0
-    await deploy(world, 'a', definition, {}, atLevel12)
-    await world.advance(3000)
-    t.same(seen, [{ amount: 100 }])
-    await t.rejects(
-      deposit(await deploy(world, 'a', withoutUpcaster, {}, atLevel12), 'bob', { cents: 1 }),
-      refused,
-    )
   }),
 )
 

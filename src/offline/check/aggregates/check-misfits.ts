@@ -1,8 +1,8 @@
 // Finds the stored events for which a node would refuse the release. It judges them as the release gate does.
 import type { AnyAggregate } from '../../../core/aggregate/aggregate.ts'
 import { createFindRenamed, fieldsOfEvents } from '../../../core/events/declaration.ts'
-import { judgeStored, type Objection } from '../../../core/events/judge-stored.ts'
-import { eventIdOf, type StoredEvent } from '../../../core/events/record.ts'
+import { type JudgedEvent, judgeStored, type Objection } from '../../../core/events/judge-stored.ts'
+import { eventIdOf } from '../../../core/events/record.ts'
 import { readsEventData } from '../../../core/events/upcast.ts'
 import { quoted } from '../../../machine/shell-syntax.ts'
 import { finding, formatCount, type ReleaseFinding, Tally } from '../finding.ts'
@@ -16,7 +16,7 @@ export function createMisfitCheck(
   loaded: Definition<AnyAggregate>,
   before: AnyAggregate | undefined,
   redaction: Redaction,
-): { add(event: StoredEvent): void; findings(events: number): readonly ReleaseFinding[] } {
+): { add(event: JudgedEvent): void; findings(events: number): readonly ReleaseFinding[] } {
   const { definition: aggregate } = loaded
   const findRenamed = createFindRenamed(before ? fieldsOfEvents(before) : {}, fieldsOfEvents(aggregate))
   const isGated = aggregate.events !== undefined || readsEventData(aggregate)
@@ -32,14 +32,21 @@ export function createMisfitCheck(
     add(event) {
       const objection = isGated ? judgeStored(aggregate, event, findRenamed) : undefined
       if (objection === undefined) return
-      // The other misfits fail the replay, unless the old code cannot read them either.
-      if (objection.misfit !== 'invalid-data' && !(before && judgeStored(before, event, () => undefined)))
+      // The other misfits fail the replay, unless the old code cannot read them either. It replays no erased form.
+      const failsReplay = objection.misfit !== 'invalid-data' && objection.isOfErasedForm !== true
+      if (
+        failsReplay &&
+        !(before && judgeStored(before, { ...event, erasedForm: undefined }, () => undefined))
+      )
         return
       if (!kinds.has(objection.name) && kinds.size < kindsMax)
         kinds.set(objection.name, { objection, tally: new Tally() })
       kinds
         .get(objection.name)
-        ?.tally.add(() => `${eventIdOf(event)} (${event.type} v${event.version})${describe(objection)}`)
+        ?.tally.add(
+          () =>
+            `${eventIdOf(event)} (${event.type} v${event.version}${objection.isOfErasedForm ? ', once its subject is erased' : ''})${describe(objection)}`,
+        )
     },
     findings: events =>
       [...kinds.values()].map(({ objection: { name, remedy, path: [field] = [] }, tally }) => {
