@@ -1,6 +1,7 @@
 // The CLI's entry point finds the command, loads only that command's module, runs it and returns an exit code.
 import type { Worker } from 'node:worker_threads'
 import { type Command, CommanderError } from 'commander'
+import { replacedGlobals } from '../core/code/replayed.ts'
 import { GlynError, hasCode, isGlynError } from '../core/errors.ts'
 import { isFileCall } from '../platform/file-calls.ts'
 import { guardCryptoImports } from '../plugin/crypto-imports.ts'
@@ -113,7 +114,11 @@ export async function main(): Promise<void> {
   const argv = process.argv.slice(2)
   const isActing = actingCommands.includes(argv[0] ?? '') || argv.includes('--check')
   if (runsNode(argv)) boundStop(io)
-  if (runsNode(argv) || argv[0] === 'check') guardCryptoImports()
+  if (runsNode(argv) || argv[0] === 'check') {
+    guardCryptoImports()
+    // A subclass of `Date`, and a reference such as `const { now } = Date`, keep what they find as their file loads.
+    replacedGlobals.keep()
+  }
   // A read-only command exits silently when its reader is gone, as in `events | head`.
   process.stdout.on('error', error => {
     if (!isGone(error)) throw error

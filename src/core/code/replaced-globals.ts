@@ -24,7 +24,11 @@ interface Slot {
 }
 
 /** The functions of `node:crypto` that return random values. Its `getRandomValues` calls that of Web Crypto. */
-export const secureRandomNames = ['randomBytes', 'randomFill', 'randomFillSync', 'randomInt', 'randomUUID']
+export const secureRandomNames = [
+  ...['randomBytes', 'randomFill', 'randomFillSync', 'randomInt', 'randomUUID', 'randomUUIDv7'],
+  ...['generateKeySync', 'generateKeyPairSync', 'generatePrimeSync', 'encapsulate'],
+  ...['pseudoRandomBytes', 'prng', 'rng'],
+]
 
 /** Properties that are replaced and restored together. */
 class Swap {
@@ -86,7 +90,7 @@ export class ReplacedGlobals {
     return this.#functions.around(work)
   }
 
-  /** Replaces them permanently, which also reaches the references that modules take as they load. Only for our own threads. */
+  /** Replaces them permanently, which also reaches the references that modules take as they load. Only for our own threads and processes. */
   keep(): void {
     this.#functions.replace()
     this.#date.replace()
@@ -143,6 +147,8 @@ function functionSlotsFor({ timeMs, random, refuse }: ReplayedValues): readonly 
     keys.flatMap(key => method(owner, key, () => refuse(`crypto.${key}`)))
   // Browsers upcast events too, and some have no Temporal.
   const { process, crypto, Temporal } = globalThis as Partial<typeof globalThis>
+  const nodeCrypto = process?.getBuiltinModule?.('node:crypto')
+  const keyExchanges = [nodeCrypto?.ECDH, nodeCrypto?.DiffieHellman, nodeCrypto?.DiffieHellmanGroup]
   return [
     ...method(Math, 'random', random),
     ...method(formatGetter(), 'getter', (self, _, original) => {
@@ -160,7 +166,8 @@ function functionSlotsFor({ timeMs, random, refuse }: ReplayedValues): readonly 
         return convert === null ? zoned : zoned?.[convert]()
       }),
     ),
-    ...refused(process?.getBuiltinModule?.('node:crypto'), secureRandomNames),
+    ...refused(nodeCrypto, secureRandomNames),
+    ...keyExchanges.flatMap(exchange => refused(exchange?.prototype, ['generateKeys'])),
     ...refused(crypto && Object.getPrototypeOf(crypto), ['getRandomValues', 'randomUUID']),
   ]
 }

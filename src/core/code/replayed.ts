@@ -14,6 +14,7 @@ let drawn = 0
 
 /** The time of the event, or undefined outside of replayed code. */
 export function replayedTimeMs(): number | undefined {
+  replayedUses.calls += 1
   if (current === undefined) return undefined
   replayedUses.reads += 1
   // biome-ignore lint/style/noRestrictedGlobals: parsing reads no clock.
@@ -22,6 +23,7 @@ export function replayedTimeMs(): number | undefined {
 
 /** The next number from 0 to below 1, or undefined outside of replayed code. Rows depend on it, so it must never change. */
 export function replayedRandom(): number | undefined {
+  replayedUses.calls += 1
   if (current === undefined) return undefined
   replayedUses.reads += 1
   drawn += 1
@@ -32,6 +34,7 @@ export function replayedRandom(): number | undefined {
 
 /** Throws in replayed code. A seeded value would be predictable, and a link or a token that is made from it would leak. */
 export function refuseInReplay(name: string): void {
+  replayedUses.calls += 1
   if (current === undefined) return
   replayedUses.refusals += 1
   throw new Error(
@@ -39,8 +42,11 @@ export function refuseInReplay(name: string): void {
   )
 }
 
-/** How often replayed code has read the clock or a random number, and how often it was refused a secure one. */
-export const replayedUses = { reads: 0, refusals: 0 }
+/**
+ * `calls` counts the uses of the replaced globals by any code. The others count how often replayed code has read the
+ * clock or a random number, and how often it was refused a secure one.
+ */
+export const replayedUses = { calls: 0, reads: 0, refusals: 0 }
 
 export const replacedGlobals = new ReplacedGlobals({
   timeMs: replayedTimeMs,

@@ -3,6 +3,7 @@ import { randomUUID } from 'node:crypto'
 import { join } from 'node:path'
 import t from 'tap'
 import { createNode } from '../../../src/index.ts'
+import { createWorkplace, runHere } from '../../e2e/real-node.ts'
 import { eventually } from '../../support/eventually.ts'
 import { writeProject } from '../../support/write-project.ts'
 
@@ -45,3 +46,25 @@ t.test('the files of an embedded node are replayed code, and the program keeps i
   t.match(await errorOfLinks(), { message: /crypto.randomBytes would give another/ })
   t.ok([Date, Math.random, randomUUID].every((one, index) => one === before[index]))
 })
+
+t.test(
+  'in the process of a node, a subclass of Date and a kept reference get the time of the event',
+  async t => {
+    const folder = writeProject(t, {
+      'config/aggregates/invoice.js': `class Day extends Date {}
+      const { now } = Date
+      export default { type: 'invoice', emptyState: {},
+        handle: () => ({ type: 'Issued', data: {} }),
+        apply: () => ({ times: [new Day().getTime(), Day.now(), now()] }) }`,
+    })
+    const workplace = createWorkplace()
+    t.teardown(() => workplace.close())
+    const node = await workplace.start('a', ['--config', join(folder, 'config'), '--partitions', '1'])
+    const ask = async (line: string) =>
+      JSON.parse((await runHere([...line.split(' '), '--json', '--data-dir', node.dataDir])).stdout)
+    const { events } = await ask('send-command invoice i-1 Issue')
+    await node.kill('SIGTERM')
+    await node.restart()
+    t.strictSame((await ask('state invoice i-1')).state.times, Array(3).fill(Date.parse(events[0].time)))
+  },
+)

@@ -1,8 +1,9 @@
 // The clock and the random numbers of `apply`, upcasters and a query's `handle`.
 import nodeCrypto, { randomUUID } from 'node:crypto'
+import Database from 'better-sqlite3'
 import t from 'tap'
 import { z } from 'zod'
-import { ReplacedGlobals } from '../../../src/core/code/replaced-globals.ts'
+import { ReplacedGlobals, secureRandomNames } from '../../../src/core/code/replaced-globals.ts'
 import { replacedGlobals, replayed } from '../../../src/core/code/replayed.ts'
 import { defineAggregate, defineQuery } from '../../../src/index.ts'
 import { given, givenEvents } from '../../../src/testing/index.ts'
@@ -151,6 +152,96 @@ t.test('secure random values are refused, with the remedy', async t => {
   t.match(randomUUID(), /^[\da-f-]{36}$/)
 })
 
+t.test('each function of node:crypto is refused, or is known to be harmless', async t => {
+  const harmless = {
+    deterministic: `argon2Sync checkPrimeSync createCipheriv createDecipheriv createHash createHmac createMac
+      createPrivateKey createPublicKey createSecretKey createVerify decapsulate diffieHellman getCiphers getCipherInfo
+      getCurves getFips getHashes getMacs hash hkdfSync parsePKCS12 pbkdf2Sync privateDecrypt privateEncrypt publicDecrypt
+      scryptSync secureHeapUsed setEngine setFips timingSafeEqual verify
+      Certificate Cipheriv Decipheriv Hash Hmac KeyObject Verify X509Certificate`,
+    'the result arrives after replayed code has returned':
+      'argon2 checkPrime generateKey generateKeyPair generatePrime hkdf pbkdf2 scrypt',
+    'every result verifies or decrypts alike': 'createSign publicEncrypt sign Sign',
+    'generateKeys is refused':
+      'createDiffieHellman createDiffieHellmanGroup createECDH getDiffieHellman DiffieHellman DiffieHellmanGroup ECDH',
+  }
+  const isRefused = (call: () => unknown): boolean => {
+    try {
+      replayed({ id: 'a', timeMs }, call)
+      return false
+    } catch (error) {
+      return /would give another random value/.test(error.message)
+    }
+  }
+  const known = Object.values(harmless).join(' ').split(/\s+/)
+  const others = Object.getOwnPropertyNames(nodeCrypto).filter(
+    name => typeof nodeCrypto[name] === 'function' && !known.includes(name),
+  )
+  t.same(
+    others.filter(name => !isRefused(() => nodeCrypto[name](new Uint8Array(1)))),
+    [],
+    'none is left out',
+  )
+  t.same(
+    secureRandomNames.filter(name => !others.includes(name)),
+    [],
+    'each listed name exists',
+  )
+  t.ok(isRefused(() => nodeCrypto.createECDH('prime256v1').generateKeys()))
+  t.ok(isRefused(() => nodeCrypto.getDiffieHellman('modp14').generateKeys()))
+  t.same(
+    Object.keys(Crypto.prototype).sort(),
+    ['getRandomValues', 'randomUUID', 'subtle'],
+    'subtle is asynchronous',
+  )
+})
+
+t.test('each clock of Temporal.Now is pinned', async t => {
+  const clocks = Object.getOwnPropertyNames(Temporal.Now).filter(name => name !== 'timeZoneId')
+  for (const name of clocks)
+    t.match(
+      String(replayed({ id: 'a', timeMs }, () => Temporal.Now[name]('UTC'))),
+      /^(2020-02-03|04:05:06)/,
+      name,
+    )
+})
+
+t.test('each function of SQLite that reads the clock or a random number is replaced', async t => {
+  const db = new Database(':memory:')
+  t.teardown(() => db.close())
+  const functions = db.pragma('function_list').filter(({ builtin, type }) => builtin === 1 && type === 's')
+  const deterministic = 0x800
+  const changing = functions.filter(({ flags }) => (flags & deterministic) === 0).map(({ name }) => name)
+  t.same(
+    [...new Set(changing)]
+      .filter(name => !/^(sqlite_|load_extension|(total_)?changes|last_insert_rowid)/.test(name))
+      .sort(),
+    ['current_date', 'current_time', 'current_timestamp', 'random', 'randomblob'],
+  )
+  // SQLite refuses a call in a constraint exactly if it reads the clock.
+  const calls = functions
+    .filter(({ flags }) => (flags & deterministic) !== 0)
+    .flatMap(({ name }) => [`${name}('now')`, `${name}('%s', 'now')`, `${name}('now', '2000-01-01')`])
+    .filter(call => {
+      try {
+        db.exec(
+          `drop table if exists probe; create table probe (a check (${call})); insert into probe values (1)`,
+        )
+        return false
+      } catch (error) {
+        return /non-deterministic use/.test(error.message)
+      }
+    })
+  t.ok(calls.includes(`date('now')`))
+  const expected = db
+    .prepare(
+      `select ${calls.join().replaceAll('now', time).replaceAll(`strftime('${time}')`, `strftime('now')`)}`,
+    )
+    .raw()
+    .get()
+  t.strictSame(await valuesOf(select(calls.join())), [expected])
+})
+
 t.test(
   'a call with several events is rolled back if it reads the clock, and each gets its own time',
   async t => {
@@ -241,9 +332,11 @@ t.test('Date keeps its static methods under the fake timers of Jest and Vitest',
   t.strictSame(globals.during(read), [5, timeMs, 86_400_000, true])
 })
 
-t.test("a schema's default may be random, because its value is never used", async t => {
+t.test("a schema's default may be random, because it is drawn when the event is written", async t => {
   const events = { Read: z.object({ id: z.string().default(() => randomUUID()) }) }
-  t.doesNotThrow(() => applying((_state, { data }) => data, { events }).thenState({}))
+  t.doesNotThrow(() =>
+    applying((_state, { data }) => ({ size: data.id.length }), { events }).thenState({ size: 36 }),
+  )
 })
 
 t.test('the globals are restored after a call, also after one that throws', async t => {
