@@ -1,6 +1,7 @@
 // Given/when/then tests of an aggregate, without a node.
 
 import { AssertionError } from 'node:assert'
+import { isDeepStrictEqual } from 'node:util'
 import type { User } from '../core/access/user.ts'
 import type { AnyAggregate, Decision, Rejection } from '../core/aggregate/aggregate.ts'
 import { aggregateName } from '../core/aggregate/aggregate-name.ts'
@@ -22,12 +23,13 @@ import { isGrouped } from '../core/aggregate/grouping.ts'
 import { requirePersonal } from '../core/aggregate/personal.ts'
 import { checkErasable } from '../core/aggregate/subjects-of.ts'
 import { invariant } from '../core/assert.ts'
-import type { ReplayedEvent } from '../core/code/replayed.ts'
+import { type ReplayedEvent, replacedGlobals, replayedUses } from '../core/code/replayed.ts'
 import { checkOptionNames, type FieldNames } from '../core/code/unknown-fields.ts'
 import { type ErrorCode, GlynError, isGlynError } from '../core/errors.ts'
 import type { DomainEvent } from '../core/events/event.ts'
 import { eventFields } from '../core/events/event.ts'
 import type { RecordedEvent } from '../core/events/record.ts'
+import { withDefaults } from '../core/events/stored-type/with-defaults.ts'
 import { currentVersion } from '../core/events/upcast.ts'
 import { carriedIn } from '../core/history/retention.ts'
 import { NotJson, toJson } from '../core/json/json.ts'
@@ -136,7 +138,7 @@ export type Expected<Definition extends AnyAggregate> = Decision<
 
 /**
  * Starts a test of an aggregate with these past events. As on a node, data passes through JSON, old versions are
- * upcast, and states are frozen. Code that mutates the state or is not deterministic fails. Throws INVALID_ARGUMENT if
+ * upcast, and states are frozen. Code that mutates the state, or keeps state of its own, fails. Throws INVALID_ARGUMENT if
  * `aggregate` is not an aggregate, and AGGREGATE_FAILED if `apply` or an upcast throws.
  */
 export function given<Definition extends AnyAggregate>(
@@ -147,7 +149,7 @@ export function given<Definition extends AnyAggregate>(
   const past = events.map(({ type, version = currentVersion(aggregate, type), data }: DomainEvent) => ({
     type,
     version,
-    data: JSON.stringify(dataOf({ type, data }) ?? null),
+    data: JSON.stringify(dataOf(aggregate, { type, version, data }) ?? null),
   }))
   return createGiven(aggregate, { ...member, past, others: new Map() })
 }
@@ -170,7 +172,12 @@ export function memberAfter(
   for (const [index, event] of events.entries()) {
     const { type, version = currentVersion(definition, type), data, time = givenTime } = event
     const origin = { aggregateType: definition.type, aggregateId, sequence: index + 1, time }
-    state = applyGiven(definition, state, { type, version, data: dataOf({ type, data }) }, origin)
+    state = applyGiven(
+      definition,
+      state,
+      { type, version, data: dataOf(definition, { type, version, data }) },
+      origin,
+    )
   }
   deepFreeze(state)
   warnOfState(definition, state)
@@ -389,7 +396,10 @@ function runCommand(
     }
   }
   const content = contentOf(state)
-  const first = once(accessTo(deepFreeze), calls)
+  const callsBefore = replayedUses.calls
+  const first = replacedGlobals.during(() => once(accessTo(deepFreeze), calls))
+  // A node stores what `handle` returns, so the real clock and random values are correct there.
+  const mayDiffer = replayedUses.calls > callsBefore
   if (hasChanged(state, content))
     warnOfCode(definition, `${command.type} mutates a class instance in the state. Return a new one instead`)
   if (first.type === 'accepted')
@@ -398,10 +408,11 @@ function runCommand(
   const second = once(onCopies)
   if (first.type === 'failed' && second.type !== 'failed')
     return { type: 'failed', error: changesState(first.error) }
-  compare(shown(second), shown(first), {
-    what: `handle is not pure: the second outcome of ${command.type} with the same state`,
-    from: runCommand,
-  })
+  if (!mayDiffer && !isDeepStrictEqual(withoutStrings(second), withoutStrings(first)))
+    compare(shown(second), shown(first), {
+      what: `handle is not pure: the second outcome of ${command.type} with the same state`,
+      from: runCommand,
+    })
   return refuseOversized(definition, command, first)
 }
 
@@ -502,6 +513,12 @@ function shown(result: CommandResult): unknown {
   }
 }
 
+/** Libraries make ids from a pool of random bytes, which they fill only now and then. So any string may be random. */
+const withoutStrings = (result: CommandResult): unknown =>
+  result.type === 'accepted'
+    ? result.events.map(({ type, data }) => [type, data.replace(/"(?:[^"\\]|\\.)*"/g, '""')])
+    : result.type
+
 const shownCall = (call: GroupCall): string =>
   `${'  '.repeat(chainOf(call).length - 2)}${showCall(call)}${call.rejection ? `: ${call.rejection.code}` : ''}`
 
@@ -520,12 +537,12 @@ const rejectionOf = ({ code, message, details }: Rejection): unknown => ({
 const eventOf = (
   aggregate: AnyAggregate,
   { type, version = currentVersion(aggregate, type), data }: DomainEvent,
-): unknown => ({ type, version, data: dataOf({ type, data }) })
+): unknown => ({ type, version, data: dataOf(aggregate, { type, version, data }) })
 
 /** Returns the data in its stored form. Throws INVALID_ARGUMENT for values that JSON would alter. */
-function dataOf({ type, data }: DomainEvent): unknown {
+function dataOf(aggregate: AnyAggregate, { type, version, data }: Required<DomainEvent>): unknown {
   try {
-    return toJson(data === undefined ? {} : data, 'data')
+    return withDefaults(aggregate, { type, version, data: toJson(data === undefined ? {} : data, 'data') })
   } catch (cause) {
     if (!(cause instanceof NotJson)) throw cause
     throw new GlynError('INVALID_ARGUMENT', `event ${type}: ${cause.message}`, { cause })

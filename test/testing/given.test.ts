@@ -1,10 +1,11 @@
 // given/when/then says yes to what an aggregate does, and no, in words, to everything else.
 
 import { AssertionError } from 'node:assert'
+import { randomInt, randomUUID } from 'node:crypto'
 import t from 'tap'
 import { z } from 'zod'
 import { type Command, type CommandContext, defineAggregate, reject } from '../../src/index.ts'
-import { given } from '../../src/testing/given.ts'
+import { given } from '../../src/testing/index.ts'
 import { accountKeptFor } from '../node/shop.ts'
 import { bankAccount } from '../support/bank.ts'
 
@@ -191,6 +192,25 @@ t.test('code that is not pure is found', async t => {
     apply: (_state, event) => event.data,
   })
   t.throws(() => given(fickle).when({ type: 'Count', data: null }), { message: /^handle is not pure/ })
+})
+
+t.test('handle may store a random value or the real time in its event', async t => {
+  const pool = [randomUUID(), randomUUID()]
+  for (const draw of [
+    randomUUID,
+    () => randomInt(2 ** 40),
+    () => Math.random(),
+    () => pool.pop(),
+    () => Temporal.Now.instant().epochNanoseconds.toString(),
+  ]) {
+    const filing = defineAggregate({
+      type: 'filing',
+      emptyState: { isFiled: false },
+      handle: () => ({ type: 'Filed', data: { reference: draw() } }),
+      apply: () => ({ isFiled: true }),
+    })
+    t.doesNotThrow(() => given(filing).when({ type: 'File' }).thenState({ isFiled: true }), String(draw))
+  }
 })
 
 t.test('what is no aggregate is refused', async t => {

@@ -84,8 +84,9 @@ npx glyn-node status                  # says what is wrong, and what to do
 
 ## Rules
 
-1. **Keep an aggregate's \`handle\` and \`apply\`, and a process manager's \`react\`, pure and synchronous.** They use no I/O, clock or
-   random numbers, and do not mutate the state. Send outside data in the command. \`handle\` gets the \`time\` in its third argument.
+1. **Keep an aggregate's \`handle\` and \`apply\`, and a process manager's \`react\`, pure and synchronous.** They use no I/O, and do not mutate
+   the state. Send outside data in the command. Only \`handle\` may make a random value, such as \`randomUUID()\`, which it stores in the event.
+   It gets the \`time\` in its third argument, and the other two get it from the event.
 2. **Return \`reject(code, message)\` when a business rule fails.** Do not throw. \`execute\` returns a rejection, so check \`outcome.type\`.
 3. **Stored events never change.** \`apply\` must accept every event that was ever stored. Keep the schema of an event that is no longer
    written. To change the name or shape of an event, add an \`upcast\`. Never change an aggregate's \`type\`.
