@@ -1,7 +1,9 @@
 // Checks the other direction. During a rolling restart and after a rollback, the old code meets what the new code wrote.
 
 import type { AnyAggregate } from '../../core/aggregate/aggregate.ts'
+import { isOwnEvent } from '../../core/aggregate/system-types.ts'
 import { indexesAfter, isNamed, literalOf, tokensOf } from '../../core/code/source-tokens.ts'
+import type { EventFilter } from '../../core/events/event-filter.ts'
 import { currentTypes, currentVersion, misfitOf } from '../../core/events/upcast.ts'
 import { shareTypeStripper, stripTypes } from '../../plugin/type-stripper.ts'
 import { tryCommands, versionsInSource } from './aggregates/written-events.ts'
@@ -71,8 +73,8 @@ export async function checkNewEvents(
       ? []
       : [finding('warning', 'rollback', loaded, text, 'Send it commands only after the rollout.')]
   }
+  if (before.hash === loaded.hash) return []
   const trial = await tryCommands(context, aggregate, before.definition)
-  // Release 0.12.0 ignored such a field, so unchanged code counts too.
   const refused = [...trial.unknownFields].map(([command, error]) =>
     finding(
       'failed',
@@ -82,7 +84,6 @@ export async function checkNewEvents(
       'Correct the event that `handle` returns.',
     ),
   )
-  if (before.hash === loaded.hash) return refused
   const stored = history.kinds().flatMap(kind => (kind.aggregateType === name ? [kind.eventType] : []))
   const oldSource = tokensOf(codeOf(before)).join(' ')
   const untyped = withoutTypes(loaded)
@@ -140,14 +141,34 @@ function namesCommand(release: Release, reader: Definition<unknown>, command: st
     )
 }
 
+/** Whether the reader selects only events that this release introduces and does not write yet, as in a first step. */
+function receivesNothingYet(
+  { next, history }: CheckContext,
+  old: Release,
+  { aggregateTypes = [...next.aggregates.keys()], eventTypes }: EventFilter,
+): boolean {
+  const mayOccur = (name: string, type: string): boolean => {
+    const [loaded, before] = [next.aggregates.get(name), old.aggregates.get(name)]
+    if (history.kinds().some(kind => kind.aggregateType === name && kind.eventType === type)) return true
+    if (loaded?.definition.events === undefined) return true
+    if (!loaded.definition.events.includes(type)) return isOwnEvent(type)
+    if (before?.definition.events === undefined) return true
+    // An upcast can make the event from one that the old code writes.
+    const known = before.definition.events.flatMap(one => [one, ...currentTypes(loaded.definition, one)])
+    return known.includes(type) || versionsInSource(withoutTypes(loaded), type).length > 0
+  }
+  return eventTypes?.every(type => aggregateTypes.every(name => !mayOccur(name, type))) === true
+}
+
 /**
  * Finds the commands that the reader's source code names, and that only the new aggregates accept. A handler cannot be
  * run, and the history may not reach every branch of a process manager. The keys are `<aggregate type> <command type>`.
  */
 export function namedNewCommands(
-  { next, old }: CheckContext,
-  reader: Definition<unknown>,
+  context: CheckContext,
+  reader: Definition<{ readonly filter?: EventFilter }>,
 ): ReadonlyMap<string, string> {
+  const { next, old } = context
   const found = new Map<string, string>()
   if (old === null || hasUnloaded(old, 'aggregate')) return found
   const earlier = readersOf(old).find(
@@ -163,7 +184,11 @@ export function namedNewCommands(
         found.set(`${type} ${command}`, `${command}, which ${type} does not accept`)
     }
   }
-  return found
+  const isIdle =
+    found.size > 0 &&
+    earlier === undefined &&
+    receivesNothingYet(context, old, reader.definition.filter ?? {})
+  return isIdle ? new Map() : found
 }
 
 /** `command` is the name of a command, followed by the reason why the old code refuses it. */

@@ -76,6 +76,32 @@ t.test('the check sees what handle writes', async t => {
   }
 })
 
+t.test('a new reader may send a new command if nothing writes its event yet', async t => {
+  const { check } = await runShop(t)
+  const firstStep = edited(
+    shop,
+    ['aggregates', "'Expired'],", "'Expired', 'Flagged'],"],
+    ['aggregates', 'Expire: z', 'Screen: z.object({}), Expire: z'],
+  )
+  const sending = "event => send('order', event.aggregate.id, { type: 'Screen' })"
+  const withReaders = (files, eventTypes: string) => ({
+    ...files,
+    'handlers/screen.js': `import { defineActivity, send } from 'glyn-node'
+      export default defineActivity({ name: 'screen', filter: { eventTypes: ${eventTypes} }, handle: ${sending} })`,
+    'processes/review.js': `import { defineProcess, send } from 'glyn-node'
+      export default defineProcess({ name: 'review', filter: { eventTypes: ${eventTypes} }, emptyState: {},
+        correlate: () => 'all', react: (_, flagged) => (${sending})(flagged) })`,
+  })
+  t.strictSame(textsOf(await check(withReaders(firstStep, "['Flagged']")), 'failed'), [])
+  const refused = [/^process review: sends the command Screen/, /^handler screen: sends the command Screen/]
+  t.match(textsOf(await check(withReaders(firstStep, "['Flagged', 'Expired']")), 'failed'), refused)
+  const bothSteps = edited(firstStep, ['aggregates', "? 'Opened' : 'Expired'", "? 'Opened' : 'Flagged'"])
+  t.match(textsOf(await check(withReaders(bothSteps, "['Flagged']")), 'failed'), [
+    /may write the event Flagged/,
+    ...refused,
+  ])
+})
+
 t.test('a risk and an unchecked part fail without a flag, until they are accepted', async t => {
   const { check } = await runShop(t)
   const withoutCommand = edited(shop, ['aggregates', 'Open: z.object', 'Place: z.object'])
@@ -86,17 +112,14 @@ t.test('a risk and an unchecked part fail without a flag, until they are accepte
   t.equal((await check(unlisted, '--accept unchecked:order')).code, 0)
 })
 
-t.test('an unknown field of an event or an action fails, although the old code has it too', async t => {
-  const { world, write } = await runShop(t)
-  const ignoredBefore = edited(
+t.test('an unknown field of an event or an action fails', async t => {
+  const { check } = await runShop(t)
+  const mistaken = edited(
     shop,
     ['aggregates', ": 'Expired', data })", ": 'Expired', data, metadata: {} })"],
     ['processes', "{ name: 'hold' })]", "{ nmae: 'hold' })]"],
   )
-  const { out } = await world.cli(
-    `check --config ${write(ignoredBefore)} --against ${write(ignoredBefore)} --json`,
-  )
-  t.match(textsOf(JSON.parse(out), 'failed'), [
+  t.match(textsOf(await check(mistaken), 'failed'), [
     /^aggregate order: the command Open fails: metadata is not a field of an event/,
     /^aggregate order: the command Expire fails/,
     /^process hold: throws at .*nmae is not an option of after/,
