@@ -1,5 +1,6 @@
 // The node that a test holds. It has the API of a real node, runs virtual time during each call, and stays valid across restarts.
 import type { GlynNode } from '../../api/glyn-node.ts'
+import type { NodeApi } from '../../api/node-api.ts'
 
 export interface NodeHandleInit {
   /** Returns the running node. Throws if it is down. */
@@ -12,20 +13,28 @@ export interface NodeHandleInit {
 
 type Members = Readonly<Record<PropertyKey, unknown>>
 
+type SynchronousMethod = {
+  [Name in keyof NodeApi]-?: NonNullable<NodeApi[Name]> extends (...input: never) => infer Result
+    ? Result extends Promise<unknown>
+      ? never
+      : Name
+    : never
+}[keyof NodeApi]
+
 /** The methods of a node that do not return a promise. They throw, rather than reject, while the node is down. */
-const synchronousMethods: ReadonlySet<PropertyKey> = new Set([
-  'subscribe',
-  'watch',
-  'watchJson',
-  'backup',
-  'addresses',
-  'readiness',
-  'definitions',
-  'accessTokens',
-  'timings',
-  'unsentBytes',
-  'meshHandshakes',
-])
+const synchronousMethods: Readonly<Record<SynchronousMethod, true>> = {
+  subscribe: true,
+  watch: true,
+  watchJson: true,
+  backup: true,
+  addresses: true,
+  readiness: true,
+  definitions: true,
+  accessTokens: true,
+  timings: true,
+  unsentBytes: true,
+  meshHandshakes: true,
+}
 
 export function createNodeHandle({ current, call, next }: NodeHandleInit): GlynNode {
   /**
@@ -49,7 +58,7 @@ export function createNodeHandle({ current, call, next }: NodeHandleInit): GlynN
       try {
         owner = find()
       } catch (error) {
-        if (synchronousMethods.has(key)) throw error
+        if (Object.hasOwn(synchronousMethods, key)) throw error
         return Promise.reject(error)
       }
       const result: unknown = Reflect.apply(owner[key] as () => unknown, owner, parameters)

@@ -140,5 +140,7 @@ t.test('an operator decides whether a replayed schedule with again() repeats its
     await world.advance(6000)
     t.match(await node.processes.refused('payout'), [{ command: 'Credit', code: 'answered_before_import' }])
     t.same(await creditsOf(node), [9])
+    await node.processes.retryRefused('payout', { all: true })
+    t.same(await creditsOf(node), [9, 9])
   })
 })
