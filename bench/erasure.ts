@@ -119,11 +119,11 @@ async function rebuildsPerDay(buildMs: number): Promise<number> {
   const days = 3
   const clock = createManualClock()
   const state = { rebuilds: 0, isBuilding: false, origin: {} }
-  const rebuildFacts = { due: [] as string[], inputs: { events: 0, erased: 0 } }
+  const rebuildFacts = { due: [] as string[], inputs: { events: 0, erased: 0 }, missedDeletions: 0 }
   // The pacing reads only these members of a version.
   const version = {
-    reports: { rebuildFacts },
-    identity: { file: 'query.mjs' },
+    reports: { rebuildFacts, parked: { failed: 0 } },
+    identity: { file: 'query.mjs', declaration: null },
     completion: { hasTooManyParked: () => false },
     isOpen: () => true,
     status: () => ({ state: 'running' }),
@@ -136,6 +136,9 @@ async function rebuildsPerDay(buildMs: number): Promise<number> {
       throw new Error(text)
     },
     serving: () => ({ version, path: ':memory:', isSettled: () => !state.isBuilding }),
+    isWithheld: () => false,
+    compare: async () => false,
+    onCompared() {},
     origin: () => state.origin,
     setOrigin: change => Object.assign(state.origin, change),
     rebuild() {

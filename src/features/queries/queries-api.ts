@@ -9,7 +9,7 @@ import type { SqlApi } from '../../api/readers/queries-api.ts'
 import { decodeJson } from '../../core/json/json.ts'
 import { createTimings, type Timings } from '../../core/meters/timings.ts'
 import { createResolveAfter, type ResolveAfter, type ResolveAfterNeeds } from './resolve-after.ts'
-import { type ResolveWrittenNeeds, resolveWritten } from './resolve-written.ts'
+import { type ResolveWrittenNeeds, resolveWritten, withToken } from './resolve-written.ts'
 import { createSqlApi } from './sql-api.ts'
 import type { NodeQueries } from './start-queries.ts'
 import { createSubscribers, type SubscribersNeeds, subscribersTimeoutMs } from './subscribers.ts'
@@ -54,7 +54,8 @@ export function createQueriesApi(needs: QueriesApiNeeds): RunningQueriesApi {
     if (after === undefined) return await queries.ask(name, question, parameters, options)
     const timeoutMs = checkPositive('timeoutMs', options.timeoutMs ?? callTimeoutMs)
     const resolved = await resolveAfter(after, { timeoutMs, signal: options.signal })
-    return await queries.ask(name, question, parameters, { ...options, ...resolved, timeoutMs })
+    const written = withToken(options.written, after, resolved.after)
+    return await queries.ask(name, question, parameters, { ...options, ...resolved, written, timeoutMs })
   }
 
   const queryJson: NodeApi['queryJson'] = async (name, question, parameters = {}, options) =>

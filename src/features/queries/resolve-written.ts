@@ -3,6 +3,7 @@ import type { AggregateBinding } from '../../aggregates/aggregate-host.ts'
 import { anyType, parseWritten } from '../../api/commands/own-writes.ts'
 import type { ClusterState } from '../../cluster/cluster-state.ts'
 import { type Grouping, groupingOf } from '../../core/aggregate/grouping.ts'
+import type { Positions } from '../../core/history/position.ts'
 import { lineageOf, placeToken } from '../../core/history/token-history.ts'
 import type { Feed } from '../../pubsub/feed.ts'
 import type { OwnWrite } from '../../readers/query/host/ask-queue.ts'
@@ -25,6 +26,16 @@ export function resolveWritten(needs: ResolveWrittenNeeds, written: string | und
     return { types: type === anyType ? null : typesWrittenWith(type, needs), positions }
   })
 }
+
+/** The positions of a token are writes of the caller, unlike those that `now` stands for. */
+export const withToken = (
+  written: readonly OwnWrite[],
+  after: string | undefined,
+  positions: Positions | undefined,
+): readonly OwnWrite[] =>
+  positions === undefined || after === 'now'
+    ? written
+    : [...written, { types: null, positions: [...positions], isToken: true }]
 
 /** A command may also change the other aggregates of its group, which its outcome does not show. */
 function typesWrittenWith(type: string, { aggregates, state }: ResolveWrittenNeeds): readonly string[] {

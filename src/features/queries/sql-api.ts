@@ -10,7 +10,7 @@ import { createSqlRunner } from '../../readers/query/sql/run-sql.ts'
 import { type SqlAnswer, sqlLimits } from '../../readers/query/sql/sql-limits.ts'
 import type { CopyCall, PlacedQueries } from '../placed-queries/index.ts'
 import type { ResolveAfter } from './resolve-after.ts'
-import { type ResolveWrittenNeeds, resolveWritten } from './resolve-written.ts'
+import { type ResolveWrittenNeeds, resolveWritten, withToken } from './resolve-written.ts'
 
 interface Statement extends WrittenOption {
   readonly text: string
@@ -25,7 +25,7 @@ export function createSqlApi(
     host,
     placed,
   }: {
-    readonly host: Pick<QueryHost, 'ask' | 'catchUp' | 'readModelOf' | 'mayBeIncomplete'>
+    readonly host: Pick<QueryHost, 'ask' | 'catchUp' | 'readModelOf' | 'mayBeIncomplete' | 'isWithheld'>
     readonly placed: Pick<PlacedQueries, 'method' | 'isPlaced'>
   },
   resolveAfter: ResolveAfter,
@@ -47,10 +47,12 @@ export function createSqlApi(
     // The wait for the position token and for a complete read model counts against the deadline.
     const until = performance.now() + leftMs
     await host.catchUp(name)
-    const written = resolveWritten(needs, session)
-    if (after !== undefined || written.length > 0 || (!partial && host.mayBeIncomplete(name))) {
-      const wait = after === undefined ? { leftMs } : await resolveAfter(after, { timeoutMs: leftMs, signal })
-      await host.ask(name, 'seen', {}, { kind: 'seen', ...wait, written, timeoutMs, signal, partial })
+    const own = resolveWritten(needs, session)
+    const mustWait = host.isWithheld(name) || (!partial && host.mayBeIncomplete(name))
+    if (after !== undefined || own.length > 0 || mustWait) {
+      const wait = after === undefined ? undefined : await resolveAfter(after, { timeoutMs: leftMs, signal })
+      const written = withToken(own, after, wait?.after)
+      await host.ask(name, 'seen', {}, { kind: 'seen', leftMs, ...wait, written, timeoutMs, signal, partial })
     }
     return await run({
       ...statement,

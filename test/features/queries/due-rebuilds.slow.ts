@@ -128,23 +128,24 @@ t.test('it also repairs a query whose history is on other nodes', t =>
   ),
 )
 
-t.test('the query then rests for a hundred times the duration of that build, also across a restart', t =>
+t.test('a long build uses up the savings, and the query then rests, also across a restart', t =>
   onVirtualTime(t, async world => {
     const ports = readModelsOnDisk(t)
     const scene = await startScene(world, { ports })
     await scene.makeLate()
     await scene.stallRebuild()
-    await world.advance(1000)
+    await world.advance(5 * minute)
     scene.isBroken = false
     await world.until(async () => (await scene.status()).building === null, 'the rebuild has ended')
-    await scene.makeLate()
+    await world.advance(1000)
     await world.stop('a')
     const restarted = await startScene(world, { ports })
     await world.advance(minute)
     t.match(await restarted.reports(), [/^harmless: .*automatically, after 20/])
     t.equal(rebuilds(world), 1)
-    await world.advance(4 * minute)
-    t.same([await restarted.ids(), await restarted.reports()], [[first, second, first, second], []])
+    world.turnCalendar(3 * 60 * minute)
+    await world.advance(minute)
+    t.same([await restarted.ids(), await restarted.reports()], [[first, second], []])
   }),
 )
 
@@ -164,12 +165,14 @@ test(
   },
 )
 
-test('no rebuild starts while the cause lasts', {}, async (t, world, scene) => {
+test('a failure starts the due rebuild at once, but only one', {}, async (t, world, scene) => {
   await scene.makeLate()
   scene.isBroken = true
   await scene.node.execute('counter', first, add(1))
+  await world.advance(1500)
+  t.equal(rebuilds(world), 1)
   await world.advance(minute)
-  t.equal(rebuilds(world), 0)
+  t.equal(rebuilds(world), 1)
   scene.isBroken = false
   await world.advance(30_000)
   t.same([await scene.ids(), await scene.reports()], [[first, second, first], []])
@@ -386,8 +389,11 @@ for (const [title, isRequested] of [
       await world.stop('a')
       const restarted = await startScene(world, { ports })
       await world.advance(5000)
+      // The comparison copies a file in real time.
+      await world.until(async () => (await restarted.status()).building === null, 'the rebuild has ended', {
+        withinMs: 60 * minute,
+      })
       t.same(await restarted.ids(), isRequested ? [first, second] : ['ann', second, first])
-      t.equal((await restarted.status()).building, null)
     }),
   )
 

@@ -35,6 +35,8 @@ function createQueries(count: number) {
       claim: () => ({ path: ':memory:', nextPath: null }),
       oldClosed: () => undefined,
       parkedAlongside: () => null,
+      whyWithheld: () => null,
+      isBeingRepaired: () => false,
       onChange: none,
       source,
       meter: new WorkMeter(clock),

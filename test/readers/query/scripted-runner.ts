@@ -52,6 +52,8 @@ export class ScriptedRunner {
       claim: () => ({ path: '/paid.db', nextPath: null }),
       oldClosed: () => undefined,
       parkedAlongside: () => null,
+      whyWithheld: () => null,
+      isBeingRepaired: () => false,
       onChange() {},
       onAnswer() {},
       meter: { add() {} },

@@ -5,7 +5,11 @@ import { createManualClock } from '../../mesh/manual-clock.ts'
 
 t.test('a read model is incomplete while it is being copied', async t => {
   const clock = createManualClock()
-  const completion = new QueryCompletion({ clock, progress: { done: () => ({ done: 0, total: 9 }) } })
+  const completion = new QueryCompletion({
+    clock,
+    whyWithheld: () => null,
+    progress: { done: () => ({ done: 0, total: 9 }) },
+  })
   t.equal(completion.describe(), null)
   completion.setSeeding(true)
   await clock.advance(300)

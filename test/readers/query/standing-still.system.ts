@@ -34,6 +34,8 @@ async function supervised() {
     claim: () => ({ path: ':memory:', nextPath: null }),
     oldClosed: () => undefined,
     parkedAlongside: () => null,
+    whyWithheld: () => null,
+    isBeingRepaired: () => false,
     onChange() {},
     source,
     meter: new WorkMeter(clock),

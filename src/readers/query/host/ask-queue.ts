@@ -25,6 +25,8 @@ export interface OwnWrite {
   readonly types: readonly string[] | null
   /** The queue reorders them. */
   readonly positions: (readonly [partition: number, index: number])[]
+  /** Set if the caller has named these positions in a token. */
+  readonly isToken?: true
 }
 
 export interface AskOptions {
@@ -53,9 +55,13 @@ export interface AskQueueInit {
   describe(): string
   /** Returns the error on which the query is being retried, or null. */
   failure(): ErrorText | null
+  /** Whether a rebuild may soon end that error. */
+  isBeingRepaired(): boolean
   send(ask: Omit<Extract<ToRunner, { type: 'ask' }>, 'type'>): void
   /** Returns null unless the read model is being built. */
   incomplete(): IncompleteReadModel | null
+  /** Whether not even a partial answer may be given. `incomplete` has the reason. */
+  isWithheld(): boolean
   /** Whether the runner accepts operations on dead letters although the queue is not open. */
   takesOperations(): boolean
   hasReached(partition: number, index: number, kind: AskKind): boolean
@@ -174,7 +180,7 @@ export function createAskQueue(init: AskQueueInit): AskQueue {
     }
     // With `after`, the caller has asked to wait, also for a query that may recover.
     const failure = ask.after.size === 0 ? init.failure() : null
-    if (failure !== null) {
+    if (failure !== null && isOfCode(failure) && !init.isBeingRepaired()) {
       const text = `query ${name} is failing: ${locatedMessage(toError(failure))}; it lacks the write at ${missing}. Fix the query, or accept a stale answer with the option stale`
       const details = { missing, isFailing: true }
       ask.settle({ error: new GlynError('QUERY_FAILED', text, { details, fault: failure.fault }) })
@@ -196,6 +202,10 @@ export function createAskQueue(init: AskQueueInit): AskQueue {
     init.currentHeads()?.then(limitTo, () => {})
   }
 
+  /** Parked entries are copies of events, so their list is withheld too. */
+  const waitsForBuild = ({ needsComplete, kind }: Ask): boolean =>
+    needsComplete || ((readsRows(kind) || kind === 'parked') && init.isWithheld())
+
   const maybeSend = (): void => {
     if (asks.size === 0) return
     const isComplete = init.incomplete() === null
@@ -203,7 +213,7 @@ export function createAskQueue(init: AskQueueInit): AskQueue {
       if (ask.phase !== 'waiting' || !(isOpen || (isOperation(ask.kind) && init.takesOperations()))) continue
       if (ask.kind === 'question' && questions?.includes(ask.question) === false) {
         ask.settle({ error: unknownQuestion(name, ask.question, questions) })
-      } else if ((isComplete || !ask.needsComplete) && firstUnreached(ask) === undefined) {
+      } else if ((isComplete || !waitsForBuild(ask)) && firstUnreached(ask) === undefined) {
         ask.phase = 'sent'
         init.send(ask)
       }
@@ -224,7 +234,7 @@ export function createAskQueue(init: AskQueueInit): AskQueue {
   }
 
   const buildingError = (ask: Ask): GlynError | null => {
-    const incomplete = ask.phase === 'waiting' && ask.needsComplete ? init.incomplete() : null
+    const incomplete = ask.phase === 'waiting' && waitsForBuild(ask) ? init.incomplete() : null
     if (incomplete === null) return null
     const text = `the read model of query ${name} is still being built on this node: ${incomplete.reason}`
     return lagging(text, 'the query is', { building: incomplete.progress })
@@ -288,7 +298,7 @@ export function createAskQueue(init: AskQueueInit): AskQueue {
           parameters: toJson(parameters),
           after,
           written: partial === true ? [] : written,
-          needsComplete: (kind === 'question' || kind === 'watch' || kind === 'seen') && partial !== true,
+          needsComplete: readsRows(kind) && partial !== true,
           refusesLarge,
           buildingError,
           phase: 'waiting',
@@ -409,6 +419,11 @@ export function createAskQueue(init: AskQueueInit): AskQueue {
     },
   }
 }
+
+const readsRows = (kind: AskKind): boolean => kind === 'question' || kind === 'watch' || kind === 'seen'
+
+/** Any other failure, as of the key store or the disk, may pass without a change of the query. */
+const isOfCode = ({ fault }: ErrorText): boolean => fault === undefined || fault === 'timeout'
 
 /** Whether the request lists, retries or drops dead letters for an operator. */
 export const isOperation = (kind: AskKind | undefined): boolean =>

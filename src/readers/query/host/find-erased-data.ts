@@ -73,14 +73,14 @@ export function describeErasure({
       return found('blocked', `its rebuild is stalled: ${reason ?? lastError?.message ?? building.state}`)
     return found('rebuilding', `it is being rebuilt (${progress.done} of ${progress.total} entries)`)
   }
-  if (incomplete !== undefined)
-    return found('due', `its rebuild starts when its first build has ended: ${incomplete.reason}`)
   const { obstacle, notBefore } = dueRebuild ?? {}
   if (obstacle !== undefined)
     return found(
       'blocked',
       `it is not rebuilt automatically, because ${obstacle}. To accept that, run ${rebuild}`,
     )
+  if (incomplete !== undefined && state !== 'running')
+    return found('due', `its rebuild starts when its first build has ended: ${incomplete.reason}`)
   if (notBefore === undefined) return found('due', 'its rebuild is about to start')
   return { ...found('due', `its rebuild starts at ${notBefore}, or now with ${rebuild}`), notBefore }
 }

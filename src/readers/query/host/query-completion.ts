@@ -24,13 +24,14 @@ export interface QueryCompletionInit {
   parked(): ParkedCounts
   /** The number of parked entries in the read model that this one is built alongside, or null if there is none. */
   parkedAlongside(): number | null
+  whyWithheld(): string | null
   onComplete(): void
 }
 
 export class QueryCompletion {
   readonly #init: QueryCompletionInit
   #mark: BuildingMark | null = null
-  #markedAtMs = 0
+  #markedAtMs: number
   /** Defined while the query is chasing the heads. */
   #chase: AbortController | undefined
   #target: { readonly heads: ReadonlyMap<number, number>; readonly atMs: number } | undefined
@@ -40,6 +41,7 @@ export class QueryCompletion {
 
   constructor(init: QueryCompletionInit) {
     this.#init = init
+    this.#markedAtMs = init.clock.now()
   }
 
   /** False until a read model was opened. */
@@ -113,11 +115,12 @@ export class QueryCompletion {
     return `it has parked ${counted(this.#init.parked().failed, 'entry', 'entries')}, while the read model that it replaces has parked ${this.parkedAllowed()}`
   }
 
-  /** Returns null if the read model is complete. */
+  /** Returns null if the read model is complete, and is not withheld. */
   describe(): IncompleteReadModel | null {
-    if (this.#mark === null && !this.#isSeeding) return null
+    const reason = this.#mark === null && !this.#isSeeding ? this.#init.whyWithheld() : this.#reason()
+    if (reason === null) return null
     const forMs = Math.round(this.#init.clock.now() - this.#markedAtMs)
-    return { progress: this.#init.progress.done(), reason: this.#reason(), forMs }
+    return { progress: this.#init.progress.done(), reason, forMs }
   }
 
   #reason(): string {

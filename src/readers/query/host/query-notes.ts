@@ -10,8 +10,10 @@ export interface ReadModelOrigin {
   readonly owner?: string | undefined
   /** Who has started the rebuild that is in progress. */
   readonly rebuiltBy?: 'node' | 'operator' | undefined
-  /** The wall time before which the node starts no further rebuild of its own. */
+  /** The wall time before which the node starts no further rebuild of its own. See `due-rebuilds.ts`. */
   readonly restsUntilMs?: number
+  /** Set while its questions wait, because it holds a person whom the cluster may have forgotten without this node. */
+  readonly isWithheld?: true | undefined
 }
 
 export interface QueryNotes {

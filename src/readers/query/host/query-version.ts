@@ -31,6 +31,13 @@ export interface DueRebuildSettings {
   readonly includesInline?: boolean
 }
 
+/** What `returning-check.ts` needs from a node. */
+export interface Membership {
+  /** Whether subjects may have been forgotten while this node was no member. */
+  readonly isReturning: boolean
+  isServedElsewhere(query: string, keys: readonly string[]): Promise<boolean>
+}
+
 /** What the versions of one query need from the query host. */
 export interface VersionHost extends Pick<SupervisorInit, 'file' | 'claim' | 'clock' | 'log' | 'limits'> {
   readonly plugin: QueryPlugin | null
@@ -42,9 +49,11 @@ export interface VersionHost extends Pick<SupervisorInit, 'file' | 'claim' | 'cl
   /** A version that has just loaded passes its declaration, whose `form` may differ from that of the serving one. */
   isPaused(names: QueryNames & { readonly form?: 'function' | 'definition' | undefined }): boolean
   readonly notes: Pick<QueryNotes, 'originOf' | 'setOrigin'>
-  readonly verifier: Pick<Verifier, 'find'>
+  readonly verifier: Pick<Verifier, 'find' | 'needsLostEvents'>
   /** Undefined if the host belongs to no node. */
   readonly dueRebuilds: DueRebuildSettings | undefined
+  /** Undefined if the host belongs to no node. */
+  readonly membership: Membership | undefined
   pathOf(names: QueryNames): string
   /** Overwrites and deletes the serving read model, which must be closed. */
   destroyReadModel(names: QueryNames): void

@@ -8,9 +8,8 @@ export function findObstacle(
 ): string | undefined {
   const { rebuildFacts: facts, verification } = version.reports
   const { file, declaration } = version.identity
-  const { unsafeWrites = [], changedUpcasters } = version.status()
+  const { changedUpcasters } = version.status()
   if (declaration?.form === 'function') return 'a function query would repeat its side effects'
-  if (unsafeWrites.includes('attached')) return 'its writes to an attached database would count twice'
   if (declaration?.takesMessages === true || facts?.inputs.hasMessages === true)
     return 'the rows of its onMessage would be lost'
   const mayRunTwice = file !== null || (includesInline ?? declaration?.mayKeepDatabase === false)
@@ -27,22 +26,9 @@ export function findObstacle(
   return undefined
 }
 
-/**
- * Returns what the rows of `serving` contain and those of `next` lack. The new version must have reached the other's
- * positions. It may be a few events further, which can hide the deletion of as many.
- */
-export function findLoss(serving: QuerySupervisor, next: QuerySupervisor): string | undefined {
-  if (next.completion.hasTooManyParked()) {
-    const { lastError } = next.status()
-    return `it parks events that the present rows have handled or dropped${lastError ? ` (${lastError.message})` : ''}`
-  }
-  const [before, after] = [serving.reports.rebuildFacts?.inputs, next.reports.rebuildFacts?.inputs]
-  if (before === undefined || after === undefined) return 'an earlier release has started it'
-  if (after.erased > before.erased) return 'its rows may be the only copy of events that were erased'
-  const mayLoseEvents =
-    serving.identity.declaration?.needsEnded === false ||
-    serving.reports.rebuildFacts?.due.includes('deletion') === true
-  if (after.events < before.events && !mayLoseEvents)
-    return 'its rows may be the only copy of events that were deleted'
-  return undefined
+/** The obstacle that a build shows by parking an entry. */
+export function findParkedLoss(next: QuerySupervisor): string | undefined {
+  if (!next.completion.hasTooManyParked()) return undefined
+  const { lastError } = next.status()
+  return `it parks events that the present rows have handled or dropped${lastError ? ` (${lastError.message})` : ''}`
 }

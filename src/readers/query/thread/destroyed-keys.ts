@@ -33,7 +33,7 @@ export class DestroyedKeys {
     for (const { id, isLost } of keys) {
       if (areRecent) this.#recent.add(id)
       if (!readKeys.has(id)) continue
-      rebuildReasons.holdKey(isLost ? 'lost' : 'erased')
+      rebuildReasons.holdKey({ id, isLost })
       isHeld = true
     }
     if (isHeld) this.#post({ type: 'rebuild-facts', facts: rebuildReasons.facts() })

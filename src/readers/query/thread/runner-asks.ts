@@ -4,6 +4,7 @@ import { isOfVisitor } from '../../../core/access/fixed-parameters.ts'
 import type { AggregateKey } from '../../../core/aggregate/command.ts'
 import { GlynError, hasCode, isGlynError, toErrorBody } from '../../../core/errors.ts'
 import { locatedMessage } from '../../../core/failures/located-message.ts'
+import type { Position } from '../../../core/history/position.ts'
 import { encodeJson } from '../../../core/json/json.ts'
 import { toErrorText } from '../../../plugin/error-text.ts'
 import { reportToPreload } from '../../../plugin/thread-preload.ts'
@@ -86,7 +87,7 @@ export function explainFailure(
   if (isGlynError(error)) return error
   reportToPreload(error)
   const why = locatedMessage(error)
-  const what = ['question', 'watch', 'image', 'verified', 'keys'].includes(kind)
+  const what = ['question', 'watch', 'image', 'verified', 'keys', 'erased-keys'].includes(kind)
     ? question
     : `${kind} of parked entries`
   return new GlynError('QUERY_FAILED', `query ${name}: ${what} threw: ${why}`)
@@ -149,11 +150,17 @@ export function createRunnerAsks(init: RunnerAsksInit): RunnerAsks {
         return encodeJson(
           operations(id).aggregates((parameters as { readonly among?: AggregateKey[] }).among),
         )
+      case 'parked-positions': {
+        const { among } = parameters as { readonly among: readonly Position[] }
+        return encodeJson(among.filter(position => opened().parked.find(position) !== undefined))
+      }
       case 'retry':
       case 'drop':
         return encodeJson(await operations(id)[kind](parameters as ParkedSelection))
       case 'keys':
         return encodeJson(init.destroyed.answer(opened(), parameters as KeyQuestion))
+      case 'erased-keys':
+        return encodeJson([...opened().rebuildReasons.erasedKeys])
       case 'image':
         return new Uint8Array(opened().own.serialize())
       case 'verified':

@@ -45,6 +45,8 @@ export interface Comparison {
   readonly scratch: Database
   /** Whether a column differs if it has another position, which matters if new code continues with an old table. */
   readonly comparesPositions?: boolean
+  /** A column is left out if the replay has one of these strings in it. */
+  readonly standIns?: ReadonlySet<unknown> | undefined
 }
 
 export interface ComparedTables {
@@ -93,6 +95,10 @@ export function* compareTables(
       const unmatched = new UnmatchedRows(comparison.scratch, { columns: termColumns, keys: [] })
       found = { table, ...(yield* compareRows(terms, unmatched)) }
     }
+    if (isDifferent(found) && comparison.standIns !== undefined) {
+      const ignored = yield* findColumnsWith(comparison.standIns, comparison.replay, table)
+      if (ignored.size > 0) found = yield* compareContent(comparison, table, hasRows, ignored)
+    }
     if (isDifferent(found)) tables.push(found)
     else if (indexes.some(index => index && hidesDocuments(index))) unreadable.push(table)
   }
@@ -126,10 +132,26 @@ export function exceedsNoise(difference: TableDifference, allNoise: readonly Tab
   return liveRows !== replayRows || columns.some(name => !noise.columns.includes(name))
 }
 
+function* findColumnsWith(
+  values: ReadonlySet<unknown>,
+  db: Database,
+  table: string,
+): Generator<void, ReadonlySet<string>> {
+  const found = new Set<string>()
+  let step = 0
+  for (const row of db.prepare<[], object>(`select * from main.${quoted(table)}`).iterate()) {
+    for (const [name, value] of Object.entries(row)) if (values.has(value)) found.add(name)
+    step += 1
+    if (step % rowsPerStep === 0) yield
+  }
+  return found
+}
+
 function* compareContent(
   comparison: Comparison,
   table: string,
   hasRows: readonly boolean[],
+  ignored: ReadonlySet<string> = new Set(),
 ): Generator<void, TableDifference> {
   const databases = [comparison.live, comparison.replay]
   const sides = databases.map(db => columnsOf(db, table))
@@ -138,7 +160,7 @@ function* compareContent(
   const counterparts = (name: string): readonly (Column | undefined)[] =>
     present.map(columns => columns.find(column => column.name === name))
   const names = [...new Set([...replayColumns, ...liveColumns].map(({ name }) => name))]
-  const shared = names.filter(name => !counterparts(name).includes(undefined))
+  const shared = names.filter(name => !ignored.has(name) && !counterparts(name).includes(undefined))
   const isReshaped = (name: string): boolean =>
     new Set(counterparts(name).map(column => column?.type)).size > 1 ||
     (comparison.comparesPositions === true &&

@@ -14,6 +14,8 @@ import { readFacts } from './read-model-facts.ts'
 /** Each step is synced, because one long fsync at the end would delay commands. */
 const pagesPerStep = 1024
 const stepMs = 20
+/** Limits the memory. A stand-in beyond it may count as a difference. */
+const standInsMax = 100_000
 
 /** Generated columns and virtual tables may need what `init` adds with these methods. */
 const extendingMethods = ['function', 'aggregate', 'table', 'loadExtension'] as const
@@ -23,6 +25,8 @@ export class ReplayThread {
   /** The connection of the replay, once `init` has run. */
   #db: Database | undefined
   #extensions: ((db: Database) => void)[] = []
+  /** The strings in the data of erased events. */
+  readonly #standIns = new Set<string>()
   #isClosed = false
 
   constructor(init: Pick<RunnerInit, 'port' | 'soon' | 'now'>) {
@@ -42,7 +46,11 @@ export class ReplayThread {
       for (const entry of Map.groupBy(events, ({ position }) => position.index).values())
         definition.handle(id, entry, context)
     }
-    const handle = callsByEntry ? byEntry : definition.handle.bind(definition)
+    const call = callsByEntry ? byEntry : definition.handle.bind(definition)
+    const handle: typeof definition.handle = (id, events, context) => {
+      for (const event of events) if (event.isErased === true) this.#noteStandIns(event.data)
+      return call(id, events, context)
+    }
     return {
       ...query,
       definition: { name, ...(filter && { filter }), init, handle },
@@ -57,6 +65,17 @@ export class ReplayThread {
   /** The work in progress ends at its next step, and closes its connections. */
   close(): void {
     this.#isClosed = true
+  }
+
+  /** An erased event does not say which of its fields were kept. A string that is a number may be an amount, so it never counts. */
+  #noteStandIns(data: unknown): void {
+    const values = [data]
+    for (const value of values) {
+      if (typeof value === 'object' && value !== null)
+        for (const one of Object.values(value)) values.push(one)
+      if (typeof value !== 'string' || this.#standIns.size >= standInsMax) continue
+      if (value === '' || Number.isNaN(Number(value))) this.#standIns.add(value)
+    }
   }
 
   async #copy({ from, to }: Extract<ToRunner, { type: 'copy' }>): Promise<void> {
@@ -84,7 +103,11 @@ export class ReplayThread {
   }
 
   /** It uses connections of its own, so that neither the settings nor the timers of the query affect it. */
-  async #compare({ baseline, scratchPath }: Extract<ToRunner, { type: 'compare' }>): Promise<void> {
+  async #compare({
+    baseline,
+    scratchPath,
+    ignoresStandIns,
+  }: Extract<ToRunner, { type: 'compare' }>): Promise<void> {
     invariant(this.#db !== undefined, 'a replay has opened before it is compared')
     const image: ReadModelImage = this.#db.memory ? { bytes: this.#db.serialize() } : { path: this.#db.name }
     const connections: Database[] = []
@@ -101,7 +124,8 @@ export class ReplayThread {
       connections.push(scratch)
       scratch.exec('pragma journal_mode = memory; pragma synchronous = off')
       const names = [...new Set([live, replay].flatMap(listTables))].sort()
-      const steps = compareTables({ live, replay, scratch }, names)
+      const standIns = ignoresStandIns === true ? this.#standIns : undefined
+      const steps = compareTables({ live, replay, scratch, standIns }, names)
       const { tables, unreadable } = await this.#runSteps(steps, names.length)
       this.#post({ type: 'compared', tables, unreadable, facts: readFacts(replay), image })
     } finally {

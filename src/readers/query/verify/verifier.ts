@@ -8,9 +8,10 @@ import type { Log } from '../../../core/log.ts'
 import { removeFolder } from '../../../machine/remove-file.ts'
 import type { QuerySupervisor } from '../host/query-supervisor.ts'
 import type { QueryLimits } from '../query-limits.ts'
+import { needsLostEvents } from './needs-lost-events.ts'
 import type { ReplaySource } from './replay.ts'
 import { type QueryVerification, withoutSamples } from './verification.ts'
-import { type Verdict, verifyReadModel } from './verify-read-model.ts'
+import { type Verdict, type VerifyInit, verifyReadModel } from './verify-read-model.ts'
 
 export interface VerifierInit {
   /** The folder of the read models. Null if they have no files. */
@@ -28,6 +29,8 @@ export interface VerifiedQuery {
 }
 
 interface Running extends VerifiedQuery {
+  /** Whether it serves a rebuild. It is then neither shown nor stored. */
+  readonly isInternal: boolean
   readonly beganMs: number
   readonly ended: PromiseWithResolvers<QueryVerification>
   readonly aborter: AbortController
@@ -61,7 +64,7 @@ export class Verifier {
   find(version: QuerySupervisor): QueryVerification | undefined {
     const [running, recent, stored] = [this.#running, this.#recent.get(version), version.reports.verification]
     const isStale = stored?.isStale === true
-    if (running?.version === version)
+    if (running?.version === version && !running.isInternal)
       return { ...running.verification, isStale, tookMs: this.#tookMs(running) }
     // The stored result is gone if a damaged read model was replaced.
     const isCurrent = recent?.result === 'failed' || recent?.startedAt === stored?.startedAt
@@ -95,12 +98,25 @@ export class Verifier {
       return { now: skipped, ended: Promise.resolve(skipped) }
     }
     const running = this.#running
-    if (running !== undefined && running.version !== version) {
+    if (running !== undefined && (running.version !== version || running.isInternal)) {
       const text = `this node is verifying query ${running.version.name}, and runs one verification at a time. Try again when it has finished`
       throw new GlynError('OVERLOADED', text)
     }
     const { ended } = running ?? this.#begin(query, verification)
     return { now: this.find(version) ?? verification, ended: ended.promise }
+  }
+
+  /** See {@link needsLostEvents}. It waits for its turn. */
+  async needsLostEvents(query: VerifiedQuery): Promise<boolean> {
+    while (this.#running !== undefined) await this.#running.ended.promise
+    const source = checkReady(query)
+    const running = this.#occupy(query, this.#blank(query.version), { isInternal: true })
+    try {
+      return await this.#replay(running, source, needsLostEvents)
+    } finally {
+      this.#running = undefined
+      running.ended.resolve(running.verification)
+    }
   }
 
   /** Ends the reports that doubt the rows, without a replay. */
@@ -122,17 +138,25 @@ export class Verifier {
 
   #begin(query: VerifiedQuery, verification: QueryVerification): Running {
     const source = checkReady(query)
-    const ended = Promise.withResolvers<QueryVerification>()
-    const running = {
+    const running = this.#occupy(query, verification, { isInternal: false })
+    void this.#run(running, source)
+    return running
+  }
+
+  #occupy(
+    query: VerifiedQuery,
+    verification: QueryVerification,
+    { isInternal }: Pick<Running, 'isInternal'>,
+  ): Running {
+    this.#running = {
       ...query,
+      isInternal,
       verification,
-      ended,
+      ended: Promise.withResolvers<QueryVerification>(),
       beganMs: this.#init.clock.now(),
       aborter: new AbortController(),
     }
-    this.#running = running
-    void this.#run(running, source)
-    return running
+    return this.#running
   }
 
   async #store(version: QuerySupervisor, verification: QueryVerification): Promise<void> {
@@ -150,6 +174,8 @@ export class Verifier {
   /** Call this after an erasure. It discards all copies of rows that may contain the erased data. */
   forget(): void {
     this.#recent = new WeakMap()
+    // The copies for a rebuild hold nothing that the serving version lacks, and `forget` waits for that version.
+    if (this.#running?.isInternal === true) return
     if (this.#running?.version.replaySource()?.open.readsSubjects === false) return
     this.#running?.aborter.abort(
       new GlynError('UNAVAILABLE', 'an erasure has deleted its copies. Run it again'),
@@ -171,7 +197,7 @@ export class Verifier {
     })
     let verification: QueryVerification
     try {
-      const { lateEntries = 0, ...verdict } = await this.#verify(running, source)
+      const { lateEntries = 0, ...verdict } = await this.#replay(running, source, verifyReadModel)
       // Only `equal` shows that rows which were found stale are right again.
       const wasStale = version.reports.verification?.isStale === true && verdict.result !== 'equal'
       const isStale = wasStale || verdict.tables.some(table => table.isStale === true)
@@ -199,7 +225,11 @@ export class Verifier {
     running.ended.resolve(verification)
   }
 
-  async #verify(running: Running, source: ReplaySource): Promise<Verdict> {
+  async #replay<Result>(
+    running: Running,
+    source: ReplaySource,
+    compare: (init: VerifyInit) => Promise<Result>,
+  ): Promise<Result> {
     const { clock, limits } = this.#init
     const { version, path } = running
     const { signal } = running.aborter
@@ -219,9 +249,9 @@ export class Verifier {
       signal,
       onProgress,
     }
-    const verdict = await verifyReadModel(init).finally(() => this.removeFiles())
+    const result = await compare(init).finally(() => this.removeFiles())
     signal.throwIfAborted()
-    return verdict
+    return result
   }
 
   #tookMs({ beganMs }: Running): number {

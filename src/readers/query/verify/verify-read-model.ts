@@ -57,11 +57,7 @@ const notCompared = (table: string): VerificationObstacle => ({
 
 /** Throws if the verification cannot be finished. */
 export async function verifyReadModel(init: VerifyInit): Promise<Verdict> {
-  const { live, folder } = init
-  if (folder !== null && 'path' in live) {
-    checkSpace(live.path, folder)
-    await mkdir(folder, { recursive: true })
-  }
+  await prepareFolder(init)
   try {
     return await compareWithReplays(init)
   } catch (error) {
@@ -194,6 +190,13 @@ async function hasRemovals({ source, declaration, clock, limits, signal }: Verif
       afterIndex = page.throughIndex
     }
   return false
+}
+
+/** Throws QUERY_FAILED if the disk lacks the space for a copy and a replay. */
+export async function prepareFolder({ live, folder }: VerifyInit): Promise<void> {
+  if (folder === null || !('path' in live)) return
+  checkSpace(live.path, folder)
+  await mkdir(folder, { recursive: true })
 }
 
 function checkSpace(path: string, folder: string): void {

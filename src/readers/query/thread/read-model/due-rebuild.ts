@@ -1,7 +1,7 @@
 // Records in a read model that it must be rebuilt, and why. A reason is written in the transaction that causes it, so no
 // crash loses one. The new read model starts without any. `host/due-rebuilds.ts` carries the rebuild out.
 import type { Database } from 'better-sqlite3'
-import type { DueRebuild } from '../../query.ts'
+import type { DestroyedKey, DueRebuild } from '../../query.ts'
 import type { QueryFingerprint } from '../../rebuild-rule.ts'
 import { type InputCounts, readInputs } from './handled-inputs.ts'
 import { readRecord, writeRecord } from './query-record.ts'
@@ -14,6 +14,11 @@ export interface RebuildFacts {
   /** Whether other code has created the read model. Undefined if an earlier release has. */
   readonly isCodeChanged: boolean | undefined
   readonly inputs: InputCounts
+  /**
+   * The number of deletions that it has passed while it was built beside another read model. A deletion waits for such a
+   * build, so these are older, and their events are not in the rows. Undefined if an earlier release has created it.
+   */
+  readonly missedDeletions: number | undefined
   /** Whether it has read personal fields whose key was declared lost. */
   readonly holdsLostKeys: boolean
 }
@@ -23,13 +28,18 @@ const creatorOf = ({ codeHash, contentHash, packages = '' }: QueryFingerprint): 
 
 const reasonsIn = (due: string | null) => JSON.parse(due ?? '[]') as readonly RebuildReason[]
 
-export const recordCreator = (db: Database, code: QueryFingerprint): void =>
+export function recordCreator(db: Database, code: QueryFingerprint): void {
   writeRecord(db, 'creator', creatorOf(code))
+  writeRecord(db, 'missedDeletions', '0')
+}
 
 export class RebuildReasons {
   readonly #db: Database
   readonly #code: QueryFingerprint
-  readonly #heldKeys = new Set<'erased' | 'lost'>()
+  readonly #replacesAnother: boolean
+  /** The erased keys whose personal fields the read model has read. */
+  readonly erasedKeys = new Set<string>()
+  #holdsLostKeys = false
   /** Whether the host needs the facts after each batch. Most queries never report any. */
   isReported: boolean
 
@@ -41,6 +51,7 @@ export class RebuildReasons {
   ) {
     this.#db = db
     this.#code = code
+    this.#replacesAnother = replacesAnother
     this.isReported = replacesAnother || this.#read().length > 0
   }
 
@@ -66,20 +77,28 @@ export class RebuildReasons {
     if (!isBuilding || timeMs > Number(readRecord(this.#db).createdMs)) this.set('deletion', true)
   }
 
+  /** Like `noteDeletion`, for a query that decides itself which rows stay. */
+  noteHandledDeletion({ isBuilding }: { readonly isBuilding: boolean }): void {
+    if (isBuilding && this.#replacesAnother)
+      this.#db.prepare('update glyn_query set missedDeletions = missedDeletions + 1').run()
+  }
+
   /** The read model has recorded a destroyed key. That is found again at each opening, so it is not stored. */
-  holdKey(kind: 'erased' | 'lost'): void {
-    this.#heldKeys.add(kind)
-    if (kind === 'erased') this.isReported = true
+  holdKey({ id, isLost }: DestroyedKey): void {
+    if (isLost) this.#holdsLostKeys = true
+    else this.erasedKeys.add(id)
+    this.isReported ||= !isLost
   }
 
   facts(): RebuildFacts {
-    const { creator, due } = readRecord(this.#db)
+    const { creator, due, missedDeletions } = readRecord(this.#db)
     const isCodeChanged = creator === null ? undefined : creator !== creatorOf(this.#code)
     return {
-      due: this.#heldKeys.has('erased') ? [...reasonsIn(due), 'erasure'] : reasonsIn(due),
+      due: this.erasedKeys.size > 0 ? [...reasonsIn(due), 'erasure'] : reasonsIn(due),
       isCodeChanged,
       inputs: readInputs(this.#db),
-      holdsLostKeys: this.#heldKeys.has('lost'),
+      missedDeletions: missedDeletions === null ? undefined : Number(missedDeletions),
+      holdsLostKeys: this.#holdsLostKeys,
     }
   }
 

@@ -16,6 +16,10 @@ export interface QueryRecord {
   readonly hasAllKeys: string | null
   /** Set once the query has received an event that was encrypted without `rest`. */
   readonly hasOlderEvents: string | null
+  /** The hash of the schema that the query's `init` has created in an empty database. */
+  readonly schema: string | null
+  /** See `missedDeletions` of `RebuildFacts`. */
+  readonly missedDeletions: string | null
 }
 
 const empty: QueryRecord = {
@@ -25,6 +29,8 @@ const empty: QueryRecord = {
   due: null,
   hasAllKeys: null,
   hasOlderEvents: null,
+  schema: null,
+  missedDeletions: null,
 }
 
 export function addRecordColumns(db: Database): void {
