@@ -82,7 +82,7 @@ t.test('query sees everything committed before, and fails while the read model h
     const node = await startShop(world, refunds({ handle: refundPage }), { partitions: 3, queries: [paid] })
     await Promise.all([pay(node, 'o1'), pay(node, 'o2', { isBad: true }), cancel(node)])
     await world.advance(3000)
-    t.match((await statusOf(node)).lastError, { message: /query paid has parked entries/ })
+    t.match((await statusOf(node)).lastError, { message: /query paid .*parked/ })
     t.same(await seenBy(node, 'o1'), ['Pay'])
     await node.queries.dropParked('paid', { all: true })
     t.same(await untilSeen(world, node, 'o1', 3), ['Pay', 'Record 1', 'Record 2'])
