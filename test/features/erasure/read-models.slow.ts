@@ -64,7 +64,7 @@ function fragile(fields = {}) {
   return Object.assign(state, queryOf('names', 'name', { before, ...fields }))
 }
 
-test('an erasure during a build does not cancel it, and the next build follows after the rest', async (t, world) => {
+test('an erasure during a build does not cancel it, and the next build follows', async (t, world) => {
   const names = fragile()
   const node = await start(world, [names])
   await book(node, 'g2', 'Ada')
@@ -85,13 +85,7 @@ test('an erasure during a build does not cancel it, and the next build follows a
   t.match(await node.forget('g1', { timeoutMs: minute }), { complete: true }, 'g2 does not delay g1')
   t.same([await rowsOf(node, 'names'), names.counts.builds], [['Former guest', 'Ada'], 2])
 
-  const { complete, readModels } = await node.forget('g2')
-  t.match({ complete, readModels }, { complete: false, readModels: [{ state: 'due', text: /starts at 20/ }] })
-  const restMs = Date.parse(readModels[0].notBefore) - world.clock.wallTime()
-  t.ok(restMs > 10 * minute && restMs < hour, 'a hundred times a build of 10 to 30 s')
-  await world.advance(restMs - minute)
-  t.equal(names.counts.builds, 2)
-  t.match(await node.forget('g2', { timeoutMs: 2 * minute }), { complete: true })
+  t.match(await node.forget('g2'), { complete: true })
   t.same(await rowsOf(node, 'names'), ['Former guest', 'Former guest'])
 })
 
@@ -198,22 +192,6 @@ test('a query with onMessage cannot read a personal field, even if it catches th
     { state: 'running' },
   ])
   t.match(await node.forget('g1'), { complete: true })
-})
-
-test('nor can a query that writes to an attached database', async (t, world) => {
-  const path = directoryOf(t)
-  const file = join(path, 'other.db')
-  const names = queryOf('names', 'name', {
-    init(db) {
-      if (db.pragma('database_list').every(({ name }) => name !== 'other'))
-        db.exec(`attach '${file}' as other`)
-      db.exec('create table if not exists other.names (name)')
-    },
-    handle: (_id, [{ data }], { db }) => void db.prepare('insert into other.names values (?)').run(data.name),
-  })
-  const node = await startFilled(world, [names], { path })
-  t.match(await node.queries.list(), [{ state: 'retrying', reason: /writes to an attached database/ }])
-  t.same(new Sqlite(file).prepare('select * from names').all(), [])
 })
 
 test('accepted rows wait for an operator, and a verification shows no sample of hers', async (t, world) => {

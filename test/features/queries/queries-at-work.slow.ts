@@ -217,7 +217,10 @@ t.test('queries at work', { timeout: 180_000 }, async t => {
   await t.test('what is parked is listed, handled again, dropped', async t => {
     t.equal((await cli(['queries', 'parked'])).out, 'nothing is parked\n')
     const [poison] = (await pay('p', 1, 'Poison')).split('@')
-    await node.query('sums', 'get', { id: 'p' }, { after: await pay('p', 2) })
+    await t.rejects(node.query('sums', 'get', { id: 'p' }, { after: await pay('p', 2) }), {
+      code: 'QUERY_FAILED',
+      message: /held behind a parked one/,
+    })
     t.equal(await node.query('sums', 'get', { id: 'p' }), null, 'held back')
     const list = await cli(['queries', 'parked'])
     t.match(list.out, /^sums: 1 failed, 1 held\n/)
@@ -254,7 +257,8 @@ t.test('queries at work', { timeout: 180_000 }, async t => {
     t.match(await node.query('sums', 'get', { id: 'p' }), { events: 1, total: 2 })
 
     await pay('q', 1, 'Poison')
-    await node.query('sums', 'get', { id: 'q' }, { after: await pay('q', 2) })
+    await pay('q', 2)
+    await node.query('sums', 'get', { id: 'q' }, { after: 'now', stale: true })
     t.match(await post('/v1/queries/sums/parked/retry', { of: 'till/q' }), {
       status: 200,
       body: { handled: 0, failed: [{ aggregate: { id: 'q' } }] },
