@@ -68,8 +68,8 @@ export default defineProcess({
     const { orderId } = command.data as { orderId: string }
     return [send(order, orderId, { type: 'CancelOrder', data: { reason: 'out of stock' } }), end()]
   },
-  // A payment and a cancellation can race, and the loser's command may be rejected after the end.
-  harmlessAfterEnd: { rejections: ['not_open', 'not_paid'] },
+  // A payment and a cancellation can race, so the loser's event or rejection may arrive after the end.
+  harmlessAfterEnd: { rejections: ['not_open', 'not_paid'], events: ['OrderPaid', 'OrderCancelled'] },
 })
 
 const confirm = (orderId: string) => send(order, orderId, { type: 'ConfirmOrder' })

@@ -9,6 +9,7 @@ import type { Definition, Release } from '../release.ts'
 import { unlessStalled } from '../user-code.ts'
 import { checkInstances, observeReplay } from './check-instances.ts'
 import { checkWaiting } from './check-waiting.ts'
+import { watchLateEvents } from './late-events.ts'
 import { PastTimers } from './past-timers.ts'
 import { type RunObserver, runProcess } from './run-process.ts'
 import { RunningInstances } from './running-instances.ts'
@@ -83,13 +84,14 @@ async function checkDecisions(
 ): Promise<readonly ReleaseFinding[]> {
   const { next, old, redaction } = context
   const before = old?.processes.get(process.storedName)
-  const now = await run(context, next, process.definition, observer)
+  const late = watchLateEvents(process, observer)
+  const now = await run(context, next, process.definition, late.observer)
   const hasDoubts = now.failures.size + now.refused.size > 0
   // The run differs from what happened in the cluster, so a fault counts only if the old code does not show it too.
   const earlier =
     hasDoubts && old !== null && before !== undefined ? await run(context, old, before.definition) : null
 
-  const findings: ReleaseFinding[] = []
+  const findings = [...late.findings()]
   const refusals = new Map<string, ReleaseFinding>()
   for (const [id, error] of now.failures) {
     if (!(error instanceof StepRefusal) || refusals.has(error.what)) continue
