@@ -69,7 +69,7 @@ export interface End {
 export type ProcessAction = Send | After | CancelTimer | End
 
 /** The value of `condition && action` if the condition does not hold. It is skipped. */
-type NoAction = false | null | undefined | 0 | ''
+export type NoAction = false | null | undefined | 0 | ''
 
 /** One action, or a list of them. Each may be conditional, as in `[isDue && send(…)]`. */
 export type OneOrMore<Action> = Action | NoAction | readonly (Action | NoAction)[]
@@ -80,9 +80,6 @@ export const listOf = <Action>(actions: OneOrMore<Action>): readonly Action[] =>
 
 /** The commands of a timer. */
 export type TimerSends = Send | readonly (Send | NoAction)[]
-
-/** What a timer does when it is due. */
-type TimerWork = TimerSends | Again
 
 /** Every timer fires slightly late, so a lower limit would skip timers at random. */
 const skipAfterMsMin = 1000
@@ -212,7 +209,7 @@ const scheduleFields: FieldNames<ScheduleOptions> = {
  */
 export function after(
   delay: Duration,
-  sends: TimerWork,
+  sends: TimerSends | Again,
   options: TimerOptions | (DatedTimerOptions & { readonly since: Pick<EventEnvelope, 'time'> }) = {},
 ): After {
   const delayMs = parseDelay(delay)
@@ -233,7 +230,7 @@ export function after(
  * Sends commands at a date: `at(visit.remindAt, send(…), { name: 'reminder' })`. A date without an offset is in
  * `timeZone`, or else UTC. If the date has already passed, the timer fires at once, unless `late` limits that.
  */
-export function at(moment: Moment, sends: TimerWork, options: AtOptions = {}): After {
+export function at(moment: Moment, sends: TimerSends | Again, options: AtOptions = {}): After {
   checkOptionNames('at', options, atFields)
   const text = momentText(moment)
   const atMs = checkMoment(
@@ -254,7 +251,7 @@ export function at(moment: Moment, sends: TimerWork, options: AtOptions = {}): A
  * month. `every('15m', …)` fires at intervals. The time zone defaults to UTC. After missed occurrences, the timer fires
  * once, or once for each with `catchUp: true`. Setting the same schedule again does not restart it.
  */
-export function every(when: Duration, sends: TimerWork, options: ScheduleOptions): After {
+export function every(when: Duration, sends: TimerSends | Again, options: ScheduleOptions): After {
   const { name, since, catchUp = false, keep } = options
   checkTimerName(name)
   if (typeof catchUp !== 'boolean') throw invalid('every: catchUp', catchUp, 'true or false')
@@ -289,7 +286,7 @@ function parseSkipAfter(kind: 'after' | 'at' | 'every', skipAfter: unknown): num
 function timer(
   kind: 'after' | 'at' | 'every',
   when: Due,
-  sends: TimerWork,
+  sends: TimerSends | Again,
   { name, skipAfter }: TimerOptions,
 ): After {
   const skipAfterMs = parseSkipAfter(kind, skipAfter)
