@@ -3,7 +3,7 @@
 import { hash } from 'node:crypto'
 import type { CommandEnvelope } from '../core/aggregate/command.ts'
 import { restOf, type TokenOf } from '../core/aggregate/personal.ts'
-import { subjectsOf } from '../core/aggregate/subjects-of.ts'
+import { type BeforeEvents, subjectsOf } from '../core/aggregate/subjects-of.ts'
 import { isSentByNodes } from '../core/aggregate/system-types.ts'
 import { invariant } from '../core/assert.ts'
 import type { RecordedEvent } from '../core/events/record.ts'
@@ -28,18 +28,22 @@ interface Deciding {
 export function createForgottenSubjects(
   init: Pick<CommandAnswersInit, 'journal'> & { readonly codeGuard: CodeGuard },
 ) {
-  const areForgotten = ({ definition, key }: AggregateActor, events: readonly RecordedEvent[]): boolean[] =>
-    subjectsOf(definition, key.id, events).map(
+  const areForgotten = (
+    { definition, key }: AggregateActor,
+    events: readonly RecordedEvent[],
+    before: BeforeEvents,
+  ): boolean[] =>
+    subjectsOf(definition, key.id, events, before).map(
       subject => subject !== undefined && init.journal.cipher.isForgotten(subject),
     )
 
   /** Returns the erased events and the state that follows from them, or undefined if no subject is forgotten. */
   function eraseIn(actor: AggregateActor, events: readonly RecordedEvent[], { envelope, timeMs }: Deciding) {
     const { definition, key, proposedState, proposedSequence } = actor
-    const isForgotten = areForgotten(actor, events)
+    const first = proposedSequence + 1 + withCarryRemoval(actor, events).length - events.length
+    const isForgotten = areForgotten(actor, events, { state: proposedState, sequence: first - 1, timeMs })
     if (!isForgotten.includes(true) || !mayErase(actor, events, isForgotten, envelope)) return undefined
     const tokenOf = keylessTokens(`${actor.name} ${envelope.commandId}`)
-    const first = proposedSequence + 1 + withCarryRemoval(actor, events).length - events.length
     const erased = events.map((event, offset): RecordedEvent => {
       if (isForgotten[offset] !== true) return event
       const origin = { aggregateType: key.type, aggregateId: key.id, sequence: first + offset, timeMs }
@@ -77,10 +81,11 @@ export function createForgottenSubjects(
     actor: AggregateActor,
     events: readonly RecordedEvent[],
     envelope: CommandEnvelope,
+    before: BeforeEvents = { state: actor.proposedState, sequence: actor.proposedSequence, timeMs: 0 },
   ): boolean {
     const { subject, personal } = actor.definition
     if (subject === undefined || (personal !== undefined && isSentByNodes(envelope.commandId))) return false
-    const isForgotten = areForgotten(actor, events)
+    const isForgotten = areForgotten(actor, events, before)
     return isForgotten.includes(true) && !mayErase(actor, events, isForgotten, envelope)
   }
 

@@ -1,6 +1,7 @@
 // What a node takes from its environment. Production uses the system ports; tests pass others to run the same node on virtual time.
 
 import { v7 as uuidv7 } from 'uuid'
+import type { AggregateBinding } from '../aggregates/aggregate-code.ts'
 import { createCommandId } from '../api/commands/command-id.ts'
 import type { Clock, Random } from '../core/clock.ts'
 import type { Log } from '../core/log.ts'
@@ -42,6 +43,7 @@ export interface DirectoryRequest {
 export interface NodeInternals {
   readonly parts: NodeParts
   readonly queries: NodeQueries
+  readonly aggregates: ReadonlyMap<string, AggregateBinding>
 }
 
 export interface NodePorts {

@@ -166,3 +166,32 @@ for (const [data, standIn] of [
     const { cluster } = await start(t, { aggregates: [survey], queries: [] }, [{}])
     t.same(await cluster.verifyErasure('g1'), ['Ann Archer'])
   })
+
+t.test('a subject that reads a personal part of the state is named', async t => {
+  const subject = ({ data }, _id, { names }) => (names[0] === 'Former guest' ? 'nobody' : data.guest)
+  const { cluster } = await start(t, { aggregates: [{ ...show, subject }] })
+  t.match(await linesOf(cluster.verifyErasure('g1')), [
+    /a stand-in in the state has changed the result of `subject`/,
+    'event show/tosca/2 (Booked)',
+    'a further Booked of show/tosca',
+  ])
+  const counting = ({ data }, _id, { names }) => (names.length < 9 ? data.guest : 'nobody')
+  const other = await start(t, { aggregates: [{ ...show, subject: counting }] })
+  t.same(await other.cluster.verifyErasure('g1'), [ann.name, ann.email])
+})
+
+t.test('the first command warns of an email address that is also the id', async t => {
+  const warnings = t.capture(process, 'emitWarning')
+  const { node } = await start(t)
+  t.strictSame(warnings(), [])
+  for (const data of [ann, bob]) await node.execute('show', `of-${data.email}`, { type: 'Book', data })
+  t.match(
+    warnings().map(({ args }) => args),
+    [
+      [
+        /^aggregate show: its id contains the personal email of Booked, and forget/,
+        { code: 'GLYN_UNSAFE_CODE' },
+      ],
+    ],
+  )
+})

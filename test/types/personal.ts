@@ -125,7 +125,7 @@ defineAggregate({
     return { type: 'Escalated', data: { level: 1, to: { desk: 2 } } }
   },
   apply: (state, event) => (event.type === 'Booked' && !event.isErased ? event.data.name.length : state),
-  subject: (event, id) => (event.type === 'Booked' ? id : undefined),
+  subject: (event, id, state) => (event.type === 'Booked' ? `${id}-${state.toFixed()}` : undefined),
   personal: { Booked: { name: () => '', to: { email: () => '' } } },
 })
 defineAggregate<number, Command, Paid>({ ...declared, apply: (_state, event) => (event.isErased ? 0 : 1) })

@@ -36,7 +36,7 @@ export interface Inferred<
   forgotten?(state: State, eventType: Known['type']): Erased
   readonly upcast?: Upcasters
   claims?(state: State, aggregateId: string): Claim
-  subject?(event: Known, aggregateId: string): Subject
+  subject?(event: Known, aggregateId: string, state: NoInfer<State>): Subject
   /** The check waits for the result of `handle`. If it failed earlier, the compiler would also blame the functions. */
   readonly personal?: Rules & NoInfer<[Result] extends [never] ? unknown : Personal<Known>>
   /** The names have type parameters of their own, so that they do not override the types inferred from `handle`. */

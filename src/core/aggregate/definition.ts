@@ -79,9 +79,10 @@ export interface Aggregate<
   /**
    * Returns the data subject of an event, for crypto-shredding: the data is encrypted with the subject's key and can be
    * erased by destroying that key. Return undefined to store the data unencrypted. The function must be pure. A subject
-   * has 1 to 256 bytes and should be a pseudonym, such as `customer-4711`.
+   * has 1 to 256 bytes and should be a pseudonym, such as `customer-4711`. `state` is the state before the event. Use
+   * only those parts of it that come from kept fields, because an erasure changes the others.
    */
-  subject?(event: ReceivedEvent<Event>, aggregateId: string): string | undefined
+  subject?(event: ReceivedEvent<Event>, aggregateId: string, state: State): string | undefined
   /**
    * Classifies every field of each event type that has a subject: `Booked: { seat: 'keep', name: () => 'Former
    * guest', email: token => `${token}@erased.invalid` }`. After an erasure, the event keeps its type and its kept fields,

@@ -1,12 +1,15 @@
 // Forgets a subject in a test cluster, and fails the test if one of its personal strings is still stored anywhere.
 import { AssertionError } from 'node:assert'
 import Sqlite from 'better-sqlite3'
+import { applyStored } from '../../aggregates/aggregate-code.ts'
 import type { GlynNode } from '../../api/glyn-node.ts'
 import { aggregateName, aggregateNameOfRow } from '../../core/aggregate/aggregate-name.ts'
+import { subjectOf, subjectTakesState } from '../../core/aggregate/subjects-of.ts'
 import { isForReaders } from '../../core/aggregate/system-types.ts'
 import { messageOf } from '../../core/errors.ts'
-import { hasFields, wholeData } from '../../core/events/personal-fields.ts'
+import { hasFields, isReadablePersonal, wholeData } from '../../core/events/personal-fields.ts'
 import { eventIdOf, type StoredEvent } from '../../core/events/record.ts'
+import { copyState } from '../../core/state/own-state.ts'
 import type { NodeInternals } from '../../node/node-ports.ts'
 import { quoted } from '../../readers/query/thread/scrub/virtual-tables.ts'
 import { openRow } from '../../store/event-cipher.ts'
@@ -41,6 +44,8 @@ export async function verifyErasure(
       `has no personal string to search for. Check its spelling, and give it a value of at least ${charactersMin} characters that no other subject has`,
     )
 
+  const subjectsNow = await createSubjectProbe(first, subject)
+  const subjectsBefore = subjectsNow()
   const failedBefore = await listFailures(first.node)
   const report = await first.node.forget(subject, { timeoutMs: patienceMs })
   // A reader that fails on a stand-in keeps the cluster busy, and its error is more useful than that timeout.
@@ -49,7 +54,14 @@ export async function verifyErasure(
   if (failures.length > 0) throw fail('is forgotten, and code fails since then:', failures)
   // An aggregate that fails on a stand-in gets no tombstone, and only loading it shows the error.
   const states = await textsOfStates(first)
+  const changed = subjectsNow().filter(([, found], at) => found !== subjectsBefore[at]?.[1])
+  if (changed.length > 0)
+    throw fail(
+      'is forgotten, and a stand-in in the state has changed the result of `subject`. Let it read only kept fields:',
+      changed.slice(0, leaksShownMax).map(([location]) => location),
+    )
   const pending = [
+    ...(report.unfinishedWork ?? []),
     ...report.members.flatMap(({ name, error }) => (error === null ? [] : `node ${name}: ${error}`)),
     ...report.readModels.map(({ node, query, text }) => `query ${query} on node ${node}: ${text}`),
   ]
@@ -108,6 +120,40 @@ async function collectStrings(searched: SearchedNode, subject: string) {
     value => value.length >= charactersMin && !innocent.includes(value.toLowerCase()),
   )
   return { values, innocent }
+}
+
+/**
+ * Returns a function that calls `subject` for the original events of the subject's aggregates, with the states as they are
+ * replayed now. The last event is also tried with the final state, in place of a future one.
+ */
+async function createSubjectProbe(searched: SearchedNode, subject: string): Promise<() => readonly Stored[]> {
+  const { node, internals, disk } = searched
+  const rows = Map.groupBy(rowsOf(searched), aggregateNameOfRow)
+  const probes = (await node.findSubject(subject)).aggregates.flatMap(aggregate => {
+    const definition = internals.aggregates.get(aggregate.type)?.definition
+    if (definition === undefined || !subjectTakesState(definition)) return []
+    const stored = rows.get(aggregateName(aggregate)) ?? []
+    const originals = stored.map(row => openRow(disk.keys, row))
+    const resultFor = (event: StoredEvent, state: unknown): string => {
+      try {
+        return subjectOf(definition, aggregate.id, event, copyState(state, true)) ?? ''
+      } catch (error) {
+        return messageOf(error)
+      }
+    }
+    return (): readonly Stored[] => {
+      let state = copyState(definition.emptyState, true)
+      const results = originals.map((original, at): Stored => {
+        const result = resultFor(original, state)
+        state = applyStored(definition, state, openRow(disk.keys, stored[at] as StoredEvent))
+        return [`event ${eventIdOf(original)} (${original.type})`, result]
+      })
+      const last = originals.findLast(isReadablePersonal)
+      if (last === undefined) return results
+      return [...results, [`a further ${last.type} of ${aggregateName(aggregate)}`, resultFor(last, state)]]
+    }
+  })
+  return () => probes.flatMap(probe => probe())
 }
 
 function fieldsOf(json: string): Readonly<Record<string, unknown>> {

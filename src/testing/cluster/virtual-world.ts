@@ -4,6 +4,7 @@
 import { v4 as uuidv4 } from 'uuid'
 import type { GlynNode } from '../../api/glyn-node.ts'
 import { readClusterSettings } from '../../cluster/node-settings.ts'
+import { unsafeCode } from '../../core/aggregate/personal-in-id.ts'
 import type { Clock, Random, Sleeper, TimeSkips } from '../../core/clock.ts'
 import { GlynError } from '../../core/errors.ts'
 import type { Log } from '../../core/log.ts'
@@ -200,6 +201,7 @@ export function createVirtualWorld(init: VirtualWorldInit): VirtualWorld {
   function logOf(name: string): Log {
     const at = (level: string) => (fields: object, message: string) => {
       init.onLog?.(name, fields, message)
+      if ('code' in fields && fields.code === unsafeCode) process.emitWarning(message, { code: unsafeCode })
       if (logs.length >= logLinesMax) logs.splice(0, logLinesMax / 2)
       logs.push(`${Math.round(elapsedMs())} ${name} ${level} ${message} ${JSON.stringify(fields)}`)
     }

@@ -1,0 +1,71 @@
+// `subject` gets the state before each event, so only the first event needs the holder's id.
+import t from 'tap'
+import { subjectTakesState } from '../../../src/core/aggregate/subjects-of.ts'
+import { defineAggregate } from '../../../src/index.ts'
+import { onVirtualTime } from '../../support/virtual-cluster.ts'
+
+const account = defineAggregate({
+  type: 'account',
+  emptyState: { holder: 'nobody' },
+  handle: (_state, { data }) => data.events,
+  apply: (state, { type, data }) => (type === 'Noted' ? state : { holder: data.holder }),
+  subject: ({ type }, _id, { holder }) => (type === 'Noted' ? holder : undefined),
+  personal: { Noted: { text: () => '' } },
+  carry: { events: ['Carried'], keepFor: '1d' },
+})
+const assigned = (holder: string) => ({ type: 'Assigned', data: { holder } })
+const noted = (text: string) => ({ type: 'Noted', data: { text } })
+const writing = (...events) => ({ type: 'Write', data: { events } })
+const notesOf = async (node, id: string) =>
+  (await node.loadEvents('account', id)).flatMap(({ type, data }) => (type === 'Noted' ? data.text : []))
+
+t.test('each event of a command or an import has the subject of the state before it', t =>
+  onVirtualTime(t, async world => {
+    const node = await world.start('a', { aggregates: [account] })
+    const batches = [[assigned('ann')], [noted('of Ann'), assigned('bob'), noted('of Bob')]]
+    for (const events of batches) await node.execute(account, 'live', writing(...events))
+    await node.append(
+      batches.map((events, at) => ({
+        aggregate: { type: 'account', id: 'imported' },
+        expectedSequence: at,
+        commandId: `import-${at}`,
+        timeMs: 1,
+        metadata: '{}',
+        events: events.map(({ type, data }) => ({ type, version: 1, data: JSON.stringify(data) })),
+      })),
+    )
+    t.match(await node.findSubject('nobody'), { aggregates: [] })
+
+    t.match(await node.forget('ann'), { complete: true })
+    for (const id of ['live', 'imported']) t.strictSame(await notesOf(node, id), ['', 'of Bob'], id)
+    await t.rejects(node.execute(account, 'live', writing(assigned('ann'), noted('again'))), {
+      code: 'SUBJECT_FORGOTTEN',
+    })
+  }),
+)
+
+t.test('the subjects of a command that carries the state forward must not need earlier events', t =>
+  onVirtualTime(t, async world => {
+    const node = await world.start('a', { aggregates: [account] })
+    const carried = { type: 'Carried', data: { holder: 'ann' } }
+    await node.execute(account, 'a', writing(assigned('ann')))
+    await t.rejects(node.execute(account, 'a', writing(noted('early'), carried)), {
+      code: 'AGGREGATE_FAILED',
+      message: /Carried is in carry\.events, so the subjects of its command must not depend/,
+    })
+    t.match(await node.execute(account, 'a', writing(carried, noted('late'))), { type: 'accepted' })
+    t.match(await node.findSubject('ann'), { aggregates: [{ id: 'a' }] })
+  }),
+)
+
+t.test('the state is withheld only from a function that cannot read it', async t => {
+  const plain = [
+    () => 'a',
+    event => event.type,
+    ({ data: { a } }: { data: { a: string } }, id: string) => a + id,
+  ]
+  for (const subject of plain) t.notOk(subjectTakesState({ subject }), String(subject))
+  const taking = [(_e, _id, state) => state, (_e, _id, state = '') => state, (...all) => all[2]]
+  for (const subject of [...taking, taking[1].bind(null)])
+    t.ok(subjectTakesState({ subject }), String(subject))
+})
