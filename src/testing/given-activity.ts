@@ -22,8 +22,8 @@ import { type GivenDefinitions, givenReads } from './given-reads.ts'
 export interface GivenActivity {
   /**
    * Delivers events made with `eventsOf`. Calls `handle` for each one that passes the filter, and again for each further
-   * page. A `PermanentError` leads to `onGiveUp`, if there is one. Any other error rejects the promise, and leaves that
-   * event and the later ones unfinished.
+   * page. A `PermanentError`, or the failure of the last of its `attempts`, leads to `onGiveUp`, if there is one. Any other
+   * error rejects the promise, and leaves that event and the later ones unfinished.
    */
   when(events: readonly QueryEvent[]): Promise<void>
   /** Continues with the unfinished events. The failed call is repeated with the same key and cursor, and the next `attempt`. */
@@ -123,6 +123,8 @@ export function givenActivity(
       const { cursor } = await call(one).catch((error: unknown) => {
         if (adviceOf(error)?.never === 'permanent' && activity.onGiveUp !== undefined)
           return giveUp(one, 'permanent', fullMessage(error))
+        if (adviceOf(error)?.never === undefined && one.attempt === normal.activity?.attemptsMax)
+          return giveUp(one, 'exhausted', fullMessage(error))
         Object.assign(one, { attempt: one.attempt + 1, lastMessage: fullMessage(error) })
         throw error
       })

@@ -8,6 +8,7 @@ const commandsMax = 10
 
 const gaveUp = {
   expired: 'gave up, because giveUpAfter has passed; the outcome of its calls is unknown',
+  exhausted: 'gave up, because all attempts have failed; the outcome of its calls is unknown',
   permanent: 'gave up, because the error was permanent',
   dropped: 'gave up, because an operator dropped the event',
 } as const
@@ -27,7 +28,7 @@ export function asProcessStep(
       ? ['the call returned after the activity had given up, so an operator decides on its commands']
       : []),
     ...(step.isErased
-      ? ['the result was forgotten with the data of the event, or its key is not on this node']
+      ? ['the result was forgotten with the data of a person, or its key is not on this node']
       : []),
     ...(sends.length > commandsMax ? [`the first ${commandsMax} of ${sends.length} commands`] : []),
   ]

@@ -11,7 +11,7 @@ import type {
   ReaderEvents,
 } from '../../core/events/event-filter.ts'
 import { withCheckedFilter } from '../../core/events/filter-types.ts'
-import { durationMs } from '../../core/text/delay.ts'
+import { type Duration, durationMs } from '../../core/text/delay.ts'
 import { checkHandlerOptions, sharedFields } from '../handler/check-handler-options.ts'
 import type { HandlerContext, HandlerDefinition, WithUuid } from '../handler/handler-types.ts'
 import type { ReadContext } from '../handler/read-context.ts'
@@ -59,10 +59,10 @@ export type ActivityResult = ActivityCommands | ActivityPage
 /** Why an activity gave up on an event. Unless the code is `permanent`, the outcome of its calls is unknown. */
 export interface GiveUpReason {
   /**
-   * `expired`: `giveUpAfter` has passed. `permanent`: `handle` threw a `PermanentError`. `dropped`: an operator dropped
-   * the event.
+   * `expired`: `giveUpAfter` has passed. `exhausted`: all `attempts` have failed. `permanent`: `handle` threw a
+   * `PermanentError`. `dropped`: an operator dropped the event.
    */
-  readonly code: 'expired' | 'permanent' | 'dropped'
+  readonly code: 'expired' | 'exhausted' | 'permanent' | 'dropped'
   /** The message of the last error with its causes, if this node knows one. */
   readonly message: string
   /** The cursor of the page that has no result. It is absent for the first page. */
@@ -85,13 +85,16 @@ export interface ActivityDefinition<
    * No call starts later than this after the time of the event, such as `20h`. The result of `onGiveUp` is recorded
    * `timeoutMs` after that. Choose less than the time for which the provider remembers idempotency keys.
    */
-  readonly giveUpAfter?: string
+  readonly giveUpAfter?: Duration
   /**
-   * What happens when `handle` throws. `retry` (default) retries with backoff until `giveUpAfter`, or indefinitely.
+   * What happens when `handle` throws. `retry` (default) retries with backoff until the activity gives up.
    * `park` parks the event after some attempts. Either way, only later events of the same aggregate wait.
    */
   readonly onError?: 'retry' | 'park'
-  /** The number of attempts before an event is parked. Defaults to 10. */
+  /**
+   * The number of failed attempts after which the activity gives up, which needs `onGiveUp`. By default there is no limit.
+   * With `onError: 'park'`, the event is parked instead, by default after 10. A leader change can add attempts.
+   */
   readonly attempts?: number
   /** Makes the call and returns its result. It is called at least once per event, unless the activity gives up first. */
   handle(event: EnvelopeOf<Event>, context: Context): ActivityResult | Promise<ActivityResult>
@@ -174,7 +177,10 @@ export function checkActivity(value: object): asserts value is AnyActivity {
   if (version !== undefined)
     refuse('version', 'none, because a new version would skip the events that have no result yet')
   if (onError !== undefined && onError !== 'retry' && onError !== 'park')
-    refuse('onError', 'retry, park. Every event needs a result, so use giveUpAfter to stop retrying')
+    refuse(
+      'onError',
+      'retry, park. Every event needs a result, so use giveUpAfter or attempts to stop retrying',
+    )
   checkHandlerOptions('activity', fields)
   checkDefinitionFields(`activity ${String(fields['name'])}`, value, activityFields)
   for (const field of ['onGiveUp', 'rejected'])

@@ -207,6 +207,10 @@ class ActivityRun {
     return this.#deadlineMs + this.#settings.timeoutMs
   }
 
+  get #attemptsMax(): number {
+    return this.#settings.activity?.attemptsMax ?? Number.POSITIVE_INFINITY
+  }
+
   #idOf(page: number): string {
     return resultId(this.#settings.formerly, this.#event.id, page, this.#context.restore)
   }
@@ -253,6 +257,8 @@ class ActivityRun {
     const running = runtime.calls.get(id)
     const earlier = running && (await running.catch(() => undefined))
     if (earlier !== undefined) return earlier
+    if (!turn.isDropped() && turn.attempt() > this.#attemptsMax)
+      return await this.#giveUp('exhausted', this.#lastFailure(`${this.#attemptsMax} attempts have failed`))
     const isExpired = clock.wallTime() > this.#deadlineMs
     if (!turn.isDropped() && !isExpired && (await this.#isOutcomeLost()))
       // The node that made the call may still record its result, or send it from memory.
@@ -338,6 +344,8 @@ class ActivityRun {
       }
       result = await traceHandler(this.#settings.name, event, calling)
     } catch (error) {
+      // No backoff follows the last attempt, because the next turn gives up.
+      if (this.#turn.attempt() >= this.#attemptsMax) this.#turn.retryBy(0)
       if (adviceOf(error)?.never !== 'permanent' || this.#settings.activity?.hasOnGiveUp !== true) throw error
       return this.#giveUp('permanent', {
         message: fullMessage(error),

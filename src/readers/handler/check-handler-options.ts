@@ -45,8 +45,9 @@ export function checkHandlerOptions(
   if (typeof handle !== 'function') throw invalidField(kind, 'handle', handle, 'a function (event, context)')
   if (onError !== undefined && !['retry', 'park', 'skip', 'stop'].includes(onError as string))
     throw invalidField(kind, 'onError', onError, 'retry, park, skip, stop')
-  const needs = kind === 'handler' ? "onError: 'park' or 'skip'" : "onError: 'park'"
-  checkAttempts(kind, attempts, onError === 'park' || onError === 'skip' ? null : needs)
+  const needs = kind === 'handler' ? "onError: 'park' or 'skip'" : "onGiveUp or onError: 'park'"
+  const givesUp = kind === 'activity' && fields['onGiveUp'] !== undefined
+  checkAttempts(kind, attempts, givesUp || onError === 'park' || onError === 'skip' ? null : needs)
   if (timeoutMs !== undefined && !(Number.isSafeInteger(timeoutMs) && (timeoutMs as number) > 0))
     throw invalidField(kind, 'timeoutMs', timeoutMs, 'a positive whole number')
   checkCallLimits(kind, fields)

@@ -178,7 +178,8 @@ t.test('a fan-out keeps its cursor through an erasure and a crash', t =>
     let isDown = true
     const desk = createDesk(world, {
       async handle(_, context) {
-        if (context.cursor === undefined) return { commands: [credit('first')], cursor: await namesIn(context) }
+        if (context.cursor === undefined)
+          return { commands: [credit('first')], cursor: await namesIn(context) }
         if (isDown) throw new Error(`no page after ${context.cursor}`)
         return credit(`after ${context.cursor}`)
       },

@@ -316,3 +316,53 @@ t.test(
       t.same(await seenBy(node, 'old'), ['Pay', 'Unknown expired'])
     }),
 )
+
+t.test('an activity with attempts and onGiveUp gives up right after its last attempt', t =>
+  onVirtualTime(t, async world => {
+    const calls: number[] = []
+    const reasons = []
+    const activity = charge({
+      attempts: 5,
+      handle(_, { attempt }) {
+        calls.push(attempt)
+        throw attempt < 5 ? new Error('down') : new RetryAfterError('1h', 'still down')
+      },
+      onGiveUp: (event, reason) => reasons.push(reason) && recordUnknown(event, reason),
+    })
+    const node = await startShop(world, activity)
+    await pay(node, 'o1')
+    await world.advance(3000)
+    t.same(await seenBy(node, 'o1'), ['Pay', 'Unknown exhausted'])
+    t.same([calls, reasons], [[1, 2, 3, 4, 5], [{ code: 'exhausted', message: 'still down' }]])
+    t.match((await node.story('order/o1')).boxes[1], { reason: /all attempts have failed/ })
+    t.same(await node.handlers.parked('charge'), [])
+  }),
+)
+
+t.test("attempts needs onGiveUp, and with onError: 'park' it parks instead", t =>
+  onVirtualTime(t, async world => {
+    t.throws(() => charge({ attempts: 5 }), { message: /only with onGiveUp or onError: 'park'/ })
+    const handle = () => Promise.reject(new Error('down'))
+    const node = await startShop(
+      world,
+      charge({ attempts: 2, onError: 'park', handle, onGiveUp: recordUnknown }),
+    )
+    await pay(node, 'o1')
+    await untilParked(world, node)
+    t.same(await seenBy(node, 'o1'), ['Pay'])
+  }),
+)
+
+t.test('giveUpAfter may be a Temporal.Duration', t =>
+  onVirtualTime(t, async world => {
+    const activity = charge({
+      giveUpAfter: Temporal.Duration.from({ seconds: 2 }),
+      timeoutMs: 1000,
+      handle: hang,
+      onGiveUp: recordUnknown,
+    })
+    const node = await startShop(world, activity)
+    await pay(node, 'o1')
+    t.same(await untilSeen(world, node, 'o1', 2), ['Pay', 'Unknown expired'])
+  }),
+)
