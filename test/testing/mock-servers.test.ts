@@ -123,3 +123,30 @@ t.test(
     t.same(steps, ['other succeeds', 'slow times out', 'slow succeeds'])
   },
 )
+
+for (const [when, handleWith] of [
+  ['after', (ask, load) => ask().then(load)],
+  ['during', (ask, load) => Promise.all([ask(), load()])],
+] as const)
+  t.test(`calls can load ${when} the sleep of a mock server, whichever it answers first`, async t => {
+    const delays = ['1s', '3s', '2s']
+    const callProvider = await startMock(t, () => cluster.sleep(delays.shift()))
+    const finished: string[] = []
+    const ask = defineActivity({
+      name: 'ask',
+      async handle({ aggregate: { id } }, { load }) {
+        await handleWith(callProvider, () => load(note, id))
+        finished.push(id)
+      },
+    })
+    const cluster: TestCluster<1> = await createTestCluster({
+      aggregates: [note],
+      handlers: [ask],
+      ioTimeoutMs: 15_000,
+    })
+    t.teardown(() => cluster.close())
+    const ids = ['first', 'second', 'third']
+    await Promise.all(ids.map(id => write(cluster.nodes[0], id)))
+    await cluster.advance('10s')
+    t.same(finished.toSorted(), ids)
+  })

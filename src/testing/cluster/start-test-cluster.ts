@@ -210,6 +210,10 @@ export async function startTestCluster(options: TestClusterOptions): Promise<Tes
     throw new GlynError('UNAVAILABLE', `node ${name} is down. Start it with cluster.restart('${name}').`)
   }
 
+  /** Like a load balancer, it avoids the nodes that are down or starting. */
+  const firstRunning = (): TestNodeName =>
+    names.find(name => runs.has(name) && world.machines.get(name)?.node !== undefined) ?? 'a'
+
   async function start(name: TestNodeName): Promise<void> {
     const run: Run = { pending: new Set(), handling: 0, blocked: 0 }
     runs.set(name, run)
@@ -347,11 +351,14 @@ export async function startTestCluster(options: TestClusterOptions): Promise<Tes
   const cluster: TestCluster = {
     nodes: names.map(handleOf) as unknown as TestCluster['nodes'],
     logs: world.logs,
-    as(claims, name = 'a') {
-      if (!names.includes(name)) throw invalid('the node', name, names.join(', '))
-      return testUsers.as(claims, async work => await call(whileUp(name, work(runningNode(name).node))))
+    as(claims, chosen) {
+      if (chosen !== undefined && !names.includes(chosen)) throw invalid('the node', chosen, names.join(', '))
+      return testUsers.as(claims, async work => {
+        const name = chosen ?? firstRunning()
+        return await call(whileUp(name, work(runningNode(name).node)))
+      })
     },
-    async fetch(path, { user, node: name = 'a', clientAddress = '127.0.0.1', ...init } = {}) {
+    async fetch(path, { user, node: name = firstRunning(), clientAddress = '127.0.0.1', ...init } = {}) {
       if (!names.includes(name)) throw invalid('the node', name, names.join(', '))
       const request = new Request(new URL(path, 'http://localhost'), {
         duplex: 'half',

@@ -51,7 +51,7 @@ export type TestUser = Pick<GlynNode, 'execute' | 'query' | 'loadAggregate'>
 export interface TestRequestInit extends RequestInit {
   /** The claims of the signed-in user, as in `cluster.as`. Without them, the request is anonymous. */
   readonly user?: GivenClaims | undefined
-  /** Default `a`. */
+  /** Defaults to the first node that is up. */
   readonly node?: TestNodeName
   /** What the route gets as `clientAddress`. Default `127.0.0.1`. */
   readonly clientAddress?: string
@@ -67,7 +67,7 @@ export interface TestCluster<Size extends 1 | 3 = 1 | 3> extends AsyncDisposable
   /** The log lines of all nodes: `<milliseconds since the start> <node> <level> <message> <fields>`. */
   readonly logs: readonly string[]
   /**
-   * Returns a user with these claims, who calls `node` (default `a`) through the rules of the option `users`. No identity provider is
+   * Returns a user with these claims, who calls `node` (by default the first one that is up) through the rules of the option `users`. No identity provider is
    * contacted. Unlike over HTTP, the rate is not limited, and errors keep their messages. With `null`, it returns a visitor, whose
    * ungranted calls fail with UNAUTHORIZED.
    */

@@ -6,6 +6,7 @@ import {
   type UserSession,
   usersOf,
 } from '../../api/access/users-api.ts'
+import { createOwnWrites, type OwnWrites } from '../../api/commands/own-writes.ts'
 import { readingOwnWrites } from '../../api/commands/reading-own-writes.ts'
 import type { GlynNode } from '../../api/glyn-node.ts'
 import { checkingArguments } from '../../api/input/call-fields.ts'
@@ -56,6 +57,8 @@ function visit(node: GlynNode): EndUserSession {
 export function createTestUsers(driver: TimeDriver): TestUsers {
   const issuer = createLocalIssuer('glyn-node:test', 'test cluster')
   const signIns = createOneAtATime()
+  /** By `sub`. A user reads their own writes, however often the test calls `as`. */
+  const sessions = new Map<string | undefined, OwnWrites>()
   let commands = 0
 
   function signInAs(claims: GivenClaims): ReturnType<TestUsers['signInAs']> {
@@ -109,8 +112,9 @@ export function createTestUsers(driver: TimeDriver): TestUsers {
           return await node.loadAggregate(about.type, id, options)
         }),
     }
+    const writes = sessions.getOrInsertComputed(claims?.sub, createOwnWrites)
     // The types of definitions exist only at compile time.
-    return checkingArguments(readingOwnWrites(user)) as TestUser
+    return checkingArguments(readingOwnWrites(user, writes)) as TestUser
   }
 
   return { as, signInAs, withTestKeys: users => ({ ...users, jwt: issuer.jwt }) }

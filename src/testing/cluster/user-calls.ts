@@ -58,8 +58,8 @@ const deadlines = codeDeadlines({ after: nativeTimeout, activeTime })
 export function createUserCalls(driver: TimeDriver, ioTimeoutMs: number): UserCalls {
   const current = new AsyncLocalStorage<Call>()
   const unfinished = new Set<Call>()
-  /** For each blocked mock behind a socket, the calls that it may be serving. */
-  const blockedMocks = new Set<readonly Call[]>()
+  /** For each blocked mock behind a socket, the calls that it may be serving, the likeliest first. */
+  const blockedMocks = new Set<Set<Call>>()
 
   function update(call: Call): void {
     const isBlocked =
@@ -81,6 +81,9 @@ export function createUserCalls(driver: TimeDriver, ioTimeoutMs: number): UserCa
     if (call === undefined || call.isFinished) return await driver.drive(promise)
     call.waits += 1
     call.blocks += blocks
+    // A call that turns to the cluster has probably had its answer, so the mocks that are still blocked serve others.
+    for (const calls of blockedMocks) if (calls.delete(call)) calls.add(call)
+    if (blockedMocks.size > 0) assignBlockedMocks()
     update(call)
     try {
       return await promise
@@ -98,10 +101,11 @@ export function createUserCalls(driver: TimeDriver, ioTimeoutMs: number): UserCa
   const callsInIo = (): readonly Call[] =>
     [...unfinished].filter(call => call.waits === 0 && call.resumedInTurn < driver.turn())
 
-  /** A socket does not reveal its caller. A wrong guess is corrected when the guessed call finishes. */
+  /** A socket does not reveal its caller. A wrong guess is corrected when the guessed call finishes or waits for the cluster. */
   function assignBlockedMocks(): void {
     const served = new Set<Call | undefined>()
-    for (const calls of blockedMocks) served.add(calls.find(call => !call.isFinished && !served.has(call)))
+    for (const calls of blockedMocks)
+      served.add(calls.values().find(call => !call.isFinished && !served.has(call)))
     for (const call of unfinished) {
       call.hasBlockedMock = served.has(call)
       update(call)
@@ -110,11 +114,15 @@ export function createUserCalls(driver: TimeDriver, ioTimeoutMs: number): UserCa
 
   async function block<Result>(promise: Promise<Result>): Promise<Result> {
     if (!isFromMock()) return await wait(promise, 1)
-    const inIo = callsInIo()
-    blockedMocks.add(inIo)
+    // A call may also wait for the mock and for a read at once.
+    const candidates = new Set([
+      ...callsInIo(),
+      ...unfinished.values().filter(call => call.waits > call.blocks),
+    ])
+    blockedMocks.add(candidates)
     assignBlockedMocks()
     return await driver.drive(promise).finally(() => {
-      blockedMocks.delete(inIo)
+      blockedMocks.delete(candidates)
       assignBlockedMocks()
     })
   }

@@ -2,7 +2,7 @@
 import t from 'tap'
 import { defineActivity, send } from '../../../src/index.ts'
 import { createTestCluster, eventsOf, givenActivity } from '../../../src/testing/index.ts'
-import { ann, application, bob, desk, rules, ticket } from './help-desk.ts'
+import { ann, application, bob, desk, rules, ticket, withoutClaims } from './help-desk.ts'
 import { org, person } from './organisations.ts'
 
 const forbidden = { code: 'FORBIDDEN' }
@@ -74,4 +74,19 @@ t.test('givenActivity records the subjects', async t => {
     activity.thenForgot([id])
   }
   t.throws(() => activity.thenForgot([]), /the subjects that erase forgets/)
+})
+
+t.test('each `as` of one user reads the writes of the others, and avoids a node that is down', async t => {
+  const cluster = await createTestCluster({ ...withoutClaims, users: rules, nodes: 3, partitions: 1 })
+  t.teardown(() => cluster.close())
+  const list = (node?: 'a' | 'b' | 'c') => cluster.as(ann, node).query(desk, 'list', { org: 'acme' })
+  for (const [at, node] of (['a', 'b', 'c'] as const).entries()) {
+    await cluster.as(ann).execute(ticket, `acme/${at}`, open)
+    t.equal((await list(node)).length, at + 1, `on node ${node}`)
+  }
+  const user = cluster.as(ann)
+  await cluster.stop('a')
+  await user.execute(ticket, 'acme/last', open)
+  t.equal((await list()).length, 4)
+  await t.rejects(list('a'), /node a is down/)
 })
