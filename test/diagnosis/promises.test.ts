@@ -112,6 +112,7 @@ const losses: Readonly<Record<string, Parameters<typeof sources>[0]>> = {
   archive: { running: [archiving('a', { completeUntil: null, problem: 'the disk is full' })] },
   'archive-configured': { missingLocations: { archive: 'file:///mnt/archive', keys: null } },
   'erasures-applied': { unappliedErasures: { isSkipped: false, problem: 'it is down' } },
+  'old-keys': { oldKeys: [{ location: 's3://keys', cluster: 'old' }] },
   'archive-restorable': { running: [archiving('a', { failedCheck: '0000000001-0000000008 is missing' })] },
   'same-archive': {
     state: stateOf([node('a'), node('b')], []),

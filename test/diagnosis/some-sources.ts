@@ -145,6 +145,7 @@ export function sources(
     hasKeys: false,
     missingLocations: { archive: null, keys: null },
     unappliedErasures: null,
+    oldKeys: [],
     certificateExpiresMs: null,
     filterNameIssues: [],
     nonJsonSchemas: [],

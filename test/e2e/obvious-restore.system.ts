@@ -95,6 +95,10 @@ t.test('everything is back after the loss of every disk, and no mail is sent unt
   t.same(mails(), ['ann@example.org', 'bob@example.org', 'erased'], 'an erasure loses no timer')
 
   t.match(await must('forget', 'guest-ann', '--yes', '--data-dir', 'new'), /glyn-node archive delete-keys/)
+  await eventually(
+    async () => /still has the keys of cluster/.test((await cli('status', '--data-dir', 'new')).stdout),
+    'status names the old keys too',
+  )
   await restored.kill('SIGKILL')
   const { clusterId } = restored.ready
   t.match(
@@ -102,7 +106,10 @@ t.test('everything is back after the loss of every disk, and no mail is sent unt
     { code: 2, stderr: new RegExp(`would undo.*guest/ann.*--erasures-from ${clusterId}`, 's') },
     'a second restore does not revive a forgotten guest',
   )
-  await must('restore', file, '--data-dir', 'again', '--erasures-from', clusterId)
+  t.match(
+    await must('restore', file, '--data-dir', 'again', '--erasures-from', clusterId),
+    /The erasures of cluster \S+ are applied.*The deletions of cluster \S+ are not applied/s,
+  )
   await start('again')
   t.notMatch(JSON.stringify(await stateOf('again', 'ann')), 'ann@')
   t.match(await stateOf('again', 'bob'), { email: 'bob@example.org' })

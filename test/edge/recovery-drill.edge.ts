@@ -264,6 +264,8 @@ await t.test('all disks are lost, and the cluster is restored', async t => {
   await checkReaders(t, { lost, name: 'second', resets: 1 })
   t.same([await isReadable('ann'), await isReadable('bob')], [false, true])
   await settled(restored, 3)
+  // Otherwise `status` reports that these keys decrypt the next subject that is forgotten.
+  await askInWords(['archive', 'delete-keys', keys, '--cluster', first.ready.clusterId, '--yes'])
 })
 
 await t.test('the quorum is lost, and the survivor is recovered', async t => {

@@ -17,12 +17,13 @@ const listRemovals = ({ forgottenSubjects, erased, deleted }: OtherClusterReport
 /** The lines of the summary, for the clusters that the operator has decided on. */
 export const describeOtherClusters = (reports: readonly OtherClusterReport[]): readonly string[] =>
   reports.flatMap(report => {
-    const { clusterId, isApplied } = report
+    const { clusterId, isApplied, areDeletionsKnown } = report
     const removals = listRemovals(report)
+    const kinds = areDeletionsKnown ? ['erasures', 'deletions'] : ['erasures']
     if (removals.length === 0)
-      return isApplied ? [`Cluster ${clusterId} has no erasures or deletions that affect this history.`] : []
+      return isApplied ? [`Cluster ${clusterId} has no ${kinds.join(' or ')} that affect this history.`] : []
     return [
-      `The erasures and deletions of cluster ${clusterId} are ${isApplied ? 'applied' : 'ignored'}.`,
+      `The ${kinds.join(' and ')} of cluster ${clusterId} are ${isApplied ? 'applied' : 'ignored'}.`,
       ...removals,
     ]
   })
@@ -30,6 +31,12 @@ export const describeOtherClusters = (reports: readonly OtherClusterReport[]): r
 /** A warning may have several lines. */
 export const otherClusterWarnings = ({ clusters, unlisted }: OtherRemovalsReport): readonly string[] => [
   ...clusters.flatMap(unreadableWarnings),
+  ...clusters
+    .filter(({ isApplied, areDeletionsKnown }) => isApplied && !areDeletionsKnown)
+    .map(
+      ({ clusterId }) =>
+        `The deletions of cluster ${clusterId} are not applied, because only its archive shows them, and this restore has not read that. Delete those aggregates again in the restored cluster.`,
+    ),
   ...unlisted.map(
     why =>
       `Other clusters cannot be listed at ${why}. If this history was restored before, repeat the erasures and deletions of that cluster.`,

@@ -7,7 +7,12 @@ import {
 import { checkArchiveLag, checkArchiveLocations, checkArchiveRestorable } from './health/archive-copy.ts'
 import { checkFullCopies } from './health/full-copy.ts'
 import type { ArchiveHealthSources } from './health/health-sources.ts'
-import { checkKeyCopyHealth, checkKeyLocations, checkRecoveredErasures } from './health/key-copies.ts'
+import {
+  checkKeyCopyHealth,
+  checkKeyLocations,
+  checkOldKeys,
+  checkRecoveredErasures,
+} from './health/key-copies.ts'
 import { checkMissingLocations } from './health/missing-locations.ts'
 import { checkOffloadedEvents } from './health/offloaded-events.ts'
 
@@ -40,6 +45,16 @@ export const erasuresAppliedCheck: HealthCheck<ArchiveHealthSources> = {
   gracePeriodAdvice: 'this is retried automatically; glyn-node archive skip-erasures ends the wait',
   reportedWithinMs: 10_000 + 2 * healthCheckIntervalMs,
   find: checkRecoveredErasures,
+}
+
+export const oldKeysCheck: HealthCheck<ArchiveHealthSources> = {
+  name: 'old-keys',
+  holds: 'After a restore, no key copy of an earlier cluster can decrypt a forgotten subject',
+  kind: 'backup',
+  severity: 'warning',
+  // A search of large key copies is followed by a rest of up to a minute.
+  reportedWithinMs: 65_000 + healthCheckIntervalMs,
+  find: checkOldKeys,
 }
 
 export const archiveRestorableCheck: HealthCheck<ArchiveHealthSources> = {

@@ -12,6 +12,7 @@ export {
   erasuresAppliedCheck,
   fullCopyCheck,
   oldEventsCheck,
+  oldKeysCheck,
   sameArchiveCheck,
 } from './health-checks.ts'
 export type { FindKeyCopy } from './keys/key-audit.ts'

@@ -10,6 +10,7 @@ import { type AddKeyCopy, createForgetInCopy } from './keys/forget-in-copy.ts'
 import { type KeyCopierInit, startKeyCopier } from './keys/key-copier.ts'
 import { type KeyFoldersNeeds, startKeyFolders } from './keys/key-folders.ts'
 import { withKeyCopy } from './keys/node-key-copy.ts'
+import { type OldKeysNeeds, watchOldKeys } from './keys/old-keys.ts'
 import { applyRecoveredErasures, type RecoveredErasuresNeeds } from './keys/recovered-erasures.ts'
 import { type KnownLocationsNeeds, recordLocations, watchMissingLocations } from './known-locations.ts'
 import type { ObjectStore } from './locations/object-store.ts'
@@ -28,6 +29,7 @@ export type ArchiveNeeds = ArchiverNeeds &
   FinalCopyNeeds &
   KnownLocationsNeeds &
   KeyFoldersNeeds &
+  OldKeysNeeds &
   RecoveredErasuresNeeds & {
     /** Undefined without `--archive`, as is `offloadedHistory`. */
     readonly archive: ObjectStore | undefined
@@ -43,7 +45,7 @@ export type ArchiveNeeds = ArchiverNeeds &
 export interface ArchiveServices {
   /** Null without `--archive`. */
   state(): ArchiveState | null
-  health(): Pick<ArchiveHealthSources, 'missingLocations' | 'unappliedErasures'>
+  health(): Pick<ArchiveHealthSources, 'missingLocations' | 'unappliedErasures' | 'oldKeys'>
   readonly api: ArchiveApi
   readonly addKeyCopy: AddKeyCopy
   /** Undefined without `--archive`. */
@@ -55,6 +57,7 @@ export function startArchiveServices(init: ArchiveNeeds): ArchiveServices {
   const running = startRunningArchive(init)
   const missingLocations = watchMissingLocations(init)
   const keyFolders = startKeyFolders(init)
+  const oldKeys = watchOldKeys(init)
   recordLocations(init)
   applyRecoveredErasures(init)
   return {
@@ -64,6 +67,7 @@ export function startArchiveServices(init: ArchiveNeeds): ArchiveServices {
       const pending = gate.unapplied()
       return {
         missingLocations: missingLocations(),
+        oldKeys: oldKeys(),
         unappliedErasures: pending && { isSkipped: pending.isSkipped, problem: gate.problem() },
       }
     },

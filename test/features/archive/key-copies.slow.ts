@@ -1,10 +1,12 @@
 // The key copy (`--keys-to`) of running nodes: it keeps up, survives faults, and loses the keys of forgotten subjects.
+
 import t from 'tap'
 import {
   encodeKeyObject,
   keyObjectName,
   recentGroup,
 } from '../../../src/features/archive/keys/key-objects.ts'
+import { deleteKeyCopy } from '../../../src/features/archive/keys/read-key-copy.ts'
 import { createSubjectKey, referenceOf } from '../../../src/store/event-cipher.ts'
 import { onVirtualTime, type World } from '../../support/virtual-cluster.ts'
 import {
@@ -203,6 +205,36 @@ t.test('forget names the keys of the cluster that this one was restored from, an
     t.match(report.notReached[0]?.text, `glyn-node archive delete-keys s3://keys --cluster ${old.clusterId}`)
     t.ok((await copiedKeys(world, old.clusterId)).has('ann'))
     t.notOk((await copiedKeys(world, restored.clusterId)).has('ann'))
+  }),
+)
+
+t.test('status names the keys of the old cluster while they can decrypt a forgotten subject', t =>
+  onVirtualTime(t, async world => {
+    const old = await world.start('old', withKeyCopy)
+    for (const id of ['ann', 'gone']) await note(old, id)
+    await old.forget('gone')
+    await old.archive.sync()
+    world.kill('old')
+    await world.restore('new', locations)
+    let restored = await world.start('new', withKeyCopy)
+    async function oldKeysAfter(waitMs: number) {
+      await world.advance(waitMs)
+      return (await restored.status()).problems.filter(text => text.includes('keys'))
+    }
+    await note(restored, 'newcomer')
+    await restored.forget('newcomer')
+    t.same(await oldKeysAfter(70_000), [], 'the old copy has no key of either subject')
+
+    await restored.forget('ann', { until: 'due' })
+    const advice = [`archive delete-keys s3://keys --cluster ${old.clusterId}`]
+    t.match(await oldKeysAfter(15_000), advice)
+    await world.stop('new')
+    restored = await world.start('new', withKeyCopy)
+    t.match(await oldKeysAfter(15_000), advice, 'also after a restart')
+
+    const store = world.bucket(locations.keys).open('operator', world.clock)
+    await deleteKeyCopy(store, { cluster: old.clusterId, signal: new AbortController().signal })
+    t.same(await oldKeysAfter(70_000), [])
   }),
 )
 

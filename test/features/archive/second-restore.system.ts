@@ -138,6 +138,17 @@ t.test('either location is enough to know of an erasure', async t => {
   t.match(withoutKeys.out, /WARNING: Not all erasures .* only with --keys/)
 })
 
+t.test(
+  'without the archive of the named cluster, restore says that its deletions are not applied',
+  async t => {
+    const flags = ['--erasures-from', ids.copy, ...ignoring(ids.copyOfCopy)]
+    const { out, directory } = await restore(flags, { archive: urls.ownArchiveOnly })
+    t.match(out, `The erasures of cluster ${ids.copy} are applied.`)
+    t.match(out, `WARNING: The deletions of cluster ${ids.copy} are not applied`)
+    t.same(await readableIn(directory), ['bob', 'cat', 'dan', 'eve'])
+  },
+)
+
 t.test('the newest copy has everything, so its restore has no warning', async t => {
   t.same((await restore(['--json'], { cluster: ids.copyOfCopy })).report().warnings, [])
 })

@@ -3,6 +3,7 @@
 import type { ArchiveState, KeyCopyState } from '../../../api/history/archive-status.ts'
 import type { Finding } from '../../../api/status/health-check.ts'
 import { formatDuration } from '../../../core/text/format.ts'
+import { quoted } from '../../../machine/shell-syntax.ts'
 import type { ArchiveHealthSources } from './health-sources.ts'
 
 /** The keys are copied every ten seconds. */
@@ -59,6 +60,13 @@ export function checkRecoveredErasures({ unappliedErasures }: ArchiveHealthSourc
   const todo = 'make the key copy readable, or end the wait with glyn-node archive skip-erasures'
   return [{ id: 'waiting', what, because, todo }]
 }
+
+export const checkOldKeys = ({ oldKeys }: ArchiveHealthSources): Finding[] =>
+  oldKeys.map(({ location, cluster }) => ({
+    id: cluster,
+    what: `${location} still has the keys of cluster ${cluster}, which decrypt subjects that this restored cluster has forgotten`,
+    todo: `if that cluster is retired, run glyn-node archive delete-keys ${quoted(location)} --cluster ${cluster}`,
+  }))
 
 /** Any full member can become the writer, so all of them need the same key location. */
 export function checkKeyLocations({ running, state }: ArchiveHealthSources): Finding[] {

@@ -27,6 +27,8 @@ export interface OtherClusterReport {
   /** The aggregates with data of those subjects. The subjects themselves are stored only as hashes. */
   readonly erased: readonly AggregateKey[]
   readonly deleted: readonly AggregateKey[]
+  /** False if the cluster has no archive beside the restored history. Only an archive shows its deletions. */
+  readonly areDeletionsKnown: boolean
   /** The first fault that may hide further removals, or null. */
   readonly unreadable: string | null
 }
@@ -89,6 +91,7 @@ export async function openOtherRemovals(
   if (isCheckedEarly) await checkNamedExist()
   const found = new Map<string, Findings>()
   const settings = new Map<string, ClusterSettings>()
+  const readers = new Map<string, ArchiveReader>()
   let related: ReadonlyMap<string, number> = new Map()
   const isRelated = (cluster: string): boolean => related.has(cluster) || named.includes(cluster)
 
@@ -118,7 +121,6 @@ export async function openOtherRemovals(
     store: ObjectStore,
     { cluster: source, holds }: RestoredHistory,
   ): Promise<void> {
-    const readers = new Map<string, ArchiveReader>()
     for (const cluster of (await clustersIn(store)).filter(id => id !== source.clusterId))
       await tolerating(cluster, async () => {
         const reader = await readArchive(store, cluster, { clock: null, signal })
@@ -206,6 +208,7 @@ export async function openOtherRemovals(
             forgottenSubjects,
             erased: sortedValues(erased),
             deleted: sortedValues(deleted).filter(one => isApplied || !applied.has(aggregateName(one))),
+            areDeletionsKnown: readers.has(clusterId),
             unreadable,
           }
         })
