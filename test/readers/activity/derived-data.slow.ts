@@ -360,3 +360,61 @@ t.test('nothing is linked while a member may run release 0.13.0', t =>
     t.match(await desk.node.forget('ann'), { complete: true, members: [{ keys: 1 }] })
   }),
 )
+
+const archive = 's3://archive'
+const keys = 's3://keys'
+
+/** Restores a moment at which the result is recorded but not sent. `meanwhile` runs on the old cluster after that moment. */
+async function restoreUnsent(world: World, from, meanwhile = async _ => {}) {
+  const desk = createDesk(world, { timeoutMs: 1000 })
+  const options = optionsOf(desk.activity, { aggregates: desk.aggregates })
+  desk.node = await startMember(world, 'old', { ...options, archive, keysTo: keys })
+  desk.isBroken = true
+  await desk.begin()
+  await desk.node.archive.sync()
+  const atMs = world.clock.wallTime()
+  await world.advance(1000)
+  desk.isBroken = false
+  await meanwhile(desk.node)
+  world.kill('old')
+  await world.restore('new', { ...from, atMs })
+  desk.node = await startMember(world, 'new', options)
+  await desk.node.resume()
+  await world.advance(60_000)
+  return desk
+}
+
+const unknown = [{ event: 'order/o1/1', state: 'parked', message: /outcome of its calls is unknown/ }]
+
+t.test('a restore keeps the links of a result', t =>
+  onVirtualTime(t, async world => {
+    const desk = await restoreUnsent(world, { archive, keys })
+    t.same([desk.calls, desk.notes], [1, ['Annabel and Bobby']])
+    t.match(await desk.node.forget('bob'), { complete: true })
+    t.notOk(await desk.canRead())
+  }),
+)
+
+t.test(
+  'a restore does not bring back an erased result, and parks its event instead of repeating the call',
+  t =>
+    onVirtualTime(t, async world => {
+      const desk = await restoreUnsent(world, { archive, keys }, async old =>
+        t.match(await old.forget('ann', { timeoutMs: 30_000 }), { complete: true }),
+      )
+      t.notOk(await desk.canRead())
+      t.equal(desk.calls, 1)
+      t.match(await desk.node.handlers.parked('charge'), unknown)
+    }),
+)
+
+t.test('a result whose key is missing waits until the key is declared lost', t =>
+  onVirtualTime(t, async world => {
+    const desk = await restoreUnsent(world, { archive })
+    t.match(await desk.node.handlers.parked('charge'), [{ state: 'retrying', message: /--lost-keys/ }])
+    await desk.node.forgetLostKeys()
+    await world.advance(60_000)
+    t.match(await desk.node.handlers.parked('charge'), unknown)
+    t.equal(desk.calls, 1)
+  }),
+)

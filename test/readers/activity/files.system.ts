@@ -55,3 +55,29 @@ t.test('an activity file loads, reads, pages, retries, gives up and handles reje
     [],
   )
 })
+
+t.test('the result of an activity file is erased with the person whom that call has loaded', async t => {
+  const place = createPlace(t)
+  place.write({
+    'handlers/charge.ts': `import { defineActivity, send } from 'glyn-node'
+      export default defineActivity({
+        name: 'charge',
+        filter: { eventTypes: ['Pay'] },
+        async handle({ aggregate: { id } }, { load }) {
+          await load('person', id)
+          return send('order', id, { type: 'Summarize', data: {} })
+        },
+      })`,
+  })
+  const person = { ...order, type: 'person', subject: (_, id) => id, personal: { Name: { note: () => '' } } }
+  const node = await place.start({ aggregates: [order, person] })
+  await eventually(async () => (await reactionOf(node, 'charge'))?.state === 'running', 'the activity runs')
+  const people = ['ann', 'bob']
+  for (const id of people) await node.execute('person', id, { type: 'Name', data: { note: id } })
+  await Promise.all(people.map(id => pay(node, id)))
+  for (const id of people) await eventually(async () => (await seenBy(node, id)).length === 2, 'it is sent')
+  t.match(await node.forget('ann', { timeoutMs: 60_000 }), { complete: true })
+  const isErased = async (id: string) =>
+    /result was forgotten/.test(JSON.stringify(await node.story(`order/${id}`)))
+  t.same([await isErased('ann'), await isErased('bob')], [true, false])
+})
