@@ -5,6 +5,7 @@
 import type { ClusterSettings } from '../../../cluster/cluster-state.ts'
 import { aggregateName } from '../../../core/aggregate/aggregate-name.ts'
 import type { AggregateKey } from '../../../core/aggregate/command.ts'
+import { isSystemType } from '../../../core/aggregate/system-types.ts'
 import { GlynError, messageOf } from '../../../core/errors.ts'
 import type { KeyStore, KnownKeys } from '../../../store/key-store.ts'
 import type { OtherRemovals, RestoredHistory } from '../../backup/index.ts'
@@ -224,8 +225,11 @@ function findLiveKeys(findings: Findings, own: KeyStore): void {
     const key = own.find(id)
     if (key?.key != null) findings.forgotten.add(key.subject)
   }
+  // The keys of derived subjects, and the links to them, follow those of the people.
   const live = [...findings.forgotten]
-    .map(reference => own.keysOf(reference).filter(({ key }) => key !== null))
+    .map(reference =>
+      own.keysOf(reference).filter(one => one.key !== null && !isSystemType(one.aggregate.type)),
+    )
     .filter(keys => keys.length > 0)
   findings.forgottenSubjects = live.length
   findings.erased.clear()
