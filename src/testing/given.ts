@@ -21,13 +21,14 @@ import { decideInGroup, type Member, noGroup } from '../core/aggregate/decide-in
 import { chainOf, type GroupCall, showCall } from '../core/aggregate/group-calls.ts'
 import { isGrouped } from '../core/aggregate/grouping.ts'
 import { requirePersonal } from '../core/aggregate/personal.ts'
+import { findPersonalInId, unsafeCode } from '../core/aggregate/personal-in-id.ts'
 import { checkErasable } from '../core/aggregate/subjects-of.ts'
 import { invariant } from '../core/assert.ts'
 import { type ReplayedEvent, replacedGlobals, replayedUses } from '../core/code/replayed.ts'
 import { checkOptionNames, type FieldNames } from '../core/code/unknown-fields.ts'
 import { type ErrorCode, GlynError, isGlynError } from '../core/errors.ts'
 import type { DomainEvent } from '../core/events/event.ts'
-import { eventFields } from '../core/events/event.ts'
+import { type ErasedMark, eventFields } from '../core/events/event.ts'
 import type { RecordedEvent } from '../core/events/record.ts'
 import { withDefaults } from '../core/events/stored-type/with-defaults.ts'
 import { currentVersion } from '../core/events/upcast.ts'
@@ -44,7 +45,7 @@ import { type Moment, momentText } from '../time/moment.ts'
 import { findCarriedData } from './carried-data.ts'
 import { compare, type From, throughJson } from './compare.ts'
 import { warnOfNonJson, warnOfState } from './non-json-warnings.ts'
-import { commandFields, warnOfCode } from './test-warnings.ts'
+import { commandFields, warnOfCode, warnOnce } from './test-warnings.ts'
 
 /**
  * An event that an earlier version of the aggregate wrote, possibly under a former name. It is upcast before it is
@@ -57,7 +58,8 @@ export interface FormerEvent<Type extends string = string> {
 }
 
 /** A past event in its stored form. `version` defaults to the current version. */
-export type GivenEvent<Definition extends AnyAggregate> = EitherFormOf<Definition> | FormerEvent
+export type GivenEvent<Definition extends AnyAggregate> = (EitherFormOf<Definition> | FormerEvent) &
+  ErasedMark
 
 /** The command context that `handle` receives. Omitted fields get defaults. */
 export interface GivenContext {
@@ -156,7 +158,7 @@ export function given<Definition extends AnyAggregate>(
 
 export function memberAfter(
   definition: AnyAggregate,
-  events: readonly (DomainEvent & { readonly time?: string })[],
+  events: readonly (DomainEvent & ErasedMark & { readonly time?: string })[],
   aggregateId = givenId,
 ): Member {
   checkAggregate(definition)
@@ -166,7 +168,7 @@ export function memberAfter(
   checkOptionNames(
     'given',
     events.filter(event => !('position' in event)),
-    eventFields,
+    { ...eventFields, isErased: true },
   )
   let state = copyState(definition.emptyState, true)
   for (const [index, event] of events.entries()) {
@@ -175,7 +177,12 @@ export function memberAfter(
     state = applyGiven(
       definition,
       state,
-      { type, version, data: dataOf(definition, { type, version, data }) },
+      {
+        ...(event.isErased && { isErased: true }),
+        type,
+        version,
+        data: dataOf(definition, { type, version, data }),
+      },
       origin,
     )
   }
@@ -373,7 +380,9 @@ function runCommand(
       const json = toJsonCommand(command)
       if (!isGrouped(definition)) {
         const decided = decide(definition, state, json, deepFreeze({ ...context, group: noGroup }), access)
-        return decided.type === 'rejected' ? checked(decided) : unlessClaimed(scenario, id, decided, taken)
+        return decided.type === 'rejected'
+          ? checked(decided)
+          : unlessClaimed(scenario, context, decided, taken)
       }
       const decided = decideInGroup({ definition, state, sequence, id }, json, {
         find: (key, other) => findOther(scenario, key, other),
@@ -384,7 +393,7 @@ function runCommand(
       })
       invariant(decided.type !== 'missing', 'all that is not given has no events')
       if (decided.type === 'rejected') return checked(decided)
-      const result = unlessClaimed(scenario, id, decided, taken)
+      const result = unlessClaimed(scenario, context, decided, taken)
       if (result.type === 'accepted') return result
       const { claim } = result.rejection.details as { readonly claim: string }
       if (isAmong(refused, claim)) return result
@@ -419,20 +428,25 @@ function runCommand(
 /** Rejects a command whose new claims conflict with each other, with `taken`, or with the other aggregates of the test. Throws if `personal` does not cover its events. */
 function unlessClaimed(
   { definition, state, sequence, others }: Scenario,
-  id: string,
+  { id, time }: Pick<CommandContext, 'id' | 'time'>,
   decided: Extract<Decided, { type: 'accepted' }>,
   taken: readonly string[],
 ): Decided {
   const own = { aggregate: { type: definition.type, id }, definition, state: decided.state }
-  for (const change of [{ ...own, events: decided.events }, ...(decided.others ?? [])])
-    checkErasable(change.definition, change.aggregate.id, change.events)
-  const wanted = wantedBy([
-    { ...own, before: { id, state, sequence } },
+  const changes = [
+    { ...own, events: decided.events, before: { id, state, sequence } },
     ...(decided.others ?? []).map(change => {
-      const before = others.get(aggregateName(change.aggregate)) ?? { state: undefined, sequence: 0 }
+      const empty = { state: change.definition.emptyState, sequence: 0 }
+      const before = others.get(aggregateName(change.aggregate)) ?? empty
       return { ...change, before: { ...before, id: change.aggregate.id } }
     }),
-  ])
+  ]
+  for (const { definition: changed, events, before } of changes) {
+    checkErasable(changed, before.id, events, { ...before, timeMs: Date.parse(time) })
+    const text = findPersonalInId(changed, before.id, events)
+    if (text !== undefined) warnOnce(changed, `aggregate ${changed.type}: ${text}`, unsafeCode)
+  }
+  const wanted = wantedBy(changes)
   if ('rejected' in wanted) return { type: 'rejected', rejection: wanted }
   if (wanted.length === 0) return decided
   const held = [...others].flatMap(([name, other]) =>
