@@ -49,12 +49,12 @@ import { type AggregateActor, actorName, hasEnded } from './aggregate-actor.ts'
 import { holdersIn, indexIn, isFull, type RegisterEntry, remainingHolders } from './claim-holders.ts'
 import { TryAgain } from './journal.ts'
 import type { Leadership } from './leaderships.ts'
+import type { TriedClaims } from './tried-claims.ts'
 
-/** `isTwice` writes two equal events in one entry. See `pass-marker.ts`. */
-type Reserve = Command<
-  'Reserve',
-  { readonly by: RegisterEntry; readonly after: number; readonly isTwice?: boolean }
->
+type Reserve = Command<'Reserve', { readonly by: RegisterEntry; readonly after: number }>
+
+/** The number of registers that one command reads concurrently. */
+const lookUpsMax = 32
 
 /** The details of a rejected `Reserve`. */
 interface Current {
@@ -67,9 +67,9 @@ export const claimAggregate: AnyAggregate = {
   type: `${systemPrefix}claim`,
   emptyState: null,
   snapshotEvery: 100,
-  handle: (last: AggregateKey | null, { data: { by, after, isTwice } }: Reserve, context) =>
+  handle: (last: AggregateKey | null, { data: { by, after } }: Reserve, context) =>
     context?.sequence === after
-      ? Array.from({ length: isTwice ? 2 : 1 }, () => ({ type: 'Reserved', data: by }))
+      ? { type: 'Reserved', data: by }
       : reject('reserved', 'another aggregate was faster', { last, sequence: context?.sequence }),
   apply: (_last: AggregateKey | null, { data }: DomainEvent<'Reserved', AggregateKey>) => data,
 }
@@ -115,8 +115,8 @@ interface Taken extends WantedClaim {
 
 /** The reservations of a pending command. */
 export interface ClaimAttempt {
-  /** The normalised claims that earlier decisions could not get. `group.try` rejects an attempt to take one. */
-  refused?: ReadonlySet<string>
+  /** Set once a decision with `group.try` could not get a claim. */
+  tried?: TriedClaims
   reserved?: WantedClaims & {
     /** Under a new leadership the command must reserve again, because this one may be unable to commit. */
     readonly leadership: Leadership
@@ -137,6 +137,8 @@ export interface Claims {
     before: readonly string[],
     after: readonly string[],
   ): Promise<ClaimChanges>
+  /** Finds out which of the claims that `tried` lists are taken. It ends the reservations of the attempt. */
+  lookUp(leadership: Leadership, tried: TriedClaims, claimAttempt: ClaimAttempt): Promise<void>
   /** Must be called when the command has finished. */
   end(claimAttempt: ClaimAttempt): void
   /** Records the conflicts that the attempt has found. */
@@ -276,6 +278,16 @@ export function createClaims(init: ClaimsInit | undefined, wallTime: () => numbe
     if (reserved.isReported === true) await report({ reserved })
   }
 
+  /** Reads the claim's register, and asks the aggregates that it names, except `by`. */
+  async function findHolder(leadership: Leadership, by: AggregateKey, question: HoldsQuestion) {
+    invariant(init !== undefined, `${by.type} has claims where a deposed leader can still write`)
+    // Every spelling is reserved, so one is enough.
+    const register = await init.registerOf(question.claim.normalize())
+    const ask = registerCalls(init.send, by, question, nextCommandId(leadership))
+    const entry = await ask.entryOf(register)
+    return { register, holder: entry === null ? undefined : await remainingHolders(entry, ask) }
+  }
+
   async function report({ reserved }: ClaimAttempt): Promise<void> {
     const { taken = [] } = reserved ?? {}
     const holders = taken.map(({ holder }) => holder)
@@ -307,19 +319,28 @@ export function createClaims(init: ClaimsInit | undefined, wallTime: () => numbe
     },
     async preview(leadership, by, before, after) {
       invariant(init !== undefined, `${by.type} has claims where a deposed leader can still write`)
-      const { registerOf, send } = init
+      const { registerOf } = init
       const added = after.filter(claim => !isAmong(before, claim))
       if (added.length > 0) await init.ready?.(by.type)
       async function withHolder(claim: string): Promise<ClaimChanges['added'][number]> {
-        // Every spelling is reserved, so one is enough.
-        const value = await registerOf(claim.normalize())
-        const ask = registerCalls(send, by, { claim, isAppended: true }, nextCommandId(leadership))
-        const entry = await ask.entryOf(value)
-        const holder = entry && (await remainingHolders(entry, ask))
+        const { register: value, holder } = await findHolder(leadership, by, { claim, isAppended: true })
         return holder ? { value, holder: aggregateName(holder) } : { value }
       }
       const released = before.flatMap(claim => (isAmong(after, claim) ? [] : registerOf(claim.normalize())))
       return { released: await Promise.all(released), added: await Promise.all(added.map(withHolder)) }
+    },
+    async lookUp(leadership, tried, claimAttempt) {
+      // The questions wait at marks in any order, so the command must have none of its own.
+      endAttempt(claimAttempt)
+      delete claimAttempt.reserved
+      async function learn({ by, claim }: WantedClaim): Promise<void> {
+        const { holder } = await findHolder(leadership, by, { claim })
+        if (holder === undefined) tried.addFree(claim)
+        else tried.addTaken(claim)
+      }
+      const wanted = tried.toLookUp()
+      for (let at = 0; at < wanted.length; at += lookUpsMax)
+        await Promise.all(wanted.slice(at, at + lookUpsMax).map(learn))
     },
     end: endAttempt,
     report,

@@ -4,6 +4,7 @@ import { runInNewContext } from 'node:vm'
 import t, { type Test } from 'tap'
 import { createRefusals } from '../../src/aggregates/refusals.ts'
 import { defineAggregate, defineProcess, reject, send } from '../../src/index.ts'
+import { toResult } from '../../src/readers/activity/activity-result.ts'
 import { onVirtualTime } from '../support/virtual-cluster.ts'
 
 const text = 'x'.repeat(200_000)
@@ -110,6 +111,13 @@ for (const [sends, copies] of [
       })
     }),
   )
+
+t.test('the result of an activity is added up first', t =>
+  encodesLittle(t, 'result', async () => {
+    const commands = times(1000, send('mailing', 'm', { type: 'Note', data: { text } }))
+    t.throws(() => toResult(commands, 'handle'), /handle returned more than \d+ bytes.* in pages/)
+  }),
+)
 
 t.test('an oversized state gets no snapshot, and its aggregate keeps working', t =>
   onVirtualTime(t, async world => {

@@ -7,8 +7,8 @@ import type { AggregateKey } from './command.ts'
 
 /** What is known beyond the states of the members. */
 export interface Obstacles {
-  /** Whether another aggregate is known to hold the claim. */
-  isTaken(claim: string): boolean
+  /** Whether to assume that an aggregate other than `by` holds the claim. */
+  isTaken(claim: string, by: AggregateKey): boolean
   /** Returns the reason why the member cannot store these events, if there is one. */
   refusalOf?(aggregate: AggregateKey, events: readonly RecordedEvent[]): Rejection | undefined
 }
@@ -32,10 +32,10 @@ export function createAttemptCheck(obstacles: Obstacles | undefined): AttemptChe
   /** The last member that an attempt has given each claim. That attempt may have been undone since. */
   const takers = new Map<string, Changing>()
 
-  function isTaken(claim: string): boolean {
+  function isTaken(claim: string, by: AggregateKey): boolean {
     const taker = takers.get(claim.normalize())
     if (taker !== undefined && isAmong(heldBy(taker.definition, holderOf(taker)), claim)) return true
-    return obstacles?.isTaken(claim) === true
+    return obstacles?.isTaken(claim, by) === true
   }
 
   return (member, { events, state }) => {
@@ -45,7 +45,7 @@ export function createAttemptCheck(obstacles: Obstacles | undefined): AttemptChe
     const refusal = obstacles?.refusalOf?.(aggregate, events) ?? claimedTwice(definition, before, state)
     if (refusal !== undefined) return refusal
     const wanted = newClaims(definition, before, state)
-    const taken = wanted.find(isTaken)
+    const taken = wanted.find(claim => isTaken(claim, aggregate))
     if (taken !== undefined) return claimed(taken)
     for (const claim of wanted) takers.set(claim.normalize(), member)
     return undefined

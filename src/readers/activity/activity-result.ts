@@ -4,6 +4,8 @@ import { toJsonCommand } from '../../core/aggregate/command.ts'
 import { isPromise } from '../../core/code/check-definition.ts'
 import { refuseUnknownFields } from '../../core/code/unknown-fields.ts'
 import { messageOf } from '../../core/errors.ts'
+import { checkEncodable } from '../../core/json/json-size.ts'
+import { limits } from '../../core/limits.ts'
 import { showValue } from '../../core/text/format.ts'
 import { type Send, send, sendFields } from '../process/actions.ts'
 import { withAdvice } from '../reactions/lane/call-errors.ts'
@@ -39,6 +41,11 @@ export function toResult(value: unknown, source: 'handle' | 'onGiveUp' | 'reject
     }
   }
   if (value === undefined || value === null) return { sends: [] }
+  try {
+    checkEncodable(`${source} returned`, value, limits.dataBytesMax)
+  } catch (error) {
+    throw invalidResult(`${messageOf(error)}. Return the commands in pages, as { commands, cursor }`)
+  }
   if (Array.isArray(value)) return { sends: Array.from(value, toSend) }
   if (source !== 'handle' || typeof value !== 'object' || !('commands' in value))
     return { sends: [toSend(value as Send)] }
