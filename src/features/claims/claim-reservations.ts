@@ -7,8 +7,9 @@ import { type ClaimLookupNeeds, createClaimLookup } from './claim-lookup.ts'
 import { type ClaimReserverNeeds, createClaimReserver } from './claim-reserver.ts'
 import { type RolloutNeeds, trackRollouts } from './claims-code.ts'
 import { type DuplicateClaimsNeeds, type DuplicateTracker, trackDuplicateClaims } from './duplicate-claims.ts'
+import { createIsErased, type ErasedAggregatesNeeds } from './erased-aggregates.ts'
 import { createMarkers } from './pass-marker.ts'
-import { createTypeCheck, type TypeCheck, type TypeCheckNeeds } from './type-check.ts'
+import { TypeCheck, type TypeCheckNeeds } from './type-check.ts'
 
 /** How long a command waits per attempt. */
 const waitMs = 4000
@@ -21,6 +22,7 @@ const briefMs = 1000
 export type ClaimReservationsNeeds = ClaimLookupNeeds &
   ClaimReserverNeeds &
   DuplicateClaimsNeeds &
+  ErasedAggregatesNeeds &
   RolloutNeeds &
   TypeCheckNeeds & { readonly role: 'full' | 'query' }
 
@@ -54,11 +56,10 @@ export function createClaimReservations(needs: ClaimReservationsNeeds): ClaimRes
     signal,
   })
 
+  const checkParts = { lookup, reserver, markers, rollouts, report, isErased: createIsErased(needs) }
+
   function checkOf(binding: AggregateBinding): TypeCheck {
-    const check =
-      checks.get(binding) ?? createTypeCheck(needs, { lookup, reserver, markers, rollouts, report }, binding)
-    checks.set(binding, check)
-    return check
+    return checks.getOrInsertComputed(binding, () => new TypeCheck(needs, checkParts, binding))
   }
 
   function allChecks(): readonly (readonly [string, TypeCheck])[] {
@@ -95,7 +96,7 @@ export function createClaimReservations(needs: ClaimReservationsNeeds): ClaimRes
       if (check.isTrusted()) return
       const what = `the unique values of ${type} aggregates are being checked`
       try {
-        await withHardDeadline(clock, waitMs, check.catchUp, {
+        await withHardDeadline(clock, waitMs, () => check.catchUp(), {
           late: () => new Error(check.waiting().reason),
           outer: signal,
         })

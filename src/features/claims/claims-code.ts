@@ -28,8 +28,7 @@ export interface Verified {
 
 interface MemberCode {
   readonly aggregateCode: string
-  /** Absent on release 0.12.0, whose appends reserve nothing. */
-  readonly verified?: Verified | null
+  readonly verified: Verified | null
 }
 
 export interface RolloutNeeds {
@@ -94,11 +93,10 @@ export function trackRollouts(
       for (const { peerId, name } of others()) {
         const answer = answers.get(peerId)?.get(type)
         if (answer === 'unreachable') rollout.hasUnreachable = true
-        else if (answer?.aggregateCode !== code || answer.verified === undefined) {
+        else if (answer?.aggregateCode !== code) {
           rollout.isUniform = false
           if (answer === undefined) rollout.obstacle ??= `${name} does not answer`
-          else if (answer !== null && answer.aggregateCode !== code)
-            rollout.obstacle = `${name} runs other code for ${type}`
+          else if (answer !== null) rollout.obstacle = `${name} runs other code for ${type}`
         } else if (answer.verified !== null) verified.push(answer.verified)
       }
       return { ...rollout, verified }

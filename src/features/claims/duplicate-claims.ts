@@ -8,11 +8,12 @@ import type { Clock } from '../../core/clock.ts'
 import { hasCode } from '../../core/errors.ts'
 import type { Log } from '../../core/log.ts'
 import type { PartitionEngine } from '../../replication/partition-engine.ts'
+import type { Skipped } from './check-progress.ts'
 import type { ClaimLookup, ClaimLookupNeeds } from './claim-lookup.ts'
 import type { ClaimReserver } from './claim-reserver.ts'
 import { codeOf } from './claims-code.ts'
 import { type Marker, type Markers, type Pair, type PassResult, pairsMax } from './pass-marker.ts'
-import type { Skipped, TypeCheck } from './type-check.ts'
+import type { TypeCheck } from './type-check.ts'
 
 /** The interval between checks of the known conflicts. */
 const recheckIntervalMs = 5000

@@ -53,11 +53,9 @@ export function createMarkers(parts: {
   }
 
   function write({ key, sequence, result }: Marker, changes: PassResult): Promise<Outcome> {
-    // Release 0.12.0 reads an odd sequence as an unfinished pass, and `dueAt` as one to repeat.
-    const isTwice = sequence % 2 === 0
-    const fields = Object.entries({ ...key, ...result, ...changes, ...(!isTwice && { dueAt: sequence }) })
+    const fields = Object.entries({ ...key, ...result, ...changes })
     const by = Object.fromEntries(fields.filter(([, value]) => value !== undefined))
-    return parts.send(key, { type: 'Reserve', data: { by, after: sequence, isTwice } })
+    return parts.send(key, { type: 'Reserve', data: { by, after: sequence } })
   }
 
   return {
