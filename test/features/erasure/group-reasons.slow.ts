@@ -132,3 +132,29 @@ t.test('the word of the leader decides, and without it the reason is hidden', as
   t.equal(hidesReason(senderWith(customer, order), 'order', { usedSubject: false }), false)
   t.equal(hidesReason(senderWith(order), 'order', { usedSubject: true }), true, 'the leader has newer code')
 })
+
+t.test('a rejection that quotes an event which is not committed yet is encrypted with its key', t =>
+  onVirtualTime(t, async world => {
+    const guest = defineAggregate({
+      type: 'guest',
+      emptyState: { name: '' },
+      subject: (_event, id) => id,
+      personal: { Named: { name: () => 'Former guest' } },
+      handle: ({ name }, { data }) =>
+        name === '' ? { type: 'Named', data } : reject('named', `already named ${name}`),
+      apply: (_, { data }) => data,
+    })
+    const node = await startMember(world, 'a', { partitions: 1, aggregates: [guest] })
+    const aggregate = { type: 'guest', id: 'ann' }
+    const name = (commandId: string) => {
+      const command = { type: 'Name', data: { name: 'Annabel' } }
+      return node.parts.host.execute(1, { aggregate, command, commandId, metadata: {}, keepsOutcome: true })
+    }
+    // With a durable key, the first command is proposed at once, and the second is decided on top of it.
+    await node.parts.erasure.cipher.prepare(1, aggregate, ['ann'])
+    const [, second] = await Promise.all([name('first'), name('second')])
+    t.match(second, { message: 'already named Annabel' })
+    const { events } = node.store.readPartition(1, { afterIndex: 0, throughIndex: 1000, limit: 1000 })
+    t.notMatch(JSON.stringify(events), /Annabel/)
+  }),
+)
