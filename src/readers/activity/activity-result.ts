@@ -7,7 +7,7 @@ import { messageOf } from '../../core/errors.ts'
 import { checkEncodable } from '../../core/json/json-size.ts'
 import { limits } from '../../core/limits.ts'
 import { showValue } from '../../core/text/format.ts'
-import { type Send, send, sendFields } from '../process/actions.ts'
+import { listOf, type Send, send, sendFields } from '../process/actions.ts'
 import { withAdvice } from '../reactions/lane/call-errors.ts'
 import type { ActivityPage } from './define-activity.ts'
 
@@ -40,18 +40,19 @@ export function toResult(value: unknown, source: 'handle' | 'onGiveUp' | 'reject
       throw invalidResult(`${source} returned an invalid command: ${messageOf(error)}`)
     }
   }
-  if (value === undefined || value === null) return { sends: [] }
+  if (!value) return { sends: [] }
   try {
     checkEncodable(`${source} returned`, value, limits.dataBytesMax)
   } catch (error) {
     throw invalidResult(`${messageOf(error)}. Return the commands in pages, as { commands, cursor }`)
   }
-  if (Array.isArray(value)) return { sends: Array.from(value, toSend) }
+  if (Array.isArray(value)) return { sends: listOf<Send>(value).map(toSend) }
   if (source !== 'handle' || typeof value !== 'object' || !('commands' in value))
     return { sends: [toSend(value as Send)] }
   const { commands, cursor, ...rest } = value as ActivityPage
-  if (!Array.isArray(commands) || Object.keys(rest).length > 0) refuse(value)
-  const sends = Array.from(commands, toSend)
+  // A page whose commands are missing by mistake must not be skipped in silence.
+  if (commands === undefined || Object.keys(rest).length > 0) refuse(value)
+  const sends = listOf(commands).map(toSend)
   if (cursor === undefined || cursor === null) return { sends }
   if (typeof cursor === 'string') return { sends, cursor }
   throw invalidResult(

@@ -15,7 +15,7 @@ import { type Duration, durationMs } from '../../core/text/delay.ts'
 import { checkHandlerOptions, sharedFields } from '../handler/check-handler-options.ts'
 import type { HandlerContext, HandlerDefinition, WithUuid } from '../handler/handler-types.ts'
 import type { ReadContext } from '../handler/read-context.ts'
-import type { Send } from '../process/actions.ts'
+import type { OneOrMore, Send } from '../process/actions.ts'
 import type { ProcessRejection } from '../process/define-process.ts'
 import { invalidField } from '../reactions/check-options.ts'
 
@@ -42,13 +42,13 @@ export interface ActivityContext extends HandlerContext, ReadContext {
 /** The context as `defineActivity` passes it to your function: no member is missing. */
 export type FullActivityContext = WithUuid<ActivityContext> & Required<Pick<ActivityContext, 'forget'>>
 
-/** No command, one command or a list of commands. Create each with `send`. */
+/** No command, one command or a list of commands. Create each with `send`. Each may be conditional, as in `[isDue && send(…)]`. */
 // biome-ignore lint/suspicious/noConfusingVoidType: a function without a return statement returns void.
-export type ActivityCommands = Send | readonly Send[] | null | undefined | void
+export type ActivityCommands = OneOrMore<Send> | void
 
 /** One page of a fan-out. Its commands and its cursor are recorded together, and must fit into 1 MiB. */
 export interface ActivityPage {
-  readonly commands: readonly Send[]
+  readonly commands: Exclude<OneOrMore<Send>, undefined>
   /** If set, the activity is called again with this cursor, once the commands have outcomes. */
   readonly cursor?: string | null | undefined
 }

@@ -353,13 +353,13 @@ t.test("attempts needs onGiveUp, and with onError: 'park' it parks instead", t =
   }),
 )
 
-t.test('giveUpAfter may be a Temporal.Duration', t =>
+t.test('giveUpAfter may be a Temporal.Duration, and a command may be conditional', t =>
   onVirtualTime(t, async world => {
     const activity = charge({
       giveUpAfter: Temporal.Duration.from({ seconds: 2 }),
       timeoutMs: 1000,
       handle: hang,
-      onGiveUp: recordUnknown,
+      onGiveUp: (event, reason) => [reason.code === 'dropped' && record('o1'), recordUnknown(event, reason)],
     })
     const node = await startShop(world, activity)
     await pay(node, 'o1')
