@@ -81,7 +81,7 @@ export function createForgottenSubjects(
     actor: AggregateActor,
     events: readonly RecordedEvent[],
     envelope: CommandEnvelope,
-    before: BeforeEvents = { state: actor.proposedState, sequence: actor.proposedSequence, timeMs: 0 },
+    before: BeforeEvents,
   ): boolean {
     const { subject, personal } = actor.definition
     if (subject === undefined || (personal !== undefined && isSentByNodes(envelope.commandId))) return false

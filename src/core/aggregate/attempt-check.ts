@@ -10,7 +10,7 @@ export interface Obstacles {
   /** Whether to assume that an aggregate other than `by` holds the claim. */
   isTaken(claim: string, by: AggregateKey): boolean
   /** Returns the reason why the member cannot store these events, if there is one. */
-  refusalOf?(aggregate: AggregateKey, events: readonly RecordedEvent[]): Rejection | undefined
+  refusalOf?(aggregate: AggregateKey, events: readonly RecordedEvent[], before: Holder): Rejection | undefined
 }
 
 /** A member, whose state and events follow the decision as it proceeds or is undone. */
@@ -42,7 +42,8 @@ export function createAttemptCheck(obstacles: Obstacles | undefined): AttemptChe
     if (events.length === 0) return undefined
     const { aggregate, definition } = member
     const before = holderOf(member)
-    const refusal = obstacles?.refusalOf?.(aggregate, events) ?? claimedTwice(definition, before, state)
+    const refusal =
+      obstacles?.refusalOf?.(aggregate, events, before) ?? claimedTwice(definition, before, state)
     if (refusal !== undefined) return refusal
     const wanted = newClaims(definition, before, state)
     const taken = wanted.find(claim => isTaken(claim, aggregate))
