@@ -7,6 +7,7 @@ import type { StoredEvent } from '../core/events/record.ts'
 import { stringify } from '../core/json/non-json-values.ts'
 import type { AggregateActors } from './aggregate-actors.ts'
 import { type AggregateBindings, findBinding, findBindingOrOpaque } from './aggregate-code.ts'
+import { isTooLargeState, stateBytesMax } from './aggregate-snapshot.ts'
 import type { Calls } from './calls.ts'
 import type { LoadedState } from './journal.ts'
 
@@ -75,6 +76,10 @@ export function createAggregateReads(init: {
 
 /** Copies the state as a remote caller would receive it, because callers may mutate it. */
 function asRemote(type: string, state: unknown): unknown {
+  if (isTooLargeState(state)) {
+    const text = `${type}: the state has more than ${stateBytesMax} bytes as JSON. Read its data through a query`
+    throw new GlynError('MESSAGE_TOO_LARGE', text)
+  }
   try {
     const text = stringify(state, 'state')
     return text === undefined ? undefined : (JSON.parse(text) as unknown)

@@ -119,12 +119,13 @@ t.test('the result of an activity is added up first', t =>
   }),
 )
 
-t.test('an oversized state gets no snapshot, and its aggregate keeps working', t =>
+t.test('an oversized state is not encoded, and its aggregate keeps working', t =>
   onVirtualTime(t, async world => {
     const node = await world.start('a', options)
     await encodesLittle(t, 'snapshot', async () => {
       t.match(await node.execute('mailing', 'm', { type: 'Note', data: { copies: 1000 } }), { sequence: 1 })
     })
+    await encodesLittle(t, 'load', () => t.rejects(node.loadAggregate('mailing', 'm'), tooLarge))
     t.match(JSON.stringify(await node.status()), /its JSON would have more than 134217728 bytes/)
     t.match(await node.execute('mailing', 'm', { type: 'Note', data: {} }), { sequence: 2 })
   }),
