@@ -48,6 +48,9 @@ interface Stops extends Pick<CodeCall, 'definition' | 'id'> {
   readonly backoffUntilMs: number
 }
 
+export const backoffAfterStop = (limitMs: number, earlierBackoffs: number): number =>
+  Math.min(backoffMsMax, backoffFactor * limitMs * 2 ** earlierBackoffs)
+
 const seconds = (ms: number): string => `${Number((ms / 1000).toFixed(1))} s`
 
 export function createLongCalls({ clock, log }: { readonly clock: Clock; readonly log: Log }): LongCalls {
@@ -76,7 +79,7 @@ export function createLongCalls({ clock, log }: { readonly clock: Clock; readonl
         count: count + 1,
         limitMs,
         dataIds: dataId === undefined ? dataIds : [dataId, ...dataIds].slice(0, dataIdsMax),
-        backoffUntilMs: clock.now() + Math.min(backoffMsMax, backoffFactor * limitMs * 2 ** count),
+        backoffUntilMs: clock.now() + backoffAfterStop(limitMs, count),
       })
       show(call, true, limitMs)
       const error = failure(name, limitMs)

@@ -357,6 +357,47 @@ t.test('a looping correlate parks its event', t =>
   }),
 )
 
+/** Starts a process manager on 20 stored events, of which `correlate` loops at those that `loopsAt` selects. */
+async function correlateHistory(world: World, stalls: Stall[], loopsAt: (id: number) => boolean) {
+  const old = await start(world, 'a', stalls)
+  for (let id = 0; id < 20; id += 1) await old.execute('loan', `l-${id}`, pay({ id }))
+  await world.stop('a')
+  const reached = new Set<number>()
+  const reminders = defineProcess({
+    name: 'reminders',
+    startFrom: 'beginning',
+    correlate: ({ data }) => (loopsAt(data.id) ? loop() : String(data.id)),
+    emptyState: {},
+    react: (_state, { data }) => void reached.add(data.id),
+  })
+  return { node: await start(world, 'a', stalls, { processes: [reminders] }), reached }
+}
+
+t.test('a correlate that always loops gets a backoff that doubles', t =>
+  onVirtualTime(t, async world => {
+    const stalls: Stall[] = []
+    const { node } = await correlateHistory(world, stalls, () => true)
+    await world.advance(25_000)
+    t.equal(stalls.length, 2)
+    await world.advance(400_000)
+    t.equal(stalls.length, 5, 'it was tried again after 30 s, 60 s and 120 s')
+    t.match((await findingsOf(node)).problems, /did not return within 10 s/)
+  }),
+)
+
+t.test('the events that wait for the backoff of correlate are not parked', t =>
+  onVirtualTime(t, async world => {
+    const stalls: Stall[] = []
+    const { node, reached } = await correlateHistory(world, stalls, id => id < 3)
+    await world.advance(600_000)
+    const parked = await node.processes.refused('reminders')
+    t.same(
+      { stalls: stalls.length, parked: parked.length, reached: reached.size },
+      { stalls: 3, parked: 3, reached: 17 },
+    )
+  }),
+)
+
 t.test('looping rules refuse only their user', t =>
   onVirtualTime(t, async world => {
     const stalls: Stall[] = []
