@@ -3,12 +3,15 @@ import { type } from 'arktype'
 import t from 'tap'
 import { request } from 'undici'
 import { z } from 'zod'
+import { decide } from '../../../src/core/aggregate/decide.ts'
 import { withDefaults } from '../../../src/core/events/stored-type/with-defaults.ts'
 import { silentLog } from '../../../src/core/log.ts'
 import { createControlServer } from '../../../src/server/control-server.ts'
+import { given } from '../../../src/testing/given.ts'
 import { eventsOf } from '../../../src/testing/given-events.ts'
-import { account } from '../../features/release-gate/accounts.ts'
+import { account, deploy, deposit } from '../../features/release-gate/accounts.ts'
 import { startMemoryNode } from '../../support/memory-node.ts'
+import { onVirtualTime } from '../../support/virtual-cluster.ts'
 
 const written = (Deposited, data) =>
   withDefaults(account({}, { events: { Deposited } }), { type: 'Deposited', version: 1, data })
@@ -45,9 +48,45 @@ t.test('a default that JSON cannot hold is named', async t => {
 
 const withFee = account({ amount: z.number(), fee: z.int().default(3) })
 
+t.test('the default is stored with a new event, so that a later default does not change history', t =>
+  onVirtualTime(t, async world => {
+    await deposit(await world.start('a', { aggregates: [withFee] }), 'ann', { amount: 1 })
+    // This default breaks the limit of its field, which zod allows.
+    const node = await deploy(world, 'a', account({ amount: z.number(), fee: z.int().min(1).default(0) }))
+    await deposit(node, 'ann', { amount: 2 })
+    t.strictSame((await node.loadAggregate('account', 'ann')).state, [
+      { amount: 1, fee: 3 },
+      { amount: 2, fee: 0 },
+    ])
+  }),
+)
+
+t.test('a command and its event can share a schema', async t => {
+  const shape = { note: z.string().trim(), fee: z.coerce.number().default(3), day: z.coerce.date() }
+  const aggregate = account(shape, { commands: { Deposit: z.object(shape) } })
+  t.match(decide(aggregate, [], { type: 'Deposit', data: { note: ' a ', day: 0 } }), {
+    events: [{ data: '{"note":"a","fee":3,"day":"1970-01-01T00:00:00.000Z"}' }],
+  })
+})
+
+t.test('a new event that only a coercion would make fit is not stored', t =>
+  onVirtualTime(t, async world => {
+    const node = await world.start('a', { aggregates: [account({ amount: z.coerce.number() })] })
+    await t.rejects(deposit(node, 'ann', { amount: '5' }), { message: /the field amount has another type/ })
+    t.same(await node.loadEvents('account', 'ann'), [])
+  }),
+)
+
 t.test('the events of a test get their defaults', async t => {
   const [{ data }] = eventsOf(withFee, 'ann', [{ type: 'Deposited', data: { amount: 1 } }])
   t.strictSame(data, { amount: 1, fee: 3 })
+  given(withFee, [{ type: 'Deposited', data: { amount: 1 } }])
+    .when({ type: 'Deposit', data: { amount: 2 } })
+    .then({ type: 'Deposited', data: { amount: 2 } })
+    .thenState([
+      { amount: 1, fee: 3 },
+      { amount: 2, fee: 3 },
+    ])
 })
 
 t.test(
