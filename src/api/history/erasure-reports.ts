@@ -41,6 +41,14 @@ export interface PendingReadModel extends Omit<ErasureInReadModel, 'query'> {
   readonly query: string | null
 }
 
+/** Events whose personal data is stored as plain text, so that destroying keys does not erase it. */
+export interface UnencryptedData {
+  /** Null if the search for such events has not finished. */
+  readonly aggregate: AggregateKey | null
+  /** A description of the events and what to do about them. */
+  readonly text: string
+}
+
 /** The state of a subject's erasure on each member. */
 export interface SubjectReport extends KeysReport {
   /** The read models that are not clean yet, on the members that have destroyed the keys. */
@@ -50,6 +58,11 @@ export interface SubjectReport extends KeysReport {
    * data is erased when the work ends. Omitted if there is none.
    */
   readonly unfinishedWork?: readonly string[] | undefined
+  /**
+   * The subject's events from before their aggregate had a `subject`, or with kept fields that are personal now. The erasure
+   * is incomplete until they are removed, or accepted with `acceptUnencrypted`. Omitted if there are none.
+   */
+  readonly unencrypted?: readonly UnencryptedData[] | undefined
   /**
    * Where the data may remain, each with advice and the names of the affected members: function queries,
    * handlers, consumers and files unknown to glyn-node. It is empty if nothing was encrypted for the subject.
@@ -111,6 +124,8 @@ export interface ForgetOptions {
   readonly until?: 'clean' | 'due'
   /** Erases the subject even if no responding member has a key for it, which may indicate a typo. */
   readonly force?: boolean
+  /** Records that the events which the report would list under `unencrypted` may remain. */
+  readonly acceptUnencrypted?: boolean
   readonly signal?: AbortSignal
 }
 

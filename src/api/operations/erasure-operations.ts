@@ -6,7 +6,7 @@ export const erasureOperations = {
     id: 'forgetSubject',
     group: 'cluster',
     right: 'forget',
-    audited: ['force'],
+    audited: ['force', 'acceptUnencrypted'],
     summary: 'Permanently erases the personal data of a subject on every node',
     body: { json: 'SubjectToForget' },
     answers: { 200: { json: 'SubjectReport' } },

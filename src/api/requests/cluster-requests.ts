@@ -40,6 +40,7 @@ export const clusterRequests = {
   SubjectToForget: z.object({
     ...subject,
     force: z.boolean().optional(),
+    acceptUnencrypted: z.boolean().optional(),
     until: z.enum(['clean', 'due']).optional(),
   }),
   Subject: z.object(subject),

@@ -26,6 +26,9 @@ Examples:
   # Show what is still pending, and when it is due
   $ glyn-node forget customer-4711 --status
 
+  # Finish an erasure although older events in plain text remain
+  $ glyn-node forget customer-4711 --accept-unencrypted
+
   # List the keys that events need but no member has
   $ glyn-node forget --lost-keys --status
 
@@ -43,12 +46,14 @@ such as external read models and logs. See docs/build/erasure.md.
 
 Exit code: 0 if the keys have left every member and the key copy (--keys-to),
 and every read model and result of an activity is clean. 4 while any of these is
-pending at the timeout; the work then continues.`
+pending at the timeout; the work then continues. Also 4 while older events have the subject's data in
+plain text, until you remove or accept them.`
 
 interface ForgetFlags extends TargetFlags {
   readonly lostKeys?: boolean
   readonly yes?: boolean
   readonly force?: boolean
+  readonly acceptUnencrypted?: boolean
   readonly status?: boolean
   readonly timeout?: string
   readonly json?: boolean
@@ -62,6 +67,7 @@ export function createForgetCommand({ io, setExitCode }: CommandContext): Comman
     .option('--yes', 'skip the confirmation prompt')
     .option('--status', 'only show the status, and change nothing')
     .option('--force', 'forget the subject even if no data is encrypted for it')
+    .option('--accept-unencrypted', "accept that the subject's older events in plain text remain")
     .option(
       '--timeout <duration>',
       'how long to wait for members and read models (default: 10s), or to scan the history for lost keys (default: 10m)',
@@ -72,6 +78,8 @@ export function createForgetCommand({ io, setExitCode }: CommandContext): Comman
     if ((subject === undefined) === (flags.lostKeys !== true)) {
       throw new GlynError('INVALID_ARGUMENT', 'name either a subject or --lost-keys')
     }
+    if (flags.acceptUnencrypted === true && (subject === undefined || flags.status === true))
+      throw new GlynError('INVALID_ARGUMENT', '--accept-unencrypted needs a subject, and excludes --status')
     if (subject === undefined) return await forgetLostKeys(io, flags)
     const timeoutMs = parseDuration('--timeout', flags.timeout ?? '10s')
     await withControlClient(io, flags, async client => {
@@ -93,7 +101,11 @@ export function createForgetCommand({ io, setExitCode }: CommandContext): Comman
       const report =
         flags.status === true
           ? await client.forgetStatus(subject, { timeoutMs })
-          : await client.forget(subject, { timeoutMs, force: flags.force === true })
+          : await client.forget(subject, {
+              timeoutMs,
+              force: flags.force === true,
+              ...(flags.acceptUnencrypted === true && { acceptUnencrypted: true }),
+            })
       if (!report.complete) setExitCode(4)
       if (flags.json === true) await writeJson(io.stdout, report)
       else await show(io, report, { isStatus: flags.status === true })
@@ -137,8 +149,8 @@ function describeLostKeys({ keys, events, aggregates, notAsked }: LostKeys): str
 }
 
 /** Returns true if every member reports that it has no data for the subject and never had any. */
-const isUnknown = ({ members }: SubjectReport): boolean =>
-  members.every(({ state, keys }) => state === 'remembers' && keys === 0)
+const isUnknown = ({ members, unencrypted }: SubjectReport): boolean =>
+  unencrypted === undefined && members.every(({ state, keys }) => state === 'remembers' && keys === 0)
 
 const nothingFor = (subject: string): string =>
   `nothing is encrypted for the subject ${JSON.stringify(subject)} on any member`
@@ -157,6 +169,7 @@ async function show(io: Io, report: SubjectReport, { isStatus }: { isStatus: boo
   for (const { node, query, text } of report.readModels)
     await writeLine(io.stdout, showText(`${query === null ? '' : `query ${query} on `}${node}: ${text}`))
   for (const text of report.unfinishedWork ?? []) await writeLine(io.stdout, showText(text))
+  for (const { text } of report.unencrypted ?? []) await writeLine(io.stdout, showText(text))
   await writeLine(io.stdout, sumUp(io, report, isStatus))
   const { notReached } = report
   if (notReached.length === 0) return
@@ -191,6 +204,10 @@ function sumUp(io: Io, report: SubjectReport, isStatus: boolean): string {
   const check = `\`${asCalled(io, 'glyn-node forget')} --status ${asOperand(subject)}\``
   if (count === members.length && report.keyCopy?.isRemoved === false)
     return `the keys of ${subject} are destroyed on ${everyMember}, but a restore could still bring them back. The cluster keeps trying; check with ${check}`
+  if (count === members.length && report.unencrypted?.some(({ aggregate }) => aggregate !== null))
+    return `the keys of ${subject} are destroyed, but the events above stay readable. Remove them and check with ${check}, or run forget again with --accept-unencrypted`
+  if (count === members.length && report.unencrypted !== undefined)
+    return `the keys of ${subject} are destroyed, but older events may have data in plain text. Check with ${check}`
   if (report.readModels?.some(({ state }) => state === 'blocked'))
     return `the keys of ${subject} are destroyed, but read models keep the data until you act as shown above. Then check with ${check}`
   if (count === members.length && report.unfinishedWork !== undefined)

@@ -1,6 +1,7 @@
 // Implements `forget`, `forgetStatus`, `findSubject` and the search for lost keys.
 
-import type { AggregateHost } from '../../aggregates/aggregate-host.ts'
+import type { CommandPath } from '../../aggregates/command-path.ts'
+import { createLeaderReads } from '../../aggregates/leader-reads.ts'
 import type {
   KeysReport,
   LostKeys,
@@ -12,17 +13,19 @@ import type { NodeApi } from '../../api/node-api.ts'
 import { timeoutMsMax } from '../../api/operations/operation.ts'
 import type { ReadOptions } from '../../api/readers/queries-api.ts'
 import { callTimeoutMs } from '../../api/timeouts.ts'
+import type { ClusterSettings } from '../../cluster/cluster-state.ts'
 import { type ClusterState, members } from '../../cluster/cluster-state.ts'
 import type { MemberContacts } from '../../cluster/fitness/member-contacts.ts'
 import type { MemberCalls } from '../../cluster/member-calls.ts'
-import type { AggregateKey } from '../../core/aggregate/command.ts'
 import { checkName } from '../../core/aggregate/names.ts'
+import { keySubjectPrefix } from '../../core/aggregate/system-types.ts'
 import { GlynError, writesStopped } from '../../core/errors.ts'
+import { identifyHistory } from '../../core/history/history-identity.ts'
 import type { QueryHost } from '../../readers/query/query-host.ts'
 import type { Reactions } from '../../readers/reaction-host/reactions.ts'
 import type { ReaderView } from '../../readers/reader-view.ts'
 import type { PartitionEngine } from '../../replication/partition-engine.ts'
-import type { KeyStore, SubjectKey } from '../../store/key-store.ts'
+import type { SubjectKey } from '../../store/key-store.ts'
 import type { LocalStore } from '../../store/store.ts'
 import { withLinkedSignal } from '../../time/linked-signal.ts'
 import { withHardDeadline } from '../../time/waiting.ts'
@@ -30,22 +33,25 @@ import { isLink } from './derived-subjects.ts'
 import { type Deadline, type EarlyKeysNeeds, isEarly, requireForgotten } from './early-keys.ts'
 import type { Erasure } from './erasure.ts'
 import { createPendingReadModels } from './pending-read-models.ts'
+import { createPlainDataFinder, type PlainDataNeeds } from './plain-data.ts'
 import { createRemainingCopies, findEndedAggregates, listLocalRemainingCopies } from './remaining-copies.ts'
 
 const forgetTimeoutMs = 10_000
 const statusTimeoutMs = 2000
 
-export interface ErasureApiNeeds extends EarlyKeysNeeds {
+export interface ErasureApiNeeds
+  extends EarlyKeysNeeds,
+    CommandPath,
+    Omit<PlainDataNeeds, 'reads' | 'scope' | 'history'> {
+  readonly aggregates: PlainDataNeeds['aggregates']
+  readonly settings: ClusterSettings
   readonly members: MemberCalls
-  readonly keys: Pick<KeyStore, 'keysOf'>
   readonly queries: { readonly host: Pick<QueryHost, 'findErasedData'> }
   readonly state: () => ClusterState
   readonly memberContacts: Pick<MemberContacts, 'isThere'>
   readonly erasure: Erasure
   readonly engine: Pick<PartitionEngine, 'status'>
-  readonly host: Pick<AggregateHost, 'load'>
-  readonly partitionOf: (aggregate: AggregateKey) => number
-  readonly store: Pick<LocalStore, 'eventKinds'>
+  readonly store: Pick<LocalStore, 'eventKinds' | 'settings' | 'write'>
   readonly readers: ReaderView
   readonly reactions: Pick<Reactions, 'sendBeforeErasure'>
   /** Finds failure reasons about these aggregates that an earlier release stored unencrypted. */
@@ -88,6 +94,25 @@ export function createErasureApi(
     closed: needs.closed,
   })
 
+  const { router, host, remote, partitionOf, settings } = needs
+  const findPlainData = createPlainDataFinder({
+    ...needs,
+    scope: settings.scope,
+    reads: createLeaderReads({ router, host: () => host, remote, partitionOf }),
+    history: () => identifyHistory(needs.state().settings ?? settings),
+  })
+
+  async function hasPlainData(reference: string, deadline: Deadline): Promise<boolean> {
+    const { pending, accepted } = await findPlainData(reference, deadline)
+    const [first] = pending
+    if (first === undefined) return accepted.length > 0
+    if (pending.some(({ aggregate }) => aggregate !== null)) return true
+    throw new GlynError(
+      'UNAVAILABLE',
+      `nothing is encrypted for the subject, and ${first.text}, or use --force`,
+    )
+  }
+
   function refuseReserved(subject: string): void {
     if (subject === claimsSubject)
       throw new GlynError(
@@ -106,6 +131,7 @@ export function createErasureApi(
     asked: Promise<KeysReport>,
     { timeoutMs, signal }: Deadline,
     until: 'clean' | 'due' | 'checked',
+    accepts = false,
   ): Promise<SubjectReport> {
     const deadline = clock.now() + timeoutMs
     const keys = await asked
@@ -132,11 +158,23 @@ export function createErasureApi(
       return await needs.addKeyCopy(report, { timeoutMs: deadline - clock.now(), signal })
     }
     const isDone = until === 'checked' ? () => true : isEnough
-    const [report, readModels] = await Promise.all([
+    // An import repeats the erasure of another cluster, and has encrypted those events itself.
+    const isImport = until === 'due' && keys.subject.startsWith(keySubjectPrefix)
+    const [report, readModels, { pending, accepted }] = await Promise.all([
       withCopies(),
       pendingReadModels(keys, { timeoutMs: deadline - clock.now(), signal, isDone }),
+      isImport
+        ? { pending: [], accepted: [] }
+        : findPlainData(keys.reference, { timeoutMs: deadline - clock.now(), signal, accepts }),
     ])
-    return { ...report, complete: report.complete && isEnough(readModels), readModels }
+    const nodes = keys.members.map(({ name }) => name)
+    return {
+      ...report,
+      complete: report.complete && isEnough(readModels) && pending.length === 0,
+      readModels,
+      ...(pending.length > 0 && { unencrypted: pending }),
+      notReached: [...accepted.map(text => ({ text, nodes })), ...report.notReached],
+    }
   }
 
   async function beforeDestroying(keys: readonly SubjectKey[], deadline: Deadline): Promise<void> {
@@ -166,7 +204,10 @@ export function createErasureApi(
   }
 
   return {
-    async forget(subject, { timeoutMs = forgetTimeoutMs, until = 'clean', ...options } = {}) {
+    async forget(
+      subject,
+      { timeoutMs = forgetTimeoutMs, until = 'clean', acceptUnencrypted, ...options } = {},
+    ) {
       checkName('subject', subject)
       refuseReserved(subject)
       if (until !== 'clean' && until !== 'due')
@@ -174,7 +215,8 @@ export function createErasureApi(
       refuseIfStopped()
       const deadline = clock.now() + checkPositive('timeoutMs', timeoutMs)
       const bounded = { ...options, timeoutMs: Math.max(1, Math.ceil(deadline - clock.now())) }
-      return await reportOn(erasure.forget(subject, { ...bounded, beforeDestroying }), bounded, until)
+      const asked = erasure.forget(subject, { ...bounded, hasPlainData, beforeDestroying })
+      return await reportOn(asked, bounded, until, acceptUnencrypted === true)
     },
     async forgetStatus(subject, { timeoutMs = statusTimeoutMs, signal } = {}) {
       const options = {

@@ -16,9 +16,12 @@ import type { TombstoneProgress, Tombstones } from './tombstones.ts'
 
 /** The delay before unconfirmed members are asked again. */
 const retryDelayMs = 250
+const markTimeoutMs = 400
 
-export interface ForgetKeysOptions extends Omit<ForgetOptions, 'until'> {
+export interface ForgetKeysOptions extends Omit<ForgetOptions, 'until' | 'acceptUnencrypted'> {
   readonly timeoutMs: number
+  /** Whether a subject without keys has data in plain text, and so is not misspelt. */
+  hasPlainData?(reference: string, deadline: Deadline): Promise<boolean>
   /** Receives the live keys that this node knows. If it throws, nothing is destroyed. */
   beforeDestroying?(keys: readonly SubjectKey[], deadline: Deadline): Promise<void>
 }
@@ -26,6 +29,8 @@ export interface ForgetKeysOptions extends Omit<ForgetOptions, 'until'> {
 export interface Forgetting {
   /** Throws ENTITY_NOT_FOUND for a subject without keys, unless `force` is set. */
   forget(subject: string, options: ForgetKeysOptions): Promise<KeysReport>
+  /** Records a reference without keys as forgotten, on the members that answer. The others learn of it later. */
+  mark(reference: string): Promise<void>
   status(
     subject: string,
     options: { readonly timeoutMs: number; readonly signal?: AbortSignal },
@@ -159,12 +164,16 @@ export function createForgetting(
   }
 
   return {
+    async mark(reference) {
+      await forgetHere(reference)
+      await askAll(forgetMethod, reference, { timeoutMs: markTimeoutMs })
+    },
     async status(subject, options) {
       checkName('subject', subject)
       const reference = await resolve(subject)
       return report(subject, reference, await askAll(statusMethod, reference, options))
     },
-    async forget(subject, { timeoutMs, force = false, signal, beforeDestroying }) {
+    async forget(subject, { timeoutMs, force = false, signal, hasPlainData, beforeDestroying }) {
       checkName('subject', subject)
       const reference = await resolve(subject)
       const deadline = clock.now() + timeoutMs
@@ -185,10 +194,11 @@ export function createForgetting(
               `only ${count} of ${known.length} members reported whether anything is encrypted for the subject ${JSON.stringify(subject)}. Start the others, or use --force`,
             )
           }
-          throw new GlynError(
-            'ENTITY_NOT_FOUND',
-            `nothing is encrypted for the subject ${JSON.stringify(subject)} on the ${count} of ${known.length} members that answered. Check the spelling, or use --force`,
-          )
+          if (!(await hasPlainData?.(reference, { timeoutMs: leftMs(), signal })))
+            throw new GlynError(
+              'ENTITY_NOT_FOUND',
+              `nothing is encrypted for the subject ${JSON.stringify(subject)} on the ${count} of ${known.length} members that answered. Check the spelling, or use --force`,
+            )
         }
       }
       const live = store.keysOf(reference).filter(({ key }) => key !== null)

@@ -62,11 +62,16 @@ export function createHandlerReads(needs: HandlerReadsNeeds): Read {
 
   /** The check for misspelt subjects is skipped, because a person may have stored nothing yet. */
   async function forget(subject: string): Promise<void> {
-    const { complete, members, keyCopy, readModels } = await node.forget(subject, {
+    const { complete, members, keyCopy, readModels, unencrypted } = await node.forget(subject, {
       force: true,
       until: 'due',
     })
     if (complete) return
+    if (unencrypted?.[0] !== undefined)
+      throw new GlynError(
+        'UNAVAILABLE',
+        `the erasure is unfinished: ${unencrypted[0].text}. See glyn-node forget --help`,
+      )
     const pending = members.filter(({ state, untold }) => state !== 'forgotten' || untold !== 0)
     const unchecked = readModels
       .filter(({ state }) => state === 'unknown')

@@ -62,6 +62,7 @@ export async function verifyErasure(
     )
   const pending = [
     ...(report.unfinishedWork ?? []),
+    ...(report.unencrypted ?? []).map(({ text }) => text),
     ...report.members.flatMap(({ name, error }) => (error === null ? [] : `node ${name}: ${error}`)),
     ...report.readModels.map(({ node, query, text }) => `query ${query} on node ${node}: ${text}`),
   ]
