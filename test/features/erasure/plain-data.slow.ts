@@ -31,7 +31,12 @@ async function restart(world, node, aggregate) {
 t.test('events from before `subject` are named, until they are deleted or accepted', t =>
   onVirtualTime(t, async world => {
     let node = await world.start('a', { aggregates: [first] })
-    for (const [id, by] of [['own', 'ann'], ['shared', 'ann'], ['shared', 'bob'], ['other', 'bob']])
+    for (const [id, by] of [
+      ['own', 'ann'],
+      ['shared', 'ann'],
+      ['shared', 'bob'],
+      ['other', 'bob'],
+    ])
       await place(node, id, by)
     node = await restart(world, node, encrypting)
     await place(node, 'new', 'ann')
@@ -78,7 +83,13 @@ const nested = { guest: erased, note: 'keep', price: 'keep' }
 for (const [claim, before, data, after, fields] of [
   ['a kept field', { email: 'keep' }, { email: 'a@b.c' }, encrypting, 'email'],
   ['a kept list', { lines: 'keep' }, { lines }, declaring({ lines: nested }), 'lines.guest'],
-  ['a kept nested field', { lines: nested }, { lines }, declaring({ lines: { ...nested, note: erased } }), 'lines.note'],
+  [
+    'a kept nested field',
+    { lines: nested },
+    { lines },
+    declaring({ lines: { ...nested, note: erased } }),
+    'lines.note',
+  ],
   ['a whole list with kept parts', { lines: nested }, { lines }, declaring({ lines: () => [] }), 'lines'],
   [
     'a kept field that an upcaster has renamed',
@@ -133,7 +144,7 @@ t.test("an activity's `forget` fails, and is retried until the events are accept
     const erase = defineActivity({
       name: 'erase',
       filter: { eventTypes: ['Left'] },
-      async run(_event, { forget }) {
+      async handle(_event, { forget }) {
         await forget('ann').catch(error => {
           outcomes.push(error.message)
           throw error

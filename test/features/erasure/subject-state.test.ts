@@ -2,6 +2,7 @@
 import t from 'tap'
 import { subjectTakesState } from '../../../src/core/aggregate/subjects-of.ts'
 import { defineAggregate } from '../../../src/index.ts'
+import { given } from '../../../src/testing/index.ts'
 import { onVirtualTime } from '../../support/virtual-cluster.ts'
 
 const account = defineAggregate({
@@ -57,6 +58,45 @@ t.test('the subjects of a command that carries the state forward must not need e
     t.match(await node.findSubject('ann'), { aggregates: [{ id: 'a' }] })
   }),
 )
+
+t.test('a tried command gets the subject of the state that earlier inner commands left', t =>
+  onVirtualTime(t, async world => {
+    const member = { ...account, grouped: 'bank' }
+    const clerk = defineAggregate({
+      type: 'clerk',
+      grouped: 'bank',
+      emptyState: {},
+      handle(_state, _command, { group }) {
+        group.execute(member, 'a', writing(assigned('ann')))
+        const outcome = group.try(member, 'a', writing(noted('of Ann')))
+        return { type: 'Tried', data: { outcome } }
+      },
+      apply: state => state,
+    })
+    const node = await world.start('a', { aggregates: [member, clerk] })
+    await node.forget('ann', { force: true })
+    t.match(await node.execute(clerk, 'c', { type: 'Try' }), {
+      events: [{ data: { outcome: { code: 'SUBJECT_FORGOTTEN' } } }],
+    })
+  }),
+)
+
+t.test('given passes the state and isErased, and warns of a personal id', async t => {
+  const subject = ({ type }, _id, { holder }) =>
+    type === 'Noted' && holder !== 'nobody' ? holder : undefined
+  const apply = (state, event) => (event.isErased ? { holder: 'nobody' } : account.apply(state, event))
+  const strict = { ...account, subject, apply }
+  const note = noted('ann@example.org')
+  const write = (past, id = 'a') => given(strict, past).when(writing(note), { id }).then(note)
+  const warnings = t.capture(process, 'emitWarning')
+  write([assigned('ann')])
+  t.throws(() => write([{ ...assigned('ann'), isErased: true }]), /could never be erased/)
+  t.strictSame(warnings(), [])
+  write([assigned('ann')], 'Ann@example.org')
+  t.match(warnings(), [
+    { args: [/its id contains the personal text of Noted/, { code: 'GLYN_UNSAFE_CODE' }] },
+  ])
+})
 
 t.test('the state is withheld only from a function that cannot read it', async t => {
   const plain = [
