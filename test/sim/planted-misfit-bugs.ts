@@ -12,7 +12,7 @@ export const misfitBugs: readonly PlantedBug[] = [
       {
         file: 'src/core/events/fit-event.ts',
         find: 'if (field === undefined) continue',
-        replace: 'if (field?.isMissing !== false) continue',
+        replace: "if (field?.fault !== 'other-type') continue",
       },
     ],
   },

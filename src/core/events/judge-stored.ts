@@ -56,11 +56,15 @@ export function judgeStored(
   if (objection !== undefined || row.erasedForm === undefined) return objection
   const erased = judgeForm(aggregate, row.erasedForm, findRenamed)
   if (erased === undefined) return undefined
+  // The erased form is stored in the version that was the newest then, which an older file may not know.
+  const isUnknown = erased.misfit === 'unknown-type' || erased.misfit === 'unknown-version'
   return {
     ...erased,
     isOfErasedForm: true,
     reason: `once its subject is erased, ${erased.reason}`,
-    remedy: `let the upcasters of ${row.type} in the file of ${aggregate.type} also convert the stand-ins that \`personal\` gave the event when it was written`,
+    remedy: isUnknown
+      ? erased.remedy
+      : `let the upcasters of ${row.type} in the file of ${aggregate.type} also convert the stand-ins that \`personal\` gave the event when it was written`,
   }
 }
 

@@ -3,6 +3,7 @@
 import { createHash } from 'node:crypto'
 import type { StandardSchemaV1 } from '@standard-schema/spec'
 import type { AggregateBinding } from '../../aggregates/aggregate-code.ts'
+import { messageOf } from '../../core/errors.ts'
 import { type Declaration, fieldsOfEvents } from '../../core/events/declaration.ts'
 import { StoredType } from '../../core/events/stored-type/stored-type.ts'
 import { typeOf } from '../../core/events/stored-type/type-of.ts'
@@ -52,9 +53,16 @@ function outlineOf(schema: StandardSchemaV1, recordHash: string | undefined): re
     if (key === 'values') return (value as unknown[]).map(one => `${typeof one} ${String(one)}`)
     return value instanceof Map ? [...value] : value
   }
+  function outline(part: StoredType): string {
+    try {
+      return JSON.stringify(part.shape, replace)
+    } catch (error) {
+      // A lazy schema has thrown. An event that reaches this part is a misfit with the same message.
+      return messageOf(error)
+    }
+  }
   // The iterator also yields the parts that `replace` adds.
-  const parts = numbers.keys().take(partsMax)
-  return parts.map(({ shape }) => JSON.stringify(shape, replace)).toArray()
+  return numbers.keys().take(partsMax).map(outline).toArray()
 }
 
 const hasFunction = (value: unknown): boolean =>

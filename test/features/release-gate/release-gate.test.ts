@@ -185,6 +185,20 @@ t.test('an upcaster must also convert the stand-ins of events that are not erase
   }),
 )
 
+t.test('a lazy schema that throws refuses its file, and the node starts', t =>
+  onVirtualTime(t, async world => {
+    await startWith(world, inAmount, { amount: 100 })
+    const amount = z.lazy(() => {
+      throw new Error('no such schema')
+    })
+    const node = await deploy(world, 'a', account({ amount }))
+    await t.rejects(deposit(node, 'bob', { amount: 1 }), {
+      ...refused,
+      message: /is refused.*no such schema/,
+    })
+  }),
+)
+
 t.test('only real events refuse a release, and a tightened limit or a dropped field does not', t =>
   onVirtualTime(t, async world => {
     await startWith(world, account({ amount: z.int(), note: z.string() }), { amount: 100, note: '' })
