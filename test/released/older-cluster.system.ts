@@ -1,5 +1,5 @@
 // A node of this release meets real processes of older ones. It leaves a running cluster alone, and raises a stopped one.
-import { cpSync, readFileSync, writeFileSync } from 'node:fs'
+import { cpSync } from 'node:fs'
 import { join } from 'node:path'
 import t, { type Test } from 'tap'
 import { oldestLevel } from '../../src/core/level.ts'
@@ -8,15 +8,15 @@ import { createFolder } from '../support/memory-io.ts'
 import { checkOut, hasRelease } from './check-out.ts'
 
 t.setTimeout(600_000)
-const skip = !hasRelease('0.11.0') && 'this clone lacks the releases'
-const tooOld = { message: /its cluster is below level 12.* Upgrade all members to 0\.12\.0 first/ }
+const skip = !hasRelease('0.12.0') && 'this clone lacks the releases'
+const tooOld = { message: /its cluster is below level 13.* Upgrade all members to 0\.13\.0 first/ }
 
 function useRelease(release: string): string {
   const { folder, close } = checkOut(release, { onlyRuns: true })
   t.teardown(close)
   return folder
 }
-const [released, previous] = skip ? [] : ['0.11.0', '0.12.0'].map(useRelease)
+const [released, previous] = skip ? [] : ['0.12.0', '0.13.0'].map(useRelease)
 
 /** Returns the commands of a cluster whose first member runs this checkout. */
 async function startCluster(t: Test, checkout: string) {
@@ -24,9 +24,6 @@ async function startCluster(t: Test, checkout: string) {
   t.teardown(() => place.close())
   const config = await createFolder(t)
   cpSync(join(checkout, 'config'), config, { recursive: true })
-  // The changelog's step for the example of 0.11.0. The edited file loads on every release.
-  const account = join(config, 'aggregates/bank-account.ts')
-  writeFileSync(account, readFileSync(account, 'utf8').replace('typesFromSchemas: true,', ''))
   const flags = ['--config', config, '--partitions', '2']
   const a = await place.start('a', flags, { checkout })
   const bootstrap = ['--bootstrap', a.ready.addresses[0]]
@@ -46,7 +43,7 @@ async function startCluster(t: Test, checkout: string) {
 }
 
 t.test(
-  'a cluster of 0.11.0 keeps running beside a new node, and rises without its third member',
+  'a cluster of 0.12.0 keeps running beside a new node, and rises without its third member',
   { skip },
   async t => {
     const { a, add, open, status } = await startCluster(t, released)
@@ -60,13 +57,13 @@ t.test(
     t.equal(await open(b), 0)
     await c.restart(released)
     t.equal(await open(c), 0, 'whose directory the old release still opens')
-    t.match(await status(a), { cluster: { level: 11 }, members: [{}, {}, {}] })
+    t.match(await status(a), { cluster: { level: 12 }, members: [{}, {}, {}] })
 
     await Promise.all([a, b, c].map(node => node.kill('SIGKILL')))
     await Promise.all([a, b].map(node => node.restart(repository)))
     t.equal(await open(a, repository), 0)
     t.equal((await ask(['status', '--data-dir', b.dataDir])).cluster.level, oldestLevel)
-    await t.rejects(c.restart(released), { message: /runs a release that reads level 11/ })
+    await t.rejects(c.restart(released), { message: /runs a release that reads level 12/ })
     await c.restart(repository)
     const total = ['query', 'balance', 'total', '--after', 'now', '--data-dir', c.dataDir]
     t.match(await ask(total), { accounts: 4 })
@@ -74,7 +71,7 @@ t.test(
 )
 
 t.test(
-  'a cluster below level 12 is older even on 0.12.0, and one at that level is joined',
+  'a cluster below level 13 is older even on 0.13.0, and one at that level is joined',
   { skip },
   async t => {
     const older = await startCluster(t, released)

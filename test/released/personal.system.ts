@@ -1,4 +1,4 @@
-// A file with `personal` runs on release 0.12.0 too, and both releases read each other's events.
+// The encrypted events and the snapshots that release 0.12.0 wrote are erased correctly by this release.
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
@@ -20,37 +20,40 @@ export default defineAggregate({
 
 const skip = !hasRelease('0.12.0') && 'git lacks the release'
 
-t.test('a snapshot that 0.12.0 took after an erasure frees no seat', { skip, timeout: 180_000 }, async t => {
-  const released = checkOut('0.12.0', { sharesPackages: true })
-  const place = createWorkplace()
-  t.teardown(async () => {
-    await place.close()
-    released.close()
-  })
-  const config = join(place.folder, 'config')
-  mkdirSync(join(config, 'aggregates'), { recursive: true })
-  writeFileSync(join(config, 'aggregates/show.mjs'), show)
-  const node = await place.start('a', ['--config', config, '--partitions', '1'], {
-    checkout: released.folder,
-  })
-  const client = createControlClient({ socketPath: node.ready.control })
-  t.teardown(() => client.close())
-  const book = (guest: string, seat: number) =>
-    client.execute('show', 'a', { type: 'Book', data: { guest, seat, name: guest.toUpperCase() } })
-  const seats = async () => (await client.loadAggregate('show', 'a')).state
-  async function restart(checkout: string): Promise<void> {
-    t.equal(await node.kill('SIGTERM'), 0)
-    await node.restart(checkout)
-  }
+t.test(
+  'events of 0.12.0 vanish whole, and later ones keep their seats',
+  { skip, timeout: 180_000 },
+  async t => {
+    const released = checkOut('0.12.0', { sharesPackages: true })
+    const place = createWorkplace()
+    t.teardown(async () => {
+      await place.close()
+      released.close()
+    })
+    const config = join(place.folder, 'config')
+    mkdirSync(join(config, 'aggregates'), { recursive: true })
+    writeFileSync(join(config, 'aggregates/show.mjs'), show)
+    const node = await place.start('a', ['--config', config, '--partitions', '1'], {
+      checkout: released.folder,
+    })
+    const client = createControlClient({ socketPath: node.ready.control })
+    t.teardown(() => client.close())
+    const book = (guest: string, seat: number) =>
+      client.execute('show', 'a', { type: 'Book', data: { guest, seat, name: guest.toUpperCase() } })
+    const seats = async () => (await client.loadAggregate('show', 'a')).state
+    async function restart(checkout: string): Promise<void> {
+      t.equal(await node.kill('SIGTERM'), 0)
+      await node.restart(checkout)
+    }
 
-  await book('ann', 1)
-  await restart(repository)
-  await book('bob', 2)
-  await restart(released.folder)
-  t.strictSame(await seats(), { 1: 'ANN', 2: 'BOB' }, '0.12.0 decrypts an event that has a rest')
-  for (const guest of ['ann', 'bob']) await client.forget(guest)
-  await book('cy', 3)
-  t.strictSame(await seats(), { 3: 'CY' })
-  await restart(repository)
-  t.strictSame(await seats(), { 2: 'Former guest', 3: 'CY' }, 'only the older event vanishes whole')
-})
+    await book('ann', 1)
+    await book('bob', 2)
+    await client.forget('ann')
+    await book('cy', 3)
+    t.strictSame(await seats(), { 2: 'BOB', 3: 'CY' })
+    await restart(repository)
+    await book('dee', 4)
+    for (const guest of ['bob', 'dee']) await client.forget(guest)
+    t.strictSame(await seats(), { 3: 'CY', 4: 'Former guest' }, 'only the older events vanish whole')
+  },
+)

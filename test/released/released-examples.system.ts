@@ -1,7 +1,7 @@
-// The examples of release 0.12.0 store timers, schedules and running workflows on that release. They are then checked, and
-// upgraded with the edits that `check` has named.
+// The examples and starters of release 0.13.0 store timers, schedules and running workflows on that release. They then pass
+// `check`, and run unchanged on this one.
 import { once } from 'node:events'
-import { cpSync, readFileSync, writeFileSync } from 'node:fs'
+import { cpSync, writeFileSync } from 'node:fs'
 import { createServer } from 'node:http'
 import { join } from 'node:path'
 import { json } from 'node:stream/consumers'
@@ -12,8 +12,8 @@ import { createWorkplace, eventually, repository, run } from '../e2e/real-node.t
 import { checkOut, hasRelease } from './check-out.ts'
 
 t.setTimeout(600_000)
-const skip = !hasRelease('0.12.0') && 'git lacks the release'
-const released = skip ? undefined : checkOut('0.12.0', { sharesPackages: true })
+const skip = !hasRelease('0.13.0') && 'git lacks the release'
+const released = skip ? undefined : checkOut('0.13.0', { sharesPackages: true })
 t.teardown(() => released?.close())
 
 const dayMs = 86_400_000
@@ -55,9 +55,7 @@ async function startExample(
       async () => {
         const hasAll = Object.entries(await found()).every(([one, all]) => all.length >= expected[one].length)
         const { reactions, problems } = await client.status()
-        // Release 0.12.0 reports the unknown option in the example `files`.
-        const others = problems.filter(problem => !/process sweep: the unknown field late/.test(problem))
-        if (others.length > 0) throw new Error(others.join('\n'))
+        if (problems.length > 0) throw new Error(problems.join('\n'))
         return hasAll && reactions.every(({ state, lag }) => state === 'running' && lag === 0)
       },
       message,
@@ -105,27 +103,12 @@ async function startExample(
       const outcome = await client.execute(...aggregate.split('/'), { type, data })
       if (outcome.type === 'rejected') throw new Error(`${type}: ${JSON.stringify(outcome)}`)
     },
-    /** Makes the edits that `check` must name, and starts this release. */
-    async upgrade(
-      day: number,
-      edits: readonly { named: RegExp; file: string; from: RegExp; to: string }[] = [],
-    ) {
-      const found = edits.length === 0 ? '' : (await check()).join('\n')
-      for (const { named } of edits) t.match(found, named, 'check names the edit')
-      for (const { file, from, to } of edits)
-        writeFileSync(join(config, file), readFileSync(join(config, file), 'utf8').replace(from, to))
+    async upgrade(day: number) {
       t.same(await check(), [], 'check passes')
       await restart(repository, day)
     },
   }
 }
-
-const withPersonal = (file: string, named: RegExp, rules: string) => ({
-  named,
-  file: `aggregates/${file}.ts`,
-  from: /^ {2}subject: .*$/m,
-  to: `$&\n  personal: ${rules},`,
-})
 
 t.test('orders: running workflows continue, and no receipt is sent twice', { skip }, async t => {
   const { send, expectEvents, upgrade, restart, printed } = await startExample(t, 'orders')
@@ -142,7 +125,7 @@ t.test('orders: running workflows continue, and no receipt is sent twice', { ski
     'order/large': 'OrderPlaced OrderCancelled',
     'stock/pen': 'Restocked StockReserved StockReserved StockReserved',
   }
-  await expectEvents(stored, 'on 0.12.0')
+  await expectEvents(stored, 'on 0.13.0')
 
   await upgrade(0)
   await send('order/later', 'PayOrder')
@@ -173,7 +156,7 @@ t.test('shop: no card is charged twice, and a hold expires at its time', { skip 
   await send('order/paid', 'Pay', { card: 'ok' })
   const paid = 'SeatsHeld PaymentRequested PaymentRecorded'
   const stored = { 'order/paid': paid, 'order/later': 'SeatsHeld', 'order/unpaid': 'SeatsHeld' }
-  await expectEvents(stored, 'on 0.12.0')
+  await expectEvents(stored, 'on 0.13.0')
 
   await upgrade(0)
   await send('order/later', 'Pay', { card: 'ok' })
@@ -192,7 +175,7 @@ t.test('fines: a schedule continues, and a backfill is not repeated', { skip }, 
   })
   for (const id of ['owes', 'paid']) await send(`account/${id}`, 'Charge', { cents: 100 })
   await send('account/paid', 'Pay', { cents: 100 })
-  await expectEvents({ 'account/owes': 'Charged', 'account/paid': 'Charged Paid' }, 'on 0.12.0')
+  await expectEvents({ 'account/owes': 'Charged', 'account/paid': 'Charged Paid' }, 'on 0.13.0')
   await restart(released.folder, 25)
   await expectEvents({ 'account/owes': 'Charged Reminded' }, 'in April')
 
@@ -214,14 +197,14 @@ t.test('subscriptions: each month is billed once, also those of an outage', { sk
     variables: ['GLYN_HTTP=127.0.0.1:0', 'GLYN_HTTP_TOKEN=the-token-of-this-test-cluster-0123456789'],
   })
   for (const id of ['stays', 'left']) await send(`subscription/${id}`, 'Subscribe', { plan: 'pro' })
-  await expectEvents({ 'subscription/left': 'Subscribed Billed' }, 'on 0.12.0')
+  await expectEvents({ 'subscription/left': 'Subscribed Billed' }, 'on 0.13.0')
   await send('subscription/left', 'Cancel')
   const left = { 'subscription/left': 'Subscribed Billed Cancelled' }
   await expectEvents(left, 'after a cancellation')
   await restart(released.folder, 35)
   await expectEvents({ 'subscription/stays': 'Subscribed Billed Billed' }, 'in April')
 
-  await upgrade(95, [withPersonal('profile', /no `personal`/, "{ NameSet: { name: () => 'Former user' } }")])
+  await upgrade(95)
   await expectEvents({ ...left, 'subscription/stays': 'Subscribed Billed Billed Billed Billed' }, 'in June')
   t.same(
     (await client.loadEvents('subscription', 'stays')).flatMap(({ data }) => data.period ?? []),
@@ -237,85 +220,72 @@ t.test('rental: no item is moved twice', { skip }, async t => {
   ])
     await send(`depot/${depot}`, 'Add', { item, name: 'Saw' })
   await send('depot/north', 'Split')
-  await expectEvents({ 'item/saw-1': 'Adopted' }, 'on 0.12.0')
+  await expectEvents({ 'item/saw-1': 'Adopted' }, 'on 0.13.0')
   await upgrade(1)
   await send('depot/south', 'Split')
   await expectEvents({ 'item/saw-1': 'Adopted', 'item/saw-2': 'Adopted' }, 'after the upgrade')
 })
 
-t.test(
-  'processes and files: a dropped timer stays dropped, and waiting ones fire once',
-  { skip },
-  async t => {
-    // These process managers come without aggregates. The other files of `files` need a bucket.
-    function prepare(project: string): void {
-      const config = join(project, 'config')
-      cpSync(join(released.folder, 'examples/processes'), join(config, 'processes'), {
-        recursive: true,
-        filter: path => !path.endsWith('test'),
-      })
-      for (const file of ['processes/sweep.ts', 'aggregates/folder.ts'])
-        cpSync(join(released.folder, 'examples/files/config', file), join(config, file))
-      for (const type of ['order', 'room', 'visit'])
-        writeFileSync(
-          join(config, `aggregates/${type}.ts`),
-          `import { defineAggregate } from 'glyn-node'
-        export default defineAggregate({ type: '${type}', emptyState: {}, handle: (_, { type, data = {} }) => ({ type, data }), apply: state => state })`,
-        )
-    }
-    const { client, send, expectEvents, check, upgrade, restart } = await startExample(t, 'processes', {
-      prepare,
+t.test('processes and files: waiting timers fire once', { skip }, async t => {
+  // These process managers come without aggregates. The other files of `files` need a bucket.
+  function prepare(project: string): void {
+    const config = join(project, 'config')
+    cpSync(join(released.folder, 'examples/processes'), join(config, 'processes'), {
+      recursive: true,
+      filter: path => !path.endsWith('test'),
     })
-    const onDay = (day: number) => ({ at: new Date(Date.now() + day * dayMs).toISOString() })
-    await send('visit/soon', 'Booked', onDay(0.5))
-    await send('visit/later', 'Booked', onDay(3))
-    await send('order/unpaid', 'Placed')
-    for (const type of ['Placed', 'Paid']) await send('order/paid', type)
-    await send('room/r', 'RoomAdded')
-    await expectEvents({ 'room/r': 'RoomAdded Clean' }, 'on 0.12.0')
-    await send('room/r', 'RoomRemoved')
-    await send('folder/ann', 'GrantUpload', { id: crypto.randomUUID(), name: 'note', bytes: 1 })
-    const named = /^processes\/sweep.ts passes `late` to `after`.*Remove `late`/m
-    t.match((await check()).join('\n'), named, 'check names the edit before an event reaches it')
-    await client.forget('ann')
-    const stored = {
-      'visit/soon': 'Booked',
-      'visit/later': 'Booked',
-      'order/unpaid': 'Placed',
-      'folder/ann': 'glyn.Forgotten glyn.Forgotten',
-    }
-    await expectEvents(stored, 'with waiting timers')
+    for (const file of ['processes/sweep.ts', 'aggregates/folder.ts'])
+      cpSync(join(released.folder, 'examples/files/config', file), join(config, file))
+    for (const type of ['order', 'room', 'visit'])
+      writeFileSync(
+        join(config, `aggregates/${type}.ts`),
+        `import { defineAggregate } from 'glyn-node'
+        export default defineAggregate({ type: '${type}', emptyState: {}, handle: (_, { type, data = {} }) => ({ type, data }), apply: state => state })`,
+      )
+  }
+  const { client, send, expectEvents, upgrade, restart } = await startExample(t, 'processes', {
+    prepare,
+  })
+  const onDay = (day: number) => ({ at: new Date(Date.now() + day * dayMs).toISOString() })
+  await send('visit/soon', 'Booked', onDay(0.5))
+  await send('visit/later', 'Booked', onDay(3))
+  await send('order/unpaid', 'Placed')
+  for (const type of ['Placed', 'Paid']) await send('order/paid', type)
+  await send('room/r', 'RoomAdded')
+  await expectEvents({ 'room/r': 'RoomAdded Clean' }, 'on 0.13.0')
+  await send('room/r', 'RoomRemoved')
+  await send('folder/ann', 'GrantUpload', { id: crypto.randomUUID(), name: 'note', bytes: 1 })
+  await client.forget('ann')
+  const stored = {
+    'visit/soon': 'Booked',
+    'visit/later': 'Booked',
+    'order/unpaid': 'Placed',
+    'folder/ann': 'UploadGranted glyn.Forgotten',
+  }
+  await expectEvents(stored, 'with waiting timers')
 
-    await upgrade(0, [
-      { named, file: 'processes/sweep.ts', from: /, late: 'forever'/, to: '' },
-      withPersonal(
-        'folder',
-        /no `personal`/,
-        "{ UploadGranted: { id: 'keep', bytes: 'keep', name: () => 'erased' } }",
-      ),
-    ])
-    await send('room/r', 'RoomAdded')
-    await send('order/paid', 'CrmUpdated')
-    const continued = {
-      'room/r': 'RoomAdded Clean RoomRemoved RoomAdded Clean',
-      'order/paid': 'Placed Paid CrmUpdated RequestReceipt',
-    }
-    await expectEvents({ ...stored, ...continued }, 'after the upgrade')
-    await restart(repository, 4)
-    await expectEvents(
-      {
-        ...continued,
-        'visit/soon': 'Booked Confirm',
-        'visit/later': 'Booked Confirm Remind',
-        'order/unpaid': 'Placed Remind',
-        'folder/ann': 'glyn.Forgotten glyn.Forgotten SweepRequested',
-      },
-      'four days later',
-    )
-  },
-)
+  await upgrade(0)
+  await send('room/r', 'RoomAdded')
+  await send('order/paid', 'CrmUpdated')
+  const continued = {
+    'room/r': 'RoomAdded Clean RoomRemoved RoomAdded Clean',
+    'order/paid': 'Placed Paid CrmUpdated RequestReceipt',
+  }
+  await expectEvents({ ...stored, ...continued }, 'after the upgrade')
+  await restart(repository, 4)
+  await expectEvents(
+    {
+      ...continued,
+      'visit/soon': 'Booked Confirm',
+      'visit/later': 'Booked Confirm Remind',
+      'order/unpaid': 'Placed Remind',
+      'folder/ann': 'UploadGranted glyn.Forgotten SweepRequested',
+    },
+    'four days later',
+  )
+})
 
-t.test('minimal: check names the removed setting', { skip }, async t => {
+t.test('minimal: reservations continue', { skip }, async t => {
   const { send, expectEvents, upgrade } = await startExample(t, 'minimal', {
     variables: ['GLYN_WEB=127.0.0.1:0'],
   })

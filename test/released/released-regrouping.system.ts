@@ -20,7 +20,7 @@ t.setTimeout(300_000)
 const released = join(repository, 'test/released')
 const qualified = [...releases.keys()].slice([...releases.keys()].indexOf('0.4.0'))
 const recorded = (name: string) => qualified.filter(release => existsSync(join(released, release, name)))
-t.same(recorded('busy.backup').slice(0, 9), qualified.slice(0, 9), 'each release up to 0.12.0 has a backup')
+t.same(recorded('busy.backup').slice(0, 10), qualified.slice(0, 10), 'each release up to 0.13.0 has a backup')
 
 async function statesOf(node, events): Promise<Record<string, unknown>> {
   const states = {}

@@ -1,17 +1,14 @@
-// Release 0.12.0 stores timers, schedules and running workflows. They are checked, upgraded and rolled back.
+// Release 0.12.0 stores timers, schedules and running workflows. They are upgraded, and rolled back to 0.13.0.
 import { join } from 'node:path'
 import t from 'tap'
 import * as current from '../../src/index.ts'
-import { checkRelease } from '../../src/offline/check/check-release.ts'
-import { fromBackup } from '../../src/offline/history/read-history.ts'
-import { createConfigs } from '../offline/check/shop.ts'
 import { eventually } from '../support/eventually.ts'
 import { createFolder } from '../support/memory-io.ts'
 import { checkOut, hasRelease } from './check-out.ts'
 
 t.setTimeout(180_000)
 
-// Each definition takes the library of a release, and is also written to a file for `check`.
+// Each definition takes the library of a release.
 const book = ({ defineAggregate }) =>
   defineAggregate({
     type: 'book',
@@ -94,24 +91,6 @@ t.test(
       const before = await countOf('feed', 'Tick')
       await eventually(async () => (await countOf('feed', 'Tick')) > before + 1, 'the schedule fires')
     }
-    async function check() {
-      const backup = await Array.fromAsync(node.backup())
-      const fileOf = define => `import * as glyn from 'glyn-node'\nexport default (${define})(glyn)`
-      const config = write({ 'aggregates/book.js': fileOf(book), 'processes/loans.js': fileOf(loans) })
-      const readHistory = fromBackup('backup', async function* () {
-        yield* backup
-      })
-      const { findings } = await checkRelease({
-        config,
-        against: config,
-        readHistory,
-        signal: new AbortController().signal,
-      })
-      return findings
-        .filter(({ state, isRisk }) => state === 'failed' || isRisk)
-        .map(({ text, remedy }) => `${text} | ${remedy}`)
-    }
-    const write = createConfigs(folder)
 
     await start(released)
     for (const type of ['Lend', 'Return', 'Lend']) await run('twice', type)
@@ -129,14 +108,6 @@ t.test(
     await run('backlog', 'Due', past)
     await run('twice', 'Lend')
     await eventually(() => calls.length === 4, 'the handler has caught up')
-    t.match(await check(), [
-      /^processes\/loans.js sets a timer for a date without `late`.*late: '0s'/,
-      /^processes\/loans.js sets a schedule without `keep`.*keep: false/,
-      /^processes\/loans.js names a time zone by an abbreviation/,
-      /^processes\/loans.js would fail at .* book\/feed\/1: the time zone BST/,
-      /^processes\/loans.js would fail at .* book\/touched\/1: it changed its state.*Return \{ state/,
-      /^processes\/loans.js would fail at .* book\/twice\/\d: the instance has ended.*harmlessAfterEnd/,
-    ])
 
     await start(current)
     await node.processes.resume('loans')
@@ -155,7 +126,6 @@ t.test(
       { isTouched: false },
       'a field that the old code omitted stays absent',
     )
-    t.same(await check(), [], 'check names nothing after the upgrade')
 
     await start(current, { fee: 5 })
     t.strictSame(await show('running'), { isTouched: false, fee: 5 })
@@ -165,7 +135,9 @@ t.test(
       'a new start is parked',
     )
 
-    await start(released)
+    const previous = checkOut('0.13.0', { sharesPackages: true })
+    t.teardown(previous.close)
+    await start(await import(join(previous.folder, 'src/index.ts')))
     await untilTicks()
     t.strictSame(await show('running'), { isTouched: false })
     const expired = await Promise.all(
@@ -184,7 +156,7 @@ t.test(
 
     // A regrouping refuses keys that it does not know.
     const { parseCheckpointKey } = await import(
-      join(checkout.folder, 'src/readers/reactions/checkpoint-keys.ts')
+      join(previous.folder, 'src/readers/reactions/checkpoint-keys.ts')
     )
     const keys = (await node.loadEvents('glyn.reactions', '1.1')).flatMap(({ data }) =>
       Object.keys(data.positions ?? {}),

@@ -13,7 +13,7 @@ t.setTimeout(180_000)
 const everybody = ['activity', 'consumer', 'function query', 'handler', 'timer']
 
 t.test(
-  'an upgrade and a rollback pause nothing in a cluster that release 0.12.0 has restored',
+  'an upgrade pauses nothing in a cluster that release 0.12.0 has restored',
   { skip: !hasRelease('0.12.0') && 'git lacks the release' },
   async t => {
     const checkout = checkOut('0.12.0', { sharesPackages: true })
@@ -100,10 +100,6 @@ t.test(
     t.same(await node.resume(), { wasPaused: false })
     await node.handlers.resume('charge')
     await expectCalls('resumed', everybody)
-    await start(released, 'restored')
-    await expectCalls('rolled-back', everybody)
-    await start(current, 'restored')
-    await expectCalls('upgraded-again', everybody)
     t.same(
       (await node.status()).reactions.filter(({ pausedBy }) => pausedBy !== undefined),
       [],

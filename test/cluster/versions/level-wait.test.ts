@@ -8,9 +8,9 @@ import { onVirtualTime } from '../../support/virtual-cluster.ts'
 t.test('every member reports how long the features of the new release remain unavailable', t =>
   onVirtualTime(t, async world => {
     const options = { partitions: 1, replicas: 1 }
-    await startMember(world, 'a', options, atLevel(12))
+    await startMember(world, 'a', options, atLevel(13))
     await world.stop('a')
-    const upgraded = { release: { ...thisRelease, needed: 13 } }
+    const upgraded = { release: { ...thisRelease, needed: 14 } }
     const first = await startMember(world, 'a', options, upgraded)
     const second = await startMember(world, 'b', { ...options, role: 'query' }, upgraded)
     const isAboutAnHour = (leftMs: number | null): boolean => leftMs !== null && leftMs > 3_500_000
@@ -24,7 +24,7 @@ t.test('every member reports how long the features of the new release remain una
       /is new, and becomes available when no member can be downgraded any more: in \d\d min, an hour after/
     const begun = world.clock.now()
     for (const node of [first, second]) {
-      const needed = node.parts.controller.requireLevel(13, 'this', 'UNAVAILABLE')
+      const needed = node.parts.controller.requireLevel(14, 'this', 'UNAVAILABLE')
       await t.rejects(needed, { code: 'UNAVAILABLE', message: waits })
     }
     t.ok(world.clock.now() - begun < 30_000, 'the calls fail without waiting for the hour')

@@ -156,13 +156,13 @@ t.test('this release needs the highest level that any of its features waits for'
 t.test('the level rises after the last member is upgraded, and older releases are then refused', t =>
   onVirtualTime(t, async world => {
     const options = { partitions: 9 }
-    for (const peerId of ['a', 'b', 'c']) await startMember(world, peerId, options, atLevel(12))
+    for (const peerId of ['a', 'b', 'c']) await startMember(world, peerId, options, atLevel(13))
     await settle(world)
     const restart = async (peerId: string, level: number): Promise<void> => {
       world.kill(peerId)
       await startMember(world, peerId, {}, atLevel(level))
     }
-    await t.rejects(required(membersOf(world)[0]).parts.controller.requireLevel(13, 'this'), {
+    await t.rejects(required(membersOf(world)[0]).parts.controller.requireLevel(14, 'this'), {
       code: 'INVALID_ARGUMENT',
       message: /this is new, and a \(a\), b \(b\), c \(c\) still runs a release that does not support/,
     })
@@ -173,37 +173,37 @@ t.test('the level rises after the last member is upgraded, and older releases ar
     const recorded = (): string =>
       required(membersOf(world)[0]).parts.state().nodes.values().map(levelOf).toArray().join()
     for (const [peerId, level, expected] of [
-      ['a', 13, '13,12,12'],
-      ['b', 13, '13,13,12'],
-      ['b', 12, '13,12,12'],
-      ['c', 13, '13,12,13'],
+      ['a', 14, '14,13,13'],
+      ['b', 14, '14,14,13'],
+      ['b', 13, '14,13,13'],
+      ['c', 14, '14,13,14'],
     ] as const) {
       await restart(peerId, level)
       await world.until(
         () => recorded() === expected,
         () => `${expected} is known, not ${recorded()}`,
       )
-      t.equal(levels(), '12,12,12')
+      t.equal(levels(), '13,13,13')
       t.match(await required(membersOf(world)[0]).execute(counter, 'one', add(1)), { type: 'accepted' })
     }
-    await restart('b', 13)
+    await restart('b', 14)
     await world.until(
-      () => levels() === '13,13,13',
+      () => levels() === '14,14,14',
       () => `the level rises: ${levels()}`,
     )
     await world.until(
-      () => membersOf(world).every(({ store }) => store.settings().get('level') === '13'),
+      () => membersOf(world).every(({ store }) => store.settings().get('level') === '14'),
       'every store knows it',
     )
 
-    await t.rejects(startMember(world, 'd', {}, atLevel(12)), {
+    await t.rejects(startMember(world, 'd', {}, atLevel(13)), {
       code: 'STORE_FORMAT',
       message:
-        /node d \(d\) runs a release that reads level 12, but the cluster has written level 13.*start it with/,
+        /node d \(d\) runs a release that reads level 13, but the cluster has written level 14.*start it with/,
     })
     world.kill('c')
     t.match(
-      await startUntilExit(world, 'c', atLevel(12)),
+      await startUntilExit(world, 'c', atLevel(13)),
       { code: 'STORE_FORMAT' },
       'a member that is downgraded now exits',
     )
@@ -213,20 +213,20 @@ t.test('the level rises after the last member is upgraded, and older releases ar
 t.test('the level stays while any member runs with --hold-level, and the hour starts when none does', t =>
   onVirtualTime(t, async world => {
     const options = { partitions: 1 }
-    const upgraded = { release: { ...thisRelease, needed: 13, wayBackMs: 10_000 } }
+    const upgraded = { release: { ...thisRelease, needed: 14, wayBackMs: 10_000 } }
     const restart = async (name: string, holdLevel: boolean, tuning = upgraded) => {
       await world.stop(name)
       return await startMember(world, name, { ...options, holdLevel }, tuning)
     }
-    const previous = atLevel(12)
+    const previous = atLevel(13)
     for (const name of ['a', 'b', 'c']) await startMember(world, name, options, previous)
     await settle(world)
     await restart('c', true)
     await restart('b', false)
     const a = await restart('a', false)
     await world.advance(30_000)
-    t.match((await a.status()).cluster, { level: 12, levelRisesInMs: null, levelHeldBy: ['c'] })
-    await t.rejects(a.parts.controller.requireLevel(13, 'this'), {
+    t.match((await a.status()).cluster, { level: 13, levelRisesInMs: null, levelHeldBy: ['c'] })
+    await t.rejects(a.parts.controller.requireLevel(14, 'this'), {
       code: 'UNAVAILABLE',
       message: /restart c without --hold-level/,
     })
@@ -237,18 +237,18 @@ t.test('the level stays while any member runs with --hold-level, and the hour st
     await restart('c', false)
     await world.advance(5000)
     const { cluster } = await a.status()
-    t.same([cluster.level, cluster.levelHeldBy], [12, undefined])
+    t.same([cluster.level, cluster.levelHeldBy], [13, undefined])
     await world.advance(20_000)
-    t.equal((await a.status()).cluster.level, 13)
+    t.equal((await a.status()).cluster.level, 14)
   }),
 )
 
 t.test('no hour is counted down while a member lacks the level that this release needs', async t => {
   const clock = createManualClock()
-  const state = fold(put('a', 13), put('b', 12), raise(12))
+  const state = fold(put('a', 14), put('b', 13), raise(13))
   const raiser = createLevelRaiser({
     self: 'a',
-    release: { understood: 13, needed: 13, wayBackMs: 3_600_000 },
+    release: { understood: 14, needed: 14, wayBackMs: 3_600_000 },
     clock,
     log: silentLog,
     controller: { state: () => state, isLeader: () => true },
