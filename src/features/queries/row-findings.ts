@@ -3,7 +3,7 @@ import { describeVerification } from '../../api/readers/describe-verification.ts
 import { about } from '../../api/readers/reader-health.ts'
 import type { Finding } from '../../api/status/health-check.ts'
 import { counted } from '../../core/text/counted.ts'
-import { describeErasure } from '../../readers/query/host/find-erased-data.ts'
+import { describeErasure } from '../../readers/query/host/describe-erasure.ts'
 import type { QueryStatus } from '../../readers/query/query.ts'
 
 export const acceptAdvice = (name: string): string =>

@@ -5,11 +5,12 @@ import { isGlynError, messageOf } from '../../../core/errors.ts'
 import { passesSinceRenamed, type RenamedTypes } from '../../../core/events/event-filter.ts'
 import { decodeJson } from '../../../core/json/json.ts'
 import { readsType } from '../own-upcasters.ts'
-import type { ErasureInReadModel, QueryStatus } from '../query.ts'
+import type { ErasureInReadModel } from '../query.ts'
 import type { KeyQuestion } from '../thread/destroyed-keys.ts'
 import type { KeyUse } from '../thread/read-model/read-keys.ts'
 import { inspectKeys, listReadModels, readModelPaths } from '../thread/read-model/read-model-files.ts'
 import { receivesForgotten } from '../thread/watch-reads.ts'
+import { describeErasure } from './describe-erasure.ts'
 import type { ErasedFiles } from './erased-files.ts'
 import type { QueryLifecycle } from './query-lifecycle.ts'
 import type { QuerySupervisor } from './query-supervisor.ts'
@@ -54,35 +55,6 @@ export async function findErasedData(
     }),
   )
   return [...open.flat(), ...closed, ...files]
-}
-
-/** Says what a query that holds erased data is waiting for. */
-export function describeErasure({
-  name,
-  state,
-  building,
-  incomplete,
-  dueRebuild,
-}: QueryStatus): ErasureInReadModel {
-  const rebuild = `\`glyn-node queries rebuild ${name}\` on that node`
-  const found = (state: ErasureInReadModel['state'], text: string) => ({ query: name, state, text })
-  if (state === 'paused') return found('blocked', `it is paused. Run \`glyn-node queries resume ${name}\``)
-  if (building !== null) {
-    const { progress, reason, lastError } = building
-    if (['retrying', 'failed', 'stopped'].includes(building.state) || building.hasTooManyParked === true)
-      return found('blocked', `its rebuild is stalled: ${reason ?? lastError?.message ?? building.state}`)
-    return found('rebuilding', `it is being rebuilt (${progress.done} of ${progress.total} entries)`)
-  }
-  const { obstacle, notBefore } = dueRebuild ?? {}
-  if (obstacle !== undefined)
-    return found(
-      'blocked',
-      `it is not rebuilt automatically, because ${obstacle}. To accept that, run ${rebuild}`,
-    )
-  if (incomplete !== undefined && state !== 'running')
-    return found('due', `its rebuild starts when its first build has ended: ${incomplete.reason}`)
-  if (notBefore === undefined) return found('due', 'its rebuild is about to start')
-  return { ...found('due', `its rebuild starts at ${notBefore}, or now with ${rebuild}`), notBefore }
 }
 
 async function findInQuery(
