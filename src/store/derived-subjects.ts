@@ -29,6 +29,8 @@ export interface DerivedRecord extends Disposable {
    * must then read the data again, and gets stand-ins. Throws UNAVAILABLE and KEY_UNAVAILABLE.
    */
   link(keys: readonly string[]): Promise<boolean>
+  /** Links the record to a person by name, even if she is forgotten. Resolves with the keys that her erasure destroys. */
+  linkSubject(subject: string): Promise<readonly string[]>
 }
 
 /** Returns why the holder still needs what it has encrypted with these keys and what to do about that, or undefined. */

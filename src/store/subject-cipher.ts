@@ -3,13 +3,18 @@
 import type { AggregateKey } from '../core/aggregate/command.ts'
 import { invariant } from '../core/assert.ts'
 import type { CommandRecord, StoredEvent } from '../core/events/record.ts'
-import { openErased } from '../core/events/sealed-data.ts'
+import { openErased, type Rest } from '../core/events/sealed-data.ts'
 import type { RestAt, StateIdentity } from './event-cipher.ts'
 
 /** The result of `seal`. `keys` has one key id per event, and is empty if nothing was encrypted. */
 export interface SealedRecord {
   readonly record: CommandRecord
   readonly keys: readonly (string | undefined)[]
+}
+
+/** The key of one event, with the event's erased form. */
+export interface NamedKey extends Rest {
+  readonly key: string
 }
 
 export interface SubjectCipher {
@@ -33,6 +38,11 @@ export interface SubjectCipher {
     subjects: readonly (string | undefined)[],
     restAt?: RestAt,
   ): SealedRecord | undefined
+  /**
+   * Encrypts a record with keys that are durable already. An event whose key is destroyed is stored in its erased form.
+   * Returns undefined if this node lacks a key.
+   */
+  sealWith(record: CommandRecord, keys: readonly (NamedKey | undefined)[]): SealedRecord | undefined
   /**
    * Resolves when each subject has a key that is durable on a majority of the partition's voters. It also resolves for
    * an erased subject, which `seal` reports. Throws UNAVAILABLE and the errors of the key store.
@@ -61,6 +71,7 @@ export const noCipher: SubjectCipher = {
     )
     return { record, keys: [] }
   },
+  sealWith: () => undefined,
   prepare: () => Promise.resolve(),
   sealState: state => state,
   openState: state => ({ state, keys: [] }),

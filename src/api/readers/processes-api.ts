@@ -157,7 +157,7 @@ export interface ProcessesApi {
    * `details.fromSequence` that continues the wait, and OVERLOADED if 10,000 calls are waiting on this node.
    */
   waitForEnd<State = unknown>(
-    name: string,
+    name: string & { readonly '~state'?: State },
     id: string,
     options?: WaitForEndOptions,
   ): Promise<FinishedInstance<State>>

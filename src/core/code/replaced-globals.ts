@@ -74,6 +74,7 @@ export class ReplacedGlobals {
   readonly #date: Swap
   readonly #functions: Swap
   #isKept = false
+  #isHeld = false
 
   constructor(values: ReplayedValues) {
     this.#date = new Swap(() => dateSlotsFor(values))
@@ -97,9 +98,20 @@ export class ReplacedGlobals {
     this.#isKept = true
   }
 
+  /** Replaces them until the returned function is called, for work that awaits promises. */
+  hold(): () => void {
+    this.#functions.replace()
+    this.#date.replace()
+    this.#isHeld = true
+    return () => {
+      this.#isHeld = false
+      this.restore()
+    }
+  }
+
   /** Completes the restoration, wherever a termination has interrupted the other methods. */
   restore(): void {
-    if (this.#isKept) return
+    if (this.#isKept || this.#isHeld) return
     this.#date.restore()
     this.#functions.restore()
   }

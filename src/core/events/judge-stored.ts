@@ -34,7 +34,7 @@ export function withErasedForm(opened: StoredEvent, storedData: string): JudgedE
 }
 
 /** The pattern of {@link Objection.name}. */
-export const misfitNamePattern = /^[^/]+\/.+\/v\d+(\/.*)?$/s
+export const misfitNamePattern = /^[^/]+\/(.+\/v\d+(\/.*)?|runs@\w+)$/s
 
 function nameOf({ aggregateType, type, version }: StoredEvent, field?: string): string {
   return `${aggregateType}/${type}/v${version}${field === undefined ? '' : `/${field}`}`

@@ -62,6 +62,10 @@ export const parseErased = (text: string): Erased | undefined =>
     ? (JSON.parse(text) as Record<typeof sealedField, Erased>)[sealedField]
     : undefined
 
+/** Returns the part of an event's stored data that needs no key: all of it, or its erased form if it is encrypted. */
+export const readableWithoutKey = (text: string): string =>
+  (parseSealed(text) ?? parseErased(text))?.rest ?? text
+
 /** Unwraps an event in the form of {@link formatErased}, and returns any other event itself. */
 export function openErased<Event extends { readonly data: string }>(event: Event): Event {
   const erased = parseErased(event.data)

@@ -14,6 +14,7 @@ import type { StatusSources } from '../status-sources.ts'
 import { describeBlocker } from './backlogs.ts'
 import { findCallProblem, findUnhandledRejections } from './handler-calls.ts'
 import { findOrderExceptions, findOrderWait } from './process-order.ts'
+import { findRunProblems } from './workflows.ts'
 
 /** The lag includes the entry of the failing event. */
 function describeFailingHandler(lag: number, event: string): string {
@@ -201,7 +202,11 @@ export const reactionsCheck: HealthCheck<StatusSources> = {
   kind: 'reaction',
   severity: 'warning',
   reportedWithinMs: healthCheckIntervalMs,
-  find: sources => [...checkReactionHealth(sources), ...checkOwnChains(sources)],
+  find: sources => [
+    ...checkReactionHealth(sources),
+    ...checkOwnChains(sources),
+    ...sources.reactions.flatMap(findRunProblems),
+  ],
 }
 
 export const timersCheck: HealthCheck<StatusSources> = {

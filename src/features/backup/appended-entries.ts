@@ -1,11 +1,12 @@
 // Builds the entries that a restore or a recovery appends after the surviving history.
+import { type StopMarker, stopKey } from '../../aggregates/stop-marker.ts'
 import type { AggregateKey } from '../../core/aggregate/command.ts'
 import { isDeletion, removeIdPrefix } from '../../core/aggregate/system-types.ts'
 import { hasCode } from '../../core/errors.ts'
 import type { StoredEvent } from '../../core/events/record.ts'
 import { removedEvent } from '../../core/history/retention.ts'
 import type { Entry } from '../../raft/entry.ts'
-import { readRestored, restoredRecord } from '../../readers/reactions/restores.ts'
+import { type RestoredData, readRestored, restoredRecord } from '../../readers/reactions/restores.ts'
 import { hashEntry } from '../../store/hash-entry.ts'
 import { encodeRecord } from '../../store/record-codec.ts'
 import type { LocalStore } from '../../store/store.ts'
@@ -28,12 +29,29 @@ export function chainEntries(
 export function restoredPayload(
   store: Pick<LocalStore, 'readAggregate'>,
   partition: number,
-  { lastIndex, timeMs }: { readonly lastIndex: number; readonly timeMs: number },
+  {
+    lastIndex,
+    ...marker
+  }: { readonly lastIndex: number; readonly timeMs: number } & Pick<RestoredData, 'lostAfterMs'>,
 ): Uint8Array {
   const before = readRestored(store, { partition, throughIndex: lastIndex }).length
-  return encodeRecord(restoredRecord(partition, { before, timeMs }))
+  return encodeRecord(restoredRecord(partition, { before, ...marker }))
 }
 
+/** Whether the writes of this cluster were stopped when the partition was copied, so that the copy lacks nothing. */
+export function isStoppedIn(
+  store: Pick<LocalStore, 'readAggregate'>,
+  { partition, throughIndex }: { readonly partition: number; readonly throughIndex: number },
+  clusterId: string,
+): boolean {
+  const last = store
+    .readAggregate(stopKey(partition), { partition, fromSequence: 1, throughIndex, limit: stopsMax })
+    .at(-1)
+  return last?.type === 'Stopped' && (JSON.parse(last.data) as StopMarker).clusterId === clusterId
+}
+
+/** An upper bound on how often the writes of a cluster are ever stopped and resumed. */
+const stopsMax = 10_000
 const pageEvents = 1000
 /** An unreadable sequence above this indicates corruption rather than a gap. */
 const gapSequenceMax = 2 ** 40

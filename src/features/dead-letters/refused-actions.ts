@@ -31,7 +31,10 @@ import type { EventUpcaster } from '../../readers/upcast-events.ts'
 
 export interface RefusedActionsNeeds extends CommandPath, Pick<NodeApi, 'loadEvents'> {
   readonly clock: Clock
-  readonly reactions: Pick<Reactions, 'reads' | 'processNames' | 'activityProcesses' | 'openStep'>
+  readonly reactions: Pick<
+    Reactions,
+    'reads' | 'processNames' | 'activityProcesses' | 'openStep' | 'workflows'
+  >
   readonly upcaster: EventUpcaster
   readonly createCommandId: () => string
   /**

@@ -1,5 +1,6 @@
 // Lists, retries and drops the dead letters of process managers: refused commands, and events that a process failed on.
 
+import { createCommandSender } from '../../aggregates/command-path.ts'
 import { checkPositive, checkSelection } from '../../api/input/check-arguments.ts'
 import type { NodeApi } from '../../api/node-api.ts'
 import type { ProcessesApi, RefusedOutcome, RefusedSelection } from '../../api/readers/processes-api.ts'
@@ -12,6 +13,8 @@ import {
   type RefusedCommands,
   refusedKey,
 } from '../../readers/dead-letters/refused-commands.ts'
+import { instanceType } from '../../readers/process/process-aggregate.ts'
+import { stepsIn } from '../../readers/process/process-sends.ts'
 import {
   createRefusedAction,
   type Deadline,
@@ -30,6 +33,7 @@ export type RefusedCommandsApi = Pick<ProcessesApi, 'refused' | 'retryRefused' |
 export function createProcessesApi(needs: ProcessesNeeds): RefusedCommandsApi {
   const { clock, reactions } = needs
   const act = createRefusedAction(needs)
+  const send = createCommandSender(needs)
 
   /** Returns the name under which the data of a process or an activity is stored. */
   function storedName(name: string): string {
@@ -58,6 +62,20 @@ export function createProcessesApi(needs: ProcessesNeeds): RefusedCommandsApi {
     return Object.values(state as RefusedCommands)
   }
 
+  /** Ends the stop and the backoffs of a run. Returns the number of runs that had one. */
+  async function retryRun(process: string, selection: RefusedSelection, options: Deadline): Promise<number> {
+    const chosenBy = checkSelection(selection, 'an entry or an instance')
+    if ('all' in chosenBy) return 0
+    const aggregate = { type: instanceType(process), id: chosenBy.of }
+    const envelope = {
+      aggregate,
+      command: { type: 'Retry', data: {} },
+      commandId: needs.createCommandId(),
+      metadata: {},
+    }
+    return stepsIn(await send(envelope, options())).length
+  }
+
   async function handle(
     name: string,
     selection: RefusedSelection,
@@ -67,15 +85,17 @@ export function createProcessesApi(needs: ProcessesNeeds): RefusedCommandsApi {
     const untilMs = clock.now() + checkPositive('timeoutMs', timeoutMs)
     const options: Deadline = () => ({ timeoutMs: Math.max(1, Math.ceil(untilMs - clock.now())), signal })
     const listed = await load(name, definedSignal(options()))
-    const chosen = choose(name, listed, selection)
-    const refused: RefusedCommand[] = []
     const stored = storedName(name)
+    const runs =
+      action === 'retry' && reactions.workflows.has(stored) ? await retryRun(stored, selection, options) : 0
+    const chosen = choose(name, listed, selection, runs > 0)
+    const refused: RefusedCommand[] = []
     for (const command of chosen) {
       const again = await act(action, stored, command, options)
       if (again !== undefined) refused.push(again)
     }
     const settled = chosen.length - refused.length
-    return { refused, settled, left: listed.length - settled }
+    return { refused, settled: settled + runs, left: listed.length - settled }
   }
 
   return {
@@ -95,6 +115,7 @@ function choose(
   name: string,
   listed: readonly RefusedCommand[],
   selection: RefusedSelection,
+  mayBeEmpty: boolean,
 ): readonly RefusedCommand[] {
   const chosenBy = checkSelection(selection, 'an entry or an instance')
   if ('all' in chosenBy) return listed
@@ -102,6 +123,6 @@ function choose(
   const chosen = listed.filter(
     ({ entry, instance, aggregate }) => entry === of || (instance || aggregate.id) === of,
   )
-  if (chosen.length > 0) return chosen
+  if (chosen.length > 0 || mayBeEmpty) return chosen
   throw new GlynError('ENTITY_NOT_FOUND', `process ${name} has no refused command ${JSON.stringify(of)}`)
 }

@@ -86,9 +86,16 @@ export function createDerivedSubjects(init: {
       const people = await ownersOf(keys.filter(id => id !== earlierKey))
       if (people.some(person => store.isForgotten(person))) return false
       const fallback = await ownersOf(fallbackKey === undefined ? [] : [fallbackKey])
-      const [earlier] = await ownersOf(earlierKey === undefined ? [] : [earlierKey])
       // A call that has timed out may still load, but nothing of it is stored.
       if (isClosed || (key === undefined && people.every(person => fallback.includes(person)))) return true
+      await linkPeople([...new Set([...people, ...fallback])])
+      return !people.some(person => store.isForgotten(person))
+    }
+
+    /** Returns the ids of the links. */
+    async function linkPeople(people: readonly string[]): Promise<readonly string[]> {
+      const [earlier] = await ownersOf(earlierKey === undefined ? [] : [earlierKey])
+      if (isClosed) return []
       if (subject === undefined) {
         subject = earlier ?? currentSubject(holder)
         openRecords.set(subject, (openRecords.get(subject) ?? 0) + 1)
@@ -98,11 +105,11 @@ export function createDerivedSubjects(init: {
         creating = undefined
       })
       const [ownKey] = await creating
-      await durableKeys([...new Set([...people, ...fallback])], { type: linkType, id: subject }, partition)
+      const links = await durableKeys(people, { type: linkType, id: subject }, partition)
       if (store.isForgotten(subject))
         throw new GlynError('UNAVAILABLE', `the data of ${aggregateName(holder)} was erased meanwhile`)
       key ??= ownKey
-      return !people.some(person => store.isForgotten(person))
+      return links
     }
 
     return {
@@ -110,6 +117,7 @@ export function createDerivedSubjects(init: {
         return key
       },
       link,
+      linkSubject: name => linkPeople([referenceOf(scope, name)]),
       [Symbol.dispose]() {
         if (!isClosed && subject !== undefined) {
           const others = (openRecords.get(subject) ?? 1) - 1

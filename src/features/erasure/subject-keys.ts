@@ -5,7 +5,7 @@ import type { AggregateKey } from '../../core/aggregate/command.ts'
 import type { Clock } from '../../core/clock.ts'
 import { GlynError } from '../../core/errors.ts'
 import type { StoredEvent } from '../../core/events/record.ts'
-import { isLikeSealed, openErased, parseSealed } from '../../core/events/sealed-data.ts'
+import { formatErased, isLikeSealed, openErased, parseSealed } from '../../core/events/sealed-data.ts'
 import {
   type CreateSubjectKey,
   createSubjectKey,
@@ -17,7 +17,7 @@ import {
   sign,
 } from '../../store/event-cipher.ts'
 import type { KeyStore, SubjectKey } from '../../store/key-store.ts'
-import type { SubjectCipher } from '../../store/subject-cipher.ts'
+import type { NamedKey, SubjectCipher } from '../../store/subject-cipher.ts'
 import { pause } from '../../time/waiting.ts'
 import type { KeyExchange } from './key-exchange.ts'
 import type { RecoveryGate } from './recovery-gate.ts'
@@ -124,6 +124,21 @@ export function createSubjectKeys(init: {
         keys.push(key)
       }
       return { record: sealRecord(record, keys, restAt), keys: keys.map(key => key?.id) }
+    },
+    sealWith(record, named) {
+      const keys = named.map(one => one && findUsable(one.key))
+      if (!exchange.isReady() || named.some((one, at) => one !== undefined && keys[at] === undefined))
+        return undefined
+      const events = record.events.map((event, at) => {
+        const erased = keys[at]?.key === null && named[at]
+        return erased ? { ...event, data: formatErased(erased) } : event
+      })
+      const live = keys.map(key => (key?.key === null ? undefined : key))
+      const sealed = sealRecord({ ...record, events }, live, (_, sequence) => {
+        const { rest, personal } = named[sequence - record.firstSequence] as NamedKey
+        return { rest, personal }
+      })
+      return { record: sealed, keys: named.map(one => one?.key) }
     },
     async prepare(partition, aggregate, subjects) {
       await Promise.all(subjects.map(subject => prepare(partition, aggregate, subject)))

@@ -47,13 +47,14 @@ export async function findEnd(needs: FindEndNeeds, { key, fromSequence }: EndReq
   if (!instance.ended && found.run <= (fromSequence ?? found.run)) return found
   const step = await findEndingStep(stepsThrough(needs, key, sequence), fromSequence)
   if (step === undefined) return found
-  const { operator } = dataOf(step)
+  const { operator, turn } = dataOf(step)
   const end: FinishedInstance = {
     endedBy: operator === undefined ? 'code' : 'operator',
     reason: operator?.reason ?? null,
     endedAt: new Date(step.timeMs).toISOString(),
     sequence: step.sequence,
-    pendingCommands: await findPending(needs, key, step.sequence),
+    // A run ends by itself only when its commands have outcomes.
+    pendingCommands: turn === undefined ? await findPending(needs, key, step.sequence) : [],
     state: step.sequence === sequence ? instance.state : await stateAt(needs, key, step.sequence),
   }
   return { ...found, end }

@@ -1,8 +1,10 @@
 // Combines the members' parts of one reaction, and finds the partitions that none of them covers.
+
 import { countPaused } from '../../api/readers/describe-calls.ts'
 import type { MissingPartitions, ReactionTotal } from '../../api/readers/reaction-totals.ts'
 import { invariant } from '../../core/assert.ts'
 import { newestError } from '../../plugin/error-text.ts'
+import { sumWorkflowStatus } from '../../readers/process/workflow/workflow-status.ts'
 import type { OwnReactionStatus } from '../../readers/reaction-host/reaction-status.ts'
 import { sumCallStatus } from '../../readers/reactions/concurrent/call-status.ts'
 import type { PartitionLeader, Share } from './ask-leaders.ts'
@@ -25,6 +27,7 @@ export function sumReaction(
   const lastError =
     newestError(statuses.filter(status => status.state === state).map(status => status.lastError)) ??
     newestError(statuses.map(status => status.lastError))
+  const workflows = statuses.flatMap(({ workflow }) => workflow ?? [])
   const missing = findMissing(shares, leaders)
   const paused = sum(all(countPaused))
   const isPartlyPaused =
@@ -34,6 +37,7 @@ export function sumReaction(
     ...(formerly === undefined ? {} : { formerly }),
     kind,
     ...(statuses.some(({ isActivity }) => isActivity) ? { isActivity: true } : {}),
+    ...(workflows.length > 0 && { workflow: sumWorkflowStatus(workflows) }),
     file,
     ...versionsOf(statuses),
     state,

@@ -1,7 +1,9 @@
 // A rejection that waits behind a parked event is delivered by sending its command again, with the restore number of its step.
 // Under another number, the target would disown its stored outcome, and the instance would never learn of the rejection.
+
 import { aggregateName } from '../../core/aggregate/aggregate-name.ts'
 import type { CommandRecord } from '../../core/events/record.ts'
+import { readableWithoutKey } from '../../core/events/sealed-data.ts'
 import { processOf, type Reacted, reactedType } from '../../readers/process/process-aggregate.ts'
 
 /** Tracks the queued rejections whose steps get another restore number. */
@@ -20,7 +22,7 @@ export class QueuedRejections {
     const name = aggregateName(aggregate)
     for (const [offset, { type, data }] of events.entries()) {
       if (type !== reactedType) continue
-      const { waits, next } = JSON.parse(data) as Reacted
+      const { waits, next } = JSON.parse(readableWithoutKey(data)) as Reacted
       if (waits?.type === 'rejection' && !keepsRestore)
         this.#last.set(name, { process, step: firstSequence + offset })
       else if (next === null || (next?.step ?? 0) > (this.#last.get(name)?.step ?? 0)) this.#last.delete(name)

@@ -1,4 +1,5 @@
 // Refuses a release that would misread the stored events. See the README.
+
 import type { AggregateBinding } from '../../aggregates/aggregate-code.ts'
 import type { ClusterState } from '../../cluster/cluster-state.ts'
 import type { ControllerLog } from '../../cluster/controller/controller-log.ts'
@@ -13,31 +14,31 @@ import { eventIdOf, type StoredEvent } from '../../core/events/record.ts'
 import { quoted } from '../../machine/shell-syntax.ts'
 import type { Feed } from '../../pubsub/feed.ts'
 import { decryptingFeed } from '../../readers/decrypt-events.ts'
+import type { PartitionEngine } from '../../replication/partition-engine.ts'
+import type { LocalStore } from '../../store/store.ts'
 import type { SubjectCipher } from '../../store/subject-cipher.ts'
 import { linkSignal } from '../../time/linked-signal.ts'
 import { pause } from '../../time/waiting.ts'
 import { declarationOf, declaresNothing } from './hash-declaration.ts'
 import { HistoryScan, type ScanNeeds } from './history-scan.ts'
+import { createRunGate, type GateSettings, type RunGateNeeds } from './run-gate.ts'
 
 const pollIntervalMs = 1000
 const callTimeoutMs = 2000
 /** A shorter scan is not worth a line in the log. */
 const reportedMsMin = 1000
 
-export interface ReleaseGateNeeds extends ScanNeeds {
+export interface ReleaseGateNeeds
+  extends ScanNeeds,
+    Pick<RunGateNeeds, 'partitionOf' | 'workflows' | 'codeMayChange'> {
+  readonly store: LocalStore
+  readonly engine: Pick<PartitionEngine, 'status'>
   readonly feed: Feed
   readonly cipher: SubjectCipher
   readonly members: MemberCalls
   readonly aggregates: ReadonlyMap<string, AggregateBinding>
   state(): ClusterState
   controller(): Pick<ControllerLog, 'submit'>
-}
-
-export interface GateSettings {
-  readonly acceptMisfits: readonly string[]
-  /** Counts the partitions whose head this node has not learned yet. */
-  unknownHeads(): number
-  readonly closed: AbortSignal
 }
 
 export interface ReleaseGate {
@@ -84,6 +85,21 @@ export function createReleaseGate(needs: ReleaseGateNeeds): ReleaseGate {
   const declarations = new WeakMap<AggregateBinding, Declaration>()
   const listeners: (() => void)[] = []
   let settings: GateSettings | undefined
+  const runs = createRunGate({
+    ...needs,
+    heads: needs.feed.heads,
+    definitionOf: type => aggregates.get(type)?.definition,
+    localHeads: () =>
+      new Map(
+        needs
+          .dataPartitions()
+          .filter(needs.isLocal)
+          .map(one => [one, needs.engine.status(one)?.commitIndex ?? 0]),
+      ),
+  })
+  runs.onChange(() => {
+    for (const listener of listeners) listener()
+  })
 
   const askHash = members.method(
     'release.declaration',
@@ -249,6 +265,7 @@ export function createReleaseGate(needs: ReleaseGateNeeds): ReleaseGate {
     start(given) {
       settings = given
       review()
+      runs.start(given)
     },
     review,
     async isRefused(type) {
@@ -256,10 +273,17 @@ export function createReleaseGate(needs: ReleaseGateNeeds): ReleaseGate {
       if (check?.verdict === 'scanning') await check.firstPass.promise
       return check?.verdict === 'refused'
     },
-    refusalFor,
-    unloadedFiles: () => [...checks.values()].filter(({ verdict }) => verdict !== 'passed').length,
+    refusalFor: (aggregate, commandId) =>
+      runs.refusalFor(aggregate, commandId) ?? refusalFor(aggregate, commandId),
+    unloadedFiles: () =>
+      [...checks.values()].filter(({ verdict }) => verdict !== 'passed').length + runs.unloadedFiles(),
     problems: () =>
-      new Map([...checks].flatMap(([type, { problem }]) => (problem === undefined ? [] : [[type, problem]]))),
+      new Map([
+        ...[...checks].flatMap(([type, { problem }]) =>
+          problem === undefined ? [] : [[type, problem] as const],
+        ),
+        ...runs.problems(),
+      ]),
     onChange: listener => void listeners.push(listener),
   }
 }

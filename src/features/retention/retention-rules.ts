@@ -5,6 +5,7 @@ import type { AnyAggregate } from '../../core/aggregate/aggregate.ts'
 import { isSystemType, type Removed, removedEventType } from '../../core/aggregate/system-types.ts'
 import type { EventFilter } from '../../core/events/event-filter.ts'
 import type { RecordedEvent, StoredEvent } from '../../core/events/record.ts'
+import { readableWithoutKey } from '../../core/events/sealed-data.ts'
 import { currentTypes } from '../../core/events/upcast.ts'
 import { durationMs } from '../../core/text/delay.ts'
 import { instanceType, type Reacted, reactedType } from '../../readers/process/process-aggregate.ts'
@@ -67,7 +68,7 @@ export function targetOfRule(key: string, aggregates: readonly AnyAggregate[]): 
 }
 
 const isLastStep = ({ type, data }: RecordedEvent): boolean =>
-  type === reactedType && (JSON.parse(data) as Reacted).ended === true
+  type === reactedType && (JSON.parse(readableWithoutKey(data)) as Reacted).ended === true
 
 /** Returns a function that lists the rules of the currently loaded code. */
 export function createRetentionRules(needs: RetentionRulesNeeds): () => readonly RetentionRule[] {

@@ -14,7 +14,9 @@ const standardWords = `a access actions allowed already an and are argument arra
   reaction read reading real returned search set setting size sqlite3 stack state store string strings structure such supplied
   synchronous syntax table text the time to token too transaction type undefined unexpected unique upcast use valid value values
   were what which with answer model wrote after cancel code fit instance migration new nothing sends stateschema stored
-  timer timers version match field option did you mean remove begin name _ keep without since event`
+  timer timers version match field option did you mean remove begin name _ keep without since event
+  asks await awaits but calls code differ every fetch finished flow follows for get instead into move nobody part recorded
+  rejected repeat replay run send something step that there this threw wait would as`
 
 export interface Redaction {
   /** Whether the operator has asked for values. */

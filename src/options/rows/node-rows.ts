@@ -53,7 +53,7 @@ export const nodeRows = {
       group: 'Node',
       flag: [
         '--accept-misfits <name>',
-        'run a release although it cannot read these stored events, which quarantine their aggregates and stop their readers; repeatable',
+        'run a release although it cannot read these stored events, which quarantine their aggregates and stop their readers, or would stop these runs of a workflow; repeatable',
       ],
       value: ({ z }) => ({
         schema: z.array(z.string().regex(misfitNamePattern)).default([]),

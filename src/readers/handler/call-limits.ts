@@ -15,7 +15,7 @@ export function callsPerSecond(rateLimit: unknown): number {
 
 /** Throws INVALID_ARGUMENT, which names the field. */
 export function checkCallLimits(
-  kind: 'handler' | 'activity',
+  kind: 'handler' | 'activity' | 'workflow',
   { concurrency, rateLimit }: Readonly<Record<string, unknown>>,
 ): void {
   const isCount =

@@ -70,6 +70,7 @@ interface Call {
 
 export function createHandlerThread(init: {
   readonly plugin: PluginFile
+  readonly kind?: 'workflow'
   readonly clock: Clock
   readonly log: Log
   /** Defaults to a worker thread. */
@@ -99,7 +100,8 @@ export function createHandlerThread(init: {
   let generation = 0
   let callsOfThread = 0
   const name = (): string => settings?.name ?? stemOf(file)
-  const label = (): string => `${settings?.activity === undefined ? 'handler' : 'activity'} ${name()}`
+  const kind = (): string => init.kind ?? (settings?.activity === undefined ? 'handler' : 'activity')
+  const label = (): string => `${kind()} ${name()}`
 
   const code = { name: 'glyn-handler', entry: 'readers/handler/handler-worker', plugin } as const
   const thread = new PluginThread<ToHandler, FromHandler>({
@@ -247,7 +249,7 @@ export function createHandlerThread(init: {
       : undefined
 
   function dispatch(call: Call): void {
-    const timeoutMs = settings?.timeoutMs ?? 0
+    const timeoutMs = call.message.timeoutMs ?? settings?.timeoutMs ?? 0
     call.state = 'dispatched'
     callsOfThread += 1
     postDeep(call.message, 'event')

@@ -7,6 +7,9 @@ import { toErrorText } from '../../plugin/error-text.ts'
 import { type InsideThread, runPlugins } from '../../plugin/inside-thread.ts'
 import { releaseMemory } from '../../plugin/release-memory.ts'
 import { reportToPreload } from '../../plugin/thread-preload.ts'
+import { isolateForGood } from '../process/workflow/run-context.ts'
+import { workflowHandler } from '../process/workflow/serve-workflow.ts'
+import { workflowOf } from '../process/workflow/workflow.ts'
 import { adviceOf } from '../reactions/lane/call-errors.ts'
 import { type NormalHandler, normalizeHandler } from './define-handler.ts'
 import type { FromHandler, ToHandler } from './handler-messages.ts'
@@ -15,6 +18,13 @@ import { runHandler } from './run-handler.ts'
 import { watchRejections } from './unhandled-rejections.ts'
 
 runPlugins(runHandlerFile)
+
+function toHandler(value: unknown, name?: string): NormalHandler {
+  const workflow = workflowOf(value)
+  if (workflow === undefined) return normalizeHandler(value, name)
+  isolateForGood()
+  return workflowHandler(workflow)
+}
 
 function runHandlerFile(thread: InsideThread<ToHandler, FromHandler>): void {
   const running = new Map<number, AbortController>()
@@ -26,7 +36,7 @@ function runHandlerFile(thread: InsideThread<ToHandler, FromHandler>): void {
   )
 
   rejections
-    .within(() => thread.load('handler', normalizeHandler))
+    .within(() => thread.load('handler', toHandler))
     .then(
       handler => {
         const watched: NormalHandler = {
@@ -43,7 +53,7 @@ function runHandlerFile(thread: InsideThread<ToHandler, FromHandler>): void {
           else if (message.type === 'close') close()
           else endRead(message)
         })
-        const { handle: _, callbacks: __, ...settings } = handler
+        const { handle: _, callbacks: __, serve: ___, ...settings } = handler
         thread.post({ type: 'loaded', facts: settings, codeHash: thread.codeHash(), code: thread.code() })
         releaseMemory()
       },

@@ -10,6 +10,7 @@ import { withHardDeadline } from '../../time/waiting.ts'
 import { type CallResult, toResult } from '../activity/activity-result.ts'
 import type { GiveUpReason } from '../activity/define-activity.ts'
 import type { ProcessRejection } from '../process/define-process.ts'
+import type { RunTask } from '../process/workflow/run-tasks.ts'
 import { becauseOf } from '../reactions/cause.ts'
 import { resolveRetryAfter } from '../reactions/lane/call-errors.ts'
 import type { NormalHandler } from './define-handler.ts'
@@ -26,6 +27,10 @@ export interface HandlerCall {
   readonly cursor?: string | undefined
   /** The wall-clock time after which `handle` must not be called. A call can wait for its thread, so it is checked here. */
   readonly notAfterMs?: number
+  /** Replaces the handler's own limit. */
+  readonly timeoutMs?: number
+  /** The task of a workflow. */
+  readonly run?: RunTask
   /** Calls this function of an activity instead of `handle`. */
   readonly task?:
     | { readonly type: 'onGiveUp'; readonly reason: GiveUpReason }
@@ -54,8 +59,8 @@ const noRead: Read = () =>
  * awaited.
  */
 export async function runHandler(
-  handler: Pick<NormalHandler, 'name' | 'handle' | 'timeoutMs' | 'callbacks'>,
-  { event, traceparent, idempotencyKey, attempt, cursor, notAfterMs, task }: HandlerCall,
+  handler: Pick<NormalHandler, 'name' | 'handle' | 'timeoutMs' | 'callbacks' | 'serve'>,
+  { event, traceparent, idempotencyKey, attempt, cursor, notAfterMs, task, run, ...call }: HandlerCall,
   {
     signal,
     clock,
@@ -69,11 +74,15 @@ export async function runHandler(
     readonly read?: Read
   },
 ): Promise<CallResult | undefined> {
-  const { name, timeoutMs, callbacks } = handler
+  const { name, callbacks, serve } = handler
+  const { timeoutMs = handler.timeoutMs } = call
+  // A replay calls nothing, and cannot wait for anything.
+  if (run !== undefined && run.type !== 'step') return (await serve?.(run)) as CallResult | undefined
   if (task?.type === 'onGiveUp') return toResult(callbacks?.onGiveUp?.(event, task.reason), task.type)
   if (task?.type === 'rejected') return toResult(callbacks?.rejected?.(event, task.rejection), task.type)
   if (notAfterMs !== undefined && clock.wallTime() > notAfterMs) return undefined
   const kind = callbacks === undefined ? 'handler' : 'activity'
+  const what = run === undefined ? `${kind} ${name}` : `step ${run.name}`
   const forget = async (subject: string): Promise<void> => void (await read({ type: 'forget', subject }))
   const context = {
     idempotencyKey,
@@ -81,6 +90,7 @@ export async function runHandler(
     attempt,
     ...readContextOf(read),
     ...(kind === 'activity' ? { cursor, forget } : {}),
+    ...(run && { run, forget }),
   }
   try {
     const returned: unknown = await withHardDeadline(
@@ -91,10 +101,11 @@ export async function runHandler(
           handler.handle(event, { ...context, signal: ending }),
         ),
       {
-        late: () => timeoutError(`${kind} ${name} did not finish within ${timeoutMs} ms`),
+        late: () => timeoutError(`${what} did not finish within ${timeoutMs} ms`),
         outer: signal,
       },
     )
+    if (run !== undefined) return returned as CallResult
     return kind === 'activity' ? toResult(returned, 'handle') : undefined
   } catch (error) {
     // The callers classify the error, which must not fail in turn.

@@ -1,11 +1,13 @@
 // Decides whether an event for an ended instance would have begun another run. Ignoring it would lose that run, so its
 // step fails, and the event is parked for an operator.
+
 import type { EventEnvelope } from '../../core/events/event.ts'
 import { parseEventId } from '../../core/events/record.ts'
 import type { AnyProcess } from './define-process.ts'
 import { decidingStep } from './derived-id.ts'
 import type { InstanceState, Reacted } from './instance-state.ts'
 import { StepRefusal } from './step-refusal.ts'
+import { workflowOf } from './workflow/workflow.ts'
 
 /** A snapshot of release 0.12.0 has this many steps and lacks `startedBy`, so a later step may not be the start. */
 const startStepsMax = 50
@@ -31,11 +33,12 @@ export function startKindOf(before: Before, { input, sends, timers, state }: Rea
 
 /** `firstStep` returns what a new instance would do with the event. */
 export function refuseStartAfterEnd(
-  { name, formerly = name, harmlessAfterEnd, emptyState }: AnyProcess,
+  process: AnyProcess,
   { id, startedBy }: Pick<InstanceState, 'startedBy'> & { readonly id: string },
   { aggregate, type, commandId }: EventEnvelope,
   firstStep: () => Reacted,
 ): void {
+  const { name, formerly = name, harmlessAfterEnd, emptyState } = process
   if (harmlessAfterEnd?.events?.includes(type) === true) return
   // The last commands of an instance yield their events after its end.
   if (decidingStep(commandId, formerly, id) !== undefined) return
@@ -51,6 +54,8 @@ export function refuseStartAfterEnd(
   }
   throw new StepRefusal(
     `the instance has ended, but ${type} starts instances`,
-    `Add restartOn: event => event.type === '${type}' to begin another run, or harmlessAfterEnd: { events: ['${type}'] } to ignore such events`,
+    workflowOf(process) === undefined
+      ? `Add restartOn: event => event.type === '${type}' to begin another run, or harmlessAfterEnd: { events: ['${type}'] } to ignore such events`
+      : 'Let correlate return a new id for each run and retry the event, or drop it',
   )
 }

@@ -81,6 +81,12 @@ export const takenOverId = (process: string, from: string, instance: string): st
 export const migratedId = (process: string, instance: string, version: number): string =>
   derived('migrate', process, `${version}/${instance}`)
 
+/** The id that stores this turn of a workflow's run. */
+export const turnId = (process: string, instance: string, turn: number): string =>
+  derived('turn', process, `${turn}/${instance}`)
+
+export const isTurnId = (commandId: string): boolean => commandId.startsWith(`${ownIdPrefix}turn/`)
+
 /** The id that fires a timer set in step `setBy`. */
 export const dueId = (process: string, instance: string, timer: { setBy: number; name: string }): string =>
   derived('due', process, `${timer.setBy}/${timer.name}/${instance}`)

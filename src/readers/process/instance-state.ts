@@ -1,7 +1,10 @@
 // The stored form of an instance: its steps, and the state that results from them.
+
+import type { EventEnvelope } from '../../core/events/event.ts'
 import type { Send } from './actions.ts'
 import type { EventReference } from './event-input.ts'
 import type { ChangedTimer, InstanceTimers, StoredTimer } from './instance-timers.ts'
+import type { RunSummary, Turn } from './workflow/turns.ts'
 
 /** The reason why an event was parked. */
 export interface ParkReason {
@@ -54,6 +57,12 @@ export interface Reacted {
   /** The timers that a migration renamed or gave other commands. */
   readonly changed?: readonly ChangedTimer[]
   readonly ended?: true
+  /** In a workflow, a copy of the input's event, because the function may ask for it much later. */
+  readonly received?: EventEnvelope
+  /** In a workflow, what its function has received and asked for. */
+  readonly turn?: Turn
+  /** In a workflow, the key with which this step is encrypted. */
+  readonly sealedWith?: string
   /** Set if an operator ended the instance. `dropped` is the step of the parked input that this discarded. */
   readonly operator?: { readonly reason: string; readonly dropped?: number }
 }
@@ -83,6 +92,8 @@ export interface InstanceState {
   readonly restartedBy?: number
   /** The most recent values of `partOf`. After the rollback of a split, these events may be redelivered whole. */
   readonly splitEvents?: readonly string[]
+  /** Set in a workflow, from the first turn on. */
+  readonly run?: RunSummary
   /** The inputs that wait, in order, starting with the parked one. Omitted if there are none. */
   readonly waiting?: readonly QueuedInput[]
 }

@@ -1,5 +1,6 @@
 // The handlers and activities of a node. Loads them, gives each file a thread, and builds their reactions.
 
+import { GlynError } from '../../core/errors.ts'
 import { passesFilter } from '../../core/events/event-filter.ts'
 import { checkFilterTypes } from '../../core/events/filter-types.ts'
 import { createPairCounts, createTimings, type PairCounts, type Timings } from '../../core/meters/timings.ts'
@@ -51,7 +52,7 @@ export interface HostedHandlers {
   /** Returns the process name under which each loaded activity stores its results and its refused commands. */
   activityProcesses(): readonly string[]
   readonly whyKept: WhyKept
-  readonly runtime: Pick<HandlerRuntime, 'handlerCalls' | 'calls' | 'serveReads'>
+  readonly runtime: Pick<HandlerRuntime, 'handlerCalls' | 'calls' | 'serveReads' | 'read' | 'closed'>
   /** The timings of handlers, by name. */
   readonly timings: Timings
   /** Counts the commands of handlers, by handler name and target aggregate type. */
@@ -100,6 +101,8 @@ export function createHostedHandlers(
       startThread: init.startThread,
       read,
       onLoaded(info) {
+        if (info.isWorkflow)
+          throw new GlynError('PLUGIN_FAILED', 'it defines a workflow; move it to processes/')
         // Under `dev`, the node reloads the aggregates too.
         if (thread.settings() === undefined && !init.isDevelopment)
           checkUpcastersAreCurrent(init.aggregateFiles?.() ?? [], info.filter)

@@ -1,5 +1,6 @@
 // Joins a node's handlers and process managers into one view. `reactions.ts` decides where and when they run.
 
+import { processOf } from '../process/process-aggregate.ts'
 import type { ErasedKey, Reaction } from '../reactions/reaction.ts'
 import { createHostedHandlers, type HostedHandlers, type HostedHandlersInit } from './hosted-handlers.ts'
 import { createHostedProcesses, type HostedProcesses, type HostedProcessesInit } from './hosted-processes.ts'
@@ -27,10 +28,23 @@ export interface HostedReactions extends HostedHandlers, HostedProcesses, Defini
 /** Throws INVALID_ARGUMENT for an invalid definition in code or a duplicate name. */
 export function createHostedReactions(init: HostedHandlersInit & HostedProcessesInit): HostedReactions {
   const handlers = createHostedHandlers(init)
-  const processes = createHostedProcesses(init)
+  const processes = createHostedProcesses(init, handlers.own.runtime)
+  const { workflows } = processes.own
   return {
     ...handlers.own,
     ...processes.own,
+    async start() {
+      processes.start()
+      await handlers.own.start()
+    },
+    async close() {
+      await Promise.all([handlers.own.close(), ...workflows.values().map(({ thread }) => thread?.close())])
+    },
+    async whyKept(holder, keys) {
+      const workflow = workflows.get(processOf(holder.type) ?? '')
+      return await (workflow?.whyKept(holder, handlers.own.runtime.closed) ??
+        handlers.own.whyKept(holder, keys))
+    },
     reactionsOf: context => [...handlers.reactions(), ...processes.reactionsOf(context)],
     names: () => [...handlers.registry.names(), ...processes.registry.names()],
     find: (kind, name) => (kind === 'handler' ? handlers : processes).registry.find(name),

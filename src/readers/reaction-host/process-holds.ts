@@ -21,6 +21,8 @@ export interface LoadedProcess {
   readonly formerly: string
   readonly version: number
   readonly activeVersion: number
+  /** Set for a workflow while members of an earlier release may return. */
+  readonly waitsForLevel?: boolean | undefined
 }
 
 export interface ProcessHolds {
@@ -51,7 +53,7 @@ export function createProcessHolds(init: {
 
   function isHeld(process: string): boolean {
     const loaded = init.find(process)
-    return loaded !== undefined && isInactive(loaded)
+    return loaded !== undefined && (isInactive(loaded) || loaded.waitsForLevel === true)
   }
 
   return {
@@ -59,6 +61,12 @@ export function createProcessHolds(init: {
     refusalFor({ type }) {
       const process = processOf(type)
       const loaded = process === undefined ? undefined : init.find(process)
+      if (loaded?.waitsForLevel === true)
+        return new GlynError(
+          'UNAVAILABLE',
+          `workflow ${loaded.name} waits for the level of the cluster; see glyn-node status`,
+          { fault: 'version' },
+        )
       if (loaded === undefined || !isInactive(loaded)) return null
       const { name, version, activeVersion } = loaded
       const why = `its leader has version ${version} of process ${name}, and version ${activeVersion} is active; see glyn-node status`

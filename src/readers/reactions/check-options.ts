@@ -4,7 +4,7 @@ import { GlynError } from '../../core/errors.ts'
 
 export type { EventFilter } from '../../core/events/event-filter.ts'
 
-type Kind = 'query' | 'handler' | 'activity' | 'process'
+type Kind = 'query' | 'handler' | 'activity' | 'process' | 'workflow'
 
 /** Throws INVALID_ARGUMENT, which names the field. */
 export function checkFilter(kind: Kind, filter: unknown): void {

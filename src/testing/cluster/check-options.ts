@@ -4,6 +4,8 @@ import { checkPositive } from '../../api/input/check-arguments.ts'
 import type { FieldNames } from '../../core/code/unknown-fields.ts'
 import { GlynError } from '../../core/errors.ts'
 import { showValue } from '../../core/text/format.ts'
+import type { AnyProcess } from '../../readers/process/define-process.ts'
+import { workflowOf } from '../../readers/process/workflow/workflow.ts'
 import { momentText } from '../../time/moment.ts'
 import { partitionsOfProject } from './load-application.ts'
 import type { TestClusterOptions, TestNodeName, TestRelease } from './test-cluster.ts'
@@ -35,6 +37,7 @@ const optionNames: FieldNames<TestClusterOptions> = {
   partitions: true,
   ioTimeoutMs: true,
   exactRetries: true,
+  steps: true,
 }
 
 /** Throws INVALID_ARGUMENT and NON_POSITIVE_ARGUMENT. */
@@ -82,3 +85,10 @@ export function checkRelease(release: TestRelease): TestRelease {
 
 export const invalid = (name: string, value: unknown, allowed: string): GlynError =>
   new GlynError('INVALID_ARGUMENT', `test cluster: ${name} is ${showValue(value)}; allowed: ${allowed}`)
+
+/** A misspelt workflow would call the real services. Throws INVALID_ARGUMENT. */
+export function checkFakedSteps({ steps = {} }: TestClusterOptions, processes: readonly AnyProcess[]): void {
+  const workflows = processes.flatMap(process => (workflowOf(process) === undefined ? [] : process.name))
+  const unknown = Object.keys(steps).find(name => !workflows.includes(name))
+  if (unknown !== undefined) throw invalid('a workflow in steps', unknown, workflows.join(', ') || 'none')
+}

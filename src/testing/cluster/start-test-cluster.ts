@@ -11,9 +11,12 @@ import { parseDelay } from '../../core/text/delay.ts'
 import type { NodeInternals, NodePorts } from '../../node/node-ports.ts'
 import type { NodeOptions } from '../../options/node-options.ts'
 import { isActivity } from '../../readers/activity/define-activity.ts'
+import type { AnyProcess } from '../../readers/process/define-process.ts'
+import type { StepContext } from '../../readers/process/workflow/flow.ts'
+import { type StepCall, withWorkflow, workflowOf } from '../../readers/process/workflow/workflow.ts'
 import { pause, withHardDeadline } from '../../time/waiting.ts'
 import { dueActivation } from './activation.ts'
-import { checkOptions, invalid } from './check-options.ts'
+import { checkFakedSteps, checkOptions, invalid } from './check-options.ts'
 import { type ConsumerActivity, createConsumerActivity } from './consumer-activity.ts'
 import { createIdleTime, patienceMs, positionOf } from './idle-time.ts'
 import { type Application, loadApplication, toHostedQuery } from './load-application.ts'
@@ -43,6 +46,7 @@ interface Run {
 export async function startTestCluster(options: TestClusterOptions): Promise<TestCluster> {
   const { names, seed, startTimeMs, partitions, ioTimeoutMs, hasExactRetries } = checkOptions(options)
   const firstApplication = await loadApplication(options)
+  checkFakedSteps(options, firstApplication.processes)
   const onLog = (node: string, fields: object, message: string): void => {
     if ('wrongWatchKeys' in fields) driver.fail(new Error(`on node ${node}, ${message}`))
   }
@@ -74,7 +78,7 @@ export async function startTestCluster(options: TestClusterOptions): Promise<Tes
     return {
       partitions,
       aggregates: application.aggregates,
-      processes: application.processes,
+      processes: application.processes.map(process => withHostedSteps(process, run)),
       users: application.users !== undefined && testUsers.withTestKeys(application.users),
       queries: application.queries.map(query =>
         toHostedQuery(query, work => userCalls.run(`query ${query.name}`, work)),
@@ -99,6 +103,22 @@ export async function startTestCluster(options: TestClusterOptions): Promise<Tes
           driver.fail(new Error(`node ${name} failed, with seed ${seed}: ${error.message}`, { cause: error }))
       },
     }
+  }
+
+  /** The steps of a workflow stop the clock like handlers, and `steps` may replace them. */
+  function withHostedSteps(process: AnyProcess, run: Run): AnyProcess {
+    const workflow = workflowOf(process)
+    if (workflow === undefined) return process
+    const callStep = ({ name, run: id, call }: StepCall, context: StepContext): Promise<unknown> => {
+      const fakes = options.steps?.[process.name] ?? {}
+      const fake = Object.hasOwn(fakes, name) ? fakes[name] : undefined
+      const waiting = withWaitingReads(context, userCalls)
+      const work = (): unknown => (fake === undefined ? call(waiting) : fake({ ...waiting, run: id }))
+      return runHandler(run, `step ${name} of workflow ${process.name}`, context.signal, work, isBlocked => {
+        run.blocked += isBlocked ? 1 : -1
+      })
+    }
+    return withWorkflow(process, { ...workflow, callStep })
   }
 
   function portsOf(name: TestNodeName, run: Run): Partial<NodePorts> {

@@ -5,6 +5,7 @@ import type { QueryVerification } from '../../api/readers/queries-api.ts'
 import type { Duration } from '../../core/text/delay.ts'
 import type { RouteDefinition } from '../../features/routes/index.ts'
 import type { NodeOptions } from '../../options/node-options.ts'
+import type { StepContext } from '../../readers/process/workflow/flow.ts'
 import type { Moment } from '../../time/moment.ts'
 import type { GivenClaims } from '../given-user.ts'
 
@@ -33,6 +34,13 @@ export interface TestClusterOptions<Size extends 1 | 3 = 1 | 3>
    * failing is retried less often, which makes a long `advance` cheaper.
    */
   readonly exactRetries?: boolean
+  /**
+   * Replaces the code of steps, by the names of their workflow and of the step: `{ fulfil: { label: () => 'L-1' } }`. A fake
+   * receives the step's context and the id of the run.
+   */
+  readonly steps?: Readonly<
+    Record<string, Readonly<Record<string, (context: StepContext & { readonly run: string }) => unknown>>>
+  >
 }
 
 /**

@@ -65,6 +65,7 @@ export async function verifyErasure(
     ...(report.unencrypted ?? []).map(({ text }) => text),
     ...report.members.flatMap(({ name, error }) => (error === null ? [] : `node ${name}: ${error}`)),
     ...report.readModels.map(({ node, query, text }) => `query ${query} on node ${node}: ${text}`),
+    ...(report.unfinishedWork ?? []),
   ]
   if (!report.complete) throw fail('is not completely forgotten:', pending)
   if (settled.status === 'rejected') throw settled.reason

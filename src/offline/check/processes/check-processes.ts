@@ -1,6 +1,7 @@
 import { basename, dirname } from 'node:path'
 import type { AnyProcess } from '../../../readers/process/define-process.ts'
 import { StepRefusal } from '../../../readers/process/step-refusal.ts'
+import { workflowOf } from '../../../readers/process/workflow/workflow.ts'
 import { commandRollback, namedNewCommands } from '../check-rollback.ts'
 import { refusalOf } from '../command-refusal.ts'
 import { type CheckContext, hasChangedUpcasts } from '../context.ts'
@@ -8,6 +9,7 @@ import { finding, plural, type ReleaseFinding } from '../finding.ts'
 import type { Definition, Release } from '../release.ts'
 import { unlessStalled } from '../user-code.ts'
 import { checkInstances, observeReplay } from './check-instances.ts'
+import { checkRuns } from './check-runs.ts'
 import { checkWaiting } from './check-waiting.ts'
 import { watchLateEvents } from './late-events.ts'
 import { PastTimers } from './past-timers.ts'
@@ -59,6 +61,11 @@ export async function checkProcess(
   const guarded = (check: () => Promise<readonly ReleaseFinding[]>) =>
     unlessStalled('process', process, check)
   const before = old?.processes.get(process.storedName)
+  if (workflowOf(process.definition) ?? workflowOf(before?.definition))
+    return [
+      ...(await guarded(() => checkDecisions(context, process))),
+      ...(await checkRuns(context, process)),
+    ]
   const isChanged = before?.hash !== process.hash || hasChangedUpcasts(context, process.definition.filter)
   const running = new RunningInstances(new PastTimers(context.redaction.isInCode))
   try {

@@ -117,7 +117,14 @@ export function createPartitionCursors(init: PartitionCursorsInit): PartitionCur
   }
 
   function handlerPausedBy(handler: string): PausedBy | undefined {
-    if (pauses.isHandlerPaused(handler)) return 'operator'
+    return pauses.isHandlerPaused(handler) ? 'operator' : restorePause()
+  }
+
+  function processPausedBy(process: string, { makesCalls }: Reaction): PausedBy | undefined {
+    return pauses.isProcessPaused(process) ? 'operator' : makesCalls && restorePause()
+  }
+
+  function restorePause(): PausedBy | undefined {
     return environment.isServerUnconfirmed?.() || environment.areCallsPaused?.() ? 'restore' : undefined
   }
 
@@ -199,9 +206,7 @@ export function createPartitionCursors(init: PartitionCursorsInit): PartitionCur
     const { parkedBy: owner, pausedWith: process } = reaction
     const cursorInit: Omit<CursorInit, 'commitIndex'> = {
       ...(handler === undefined ? {} : { pausedBy: () => handlerPausedBy(handler) }),
-      ...(process === undefined
-        ? {}
-        : { pausedBy: () => (pauses.isProcessPaused(process) ? 'operator' : undefined) }),
+      ...(process === undefined ? {} : { pausedBy: () => processPausedBy(process, reaction) }),
       isNew: stored === undefined,
       reaction: waitingForFiles(reaction, environment),
       partition,

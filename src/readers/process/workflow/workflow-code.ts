@@ -1,0 +1,86 @@
+// Runs the code of a workflow: that of a file on a handler's thread, and a definition in code on the main thread.
+import type { EventEnvelope } from '../../../core/events/event.ts'
+import type { PluginFile } from '../../../plugin/plugin-files.ts'
+import type { StartThread } from '../../../plugin/start-thread.ts'
+import type { HandlerRuntime } from '../../handler/handler-runtime.ts'
+import { createHandlerThread, type HandlerThread } from '../../handler/handler-thread.ts'
+import type { OnLoad } from '../../handler/read-context.ts'
+import { type HandlerCall, runHandler } from '../../handler/run-handler.ts'
+import type { ReactionEnvironment } from '../../reactions/reaction.ts'
+import type { WorkflowCode } from './run-scope.ts'
+import type { RunTask, TaskResults } from './run-tasks.ts'
+import { workflowHandler } from './serve-workflow.ts'
+import type { Workflow } from './workflow.ts'
+
+/** A function that takes longer for its turns is in an endless loop. */
+const playTimeoutMs = 10_000
+
+export interface WorkflowCodeInit extends Pick<WorkflowCode, 'workflow' | 'hash'> {
+  /** Undefined for a definition in code. */
+  readonly plugin: PluginFile | undefined
+  readonly environment: ReactionEnvironment
+  readonly runtime: Pick<HandlerRuntime, 'read' | 'handlerCalls'>
+  readonly startThread: StartThread | undefined
+  readonly isDevelopment: boolean
+}
+
+export function createWorkflowCode(
+  init: WorkflowCodeInit,
+): WorkflowCode & { readonly thread?: HandlerThread } {
+  const { plugin, environment, runtime, startThread } = init
+  const { clock, log } = environment
+  const { read, handlerCalls } = runtime
+  const workflow: Workflow = init.workflow()
+  const thread =
+    plugin &&
+    createHandlerThread({
+      plugin,
+      kind: 'workflow',
+      clock,
+      log,
+      read,
+      startThread,
+      onLoaded() {},
+      onSent() {},
+    })
+  const inline = workflowHandler(workflow)
+  /** Sent with the next replay, which saves a message for each. */
+  const discarded: number[] = []
+  let lastExecution = 0
+
+  async function call<Task extends RunTask>(
+    handling: Pick<HandlerCall, 'event' | 'attempt' | 'timeoutMs' | 'traceparent'> & { readonly run: Task },
+    signal: AbortSignal,
+    onLoad?: OnLoad,
+  ): Promise<TaskResults[Task['type']]> {
+    const all = { ...handling, idempotencyKey: '' }
+    const result: unknown = await (thread === undefined
+      ? runHandler(inline, all, { signal, clock, read: request => read(request, onLoad) })
+      : thread.call(all, signal, undefined, onLoad))
+    return result as TaskResults[Task['type']]
+  }
+
+  const replaying = { event: { id: workflow.name } as EventEnvelope, attempt: 1, timeoutMs: playTimeoutMs }
+  return {
+    ...(thread && { thread }),
+    workflow: init.workflow,
+    hash: init.hash,
+    replaysEachTurn: init.isDevelopment || workflow.callStep !== undefined,
+    nextExecution: () => ++lastExecution,
+    play: (task, signal) =>
+      call({ ...replaying, run: { type: 'play', ...task, discarded: discarded.splice(0) } }, signal),
+    judge: (task, signal) => call({ ...replaying, run: { type: 'judge', ...task } }, signal),
+    discard: execution => void discarded.push(execution),
+    async callStep({ attempt, timeoutMs, cause: event, onLoad, ...task }, signal) {
+      const run = { type: 'step', ...task } as const
+      handlerCalls.running += 1
+      try {
+        return await environment.traceHandler(`${workflow.name} ${task.name}`, event, traceparent =>
+          call({ event, attempt, timeoutMs, traceparent, run }, signal, onLoad),
+        )
+      } finally {
+        handlerCalls.running -= 1
+      }
+    },
+  }
+}
