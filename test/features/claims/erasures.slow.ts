@@ -17,7 +17,8 @@ const idsOf = (prefix: string): string[] =>
     ),
   )
 
-const signUp = (node: Member, prefix: string) => Promise.all(idsOf(prefix).map(id => setEmail(node, id, id)))
+const signUp = (node: Member, prefix: string) =>
+  Promise.all(idsOf(prefix).map(id => setEmail(node, id, `${id}@x`)))
 
 async function forget(node: Member, prefix: string): Promise<void> {
   for (const id of idsOf(prefix)) await node.forget(`person-${id}`, { timeoutMs: 60_000 })
@@ -47,7 +48,7 @@ for (const engine of ['raft', 'database'] as const)
           t.same(await signUp(a, 'bob'), ['accepted', 'accepted'])
           await world.advance(20_000)
           t.same(await signUp(a, 'cy'), ['accepted', 'accepted'])
-          const [ann, bob] = [idsOf('ann')[0], idsOf('bob')[0]]
+          const [ann, bob] = ['ann', 'bob'].map(prefix => `${idsOf(prefix)[0]}@x`)
           t.same([await setEmail(a, 'dan', ann), await setEmail(a, 'eve', bob)], ['accepted', 'claimed'])
           await deploy(world, 'a', refactored)
           await world.advance(20_000)
@@ -107,7 +108,8 @@ const seatSpelt = (spell: (seat: string) => string) =>
     handle: spell('A') === 'A' ? withClaims.handle : (_state, { data }) => [{ type: 'EmailSet', data }],
   })
 const book = async (node: Member, id: string, seat: string) =>
-  (await node.execute('account', id, { type: 'SetEmail', data: { email: id, seat } })).code ?? 'accepted'
+  (await node.execute('account', id, { type: 'SetEmail', data: { email: `${id}@x`, seat } })).code ??
+  'accepted'
 
 for (const [before, definition] of [
   ['spells it differently', seatSpelt(seat => seat)],
