@@ -15,7 +15,13 @@ import { remedyOr } from '../../machine/machine-faults.ts'
 import { describeQueryStall } from '../../readers/query/host/version-status.ts'
 import type { QueryStatus, ScrubState } from '../../readers/query/query.ts'
 import { unsafeWriteTexts } from '../../readers/query/thread/guards/unsafe-writes.ts'
-import { acceptAdvice, findDueErasure, findLateEntries, findStaleRows } from './row-findings.ts'
+import {
+  acceptAdvice,
+  findDueErasure,
+  findLateEntries,
+  findOldTables,
+  findStaleRows,
+} from './row-findings.ts'
 
 /** A short history is built within this time, and the callers that wait for it notice no failure. */
 const incompleteMsMax = 5000
@@ -39,6 +45,7 @@ const checkQueryHealth = ({ queries, slowLinks, scrubs }: QueryHealthSources): F
   ...queries.flatMap(query => findBuild(query) ?? []),
   ...queries.flatMap(findStaleRows),
   ...queries.flatMap(findOtherUpcasters),
+  ...queries.flatMap(findOldTables),
   ...queries.flatMap(findUnsafeWrites),
   ...queries.flatMap(findLateEntries),
   ...queries.flatMap(findDueErasure),
@@ -79,7 +86,6 @@ function findBlockingAnswers({ name, blockingAnswers = [], slowAnswersError }: Q
   return found
 }
 
-/** These are notes, because an idempotent write does no harm. */
 const findUnsafeWrites = ({ name, unsafeWrites = [] }: QueryStatus): Finding[] =>
   unsafeWrites.map(kind => {
     const { what, todo } = unsafeWriteTexts[kind]

@@ -35,6 +35,18 @@ export function findDueErasure(query: QueryStatus): Finding[] {
   return [state === 'blocked' ? about('query', name, false)(finding) : { ...finding, tone: 'harmless-note' }]
 }
 
+/** The node reports nothing while it can rebuild the query itself. */
+export function findOldTables({ name, dueRebuild }: QueryStatus): Finding[] {
+  if (dueRebuild?.obstacle === undefined || !dueRebuild.reasons.includes('schema')) return []
+  const finding = {
+    id: `${name} schema`,
+    what: `query ${name} has other tables than its init creates now`,
+    because: `the node does not rebuild it, because ${dueRebuild.obstacle}`,
+    todo: `run \`glyn-node queries rebuild ${name}\` on this node, or keep the tables with rebuildOn: 'version'`,
+  }
+  return [about('query', name, false)(finding)]
+}
+
 /** This is a note, because the rows of most queries do not depend on the order. */
 export function findLateEntries(query: QueryStatus): Finding[] {
   const { name, building, lateEntries, lateEntriesCheck, verification, dueRebuild } = query

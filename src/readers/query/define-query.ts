@@ -163,6 +163,12 @@ export function checkQuery(value: unknown): asserts value is AnyQuery {
   const { rebuildOn, handlesRemoved, copies } = value as Record<string, unknown>
   if (copies !== undefined && !(Number.isSafeInteger(copies) && (copies as number) > 0))
     throw invalid('copies', copies, 'a positive integer, or nothing to run the query on every node')
+  if (copies !== undefined && onMessage !== undefined)
+    throw invalid(
+      'copies',
+      copies,
+      'nothing in a query with onMessage, whose rows would be lost when a copy moves. Remove copies, or move onMessage to another query',
+    )
   if (rebuildOn !== undefined && rebuildOn !== 'code' && rebuildOn !== 'version')
     throw invalid('rebuildOn', rebuildOn, 'code, version')
   if (order !== undefined && order !== 'cluster' && order !== 'partition')

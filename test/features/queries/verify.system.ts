@@ -1,5 +1,5 @@
 // `queries verify` on real threads and files: each way in which a read model comes to differ from its history.
-import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
+import { existsSync, mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import Sqlite from 'better-sqlite3'
 import t from 'tap'
@@ -147,11 +147,6 @@ t.test('a timer of init, the clock, attached files and extensions', async t => {
   place.write({
     'queries/timer.ts': file('timer', '1', { init: ticks }),
     'queries/clock.ts': file('clock', "db.prepare('select current_timestamp').pluck().get()"),
-    'queries/attached.ts': file(
-      'attached',
-      "write(db.prepare('insert into other.calls values (?)').run(event.id).changes)",
-      { init: attach },
-    ),
     'queries/reader.ts': file(
       'reader',
       "write(db.prepare('select count(*) >= 0 from other.calls').pluck().get())",
@@ -169,17 +164,6 @@ t.test('a timer of init, the clock, attached files and extensions', async t => {
   t.match(await node.queries.verify('clock'), { result: 'equal' })
   t.match(await node.queries.verify('extended'), { result: 'equal' })
   t.match(await node.queries.verify('reader'), { result: 'equal' }, 'an attached file may be read')
-
-  const blocked = { result: 'cannot-compare', obstacles: [{ kind: 'attached' }], repair: null }
-  t.match(await node.queries.verify('attached'), blocked)
-  const bytes = readFileSync(outside)
-  new Sqlite(join(place.folder, 'data/queries/attached.db')).exec('drop table glyn_unsafe').close()
-  t.match(
-    await node.queries.verify('attached'),
-    blocked,
-    'the replay finds what an earlier release has not recorded',
-  )
-  t.ok(readFileSync(outside).equals(bytes), 'it has not written there')
 })
 
 t.test(

@@ -2,10 +2,10 @@
 import { join } from 'node:path'
 import Database from 'better-sqlite3'
 import t from 'tap'
-import { billing, failuresOf, runBilling } from './billing.ts'
+import { billing, runBilling } from './billing.ts'
 import { textsOf } from './shop.ts'
 
-t.test('check builds a query that reads an attached file, and skips one that writes to it', async t => {
+t.test('check builds a query that reads an attached file, and fails one that writes to it', async t => {
   const { checkBackup } = await runBilling(t)
   await t.test('with a file', async t => {
     const file = join(t.testdir(), 'report.db')
@@ -27,11 +27,10 @@ t.test('check builds a query that reads an attached file, and skips one that wri
       }`,
     })
     t.strictSame(report.prepare('select * from seen').all(), [])
-    t.match(failuresOf(checked), [/query:writes.*unless you accept it/, /query:writes.*unless you accept it/])
+    t.strictSame(textsOf(checked, 'failed').toSorted(), [
+      'query writes-in-init: writes to an attached database, which nodes refuse',
+      'query writes: writes to an attached database, which nodes refuse',
+    ])
     t.match(textsOf(checked, 'ok').join('\n'), /reads.*built from/)
-    t.match(
-      textsOf(checked, 'skipped').join('\n'),
-      /writes.*not built, because it writes to an attached database/,
-    )
   })
 })

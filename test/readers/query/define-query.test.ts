@@ -76,6 +76,10 @@ t.test('what is no query is refused with the name of the field and what is allow
     ],
     [{ name: 'x', handle, copies: 0 }, /copies is 0/],
     [{ name: 'x', handle, copies: 1.5 }, /copies is 1.5/],
+    [
+      { name: 'x', handle, copies: 2, onMessage() {} },
+      /copies is 2; allowed: nothing in a query with onMessage/,
+    ],
     [{ name: 'x', handle, rebuildOn: 'never' }, /rebuildOn is "never"/],
     [{ name: 'x', handle, order: 'time' }, /order is "time"/],
     [{ name: 'x', handle, needsEnded: 1 }, /needsEnded is 1/],

@@ -121,11 +121,9 @@ function withAttached(t) {
   const file = join(directoryOf(t), 'other.db')
   const other = new Sqlite(file, { timeout: 0 }).exec('pragma synchronous = off; create table totals (n)')
   t.teardown(() => void other.close())
-  const model = open(t, ':memory:', { refusesAttachedWrites: true })
-  const reports = []
-  model.unsafeWrites.follow(kind => reports.push(kind))
+  const model = open(t)
   model.db.exec('create table visits (n)').prepare('attach ? as other').run(file)
-  return { model, other, reports }
+  return { model, other }
 }
 
 const phases = {
@@ -149,25 +147,25 @@ for (const [name, write] of Object.entries({
 }))
   for (const [phase, enter] of Object.entries(phases))
     t.test(
-      `refusesAttachedWrites refuses ${name} in ${phase}, and reports it even if it is caught`,
+      `${name} in ${phase} cannot write to an attached file, and is noted even if the error is caught`,
       async t => {
-        const { model, other, reports } = withAttached(t)
+        const { model, other } = withAttached(t)
         const before = other.serialize()
         enter(model, () => void t.throws(() => write(model.db), /must not write to an attached database/))
-        t.strictSame([reports, model.unsafeWrites.has('attached')], [['attached'], true])
+        t.ok(model.hasRefusedAttachedWrite())
         t.ok(other.serialize().equals(before))
       },
     )
 
-t.test('refusesAttachedWrites allows what leaves the file unchanged, and does not lock it', async t => {
-  const { model, other, reports } = withAttached(t)
+t.test('what leaves an attached file unchanged is allowed, and does not lock it', async t => {
+  const { model, other } = withAttached(t)
   model.db.exec(`create table if not exists other.totals (n); drop table if exists other.missing;
     attach ':memory:' as cache; create table cache.recent as select * from totals; pragma foreign_keys = on`)
   model.transaction.begin()
   other.exec('insert into totals values (1)')
   model.withinTransaction(() => model.db.exec('insert into visits select n from totals'))
   model.transaction.commit()
-  t.strictSame([reports, model.db.prepare('select n from visits').all()], [[], [{ n: 1 }]])
+  t.strictSame(model.db.prepare('select n from visits').all(), [{ n: 1 }])
 })
 
 // The driver frees a compiled statement only in a garbage collection, so each one costs memory as well as time.
@@ -200,7 +198,7 @@ for (const isAttached of [false, true])
           for (const [index, insert] of inserts.entries())
             db.exec(`savepoint s${index}; ${insert} release s${index}`).pragma('user_version')
         })
-        t.equal(compilations, isAttached && phase === 'handle' ? 2 : 0)
+        t.equal(compilations, isAttached ? 2 : 0)
         t.equal(db.prepare('select count(*) from places').pluck().get(), 600)
       },
     )

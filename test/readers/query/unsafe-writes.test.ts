@@ -1,6 +1,7 @@
-// Late writes are refused, and writes to an attached database are reported.
+// Late writes and writes to an attached database are refused.
 import { AsyncResource } from 'node:async_hooks'
 import { join } from 'node:path'
+import Sqlite from 'better-sqlite3'
 import t from 'tap'
 import { givenEvents } from '../../../src/testing/given-events.ts'
 import { counter } from '../../support/counter.ts'
@@ -53,35 +54,49 @@ for (const [name, origin, sql, result, rows, expected] of [
 const trigger =
   'create temp trigger copy after insert on main.visits begin insert into totals values (1); end'
 
-for (const [sql, expected] of [
-  ['insert into other.visits values (1)', ['attached']],
-  ['UPDATE OR IGNORE "Other" . [Visits] set n = n + 1', ['attached']],
-  ['with one as (select 1) delete from totals', ['attached']],
-  [trigger, []],
-  ['insert into orders values (1)', ['attached']],
-  ['insert into visits select n from other.totals', []],
-  [`insert into visits values ('update totals')`, []],
-  ['insert into /* all */ totals values (1)', ['attached']],
-  ['insert into cache.recent values (1)', []],
+for (const [sql, isRefused] of [
+  ['insert into other.visits values (1)', true],
+  ['UPDATE OR IGNORE "Other" . [Visits] set n = n + 1', true],
+  ['with one as (select 1) delete from totals', true],
+  [trigger, false],
+  ['insert into orders values (1)', true],
+  ['insert into visits select n from other.totals', false],
+  [`insert into visits values ('update totals')`, false],
+  ['insert into /* all */ totals values (1)', true],
+  ['insert into cache.recent values (1)', false],
 ])
   for (const method of ['exec', 'prepare'])
     t.test(`${method}: ${sql}`, async t => {
       const file = join(directoryOf(t), 'other.db')
+      new Sqlite(file)
+        .exec('pragma synchronous = off; create table visits (n); create table totals (n)')
+        .close()
       const query = {
         init(db) {
           if (db.pragma('database_list').some(({ name }) => name === 'other')) return
           init(db).prepare('attach ? as other').run(file)
-          db.exec(`pragma other.synchronous = off; attach ':memory:' as cache; create table cache.recent (n);
-            create table orders (n); ${trigger.replace('copy', 'sum').replace('visits', 'orders')};
-            create table if not exists other.visits (n); create table if not exists other.totals (n); delete from totals`)
+          db.exec(`attach ':memory:' as cache; create table cache.recent (n);
+            create table orders (n); ${trigger.replace('copy', 'sum').replace('visits', 'orders')}`)
         },
         handle: (_id, _events, { db }) => void db[method](sql).run?.(),
       }
       const runner = await openRunner(t, { query })
       await runner.send(heads(runner.route(1)))
-      t.equal(runner.reports('progress').length, 1)
-      t.strictSame(kinds(runner), expected)
+      t.equal(runner.reports('progress').length, isRefused ? 0 : 1)
+      t.match(
+        runner.reports('failed'),
+        isRefused ? [{ error: { message: /must not write to an attached/ } }] : [],
+      )
     })
+
+t.test('init cannot write to an attached file, not even when it is tried on a scratch database', async t => {
+  const other = new Sqlite(join(directoryOf(t), 'other.db'))
+  t.teardown(() => void other.close())
+  const sql = `attach '${other.name}' as other; create table if not exists other.totals (n)`
+  const runner = await openRunner(t, { query: { init: db => db.exec(sql) } })
+  t.match(runner.reports('load-failed'), [{ error: { message: /must not write to an attached database/ } }])
+  t.strictSame(other.prepare('select name from sqlite_schema').all(), [])
+})
 
 const handle = (_id, _events, { db }) => void Promise.resolve().then(() => db.exec(insert))
 

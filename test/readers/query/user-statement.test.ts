@@ -6,7 +6,7 @@ t.test('the same text is compiled once, unless that could be seen', async t => {
   const db = new Sqlite(':memory:')
   t.teardown(() => void db.close())
   const compiled = t.capture(db, 'prepare', db.prepare)
-  shareConnection(db, false)
+  shareConnection(db)
   db.exec('create table a (n integer)')
   compiled()
   const insert = (): Sqlite.Statement => db.prepare('insert into a values (?)')
@@ -43,7 +43,7 @@ t.test('the same text is compiled once, unless that could be seen', async t => {
 t.test('statements with the same text do not affect each other', async t => {
   const db = new Sqlite(':memory:')
   t.teardown(() => void db.close())
-  shareConnection(db, false)
+  shareConnection(db)
   const sql = 'select ? as name'
   const [kept, plucked, ann, bob, outer] = Array.from({ length: 5 }, () => db.prepare(sql))
   t.equal(plucked.pluck(), plucked)
@@ -61,7 +61,7 @@ t.test("a cached statement has every member of the library's statements", async 
   const db = new Sqlite(':memory:')
   t.teardown(() => void db.close())
   const plain = db.prepare('select 1')
-  shareConnection(db, false)
+  shareConnection(db)
   const cached = db.prepare('select 1')
   for (const name of [plain, Object.getPrototypeOf(plain)].flatMap(Object.getOwnPropertyNames))
     t.equal(typeof cached[name], typeof plain[name], name)

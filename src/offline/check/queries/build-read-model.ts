@@ -32,7 +32,7 @@ type UpcastFailure = readonly [eventId: string, error: unknown]
 
 export type Build =
   | { readonly type: 'init-failed'; readonly error: unknown }
-  /** The file may be that of a running node, so the build has stopped before the write. */
+  /** The query has tried to write to an attached file, which a node refuses too. */
   | { readonly type: 'writes-attached' }
   | {
       readonly type: 'built'
@@ -61,24 +61,20 @@ export async function buildReadModel(
   }: { readonly openModels: ReadModel[]; readonly questions?: readonly Question[] },
 ): Promise<Build> {
   const identity = { name: query.name, version: query.version, contentHash: '', history: '' }
-  const { model } = openReadModel('scratch', identity, {
-    connect: openScratchDatabase,
-    refusesAttachedWrites: true,
-  })
+  const { model } = openReadModel('scratch', identity, { connect: openScratchDatabase })
   openModels.push(model)
   const findWholeNumbers = watchWholeNumbers(model)
   try {
     context.code.run(() => {
       query.definition?.init?.(model.db)
-      // This check has no guard, so it comes second.
-      if (!model.unsafeWrites.has('attached')) checkInit(db => query.definition?.init?.(db))
+      checkInit(db => query.definition?.init?.(db))
     })
   } catch (error) {
     if (error instanceof CodeStalled) throw error
-    return model.unsafeWrites.has('attached') ? { type: 'writes-attached' } : { type: 'init-failed', error }
+    return model.hasRefusedAttachedWrite() ? { type: 'writes-attached' } : { type: 'init-failed', error }
   }
   const filled = await fill(context, release, query, model)
-  if (model.unsafeWrites.has('attached')) return { type: 'writes-attached' }
+  if (model.hasRefusedAttachedWrite()) return { type: 'writes-attached' }
   const answers = await callAnswers(
     context,
     { query, model },
@@ -139,7 +135,7 @@ async function fill(
       failures.set(eventIdOf(entry[0]), error)
       if (query.afterParked === 'hold') blocked.set(aggregateNameOfRow(entry[0]), entry[0])
     }
-    if (!model.unsafeWrites.has('attached')) return failures.size < failuresMax
+    if (!model.hasRefusedAttachedWrite()) return failures.size < failuresMax
     if (db.inTransaction) transaction.rollback()
     return false
   }

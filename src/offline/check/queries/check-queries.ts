@@ -57,11 +57,13 @@ async function checkBuilds(
       { ...finding('skipped', 'query', query, text, remedy), accept: `query:${query.name}` },
     ]
   }
-  if (query.definition.form === 'function')
-    return skip('a function query is never called, because it has side effects')
-
   const isChanged =
     before?.hash !== query.hash || hasChangedUpcasts(context, query.definition.definition?.filter)
+  if (query.definition.form === 'function')
+    return isChanged || !isKept
+      ? skip('a function query is never called, because it has side effects')
+      : [finding('ok', 'query', query, 'unchanged')]
+
   const buildOld = async (questions: readonly Question[] = []): Promise<Built | null> => {
     if (old === null || before?.definition.form !== 'definition') return null
     const build = await buildReadModel(context, old, before.definition, {
@@ -75,7 +77,15 @@ async function checkBuilds(
   if (build.type === 'init-failed')
     return [finding('failed', 'init', query, `init throws: ${messageOf(build.error)}`, 'Correct `init`.')]
   if (build.type === 'writes-attached')
-    return skip('it is not built, because it writes to an attached database')
+    return [
+      finding(
+        'failed',
+        'query',
+        query,
+        'writes to an attached database, which nodes refuse',
+        'Create those tables in the read model instead.',
+      ),
+    ]
   const callOld = async (failed: readonly Question[]): Promise<readonly AnswerCall[]> =>
     isChanged ? ((await buildOld(failed))?.answers ?? []) : build.answers
   const ofBuild = callsAnswers ? [...(await checkAnswers(context, query, { build, callOld }))] : []

@@ -78,5 +78,5 @@ export function openForReading(path: string, isAnswering: () => boolean): Readin
     }
     return statement
   }) as Database['prepare']
-  return { ...shareConnection(db, false), db, takeRefusal }
+  return { ...shareConnection(db), db, takeRefusal }
 }

@@ -1,11 +1,13 @@
 // Manages the read model of a runner: opens it, moves it to another path, and reopens it if it is damaged or closed.
+import type { Database } from 'better-sqlite3'
 import { type ErrorText, toErrorText } from '../../../plugin/error-text.ts'
 import type { NormalQuery } from '../query-declaration.ts'
 import { selectionOf } from '../rebuild-rule.ts'
 import type { FromRunner, ToRunner } from '../runner-messages.ts'
 import { readVerification, writeVerification } from '../verify/read-model-facts.ts'
 import { isAcceptance, type QueryVerification } from '../verify/verification.ts'
-import { checkInit } from './read-model/check-init.ts'
+import { checkInit, schemaOf } from './read-model/check-init.ts'
+import { readRecord, writeRecord } from './read-model/query-record.ts'
 import {
   type ConnectReadModel,
   isDamage,
@@ -76,7 +78,11 @@ export function createRunnerModel(init: RunnerModelInit): RunnerModel {
     ...hashes,
     history,
   }
-  const refusesAttachedWrites = replay !== undefined
+  const runInit = (db: Database): void => void query.definition?.init?.(db)
+  const isSchemaTracked =
+    query.definition?.init !== undefined && query.rebuildOn === 'code' && replay === undefined && init.settings.path !== ':memory:'
+  /** Undefined until `init` has run on an empty database. */
+  let schema: string | undefined
   let model: ReadModel | undefined
   let hasNext = false
   let changedUpcasters: readonly string[] = []
@@ -110,12 +116,24 @@ export function createRunnerModel(init: RunnerModelInit): RunnerModel {
     if (rebuildReasons.isReported) post({ type: 'rebuild-facts', facts: rebuildReasons.facts() })
   }
 
+  /** `init` may take its schema from files that the node does not track, such as a folder of migrations. */
+  function compareSchema({ own, rebuildReasons }: ReadModel): void {
+    const recorded = readRecord(own).schema
+    const present = isSchemaTracked ? (schema ?? null) : null
+    if (recorded === present) return
+    if (recorded === null || present === null) writeRecord(own, 'schema', present)
+    rebuildReasons.set('schema', recorded !== null && present !== null)
+  }
+
   const activate = (opened: OpenedReadModel): void => {
     try {
       opened.model.own.pragma(`cache_size = -${Math.ceil(init.settings.cacheBytes / 1024)}`)
       if (init.settings.readsSubjects) opened.model.own.pragma('secure_delete = on')
-      query.definition?.init?.(opened.model.db)
+      // This comes first, because `init` may keep its database in a variable.
+      if (isSchemaTracked) schema ??= schemaOf(runInit)
+      runInit(opened.model.db)
       opened.model.recordIdentity()
+      compareSchema(opened.model)
       if (opened.model.mark !== null) opened.model.rebuildReasons.noteBuild(init.wallTime())
       // No entry is late for a query that has gained `order: 'partition'`.
       if (query.order !== undefined) opened.model.rebuildReasons.set('late-entries', false)
@@ -123,8 +141,6 @@ export function createRunnerModel(init: RunnerModelInit): RunnerModel {
       if (query.form === 'definition')
         changedUpcasters = recordUpcasters(opened.model.own, init.settings.upcasters)
     } catch (error) {
-      if (refusesAttachedWrites && opened.model.unsafeWrites.has('attached'))
-        post({ type: 'unsafe-write', kind: 'attached' })
       opened.model.close()
       throw error
     }
@@ -142,11 +158,9 @@ export function createRunnerModel(init: RunnerModelInit): RunnerModel {
       if (nextPath !== null) hasNext = settleReadModels({ path: currentPath, nextPath, identity })
       // Check before replacing anything, so that the old read model survives if the old code is restored.
       const beforeNew = (): void => {
-        if (replay === undefined) checkInit(db => query.definition?.init?.(db))
+        if (replay === undefined) schema = checkInit(runInit)
       }
-      activate(
-        openReadModel(currentPath, identity, { connect, beforeNew, parkedAlongside, refusesAttachedWrites }),
-      )
+      activate(openReadModel(currentPath, identity, { connect, beforeNew, parkedAlongside }))
     },
     adopt(path) {
       const moving = model
@@ -196,7 +210,7 @@ export function createRunnerModel(init: RunnerModelInit): RunnerModel {
         activate(
           isDamage(error)
             ? replaceDamaged(currentPath, { identity, error })
-            : openReadModel(currentPath, identity, { connect, refusesAttachedWrites }),
+            : openReadModel(currentPath, identity, { connect }),
         )
       } catch (cause) {
         model = undefined

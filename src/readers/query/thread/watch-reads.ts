@@ -41,16 +41,15 @@ export function watchReads<Result>(
     })
   })
   const result = handle(watched)
-  // The call may have caught the error, or made its first attached write after the read.
+  // The call may have caught the error.
   if (lastRead !== undefined) requireRebuildable(target, lastRead)
   return result
 }
 
-function requireRebuildable({ query, model }: Target, [type, field]: readonly [string, string]): void {
-  if (!query.takesMessages && !model.unsafeWrites.has('attached')) return
+function requireRebuildable({ query }: Target, [type, field]: readonly [string, string]): void {
+  if (!query.takesMessages) return
   const what = field === wholeData ? 'the personal data' : `the personal field ${field}`
-  const why = query.takesMessages ? 'has an onMessage' : 'writes to an attached database'
   throw new PersonalReadError(
-    `query ${query.name} reads ${what} of ${type}, but it ${why}, so forget could not rebuild it. Read personal fields in a separate query`,
+    `query ${query.name} reads ${what} of ${type}, but it has an onMessage, so forget could not rebuild it. Read personal fields in a separate query`,
   )
 }

@@ -26,7 +26,7 @@ export function readFacts(db: Database): ReadModelFacts {
     ),
     parked: failed + held,
     lateEntries: new LateEntries(db).count(),
-    unsafeWrites: (['late', 'attached'] as const).filter(kind => unsafeWrites.has(kind)),
+    unsafeWrites: unsafeWrites.has('late') ? ['late'] : [],
     inputs: readInputs(db),
   }
 }

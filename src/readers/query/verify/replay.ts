@@ -36,15 +36,8 @@ export interface ReplayInit extends ReplaySource {
   readonly signal: AbortSignal
 }
 
-/** The query's code cannot be replayed: it keeps failing on an entry, or has tried to write to an attached database. */
-export class ReplayStopped extends Error {
-  readonly by: 'handler' | 'attached'
-
-  constructor(by: ReplayStopped['by'], message: string) {
-    super(message)
-    this.by = by
-  }
-}
+/** The query's code cannot be replayed, because it keeps failing on an entry. */
+export class ReplayStopped extends Error {}
 
 type Report<Type> = Extract<FromRunner, { type: Type }>
 type OnProgress = (done: number, total: number) => void
@@ -181,7 +174,7 @@ export class Replay {
     else {
       const before = entryIndex === undefined ? afterIndex : entryIndex - 1
       const text = `handle fails at the entry after ${partition}:${before}`
-      this.#ended.abort(Object.assign(new ReplayStopped('handler', text), { cause: toError(error) }))
+      this.#ended.abort(Object.assign(new ReplayStopped(text), { cause: toError(error) }))
     }
   }
 
@@ -220,8 +213,6 @@ export class Replay {
     if (this.#ended.signal.aborted) return
     this.#hasReported = true
     if (report.type === 'load-failed' || report.type === 'replay-failed') this.#fail(report.error)
-    else if (report.type === 'unsafe-write' && report.kind === 'attached')
-      this.#ended.abort(new ReplayStopped('attached', 'the query writes to an attached database'))
     else if (report.type === 'read' || report.type === 'read-cuts') void this.#read(report)
     else this.#listener?.(report)
   }

@@ -41,6 +41,7 @@ export interface VerifiedTable extends TableDifference {
 
 /** Something that has affected a read model, and that a replay cannot repeat. With `unreadable`, a table that was not compared. */
 export interface VerificationObstacle {
+  /** `attached` occurs only in results that releases up to 0.13.0 have stored. */
   readonly kind: 'messages' | 'removed' | 'erased' | 'parked' | 'attached' | 'unreadable'
   readonly text: string
 }

@@ -45,11 +45,6 @@ const cannotCompare = (kind: VerificationObstacle['kind'], text: string): Verdic
   obstacles: [{ kind, text }],
 })
 
-const writesAttached = cannotCompare(
-  'attached',
-  'it writes to an attached database, which a replay must not change; keep those tables in the read model instead',
-)
-
 const notCompared = (table: string): VerificationObstacle => ({
   kind: 'unreadable',
   text: describeUnreadable(table),
@@ -62,7 +57,6 @@ export async function verifyReadModel(init: VerifyInit): Promise<Verdict> {
     return await compareWithReplays(init)
   } catch (error) {
     if (!(error instanceof ReplayStopped)) throw error
-    if (error.by === 'attached') return writesAttached
     // The result is stored, so it must not quote the error, which may contain personal data.
     if (init.parks)
       return {
@@ -86,7 +80,6 @@ async function compareWithReplays(init: VerifyInit): Promise<Verdict> {
 
   const first = await Replay.run(init, async replay => {
     const { facts } = await replay.copy({ type: 'copy', from: live, to: copyPath }, progress('copying'))
-    if (facts.unsafeWrites.includes('attached')) return writesAttached
     if (facts.parked > 0) {
       const entries = counted(facts.parked, 'entry', 'entries')
       return cannotCompare('parked', `it has parked ${entries}; retry or drop the parked events first`)
@@ -145,7 +138,7 @@ async function compareWithReplays(init: VerifyInit): Promise<Verdict> {
     })
     return { result: 'different', tables: tables.map(causeOf), obstacles, ...covered }
   } catch (error) {
-    if (!(error instanceof ReplayStopped && error.by === 'handler')) throw error
+    if (!(error instanceof ReplayStopped)) throw error
     return { result: 'different', tables: tables.map(unstable), obstacles, ...covered }
   }
 }

@@ -4,7 +4,7 @@ import Sqlite, { type Database, type Statement } from 'better-sqlite3'
 import { refuseInReplay, replayedRandom, replayedTimeMs } from '../../../../core/code/replayed.ts'
 
 /** The date functions, each with the indexes of the arguments that are times. */
-const timeArguments: Readonly<Record<string, readonly number[]>> = {
+export const timeArguments: Readonly<Record<string, readonly number[]>> = {
   date: [0],
   time: [0],
   datetime: [0],
@@ -13,14 +13,14 @@ const timeArguments: Readonly<Record<string, readonly number[]>> = {
   strftime: [1],
   timediff: [0, 1],
 }
-const keywords = { current_date: 'date', current_time: 'time', current_timestamp: 'datetime' }
+export const keywords = { current_date: 'date', current_time: 'time', current_timestamp: 'datetime' }
 
 const callsDateFunction = new RegExp(`\\b(?:${Object.keys(timeArguments).join('|')})["\`]?\\s*\\(`, 'i')
 const namesNow = /'(?:now|subsec|subsecond)'/i
 const isNow = (value: unknown): boolean =>
   typeof value === 'string' && /^(?:now|subsec|subsecond)$/i.test(value)
 
-/** An index or a generated column accepts only deterministic functions. A constant call runs once in each execution. */
+/** An index or a generated column accepts only deterministic functions; see `clock-in-schema.ts`. A constant call runs once in each execution. */
 const dateOptions = { deterministic: true, safeIntegers: true }
 
 /**

@@ -2,6 +2,7 @@
 // the query passes `guarded`, which applies the rules of the current phase.
 import type { Database, Statement } from 'better-sqlite3'
 import { LRUCache } from 'lru-cache'
+import { refuseClockInSchema } from './clock-in-schema.ts'
 import { namesPragma, ownConnection, type Settings } from './own-connection.ts'
 import { guardAnswers } from './read-only.ts'
 import { replaySql } from './replayed-sql.ts'
@@ -17,10 +18,17 @@ const statementsMax = 200
 /** The SQL for which `db.prepare` has thrown an error. */
 export const uncompiledSql = new WeakMap<object, string>()
 
+/** A rebuild cannot empty an attached file, so every event would count again there. */
+const attachedWriteText =
+  'a query must not write to an attached database, where a rebuild would count every event again. Create those tables in the read model instead'
+
 export interface SharedConnection {
   /** The same connection, for the node's statements. The query's guards and settings do not apply to it. */
   readonly own: Database
   readonly unsafeWrites: UnsafeWrites
+  hasAttachedFiles(): boolean
+  /** Whether a write to an attached file was refused, even if the query has caught the error. */
+  hasRefusedAttachedWrite(): boolean
   readonly withinTransaction: TransactionGuard
   /** Runs an action that must not write. If it writes, also after an `await`, its changes are rolled back and it fails. */
   readOnly<Result>(action: () => Result): Result
@@ -38,7 +46,7 @@ const isOneSelect = (script: string): boolean =>
   wordAt(script, 0)[0] === 'select' && statementAt(script, 0).end === script.length
 
 /** Turns `db` into the query's handle. */
-export function shareConnection(db: Database, refusesAttachedWrites: boolean): SharedConnection {
+export function shareConnection(db: Database): SharedConnection {
   const plain: Database = Object.create(Object.getPrototypeOf(db), Object.getOwnPropertyDescriptors(db))
   const settings: Settings = { hasSafeIntegers: false, pragmas: [] }
   const own = ownConnection(plain, settings)
@@ -57,8 +65,10 @@ export function shareConnection(db: Database, refusesAttachedWrites: boolean): S
   // A read-only connection only answers.
   const noticeTime = isReadOnly ? undefined : replaySql(plain, handling.drainIterators)
   let attachedFiles: readonly number[] = []
+  let hasRefusedAttachedWrite = false
 
   function compile(source: string): Compiled {
+    refuseClockInSchema(source)
     const { hasSafeIntegers } = settings
     return { statement: plain.prepare(source), shape: null, hasSafeIntegers, wasIterated: false }
   }
@@ -73,8 +83,7 @@ export function shareConnection(db: Database, refusesAttachedWrites: boolean): S
 
   const isAnswering = (): boolean => !handling.isEntered() && answers.isAnswering()
   /** Only then is a statement compiled a second time, to learn its effects. */
-  const watchesAttached = (): boolean =>
-    attachedFiles.length > 0 && (refusesAttachedWrites || handling.isEntered())
+  const hasAttachedFiles = (): boolean => attachedFiles.length > 0
 
   function checkAttached({ source, kind, isScript }: Sql): Effects | undefined {
     // `begin immediate` only locks.
@@ -86,15 +95,14 @@ export function shareConnection(db: Database, refusesAttachedWrites: boolean): S
       effects.set(key, known)
     }
     if (!known?.written.some(seq => attachedFiles.includes(seq))) return known
-    unsafeWrites.add('attached')
-    if (refusesAttachedWrites) throw new Error('a replay must not write to an attached database')
-    return known
+    hasRefusedAttachedWrite = true
+    throw new Error(attachedWriteText)
   }
 
   function guarded(sql: Sql, method: Method, run: () => unknown): unknown {
     const { kind } = sql
     const isAnswer = isAnswering()
-    const known = watchesAttached() ? checkAttached(sql) : undefined
+    const known = hasAttachedFiles() ? checkAttached(sql) : undefined
     // Query builders wrap reads in transactions, so these statements are skipped rather than refused.
     if (isAnswer && (kind === 'control' || kind === 'ending')) return { changes: 0, lastInsertRowid: 0 }
     try {
@@ -110,10 +118,11 @@ export function shareConnection(db: Database, refusesAttachedWrites: boolean): S
   /** Passes as many statements at once to SQLite as the rules allow. */
   function runScript(script: string): void {
     const isAnswer = isAnswering()
+    refuseClockInSchema(script)
     if (!isAnswer) noticeTime?.(script)
     const isSingle = (kind: StatementKind): boolean =>
       kind === 'setup' ||
-      watchesAttached() ||
+      hasAttachedFiles() ||
       isReadOnly ||
       (isAnswer ? kind !== 'other' : kind === 'ending' && handling.isEntered())
     let done = 0
@@ -183,5 +192,13 @@ export function shareConnection(db: Database, refusesAttachedWrites: boolean): S
     return answers.readOnly(action)
   }
   const { drainIterators } = answers
-  return { own, unsafeWrites, withinTransaction: handling.enter, readOnly, drainIterators }
+  return {
+    own,
+    unsafeWrites,
+    hasAttachedFiles,
+    hasRefusedAttachedWrite: () => hasRefusedAttachedWrite,
+    withinTransaction: handling.enter,
+    readOnly,
+    drainIterators,
+  }
 }

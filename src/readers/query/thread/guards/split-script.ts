@@ -23,6 +23,8 @@ const values = new RegExp(
   'gis',
 )
 
+const token = new RegExp(String.raw`${comment}|(${string}|${quotedName})|([\w$\u0080-\uffff]+|\S)`, 'gs')
+
 const kinds: ReadonlyMap<string, StatementKind> = new Map([
   ...['commit', 'end', 'rollback'].map(keyword => [keyword, 'ending'] as const),
   ...['begin', 'savepoint', 'release'].map(keyword => [keyword, 'control'] as const),
@@ -82,6 +84,10 @@ export function statementAt(
     end: skipAll(gap, sql, Math.min(end + 1, sql.length)),
   }
 }
+
+/** Returns the tokens of a statement without its comments, in lower case unless they are quoted. */
+export const sqlTokens = (sql: string): readonly string[] =>
+  [...sql.matchAll(token)].flatMap(([, quoted, other]) => quoted ?? other?.toLowerCase() ?? [])
 
 /** Returns a key that statements share if they differ only in their values, and so write the same tables. */
 export const shapeOf = (sql: string): string => sql.replace(values, '$1 ').trim()

@@ -1,4 +1,4 @@
-// Records in a read model that its query has made writes that may not count exactly once. Earlier releases ignore the table.
+// Records in a read model that its query has written after its call had returned. Earlier releases ignore the table.
 import { AsyncResource } from 'node:async_hooks'
 import type { Database } from 'better-sqlite3'
 import { nativeMicrotask } from '../../../../time/native-timers.ts'
@@ -8,10 +8,6 @@ export const unsafeWriteTexts = {
   late: {
     what: 'wrote after handle or onMessage had returned, so rows may be missing',
     todo: 'write without timers and async functions, then rebuild the query',
-  },
-  attached: {
-    what: 'writes to an attached database, where every rebuild counts the events again',
-    todo: 'unless those writes are idempotent, create their tables in the read model instead, then rebuild the query',
   },
 }
 
@@ -34,7 +30,9 @@ export class UnsafeWrites {
 
   constructor(db: Database) {
     this.#db = db
-    const read = () => db.prepare<[], UnsafeWrite>('select kind from glyn_unsafe').pluck().all()
+    // Releases up to 0.13.0 also recorded writes to attached files.
+    const read = () =>
+      db.prepare<[], UnsafeWrite>(`select kind from glyn_unsafe where kind = 'late'`).pluck().all()
     this.#kinds = new Set(hasTable(db, 'glyn_unsafe') ? read() : [])
     this.#hasRefused =
       this.has('late') &&
@@ -62,29 +60,21 @@ export class UnsafeWrites {
   refuseLate(): void {
     if (this.#hasRefused) return
     this.#hasRefused = true
-    this.#record('late', refusedRowId)
-  }
-
-  has(kind: UnsafeWrite): boolean {
-    return this.#kinds.has(kind)
-  }
-
-  add(kind: UnsafeWrite): void {
-    if (!this.#kinds.has(kind)) this.#record(kind, null)
-  }
-
-  #record(kind: UnsafeWrite, rowId: number | null): void {
-    if (!this.#kinds.has(kind)) this.#listener?.(kind)
-    this.#kinds.add(kind)
+    if (!this.has('late')) this.#listener?.('late')
+    this.#kinds.add('late')
     // The caller's savepoint may still be rolled back.
     nativeMicrotask(() => {
       try {
         this.#db.exec(
-          `create table if not exists glyn_unsafe (kind); insert into glyn_unsafe (rowid, kind) values (${rowId}, '${kind}')`,
+          `create table if not exists glyn_unsafe (kind); insert into glyn_unsafe (rowid, kind) values (${refusedRowId}, 'late')`,
         )
       } catch {
         // The database is closed or full. After it is reopened, the next such write is recorded.
       }
     })
+  }
+
+  has(kind: UnsafeWrite): boolean {
+    return this.#kinds.has(kind)
   }
 }

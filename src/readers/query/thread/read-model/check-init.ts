@@ -2,20 +2,47 @@
 // tables and data. An `init` that works only on an empty database is detected before it creates a read model, rather
 // than at the next start of the node.
 
+import { hash } from 'node:crypto'
 import Sqlite, { type Database } from 'better-sqlite3'
 import { locatedMessage } from '../../../../core/failures/located-message.ts'
 import { stackOf } from '../../../../core/failures/thrown-value.ts'
+import { shareConnection } from '../guards/share-connection.ts'
+import { sqlTokens } from '../guards/split-script.ts'
 
 /** An `init` that writes more rows than this is not run a second time. */
 const rowsMax = 10_000
 
-/** Runs `init` on a scratch database. Rethrows its errors, and throws an Error with advice if it is not idempotent. */
-export function checkInit(init: (db: Database) => void): void {
+type Init = (db: Database) => void
+
+/** Runs `init` once on a scratch database, with the guards of a read model. `own` is the node's handle of it. */
+function afterInit<Result>(init: Init, action: (db: Database, own: Database) => Result): Result {
   // An empty path opens a temporary file, which does not count against this thread's memory.
   const db = new Sqlite('')
   try {
+    const { own } = shareConnection(db)
     init(db)
-    if (Number(db.prepare('select total_changes()').pluck().get()) > rowsMax) return
+    return action(db, own)
+  } finally {
+    db.close()
+  }
+}
+
+/** White space, comments and case do not count, except inside quotes. */
+function hashSchema(own: Database): string {
+  const statements = own.prepare<[], string>(
+    'select sql from main.sqlite_schema where sql not null order by name',
+  )
+  return hash('sha256', JSON.stringify(statements.pluck().all().map(sqlTokens)))
+}
+
+/** Returns the hash of the schema that `init` creates in an empty database. Rethrows its errors. */
+export const schemaOf = (init: Init): string => afterInit(init, (_, own) => hashSchema(own))
+
+/** Like {@link schemaOf}, and throws an Error with advice if `init` is not idempotent. */
+export const checkInit = (init: Init): string =>
+  afterInit(init, (db, own) => {
+    const schema = hashSchema(own)
+    if (Number(own.prepare('select total_changes()').pluck().get()) > rowsMax) return schema
     try {
       init(db)
     } catch (cause) {
@@ -27,22 +54,20 @@ export function checkInit(init: (db: Database) => void): void {
       // Only the frames of the cause lead to the statement.
       throw Object.assign(error, { stack: stackOf(cause) })
     }
-    const lost = findDropped(db, init)
+    const lost = findDropped(own, () => init(db))
     if (lost !== undefined)
       throw new Error(
         `init recreates its table ${lost} each time the query is loaded, which loses its rows. Use \`create table if not exists\`, and do not drop the table`,
       )
-  } finally {
-    db.close()
-  }
-}
+    return schema
+  })
 
 const mark = 'glyn_mark'
 
 /**
  * Adds a marker column to every table and runs `init` again. A table that loses the marker was dropped and recreated.
  */
-function findDropped(db: Database, init: (db: Database) => void): string | undefined {
+function findDropped(db: Database, init: () => void): string | undefined {
   const tables = db
     .prepare<[], string>(
       `select name from pragma_table_list where schema = 'main' and type = 'table' and name not like 'sqlite_%'`,
@@ -51,7 +76,7 @@ function findDropped(db: Database, init: (db: Database) => void): string | undef
     .all()
   for (const table of tables) db.exec(`alter table "${table.replaceAll('"', '""')}" add column ${mark} text`)
   try {
-    init(db)
+    init()
   } catch {
     // The marker can break an insert without a column list. Tables are created before that, so the check still works.
   }
