@@ -85,7 +85,7 @@ export interface NodeOptions {
   readonly compressAfter?: number
   /**
    * A location outside the cluster to which the history is copied continuously, with a lag of about ten seconds:
-   * `file:///mnt/archive`, or `s3://bucket/prefix`, which needs the package `@aws-sdk/client-s3`. Use the same value on
+   * a folder, as a path or a `file:` URL, or `s3://bucket/prefix`, which needs the package `@aws-sdk/client-s3`. Use the same value on
    * all members. `glyn-node restore` creates a new cluster from it, at any point in time.
    */
   readonly archive?: string

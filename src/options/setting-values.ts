@@ -3,15 +3,20 @@
 
 import { multiaddr } from '@multiformats/multiaddr'
 import { z } from 'zod'
-import { archiveLocations, isArchiveLocation } from '../api/history/archive-location.ts'
+import { archiveLocations, isArchiveLocation, toLocation } from '../api/history/archive-location.ts'
 import { durationMs } from '../core/text/delay.ts'
 import { contactAddresses, parseContactAddress, toMultiaddr } from '../mesh/listen-address.ts'
 import { file, identifier, isHttpUrl } from './text-values.ts'
 
 const durationMsMax = durationMs('999999d')
 
+/** For a setting that is off unless it is set. `off` also overrides a value from another source. */
+const orOff = <Schema extends z.ZodType>(schema: Schema) =>
+  z.preprocess(value => (value === 'off' ? undefined : value), schema.optional())
+
 export const valueKinds = {
   z,
+  orOff,
   wholeNumber: (min: number, max: number) => z.coerce.number().int().min(min).max(max),
   /** Parses a duration of whole seconds to milliseconds. Only 0 needs no unit. */
   duration: z.coerce
@@ -41,7 +46,16 @@ export const valueKinds = {
     allowed: 'a string of at most 128 characters, without control characters',
   },
   contactAddress: { schema: z.string().refine(isContactAddress), allowed: contactAddresses },
-  archiveLocation: { schema: z.string().refine(isArchiveLocation).optional(), allowed: archiveLocations },
+  archiveLocation: {
+    schema: orOff(
+      z
+        .string()
+        .transform(text => toLocation(text))
+        .refine(isArchiveLocation),
+    ),
+    allowed: archiveLocations,
+    isLocation: true,
+  },
   file,
 }
 

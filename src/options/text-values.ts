@@ -23,6 +23,8 @@ export interface SettingValue<Value = unknown> {
   readonly isList?: boolean
   /** True if the value is the path of a file or folder. */
   readonly isPath?: boolean
+  /** True if the value is a URL, or the path of a folder. */
+  readonly isLocation?: boolean
   /** True if the value may contain a password, which messages must redact. */
   readonly hasSecret?: boolean
 }

@@ -1,11 +1,23 @@
 // The syntax of the locations of archives and key copies. It is separate from the archive, because every CLI command
 // validates the settings, and most commands must not load the archive.
-import { fileURLToPath } from 'node:url'
+import { existsSync } from 'node:fs'
+import { isAbsolute, resolve } from 'node:path'
+import { fileURLToPath, pathToFileURL } from 'node:url'
 import { withLocalFolders } from '../../machine/shell-syntax.ts'
 
 export const archiveLocations = withLocalFolders(
-  'an existing folder, such as file:///mnt/archive, or s3://bucket/prefix, optionally with ?endpoint=https://host and &region=name',
+  'an existing folder, such as ./archive or file:///mnt/archive, or s3://bucket/prefix, optionally with ?endpoint=https://host and &region=name',
 )
+
+/**
+ * Turns a path into its URL, and returns any other text unchanged. A name such as `backups` counts as a path only if it
+ * exists, because it may be a bucket without its scheme.
+ */
+export function toLocation(text: string, cwd = process.cwd()): string {
+  if (text === '' || text.includes('://')) return text
+  const path = resolve(cwd, text)
+  return isAbsolute(text) || /^\.\.?[/\\]/.test(text) || existsSync(path) ? pathToFileURL(path).href : text
+}
 
 export function isFolder(url: URL): boolean {
   const { protocol, host, pathname, search, hash } = url

@@ -2,6 +2,7 @@
 
 import { resolve } from 'node:path'
 import { Command } from 'commander'
+import { toLocation } from '../../api/history/archive-location.ts'
 import { GlynError, hasCode, isGlynError, messageOf } from '../../core/errors.ts'
 import { counted } from '../../core/text/counted.ts'
 import { KeyAudit, type KeyAuditReport } from '../../features/archive/keys/key-audit.ts'
@@ -9,7 +10,7 @@ import type { BackupHeader, BackupPart, BackupSummary } from '../../features/bac
 import { type BackupName, nameBackup, pruneBackups } from '../../features/backup/backup-series.ts'
 import { readToEnd, saveBackup, verifyBackup } from '../../features/backup/save-backup.ts'
 import { untilStopped } from '../exit/stopping.ts'
-import { type ArchivedFlags, openArchived } from '../history/archived.ts'
+import { type ArchivedFlags, archiveUrlOf, openArchived } from '../history/archived.ts'
 import { openKeyAudit, saveKeys } from '../history/backup-keys.ts'
 import { entriesIn } from '../history/entries-in.ts'
 import { describeKeys, keyFaults } from '../history/key-report.ts'
@@ -180,7 +181,11 @@ function createVerifyCommand({ io }: CommandContext): Command {
     .argument('<file>', 'the backup file, or the URL of an archive')
     .option('--at <time>', 'with an archive: verify up to this time (default: the newest restore point)')
     .option('--cluster <id>', 'with an archive: the cluster to read, if it has several')
-    .option('--keys <location>', 'the URL of the encryption keys (default: where the cluster saved them)')
+    .option(
+      '--keys <location>',
+      'the folder or URL of the keys (default: where the cluster saved them)',
+      text => toLocation(text, io.cwd),
+    )
     .option('--without-keys', 'check only the history, and not the keys of its personal data')
     .option('--json', 'print the result as JSON')
     .action(async (file: string, _flags: object, command: Command) => {
@@ -188,7 +193,8 @@ function createVerifyCommand({ io }: CommandContext): Command {
       if (flags.withoutKeys === true && flags.keys !== undefined)
         throw new GlynError('INVALID_ARGUMENT', '--keys cannot be combined with --without-keys')
       const progress = createReadProgress(io, 'verify', { isJson: flags.json })
-      const source = { keys: flags.keys, file: file.includes('://') ? null : resolve(io.cwd, file) }
+      const path = resolve(io.cwd, file)
+      const source = { keys: flags.keys, file: archiveUrlOf(file, path) === null ? path : null }
       const audit =
         flags.withoutKeys === true
           ? new KeyAudit(undefined)

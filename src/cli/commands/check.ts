@@ -3,6 +3,7 @@
 import { createReadStream, existsSync } from 'node:fs'
 import { dirname, join, resolve } from 'node:path'
 import { Command, Option } from 'commander'
+import { toLocation } from '../../api/history/archive-location.ts'
 import { controlSocketName } from '../../api/http/control-socket.ts'
 import { describeKind } from '../../api/readers/describe-calls.ts'
 import { reportTable, type Sides } from '../../api/readers/describe-verification.ts'
@@ -67,7 +68,11 @@ export function createCheckCommand({ io, setExitCode }: CommandContext): Command
     .option('--backup <location>', 'read the history from this backup file or archive, instead of a node')
     .option('--at <time>', 'with an archive: read up to this time (default: the newest restore point)')
     .option('--cluster <id>', 'with an archive: the cluster to read, if it has several')
-    .option('--keys <location>', 'the URL of the encryption keys (default: where the cluster saved them)')
+    .option(
+      '--keys <location>',
+      'the folder or URL of the keys (default: where the cluster saved them)',
+      text => toLocation(text, io.cwd),
+    )
     .option('--sample <percent>', 'check only this percentage of the aggregates')
     .option('--accept <finding>', 'accept an intended change, such as state:order; repeatable', collect)
     .option('--show-values', 'print values from events, states and rows, which may be personal data')

@@ -1,6 +1,7 @@
 // `archive delete-keys`: deletes the key copy of a retired cluster. Nothing else does, because the other cluster may be production.
 
 import { Command } from 'commander'
+import { toLocation } from '../../api/history/archive-location.ts'
 import { GlynError } from '../../core/errors.ts'
 import { counted } from '../../core/text/counted.ts'
 import {
@@ -42,7 +43,10 @@ export function createDeleteKeysCommand({ io, setExitCode }: CommandContext): Co
     .addHelpText('after', details)
     .action(async (url: string, { cluster, yes, json }: Flags) => {
       if (yes !== true) requireTerminal(io, deleting)
-      const store = withRetries(await openObjectStore(url), { clock: systemClock, random: Math.random })
+      const store = withRetries(await openObjectStore(toLocation(url, io.cwd)), {
+        clock: systemClock,
+        random: Math.random,
+      })
       const { location } = store
       const copies = await untilStopped(io, 'nothing was deleted', signal => listKeyCopies(store, signal))
       const copy = copies.find(found => found.cluster === cluster)

@@ -4,6 +4,7 @@
 import { resolve } from 'node:path'
 import { createInterface } from 'node:readline/promises'
 import { Command, Option } from 'commander'
+import { toLocation } from '../../api/history/archive-location.ts'
 import { GlynError, isGlynError, messageOf } from '../../core/errors.ts'
 import { counted } from '../../core/text/counted.ts'
 import type { ObjectStore } from '../../features/archive/locations/object-store.ts'
@@ -102,7 +103,7 @@ async function readArchive<Result>(
   return await untilStopped(io, 'nothing was changed', async signal => {
     try {
       progress.onPhase('comparing with the archive')
-      return await read(await openLocation(location, progress), signal)
+      return await read(await openLocation(toLocation(location, io.cwd), progress), signal)
     } catch (error) {
       signal.throwIfAborted()
       throw new GlynError(

@@ -40,6 +40,13 @@ export async function openLocation(location: string, progress: ReadProgress): Pr
   }
 }
 
+/** Returns the URL of an archive, which may be named by its folder, or null for a backup file. `path` is the absolute path. */
+export function archiveUrlOf(location: string, path: string): string | null {
+  if (location.includes('://')) return location
+  const isFolder = location !== '-' && statSync(path, { throwIfNoEntry: false })?.isDirectory() === true
+  return isFolder ? pathToFileURL(path).href : null
+}
+
 /** Returns null if `location` is a file. `path` is its absolute path. Throws INVALID_ARGUMENT. */
 export async function openArchived(
   location: string,
@@ -47,12 +54,8 @@ export async function openArchived(
   { at, cluster }: ArchivedFlags,
   progress: ReadProgress,
 ): Promise<OpenPoint | null> {
-  if (!location.includes('://')) {
-    if (location !== '-' && statSync(path, { throwIfNoEntry: false })?.isDirectory() === true)
-      throw new GlynError(
-        'INVALID_ARGUMENT',
-        `${location} is a folder; allowed: a backup, or an archive: ${pathToFileURL(path).href}`,
-      )
+  const url = archiveUrlOf(location, path)
+  if (url === null) {
     if (at === undefined && cluster === undefined) return null
     const option = at === undefined ? '--cluster' : '--at'
     throw new GlynError(
@@ -60,7 +63,7 @@ export async function openArchived(
       `${option} needs an archive, but ${location} is a backup file, which holds one cluster at one point in time`,
     )
   }
-  const store = await openLocation(location, progress)
+  const store = await openLocation(url, progress)
   const atMs =
     at === undefined
       ? null

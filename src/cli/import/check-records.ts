@@ -1,55 +1,77 @@
 // Validates import records against the aggregate types and event schemas of the config directory.
-import type { StandardSchemaV1 } from '@standard-schema/spec'
 import { findNearest } from '../../api/input/suggest.ts'
 import type { AnyAggregate } from '../../core/aggregate/aggregate.ts'
 import type { EventEnvelope } from '../../core/events/event.ts'
-import { currentVersion, describeMisfit, misfitOf } from '../../core/events/upcast.ts'
-import { eventIssues, validateSync } from '../../core/json/schema-issues.ts'
+import { withDefaults } from '../../core/events/stored-type/with-defaults.ts'
+import { describeMisfit, misfitOf } from '../../core/events/upcast.ts'
+import { eventIssues } from '../../core/json/schema-issues.ts'
+import { showValue } from '../../core/text/format.ts'
+import { quoted } from '../../machine/shell-syntax.ts'
 import type { RecordCommand } from './read-records.ts'
+import { refusedFields, schemaOf } from './schema-fields.ts'
 
 /**
- * Gives null to the fields of empty cells, where the schema refuses their absence and accepts null. An optional field
- * stays absent. Throws AGGREGATE_FAILED if a schema fails.
+ * Gives each field of an empty cell the first of `values` that it accepts, if the schema refuses its absence. An optional
+ * field stays absent.
  */
-export function withNulls(
+export function fillEmptyCells(
   definitions: ReadonlyMap<string, AnyAggregate>,
   record: RecordCommand,
+  values: readonly (null | '')[],
 ): RecordCommand {
   const [event] = record.events
   const schema = event && schemaOf(definitions, event)
-  const data = event?.data
-  if (event === undefined || schema === undefined || typeof data !== 'object' || data === null) return record
-  const refused = (names: readonly string[], value: object): readonly string[] => {
-    const { issues = [] } =
-      names.length === 0 ? {} : validateSync(schema, value, `the schema of ${event.type}`)
-    const fields = issues.map(({ path: [part] = [] }) => (typeof part === 'object' ? part.key : part))
-    return names.filter(name => fields.includes(name))
-  }
-  const filled = (names: readonly string[]): object => ({
-    ...data,
-    ...Object.fromEntries(names.map(name => [name, null])),
-  })
+  const read = event?.data
+  if (event === undefined || schema === undefined || typeof read !== 'object' || read === null) return record
   const empty = (record.columns ?? [])
     .flat()
-    .filter(({ name, isOwn }) => !isOwn && !Object.hasOwn(data, name))
-  const required = refused(
-    empty.map(({ name }) => name),
-    data,
-  )
-  const notNull = refused(required, filled(required))
-  const nulls = required.filter(name => !notNull.includes(name))
-  return nulls.length === 0 ? record : { ...record, events: [{ ...event, data: filled(nulls) }] }
+    .filter(({ name, isOwn }) => !isOwn && !Object.hasOwn(read, name))
+  if (empty.length === 0) return record
+  const required = refusedFields(schema, read)
+  let missing = empty.map(({ name }) => name).filter(name => required.has(name))
+  let data = read
+  for (const value of missing.length === 0 ? [] : values) {
+    const filled = (names: readonly string[]): object => ({
+      ...data,
+      ...Object.fromEntries(names.map(name => [name, value])),
+    })
+    const refused = refusedFields(schema, filled(missing))
+    data = filled(missing.filter(name => !refused.has(name)))
+    missing = missing.filter(name => refused.has(name))
+  }
+  return { ...record, events: [{ ...event, data }] }
 }
 
-/** An older version of an event has no schema. */
-export function schemaOf(
+/** A record is a new event, so it is stored with the defaults of its schema. */
+export function addDefaults(
   definitions: ReadonlyMap<string, AnyAggregate>,
-  { aggregate, type, version }: EventEnvelope,
-): StandardSchemaV1 | undefined {
-  const definition = definitions.get(aggregate.type)
-  const schemas =
-    definition && version === currentVersion(definition, type) ? definition.eventSchemas : undefined
-  return schemas !== undefined && Object.hasOwn(schemas, type) ? schemas[type] : undefined
+  record: RecordCommand,
+): RecordCommand {
+  const events = record.events.map(event => {
+    const definition = definitions.get(event.aggregate.type)
+    return definition === undefined ? event : { ...event, data: withDefaults(definition, event) }
+  })
+  return { ...record, events }
+}
+
+/** Returns a sentence about the first cell of a table's row that the schema refuses, with its remedy. */
+export function explainCell(
+  definitions: ReadonlyMap<string, AnyAggregate>,
+  { events: [event], entries, columns }: RecordCommand,
+): string | undefined {
+  const schema = event && schemaOf(definitions, event)
+  const [name] = schema === undefined ? [] : refusedFields(schema, event?.data).keys()
+  if (name === undefined || columns === undefined) return undefined
+  const [field, cell] = entries.find(([one]) => !one.isOwn && one.name === name) ?? []
+  if (field === undefined) {
+    if (Object.hasOwn(Object(event?.data), name)) return undefined
+    return columns.flat().some(one => !one.isOwn && one.name === name)
+      ? `The cell of ${name} is empty. Fill it, or make the field optional in the schema`
+      : `No column holds ${name}. Name one with --column ${quoted(`${name}=<header>`)}`
+  }
+  const mayBeJson = !field.isJson && /^\s*(?:-?[\d.,]+\s*$|true\s*$|false\s*$|[[{])/i.test(String(cell))
+  const asJson = mayBeJson ? `, or read it as JSON with --column ${quoted(`${name}:=${field.header}`)}` : ''
+  return `The cell of ${field.header} is ${showValue(cell)}. Correct it${asJson}`
 }
 
 /**

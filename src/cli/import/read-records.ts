@@ -38,6 +38,8 @@ export interface RecordOptions extends Partial<TableOptions> {
   readonly onOlder?: (line: number) => void
   /** Decides how dates and numbers are read, and afterwards lists its decisions. */
   readonly formats?: ColumnFormats
+  /** Decides which cells of a row are not strings, before their formats are inferred. */
+  readonly typeCells?: (row: RawRow) => RawRow
   /** Reads the input again from its start, to search all of it for a value that settles an ambiguous column. */
   readonly reopen?: () => AsyncIterable<Uint8Array | string>
 }
@@ -77,6 +79,7 @@ export async function* readRecords(
     onShortRow,
     formats = createColumnFormats(),
     reopen,
+    typeCells = row => row,
     ...defaults
   } = options
   const lastRecords = new Map<string, { readonly sequence: number; readonly timeMs: number }>()
@@ -99,6 +102,7 @@ export async function* readRecords(
     onShortRow,
     formats,
     reopen,
+    typeCells,
   })) {
     const { line, where } = row
     const fields = toFields(parseCells(row, formats), where)
@@ -209,20 +213,23 @@ async function* decidedRows(
   options: TableOptions & {
     readonly formats: ColumnFormats
     readonly reopen: RecordOptions['reopen']
+    typeCells(row: RawRow): RawRow
   },
 ): AsyncGenerator<RawRow> {
-  const { formats, reopen } = options
+  const { formats, reopen, typeCells } = options
   const observe = ({ entries, where }: RawRow): void => {
     for (const [field, value] of entries) if (typeof value === 'string') formats.observe(field, value, where)
   }
   const waiting: RawRow[] = []
-  for await (const row of readRows(source, options)) {
+  for await (const read of readRows(source, options)) {
+    const row = typeCells(read)
     observe(row)
     waiting.push(row)
     if (waiting.length === heldMax) {
       const { columns, hasQuoting, dialect, defaultTimeMs } = options
       const silent = { columns, hasQuoting, dialect, defaultTimeMs }
-      if (reopen !== undefined) for await (const other of readRows(reopen(), silent)) observe(other)
+      if (reopen !== undefined)
+        for await (const other of readRows(reopen(), silent)) observe(typeCells(other))
       formats.decide(reopen === undefined ? `the ${heldMax} records from there on` : 'the file')
     }
     if (formats.isDecided()) yield* waiting.splice(0)
@@ -340,5 +347,6 @@ function adviceForCell(cell: string): string | null {
   if (cell.startsWith('#'))
     return 'correct the formula or widen the column in the spreadsheet, and save it again'
   if (/[\p{Sc}%]/u.test(cell)) return 'format the column as plain numbers, without currency or percent signs'
-  return /^-?[\d.]+,[\d,.]+$/.test(cell) ? 'allowed: a number such as 1234.5, 1,234.5 or 1.234,5' : null
+  const isJson = /^(?:null|-?(?:0|[1-9]\d*)(?:\.\d+)?(?:[eE][-+]?\d+)?)$/.test(cell)
+  return isJson ? null : 'allowed: a number such as 1234.5, 1,234.5 or 1.234,5, or other JSON'
 }

@@ -129,17 +129,20 @@ function* findMergedRows(
   hasDefaultTime: boolean,
 ): Generator<[line: number, rows: number]> {
   const timeIndex = timeIndexOf(columns)
+  function looksLikeRow(text: string): boolean {
+    const found = text.split(delimiter)
+    const time = found[timeIndex]?.trim() ?? ''
+    if (hasDefaultTime && time === '') return found.length === columns.length
+    return text.includes(delimiter) && isDate(time)
+  }
   let opensAt = line
   for (const [index, cell] of cells.entries()) {
     if (!cell.includes('\n')) continue
     // The cells after the closing quote are the rest of the last line.
     const lines = [cell, ...cells.slice(index + 1).map(one => one.split('\n')[0])].join(delimiter).split('\n')
-    const rows = lines.slice(1).filter(text => {
-      const found = text.split(delimiter)
-      const time = found[timeIndex]?.trim() ?? ''
-      if (hasDefaultTime && time === '') return found.length === columns.length
-      return text.includes(delimiter) && isDate(time)
-    })
+    // The last line of a first cell always looks like a row. A stray quote there has swallowed a row in its first line too.
+    const isLastOwn = index === 0 && !looksLikeRow(lines[0] ?? '')
+    const rows = lines.slice(1, isLastOwn ? -1 : undefined).filter(looksLikeRow)
     if (rows.length > 0) yield [opensAt, rows.length]
     opensAt += lines.length - 1
   }

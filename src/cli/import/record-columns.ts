@@ -10,7 +10,7 @@ export interface Field {
   readonly isOwn: boolean
   /** True for a name such as `copies:=`, whose cells are JSON. */
   readonly isJson: boolean
-  /** The header of the column that holds a field of the event's data. */
+  /** The header of the column that holds the field. */
   readonly header?: string
 }
 
@@ -85,9 +85,7 @@ export function fieldsOfColumns(
     const named = fieldNamed(header)
     const isTaken = named.isOwn && mappings.some(({ field }) => field.name === named.name)
     const unmapped = isTaken ? { name: header.trim(), isOwn: false, isJson: false } : named
-    return (mapped.length > 0 ? mapped : [unmapped]).map(field =>
-      field.isOwn ? field : { ...field, header: header.trim() },
-    )
+    return (mapped.length > 0 ? mapped : [unmapped]).map(field => ({ ...field, header: header.trim() }))
   })
 }
 

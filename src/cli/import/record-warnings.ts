@@ -3,7 +3,7 @@
 import type { AnyAggregate } from '../../core/aggregate/aggregate.ts'
 import { GlynError } from '../../core/errors.ts'
 import { counted } from '../../core/text/counted.ts'
-import { findFault } from './check-records.ts'
+import { explainCell, findFault } from './check-records.ts'
 import { findMisspeltFields, type MisspeltField } from './misspelt-columns.ts'
 import type { RecordCommand, RecordOptions } from './read-records.ts'
 import { type ExportSign, findEscapedControl } from './table-dialects.ts'
@@ -131,7 +131,7 @@ export function createRecordWarnings(
       if (isTotalRow(record)) note(totals, record.line)
       const [fault] = faultsOf(record)
       if (fault === undefined) return
-      invalid.text ||= `${record.where}: ${fault}`
+      invalid.text ||= [`${record.where}: ${fault}`, explainCell(definitions, record) ?? []].flat().join('. ')
       note(invalid, record.line)
     },
     list: () => [...list()],

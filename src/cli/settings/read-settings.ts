@@ -2,6 +2,7 @@
 // same name in every source.
 import { existsSync, statSync } from 'node:fs'
 import { resolve } from 'node:path'
+import { toLocation } from '../../api/history/archive-location.ts'
 import { mayBeSecret } from '../../core/text/without-secrets.ts'
 import type { NodeSettings } from '../../options/node-settings.ts'
 import { settingNames } from '../../options/option-table.ts'
@@ -55,6 +56,8 @@ export function readSettings<const Name extends SettingName>(
   const complaints: Complaint[] = []
   const configDirectory = findConfigDirectory(sources, complaints)
   const file = readGlynYaml(configDirectory, complaints)
+  // A setting that seems to be missing may be in the file that could not be read.
+  const isFileUnread = complaints.length > 0 && Object.keys(file).length === 0
   const values: Record<string, unknown> = {}
   const explicit: Name[] = []
   const fromFile: Name[] = []
@@ -73,7 +76,8 @@ export function readSettings<const Name extends SettingName>(
     if (doubt !== undefined)
       notes.push(`${key} is ${JSON.stringify(toShown(value))} (from ${source}): ${doubt.text}`)
     if (result.success) values[key] = result.data
-    else complaints.push({ key, source, value, allowed: setting.allowed })
+    else if (value !== undefined || !isFileUnread)
+      complaints.push({ key, source, value, allowed: setting.allowed })
   }
   const all = [...settingNames, ...Object.keys(connectionValues)]
   const stray = findStrayVariables(sources.env, { wanted: keys, all })
@@ -131,6 +135,8 @@ function findValue(
     if (setting.isList === true && (typeof value === 'string' || Array.isArray(value)))
       return [value].flat().flatMap(part => (typeof part === 'string' ? cleanParts(part) : [part]))
     if (typeof value !== 'string') return value
+    if (setting.isLocation === true && value !== 'off')
+      return toLocation(findPath(value, sources), sources.cwd)
     return setting.isPath === true ? findPath(value, sources) : cleanValue(value)
   }
   const flag = sources.flags[key]

@@ -17,8 +17,8 @@ export const archiveRows = {
         '--compress-after <events>',
         'compress all but this many of the newest events, such as 1000000 (default: off)',
       ],
-      value: ({ wholeNumber }) => ({
-        schema: wholeNumber(0, Number.MAX_SAFE_INTEGER).optional(),
+      value: ({ orOff, wholeNumber }) => ({
+        schema: orOff(wholeNumber(0, Number.MAX_SAFE_INTEGER)),
         allowed: 'a whole number of events, such as 1000000',
       }),
     },
@@ -50,8 +50,8 @@ export const archiveRows = {
         '--keep-local <duration>',
         'offload compressed events older than this to the archive, such as 30d (default: off)',
       ],
-      value: ({ duration }) => ({
-        schema: duration.refine(ms => ms > 0).optional(),
+      value: ({ duration, orOff }) => ({
+        schema: orOff(duration.refine(ms => ms > 0)),
         allowed: 'a time above 0 with its unit, such as 12h, 30d',
       }),
     },

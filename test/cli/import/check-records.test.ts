@@ -19,7 +19,7 @@ export default defineAggregate({
   type: 'member',
   emptyState: {},
   events: ['Joined', 'Left'],
-  eventSchemas: { Joined: z.object({ email: z.string() }) },
+  eventSchemas: { Joined: z.object({ email: z.string(), age: z.int().optional() }) },
   handle: () => [],
   apply: (state: object, _event: { type: 'Joined' | 'Left'; data: unknown }) => state,
 })
@@ -48,5 +48,8 @@ export default defineAggregate({
     code: 2,
     err: /item 1: no file defines the aggregate type invoice/,
   })
+  const ofTable = ['--type', 'member', '--event', 'Joined', '--time', '2020-01-01']
+  t.match(await check('id,email,age\n1,,30\n', ...ofTable), { code: 0 })
+  t.match(await check('id,email,age\n1,a,30.5\n', ...ofTable), { code: 2, err: /The cell of age is "30.5"/ })
   t.match(await check(row({}), '--config', 'nowhere'), { code: 2, err: /--config is nowhere/ })
 })

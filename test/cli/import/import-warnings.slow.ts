@@ -198,7 +198,13 @@ t.test('an empty cell is null where the schema requires the field and accepts nu
     t.match(await importing(table(dialect, 'Tidy'), 'Planned', ['--dialect', dialect]), { code: 0 })
     t.strictSame(await dataOf(dialect), [{ title: 'Tidy', due: null, size: null }])
   }
-  t.match(await importing(table('untitled', ''), 'Planned'), { code: 2, err: /title: .*received undefined/ })
+  t.match(await importing(table('untitled', ''), 'Planned'), { code: 0 })
+  t.strictSame(await dataOf('untitled'), [{ title: '', due: null, size: null }])
+  t.match(
+    await importing(table('null', ''), 'Planned', ['--dialect', 'postgres-csv']),
+    { code: 2, err: /The cell of title is empty/ },
+    'NULL is no empty string',
+  )
   t.match(
     await importing('id,time,title\nx,2026-01-05,Tidy\n', 'Planned'),
     { code: 2, err: /due: / },

@@ -63,7 +63,10 @@ t.test('JSON from other programs is read as it was meant, or refused with its li
   const record = (fields: object): string => JSON.stringify({ no: 'p', time: '2019-03-01', ...fields })
   const flags = ['id=no', 'fee:=fee']
   t.strictSame(await read(record({ fee: '12.5' }), flags), [['p', 'Noted', '2019-03-01', { fee: 12.5 }]])
-  await t.rejects(read(record({ fee: 'n/a' }), flags), /line 1: fee:=: "n\/a" is not JSON/)
+  await t.rejects(
+    read(record({ fee: 'n/a' }), flags),
+    /line 1: fee:=: "n\/a" is not a number; allowed: .* or other JSON/,
+  )
   await t.rejects(
     read(record({ event: 'Noted ' }), flags),
     /line 1: event is "Noted "; allowed: a name without spaces/,

@@ -2,7 +2,7 @@
 
 import { mkdir, readFile, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import { fileURLToPath } from 'node:url'
+import { fileURLToPath, pathToFileURL } from 'node:url'
 import t, { type Test } from 'tap'
 import { readToken } from '../../../src/cli/settings/secret-files.ts'
 import { loadSettings } from '../../../src/cli/settings/settings.ts'
@@ -34,6 +34,35 @@ async function load(
   }
   return () => loadSettings(keys, { flags: given.flags ?? {}, env: given.env ?? {}, cwd })
 }
+
+t.test('a syntax error in glyn.yaml is the only complaint about that file', async t => {
+  const read = await load(t, { yaml: 'topic: bank\npartitions: [4\n' })
+  t.throws(read, { message: /^glyn.yaml is "[^\n]* at line \d, column \d+" [^\n]*$/ })
+})
+
+t.test('a setting whose default is off accepts that word', async t => {
+  const cwd = await createFolder(t)
+  await mkdir(join(cwd, 'config'))
+  const yaml = 'archive: s3://bucket\nkeysTo: off\ncompressAfter: off\nkeepLocal: off\n'
+  await writeFile(join(cwd, 'config', 'glyn.yaml'), yaml)
+  const names = ['archive', 'keys-to', 'compress-after', 'keep-local'] as const
+  const { settings } = loadSettings(names, { flags: { archive: 'off' }, env: {}, cwd })
+  t.strictSame(
+    names.map(name => settings[name]),
+    names.map(() => undefined),
+  )
+})
+
+t.test('a location may be a path', async t => {
+  const cwd = await createFolder(t)
+  await mkdir(join(cwd, 'old #1'))
+  const read = (archive: string) =>
+    loadSettings(['archive'], { flags: { archive }, env: { HOME: cwd }, cwd }).settings.archive
+  for (const path of ['./new', '~/new', join(cwd, 'new')])
+    t.equal(read(path), pathToFileURL(join(cwd, 'new')).href, path)
+  t.equal(read('old #1'), pathToFileURL(join(cwd, 'old #1')).href)
+  t.throws(() => read('bucket/prefix'), /archive is "bucket.prefix" .* such as \.\/archive/)
+})
 
 t.test('flags win over the environment, that over glyn.yaml, that over defaults', async t => {
   const read = await load(t, {

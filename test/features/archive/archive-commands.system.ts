@@ -1,6 +1,6 @@
 // A node on the real clock archives to a folder, and the command line verifies and restores that archive.
 import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
-import { join } from 'node:path'
+import { join, relative } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import t from 'tap'
 import { directoryOf } from '../../support/directory-of.ts'
@@ -39,10 +39,11 @@ t.test('a user starts a node with an archive, and restores it', { timeout: 240_0
     err: /no restore point/,
   })
   t.match(await run('restore', archive, '--data-dir', 'x', '--at', '2020-13-01'), { code: 2, err: /at is/ })
-  t.match(await run('restore', place, '--data-dir', 'x'), {
-    code: 2,
-    err: `is a folder; allowed: a backup, or an archive: ${archive}`,
+  t.match(await run('restore', relative(folder, place), '--data-dir', 'by-path', '--json'), {
+    code: 0,
+    out: new RegExp(`"events":2,.*--archive .?${RegExp.escape(archive)}`),
   })
+  t.match(await run('backup', 'verify', place), { code: 0, out: /is intact: .* entries/ })
   t.match(await run('backup', 'verify', archive), { code: 0, out: /is intact: .* entries/ })
   const [cluster = ''] = readdirSync(place).filter(name => !name.startsWith('.'))
   const again = await serveNode(t, join(folder, 'new'), { archive })

@@ -7,6 +7,7 @@ import {
   isArchiveLocation,
   isFolder,
   keyPrefixOf,
+  toLocation,
 } from '../../../api/history/archive-location.ts'
 import { GlynError } from '../../../core/errors.ts'
 import { withoutSecrets } from '../../../core/text/without-secrets.ts'
@@ -15,12 +16,13 @@ import { openFolderStore } from './folder-store.ts'
 import type { ObjectStore } from './object-store.ts'
 import { openS3Store } from './s3-store.ts'
 
-/** Does not contact the location. Throws INVALID_ARGUMENT for an invalid one. */
-export async function openObjectStore(location: string): Promise<ObjectStore> {
+/** Takes a URL or a path. Does not contact the location. Throws INVALID_ARGUMENT for an invalid one. */
+export async function openObjectStore(text: string): Promise<ObjectStore> {
+  const location = toLocation(String(text))
   if (!isArchiveLocation(location))
     throw new GlynError(
       'INVALID_ARGUMENT',
-      `archive is ${JSON.stringify(withoutSecrets(String(location)))}; allowed: ${archiveLocations}`,
+      `the location is ${JSON.stringify(withoutSecrets(location))}; allowed: ${archiveLocations}`,
     )
   const url = new URL(location)
   return isFolder(url) ? openFolderStore(url) : await openS3Store(url)

@@ -80,7 +80,10 @@ export function createRunnerModel(init: RunnerModelInit): RunnerModel {
   }
   const runInit = (db: Database): void => void query.definition?.init?.(db)
   const isSchemaTracked =
-    query.definition?.init !== undefined && query.rebuildOn === 'code' && replay === undefined && init.settings.path !== ':memory:'
+    query.definition?.init !== undefined &&
+    query.rebuildOn === 'code' &&
+    replay === undefined &&
+    init.settings.path !== ':memory:'
   /** Undefined until `init` has run on an empty database. */
   let schema: string | undefined
   let model: ReadModel | undefined
