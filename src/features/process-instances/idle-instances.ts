@@ -12,11 +12,12 @@ import type { InstancePagesNeeds, ReadPage } from './instance-pages.ts'
 
 const pollIntervalMs = 5000
 const pageTimeoutMs = 10_000
+const reportTimeoutMs = 1000
 
 /** Returns the id of one such instance by the name of its process, as far as it is known. Each call continues the search. */
 export type FindIdleInstances = (reactions: readonly OwnReactionStatus[]) => ReadonlyMap<string, string>
 
-export interface IdleInstancesNeeds extends Pick<InstancePagesNeeds, 'table'> {
+export interface IdleInstancesNeeds extends Pick<InstancePagesNeeds, 'table' | 'members'> {
   readonly self: string
   readonly clock: Clock
   readonly log: Log
@@ -32,11 +33,22 @@ interface Search {
   nextReadMs: number
 }
 
+export interface IdleInstances {
+  readonly find: FindIdleInstances
+  /** Makes the searching node discard what it has found, so that `status` does not ask for a migration that is done. */
+  reportMigration(): Promise<void>
+}
+
 /** Only the controller's leader searches, so that a cluster reads each instance once. */
-export function createIdleInstances(needs: IdleInstancesNeeds, readPage: ReadPage): FindIdleInstances {
+export function createIdleInstances(needs: IdleInstancesNeeds, readPage: ReadPage): IdleInstances {
   const { clock, log, closed } = needs
   /** By version and original name. */
   const searches = new Map<string, Search>()
+  let migrations = 0
+  const migrated = needs.members.method<undefined, void>('instances.migrated', 'open-in-outage', () => {
+    migrations += 1
+    for (const search of searches.values()) search.found = undefined
+  })
 
   async function advance(search: Search, process: string, version: number): Promise<void> {
     for (;;) {
@@ -46,12 +58,14 @@ export function createIdleInstances(needs: IdleInstancesNeeds, readPage: ReadPag
         lastStepMsMax: null,
         limit: search.found === undefined ? 1000 : 1,
       } as const
+      const migrationsBefore = migrations
       const page = await readPage(process, {
         after: search.after,
         filter,
         timeoutMs: pageTimeoutMs,
         signal: closed,
       })
+      if (migrations !== migrationsBefore) continue
       const instances = page.instances.toSorted((a, b) => byBytes(a.id, b.id))
       const index = instances.findIndex(one => (one.version ?? version) < version)
       search.found = instances[index]?.id
@@ -61,7 +75,7 @@ export function createIdleInstances(needs: IdleInstancesNeeds, readPage: ReadPag
     }
   }
 
-  return reactions => {
+  const find: FindIdleInstances = reactions => {
     const found = new Map<string, string>()
     for (const { name, formerly = name, addsTimersIn: version } of reactions) {
       if (version === undefined || activeVersionOf(needs.state(), formerly) < version) continue
@@ -82,4 +96,12 @@ export function createIdleInstances(needs: IdleInstancesNeeds, readPage: ReadPag
     }
     return found
   }
+
+  async function reportMigration(): Promise<void> {
+    const { leader } = needs.table.leaderOf(controllerPartition)
+    // A leader that misses the call, or runs 0.13.0, notices the migration at its next read.
+    if (leader !== null) await migrated.tryOn(leader, undefined, { timeoutMs: reportTimeoutMs })
+  }
+
+  return { find, reportMigration }
 }
