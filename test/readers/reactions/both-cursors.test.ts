@@ -194,6 +194,23 @@ for (const order of ['a1 b1 drain drain', 'a1 drain b1', 'drain a1 drain'])
     t.same([world.cursor.status().state, world.calls(), world.position], ['stopped', 'a1 b1', 0])
   })
 
+test('a stopped cursor continues when an operator retries its event, and stops if that fails', async (t, setUp) => {
+  const world = await setUp({ onError: 'stop' }).start()
+  world.fail('a1')
+  await world.commit('a')
+  await world.commit('a b')
+  async function retry(isChosen = all) {
+    await world.cursor.urge('retry', isChosen)
+    await world.after(1000)
+    return [world.cursor.status().state, world.count('a1')]
+  }
+  t.same(await retry(() => false), ['stopped', 1])
+  t.same(await retry(), ['stopped', 2])
+  world.repair('a1')
+  t.same(await retry(), ['running', 3])
+  t.same([world.count('a2'), world.count('b1'), world.position], [1, 1, 3])
+})
+
 test('a skipped event is logged, and its lane continues', async (t, setUp) => {
   const world = await setUp({ onError: 'skip' }).start()
   world.fail('a1')

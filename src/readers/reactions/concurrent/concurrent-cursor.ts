@@ -56,7 +56,7 @@ export function createConcurrentCursor(init: ConcurrentCursorInit): Cursor {
     policy,
     advance,
     onClosed,
-    onStopped: endWaits,
+    onStopped: cancelWaits,
     halt: () => halt.signal,
     checkSoon: () => slowCheck.within(checkMs.usual),
   })
@@ -138,12 +138,31 @@ export function createConcurrentCursor(init: ConcurrentCursorInit): Cursor {
     advance()
   }
 
-  function endWaits(): void {
+  function cancelWaits(): void {
     halt.abort()
     slowCheck.cancel()
     retry.cancel()
-    progress.end()
     for (const lane of lanes.all) lane.cancelTimer()
+  }
+
+  function endWaits(): void {
+    cancelWaits()
+    progress.end()
+  }
+
+  function startLanes(): void {
+    if (state.isPaused || state.isOver) return
+    if (halt.signal.aborted) halt = new AbortController()
+    for (const lane of lanes.all) runner.start(lane)
+    advance()
+  }
+
+  function endStop(): void {
+    if (!state.hasStopped) return
+    state.endStop()
+    // The stop has cancelled their timers.
+    for (const lane of lanes.all) if (lane.phase === 'backing-off') lane.wake()
+    startLanes()
   }
 
   function status(): CursorStatus {
@@ -189,7 +208,7 @@ export function createConcurrentCursor(init: ConcurrentCursorInit): Cursor {
   }
 
   return {
-    ...laneRequests(init, { state, lanes, runner, load }),
+    ...laneRequests(init, { state, lanes, runner, load, endStop }),
     advance,
     status,
     receive(range) {
@@ -216,10 +235,7 @@ export function createConcurrentCursor(init: ConcurrentCursorInit): Cursor {
     awaitedThrough: index => reader.awaitedThrough(index),
     pauseChanged() {
       if (state.isPaused) halt.abort()
-      if (state.isPaused || state.isOver) return
-      if (halt.signal.aborted) halt = new AbortController()
-      for (const lane of lanes.all) runner.start(lane)
-      advance()
+      startLanes()
     },
     async drain() {
       state.drain()

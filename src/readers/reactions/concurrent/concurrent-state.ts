@@ -4,10 +4,7 @@ import { invariant } from '../../../core/assert.ts'
 import type { CursorInit } from '../cursor/cursor.ts'
 import { isHalted } from '../write-stop.ts'
 
-/** `stopped` follows `onError: 'stop'`. Running calls finish in any phase, so they may also stop a draining cursor. */
-type Phase =
-  | { readonly type: 'idle' | 'reading' | 'stopped' }
-  | { readonly type: 'draining'; readonly hasStopped: boolean }
+type Phase = 'idle' | 'reading' | 'draining'
 
 /**
  * The list of parked events. An operator's request may load it in any phase. It is `full` from the moment that a lane
@@ -26,15 +23,20 @@ const nextListStates: Readonly<Record<ListState['type'], readonly ListState['typ
 
 export class ConcurrentState {
   readonly #init: CursorInit
-  #phase: Phase = { type: 'idle' }
+  /**
+   * True from a failure with `onError: 'stop'`, until an operator handles the event. Running calls finish in any phase, so
+   * they may also stop a draining cursor.
+   */
+  #hasStopped = false
+  #phase: Phase = 'idle'
   #list: ListState = { type: 'unloaded' }
 
   constructor(init: CursorInit) {
     this.#init = init
   }
 
-  get phase(): Phase['type'] {
-    return this.#phase.type
+  get phase(): Phase {
+    return this.#phase
   }
 
   get list(): ListState {
@@ -46,12 +48,12 @@ export class ConcurrentState {
   }
 
   get hasStopped(): boolean {
-    return this.#phase.type === 'draining' ? this.#phase.hasStopped : this.phase === 'stopped'
+    return this.#hasStopped
   }
 
-  /** It never becomes false again. No read, call or timer may start from then on. */
+  /** No read, call or timer may start while it is true. */
   get isOver(): boolean {
-    return this.#init.signal.aborted || this.phase === 'stopped' || this.phase === 'draining'
+    return this.#init.signal.aborted || this.hasStopped || this.phase === 'draining'
   }
 
   get isPaused(): boolean {
@@ -60,21 +62,25 @@ export class ConcurrentState {
 
   beginReading(): void {
     invariant(this.phase === 'idle', 'only an idle cursor begins to read')
-    this.#phase = { type: 'reading' }
+    this.#phase = 'reading'
   }
 
-  /** A stop or a drain may have overtaken the read. */
+  /** A drain may have overtaken the read. */
   endReading(): void {
     invariant(this.phase !== 'idle', 'a read ends only once')
-    if (this.phase === 'reading') this.#phase = { type: 'idle' }
+    if (this.phase === 'reading') this.#phase = 'idle'
   }
 
   stop(): void {
-    this.#phase = this.phase === 'draining' ? { type: 'draining', hasStopped: true } : { type: 'stopped' }
+    this.#hasStopped = true
+  }
+
+  endStop(): void {
+    this.#hasStopped = false
   }
 
   drain(): void {
-    this.#phase = { type: 'draining', hasStopped: this.hasStopped }
+    this.#phase = 'draining'
   }
 
   moveList(next: ListState): void {

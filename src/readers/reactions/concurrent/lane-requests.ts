@@ -16,9 +16,12 @@ const unstoredDrop = { timeoutMs: 2000, pollMs: 250 } as const
 interface RequestParts extends Pick<RunnerParts, 'state' | 'lanes'> {
   readonly runner: LaneRunner
   readonly load: () => Promise<void>
+  /** Lets a cursor continue that `onError: 'stop'` has stopped. */
+  readonly endStop: () => void
 }
 
-export function laneRequests(init: CursorInit, { state, lanes, runner, load }: RequestParts): ParkedOwner {
+export function laneRequests(init: CursorInit, parts: RequestParts): ParkedOwner {
+  const { state, lanes, runner, load, endStop } = parts
   const { reaction, partition, signal } = init
   const { clock, reasons } = init.environment
 
@@ -85,6 +88,7 @@ export function laneRequests(init: CursorInit, { state, lanes, runner, load }: R
         lanes.store(lane)
       }
       await lanes.whenStored(chosen)
+      if (chosen.length > 0) endStop()
       for (const lane of chosen) runner.start(lane)
       await requireDurable(chosen)
       return chosen.length
@@ -105,6 +109,7 @@ export function laneRequests(init: CursorInit, { state, lanes, runner, load }: R
           runner.start(lane)
         }
       }
+      if (chosen.length > 0) endStop()
       await lanes.whenStored(chosen)
       return chosen.length
     },

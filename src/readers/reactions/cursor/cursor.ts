@@ -147,7 +147,7 @@ export function createCursor(init: CursorInit): Cursor {
   let isPumping = false
   let isParkedOpen = parked === undefined
   let isDraining = false
-  /** True once a failure has stopped the reaction on this partition. */
+  /** True from a failure that stops the reaction on this partition, until an operator retries or parks the event. */
   let isStopped = false
   signal.addEventListener('abort', endWaits)
 
@@ -422,7 +422,9 @@ export function createCursor(init: CursorInit): Cursor {
     async urge(action, isChosen) {
       refuseIfHalted(init)
       const count = lanes.urge(action, isChosen)
+      if (count > 0) isStopped = false
       startLanes()
+      advance()
       return count
     },
     async drain() {
