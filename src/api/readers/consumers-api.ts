@@ -30,6 +30,8 @@ export interface NewConsumer {
 export interface ConsumerStatus extends ConsumerDefinition {
   /** `retrying` means that an event failed and is being retried. See `lastError`. */
   readonly state: 'running' | 'retrying'
+  /** Set while the cluster waits for `resume` after a restore or a recovery. The consumer then gets no events. */
+  readonly pausedBy?: 'restore'
   /** The number of unprocessed entries, counted from the first event that matches the filter. @count */
   readonly lag: number
   /** The age of the oldest unprocessed event, in the partition with the most lag. */

@@ -97,7 +97,9 @@ function formatProcesses(io: Io, list: ReactionList, counts: ReadonlyMap<string,
   const head = ['process', 'state', 'behind', 'timers', 'refused', 'ignored', ...costHead, 'last error']
   const rows = list.rows.map(each => [
     each.name,
-    each.version === each.activeVersion && each.pausedBy === undefined ? each.state : describeState(each),
+    each.version === each.activeVersion && each.pausedBy === undefined && !each.areTimersPaused
+      ? each.state
+      : describeState(each),
     countCell(each, each.lag),
     countCell(each, each.timers),
     String(each.refused ?? 'unknown'),

@@ -12,10 +12,10 @@ Examples:
   $ glyn-node resume
 
 After \`restore\`, \`store adopt\` and \`recover\`, all handlers, activities,
-consumers and function queries wait for this command. They then repeat whatever
-the old cluster did after the restore point, so stop that cluster and reconcile
-with your providers first. Never resume a rehearsal. See
-docs/runbooks/restore.md#resume.`
+consumers, function queries and timers wait for this command. They then repeat
+whatever the old cluster did after the restore point, and overdue timers fire.
+So stop that cluster and reconcile with your providers first. Never resume a
+rehearsal. See docs/runbooks/restore.md#resume.`
 
 export function createResumeCommand({ io }: CommandContext): Command {
   const command = new Command('resume')
@@ -29,7 +29,7 @@ export function createResumeCommand({ io }: CommandContext): Command {
       await writeLine(
         io.stdout,
         resumed.wasPaused
-          ? 'Handlers, activities, consumers and function queries are resumed.'
+          ? 'Handlers, activities, consumers and function queries are resumed. Overdue timers fire next.'
           : 'Nothing was paused by a restore or a recovery.',
       )
     })

@@ -56,8 +56,8 @@ export const resumedCheck: HealthCheck<Pick<ClusterSources, 'state'>> = {
       ? [
           {
             id: 'paused',
-            what: 'handlers, activities, consumers and function queries are paused, because the cluster was restored or recovered',
-            todo: 'if the old nodes are stopped and this is no rehearsal, run glyn-node resume',
+            what: 'handlers, activities, consumers, function queries and timers are paused, because the cluster was restored or recovered',
+            todo: 'if the old nodes are stopped and this is no rehearsal, run glyn-node resume, which also releases overdue timers',
           },
         ]
       : [],

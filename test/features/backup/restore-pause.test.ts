@@ -75,11 +75,10 @@ t.test('a restored cluster calls nobody, also after a restart and on new nodes, 
     t.same(await called(b), [])
     t.same(
       new Set((await b.status()).problemDetails.map(({ promise, todo }) => `${promise}: ${todo}`)),
-      new Set(
-        ['queries', 'resumed'].map(
-          name => `${name}: if the old nodes are stopped and this is no rehearsal, run glyn-node resume`,
-        ),
-      ),
+      new Set([
+        'queries: if the old nodes are stopped and this is no rehearsal, run glyn-node resume',
+        'resumed: if the old nodes are stopped and this is no rehearsal, run glyn-node resume, which also releases overdue timers',
+      ]),
     )
     await t.rejects(b.handlers.resume('mail'), { message: /Run glyn-node resume first/ })
     await t.rejects(b.queries.resume('webhook'), { message: /Run glyn-node resume first/ })

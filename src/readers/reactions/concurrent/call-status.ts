@@ -36,6 +36,8 @@ export interface CallStatus extends OrderStatus {
   readonly pausedPartitions?: number
   /** Set with `pausedBy` while the database's server is unconfirmed. Until then, `resume` is refused. */
   readonly waitsForServer?: true
+  /** Set for a process manager of a restored or recovered cluster, whose timers wait for `resume`. */
+  readonly areTimersPaused?: true
   /** The events of an activity, or of a handler with `concurrency`, that are in progress. */
   readonly calls?: {
     /** The number of events whose call is running, or whose result is being recorded or sent. @count */
@@ -93,6 +95,7 @@ export function sumCallStatus(all: readonly PartitionCallStatus[]): CallStatus {
     ...(backlogs.length > 0 && { backlogs }),
     ...(pausedBy === undefined ? {} : { pausedBy }),
     ...(pausedBy !== undefined && all.some(one => one.waitsForServer) && { waitsForServer: true }),
+    ...(all.some(one => one.areTimersPaused) && { areTimersPaused: true }),
     ...(counts.length === 0
       ? {}
       : { calls: { running: sum('running'), waiting: sum('waiting'), deferred: sum('deferred') } }),
