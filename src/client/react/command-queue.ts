@@ -30,8 +30,10 @@ export interface QueuedCommand {
   readonly signal?: AbortSignal | undefined
   /** Resolves when the sender is identified, or with the reason why the command cannot be sent. */
   readonly ready?: Promise<GlynError | undefined>
-  /** Called when it is the command's turn. */
-  prepare(): Delivery
+  /** True for an automatic retry. The page knows that its outcome is unknown, so the commands behind it are still sent. */
+  readonly isAutomatic?: boolean
+  /** Called when it is the command's turn. Returns undefined if it is no longer wanted. */
+  prepare(): Delivery | undefined
   /** Called once, before the next command's turn. */
   settle(result: SendResult): void
 }
@@ -85,16 +87,18 @@ export const commandQueueOf = perClient((client: FetchClient): CommandQueue => {
     const error = await first.ready
     if (error !== undefined) return first.settle({ type: 'unsent', error })
     if (first.signal?.aborted) return first.settle(unsent('UNAVAILABLE', 'its signal was aborted'))
+    const delivery = first.prepare()
+    if (delivery === undefined) return first.settle(unsent('UNAVAILABLE', 'it is no longer wanted'))
     // A page may abort a command in order to send a newer one, which then does not count as behind it.
     let behindAtAbort: QueuedCommand[] | undefined
     const onAbort = (): void => {
       behindAtAbort = [...lane]
     }
     first.signal?.addEventListener('abort', onAbort)
-    const result = await execute(first.prepare())
+    const result = await execute(delivery)
     first.signal?.removeEventListener('abort', onAbort)
     // A command with an unknown outcome may still arrive, and would then overwrite the newer ones.
-    const dropped = result.type === 'unknown' ? (behindAtAbort ?? [...lane]) : []
+    const dropped = result.type === 'unknown' && !first.isAutomatic ? (behindAtAbort ?? [...lane]) : []
     first.settle(result)
     for (const command of dropped.filter(other => mayBeSameUser(first, other))) {
       lane.delete(command)

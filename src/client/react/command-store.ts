@@ -4,9 +4,9 @@ import type { ExecuteOptions } from '../../api/node-api.ts'
 import { callTimeoutMs } from '../../api/timeouts.ts'
 import { type Command, toJsonCommand } from '../../core/aggregate/command.ts'
 import type { Outcome, Rejected } from '../../core/aggregate/outcome.ts'
-import { GlynError, hasCode } from '../../core/errors.ts'
+import { GlynError } from '../../core/errors.ts'
 import { sortKeys } from '../../core/json/sort-keys.ts'
-import { realTimers, withHardDeadline } from '../../time/waiting.ts'
+import { backoffMs, pause, realTimers, withHardDeadline } from '../../time/waiting.ts'
 import type { FetchClient } from '../fetch/create-client.ts'
 import { linkOf } from '../fetch/hook-link.ts'
 import type { UserCredential } from '../fetch/user-session.ts'
@@ -44,8 +44,6 @@ export interface CommandStore {
 /** What the hook remembers. A change of user and `reset` replace it, so that older calls no longer affect the state. */
 interface Memory {
   readonly userChanges: number
-  /** The aggregate that the next command goes to. */
-  id: string
   readonly pending: Set<Call>
   last?: Call
   /** The command that may or may not have taken effect. It stays while its retry is pending. */
@@ -63,6 +61,12 @@ interface Call {
   /** An earlier, identical command, which this call retries unless another command comes in between. */
   readonly repeats?: Pick<Call, 'delivery'> | undefined
 }
+
+/** The automatic retries of a command with an unknown outcome. They take about five minutes, plus their timeouts. */
+export const retriesMax = 30
+const backoff = { backoffMsMin: 1000, backoffMsMax: 10_000 }
+const retryingText = 'Your change could not be confirmed yet. It will be sent again automatically.'
+const givenUpText = 'Your change could not be confirmed. Please check it, and try again if it is missing.'
 
 export const idle: State = {
   isPending: false,
@@ -84,8 +88,7 @@ const wasNotSent = (error: GlynError | undefined): boolean => Object(error?.deta
 function errorOf(result: SendResult, { type, id, command }: Delivery): GlynError | undefined {
   if (result.type === 'decided') return undefined
   const call = `${command.type} to ${type}/${id}`
-  if (result.type === 'unknown')
-    return toShownError(call, result.error, 'Your change could not be confirmed. Please try again.')
+  if (result.type === 'unknown') return toShownError(call, result.error, retryingText)
   if (!wasNotSent(result.error)) return toShownError(call, result.error)
   return toShownError(call, result.error, 'Your latest change was not sent. Please try again.')
 }
@@ -115,6 +118,8 @@ export function createCommandStore(
   const nextId = (): string => (isCreating ? target.idPrefix + createUuid() : target)
   // No other hook knows the id of a new aggregate before its first outcome.
   const queueKey = isCreating ? Symbol() : aggregateKey(type, target)
+  /** Commands with an unknown outcome that a command for another new aggregate has followed. They are still retried. */
+  const overtaken = new WeakSet<Delivery>()
   let stored: Memory | undefined
 
   const userChanges = (): number => session?.changes ?? 0
@@ -139,13 +144,16 @@ export function createCommandStore(
   }
 
   function beginSend(command: Command, options: ExecuteOptions, sender: UserCredential | undefined): Call {
-    stored = current() ?? { userChanges: userChanges(), id: nextId(), pending: new Set(), state: idle }
-    const { id, unknown, last, pending } = stored
+    stored = current() ?? { userChanges: userChanges(), pending: new Set(), state: idle }
+    const { unknown, last, pending } = stored
     // A double click on a form that creates an aggregate is one command, even on a good network.
-    const creating = isCreating && last?.delivery.id === id && pending.has(last) ? last : undefined
+    const creating = isCreating && last !== undefined && pending.has(last) ? last : undefined
     const earlier = unknown ? { delivery: unknown } : creating
     const isRepeated =
       earlier && options.commandId === undefined && isIdentical(earlier.delivery.command, command)
+    const isSame = earlier && (isRepeated || options.commandId === earlier.delivery.options.commandId)
+    const id = isSame ? earlier.delivery.id : nextId()
+    if (unknown && unknown.id !== id) overtaken.add(unknown)
     stored.dropped = undefined
     if (!isRepeated) stored.unknown = undefined
     const commandId = options.commandId ?? createCommandId()
@@ -175,14 +183,45 @@ export function createCommandStore(
     if (outcome?.type === 'accepted') await answerStoreOf(client).untilIncluded(outcome.token)
     // Until now the page has not shown the outcome, so another click was still a retry.
     if (memory.unknown === resolved) memory.unknown = undefined
-    const isIdUsed =
-      outcome ||
-      hasCode(error, 'SEQUENCE_CONFLICT', 'AGGREGATE_ENDED', 'OUTCOME_REMOVED', 'COMMAND_ID_REUSED')
-    if (isIdUsed && memory.id === delivery.id) memory.id = nextId()
     memory.pending.delete(call)
     const rejection = outcome?.type === 'rejected' ? outcome : undefined
     update(memory, call === memory.last ? { rejection, error: memory.dropped ?? error } : {})
     return outcome
+  }
+
+  /** Like `finish`, but it also retries an unknown outcome, so that the caller's code continues as if nothing was lost. */
+  async function conclude(call: Call, result: SendResult): Promise<Outcome | undefined> {
+    const outcome = await finish(call, result)
+    return result.type === 'unknown' ? await retryAutomatically(call) : outcome
+  }
+
+  async function retryAutomatically({ memory, delivery }: Call): Promise<Outcome | undefined> {
+    const again = toRetry(delivery, delivery.options)
+    const isShown = (): boolean => memory.unknown === delivery && memory.pending.size === 0
+    // After a newer command to the aggregate, a retry could overwrite that one.
+    const isWanted = (): boolean =>
+      (memory.unknown === delivery || overtaken.has(delivery)) &&
+      memory === current() &&
+      listeners.size > 0 &&
+      !delivery.options.signal?.aborted &&
+      queue.isLatest(delivery)
+    const { sender } = delivery
+    const prepare = (): Delivery | undefined => (isWanted() ? again : undefined)
+    for (let retries = 1; retries <= retriesMax && isWanted(); retries += 1) {
+      await pause(realTimers, backoffMs(retries, backoff))
+      const result = await new Promise<SendResult>(settle =>
+        queue.add(aggregateKey(type, delivery.id), { sender, isAutomatic: true, prepare, settle }),
+      )
+      if (result.type === 'unknown' || result.type === 'unsent') continue
+      if (isShown()) return await finish(begin({ memory, delivery: again }), result)
+      return result.type === 'decided' && overtaken.has(delivery) ? result.outcome : undefined
+    }
+    const { error } = memory.state
+    if (isShown() && error !== undefined && !wasNotSent(error))
+      update(memory, {
+        error: new GlynError(error.code, givenUpText, { cause: error.cause, details: error.details }),
+      })
+    return undefined
   }
 
   return {
@@ -214,7 +253,7 @@ export function createCommandStore(
         return error
       })
       return new Promise(resolve => {
-        const settle = (result: SendResult): void => resolve(finish(call, result))
+        const settle = (result: SendResult): void => resolve(conclude(call, result))
         queue.add(queueKey, { sender, signal: options.signal, ready, prepare: () => prepare(call), settle })
       })
     },
@@ -226,7 +265,7 @@ export function createCommandStore(
       const delivery = toRetry(unknown, options)
       const call = begin({ memory, delivery })
       return await new Promise(resolve => {
-        const settle = (result: SendResult): void => resolve(finish(call, result))
+        const settle = (result: SendResult): void => resolve(conclude(call, result))
         queue.add(queueKey, { sender: delivery.sender, prepare: () => delivery, settle })
       })
     },

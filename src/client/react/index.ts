@@ -93,8 +93,8 @@ export function useAnswer(
 export interface CommandSender<Sent = Command, Result extends Outcome = Outcome>
   extends CommandState<Extract<Result, Rejected>> {
   /**
-   * Sends a command, and resolves with its outcome once the answers on the page include it. It never rejects: after a failure
-   * it resolves with undefined, and `error` is set.
+   * Sends a command, and resolves with its outcome once the answers on the page include it. After a lost response it also
+   * waits for the automatic retries. It never rejects: after a failure it resolves with undefined, and `error` is set.
    */
   readonly send: (command: Sent, options?: ExecuteOptions) => Promise<Result | undefined>
 }
@@ -110,18 +110,18 @@ export type TypeWithoutData<Sent> = Sent extends Command
 export interface RetryingSender<Sent = Command, Result extends Outcome = Outcome>
   extends CommandSender<Sent, Result> {
   /**
-   * True if a command may or may not have taken effect. Sending the identical command then counts as `retry`, unless the client
-   * has sent another command to the aggregate in between.
+   * True if a command may or may not have taken effect. The hook then retries it automatically, and sending the identical command
+   * counts as `retry`. Both end when the client sends another command to the aggregate.
    */
   readonly isOutcomeUnknown: boolean
   /** Sends that command again under its first id, so that it takes effect once. Without one, it resolves with undefined. */
   readonly retry: () => Promise<Result | undefined>
-  /** Clears the state, so that the next `send` is a new command. It cancels no command. */
+  /** Clears the state, so that the next `send` is a new command. It ends the automatic retries, but cancels no command. */
   readonly reset: () => void
 }
 
 /**
- * Sends commands to one aggregate, in the order of the calls. With `{ idPrefix }` as the id, each outcome is followed by a new
+ * Sends commands to one aggregate, in the order of the calls. With `{ idPrefix }` as the id, each new command goes to a new
  * aggregate. The state starts afresh for another aggregate, client or user.
  */
 export function useCommand<Definition extends AnyAggregate>(

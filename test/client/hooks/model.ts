@@ -30,6 +30,12 @@ export async function runModel({ node, url, signIn }, bundle: string, seed: numb
   })
   const clicks = []
   const calls = []
+  // A click ends with its first attempt, because the automatic retries hold back no later command.
+  const { execute } = page.client
+  page.client.execute = (...args) =>
+    execute(...args).finally(() => {
+      clicks[args[3]._click].clicksAtEnd ??= clicks.length
+    })
 
   function send(component, by: number) {
     const { isOutcomeUnknown, isPending } = component.hook.state()
@@ -40,7 +46,11 @@ export async function runModel({ node, url, signIn }, bundle: string, seed: numb
     component.lastBy = by
     component.users.add(user)
     const sending = component.hook.send(add(by), { _click: number, timeoutMs: 4000 })
-    calls.push(sending.then(outcome => Object.assign(click, { outcome, clicksAtEnd: clicks.length })))
+    calls.push(
+      sending.then(outcome =>
+        Object.assign(click, { outcome, clicksAtEnd: click.clicksAtEnd ?? clicks.length }),
+      ),
+    )
   }
 
   const networks = [
@@ -61,7 +71,8 @@ export async function runModel({ node, url, signIn }, bundle: string, seed: numb
     async tryAgainAfterOutage(component) {
       page.faultOf = pick(networks.slice(1, 3))
       actions.edit(component)
-      await page.until(calls.at(-1))
+      do await page.advance(500)
+      while (component.hook.state().isPending)
       page.faultOf = networks[0]
       if (random() < 0.5) actions.edit(pick(components))
       actions.clickAgain(component)
@@ -150,6 +161,7 @@ export async function runModel({ node, url, signIn }, bundle: string, seed: numb
     await page.advance(pick([0, 0, 100, 1000, 6000]))
     components.filter(({ unsubscribe }) => unsubscribe).forEach(checkShown)
   }
+  page.faultOf = networks[0]
   await page.until(Promise.all(calls))
   await page.advance(10_000)
   page.commands.forEach(checkRequest)

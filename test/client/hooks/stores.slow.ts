@@ -3,6 +3,7 @@ import { randomUUID } from 'node:crypto'
 import t from 'tap'
 import { createClient } from '../../../src/client/fetch/index.ts'
 import { queuedMax } from '../../../src/client/react/command-queue.ts'
+import { retriesMax } from '../../../src/client/react/command-store.ts'
 import { add, startUsersNode } from '../users-node.ts'
 import { bundlePage, openPage } from './virtual-page.ts'
 
@@ -119,7 +120,7 @@ for (const [name, expected, next] of [
     t.equal(await hook.retry(), undefined)
   })
 
-t.test('a form keeps the id of its new aggregate until the outcome is known', async t => {
+t.test('a form keeps the id of its new aggregate only for the same command', async t => {
   const { page, auth, org, stored, lose } = await open()
   const form = page.useCommand({ idPrefix: `${org}/` })
   await page.until(Promise.all([form.send(add(1)), form.send(add(1))]))
@@ -131,7 +132,73 @@ t.test('a form keeps the id of its new aggregate until the outcome is known', as
   auth.jwt = () => auth.bob
   await page.until(form.send(add(5)))
   const ids = [...new Set(page.commands.map(({ id }) => id))]
-  t.same(await Promise.all(ids.map(id => stored(id))), [[1], [2], [3, 4], [5], [5]])
+  t.same(await Promise.all(ids.map(id => stored(id))), [[1], [2], [3], [4], [5], [5]])
+})
+
+/** A mounted hook whose command `add(1)` has an unknown outcome. The network works again afterwards. */
+async function openUnknown(fault, target?) {
+  const opened = await open()
+  const { page, id, org } = opened
+  const hook = page.useCommand(target?.(org) ?? id)
+  const unmount = hook.subscribe(() => {})
+  const stop = new AbortController()
+  page.faultOf = fault
+  const sending = hook.send(add(1), { signal: stop.signal })
+  while (!hook.state().isOutcomeUnknown) await page.advance(100)
+  page.faultOf = online
+  return { ...opened, hook, sending, unmount, stop }
+}
+
+for (const fault of [offline, losingResponses])
+  t.test(`${fault.name}: an unknown outcome settles automatically, and send resolves with it`, async t => {
+    const { page, hook, sending, stored } = await openUnknown(fault)
+    t.match(hook.state(), { isPending: false, error: { message: /sent again automatically/ } })
+    t.match(await page.until(sending), { type: 'accepted' })
+    t.same([await stored(), Object.values(hook.state()).filter(Boolean)], [[1], []])
+    await page.until(hook.send(add(1)))
+    t.same(await stored(), [1, 1], 'the next click is a new command')
+  })
+
+for (const [name, expected, act] of [
+  ['a newer edit', [2], ({ hook }) => hook.send(add(2))],
+  ['an edit by another hook', [2], ({ page, id }) => page.useCommand(id).send(add(2))],
+  ['execute', [2], ({ page, id }) => page.client.execute('counter', id, add(2))],
+  ['a second click', [1], ({ hook }) => hook.send(add(1))],
+  ['reset', [], ({ hook }) => hook.reset()],
+  ['an unmount', [], ({ unmount }) => unmount()],
+  ['an abort', [], ({ stop }) => stop.abort()],
+  ['a change of user', [], ({ page }) => page.client.resetUser()],
+])
+  t.test(`${name} ends the automatic retries`, async t => {
+    const opened = await openUnknown(offline)
+    const { page, hook, sending, stored } = opened
+    await page.until(Promise.resolve(act(opened)))
+    t.equal(await page.until(sending), undefined)
+    t.same(await stored(), expected)
+    t.notMatch(hook.state().error?.message ?? '', 'automatically')
+  })
+
+t.test('automatic retries are bounded, and do not drop an edit that waits behind one', async t => {
+  const first = await openUnknown(offline)
+  first.page.faultOf = offline
+  t.equal(await first.page.until(first.sending), undefined)
+  t.match(first.hook.state(), { isOutcomeUnknown: true, error: { message: /try again/ } })
+  const { length } = first.page.commands
+  t.ok(length > retriesMax)
+  await first.page.advance(60_000)
+  t.equal(first.page.commands.length, length)
+
+  const { page, hook, stored } = await openUnknown(offline)
+  page.faultOf = ({ data }) => (data.by === 1 ? offline() : online())
+  await page.advance(2000)
+  t.match(await page.until(hook.send(add(2))), { type: 'accepted' })
+  t.same(await stored(), [2])
+})
+
+t.test('a new aggregate is still created after the form has sent the next one', async t => {
+  const { page, hook, sending, stored } = await openUnknown(offline, org => ({ idPrefix: `${org}/` }))
+  const outcomes = await page.until(Promise.all([sending, hook.send(add(2))]))
+  t.same(await Promise.all(outcomes.map(({ aggregate }) => stored(aggregate.id))), [[1], [2]])
 })
 
 t.test('a command that was issued while jwt threw is not sent as the next user', async t => {
