@@ -18,14 +18,14 @@ t.setTimeout(600_000)
 const soonMs = 90_000
 
 /** Serves the page from the source of the checkout. test/manual/starter.edge.ts runs it with Vite. */
-async function servePage(nodeUrl: string) {
+async function servePage(nodeUrl: string, isDevelopment = true) {
   const web = join(repository, 'examples/subscriptions/web')
   const { outputFiles } = await build({
     entryPoints: [join(web, 'main.tsx')],
     write: false,
     bundle: true,
     jsx: 'automatic',
-    define: { NODE_URL: JSON.stringify(nodeUrl), IS_DEVELOPMENT: 'true' },
+    define: { NODE_URL: JSON.stringify(nodeUrl), IS_DEVELOPMENT: String(isDevelopment) },
   })
   const files = {
     '/main.tsx': ['text/javascript', outputFiles[0].text],
@@ -56,7 +56,7 @@ t.teardown(() => operator.close())
 
 const pageErrors: string[] = []
 
-async function openPage(t: Test): Promise<Page> {
+async function openPage(t: Test, url = site.url): Promise<Page> {
   const context = await browser.newContext({ viewport: { width: 1280, height: 800 } })
   t.teardown(() => context.close())
   const page = await context.newPage()
@@ -67,7 +67,7 @@ async function openPage(t: Test): Promise<Page> {
     if (message.type() === 'error' && !message.text().startsWith('Failed to load resource'))
       pageErrors.push(message.text())
   })
-  await page.goto(site.url)
+  await page.goto(url)
   return page
 }
 
@@ -103,8 +103,13 @@ const [ann, bob, gina] = (await Promise.all([openPage(t), openPage(t), openPage(
 t.test('users sign in, create organisations and invite members', async t => {
   await button(ann, 'Ann').waitFor()
   await inspectPage(t, ann, 'sign-in')
+  const error = { code: 'INVALID_ARGUMENT', message: 'a gateway refuses the first save of the name' }
+  const headers = { 'access-control-allow-origin': site.url }
+  await bob.route('**/commands', route => route.fulfill({ status: 400, headers, json: { error } }), {
+    times: 1,
+  })
   await button(bob, 'Bob').click()
-  await button(bob, 'Create').waitFor()
+  await bob.getByText('Your name is not saved yet').waitFor()
   await inspectPage(t, bob, 'welcome')
   const hank = await openPage(t)
   await button(hank, 'Hank').click()
@@ -113,7 +118,10 @@ t.test('users sign in, create organisations and invite members', async t => {
     [gina, 'Gina', 'globex', hank, 'Hank'],
   ] as const) {
     await button(page, name).click()
-    await page.getByLabel('New organisation').fill(org)
+    await page.getByLabel('New organisation').fill('.')
+    await button(page, 'Create').click()
+    t.match(await page.getByRole('alert').textContent(), 'Use only the letters a to z')
+    await page.getByLabel('New organisation').fill(`${org.toUpperCase()} `)
     await button(page, 'Create').click()
     await button(page, 'Create a link').click()
     await invited.goto(await page.getByLabel('Copy this link').inputValue())
@@ -141,6 +149,10 @@ t.test('a command of an administrator reaches the pages of one tenant', async t 
     ann.getByRole('cell', { name: '€35.00' }).waitFor(),
   ])
   t.same(await ann.evaluate('[...new Set(states)]'), ['pending', 'shown'])
+  t.match(await card(bob, 'Plan').textContent(), /Basic€12\.00 a month.*Pro€35\.00 a month/)
+  await bob.getByText(/^Pro is billed until \w+ \d+, \d+, and a payment is due\. Then it renews\.$/).waitFor()
+  await operator.execute('subscription', 'acme', { type: 'Pay', data: { invoice: 1, cents: 3500 } })
+  await bob.getByText('Pro is paid until').waitFor()
   t.equal(await card(bob, 'Invoices').count(), 0)
   t.equal(await gina.getByText('Current plan').count(), 0)
   t.match(
@@ -175,7 +187,7 @@ t.test('the page shows rejections, and a title is unique only within its tenant'
 t.test('over twenty live answers share one request, and leave connections for commands', async t => {
   for (let number = 1; number <= 17; number += 1) await openAsSupport(`globex/${number}`, `Request ${number}`)
   const shared = gina.waitForRequest(
-    request => request.url().endsWith('/v1/watches') && request.postDataJSON()?.watches.length === 24,
+    request => request.url().endsWith('/v1/watches') && request.postDataJSON()?.watches.length === 25,
   )
   await gina.reload()
   await shared
@@ -239,7 +251,7 @@ t.test("after a change of user, the page never shows the previous user's answers
   const { promise: released, resolve: release } = Promise.withResolvers<void>()
   await page.route('**/v1/dev/sign-in', route => released.then(() => route.continue()))
   await page.getByLabel('User').selectOption('bob')
-  await page.getByText('Signed in as Bob').waitFor()
+  await page.getByText('Signed in.').waitFor()
   t.notMatch(await page.getByRole('main').textContent(), /Current plan|After the renewal|€/)
   release()
   await row(page, 'After the renewal').waitFor()
@@ -279,26 +291,28 @@ t.test(
 
     writeFileSync(file, working)
     await alert.waitFor({ state: 'detached' })
-    t.match(await card(ann, 'Invoices').textContent(), /^InvoicesNo\.Month from.*€35\.00$/)
+    t.match(await card(ann, 'Invoices').textContent(), /^InvoicesNo\.From.*€35\.00$/)
   },
 )
 
-t.test('after lost responses, a second click and a retry act once', async t => {
-  for (const page of [ann, bob])
-    await page.route('**/commands', route => route.fetch().then(() => route.abort()))
+t.test('after lost responses, outcomes settle automatically, and the next ticket is a new one', async t => {
+  const clerk = await signIn(await openPage(t), 'Bob')
+  const pages = [ann, bob, clerk]
+  for (const page of pages)
+    await page.route('**/{ticket,organisation}/*/commands', route => route.fetch().then(() => route.abort()))
   await submitTicket(bob, 'Sent from a train')
+  await submitTicket(clerk, 'Sent from a tunnel')
   await button(ann, 'Create a link').click()
-  for (const page of [ann, bob]) {
-    await page.getByText('could not be confirmed').waitFor()
-    await page.unrouteAll({ behavior: 'wait' })
-  }
-  await button(ann, 'Try again').click()
-  await button(ann, 'Try again').waitFor({ state: 'detached' })
+  for (const page of pages) await page.getByText('could not be confirmed yet').waitFor()
+  await inspectPage(t, bob, 'unconfirmed')
+  await submitTicket(clerk, 'Sent from a station')
+  for (const page of pages) await page.unrouteAll({ behavior: 'wait' })
+  for (const page of [bob, clerk]) await page.waitForFunction("document.querySelector('input').value === ''")
+  for (const page of pages) await page.getByRole('alert').waitFor({ state: 'detached' })
   await ann.getByLabel('Copy this link').waitFor()
-  t.same([await ann.getByRole('alert').count(), await button(ann, 'Revoke').count()], [0, 1])
-  // A new ticket would be rejected for its title, and the form would stay filled.
-  await openTicket(bob, 'Sent from a train')
-  t.equal(await row(bob, 'Sent from a train').count(), 1)
+  t.equal(await button(ann, 'Revoke').count(), 1)
+  await row(bob, 'Sent from a station').waitFor()
+  t.equal(await bob.getByText('Sent from a').count(), 3)
 })
 
 /** Clicks twice, and says no to the first confirmation and yes to the second. Returns the question. */
@@ -326,7 +340,7 @@ t.test('cancelling asks first, and choosing a plan again does not bill the month
   }, 'the process manager has set its schedule again')
   t.same(
     (await operator.loadEvents('subscription', 'acme')).map(({ type }) => type),
-    ['Subscribed', 'Billed', 'PlanChanged', 'Cancelled', 'Subscribed'],
+    ['Subscribed', 'Billed', 'Paid', 'PlanChanged', 'Cancelled', 'Subscribed'],
   )
 })
 
@@ -344,6 +358,71 @@ t.test('each tab keeps its organisation after a reload, and when the user gets a
   await openTicket(gina, 'After the reload')
   t.equal(await heading(gina), 'z-last')
   t.equal((await operator.query('portal', 'tickets', { org: 'z-last' })).ids.length, 1)
+})
+
+t.test("an invitation's link outlasts a change of organisation", async t => {
+  await button(gina, 'Create a link').click()
+  const link = await gina.getByLabel('Copy this link').inputValue()
+  for (const org of ['a-first', 'z-last']) {
+    await button(gina, org).click()
+    await gina.getByRole('heading', { name: org }).waitFor()
+  }
+  t.equal(await gina.getByLabel('Copy this link').inputValue(), link)
+})
+
+t.test('an upgrade is billed at once, and a downgrade says until when the plan stays', async t => {
+  await button(gina, 'Choose Basic').click()
+  await gina.getByRole('cell', { name: '€12.00' }).waitFor()
+  await button(gina, 'Choose Pro').click()
+  // The amount is lower if a day ends between the two clicks.
+  await gina.getByRole('cell', { name: /€2[23]\.\d\d/ }).waitFor()
+  await button(gina, 'Choose Basic').click()
+  await gina.getByText(/^Pro is billed until .* Then it continues as Basic\.$/).waitFor()
+  await inspectPage(t, gina, 'upgraded')
+})
+
+t.test('users erase their names after a confirmation, and can still be told apart', async t => {
+  const hank = await signIn(await openPage(t), 'Hank')
+  await button(gina, 'globex').click()
+  t.match(await hesitate(t, hank, 'Erase my name'), 'This cannot be undone.')
+  await hank.getByText('Your name was erased.').waitFor()
+  await hank.reload()
+  await hank.getByText('Signed in as Former user').waitFor()
+  t.notMatch(await hank.getByRole('main').textContent(), 'Hank')
+  await hesitate(t, gina, 'Erase my name')
+  const names = () => card(hank, 'Members').locator('li strong').allTextContents()
+  await eventually(async () => !(await names()).includes('Gina'), 'the second name is gone')
+  t.match([...new Set(await names())], [/^Former user \w+$/, /^Former user \w+$/])
+  t.equal(await hank.getByRole('alert').count(), 0)
+  await inspectPage(t, hank, 'erased')
+})
+
+t.test('a refused sign-in and a failing provider are explained in plain words', async t => {
+  const deployed = await servePage('', false)
+  t.teardown(() => deployed.close())
+  const page = await openPage(t, 'about:blank')
+  const issuer = `${deployed.url}/provider`
+  await page.route('**/api/sign-in', route =>
+    route.fulfill({ json: { issuer, clientId: 'portal', scope: 'openid' } }),
+  )
+  const discovery = '**/.well-known/openid-configuration'
+  await page.route(discovery, route =>
+    route.fulfill({ json: { authorization_endpoint: `${issuer}/authorize` } }),
+  )
+  await page.route(discovery, route => route.fulfill({ status: 500, json: {} }), { times: 1 })
+  await page.route(`${issuer}/authorize*`, route => route.fulfill({ contentType: 'text/html', body: '' }))
+  await page.goto(deployed.url)
+  await button(page, 'Sign in').click()
+  t.match(await page.getByRole('alert').textContent(), /^The sign-in service did not work\. [\w ,]+\.$/)
+  await button(page, 'Sign in').click()
+  await page.waitForURL(`${issuer}/authorize*`)
+  await page.goto(
+    `${deployed.url}/?error=access_denied&state=${new URL(page.url()).searchParams.get('state')}`,
+  )
+  t.equal(
+    await page.getByRole('alert').textContent(),
+    'The sign-in was cancelled or refused. Please try again.',
+  )
 })
 
 t.test('the organisation disappears from the page of a removed member', async t => {

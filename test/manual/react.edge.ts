@@ -90,10 +90,29 @@ t.test('docs/connect/browsers.md builds a React page', async t => {
   const page = await reserveAndWatch(10, 'start')
   t.equal(await seat(page, 9, true).count(), 1, 'the earlier reservation is kept')
   await inspectPage(t, page, 'seats')
-  await page.close()
+  // Both clicks of a double click find the seat free.
+  const statuses: number[] = []
+  page.on(
+    'response',
+    response => response.url().endsWith('/reservations') && statuses.push(response.status()),
+  )
+  await seat(page, 20, false).evaluate(button => [button.click(), button.click()])
+  await eventually(() => statuses.length === 2, 'both clicks are answered', soonMs)
+  t.same(statuses, [200, 200])
+  await page.getByText('Seat 20 is yours.').waitFor()
+  await page.route('**/api/reservations', route => route.fetch().then(() => route.abort()), { times: 1 })
+  await seat(page, 21, false).click()
+  await page.getByText('Seat 21 could not be confirmed.').waitFor()
+  await seat(page, 21, false).click()
+  await t.resolves(page.getByText('Seat 21 is yours.').waitFor(), 'a lost response can be recovered')
   t.same(errors, [])
   t.notMatch(withoutStalls(node.output()), /"level":[456]0/)
   await node.stop()
+  await page.getByText('Reconnecting…').waitFor()
+  await seat(page, 22, false).click()
+  await t.resolves(page.getByText('Seat 22 could not be confirmed.').waitFor(), 'the node is down')
+  await inspectPage(t, page, 'seats-offline')
+  await page.close()
 
   await check(t, project, 'npm run check && npm test', { output: /pass 1\n/, timeoutMs: 300_000 })
 })

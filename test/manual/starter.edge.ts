@@ -120,7 +120,7 @@ t.test(
     await dev.stop()
     t.notOk(existsSync(join(project.folder, 'data/control.sock')), 'Ctrl-C stops the node in order')
 
-    await check(t, project, `npm run check && ${npmTest}`, { output: /pass 12\n/, timeoutMs })
+    await check(t, project, `npm run check && ${npmTest}`, { output: /pass 13\n/, timeoutMs })
   },
 )
 

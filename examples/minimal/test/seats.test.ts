@@ -9,13 +9,16 @@ test('a visitor reserves a seat once, and everybody sees it', async t => {
     configDirectory: new URL('../config', import.meta.url),
   })
   t.after(() => cluster.close())
-  const reserve = async (body: string) =>
+  const post = async (body: string) =>
     (await cluster.fetch('/api/reservations', { method: 'POST', body })).status
+  const reserve = (seat: number, visitor: string) => post(JSON.stringify({ seat, visitor }))
+  const [ann, bob] = [crypto.randomUUID(), crypto.randomUUID()]
 
-  assert.equal(await reserve('{"seat":1}'), 200)
-  assert.equal(await reserve('{"seat":1}'), 409)
-  assert.equal(await reserve('{"seat":99}'), 400)
-  assert.equal(await reserve('not JSON'), 400)
+  assert.equal(await reserve(1, ann), 200)
+  assert.equal(await reserve(1, ann), 200)
+  assert.equal(await reserve(1, bob), 409)
+  assert.equal(await reserve(99, ann), 400)
+  assert.equal(await post('not JSON'), 400)
 
   await cluster.settle()
   const visitor = cluster.as(null)

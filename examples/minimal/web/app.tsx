@@ -7,18 +7,29 @@ import type seatsQuery from '../config/queries/seats.ts'
 
 const glyn = createClient({ url: location.origin })
 const seats = queryNamed<typeof seatsQuery>('seats')
+// With this id, the route recognises a double click, or a second attempt after a lost response.
+const visitor = crypto.getRandomValues(new Uint32Array(4)).join('-')
 
 function Seats() {
   // The component renders again whenever any visitor changes the answer.
   const { answer, error, isStale } = useAnswer(glyn, seats, 'list', { show: 'premiere' })
   const [message, setMessage] = useState('Choose a seat.')
+  // These seats stay clickable even if they are taken, because they may be this visitor's.
+  const [unconfirmed, setUnconfirmed] = useState<number[]>([])
 
   async function reserve(seat: number) {
+    setMessage(`Reserving seat ${seat}…`)
     try {
-      const response = await fetch('/api/reservations', { method: 'POST', body: JSON.stringify({ seat }) })
-      setMessage(response.ok || response.status === 409 ? await response.text() : 'Something went wrong.')
-    } catch {
-      setMessage('The server did not answer.')
+      const body = JSON.stringify({ seat, visitor })
+      const signal = AbortSignal.timeout(15_000)
+      const response = await fetch('/api/reservations', { method: 'POST', body, signal })
+      if (!response.ok && response.status !== 409) throw new Error(await response.text())
+      setMessage(await response.text())
+      setUnconfirmed(all => all.filter(other => other !== seat))
+    } catch (cause) {
+      console.error(cause)
+      setMessage(`Seat ${seat} could not be confirmed. Please choose it again.`)
+      setUnconfirmed(all => [...all, seat])
     }
   }
 
@@ -27,12 +38,18 @@ function Seats() {
     <>
       <div className="seats">
         {answer.map(({ seat, isTaken }) => (
-          <button type="button" key={seat} disabled={isTaken} onClick={() => reserve(seat)}>
+          <button
+            type="button"
+            key={seat}
+            disabled={isTaken && !unconfirmed.includes(seat)}
+            onClick={() => reserve(seat)}
+          >
             {seat}
           </button>
         ))}
       </div>
-      <p role="status">{isStale ? 'Reconnecting…' : message}</p>
+      <p role="status">{message}</p>
+      <p role="status">{isStale && 'Reconnecting…'}</p>
     </>
   )
 }

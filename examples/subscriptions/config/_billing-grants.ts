@@ -10,6 +10,6 @@ export const billingGrants = (
 ): Grants => [
   allow.query(plans, 'current', { org: member }),
   allow.query(invoices, 'list', { customer: admin }),
-  // Only the process manager sends `Bill`, and only the webhook sends `Pay`.
+  // Only the process manager sends `Bill` and `BillChange`, and only the webhook sends `Pay`.
   allow.execute(subscription, admin, ['Subscribe', 'ChangePlan', 'Cancel']),
 ]

@@ -12,7 +12,7 @@ export default defineUsers({
   limits: {
     // Without this, the large requests of a few users could slow other organisations.
     bytesPerSecond: 32_768,
-    // A tab watches up to 31 answers, and a user may have a dozen tabs.
+    // A tab watches up to 32 answers, and a user may have a dozen tabs.
     watches: 400,
   },
   may({ sub }, allow) {
@@ -21,6 +21,7 @@ export default defineUsers({
     return [
       allow.execute(organisation, allow.anyId, ['Create', 'Accept']),
       allow.query(portal, 'organisations', { user: sub }),
+      allow.query(portal, 'profile', { user: sub }),
       allow.execute(profile, sub, ['SetName', 'Erase']),
       allow.load(profile, sub),
 

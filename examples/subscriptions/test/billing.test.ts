@@ -7,6 +7,7 @@ import { sign } from '../config/_webhook-signature.ts'
 import organisation from '../config/aggregates/organisation.ts'
 import subscription from '../config/aggregates/subscription.ts'
 import invoices from '../config/queries/invoices.ts'
+import plans from '../config/queries/plans.ts'
 import users from '../config/users.ts'
 
 test('only an administrator manages the subscription, and no user writes or settles invoices', () => {
@@ -18,6 +19,7 @@ test('only an administrator manages the subscription, and no user writes or sett
   const [ann, bob] = [signIn('ann'), signIn('bob')]
   ann.may.execute(subscription, 'acme', 'ChangePlan')
   ann.mayNot.execute(subscription, 'acme', 'Bill')
+  ann.mayNot.execute(subscription, 'acme', 'BillChange')
   ann.mayNot.execute(subscription, 'acme', 'Pay')
   ann.mayNot.execute(subscription, 'globex', 'Cancel')
   ann.mayNot.query(invoices, 'list', { customer: 'globex' })
@@ -48,6 +50,40 @@ test('a customer who cancels and returns pays for each month once', async t => {
     list.map(({ period }) => period),
     ['2026-01-31', '2026-02-28', '2026-04-09', '2026-05-09'],
   )
+})
+
+test('an upgrade is billed for the rest of the month, and only once', async t => {
+  const configDirectory = new URL('../config', import.meta.url)
+  const cluster = await createTestCluster({ configDirectory, startTime: '2026-04-01T12:00:00Z' })
+  t.after(() => cluster.close())
+  const [node] = cluster.nodes
+  const choose = (type: 'Subscribe' | 'ChangePlan', plan: 'basic' | 'pro') =>
+    node.execute(subscription, 'acme', { type, data: { plan } })
+  await choose('Subscribe', 'basic')
+  for (const plan of ['pro', 'basic', 'pro', 'basic'] as const) await choose('ChangePlan', plan)
+  // The customer cancels Basic on May 17, and returns at once with Pro.
+  await cluster.advance('46d')
+  await node.execute(subscription, 'acme', { type: 'Cancel' })
+  await choose('Subscribe', 'pro')
+  await cluster.advance('20d')
+  const list = await node.query(invoices, 'list', { customer: 'acme' })
+  assert.deepEqual(
+    list.map(({ period, plan, cents }) => `${period} ${plan} ${cents}`),
+    [
+      '2026-04-01 basic 1200',
+      '2026-04-01 pro 2300',
+      '2026-05-01 basic 1200',
+      '2026-05-17 pro 1113',
+      '2026-06-01 pro 3500',
+    ],
+  )
+  assert.deepEqual((await node.query(plans, 'current', { org: 'acme' })).current, {
+    plan: 'pro',
+    cents: 3500,
+    billedPlan: 'pro',
+    billedUntil: '2026-07-01',
+    openInvoices: 5,
+  })
 })
 
 test('only a signed webhook pays an invoice, and a repeated one pays it once', async t => {

@@ -90,6 +90,8 @@ test('a user can erase only the own data, and that does not undo a removal', asy
 
   await ann.execute(profile, 'ann', { type: 'Erase' })
   await cluster.settle()
-  assert.equal((await ann.query(portal, 'members', { org: 'acme' }))[0]?.name, 'Former user')
+  const name = `Former user ${hashOf('ann').slice(0, 6)}`
+  assert.equal((await ann.query(portal, 'members', { org: 'acme' }))[0]?.name, name)
+  assert.deepEqual(await ann.query(portal, 'profile', { user: 'ann' }), { name, erasure: 'done' })
   await cluster.verifyQueries()
 })

@@ -57,6 +57,8 @@ test('every customer is billed once per period, while release 2 is deployed node
     '2026-01-15 900',
     '2026-02-15 900',
     '2026-03-15 900',
+    // The difference to Pro, for 14 of 31 days.
+    '2026-04-01 1174',
     '2026-04-15 3500',
   ])
   assert.deepEqual(await invoicesOf('globex'), ['2026-01-15 2900', '2026-02-15 2900'])

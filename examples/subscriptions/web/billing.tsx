@@ -2,8 +2,10 @@
 import { aggregateNamed, queryNamed } from 'glyn-node/client'
 import { useAnswer, useCommand } from 'glyn-node/react'
 import type subscriptionAggregate from '../config/aggregates/subscription.ts'
+import type { Plan } from '../config/aggregates/subscription.ts'
 import type invoicesQuery from '../config/queries/invoices.ts'
 import type plansQuery from '../config/queries/plans.ts'
+import type { CurrentPlan } from '../config/queries/plans.ts'
 import { Card, Problem } from './card.tsx'
 import { glyn, type Membership } from './glyn.ts'
 
@@ -18,6 +20,15 @@ const plans = [
 
 const euros = new Intl.NumberFormat('en', { style: 'currency', currency: 'EUR' })
 const days = new Intl.DateTimeFormat('en', { dateStyle: 'medium', timeZone: 'UTC' })
+const nameOf = (plan: string | null) => plans.find(known => known.plan === plan)?.name
+
+function describeMonth({ plan, billedPlan, billedUntil, openInvoices }: CurrentPlan) {
+  if (billedUntil === null || (plan === null && Date.parse(billedUntil) <= Date.now())) return undefined
+  const until = `until ${days.format(new Date(billedUntil))}`
+  const now = openInvoices === 0 ? `is paid ${until}` : `is billed ${until}, and a payment is due`
+  const next = plan === null ? 'the subscription ends' : `it continues as ${nameOf(plan)}`
+  return `${nameOf(billedPlan)} ${now}. Then ${plan === billedPlan ? 'it renews' : next}.`
+}
 
 export const Billing = (membership: Membership) => (
   <>
@@ -29,7 +40,10 @@ export const Billing = (membership: Membership) => (
 function Plans({ org, role }: Membership) {
   const chosen = useAnswer(glyn, chosenPlans, 'current', { org })
   const { send, isPending, rejection, error } = useCommand(glyn, subscription, org)
-  const current = chosen.answer
+  const { prices, current: subscribed } = chosen.answer ?? {}
+  const current = subscribed?.plan
+  const month = subscribed && describeMonth(subscribed)
+  const centsOf = (plan: Plan) => (plan === current && subscribed?.cents) || prices?.[plan] || 0
   // Hiding the buttons is only a courtesy. The node refuses these commands from a member.
   const isAdmin = role === 'admin'
   return (
@@ -38,6 +52,7 @@ function Plans({ org, role }: Membership) {
         {plans.map(({ plan, name, text }) => (
           <article key={plan} aria-label={name} className={plan === current ? 'current' : ''}>
             <h3>{name}</h3>
+            <p>{euros.format(centsOf(plan) / 100)} a month</p>
             <p className="note">{text}</p>
             {plan === current && <span className="badge accent">Current plan</span>}
             {plan !== current && isAdmin && (
@@ -53,6 +68,12 @@ function Plans({ org, role }: Membership) {
           </article>
         ))}
       </div>
+      {month && <p>{month}</p>}
+      {month && isAdmin && (
+        <p className="note">
+          An upgrade is billed at once, for the rest of the month. A downgrade lowers the next invoice.
+        </p>
+      )}
       <Problem text={(rejection ?? error)?.message} />
       {!isAdmin && <p className="note">Only an administrator can change the plan and see the invoices.</p>}
       {isAdmin && current && (
@@ -79,7 +100,7 @@ function Invoices({ org }: Membership) {
           <thead>
             <tr>
               <th>No.</th>
-              <th>Month from</th>
+              <th>From</th>
               <th>Plan</th>
               <th>Status</th>
               <th>Amount</th>
@@ -90,7 +111,7 @@ function Invoices({ org }: Membership) {
               <tr key={invoice}>
                 <td>{invoice}</td>
                 <td>{days.format(new Date(period))}</td>
-                <td>{plans.find(known => known.plan === plan)?.name}</td>
+                <td>{nameOf(plan)}</td>
                 <td>
                   <span className={status === 'paid' ? 'badge' : 'badge warning'}>
                     {status === 'paid' ? 'Paid' : 'Due'}

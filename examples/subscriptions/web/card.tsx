@@ -28,7 +28,7 @@ export function Card({
   )
 }
 
-/** After a lost response, the user can press the same button again. The hook then retries, so the command counts once. */
+/** After a lost response, the hook retries automatically, and clears its error when the outcome is known. */
 export const CommandProblem = ({ of }: { of: CommandState }) => (
   <Problem text={(of.rejection ?? of.error)?.message} />
 )

@@ -1,6 +1,6 @@
 // Invitations by link. The secret is in the URL's fragment, which a browser sends to no server.
 import { useAnswer, useCommand } from 'glyn-node/react'
-import { type SyntheticEvent, useState, useSyncExternalStore } from 'react'
+import { type SyntheticEvent, useSyncExternalStore } from 'react'
 import type { Role } from '../config/aggregates/organisation.ts'
 import { Card, CommandProblem } from './card.tsx'
 import { glyn, organisation, portal } from './glyn.ts'
@@ -13,18 +13,16 @@ async function hashOf(secret: string): Promise<string> {
   return Array.from(bytes, byte => byte.toString(16).padStart(2, '0')).join('')
 }
 
-export function Invitations({ org }: { org: string }) {
+export function Invitations({ org, secrets }: { org: string; secrets: Map<string, string> }) {
   const invitations = useAnswer(glyn, portal, 'invitations', { org })
   const command = useCommand(glyn, organisation, org)
-  // The secrets by their hashes. Only this page knows them, and a reload discards them.
-  const [secrets, setSecrets] = useState<Readonly<Record<string, string>>>({})
 
   async function invite(event: SyntheticEvent<HTMLFormElement>) {
     event.preventDefault()
     const role = new FormData(event.currentTarget).get('role') as Role
     const secret = crypto.randomUUID()
     const hash = await hashOf(secret)
-    setSecrets(known => ({ ...known, [hash]: secret }))
+    secrets.set(hash, secret)
     await command.send({ type: 'Invite', data: { hash, role } })
   }
 
@@ -43,11 +41,6 @@ export function Invitations({ org }: { org: string }) {
         </button>
       </form>
       <CommandProblem of={command} />
-      {command.isOutcomeUnknown && (
-        <button type="button" disabled={command.isPending} onClick={command.retry}>
-          Try again
-        </button>
-      )}
       <ul>
         {invitations.answer?.map(({ hash, role, expiresAt }) => (
           <li key={hash}>
@@ -65,12 +58,12 @@ export function Invitations({ org }: { org: string }) {
             >
               Revoke
             </button>
-            {secrets[hash] && (
+            {secrets.has(hash) && (
               <label className="link">
-                <small>Copy this link now. It is not shown again.</small>
+                <small>Copy this link now. It is not shown after a reload.</small>
                 <input
                   readOnly
-                  value={`${location.origin}/#join/${org}/${secrets[hash]}`}
+                  value={`${location.origin}/#join/${org}/${secrets.get(hash)}`}
                   onFocus={event => event.target.select()}
                 />
               </label>
@@ -105,7 +98,7 @@ export function Join({
   secret,
   userName,
   onJoined,
-}: LinkedInvitation & { userName: string; onJoined: (org: string) => void }) {
+}: LinkedInvitation & { userName: string | undefined; onJoined: (org: string) => void }) {
   const command = useCommand(glyn, organisation, org)
   // Replacing the address also takes the secret out of the tab's history.
   const leave = () => location.replace('#')
@@ -120,7 +113,7 @@ export function Join({
   return (
     <main className="narrow">
       <h1>Join {org}</h1>
-      <p className="lead">Its members will see you as {userName}.</p>
+      <p className="lead">Its members will see you as {userName ?? '…'}.</p>
       <div className="choices">
         <button type="button" className="primary" disabled={command.isPending} onClick={accept}>
           Accept the invitation

@@ -2,7 +2,7 @@
 import { StrictMode } from 'react'
 import { createRoot } from 'react-dom/client'
 import { Problem } from './card.tsx'
-import { glyn, profile, session } from './glyn.ts'
+import { glyn, session } from './glyn.ts'
 import { useLinkedInvitation } from './invitations.tsx'
 import { Organisations } from './organisations.tsx'
 import type { User } from './sign-in/session.ts'
@@ -31,25 +31,25 @@ function ignoreSecondClick(event: MouseEvent) {
 }
 addEventListener('click', ignoreSecondClick, { capture: true })
 
-const showError = (error: Error) => render(`Something went wrong with your account: ${error.message}`)
+/** The details are for developers, so they go to the console. */
+function showError(cause: unknown) {
+  console.warn(cause)
+  render(
+    Object(cause).error === 'access_denied'
+      ? 'The sign-in was cancelled or refused. Please try again.'
+      : 'The sign-in service did not work. Please reload the page, and try again.',
+  )
+}
 const signIn = (testUser?: string) => session.signIn(testUser).catch(showError)
 
 session
   .start(next => {
-    if (next?.id !== user?.id) {
-      // The hooks now discard everything that they have loaded for the previous user.
-      glyn.resetUser()
-      if (next) introduce(next).catch(error => user?.id === next.id && showError(error))
-    }
+    // The hooks now discard everything that they have loaded for the previous user.
+    if (next?.id !== user?.id) glyn.resetUser()
     user = next
     render()
   })
   .catch(showError)
-
-/** Stores the user's name for the other members. */
-function introduce({ id, name }: User) {
-  return glyn.execute(profile, id, { type: 'SetName', data: { name: name.slice(0, 80) } })
-}
 
 function Account({ user }: { user: User }) {
   return (

@@ -2,10 +2,11 @@
 import { useAnswer, useCommand } from 'glyn-node/react'
 import { type SyntheticEvent, useEffect, useState } from 'react'
 import { Billing } from './billing.tsx' // billing demo
-import { Card, CommandProblem } from './card.tsx'
+import { Card, CommandProblem, Problem } from './card.tsx'
 import { glyn, organisation, portal } from './glyn.ts'
 import { Invitations, Join, useLinkedInvitation } from './invitations.tsx'
 import { Members, roleNames } from './members.tsx'
+import { Profile, useOwnName } from './profile.tsx'
 import type { User } from './sign-in/session.ts'
 import { Tickets } from './tickets.tsx'
 
@@ -27,14 +28,16 @@ export function Organisations({ user }: { user: User }) {
   const [chosen, choose] = useChosenOrganisation(user, list.answer?.[0]?.org)
   // A user who is removed sees no organisation. Showing another would send the next ticket there.
   const current = list.answer?.find(({ org }) => org === chosen)
+  const { name, isUnsaved } = useOwnName(user)
+  // The secrets of invitations by their hashes. Only this page knows them, so they must outlast a change of organisation.
+  const [secrets] = useState(() => new Map<string, string>())
   const invitation = useLinkedInvitation()
-  if (invitation)
-    return <Join key={invitation.secret} {...invitation} userName={user.name} onJoined={choose} />
+  if (invitation) return <Join key={invitation.secret} {...invitation} userName={name} onJoined={choose} />
   return (
     <main className={current ? '' : 'narrow'}>
       <h1>{current?.org ?? 'Welcome'}</h1>
       <p className="lead">
-        Signed in as {user.name}
+        Signed in{name && ` as ${name}`}
         {current && `, ${roleNames[current.role].toLowerCase()}`}.
       </p>
       <div className="columns">
@@ -46,7 +49,9 @@ export function Organisations({ user }: { user: User }) {
         )}
         <div className="column">
           {current && <Members key={current.org} {...current} />}
-          {current?.role === 'admin' && <Invitations key={`of ${current.org}`} org={current.org} />}
+          {current?.role === 'admin' && (
+            <Invitations key={`of ${current.org}`} org={current.org} secrets={secrets} />
+          )}
           <Card title="Your organisations" of={list}>
             <div className="choices">
               {list.answer?.length === 0 && (
@@ -67,6 +72,7 @@ export function Organisations({ user }: { user: User }) {
             </div>
             <NewOrganisation onCreated={choose} />
           </Card>
+          <Profile userId={user.id} isUnsaved={isUnsaved} />
         </div>
       </div>
     </main>
@@ -74,15 +80,19 @@ export function Organisations({ user }: { user: User }) {
 }
 
 function NewOrganisation({ onCreated }: { onCreated: (org: string) => void }) {
-  const [org, setOrg] = useState('')
+  const [text, setText] = useState('')
+  const [isInvalid, setInvalid] = useState(false)
+  const org = text.trim().toLowerCase().replaceAll(/\s+/g, '-')
   const command = useCommand(glyn, organisation, org)
 
   async function submit(event: SyntheticEvent) {
     event.preventDefault()
+    // The aggregate checks this too, but a name such as `.` cannot be sent to it.
+    if (!/^[a-z0-9-]{1,40}$/.test(org)) return setInvalid(true)
     const outcome = await command.send({ type: 'Create' })
     if (outcome?.type !== 'accepted') return
     onCreated(org)
-    setOrg('')
+    setText('')
   }
 
   return (
@@ -94,13 +104,17 @@ function NewOrganisation({ onCreated }: { onCreated: (org: string) => void }) {
           required
           maxLength={40}
           readOnly={command.isPending}
-          value={org}
-          onChange={event => setOrg(event.target.value.toLowerCase().replaceAll(' ', '-'))}
+          value={text}
+          onChange={event => {
+            setText(event.target.value)
+            setInvalid(false)
+          }}
         />
         <button type="submit" className="primary" disabled={command.isPending}>
           Create
         </button>
       </form>
+      {isInvalid && <Problem text="Use only the letters a to z, digits, hyphens and spaces." />}
       <CommandProblem of={command} />
     </>
   )

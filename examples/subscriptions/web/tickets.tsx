@@ -54,7 +54,8 @@ function Download({ org }: { org: string }) {
       Object.assign(document.createElement('a'), { href, download: `${org}-tickets.csv` }).click()
       setTimeout(() => URL.revokeObjectURL(href), 60_000)
     } catch (error) {
-      setProblem(`The download failed. ${(error as Error).message}`)
+      console.warn(error)
+      setProblem('The download failed. Please try again.')
     } finally {
       setPending(false)
     }
@@ -72,14 +73,15 @@ function Download({ org }: { org: string }) {
 
 function NewTicket({ org, onOpened }: { org: string; onOpened: () => void }) {
   const [title, setTitle] = useState('')
-  // The hook keeps the new id until it has an outcome, so sending the form again cannot open a second ticket.
+  // The hook keeps the new id for retries, so sending the same form again cannot open a second ticket.
   const { send, isPending, rejection, error } = useCommand(glyn, ticket, { idPrefix: `${org}/` })
 
   async function submit(event: SyntheticEvent) {
     event.preventDefault()
     const outcome = await send({ type: 'Open', data: { title } })
     if (outcome?.type !== 'accepted') return
-    setTitle('')
+    // After a lost response the outcome comes late, and the user may have begun the next ticket.
+    setTitle(current => (current === title ? '' : current))
     onOpened()
   }
 

@@ -10,6 +10,7 @@ import { ownFileUrl } from '../../core/entry-points.ts'
 interface Manifest {
   readonly dependencies?: Readonly<Record<string, string>>
   readonly devDependencies?: Readonly<Record<string, string>>
+  readonly allowScripts?: Readonly<Record<string, boolean>>
 }
 
 export const ownPackage = dirname(fileURLToPath(ownFileUrl('../package.json')))
@@ -49,10 +50,8 @@ export async function webTemplate(
   }
   const manifest = JSON.parse(files.get('package.json') as string) as Manifest
   const dependencies = { 'glyn-node': await dependencyOn(ownPackage, project), ...manifest.dependencies }
-  return files.set(
-    'package.json',
-    `${JSON.stringify({ ...manifest, dependencies, allowScripts }, null, 2)}\n`,
-  )
+  const complete = { ...manifest, dependencies, allowScripts: { ...allowScripts, ...manifest.allowScripts } }
+  return files.set('package.json', `${JSON.stringify(complete, null, 2)}\n`)
 }
 
 /**

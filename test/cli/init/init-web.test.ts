@@ -41,7 +41,7 @@ t.test('init --minimal creates at most 15 files, also together with --web', asyn
     t.match(read('config/routes/reserve.ts'), 'defineRoute')
     t.match(read('.gitignore'), /^\/data\/$/m)
     t.match(read('AGENTS.md'), 'send-command show premiere')
-    t.strictSame(JSON.parse(read('package.json')).allowScripts, { 'better-sqlite3': false })
+    t.strictSame(JSON.parse(read('package.json')).allowScripts, { 'better-sqlite3': false, esbuild: false })
     const source = JSON.parse(read('package.json')).dependencies['glyn-node']
     t.equal(resolve(cwd, source.replace('file:', '')), resolve(checkout))
     t.match(await runCli(cwd, ['init', ...flags]), { code: 2, err: /nothing was written/ })

@@ -1,10 +1,9 @@
 // Release 2: bills each customer on the day of the subscription, and then on that day of every month. Prices have risen,
-// but customers keep the price at which they chose their plan, so the state now holds that price.
+// but customers keep the price at which they chose their plan, so the state now holds that price. An upgrade is billed at once.
 import { again, cancel, defineProcess, every, send } from 'glyn-node'
 import { z } from 'glyn-node/zod'
-import subscription, { type Plan, plan } from '../aggregates/subscription.ts'
+import subscription, { type Plan, plan, prices } from '../aggregates/subscription.ts'
 
-const prices = { basic: 1200, pro: 3500 }
 const pricesOfRelease1 = { basic: 900, pro: 2900 }
 
 const stateSchema = z.strictObject({ tariff: z.strictObject({ plan, cents: z.int() }) })
@@ -14,6 +13,9 @@ const choose = (plan: Plan): Billing => ({ tariff: { plan, cents: prices[plan] }
 
 const bill = (customer: string, { tariff }: Billing, time: string) =>
   send(subscription, customer, { type: 'Bill', data: { period: time.slice(0, 10), ...tariff } })
+
+const billChange = (customer: string, { tariff }: Billing, time: string) =>
+  send(subscription, customer, { type: 'BillChange', data: { date: time.slice(0, 10), ...tariff } })
 
 export default defineProcess({
   name: 'billing',
@@ -35,7 +37,7 @@ export default defineProcess({
       return [bill(customer, state, firing.scheduledFor)]
     if (event.type === 'Cancelled') return [cancel('monthly-invoice')]
     const chosen = choose(event.data.plan)
-    if (event.type === 'PlanChanged') return { state: chosen }
+    if (event.type === 'PlanChanged') return { state: chosen, do: [billChange(customer, chosen, event.time)] }
     const { billingDay, isResumed } = event.data
     const monthly = every('00:00', again(), {
       name: 'monthly-invoice',
@@ -43,6 +45,7 @@ export default defineProcess({
       catchUp: true,
       since: event,
     })
-    return { state: chosen, do: isResumed ? [monthly] : [bill(customer, chosen, event.time), monthly] }
+    const first = isResumed ? billChange : bill
+    return { state: chosen, do: [first(customer, chosen, event.time), monthly] }
   },
 })

@@ -15,7 +15,7 @@ export interface Invoice {
 
 export default defineQuery({
   name: 'invoices',
-  filter: { aggregates: [subscription], eventTypes: ['Billed', 'Paid'] },
+  filter: { aggregates: [subscription], eventTypes: ['Billed', 'UpgradeBilled', 'Paid'] },
   init: db =>
     db.exec(`create table if not exists invoices (
       customer text, invoice integer, period text not null, plan text not null, cents integer not null,
@@ -25,8 +25,8 @@ export default defineQuery({
     const insert = db.prepare("insert into invoices values (?, ?, ?, ?, ?, 'open')")
     const pay = db.prepare("update invoices set status = 'paid' where customer = ? and invoice = ?")
     for (const { type, data } of events) {
-      if (type === 'Billed') insert.run(customer, data.invoice, data.period, data.plan, data.cents)
-      else pay.run(customer, data.invoice)
+      if (type === 'Paid') pay.run(customer, data.invoice)
+      else insert.run(customer, data.invoice, data.period, data.plan, data.cents)
     }
   },
   answer: {

@@ -1,5 +1,6 @@
 // What the page shows. Each question filters by `org` or `user`, which config/users.ts fixes.
 
+import { createHash } from 'node:crypto'
 import { defineAnswer, defineQuery } from 'glyn-node'
 import { z } from 'glyn-node/zod'
 import organisation, { type Role } from '../aggregates/organisation.ts'
@@ -16,6 +17,16 @@ export interface TicketRow {
   readonly opened: string
 }
 
+export interface Profile {
+  readonly name: string
+  /** It is `done` once the stored name can no longer be read. */
+  readonly erasure: 'requested' | 'done' | null
+}
+
+/** The suffix tells two former users apart. It comes from the opaque id, which members see anyway. */
+const formerName = (user: string) =>
+  `Former user ${createHash('sha256').update(user).digest('hex').slice(0, 6)}`
+
 const ticketsPerPage = 25
 const ofOrg = z.object({ org: z.string() })
 const selectTickets = `select id, title, coalesce(name, author) as author, author as authorId, status, opened
@@ -31,7 +42,7 @@ export default defineQuery({
       create table if not exists invitations (
         org text, hash text, role text not null, expiresAt text not null, primary key (org, hash)
       ) strict;
-      create table if not exists names (user text primary key, name text not null) strict;
+      create table if not exists names (user text primary key, name text not null, erasure text) strict;
       create table if not exists tickets (
         id text primary key, org text not null, title text not null, author text not null, status text not null,
         opened text not null
@@ -40,7 +51,7 @@ export default defineQuery({
       create index if not exists tickets_by_status on tickets (org, status desc, opened desc, id)`),
   handle(id, events, { db }) {
     const run = (sql: string, ...values: string[]) => db.prepare(sql).run(id, ...values)
-    for (const { type, data, time } of events) {
+    for (const { type, data, time, isErased } of events) {
       if (type === 'Opened')
         run("insert into tickets values (?, ?, ?, ?, 'open', ?)", data.org, data.title, data.author, time)
       else if (type === 'Closed') run("update tickets set status = 'closed' where id = ?")
@@ -50,10 +61,22 @@ export default defineQuery({
         run('insert into invitations values (?, ?, ?, ?)', data.hash, data.role, data.expiresAt)
       else if (type === 'InvitationClosed')
         run('delete from invitations where org = ? and hash = ?', data.hash)
-      else if (type === 'NameSet') run('replace into names values (?, ?)', data.name)
+      else if (type === 'NameSet' && isErased) run("replace into names values (?, ?, 'done')", formerName(id))
+      else if (type === 'NameSet') run('replace into names values (?, ?, null)', data.name)
+      else if (type === 'ErasureRequested')
+        run(
+          `insert into names values (?, ?, 'done')
+           on conflict do update set name = excluded.name, erasure = coalesce(erasure, 'requested')`,
+          formerName(id),
+        )
     }
   },
   answer: {
+    profile: defineAnswer({
+      parameters: z.object({ user: z.string() }),
+      answer: (db, { user }) =>
+        db.prepare<[string], Profile>('select name, erasure from names where user = ?').get(user) ?? null,
+    }),
     organisations: defineAnswer({
       parameters: z.object({ user: z.string() }),
       answer: (db, { user }) =>
