@@ -10,7 +10,16 @@ import type { EventEnvelope } from '../core/events/event.ts'
 import { CallError, call, pathOfAggregate, readEvents, usePolled } from './calls.ts'
 import { type ApiDocument, type CommandFields, readCommands } from './command-fields.ts'
 import { CommandForm } from './command-form.tsx'
-import { Failure, NameInput, onSubmitted, Section, TableHead, Time } from './elements.tsx'
+import {
+  AggregateLink,
+  Failure,
+  NameInput,
+  onSubmitted,
+  RouteForm,
+  Section,
+  TableHead,
+  Time,
+} from './elements.tsx'
 import { EventItem, useLiveEvents } from './events.tsx'
 import { formatCount, formatNumber } from './format.ts'
 import { type May, useMay } from './rights.ts'
@@ -42,13 +51,13 @@ export function AggregatesView(props: {
   return (
     <main class="single">
       <h1 class="unseen">Aggregates</h1>
-      <form
+      <RouteForm
         class="row"
-        aria-label="Find an aggregate"
+        label="Find an aggregate"
         // A new key resets the form to the aggregate in the URL.
         key={aggregate === null ? '' : hrefOfAggregate(aggregate)}
         onSubmit={onSubmitted(read =>
-          location.assign(hrefOfAggregate({ type: read('type'), id: read('id') })),
+          location.assign(hrefOfAggregate({ type: read('type').trim(), id: read('id') })),
         )}
       >
         <NameInput
@@ -67,7 +76,7 @@ export function AggregatesView(props: {
         <button type="submit" class="primary">
           Find
         </button>
-      </form>
+      </RouteForm>
       <Failure error={document.error ?? stats.error} />
       {numbers.length > 0 && <Types numbers={numbers} />}
       {aggregate === null && may('events') && <RecentEvents />}
@@ -120,11 +129,13 @@ function RecentEvents(): JSX.Element {
 }
 
 interface Found {
-  /** Null if the aggregate has no events, or the token lacks permission. */
+  /** Null if the aggregate has no events or is quarantined, or the token lacks permission. */
   readonly loaded: LoadedAggregate | null
+  /** The refusal to load a quarantined aggregate. */
+  readonly quarantine: CallError | null
   /** Null if the token lacks permission. */
   readonly explanation: Explanation | null
-  /** The newest events without a gap, newest first. */
+  /** The newest events, or those around the cause of a quarantine. They have no gap, and the newest is first. */
   readonly events: readonly EventEnvelope[]
 }
 
@@ -143,8 +154,14 @@ function Aggregate(props: {
     (signal): Promise<Found> =>
       findAggregate(aggregate, { signal, may, wanted, known: answer?.events ?? [] }),
   )
+  const showMore = (): void => {
+    setWanted((answer?.events.length ?? 0) + eventsAtOnce)
+    refresh()
+  }
   if (answer === null) return error === null ? <p class="dim">Loading …</p> : <Failure error={error} />
-  const { loaded, events } = answer
+  const { loaded, quarantine, events } = answer
+  if (quarantine !== null)
+    return <Quarantined {...{ aggregate, error, wanted, showMore }} found={{ ...answer, quarantine }} />
   // An old explanation could name a dead node as the leader.
   const explanation = error === null ? answer.explanation : null
   const oldest = events.at(-1)
@@ -152,10 +169,6 @@ function Aggregate(props: {
   const allowed = commands.filter(({ name }) => may('execute', { type, id, command: name }))
   const maySend = commands.length === 0 ? may('execute', aggregate) : allowed.length > 0
   const count = loaded === null ? 'has no events' : formatCount(loaded.sequence, 'event')
-  const showOlder = (): void => {
-    setWanted(events.length + eventsAtOnce)
-    refresh()
-  }
   return (
     <>
       <Failure error={error} />
@@ -163,6 +176,12 @@ function Aggregate(props: {
         {events.length > 0 && (
           <p>
             <a href={hrefOfStory(`${type}/${id}`)}>Story</a>: causes, effects and pending timers
+          </p>
+        )}
+        {loaded === null && ![id, ''].includes(id.trim()) && (
+          <p>
+            This id begins or ends with a space. Did you mean{' '}
+            <AggregateLink aggregate={{ type, id: id.trim() }} />?
           </p>
         )}
         {explanation !== null && <Refusals explanation={explanation} />}
@@ -199,7 +218,7 @@ function Aggregate(props: {
             ))}
           </ol>
           {oldest.sequence > 1 && oldest.type !== removedEventType && (
-            <button type="button" onClick={showOlder}>
+            <button type="button" onClick={showMore}>
               Show older events
             </button>
           )}
@@ -209,6 +228,49 @@ function Aggregate(props: {
     </>
   )
 }
+
+/** A quarantined aggregate has no state, and accepts no commands. */
+function Quarantined(props: {
+  readonly aggregate: AggregateKey
+  readonly found: Found & { readonly quarantine: CallError }
+  readonly error: CallError | null
+  readonly wanted: number
+  readonly showMore: () => void
+}): JSX.Element {
+  const { aggregate, found, error, wanted } = props
+  const { quarantine, events, explanation } = found
+  const cause = causeOf(quarantine)
+  const oldest = events.at(-1)
+  const hasOlder = oldest !== undefined && oldest.sequence > 1 && oldest.type !== removedEventType
+  const mayHaveNewer = (events[0]?.sequence ?? 0) >= cause + wanted
+  return (
+    <>
+      <Failure error={error} />
+      <Section id="found" title={`${aggregate.type}/${aggregate.id}`} about="quarantined">
+        <Failure error={quarantine} />
+      </Section>
+      {events.length > 0 && (
+        <Section id="history" title="Events" about={`around event ${cause}, newest first`}>
+          <ol class="events">
+            {events.map(event => (
+              <EventItem key={event.id} event={event} isOfAggregate isFailing={event.sequence === cause} />
+            ))}
+          </ol>
+          {(hasOlder || mayHaveNewer) && (
+            <button type="button" onClick={props.showMore}>
+              Show more events
+            </button>
+          )}
+        </Section>
+      )}
+      {explanation !== null && error === null && <Whereabouts explanation={explanation} />}
+    </>
+  )
+}
+
+/** Returns the sequence of the event that has quarantined the aggregate. */
+const causeOf = (quarantine: CallError): number =>
+  (quarantine.details as { readonly sequence: number }).sequence
 
 interface History {
   /** The number of events that the user has asked for. */
@@ -221,16 +283,34 @@ async function findAggregate(
   { signal, may, ...history }: History & { readonly signal: AbortSignal; readonly may: May },
 ): Promise<Found> {
   const path = pathOfAggregate(aggregate)
-  const orNull = (error: unknown): null => {
+  const toResult = (error: unknown): CallError | null => {
+    if (error instanceof CallError && error.code === 'AGGREGATE_QUARANTINED') return error
     if (error instanceof CallError && error.code === 'ENTITY_NOT_FOUND') return null
     throw error
   }
   const [loaded, explanation] = await Promise.all([
-    may('load', aggregate) ? call<LoadedAggregate>(`v1/aggregates/${path}`, { signal }).catch(orNull) : null,
+    may('load', aggregate)
+      ? call<LoadedAggregate>(`v1/aggregates/${path}`, { signal }).catch(toResult)
+      : null,
     may('status') ? call<Explanation>(`v1/explain/${path}`, { signal }) : null,
   ])
-  const events = loaded !== null && may('events', aggregate) ? await readHistory(loaded, history) : []
-  return { loaded, explanation, events }
+  const mayRead = may('events', aggregate)
+  if (loaded instanceof CallError) {
+    const events = mayRead ? await readAround(aggregate, causeOf(loaded), history.wanted) : []
+    return { loaded: null, quarantine: loaded, explanation, events }
+  }
+  const events = loaded !== null && mayRead ? await readHistory(loaded, history) : []
+  return { loaded, quarantine: null, explanation, events }
+}
+
+/** Reads one event, and up to `count` on each side of it. */
+async function readAround(
+  aggregate: AggregateKey,
+  sequence: number,
+  count: number,
+): Promise<Found['events']> {
+  const from = Math.max(1, sequence - count)
+  return (await readEvents(aggregate, from, sequence + count - from + 1)).toReversed()
 }
 
 /** Reads the whole list in one request, so that it has no gap. A known event stays while it is among the newest. */

@@ -1,6 +1,7 @@
 // Calls to the node that serves this page. They carry the access token and a deadline, and polling pauses while the tab
 // is hidden.
 import { useCallback, useEffect, useRef, useState } from 'preact/hooks'
+import { escapeDotSegments } from '../api/http/dot-segments.ts'
 import { callTimeoutMs } from '../api/timeouts.ts'
 import { explainProbe, isAmbiguousPath, probePath } from '../client/decoding-proxy.ts'
 import type { AggregateKey } from '../core/aggregate/command.ts'
@@ -56,7 +57,7 @@ export async function send(path: string, options: CallOptions = {}): Promise<Res
   // The node refuses the placeholder, whereas `fetch` would throw for a character that no header can carry.
   const known = token.get()?.replace(/[^ -\xff]/g, '?') ?? null
   const signals = [signal, timeoutMs === undefined ? undefined : AbortSignal.timeout(timeoutMs)]
-  const response = await fetch(location.origin + nodePath() + path, {
+  const response = await fetch(location.origin + nodePath() + escapeDotSegments(path), {
     method,
     headers: {
       ...(known === null ? {} : { authorization: `Bearer ${known}` }),

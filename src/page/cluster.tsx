@@ -8,6 +8,7 @@ import { Activity } from './activity.tsx'
 import { call, usePolled } from './calls.ts'
 import { confirm, Failure, Section, TableHead, useDoing } from './elements.tsx'
 import { formatCount, formatNumber, formatSince, formatTime, withoutIds } from './format.ts'
+import { resumeCluster } from './resume-cluster.ts'
 import { useMay } from './rights.ts'
 import { hrefOf } from './routes.ts'
 import { adviceOf, describeDatabaseTolerance, describeFaultTolerance } from './words.ts'
@@ -61,7 +62,7 @@ function Problems({ status }: { readonly status: NodeStatus }): JSX.Element | nu
         Problems and fixes
       </h2>
       <ol class="problems">
-        {problems.map(({ weight, who, what, todo, subject }) => {
+        {problems.map(({ promise, weight, who, what, todo, subject }) => {
           return (
             <li key={`${who.join()} ${what}`} class={weight === 'passing' ? 'quiet' : weight}>
               <strong>
@@ -69,6 +70,7 @@ function Problems({ status }: { readonly status: NodeStatus }): JSX.Element | nu
                 {withoutIds(what)}
               </strong>
               {todo !== null && subject === undefined && <span>{adviceOf(todo)}</span>}
+              {promise === 'resumed' && <ResumeButton />}
               {subject !== undefined && (
                 <a href={hrefOf(['processing', subject.kind, subject.name])}>
                   {subject.hasFailures ? 'Show the failures' : 'Show details'}
@@ -85,6 +87,21 @@ function Problems({ status }: { readonly status: NodeStatus }): JSX.Element | nu
         ))}
       </ol>
     </section>
+  )
+}
+
+function ResumeButton(): JSX.Element | null {
+  const doing = useDoing()
+  const may = useMay()
+  const resume = (): void => void doing.run(async () => ((await resumeCluster()) ? 'Resumed.' : ''))
+  if (!may('operate')) return null
+  return (
+    <>
+      <button type="button" aria-disabled={doing.isBusy} onClick={resume}>
+        Resume the cluster
+      </button>
+      {doing.said}
+    </>
   )
 }
 
@@ -179,7 +196,7 @@ function FaultTolerance({ status, members }: PartitionProps): JSX.Element {
           <p key={member.peerId}>
             {takenOver(member, { canReplace: full >= replicas && replaceAfterMs > 0, replaceAfterMs })}{' '}
             {may('operate') && (
-              <button type="button" disabled={doing.isBusy} onClick={() => remove(member)}>
+              <button type="button" aria-disabled={doing.isBusy} onClick={() => remove(member)}>
                 Remove {member.name}
               </button>
             )}

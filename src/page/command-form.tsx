@@ -56,7 +56,7 @@ export function CommandForm(props: {
         )}
       </label>
       <DataInputs key={commands.length === 0 ? '' : name} label="Data" fields={fields} />
-      <button type="submit" class="primary" disabled={doing.isBusy}>
+      <button type="submit" class="primary" aria-disabled={doing.isBusy}>
         Send
       </button>
       {doing.said}

@@ -81,14 +81,43 @@ export const NameInput = (props: {
   )
 }
 
-/** Makes a submit handler, which gets the trimmed value of each input by its name. */
+/** Makes a submit handler, which gets the value of each input by its name. An id may begin or end with a space. */
 export const onSubmitted =
   (handle: (read: (name: string) => string) => void) =>
   (event: TargetedSubmitEvent<HTMLFormElement>): void => {
     event.preventDefault()
     const form = new FormData(event.currentTarget)
-    handle(name => String(form.get(name) ?? '').trim())
+    handle(name => String(form.get(name) ?? ''))
   }
+
+/** The field that had the focus in the form that the current rendering has removed. */
+let lostFocus: { readonly label: string; readonly index: number } | undefined
+
+/** A form that shows the values in the URL. A new URL replaces it, and its successor takes over the focus. */
+export function RouteForm(props: {
+  readonly label: string
+  readonly class?: string
+  readonly onSubmit: (event: TargetedSubmitEvent<HTMLFormElement>) => void
+  readonly children: ComponentChildren
+}): JSX.Element {
+  const { label, ...rest } = props
+  const form = useRef<HTMLFormElement>(null)
+  useLayoutEffect(() => {
+    const fields = form.current?.elements ?? []
+    const field = lostFocus?.label === label ? fields[lostFocus.index] : undefined
+    if (field instanceof HTMLElement) field.focus()
+    if (field instanceof HTMLInputElement) field.select()
+    return () => {
+      const index = [...fields].indexOf(document.activeElement as Element)
+      if (index === -1) return
+      lostFocus = { label, index }
+      queueMicrotask(() => {
+        lostFocus = undefined
+      })
+    }
+  }, [])
+  return <form ref={form} aria-label={label} {...rest} />
+}
 
 export function Section(props: {
   readonly title: string

@@ -7,7 +7,7 @@ import type { EventEnvelope } from '../core/events/event.ts'
 import { type EventLocator, parseEventId } from '../core/events/record.ts'
 import { packToken, parseToken } from '../core/history/token.ts'
 import { CallError, call, pathOfAggregate, pause, toCallError } from './calls.ts'
-import { AggregateLink, Failure, NameInput, onSubmitted, Section, Time } from './elements.tsx'
+import { AggregateLink, Failure, NameInput, onSubmitted, RouteForm, Section, Time } from './elements.tsx'
 import { loadEvent } from './failures.tsx'
 import { formatCount, formatJson, shorten } from './format.ts'
 import { readStream } from './read-stream.ts'
@@ -19,6 +19,8 @@ export function EventItem(props: {
   readonly event: EventEnvelope
   readonly isOfAggregate?: boolean
   readonly isOpen?: boolean
+  /** Marks the event that has quarantined its aggregate. */
+  readonly isFailing?: boolean
 }): JSX.Element {
   const { event } = props
   const may = useMay()
@@ -26,13 +28,14 @@ export function EventItem(props: {
   const about = Object.entries(metadata)
   return (
     <li>
-      <details class="event" open={props.isOpen}>
+      <details class={props.isFailing === true ? 'event failing' : 'event'} open={props.isOpen}>
         <summary>
           <Time time={event.time} />
           <span class="event-type">{event.type}</span>
           <span>
             {props.isOfAggregate !== true && `${aggregate.type}/${aggregate.id} `}
             <span class="dim">#{sequence}</span>
+            {props.isFailing === true && <strong class="bad"> causes the quarantine</strong>}
           </span>
           <code>{shorten(JSON.stringify(data) ?? '')}</code>
         </summary>
@@ -130,14 +133,15 @@ function LatestEvents({ filter }: { readonly filter: Filter }): JSX.Element {
   return (
     <main class="single">
       <h1 class="unseen">Events</h1>
-      <form
+      <RouteForm
         class="row"
-        aria-label="Event filter"
+        label="Event filter"
         onSubmit={onSubmitted(read => {
-          location.hash = hrefOf(
-            ['events'],
-            Object.fromEntries(Object.keys(filter).map(name => [name, read(name)])),
-          )
+          location.hash = hrefOf(['events'], {
+            aggregateType: read('aggregateType').trim(),
+            aggregateId: read('aggregateId'),
+            eventType: read('eventType').trim(),
+          })
         })}
       >
         <NameInput label="Aggregate type" name="aggregateType" defaultValue={filter.aggregateType} />
@@ -147,7 +151,7 @@ function LatestEvents({ filter }: { readonly filter: Filter }): JSX.Element {
         <button type="button" aria-pressed={isPaused} onClick={() => setPaused(!isPaused)}>
           Pause
         </button>
-      </form>
+      </RouteForm>
       <Failure error={error} />
       <Section id="live" title="Latest events" about="newest first, as they are committed">
         {newer > 0 && (

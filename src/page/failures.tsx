@@ -68,7 +68,7 @@ export function OwnerFailures(props: {
   const button = (action: Action, one: Failure | null, label: string): JSX.Element => (
     <button
       type="button"
-      disabled={doing.isBusy}
+      aria-disabled={doing.isBusy}
       aria-label={`${label}: ${one === null ? id : `${one.what} of ${one.aggregate.type}/${one.aggregate.id}`}`}
       onClick={() => handle(action, one)}
     >

@@ -2,8 +2,8 @@
 import type { JSX } from 'preact'
 import type { NodeStatus } from '../api/node-api.ts'
 import { type Found, type FoundList, prefixMatchesMax } from '../api/status/story-api.ts'
-import { usePolled } from './calls.ts'
-import { Failure, onSubmitted, Section } from './elements.tsx'
+import { call, usePolled } from './calls.ts'
+import { Failure, onSubmitted, RouteForm, Section } from './elements.tsx'
 import { formatCount, formatTime } from './format.ts'
 import { useKindOf } from './reader-kinds.ts'
 import { hrefOf, hrefOfAggregate, hrefOfEvent, hrefOfStory } from './routes.ts'
@@ -14,10 +14,11 @@ const pollMs = 30_000
 export function FindBox({ text }: { readonly text: string }): JSX.Element {
   return (
     <search>
-      <form
+      <RouteForm
         key={text}
+        label="Search"
         onSubmit={onSubmitted(read => {
-          if (read('text') !== '') location.hash = hrefOf(['find', read('text')])
+          if (read('text').trim() !== '') location.hash = hrefOf(['find', read('text')])
         })}
       >
         <input
@@ -30,7 +31,7 @@ export function FindBox({ text }: { readonly text: string }): JSX.Element {
           autocapitalize="none"
           spellcheck={false}
         />
-      </form>
+      </RouteForm>
     </search>
   )
 }
@@ -41,9 +42,9 @@ export function FindView(props: {
   readonly status: NodeStatus | null
 }): JSX.Element {
   const { text, status } = props
-  const { answer, error } = usePolled<FoundList>(`v1/find/${encodeURIComponent(text)}`, pollMs)
+  const { answer, error } = usePolled(text, pollMs, signal => search(text, signal))
   const kindOf = useKindOf()
-  const workers = workersCalled(text, status)
+  const workers = workersCalled(text.trim(), status)
   const found = answer?.found ?? []
   const byType = Map.groupBy(
     found.filter(one => one.kind === 'aggregate'),
@@ -94,6 +95,12 @@ export function FindView(props: {
       </Section>
     </main>
   )
+}
+
+/** Spaces around the text are part of an id if that finds something, and otherwise came with a pasted text. */
+async function search(text: string, signal: AbortSignal): Promise<FoundList> {
+  const list = await call<FoundList>(`v1/find/${encodeURIComponent(text)}`, { signal })
+  return list.found.length > 0 || [text, ''].includes(text.trim()) ? list : await search(text.trim(), signal)
 }
 
 function FoundItem({ one }: { readonly one: Found }): JSX.Element {

@@ -32,7 +32,11 @@ export function Instances({ name }: { readonly name: string }): JSX.Element {
             {label}
           </button>
         ))}
-        <button type="button" disabled={next === null} onClick={() => show({ filter, after: next ?? '' })}>
+        <button
+          type="button"
+          aria-disabled={next === null}
+          onClick={() => show({ filter, after: next ?? '' })}
+        >
           Next page
         </button>
       </p>

@@ -12,11 +12,13 @@ import { EventsView } from './events.tsx'
 import { FindBox, FindView } from './find.tsx'
 import { formatCount, formatTime } from './format.ts'
 import { MapView } from './map.tsx'
+import { findNodePath } from './node-path.ts'
 import { countParked, ProcessingView } from './processing.tsx'
 import { QuestionsView } from './questions.tsx'
 import { Reactions } from './reader-kinds.ts'
+import { ignoreRepeatedPresses } from './repeated-presses.ts'
 import { type May, mayWith, Rights, useMay } from './rights.ts'
-import { eventOfRoute, hrefOf, parseRoute, type Route } from './routes.ts'
+import { decodePart, eventOfRoute, hrefOf, parseRoute, type Route } from './routes.ts'
 import { SpeedView } from './speed.tsx'
 import { StoryView } from './story.tsx'
 
@@ -287,23 +289,22 @@ function useTitle({ state, words }: Verdict, name: string): void {
   }, [state, words, name])
 }
 
-/** The link that `start` writes has the token in its fragment, which browsers do not send. It must not stay in the address bar. */
-function takeTokenFromLink(): void {
-  const linked = /^#token=(\w+)$/.exec(location.hash)?.[1]
-  if (linked === undefined) return
-  token.set(linked)
+/**
+ * Stores the token of a sign-in link, and returns whether there was one. It is in the fragment, which browsers do not send,
+ * and must not stay in the address bar.
+ */
+async function takeTokenFromLink(): Promise<boolean> {
+  const linked = /^#token=(.+)$/.exec(location.hash)?.[1]
+  if (linked === undefined) return false
   history.replaceState(history.state, '', location.pathname + location.search)
+  // The token is stored under the node's path. If the node does not respond, the first call reports that.
+  await Promise.allSettled([findNodePath()])
+  token.set(decodePart(linked))
+  return true
 }
 
-/** A node can answer between the two clicks of a double click, so disabling a busy button is not enough. */
-function ignoreSecondClick(event: MouseEvent): void {
-  if (event.detail < 2 || !(event.target as Element).closest('button:not(.slider *)')) return
-  event.preventDefault()
-  event.stopPropagation()
-}
-
-addEventListener('click', ignoreSecondClick, { capture: true })
-// Holding Enter down would submit a form again and again.
-addEventListener('keydown', event => event.repeat && event.key === 'Enter' && event.preventDefault())
-takeTokenFromLink()
+ignoreRepeatedPresses()
+// A link that is pasted into an open tab changes only the fragment. The reload discards what the previous token has read.
+addEventListener('hashchange', async () => (await takeTokenFromLink()) && location.reload())
+await takeTokenFromLink()
 render(<App />, document.getElementById('page') ?? document.body)

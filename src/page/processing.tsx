@@ -3,7 +3,13 @@ import type { ComponentChildren, JSX } from 'preact'
 import type { NodeStatus } from '../api/node-api.ts'
 import type { ConsumerStatus } from '../api/readers/consumers-api.ts'
 import { describeFailedAnswer } from '../api/readers/describe-answers.ts'
-import { describeKind, describeState, describeWork, isRoutineRetry } from '../api/readers/describe-calls.ts'
+import {
+  describeConsumerState,
+  describeKind,
+  describeState,
+  describeWork,
+  isRoutineRetry,
+} from '../api/readers/describe-calls.ts'
 import { describeMissing } from '../api/readers/describe-missing.ts'
 import { describeLastVerification, describeTable } from '../api/readers/describe-verification.ts'
 import type { FailureList, FailuresOf } from '../api/readers/failures-api.ts'
@@ -17,6 +23,7 @@ import { OwnerFailures } from './failures.tsx'
 import { formatCount, formatNumber, formatSince, formatTime } from './format.ts'
 import { Instances } from './instances.tsx'
 import { Lag, rememberLags } from './lag.tsx'
+import { resumeCluster } from './resume-cluster.ts'
 import { useMay } from './rights.ts'
 import { hrefOf } from './routes.ts'
 
@@ -215,6 +222,13 @@ function Verification(verification: QueryVerification): JSX.Element {
   )
 }
 
+const confirmRebuild = (name: string): Promise<boolean> =>
+  confirm({
+    title: `Rebuild ${name}?`,
+    text: 'This is a function query. It will receive all events again, and repeat every outside call that it makes for them.',
+    action: 'Rebuild',
+  })
+
 function QueryItem({
   query,
   refresh,
@@ -225,21 +239,26 @@ function QueryItem({
   const { name, state, lag, lagSeconds, progress, building } = query
   const doing = useDoing()
   const may = useMay()
+  const isPaused = state === 'paused'
+  const isRestored = isPaused && query.reason !== undefined
   const change = (action: 'rebuild' | 'pause' | 'resume', said: string): void =>
     void doing.run(async () => {
+      if (action === 'rebuild' && query.isFunction && !(await confirmRebuild(name))) return ''
+      if (action === 'resume' && isRestored && !(await resumeCluster())) return ''
       await call(`v1/queries/${encodeURIComponent(name)}/-/${action}`, { method: 'POST' })
       refresh()
       return said
     })
   const isBad = state === 'failed' || state === 'retrying' || state === 'stopped'
   const way = building?.progress ?? progress
-  const isPaused = state === 'paused'
   return (
     <li>
       <div class="worker">
         <ReaderSummary
-          {...{ name, state, isBad, lag }}
+          {...{ name, lag }}
           kind="query"
+          state={isRestored ? 'paused since the restore' : state}
+          isBad={isBad || isRestored}
           cost={query}
           more={lag > 0 && lagSeconds >= 1 ? [`${formatDuration(lagSeconds * 1000)} of lag`] : []}
         />
@@ -247,7 +266,7 @@ function QueryItem({
           <span class="buttons">
             <button
               type="button"
-              disabled={doing.isBusy || isPaused || building !== null}
+              aria-disabled={doing.isBusy || isPaused || building !== null}
               aria-label={`Rebuild ${name}`}
               onClick={() => change('rebuild', 'Rebuild requested.')}
             >
@@ -255,7 +274,7 @@ function QueryItem({
             </button>
             <button
               type="button"
-              disabled={doing.isBusy}
+              aria-disabled={doing.isBusy}
               aria-label={`${isPaused ? 'Resume' : 'Pause'} ${name}`}
               onClick={() => (isPaused ? change('resume', 'Resumed.') : change('pause', 'Paused.'))}
             >
@@ -305,15 +324,7 @@ function ReactionItem(props: {
   const labels = partitions === 0 ? ['Pause', 'Resume'] : [isPaused ? 'Resume' : 'Pause']
   const change = (label: string): void =>
     void doing.run(async () => {
-      if (pausedBy === 'restore' && !reaction.waitsForServer) {
-        const isSure = await confirm({
-          title: 'Resume all handlers, activities, consumers and function queries?',
-          text: 'This cluster was restored. Resume only if the old cluster is stopped and this one may call outside services. Calls since the restore point can be repeated.',
-          action: 'Resume',
-        })
-        if (!isSure) return ''
-        await call('v1/cluster/resume', { method: 'POST' })
-      }
+      if (pausedBy === 'restore' && !reaction.waitsForServer && !(await resumeCluster())) return ''
       const group = kind === 'process' ? 'processes' : 'handlers'
       await call(`v1/${group}/${encodeURIComponent(name)}/${label.toLowerCase()}`, { method: 'POST' })
       refresh()
@@ -330,7 +341,12 @@ function ReactionItem(props: {
           name={name}
           lag={lag === 0 && missing.length > 0 ? null : lag}
           cost={reaction}
-          isBad={(isFailing && !isRoutine) || isPaused || waitsFor !== undefined}
+          isBad={
+            (isFailing && !isRoutine) ||
+            isPaused ||
+            reaction.areTimersPaused === true ||
+            waitsFor !== undefined
+          }
           state={`${describeKind(reaction)}, ${describeState(reaction)}`}
           more={[
             ...(timers > 0 ? [formatCount(timers, 'timer')] : []),
@@ -345,11 +361,11 @@ function ReactionItem(props: {
         </ReaderSummary>
         {may('operate') && (
           <span class="buttons">
-            {labels.map(label => (
+            {labels.map((label, index) => (
               <button
-                key={label}
+                key={index}
                 type="button"
-                disabled={doing.isBusy}
+                aria-disabled={doing.isBusy}
                 aria-label={`${label} ${name}`}
                 onClick={() => change(label)}
               >
@@ -366,13 +382,15 @@ function ReactionItem(props: {
 }
 
 function ConsumerItem(props: { readonly consumer: ConsumerStatus }): JSX.Element {
-  const { name, state, lag, silentSeconds, lastError } = props.consumer
+  const { name, state, lag, silentSeconds, lastError, pausedBy } = props.consumer
   const isBad = state === 'retrying'
   return (
     <li>
       <ReaderSummary
-        {...{ name, state, isBad, lag }}
+        {...{ name, lag }}
         kind="consumer"
+        state={describeConsumerState(props.consumer)}
+        isBad={isBad || pausedBy !== undefined}
         more={
           lag > 0 && silentSeconds > 60
             ? [`no worker has polled for ${formatDuration(silentSeconds * 1000)}`]

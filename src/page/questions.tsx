@@ -8,7 +8,7 @@ import { tableOf } from '../core/text/format.ts'
 import { CallError, call, pause, toCallError, usePolled } from './calls.ts'
 import { type ApiDocument, readAsked, readQuestions } from './command-fields.ts'
 import { DataInputs, readJson, readValues } from './data-inputs.tsx'
-import { Failure, Section, useDoing } from './elements.tsx'
+import { Failure, RouteForm, Section, useDoing } from './elements.tsx'
 import { formatCount, formatJson, formatNumber } from './format.ts'
 import { useMay } from './rights.ts'
 import { hrefOf, type Route } from './routes.ts'
@@ -86,13 +86,13 @@ export function QuestionsView(props: {
             </select>
           </label>
           {chosen !== undefined && (
-            <form key={`${query} ${question} ${search}`} class="command" aria-label="Ask" onSubmit={ask}>
+            <RouteForm key={`${query} ${question} ${search}`} class="command" label="Ask" onSubmit={ask}>
               <DataInputs label="Parameters" json={parameters} {...{ fields, search }} />
               <button type="submit" class="primary">
                 Ask
               </button>
               {doing.said}
-            </form>
+            </RouteForm>
           )}
         </div>
       )}

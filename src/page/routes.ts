@@ -16,7 +16,7 @@ export function parseRoute(hash: string): Route {
 }
 
 /** Tolerates invalid escapes, because a user may have typed the URL. */
-function decodePart(text: string): string {
+export function decodePart(text: string): string {
   try {
     return decodeURIComponent(text)
   } catch {

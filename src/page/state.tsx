@@ -56,7 +56,7 @@ export function StateSection(props: {
   const step = (by: number, label: string): JSX.Element => (
     <button
       type="button"
-      disabled={chosen + by < 1 || chosen + by > sequence}
+      aria-disabled={chosen + by < 1 || chosen + by > sequence}
       aria-label={label}
       onClick={() => setMoved(chosen + by)}
     >

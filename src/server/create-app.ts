@@ -3,6 +3,7 @@
 import type { Http2Stream } from 'node:http2'
 import fastify, { type FastifyInstance, type FastifyReply, type FastifyRequest } from 'fastify'
 import { parseJson } from '../api/commands/command-request.ts'
+import { unescapeDotSegments } from '../api/http/dot-segments.ts'
 import { statusOfFailure } from '../api/http/status-of-error.ts'
 import { GlynError, isGlynError, toErrorBody } from '../core/errors.ts'
 import { mayBeRounded } from '../core/json/json.ts'
@@ -66,6 +67,7 @@ export function createApp(context: ServerContext, options: AppOptions): FastifyI
   const app = fastify({
     bodyLimit: bodyBytesMax,
     genReqId: requestIdOf,
+    rewriteUrl: ({ url = '/' }) => unescapeDotSegments(url),
     forceCloseConnections: 'idle',
     // Our own response says what to do.
     return503OnClosing: false,

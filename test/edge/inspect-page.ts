@@ -1,4 +1,4 @@
-// Checks a page of examples/subscriptions with axe, on a desktop and on a phone. `SCREENSHOTS=<folder>` saves pictures of it.
+// Checks a page with axe, on a desktop and on a phone. `SCREENSHOTS=<folder>` saves pictures of it.
 import { readFileSync } from 'node:fs'
 import { createRequire } from 'node:module'
 import { join } from 'node:path'

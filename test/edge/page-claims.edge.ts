@@ -10,6 +10,7 @@ import { createControlClient } from '../../src/client/control-client.ts'
 import { askInWords, createWorkplace, eventually, type RealNode, settled } from '../e2e/real-node.ts'
 import { httpToken } from '../support/http-token.ts'
 import { startPostgres } from '../support/postgres-server.ts'
+import { inspectPage } from './inspect-page.ts'
 import { startBrowser } from './start-browser.ts'
 
 t.setTimeout(900_000)
@@ -17,7 +18,7 @@ const soonMs = 60_000
 const workplace = createWorkplace()
 t.teardown(() => workplace.close())
 const config = join(workplace.folder, 'config')
-/** While this file exists, the question `fragile` throws. */
+/** While this file exists, the question `fragile` and the handler `strict` throw. */
 const bug = join(workplace.folder, 'bug')
 for (const [file, code] of Object.entries({
   'aggregates/note.ts': `defineAggregate({
@@ -28,7 +29,24 @@ for (const [file, code] of Object.entries({
       Tag: z.object({ tags: z.array(z.string()), by: z.string() }),
     },
     handle: (_, { type, data }) => ({ type: type === 'Write' ? 'Written' : 'Tagged', data }),
-    apply: (_, { data }) => data,
+    apply(_, { data }) {
+      if (data.text === 'poison' && existsSync(${JSON.stringify(bug)})) throw new Error('apply is broken')
+      return data
+    },
+  })`,
+  'queries/notify.ts': 'function notify() {}',
+  'handlers/strict.ts': `defineHandler({
+    name: 'strict',
+    filter: { eventTypes: ['Tagged'] },
+    onError: 'stop',
+    handle() { if (existsSync(${JSON.stringify(bug)})) throw new Error('no such mailbox') },
+  })`,
+  'processes/remind.ts': `defineProcess({
+    name: 'remind',
+    filter: { eventTypes: ['Tagged'] },
+    correlate: ({ aggregate }) => aggregate.id,
+    emptyState: {},
+    react: () => [],
   })`,
   'queries/notes.ts': `defineQuery({
     name: 'notes',
@@ -55,7 +73,7 @@ for (const [file, code] of Object.entries({
 })) {
   mkdirSync(dirname(join(config, file)), { recursive: true })
   const imports = `import { existsSync } from 'node:fs'
-    import { defineAggregate, defineHandler, defineQuery } from 'glyn-node'
+    import { defineAggregate, defineHandler, defineProcess, defineQuery } from 'glyn-node'
     import { z } from 'glyn-node/zod'`
   writeFileSync(join(config, file), `${imports}\nexport default ${code}`)
 }
@@ -153,6 +171,89 @@ t.test('a double click and a held key send one command, and a later click sends 
   await button(page, 'Send').click()
   await see(page, '#4')
   t.match(await dataOf('double'), [{ text: 'one' }, { text: 'two' }, { text: 'three' }, { text: 'three' }])
+})
+
+t.test('two presses of Enter send one command, and every form keeps the focus', async t => {
+  const within = await browser.newContext()
+  t.teardown(() => within.close())
+  within.setDefaultTimeout(soonMs)
+  const page = await open(t, 'aggregates/note/keys', { within })
+  const focused = () => page.evaluate('document.activeElement.name || document.activeElement.textContent')
+  await page.getByLabel('text').fill('one')
+  for (const [timeMs, shown] of [
+    [0, '#1'],
+    [120, '#1'],
+    [1000, '#2'],
+  ] as const) {
+    await within.clock.setFixedTime(Date.UTC(2030, 0) + timeMs)
+    await (timeMs < 1000 ? page.keyboard.press('Enter') : button(page, 'Send').press('Enter'))
+    await Promise.all([see(page, shown), see(page, 'Accepted')])
+  }
+  t.same([(await dataOf('keys')).length, await focused()], [2, 'Send'])
+
+  for (const [route, label, text, shown, name] of [
+    ['aggregates/note/keys', 'Id', 'other', 'note/other', 'id'],
+    ['events', 'Aggregate id', 'keys', 'Enter the aggregate type too', 'aggregateId'],
+    ['questions/notes/echo?size=s', 'limit', '77', '77', /limit/],
+    ['map', 'Find an id', ' keys ', 'The story of note/keys', 'text'],
+  ] as const) {
+    await go(page, route)
+    await page.getByLabel(new RegExp(`^${label}`)).fill(text)
+    await page.keyboard.press('Enter')
+    await see(page, shown)
+    t.match(await focused(), name, `#/${route}`)
+  }
+})
+
+t.test('every id opens, and a long one fits on a phone', async t => {
+  const page = await open(t, 'aggregates')
+  for (const id of ['.', '..', ' a']) {
+    await client.execute('note', id, { type: 'Write', data: { text: `(${id})` } })
+    await page.getByRole('combobox', { name: 'Type' }).fill('note')
+    await page.getByLabel('Id', { exact: true }).fill(id)
+    await button(page, 'Find').click()
+    await see(page, `"text": "(${id})"`)
+    await sendNote(page, 'second')
+    await see(page, '#2')
+    t.equal((await dataOf(id)).length, 2, JSON.stringify(id))
+    await page.getByRole('searchbox').fill(id)
+    await page.keyboard.press('Enter')
+    await page.locator(`a[href="#/story/${encodeURIComponent(`note/${id}`)}"]`).click()
+    await see(page, 'Written')
+    await go(page, 'aggregates')
+  }
+  await go(page, 'aggregates/note/keys%20')
+  await see(page, 'Did you mean note/keys?')
+
+  const long = 'W'.repeat(200)
+  await write(long)
+  await page.setViewportSize({ width: 360, height: 740 })
+  for (const [route, shown] of Object.entries({
+    [`aggregates/note/${long}`]: '#1',
+    [`story/note%2F${long}`]: 'Written',
+    [`find/${long}`]: 'The story of',
+    [`events/note/${long}/1`]: 'Metadata',
+    [`processing/handler/${long}`]: 'has no handler',
+    [`events?aggregateType=note&aggregateId=${long}`]: '#1',
+    [`questions/notes/${long}`]: 'has no question',
+  })) {
+    await go(page, route)
+    await see(page, shown)
+    t.equal(await page.evaluate('document.documentElement.scrollWidth'), 360, route.slice(0, 20))
+  }
+})
+
+t.test('a sign-in link works with any token, also in an open tab, and leaves the address bar', async t => {
+  const page = await open(t, '', { token: 'wrong' })
+  await see(page, 'Invalid access token')
+  await page.goto(`${url}#token=${httpToken}`)
+  await page.getByRole('heading', { name: 'Members' }).waitFor()
+  t.equal(page.url(), url)
+  await page.goto('about:blank')
+  const request = page.waitForRequest('**/v1/access')
+  await page.goto(`${url}#token=a-b.c%2Bd=`)
+  t.equal((await request).headers()['authorization'], 'Bearer a-b.c+d=')
+  t.equal(page.url(), url)
 })
 
 t.test('after a lost response, a reload and another command, the repeat has no second effect', async t => {
@@ -431,6 +532,75 @@ t.test('a failure counts only what waits behind it, and a retry claims no succes
   await page.getByRole('dialog').getByRole('button', { name: 'Drop' }).click()
   await page.getByRole('region', { name: 'Failures' }).waitFor({ state: 'detached' })
 })
+
+t.test('a retry continues a stopped handler, and the rebuild of a function query asks first', async t => {
+  writeFileSync(bug, '')
+  await client.execute('note', 'strict', { type: 'Tag', data: { tags: [], by: 'ann' } })
+  const page = await open(t, 'processing/handler/strict')
+  await see(page, 'handler, stopped')
+  rmSync(bug)
+  await button(page, 'Retry now').click()
+  await see(page, 'handler, running, up to date')
+
+  await go(page, 'processing/query/notify')
+  const requests: string[] = []
+  page.on('request', request => request.method() === 'POST' && requests.push(request.url()))
+  for (const choice of ['Cancel', 'Rebuild']) {
+    await button(page, 'Rebuild notify').click()
+    await see(page, 'repeat every outside call')
+    await page.getByRole('dialog').getByRole('button', { name: choice }).click()
+  }
+  await see(page, 'Rebuild requested.')
+  t.match(requests, [/notify\/-\/rebuild$/])
+})
+
+t.test(
+  'a restored cluster says what is paused and can be resumed, and a quarantine shows its event',
+  async t => {
+    const old = await workplace.start('old', [...flags, '--partitions', '1'])
+    const before = createControlClient({ socketPath: old.ready.control })
+    t.teardown(() => before.close())
+    for (let sequence = 1; sequence <= 60; sequence += 1)
+      await before.execute('note', 'sick', {
+        type: 'Write',
+        data: { text: sequence === 30 ? 'poison' : 'a' },
+      })
+    await before.consumers.create('invoices', { from: 'start' })
+    const [backup, dataDir] = ['old.backup', 'restored'].map(name => join(workplace.folder, name))
+    await askInWords(['backup', backup, '--data-dir', old.dataDir])
+    await old.kill('SIGKILL')
+    await askInWords(['restore', backup, '--data-dir', dataDir])
+    writeFileSync(bug, '')
+    const node = await workplace.start('restored', flags)
+    t.teardown(() => node.kill('SIGKILL').then(() => rmSync(bug)))
+
+    const page = await open(t, 'processing', { site: `${node.ready.http}/` })
+    const rowOf = (name: string) =>
+      page.getByRole('listitem').filter({ has: page.getByRole('heading', { name }) })
+    for (const name of ['notify', 'mail', 'remind', 'invoices'])
+      await rowOf(name).getByText('paused since the restore').waitFor()
+    await inspectPage(t, page, 'restored-processing')
+    const cli = (command: string) => askInWords([command, '--data-dir', dataDir])
+    t.match(await cli('consumers'), /invoices +paused since the restore/)
+    t.match(await cli('processes'), /remind +running, timers paused since the restore/)
+    await go(page, '')
+    await see(page, 'releases overdue timers')
+    await inspectPage(t, page, 'restored')
+    await button(page, 'Resume the cluster').click()
+    await see(page, 'all overdue timers will fire')
+    await page.getByRole('dialog').getByRole('button', { name: 'Resume' }).click()
+    await button(page, 'Resume the cluster').waitFor({ state: 'detached' })
+    t.notMatch(await cli('status'), 'paused')
+
+    await go(page, 'aggregates/note/sick')
+    await see(page, '#30 causes the quarantine')
+    t.same(await sequences(page), countDown(50, 10))
+    await inspectPage(t, page, 'quarantined')
+    await button(page, 'Show more events').click()
+    await see(page, '#60')
+    t.same([await sequences(page), await button(page, 'Send').count()], [countDown(60, 1), 0])
+  },
+)
 
 t.test('Cluster and Speed show the same failures of clients', async t => {
   await t.rejects(client.execute('note', 'a', { type: 'Write', data: {} }), { code: 'INVALID_COMMAND' })

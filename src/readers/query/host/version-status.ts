@@ -42,6 +42,7 @@ export function versionStatus(
     ...(identity.formerly === identity.name ? {} : { formerly: identity.formerly }),
     version: identity.version,
     ...stateOf(version),
+    ...(identity.declaration?.form === 'function' && { isFunction: true }),
     lag,
     lagSeconds: progress.lagSeconds(),
     ratePerSecond: progress.ratePerSecond(),
