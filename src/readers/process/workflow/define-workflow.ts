@@ -61,29 +61,52 @@ interface WorkflowEvents<Definition extends AnyAggregate, Type extends FilteredT
   readonly cancelOn?: readonly (NoInfer<Type> | typeof forgottenEventType)[]
 }
 
+type StartOf<Definition extends AnyAggregate, Type extends string, Start extends string> = [Start] extends [
+  never,
+]
+  ? Firing
+  : [Start] extends [Type]
+    ? EnvelopeOf<FilteredEvents<Definition, Start>>
+    : // biome-ignore lint/suspicious/noExplicitAny: a misspelt `startOn` must cause no further errors in the function.
+      any
+
+/** Both kinds of workflow share this signature. Otherwise, the compiler could not infer its parameters. */
+interface WorkflowFunction<
+  Definition extends AnyAggregate,
+  Type extends string,
+  Start extends string,
+  Limit extends string,
+  Result,
+> {
+  /**
+   * The process. It receives the event of `startOn`, or the occurrence of `schedule`. It is replayed from its record, so it
+   * may await only `flow`, and has its effects in steps.
+   */
+  run(
+    start: StartOf<Definition, NoInfer<Type>, NoInfer<Start>>,
+    flow: WorkflowContext<FilteredEvents<Definition, NoInfer<Type>>, NoInfer<Limit>>,
+  ): Promise<Result>
+}
+
 /** A workflow whose runs start with an event. */
 export interface WorkflowDefinition<
   Definition extends AnyAggregate,
   Type extends FilteredType<Definition>,
-  Start extends Type,
+  Start extends string,
   Limit extends string,
   Result,
 > extends WorkflowSettings<Limit>,
     WorkflowEvents<Definition, Type>,
+    WorkflowFunction<Definition, Type, Start, Limit, Result>,
     Pick<AnyProcess, 'startFrom'> {
   /** The type of the event that starts a run. */
-  readonly startOn: Start
+  readonly startOn: Start extends Type ? Start : NoInfer<Type>
   readonly schedule?: undefined
   /**
    * Names the person whose data the run gets from `query` or from outside, so that it is erased with her. Events and
    * `load` need no `subject` here. It must be pure.
    */
   subject?(event: EnvelopeOf<ProcessEvents<Definition, NoInfer<Start>, false>>): string | undefined
-  /** The process. It is replayed from its record, so it may await only `flow`, and has its effects in steps. */
-  run(
-    event: EnvelopeOf<FilteredEvents<Definition, NoInfer<Start>>>,
-    flow: WorkflowContext<FilteredEvents<Definition, NoInfer<Type>>, NoInfer<Limit>>,
-  ): Promise<Result>
 }
 
 /** A workflow that has one run for each occurrence of a schedule. The run's id is the date, in ISO 8601. */
@@ -92,15 +115,12 @@ export interface ScheduledWorkflowDefinition<
   Type extends FilteredType<Definition>,
   Limit extends string,
   Result,
+  Start extends string = never,
 > extends WorkflowSettings<Limit>,
-    Partial<WorkflowEvents<Definition, Type>> {
+    Partial<WorkflowEvents<Definition, Type>>,
+    WorkflowFunction<Definition, Type, Start, Limit, Result> {
   readonly schedule: WorkflowSchedule
   readonly startOn?: undefined
-  /** The job. It is replayed from its record, so it may await only `flow`, and has its effects in steps. */
-  run(
-    occurrence: Firing,
-    flow: WorkflowContext<FilteredEvents<Definition, NoInfer<Type>>, NoInfer<Limit>>,
-  ): Promise<Result>
 }
 
 /** A workflow is a process manager. Its `name` gives `processes.waitForEnd` the type of the result. */
@@ -112,13 +132,13 @@ export type DefinedWorkflow<Result = unknown> = AnyProcess & {
 export function defineWorkflow<
   Definition extends AnyAggregate = never,
   Type extends FilteredType<Definition> = DeliveredType<Definition>,
-  Start extends Type = Type,
+  Start extends string = never,
   Limit extends string = never,
-  Result = void,
+  Result = unknown,
 >(
   definition:
     | WorkflowDefinition<Definition, Type, Start, Limit, Result>
-    | ScheduledWorkflowDefinition<Definition, Type, Limit, Result>,
+    | ScheduledWorkflowDefinition<Definition, Type, Limit, Result, Start>,
 ): DefinedWorkflow<JsonForm<Result>>
 export function defineWorkflow(input: object): AnyProcess {
   if (!hasFields(input)) return complain('the definition', input, 'an object { name, filter, startOn, run }')
