@@ -2,13 +2,17 @@
 import { join } from 'node:path'
 import { setImmediate as turn } from 'node:timers/promises'
 import type { NodeApi } from '../../api/node-api.ts'
+import { defaultEventsLimit } from '../../api/timeouts.ts'
 import type { ClusterSettings } from '../../cluster/cluster-state.ts'
 import { foldController } from '../../cluster/controller/fold-controller.ts'
 import { readClusterSettings, refuseSharedStore } from '../../cluster/node-settings.ts'
 import { activeVersionOf } from '../../cluster/versions/process-versions.ts'
+import type { AggregateKey } from '../../core/aggregate/command.ts'
+import { processPrefix } from '../../core/aggregate/system-types.ts'
 import { GlynError, hasCode, isGlynError } from '../../core/errors.ts'
 import type { EventEnvelope } from '../../core/events/event.ts'
-import { toStoredEvents } from '../../core/events/record.ts'
+import { type StoredEvent, toStoredEvents } from '../../core/events/record.ts'
+import { isLikeSealed } from '../../core/events/sealed-data.ts'
 import { HistoryOffloaded } from '../../core/history/history-offloaded.ts'
 import { parseToken } from '../../core/history/token.ts'
 import { controllerPartition } from '../../core/partitions/partition-of.ts'
@@ -99,7 +103,23 @@ export const fromBackup =
     }
   }
 
-type RunningNode = Pick<NodeApi, 'status' | 'backup' | 'heads' | 'subscribe'>
+type RunningNode = Pick<NodeApi, 'status' | 'backup' | 'heads' | 'subscribe' | 'loadEvents'>
+
+const concurrentLoadsMax = 32
+
+async function loadRun(
+  node: RunningNode,
+  { type, id }: AggregateKey,
+  signal: AbortSignal,
+): Promise<EventEnvelope[]> {
+  const steps: EventEnvelope[] = []
+  for (;;) {
+    const fromSequence = (steps.at(-1)?.sequence ?? 0) + 1
+    const page = await node.loadEvents(type, id, { fromSequence, limit: defaultEventsLimit, signal })
+    steps.push(...page)
+    if (page.length < defaultEventsLimit) return steps
+  }
+}
 
 export const fromNode =
   (name: string, node: RunningNode): ReadHistory =>
@@ -115,7 +135,14 @@ export const fromNode =
       status?.reactions.find(
         ({ kind, name, formerly = name }) => kind === 'process' && formerly === storedName,
       )?.activeVersion
-    const facts = await fromBackup(name, signal => node.backup({ signal }))(reading)
+    // A subscription never delivers the steps of a workflow's runs, so each encrypted run is loaded by its id.
+    const encryptedRuns = new Map<string, Set<string>>()
+    function add(event: StoredEvent): void {
+      if (event.aggregateType.startsWith(processPrefix) && isLikeSealed(event.data))
+        encryptedRuns.getOrInsertComputed(event.aggregateType, () => new Set()).add(event.aggregateId)
+      reading.into.add(event)
+    }
+    const facts = await fromBackup(name, signal => node.backup({ signal }))({ ...reading, into: { add } })
     async function* decrypted(
       aggregateTypes: readonly string[],
       signal: AbortSignal,
@@ -126,6 +153,13 @@ export const fromNode =
         filter: { aggregateTypes },
         signal,
       })
+      for (const type of aggregateTypes) {
+        const ids = [...(encryptedRuns.get(type) ?? [])]
+        for (let from = 0; from < ids.length; from += concurrentLoadsMax) {
+          const batch = ids.slice(from, from + concurrentLoadsMax)
+          yield* (await Promise.all(batch.map(id => loadRun(node, { type, id }, signal)))).flat()
+        }
+      }
     }
     // A query node needs no key copy, so its settings say nothing about the writer.
     const role = status?.members.find(({ peerId }) => peerId === status.node.peerId)?.role
