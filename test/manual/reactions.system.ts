@@ -30,9 +30,11 @@ t.test('docs/build/reactions.md#list-end-and-await-instances', async t => {
     curl: { before: () => project.background('exec node server.js').waitFor('listening') },
   })
   const [, curl = ''] = /^\$ (.*)/.exec(blockWith(t.name, '$ curl').text) ?? []
-  await check(t, project, curl.replace('bob', 'eve'), { output: /"endedBy":"code","isDelivered":false/ })
+  await check(t, project, curl.replace('bob', 'eve').replace('t-3', 't-4'), {
+    output: /"endedBy":"code","isDelivered":false/,
+  })
   await project.succeed('npx glyn-node processes pause transfer')
-  await check(t, project, curl, { output: /^\{"transfer":"ann\/\d+"\}/ })
+  await check(t, project, curl.replace('t-3', 't-5'), { output: /^\{"transfer":"t-5"\}/ })
 })
 
 t.test('docs/build/process-managers.md', async t => {

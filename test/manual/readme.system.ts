@@ -34,7 +34,6 @@ t.test('README.md', async t => {
   const starts = ['npm ci && npx glyn-node start', '--bootstrap'].map(text => blockWith('README.md', text))
   await follow(t, project, stepsOf('README.md', 'Add a workflow'), {
     'unused-accounts.ts': { after: () => follow(t, project, stepsIn(starts)) },
-    'glyn-node story': { masks: [/\+[\d.]+ s/g] },
   })
   await check(t, project, 'npx glyn-node init my-bank && ls my-bank', {
     output: /^AGENTS\.md\nconfig\npackage\.json\ntest$/m,

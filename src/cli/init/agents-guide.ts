@@ -66,8 +66,8 @@ Each definition is the default export of one ES module. A node strips TypeScript
 | --- | --- | --- |
 | \`config/aggregates\` | \`defineAggregate\` | business rules: turns commands into events |
 | \`config/queries\` | \`defineQuery\` | a read model (projection) in SQLite, and its answers |
-| \`config/processes\` | \`defineProcess\` | a process manager (workflow): sends commands and sets timers |
-| \`config/handlers\` | \`defineHandler\`, \`defineActivity\` | side effects, such as emails and payments |
+| \`config/processes\` | \`defineWorkflow\`, \`defineProcess\` | steps with an end, or a scheduled job; a state machine with timers |
+| \`config/handlers\` | \`defineHandler\`, \`defineActivity\` | one side effect for each event |
 | \`config/routes\` | \`defineRoute\` | HTTP handlers, such as webhooks and downloads |
 
 Give an aggregate a schema for each type in \`commands\` and in \`events\`. Filter a reader with \`aggregates: [definition]\`.
@@ -97,10 +97,10 @@ npx glyn-node status                  # says what is wrong, and what to do
 7. **A client reads its own writes.** For the write of another client, pass \`{ after: outcome.token }\` to the query. Do not sleep.
 8. **A query writes only to its \`db\`.** It is rebuilt from the first event when its file changes. Write \`create table if not exists\` in \`init\`.
 9. **Queries and process instances receive causes before their effects.** Concurrent events, and those of handlers, arrive in either order.
-10. **A handler can receive an event more than once.** Pass its \`idempotencyUuid\` to the service that it calls. For money, derive the key
-    from business data with \`deriveUuid\`. If the service's answer must become a command, write an activity.
-11. **A process manager also receives the events that its own commands cause.** Make sure that it cannot loop. Use its timers, not \`setTimeout\`.
-12. **Rename a query, handler or process manager only with \`formerly\`.** Checkpoints and timers belong to the name.
+10. **A handler can receive an event more than once.** Pass its \`idempotencyUuid\` to the service that it calls. If the answer matters, write a workflow.
+11. **A workflow is replayed, so it awaits only \`flow\`.** Put all I/O into \`flow.step\`, and pass on its \`idempotencyUuid\`. For money, let the
+    caller choose the run's id, and set \`giveUpAfter\`. Add or rename a step only under a new \`flow.version\`.
+12. **Rename a query, workflow, handler or process manager only with \`formerly\`.** Checkpoints and timers belong to the name.
 13. **Give an aggregate \`subject\` and \`personal\` before it stores personal data.** Keep such data out of ids, metadata and process managers.
     Write no erasure code: \`forget\` replaces those fields everywhere, and \`cluster.verifyErasure(subject)\` finds leaks in a test.
 14. **Never edit, delete or commit the data directory** (\`data\` by default). It holds the events. Ask before you run a command that discards
@@ -115,7 +115,7 @@ npx glyn-node status                  # says what is wrong, and what to do
 | learn | ${page('Tutorial', 'start/tutorial.md')}, ${page('A page with sign-in', 'start/tutorial-web.md')}, ${page('How it works', 'start/how-it-works.md')}, ${page('Designing an application', 'start/designing-an-application.md')}, ${page('Guarantees', 'start/guarantees.md')}, ${page('Glossary', 'reference/glossary.md')} |
 | write rules | ${page('Aggregates', 'build/aggregates.md')}, ${page('Commands and retries', 'build/commands.md')}, ${page('Unique values', 'build/unique-values.md')}, ${page('Types', 'build/types.md')} |
 | read data | ${page('Queries', 'build/queries.md')}, ${page('Order of events', 'build/global-order.md')}, ${page('Read models in your database', 'connect/projections.md')}, ${page('Subscriptions', 'connect/subscriptions.md')} |
-| react to events | ${page('Event handlers', 'build/handlers.md')}, ${page('Calling outside services', 'build/activities.md')}, ${page('Process managers', 'build/process-managers.md')}, ${page('Timers', 'build/timers.md')} |
+| react to events | ${page('Workflows', 'build/workflows.md')}, ${page('Event handlers', 'build/handlers.md')}, ${page('Calling outside services', 'build/activities.md')}, ${page('Process managers', 'build/process-managers.md')}, ${page('Timers', 'build/timers.md')} |
 | test | ${page('Testing', 'build/testing.md')}, ${page('Checking new code', 'operate/check.md')} |
 | connect an application | ${page('Library', 'connect/library.md')}, ${page('HTTP', 'connect/http.md')}, ${page('Users and tenants', 'connect/users.md')}, ${page('Browsers and React', 'connect/browsers.md')}, ${page('Pages without sign-in', 'connect/tickets.md')}, ${page('Routes', 'connect/routes.md')}, ${page('Next.js and NestJS', 'connect/frameworks.md')}, ${page('Consumers', 'connect/consumers.md')} |
 | change a live system | ${page('Deploying', 'operate/deploying.md')}, ${page('Versioning events', 'build/event-versions.md')}, ${page('Renaming and backfilling', 'build/changing-an-application.md#rename')}, ${page('Erasing personal data', 'build/erasure.md')} |
