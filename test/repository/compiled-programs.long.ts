@@ -36,6 +36,7 @@ const documents = [
   'docs/start/tutorial.md',
   'docs/start/designing-an-application.md',
   'docs/build/types.md',
+  'docs/build/workflows.md',
 ]
 
 /** The folder as a reader has it at each moment: a file that the document changes begins another one. */
