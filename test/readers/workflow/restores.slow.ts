@@ -1,6 +1,7 @@
 // Runs across a restore, a regrouping and retention.
 import t from 'tap'
 import { fillStore } from '../../../src/features/backup/restore-backup.ts'
+import { defineWorkflow } from '../../../src/index.ts'
 import { giveUpStart } from '../../../src/readers/process/workflow/give-up-time.ts'
 import { regroupInto } from '../../features/regroup/regrouping.ts'
 import { onVirtualTime } from '../../support/virtual-cluster.ts'
@@ -57,6 +58,30 @@ for (const [hours, result, calls] of [
       t.strictSame(await typesOf('stock', 'o1'), ['Reserve'])
     }),
   )
+
+t.test('giveUpAfter does not start again for an occurrence that a restore has lost', t =>
+  onVirtualTime(t, async world => {
+    let calls = 0
+    const nightly = defineWorkflow({
+      name: 'fulfil',
+      schedule: { every: '00:01' },
+      run: (_, flow) => flow.step('pay', () => ++calls, { giveUpAfter: '20h' }).catch(({ code }) => code),
+    })
+    const options = { aggregates, partitions: 2, processes: [nightly] }
+    const id = '2026-01-01T00:01:00.000Z'
+    const old = await world.start('a', options)
+    await world.advance(3000)
+    const backup = await Array.fromAsync(old.backup())
+    t.strictSame(await callsOf(old).endOf(id), finished(1))
+    world.kill('a')
+    world.turnCalendar(21 * hourMs)
+
+    await restore(world, backup)
+    const node = await world.start('b', options)
+    await node.resume()
+    t.strictSame([await callsOf(node).endOf(id), calls], [finished('expired'), 1])
+  }),
+)
 
 for (const how of ['restore', 'regrouping'])
   t.test(`a ${how} after stop-writes loses nothing, so giveUpAfter counts as usual`, t =>

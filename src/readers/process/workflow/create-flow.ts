@@ -22,10 +22,13 @@ export interface StepSettings {
   readonly giveUpMs?: number | undefined
 }
 
+export type Due = { readonly delayMs: number } | { readonly atMs: number }
+
 /** A start, with what the node needs in order to carry it out. */
 export type Request = Start & {
   readonly send?: StoredSend
-  readonly delayMs?: number
+  /** The end of a wait. A date stays a date, because a stopped run asks for its wait long after the time on its clock. */
+  readonly due?: Due
   readonly settings?: StepSettings
 }
 
@@ -40,7 +43,6 @@ export interface Asker {
   readonly workflow: Workflow
   readonly id: string
   readonly version: number
-  timeMs(): number
   /** An error of `build` is a bug in the function, and stops the run. */
   ask(build: () => Request, callbacks?: Callbacks): Promise<unknown>
 }
@@ -61,11 +63,11 @@ function refuse(what: string, found: unknown, allowed: string): never {
   throw new GlynError('INVALID_ARGUMENT', `${what} is ${showValue(found, 200)}; allowed: ${allowed}`)
 }
 
-export function createFlow({ workflow, id, version, timeMs, ask }: Asker): WorkflowContext {
-  function delayOf(what: string, until: unknown): number {
-    if (!Number.isNaN(durationMs(until))) return parseDelay(until)
+export function createFlow({ workflow, id, version, ask }: Asker): WorkflowContext {
+  function dueOf(what: string, until: unknown): Due {
+    if (!Number.isNaN(durationMs(until))) return { delayMs: parseDelay(until) }
     const allowed = 'a duration such as "3d", or a date such as 2026-12-24T18:00:00Z'
-    return Math.max(0, checkMoment(what, momentText(until), allowed) - timeMs())
+    return { atMs: checkMoment(what, momentText(until), allowed) }
   }
 
   function stepRequest(name: string, call: unknown, options: StepOptions = {}): Request {
@@ -106,12 +108,12 @@ export function createFlow({ workflow, id, version, timeMs, ask }: Asker): Workf
     checkOptionNames('waitFor', options, waitFields)
     if (options?.name !== undefined) checkName('the name of a wait', options.name)
     const name = options?.name ?? types.join(' or ')
-    return { kind: 'wait', name, types, delayMs: delayOf(`the timeout of waitFor ${name}`, options?.timeout) }
+    return { kind: 'wait', name, types, due: dueOf(`the timeout of waitFor ${name}`, options?.timeout) }
   }
 
   function sleepRequest(name: string, until: unknown): Request {
     checkName('the name of a sleep', name)
-    return { kind: 'wait', name, types: [], delayMs: delayOf(`the time of sleep ${name}`, until) }
+    return { kind: 'wait', name, types: [], due: dueOf(`the time of sleep ${name}`, until) }
   }
 
   const flow = {

@@ -159,7 +159,7 @@ export class Execution {
       this.#bug = `the run has version ${version}, and this code has version ${workflow.version}`
       return
     }
-    const asker = { workflow, id: this.#id, version, timeMs: () => this.#timeMs, ask: this.#ask.bind(this) }
+    const asker = { workflow, id: this.#id, version, ask: this.#ask.bind(this) }
     const start = structuredClone(event?.type === occurrenceType ? event.data : event)
     void this.#context.run(async () => {
       try {

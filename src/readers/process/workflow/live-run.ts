@@ -63,7 +63,8 @@ export class LiveRun {
     if (this.log.isBehind) await this.log.catchUp()
     using privacy = new RunPrivacy(this.#scope, this.#key, record.isErased ? undefined : record.key)
     const { current: execution, onLost } = this.#function
-    const context = { scope: this.#scope, id: this.#key.id, record, privacy, halt, execution, onLost }
+    const turns = () => this.log.readTurns()
+    const context = { scope: this.#scope, id: this.#key.id, record, privacy, halt, execution, onLost, turns }
     const calls = new OpenCalls(context, this.wake)
     for (let failures = 0, isDone = false; !isDone;) {
       try {

@@ -25,6 +25,8 @@ export function createPartitionRuns(scope: RunScope, idle: IdleRuns): PartitionR
   const runs = new Map<string, LiveRun>()
   /** The later inputs of a run are often handled together with the first. Each would otherwise read the run again. */
   const endedAt = new Map<string, number>()
+  /** A run whose first input is later in the log has no turn yet. */
+  let newAfterIndex = scope.firstIndex
   scope.signal.addEventListener('abort', () => {
     for (const [id, run] of runs) {
       run.wake()
@@ -47,8 +49,7 @@ export function createPartitionRuns(scope: RunScope, idle: IdleRuns): PartitionR
     async perform(row, step, context) {
       const { aggregateId: id, sequence, index } = row
       if (sequence <= (endedAt.get(id) ?? 0)) return
-      // A wrong guess only costs a turn that is refused.
-      const isNew = sequence === 1 && index > scope.firstIndex && context.attempt === 1
+      const isNew = sequence === 1 && index > newAfterIndex
       const run = runs.getOrInsertComputed(id, () => new LiveRun(scope, id, isNew))
       const { record } = run.log
       idle.delete(run)
@@ -57,6 +58,7 @@ export function createPartitionRuns(scope: RunScope, idle: IdleRuns): PartitionR
         await run.work(context)
         if (record.isEnded && record.isScheduled) await reportEnd(scope, id)
       } catch (error) {
+        newAfterIndex = Math.max(newAfterIndex, index)
         drop(id, run)
         throw error
       }

@@ -16,10 +16,11 @@ import { sendTimeoutMs } from '../process-sends.ts'
 import type { StepSettings } from './create-flow.ts'
 import { messageCharactersMax, resultBytesMax } from './execution.ts'
 import { giveUpStart } from './give-up-time.ts'
+import { upcastTurn } from './replayed-turns.ts'
 import type { RunPrivacy } from './run-privacy.ts'
 import type { Open, RunRecord } from './run-record.ts'
 import type { RunScope } from './run-scope.ts'
-import { type Answer, type Retry, reportedAttempts, type Stop, stopTimer } from './turns.ts'
+import { type Answer, type Retry, reportedAttempts, type Stop, stopTimer, type Turn } from './turns.ts'
 
 const backoff = { backoffMsMin: 100, backoffMsMax: 600_000 }
 /** A longer delay waits for a timer, so that an outage of a provider occupies no lane. */
@@ -48,6 +49,8 @@ export interface CallContext {
   execution(): number | undefined
   /** Called if the thread no longer has this execution. */
   onLost(execution: number): void
+  /** Returns all recorded turns. */
+  turns(): Promise<readonly Turn[]>
 }
 
 const failed = (name: string, code: string, message: string): CallOutcome => ({
@@ -72,6 +75,10 @@ export async function callStep(
   const { metadata } = record
   const cause = { id: metadata[causationName] ?? id, commandId: id, metadata } as EventEnvelope
   const mayStart = (): boolean => !halt.aborted && !record.isEnded && !record.isStopped
+  const readTurns = async () =>
+    mayStart() && leftMs() >= 0
+      ? (await context.turns()).map(turn => upcastTurn(turn, environment.definitionOf))
+      : undefined
 
   while (mayStart()) {
     const lastError = failures.message === undefined ? '' : `: ${failures.message}`
@@ -89,7 +96,7 @@ export async function callStep(
       const execution = context.execution()
       if (execution === undefined || !mayStart()) return undefined
       const attempt = { execution, run: id, name, attempt: failures.attempts + 1, timeoutMs, cause }
-      const result = await code.callStep({ ...attempt, onLoad: privacy.link }, signal)
+      const result = await code.callStep({ ...attempt, onLoad: privacy.link, readTurns }, signal)
       return result === null
         ? void context.onLost(execution)
         : { type: 'answer', answer: { name, ...result } }

@@ -59,7 +59,11 @@ export class RunLog {
   async takeTurns(): Promise<readonly Turn[]> {
     const kept = this.#turns
     this.dropTurns()
-    return kept ?? readRun(await Array.fromAsync(this.#read(1))).turns
+    return kept ?? (await this.readTurns())
+  }
+
+  async readTurns(): Promise<readonly Turn[]> {
+    return readRun(await Array.fromAsync(this.#read(1))).turns
   }
 
   /** Call it when the first execution begins, which needs no replay. */

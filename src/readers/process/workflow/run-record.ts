@@ -5,7 +5,9 @@ import type { EventEnvelope } from '../../../core/events/event.ts'
 import { passesSinceRenamed, type RenamedTypes } from '../../../core/events/event-filter.ts'
 import type { StoredEvent } from '../../../core/events/record.ts'
 import type { StoredSend } from '../../activity/activity-result.ts'
+import type { Firing } from '../actions.ts'
 import type { Reacted } from '../instance-state.ts'
+import { type Received, RunInbox } from './run-inbox.ts'
 import { type Answer, type Retry, retryTimer, type Start, type Stop, type Turn, waitTimer } from './turns.ts'
 import { occurrenceType, type Workflow } from './workflow.ts'
 
@@ -32,12 +34,6 @@ export type LoneSleep = Pick<Open, 'timeMs' | 'index'> & { readonly delayMs: num
 /** The parts of a stored step that a record needs. */
 export type StepRow = Pick<StoredEvent, 'sequence' | 'index' | 'metadata' | 'isErased'>
 
-interface Received {
-  readonly event: EventEnvelope
-  /** True for an event that exists only within the run, such as the notice that its own subject is forgotten. */
-  readonly isNotice: boolean
-}
-
 export class RunRecord {
   /** The last step that is applied. */
   sequence = 0
@@ -62,8 +58,7 @@ export class RunRecord {
   readonly loneSleeps: LoneSleep[] = []
   /** The names of the pending timers. */
   readonly timers = new Set<string>()
-  /** The events that no answer has used up, by the sequence of their input, oldest first. */
-  readonly #inbox = new Map<number, Received>()
+  readonly #inbox = new RunInbox()
 
   get isStopped(): boolean {
     return this.stop !== undefined && this.timers.has(this.stop.timer)
@@ -82,17 +77,18 @@ export class RunRecord {
     for (const name of step.cancelled ?? []) this.timers.delete(name)
     for (const { name } of step.timers ?? []) this.timers.add(name)
     if (received !== undefined)
-      this.#inbox.set(row.sequence, { event: received, isNotice: input.type === 'none' })
+      this.#inbox.add(row.sequence, { event: received, isNotice: input.type === 'none' })
     // Only the start event changes the state.
     if (received !== undefined && 'state' in step) {
       this.metadata = JSON.parse(row.metadata) as Metadata
-      this.startedMs = Date.parse(received.time)
       this.isScheduled = received.type === occurrenceType
+      // A restore can lose the start of an occurrence, which then starts again with the same id.
+      this.startedMs = Date.parse(this.isScheduled ? (received.data as Firing).scheduledFor : received.time)
     }
     return turn && this.#applyTurn(row, step, turn)
   }
 
-  eventAt = (input: number): EventEnvelope | undefined => this.#inbox.get(input)?.event
+  eventAt = (input: number): EventEnvelope | undefined => this.#inbox.eventAt(input)
 
   /** Fills in the event of an answer that has not been applied yet. */
   withEvent = (answer: Answer): Answer => {
@@ -103,8 +99,7 @@ export class RunRecord {
   /** Returns the answers that the stored events and the fired timers give now. Whichever was stored first wins. */
   arrived({ startOn, cancelOn }: Pick<Workflow, 'startOn' | 'cancelOn'>, renamed: RenamedTypes): Answer[] {
     const taken = new Set<number>()
-    const find = (isWanted: (received: Received) => boolean, before = Number.POSITIVE_INFINITY) =>
-      this.#inbox.entries().find(([at, received]) => at < before && !taken.has(at) && isWanted(received))?.[0]
+    const find = (isWanted: (received: Received) => boolean) => this.#inbox.oldest(isWanted, taken)
     const hasType = (eventTypes: readonly string[], { event: { aggregate, type } }: Received): boolean =>
       passesSinceRenamed({ eventTypes }, { aggregateType: aggregate.type, type }, renamed)
     if (this.turns === 0) {
@@ -124,8 +119,8 @@ export class RunRecord {
       if (start.kind !== 'wait') continue
       const { name, types } = start
       const endsAt = Math.min(timedOutAt, cancel ?? Number.POSITIVE_INFINITY)
-      const input = find(one => !one.isNotice && hasType(types, one), endsAt)
-      if (input !== undefined) {
+      const input = find(one => !one.isNotice && hasType(types, one))
+      if (input !== undefined && input < endsAt) {
         taken.add(input)
         answers.push({ name, input })
       } else if (endsAt === cancel) interrupted.push(name)

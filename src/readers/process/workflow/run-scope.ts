@@ -5,6 +5,7 @@ import type { LeadershipContext } from '../../reaction-host/partition-reactions.
 import type { Release } from '../../reactions/lane/call-gate.ts'
 import type { ReactionEnvironment } from '../../reactions/reaction.ts'
 import type { StepSettings } from './create-flow.ts'
+import type { PlayedTurn } from './execution.ts'
 import type { RunTask, TaskResults } from './run-tasks.ts'
 import type { Workflow } from './workflow.ts'
 
@@ -16,6 +17,8 @@ export interface StepAttempt extends Task<'step'> {
   /** The commands that the step sends through this library get it as their cause. */
   readonly cause: EventEnvelope
   readonly onLoad: OnLoad
+  /** Returns the run's record if the call has had to wait for a thread, or undefined if it must not start any more. */
+  readTurns(): Promise<readonly PlayedTurn[] | undefined>
 }
 
 /** The code of a workflow, on its own thread or on this one. */

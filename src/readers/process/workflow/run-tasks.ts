@@ -19,7 +19,14 @@ export type RunTask =
       /** The executions that the node no longer needs. */
       readonly discarded: readonly number[]
     }
-  | { readonly type: 'step'; readonly execution: number; readonly run: string; readonly name: string }
+  | {
+      readonly type: 'step'
+      readonly execution: number
+      readonly run: string
+      readonly name: string
+      /** The run's record, for a thread that may have replaced the one with the execution. */
+      turns?: readonly PlayedTurn[] | undefined
+    }
   /** Replays whole runs, and keeps nothing. */
   | { readonly type: 'judge'; readonly runs: readonly RecordedRun[] }
 

@@ -29,12 +29,20 @@ export function workflowHandler(workflow: Workflow): NormalHandler {
     return progress
   }
 
+  /** Returns an execution for this call only, if the task has a record that the code fits. */
+  async function replayFor({ run, turns }: StepTask): Promise<Execution | undefined> {
+    if (turns === undefined) return undefined
+    const execution = new Execution(workflow, run)
+    await execution.play(turns)
+    return execution.takeProgress().type === 'waiting' ? execution : undefined
+  }
+
   async function step(
     _cause: unknown,
     context: StepContext & { readonly run: StepTask },
   ): Promise<TaskResults['step']> {
     const { run: task, attempt, signal, load, query, forget } = context
-    const execution = executions.get(task.execution)
+    const execution = executions.get(task.execution) ?? (await replayFor(task))
     if (execution?.has(task.name) !== true) return null
     const idempotencyUuid = deriveUuid('glyn.workflow', workflow.name, task.run, task.name)
     return {

@@ -1,7 +1,7 @@
 // Builds the step that records a turn. Its commands, timers and end go into the fields that every instance has.
 import type { Reacted } from '../instance-state.ts'
 import type { StoredTimer } from '../instance-timers.ts'
-import type { Request } from './create-flow.ts'
+import type { Due, Request } from './create-flow.ts'
 import type { Progress } from './execution.ts'
 import type { FailingStep, RunState } from './flow.ts'
 import type { Open, RunRecord } from './run-record.ts'
@@ -31,6 +31,9 @@ export type TurnResult =
 
 const timer = (name: string, delayMs: number): StoredTimer => ({ name, delayMs, sends: [] })
 
+const delayOf = (due: Due, timeMs: number): number =>
+  'atMs' in due ? Math.max(0, due.atMs - timeMs) : due.delayMs
+
 const startOf = (request: Request): Start =>
   request.kind === 'wait'
     ? { name: request.name, kind: 'wait', types: request.types }
@@ -43,8 +46,8 @@ export function turnStep(record: RunRecord, { retries, ...input }: TurnInput, re
   const sends = requests.flatMap(({ send }) => send ?? [])
   const numberOf = (name: string): number => record.open.get(name)?.number ?? 0
   const timers = [
-    ...requests.flatMap(({ delayMs }, at) =>
-      delayMs === undefined ? [] : timer(waitTimer(record.starts + at + 1), delayMs),
+    ...requests.flatMap(({ due }, at) =>
+      due === undefined ? [] : timer(waitTimer(record.starts + at + 1), delayOf(due, input.timeMs)),
     ),
     ...retries.map(({ retry, delayMs }) => timer(retryTimer(numberOf(retry.name), retry.attempts), delayMs)),
     ...(result.type === 'stopped' && result.isNew ? [timer(result.stop.timer, stoppedMs)] : []),

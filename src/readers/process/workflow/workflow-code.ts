@@ -8,7 +8,7 @@ import type { OnLoad } from '../../handler/read-context.ts'
 import { type HandlerCall, runHandler } from '../../handler/run-handler.ts'
 import type { ReactionEnvironment } from '../../reactions/reaction.ts'
 import type { WorkflowCode } from './run-scope.ts'
-import type { RunTask, TaskResults } from './run-tasks.ts'
+import type { RunTask, StepTask, TaskResults } from './run-tasks.ts'
 import { workflowHandler } from './serve-workflow.ts'
 import type { Workflow } from './workflow.ts'
 
@@ -52,11 +52,12 @@ export function createWorkflowCode(
     handling: Pick<HandlerCall, 'event' | 'attempt' | 'timeoutMs' | 'traceparent'> & { readonly run: Task },
     signal: AbortSignal,
     onLoad?: OnLoad,
+    readmit?: () => Promise<void>,
   ): Promise<TaskResults[Task['type']]> {
     const all = { ...handling, idempotencyKey: '' }
     const result: unknown = await (thread === undefined
       ? runHandler(inline, all, { signal, clock, read: request => read(request, onLoad) })
-      : thread.call(all, signal, undefined, onLoad))
+      : thread.call(all, signal, readmit, onLoad))
     return result as TaskResults[Task['type']]
   }
 
@@ -71,12 +72,17 @@ export function createWorkflowCode(
       call({ ...replaying, run: { type: 'play', ...task, discarded: discarded.splice(0) } }, signal),
     judge: (task, signal) => call({ ...replaying, run: { type: 'judge', ...task } }, signal),
     discard: execution => void discarded.push(execution),
-    async callStep({ attempt, timeoutMs, cause: event, onLoad, ...task }, signal) {
-      const run = { type: 'step', ...task } as const
+    async callStep({ attempt, timeoutMs, cause: event, onLoad, readTurns, ...task }, signal) {
+      const run: StepTask = { type: 'step', ...task }
+      // After a crash, the thread repeats its calls one at a time to find the cause. It plays nothing meanwhile, so each
+      // step needs its own record. Otherwise all would start together again, and no attempt would ever count.
+      const readmit = async (): Promise<void> => {
+        run.turns = await readTurns()
+      }
       handlerCalls.running += 1
       try {
         return await environment.traceHandler(`${workflow.name} ${task.name}`, event, traceparent =>
-          call({ event, attempt, timeoutMs, traceparent, run }, signal, onLoad),
+          call({ event, attempt, timeoutMs, traceparent, run }, signal, onLoad, readmit),
         )
       } finally {
         handlerCalls.running -= 1
