@@ -19,7 +19,7 @@ export function placedCluster(world: World, fields = {}, shared: Partial<NodeOpt
       await world.advance(4000)
       return name
     }
-    return totals({ node: () => name, slow }, { copies: 2, handle, ...fields, ...own })
+    return totals({ node: () => name, slow }, { copies: 2, handle, onMessage: undefined, ...fields, ...own })
   }
 
   const cluster = {

@@ -121,21 +121,25 @@ t.test('changing the number keeps the read models that stay, and deletes the oth
       openDirectory: async request => ({ ...(await ports.openDirectory(request)), path: join(folder, name) }),
     })
     const files = () => names.filter(name => existsSync(join(folder, name, 'queries', 'totals.db')))
+    // Only the original read models have the first factor.
+    let factor = 7
+    const handle = (id, _events, { db }) =>
+      void db.prepare('replace into totals values (?, ?)').run(id, factor)
     async function deploy(copies): Promise<void> {
       for (const name of names) {
         await world.stop(name)
-        await cluster.start(name, { queries: [cluster.queryOn(name, { copies })] }, {}, onDisk(name))
+        await cluster.start(name, { queries: [cluster.queryOn(name, { copies, handle })] }, {}, onDisk(name))
         await world.advance(2000)
       }
     }
     await deploy(undefined)
-    // A message is not in the history, so only the original read models have it.
-    await world.nodes()[0].publish({ type: 'Note', data: 7 })
-    await world.advance(1000)
+    await world.nodes()[0].execute('counter', 'c', { type: 'Add', data: { by: 1 } })
+    await world.advance(2000)
+    factor = 8
     await deploy(1)
     const { holders, others } = await cluster.settled(1)
     t.same(files(), holders)
-    t.equal(await cluster.node(others[0]).query('totals', 'of', { id: 'note' }), 7)
+    t.equal(await cluster.node(others[0]).query('totals', 'of', { id: 'c' }), 7)
     await deploy(2)
     t.same((await cluster.settled(2)).holders, files())
     await deploy(undefined)

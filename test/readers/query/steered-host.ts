@@ -159,7 +159,7 @@ export class SteeredHost {
         if (this.throwing.has(factor)) throw new Error('the handler is broken')
         for (const _event of events) add(db)
       },
-      onMessage: (_message, { db }) => add(db),
+      ...(fields.copies === undefined && { onMessage: (_message, { db }) => add(db) }),
       answer: { sum: db => db.prepare('select total(amount) from added').pluck().get() },
       ...fields,
     })
