@@ -29,6 +29,8 @@ export interface QueryReader extends Reader {
   readonly next: QueryDeclaration | undefined
   /** Returns the checkpoint of the serving version, which is 0 for a partition that it has not read. */
   checkpoint(partition: number): Promise<number>
+  /** Makes the serving version survive a power failure, up to that checkpoint. Throws like {@link QueryHost.ask}. */
+  sync(timeoutMs: number): Promise<unknown>
   /**
    * Returns the aggregates with parked entries, or only those `among` a list. Throws like {@link QueryHost.ask} if the
    * query has parked entries and does not answer.
@@ -170,6 +172,7 @@ function queryReader(
     serving,
     next,
     checkpoint: async partition => status.positions[partition] ?? 0,
+    sync: timeoutMs => host.ask(name, 'the fsync of its file', {}, { kind: 'sync', timeoutMs }),
     hasParked: async aggregate =>
       (await parkedAggregates({ among: [aggregate], timeoutMs: parkedTimeoutMs })).length > 0,
     parkedAggregates,

@@ -9,7 +9,7 @@ import { messageOf } from '../../core/errors.ts'
 import { type EventFilter, type RenamedTypes, toStoredFilter } from '../../core/events/event-filter.ts'
 import { parseToken } from '../../core/history/token.ts'
 import { processOf } from '../../readers/process/process-aggregate.ts'
-import type { QueryDeclaration } from '../../readers/query/query-declaration.ts'
+import { handlesDeletions, type QueryDeclaration } from '../../readers/query/query-declaration.ts'
 import { readsType } from '../../readers/reader.ts'
 import type { QueryReader, ReaderView } from '../../readers/reader-view.ts'
 import type { EventUpcaster } from '../../readers/upcast-events.ts'
@@ -49,6 +49,7 @@ export interface RemovalRequest {
   readonly aggregates?: readonly AggregateKey[]
   /** How long the leader waits for the answer. */
   readonly timeoutMs?: number
+  readonly isDeleting?: boolean
 }
 
 export interface MemberAnswer {
@@ -65,7 +66,6 @@ export type MemberAnswers = readonly { readonly node: string; readonly answer: M
 
 interface ReadersRequest extends RemovalRequest {
   readonly partition: number
-  readonly isDeleting?: boolean
 }
 
 export interface MemberReports {
@@ -93,7 +93,7 @@ export function createMemberReports(needs: MemberReportsNeeds): MemberReports {
   const report = needs.members.method<ReadersRequest, MemberAnswer>(
     'removals.readers',
     'open-in-outage',
-    async ({ partition, isDeleting, ...wanted }, asker) => ({
+    async ({ partition, ...wanted }, asker) => ({
       // Read this in the same turn as the queries, because a query's file may appear or disappear.
       unclaimed: readers.unclaimedReadModels(),
       queries: (await progressOfQueries(readers, partition, wanted)).map(query => ({
@@ -101,7 +101,7 @@ export function createMemberReports(needs: MemberReportsNeeds): MemberReports {
         storedTypes: storedTypesOf(query.filter, upcaster.renamed),
       })),
       copies: copies
-        .list(isDeleting === true ? asker : undefined)
+        .list(wanted.isDeleting === true ? asker : undefined)
         .map(({ ends, ...copy }) => ({ ...copy, index: ends.get(partition) ?? 0 })),
       archived: archivedIndexOf(needs.archive(), partition),
     }),
@@ -151,7 +151,7 @@ const progressOfStandby = (query: QueryDeclaration): QueryRemovalProgress => ({
 async function progressOfQuery(
   query: QueryReader,
   partition: number,
-  { aggregates, timeoutMs = assumedTimeoutMs }: RemovalRequest,
+  { aggregates, isDeleting, timeoutMs = assumedTimeoutMs }: RemovalRequest,
 ): Promise<QueryRemovalProgress> {
   const { name, filter, serving, next } = query
   const { state, reason, building } = query.status
@@ -171,15 +171,29 @@ async function progressOfQuery(
     parked: [],
   }
   const among = aggregates?.filter(one => processOf(one.type) === undefined && readsType(filter, one))
+  const queryMs = Math.ceil(timeoutMs * queryTimeShare)
+  let failure = 'it has parked events and cannot list them'
   try {
-    const parked = await query.parkedAggregates({ among, timeoutMs: Math.ceil(timeoutMs * queryTimeShare) })
+    const parked = await query.parkedAggregates({ among, timeoutMs: queryMs })
+    failure = 'its rows cannot be written to disk'
+    if (isDeleting === true && among?.length && progress.index > 0 && mayLoseKeptRows(query))
+      await query.sync(queryMs)
     return { ...progress, parked }
   } catch (error) {
     // Index 0 blocks whatever this query reads, and nothing else.
-    const standing = `it has parked events and cannot list them (${messageOf(error)})`
-    return { ...progress, index: 0, standing, wait: undefined }
+    return { ...progress, index: 0, standing: `${failure} (${messageOf(error)})`, wait: undefined }
   }
 }
+
+/**
+ * After a power failure, an open read model handles its newest events again. It cannot once they are deleted, so a query
+ * that keeps their amounts would lose them.
+ */
+const mayLoseKeptRows = ({ serving, status: { state } }: QueryReader): boolean =>
+  serving?.form === 'definition' &&
+  serving.needsEnded !== false &&
+  handlesDeletions(serving) &&
+  !['loading', 'stopped', 'failed'].includes(state)
 
 function storedTypesOf(filter: EventFilter, renamed: RenamedTypes): readonly string[] | undefined {
   const isAddedForStores = (type: string): boolean =>

@@ -3,6 +3,7 @@
 import t from 'tap'
 import { defineHandler } from '../../../src/readers/handler/define-handler.ts'
 import { defineQuery } from '../../../src/readers/query/define-query.ts'
+import { createSimulatedReadModels } from '../../../src/testing/simulator/world/simulated-read-models.ts'
 import { till } from '../../node/shop.ts'
 import { onVirtualTime } from '../../support/virtual-cluster.ts'
 
@@ -110,3 +111,29 @@ t.test('a node without a replica no longer delivers the events of a deleted aggr
     t.match(events, [{ type: 'glyn.Removed' }])
   }),
 )
+
+for (const isPaused of [false, true])
+  t.test(`a power failure after a deletion loses no amount that a query keeps, paused: ${isPaused}`, t =>
+    onVirtualTime(t, async world => {
+      const revenue = defineQuery({ ...count, handlesRemoved: true, filter: { aggregateTypes: ['till'] } })
+      /** While it is true, every commit reaches the disk. A crash always loses the others. */
+      let isLucky = true
+      const disk = createSimulatedReadModels({ chance: () => isLucky })
+      const start = () =>
+        world.start('a', { aggregates: [till], queries: [revenue] }, {}, () => ({
+          readModels: { directory: '/a', connect: disk.connect, remove: disk.remove },
+        }))
+      const rowsOn = async node => (await node.query('count', 'all', {}, { after: 'now' })).paid
+      const node = await start()
+      t.equal(await rowsOn(node), 0)
+      isLucky = false
+      await node.execute('till', 'a', { type: 'Pay', data: { by: 1 } })
+      t.equal(await rowsOn(node), 1)
+      if (isPaused) await node.queries.pause('count')
+      t.match(await node.deleteAggregate('till', 'a'), { isDeleted: true })
+      world.kill('a')
+      isLucky = true
+      disk.crash()
+      t.equal(await rowsOn(await start()), 2, 'the payment and glyn.Removed')
+    }),
+  )

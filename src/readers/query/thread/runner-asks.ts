@@ -22,6 +22,7 @@ import {
   type ParkedSelection,
 } from './parked-operations.ts'
 import type { ReadModel } from './read-model/read-model.ts'
+import { syncReadModel } from './read-model/read-model-files.ts'
 import type { RunnerModel, VerificationResult } from './runner-model.ts'
 
 export type AskMessage = Extract<ToRunner, { type: 'ask' }>
@@ -87,7 +88,7 @@ export function explainFailure(
   if (isGlynError(error)) return error
   reportToPreload(error)
   const why = locatedMessage(error)
-  const what = ['question', 'watch', 'image', 'verified', 'keys', 'erased-keys'].includes(kind)
+  const what = ['question', 'watch', 'image', 'verified', 'keys', 'erased-keys', 'sync'].includes(kind)
     ? question
     : `${kind} of parked entries`
   return new GlynError('QUERY_FAILED', `query ${name}: ${what} threw: ${why}`)
@@ -161,6 +162,9 @@ export function createRunnerAsks(init: RunnerAsksInit): RunnerAsks {
         return encodeJson(init.destroyed.answer(opened(), parameters as KeyQuestion))
       case 'erased-keys':
         return encodeJson([...opened().rebuildReasons.erasedKeys])
+      case 'sync':
+        syncReadModel(opened().own)
+        return encodeJson(null)
       case 'image':
         return new Uint8Array(opened().own.serialize())
       case 'verified':

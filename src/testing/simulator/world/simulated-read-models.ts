@@ -72,6 +72,11 @@ export function createSimulatedReadModels(dice: Dice): SimulatedReadModels {
     watchStatements(database, () => {
       if (dice.chance(saveProbability)) earlier.set(database, serialize())
     })
+    const pragma = database.pragma.bind(database)
+    database.pragma = (source, options) => {
+      if (source === 'synchronous = full') earlier.set(database, serialize())
+      return pragma(source, options)
+    }
     database.close = () => {
       if (database.open) {
         if (database.inTransaction) database.exec('rollback')

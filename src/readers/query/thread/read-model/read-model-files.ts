@@ -113,6 +113,17 @@ export function inspectKeys(path: string, keys: readonly string[]): KeyUse {
   }
 }
 
+/** Makes all commits durable. A checkpoint would skip the fsync while another connection reads, so this commits a page. */
+export function syncReadModel(db: Sqlite.Database): void {
+  const [level, version] = ['synchronous', 'user_version'].map(name => db.pragma(name, { simple: true }))
+  db.pragma('synchronous = full')
+  try {
+    db.pragma(`user_version = ${version}`)
+  } finally {
+    db.pragma(`synchronous = ${level}`)
+  }
+}
+
 /** Checkpoints the write-ahead log, because only the database file is moved. */
 function emptyWal(db: Sqlite.Database, path: string): void {
   const [result] = db.pragma('main.wal_checkpoint(truncate)') as { readonly busy: number }[]
