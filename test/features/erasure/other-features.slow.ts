@@ -3,7 +3,7 @@ import t from 'tap'
 import { exportToStream, runningSource } from '../../../src/features/export/index.ts'
 import { after, again, defineHandler, defineProcess, end, send } from '../../../src/index.ts'
 import { regroupInto } from '../regroup/regrouping.ts'
-import { booking, emailOf, guestsWith, inTheatre, showWith, standIn } from './busy-theatre.ts'
+import { booking, emailOf, guestsWith, inTheatre, personal, showWith, standIn } from './busy-theatre.ts'
 
 const ann = emailOf('ann')
 const bookings = { aggregateTypes: ['show'], eventTypes: ['Booked'] }
@@ -264,6 +264,32 @@ t.test('retention: the notice of an erasure keeps no finished aggregate, and a r
       }
     },
   )
+})
+
+t.test('retention: the books of a shared aggregate can be closed before and after an erasure', t => {
+  const show = showWith({
+    carry: { events: ['Carried'], keepFor: '1s' },
+    handle: (state, command) =>
+      command.type === 'Close'
+        ? Object.entries(state).map(([guest, email]) => ({ type: 'Carried', data: { guest, email } }))
+        : command,
+    apply: (state, { data }) => ({ ...state, [data.guest]: data.email }),
+    personal: { Booked: personal, Carried: personal },
+  })
+  return inTheatre(t, { aggregates: [show] }, async (theatre, world) => {
+    const close = () => world.nodes()[0].execute('show', 'shared', { type: 'Close', data: {} })
+    for (const guest of ['ann', 'bob']) await theatre.book('shared', guest)
+    await close()
+    await world.advance(4000)
+    await theatre.forget('ann')
+    t.match(await close(), { type: 'accepted' })
+    await t.rejects(theatre.book('shared', 'ann'), { code: 'SUBJECT_FORGOTTEN' })
+    const state = await theatre.stateOf('shared')
+    t.match(state, { ann: standIn, bob: emailOf('bob') })
+    await world.advance(4000)
+    await theatre.restart()
+    t.same(await theatre.stateOf('shared'), state)
+  })
 })
 
 t.test('archives: a restore of a moment before the erasure does not bring her back', t => {
