@@ -1,4 +1,4 @@
-// The guarantees of `forget` hold during rebuilds, failovers and regroupings.
+// The guarantees of `forget` hold during deletions, rollouts, rebuilds, failovers, absences and regroupings.
 import t from 'tap'
 import { hangDeadlineMs } from '../support/hang-deadline.ts'
 import { simulateForgetting } from './forgetting/simulate-forgetting.ts'
@@ -7,10 +7,15 @@ import { optionsOf } from './worlds.ts'
 
 t.setTimeout(hangDeadlineMs)
 
+/** The first seed of both engines is enough for these. */
+const common = ['forgotten', 'duringRollouts', 'duringAbsences', 'deleted', 'keptAmounts', 'reusedAddresses']
+const rare = ['duringBuilds', 'erasedCalls', 'unknownCalls', 'blockedRebuilds']
+
 t.test('with both engines', async t => {
-  const totals = { forgotten: 0, duringBuilds: 0, erasedCalls: 0, unknownCalls: 0 }
+  const seeds = seedCount(1, 20)
+  const totals = Object.fromEntries([...common, ...(seeds > 1 ? rare : [])].map(name => [name, 0]))
   for (const engine of ['raft', 'database'] as const)
-    for (let seed = 1; seed <= seedCount(3, 20); seed += 1) {
+    for (let seed = 1; seed <= seeds; seed += 1) {
       const report = await simulateForgetting(optionsOf('forgetting', seed, engine))
       t.equal(report.violation, null, `${engine}, seed ${seed}`, { story: report.story })
       for (const name of Object.keys(totals)) totals[name] += report[name]

@@ -22,6 +22,8 @@ const names = [
   'fresh-heads-count-as-closed',
   'regroups-without-marks',
   'read-is-not-recorded',
+  'result-is-not-linked',
+  'budget-saves-nothing',
   'head-without-a-condition',
 ]
 

@@ -35,7 +35,7 @@ const usage = `  npm run sim -- --seed 123 [--quiet]                one seed, to
   npm run sim -- --seeds 200 --world releases         small clusters that deploy misfitting releases, and roll them back
   npm run sim -- --seeds 200 --world regroupings      small clusters that are stopped, and continue with other groups and partitions
   npm run sim -- --seeds 200 --world erasure          small clusters that encrypt personal data and forget subjects
-  npm run sim -- --seeds 200 --world forgetting       guests are forgotten during rebuilds, failovers and regroupings
+  npm run sim -- --seeds 200 --world forgetting       people are forgotten during deletions, rollouts, rebuilds, failovers and regroupings
   npm run sim -- --seeds 200 --world one-partition    the worlds that have several partitions, with one
   npm run sim -- --seeds 200 --engine database        a database commits the log; it works with every world but forks
   npm run sim -- --seeds 200 --engine store           the same on a Store, with lost, late and repeated writes`

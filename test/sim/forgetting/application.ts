@@ -21,6 +21,7 @@ export const regularPrefix = 'regular'
 /** What one run of a node reaches outside the cluster. */
 export interface Outside {
   charge(event, idempotencyKey: string): Promise<void>
+  review(review: string): Promise<void>
   isLedgerBroken(): boolean
   /** A query is handling these events. */
   handling(query: string, events: readonly { readonly id: string }[]): void
@@ -126,8 +127,8 @@ export const queryValues = {
   regulars: data => (data.guest.startsWith(regularPrefix) ? data.name : null),
 }
 
-/** Returns the options of a node. */
-export const applicationWith = ({ grouped, partitions }: Layout, outside: Outside) => ({
+/** Returns the options of a node that runs only the theatre. */
+export const theatreWith = ({ grouped, partitions }: Layout, outside: Outside) => ({
   partitions,
   aggregates: [show(grouped), ledger(outside)],
   processes: [reminders],

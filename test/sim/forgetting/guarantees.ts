@@ -1,4 +1,4 @@
-// Checks the four guarantees of `forget` for the theatre. Each violation begins with the number of its guarantee.
+// Checks the guarantees of `forget` for the theatre. Each violation begins with the number of its guarantee in the README.
 import { isDeepStrictEqual } from 'node:util'
 import type { Cluster, Run } from '../regrouping/cluster.ts'
 import { nameOf, queryValues, regularPrefix, secretPrefix, standIn } from './application.ts'
@@ -18,6 +18,8 @@ const eventsOf = (cluster: Cluster) =>
     ),
   )
 
+export type Guarantees = ReturnType<typeof createGuarantees>
+
 export function createGuarantees({ world, dice, violated }: Run, counts) {
   /** The accepted bookings, by the id of their event. */
   const bookings = new Map<string, Booking>()
@@ -27,6 +29,8 @@ export function createGuarantees({ world, dice, violated }: Run, counts) {
   /** The ids of the events whose result was committed before `forget` was called for their guest. */
   const recorded = new Set<string>()
   const dropped = new Set<string>()
+  /** The type and the id of the aggregates, other than shows, that may have a person's name. */
+  const traces = new Map<string, (readonly [type: string, id: string])[]>()
   const showsOf = (guests: ReadonlySet<string>) =>
     new Set([...bookings.values()].flatMap(({ guest, show }) => (guests.has(guest) ? show : [])))
 
@@ -35,23 +39,40 @@ export function createGuarantees({ world, dice, violated }: Run, counts) {
       violated(`${what} is ${JSON.stringify(found)}, and not ${JSON.stringify(wanted)}`)
   }
 
-  /** Every running node is asked, without waiting for it to catch up. */
-  async function checkUnreadable(cluster: Cluster, guests: ReadonlySet<string> = forgotten): Promise<void> {
-    const search = (where: string, content: unknown) => {
-      const guest = [...guests].find(one => JSON.stringify(content ?? null).includes(nameOf(one)))
-      if (guest !== undefined) violated(`1: ${guest} is forgotten, but is still in ${where}`)
+  /** Returns a search for those who are forgotten at the time of this call. */
+  function searchFor(people: ReadonlySet<string>) {
+    const known = [...people]
+    return (where: string, content: unknown): void => {
+      const text = JSON.stringify(content ?? null)
+      const person = known.find(one => text.includes(nameOf(one)))
+      if (person !== undefined) violated(`1: ${person} is forgotten, but is still in ${where}`)
     }
+  }
+
+  /** It does not wait for the node to catch up. */
+  async function checkAnswers(cluster: Cluster, name: string): Promise<void> {
+    const search = searchFor(forgotten)
+    const answers = ['names', 'directory', 'revenue'].map(async query => {
+      const answer = await cluster.attempt(node => node.query(query, 'all', {}, { timeoutMs: 2000 }), name)
+      search(`the read model ${query} of ${name}`, answer)
+    })
+    await Promise.all(answers)
+  }
+
+  /** Every running node is asked. */
+  async function checkUnreadable(cluster: Cluster, people: ReadonlySet<string> = forgotten): Promise<void> {
+    const search = searchFor(people)
+    const aggregates = [
+      ...[...showsOf(people)].map(id => ['show', id]),
+      ...[...people].flatMap(person => traces.get(person) ?? []),
+    ]
     const reads = cluster.names.map(async name => {
-      const read = action => cluster.attempt(action, name)
-      search(
-        `the read model names of ${name}`,
-        await read(node => node.query('names', 'all', {}, { timeoutMs: 2000 })),
-      )
-      for (const show of showsOf(guests))
-        search(
-          `show/${show} on ${name}`,
-          await read(node => Promise.all([node.loadAggregate('show', show), node.loadEvents('show', show)])),
-        )
+      await checkAnswers(cluster, name)
+      for (const [type, id] of aggregates) {
+        const read = node =>
+          Promise.all([type.startsWith('glyn.') || node.loadAggregate(type, id), node.loadEvents(type, id)])
+        search(`${type}/${id} on ${name}`, await cluster.attempt(read, name))
+      }
     })
     await Promise.all(reads)
   }
@@ -86,9 +107,15 @@ export function createGuarantees({ world, dice, violated }: Run, counts) {
     dropped.has(id) ? ['Booked', 'Reminded', 'Unknown'] : ['Booked', 'Confirmed', 'Credited', 'Reminded']
 
   return {
+    expect,
+    checkAnswers,
     checkUnreadable,
     checkDisks,
-    isAsked: (guest: string) => asked.has(guest),
+    isAsked: (person: string) => asked.has(person),
+    isForgotten: (person: string) => forgotten.has(person),
+    addTrace(person: string, type: string, id: string): void {
+      traces.getOrInsert(person, []).push([type, id])
+    },
     booked(booking: Booking, outcome): void {
       expect(`the outcome of booking ${booking.seat}`, outcome.type, 'accepted')
       bookings.set(outcome.events[0].id, booking)

@@ -4,6 +4,7 @@ import { fillStore } from '../../../src/features/backup/restore-backup.ts'
 import { uploadDirectory } from '../../../src/features/log-admin/index.ts'
 import { createRegrouping, memorySpool } from '../../../src/features/regroup/index.ts'
 import type { NodePorts } from '../../../src/node/node-ports.ts'
+import type { NodeTuning } from '../../../src/node/node-tuning.ts'
 import type { NodeOptions } from '../../../src/options/node-options.ts'
 import type { KnownKeys } from '../../../src/store/key-store.ts'
 import type { VirtualWorld } from '../../../src/testing/cluster/virtual-world.ts'
@@ -37,6 +38,11 @@ export interface ClusterPlan {
   readonly layout: Layout
   readonly nodes: number
   readonly engine: 'raft' | 'database' | 'store'
+  readonly tuning?: NodeTuning
+  /** With a database, a node that is silent for this many heartbeats is removed. By default, it stays a member. */
+  readonly removedBeats?: number
+  /** Called when a node that was down serves again. */
+  onReturn?(node: string): Promise<void>
   /** These two are called for each start of a node. */
   applicationOn(node: string): Partial<NodeOptions>
   portsOf?(node: string, ports: NodePorts): Partial<NodePorts>
@@ -46,12 +52,11 @@ export type Cluster = ReturnType<typeof createCluster>
 
 /** A killed node never answers. */
 const answerMsMax = 20_000
-/** A crashed node returns with its disk, so the database must not remove it meanwhile. */
-const logTiming = { removedBeats: Number.POSITIVE_INFINITY, stoppedBeats: Number.POSITIVE_INFINITY }
 
 export function createCluster({ world, dice, trace, violated }: Run, plan: ClusterPlan) {
   const { clock } = world
-  const { layout } = plan
+  const { layout, tuning = {}, removedBeats = Number.POSITIVE_INFINITY } = plan
+  const logTiming = { removedBeats, stoppedBeats: removedBeats }
   const names = Array.from({ length: plan.nodes }, (_, at) => `${plan.name}-${at + 1}`)
   const database =
     plan.engine === 'raft'
@@ -63,17 +68,31 @@ export function createCluster({ world, dice, trace, violated }: Run, plan: Clust
   function start(name: string): Promise<unknown> {
     const options = plan.applicationOn(name)
     const ownPorts = (ports: NodePorts) => ({ ...plan.portsOf?.(name, ports) })
-    if (database === undefined) return world.start(name, options, {}, ownPorts)
+    if (database === undefined) return world.start(name, options, tuning, ownPorts)
     const own = { ...options, store: database.storeFor(name), keysStore, bootstrap: [] }
     const databasePorts = database.portsFor(name)
-    return world.start(name, own, { limits: { logTiming } }, all => ({
+    return world.start(name, own, { ...tuning, limits: { logTiming } }, all => ({
       ...databasePorts(all),
       ...ownPorts(all),
     }))
   }
 
+  /** Kills a running node, and starts it again after this time. */
+  function takeDown(name: string, downMs: number): void {
+    trace.record(`${name} crashes`)
+    world.kill(name)
+    clock.after(downMs, () => {
+      if (isEnded) return
+      start(name)
+        .then(() => plan.onReturn?.(name))
+        .catch(error => violated(`${name} does not return: ${error}`))
+    })
+  }
+
   return {
     layout,
+    running,
+    takeDown,
     names,
     /** Fills the first node's disk, or the database. With `regroups`, it returns the report. */
     async restore(backup: Backup, { regroups }: { readonly regroups: boolean }) {
@@ -116,13 +135,7 @@ export function createCluster({ world, dice, trace, violated }: Run, plan: Clust
     crash(): void {
       const all = running()
       if (isEnded || all.length === 0) return
-      for (const name of dice.chance(0.2) ? all : [dice.pick(all)]) {
-        trace.record(`${name} crashes`)
-        world.kill(name)
-        clock.after(dice.between(10, 2000), () => {
-          if (!isEnded) start(name).catch(error => violated(`${name} does not start: ${error}`))
-        })
-      }
+      for (const name of dice.chance(0.2) ? all : [dice.pick(all)]) takeDown(name, dice.between(10, 2000))
     },
     end(): void {
       isEnded = true

@@ -6,7 +6,6 @@ import { pause } from '../../../src/time/waiting.ts'
 import type { InternalOptions } from '../scenarios/simulate.ts'
 import type { Run } from './cluster.ts'
 
-const convergenceMsMax = 600_000
 const seedMsMax = 3_600_000
 
 /** The story adds to `counts`, which become part of the report. */
@@ -48,8 +47,9 @@ export async function repeat(
 export async function converge(
   { world: { clock } }: Run,
   findMissing: () => Promise<string | undefined>,
+  withinMs = 600_000,
 ): Promise<void> {
-  for (const endMs = clock.now() + convergenceMsMax; ; await pause(clock, 2000)) {
+  for (const endMs = clock.now() + withinMs; ; await pause(clock, 2000)) {
     const missing = await findMissing()
     if (missing === undefined) return
     if (clock.now() > endMs) throw new Error(missing)
