@@ -2,8 +2,11 @@
 import t from 'tap'
 import { exportToStream, runningSource } from '../../../src/features/export/index.ts'
 import { after, again, defineHandler, defineProcess, end, send } from '../../../src/index.ts'
+import { hangDeadlineMs } from '../../support/hang-deadline.ts'
 import { regroupInto } from '../regroup/regrouping.ts'
 import { booking, emailOf, guestsWith, inTheatre, personal, showWith, standIn } from './busy-theatre.ts'
+
+t.setTimeout(hangDeadlineMs)
 
 const ann = emailOf('ann')
 const bookings = { aggregateTypes: ['show'], eventTypes: ['Booked'] }
