@@ -1,5 +1,8 @@
 // Finds the work of an activity that depends on a key, and that destroying the key would lose.
 import type { AggregateKey } from '../../core/aggregate/command.ts'
+import { invariant } from '../../core/assert.ts'
+import { type EventFilter, passesSinceRenamed } from '../../core/events/event-filter.ts'
+import { parseEventId } from '../../core/events/record.ts'
 import { parseSealed } from '../../core/events/sealed-data.ts'
 import { parkedCommand } from '../dead-letters/parked-command.ts'
 import { type RefusedCommands, refusedKey } from '../dead-letters/refused-commands.ts'
@@ -8,7 +11,7 @@ import { sendTimeoutMs } from '../process/process-sends.ts'
 import type { ReactionEnvironment } from '../reactions/reaction.ts'
 import { type ActivityState, type ActivityStep, activityProcess } from './activity-steps.ts'
 
-type Reads = Pick<ReactionEnvironment, 'readState' | 'readCommand' | 'readEvent'>
+type Reads = Pick<ReactionEnvironment, 'readState' | 'readCommand' | 'readEvent' | 'renamed'>
 
 interface Search {
   /** The current and the original name of the activity. */
@@ -23,17 +26,22 @@ function isSealedWith(row: { readonly type: string; readonly data: string } | un
   return sealed !== undefined && parseSealed(sealed.text)?.keys.some(id => keys.has(id)) === true
 }
 
-/** Describes a result of the instance whose commands or next page still need one of the keys. */
+/** Describes a result of the instance whose commands or next page still need one of the keys. `filter` is the activity's. */
 export async function whyResultIsKept(
   environment: Reads,
   instance: AggregateKey,
-  search: Search,
+  search: Search & { readonly filter: EventFilter },
 ): Promise<string | undefined> {
   const options = { timeoutMs: sendTimeoutMs, signal: search.signal }
   const { unsent = {} } = (await environment.readState(instance, options)) as ActivityState
   for (const [event, commandId] of Object.entries(unsent)) {
     const [row] = await environment.readCommand({ aggregate: instance, commandId }, options)
-    if (isSealedWith(row, search))
+    if (row === undefined || !isSealedWith(row, search)) continue
+    const { input } = JSON.parse(row.data) as ActivityStep
+    const aggregateType = parseEventId(event)?.aggregate.type
+    invariant(input.type === 'event' && aggregateType !== undefined, 'an unsent result belongs to an event')
+    // The activity never returns to an event that a changed filter leaves out.
+    if (passesSinceRenamed(search.filter, { aggregateType, type: input.event }, environment.renamed))
       return `activity ${search.name} has not finished event ${event}. If it is paused or failing, see glyn-node status`
   }
   // A command is listed before its result counts as sent, so the list is read second.

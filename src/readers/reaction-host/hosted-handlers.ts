@@ -217,6 +217,7 @@ export function createHostedHandlers(
       const search = {
         name: activity?.name ?? formerly,
         formerly,
+        filter: activity?.filter ?? {},
         keys: new Set(keys),
         signal: runtime.closed,
       }

@@ -135,6 +135,19 @@ t.test('an unsent result outlives the erasure and a crash, and is erased once it
   }),
 )
 
+t.test('an unsent result whose event the filter no longer passes does not block the erasure', t =>
+  onVirtualTime(t, async world => {
+    const desk = createDesk(world, {})
+    desk.isBroken = true
+    await desk.begin()
+    world.kill('a')
+    const changed = charge({ filter: { aggregateTypes: ['order'], eventTypes: ['Ship'] } })
+    desk.node = await startShop(world, changed, { aggregates: desk.aggregates })
+    t.match(await desk.node.forget('ann'), { complete: true })
+    t.notOk(await desk.canRead())
+  }),
+)
+
 t.test('a call that is running during the erasure stores its result, which survives a crash', t =>
   onVirtualTime(t, async world => {
     const answer = Promise.withResolvers<void>()
