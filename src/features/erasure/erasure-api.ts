@@ -7,6 +7,7 @@ import type {
   LostKeys,
   PendingReadModel,
   SubjectReport,
+  UnencryptedData,
 } from '../../api/history/erasure-reports.ts'
 import { checkPositive } from '../../api/input/check-arguments.ts'
 import type { NodeApi } from '../../api/node-api.ts'
@@ -33,7 +34,8 @@ import { isLink } from './derived-subjects.ts'
 import { type Deadline, type EarlyKeysNeeds, isEarly, requireForgotten } from './early-keys.ts'
 import type { Erasure } from './erasure.ts'
 import { createPendingReadModels } from './pending-read-models.ts'
-import { createPlainDataFinder, type PlainDataNeeds } from './plain-data.ts'
+import { createPlainDataFinder, type PlainDataNeeds, plainTypeMark } from './plain-data.ts'
+import { searchWithMembers } from './plain-elsewhere.ts'
 import { createRemainingCopies, findEndedAggregates, listLocalRemainingCopies } from './remaining-copies.ts'
 
 const forgetTimeoutMs = 10_000
@@ -102,6 +104,19 @@ export function createErasureApi(
     history: () => identifyHistory(needs.state().settings ?? settings),
   })
 
+  const findPlainDataOfAll = searchWithMembers(
+    { ...needs, listMembers: () => members(needs.state()) },
+    findPlainData,
+  )
+
+  /** Once those events are deleted, only the marks show which read models `forget` must wait for. */
+  async function markPlainTypes(reference: string, found: readonly UnencryptedData[]): Promise<void> {
+    const marks = new Set(
+      found.flatMap(({ aggregate }) => (aggregate ? plainTypeMark(reference, aggregate.type) : [])),
+    )
+    await Promise.all([...marks].filter(mark => !needs.keys.isForgotten(mark)).map(erasure.mark))
+  }
+
   async function hasPlainData(reference: string, deadline: Deadline): Promise<boolean> {
     const { pending, accepted } = await findPlainData(reference, deadline)
     const [first] = pending
@@ -165,8 +180,9 @@ export function createErasureApi(
       pendingReadModels(keys, { timeoutMs: deadline - clock.now(), signal, isDone }),
       isImport
         ? { pending: [], accepted: [] }
-        : findPlainData(keys.reference, { timeoutMs: deadline - clock.now(), signal, accepts }),
+        : findPlainDataOfAll(keys, { timeoutMs: deadline - clock.now(), signal, accepts }),
     ])
+    if (until !== 'checked') await markPlainTypes(keys.reference, pending)
     const nodes = keys.members.map(({ name }) => name)
     return {
       ...report,

@@ -1,4 +1,5 @@
 // Asks every member which of its read models still hold the data of a forgotten subject.
+import type { AggregateBinding } from '../../aggregates/aggregate-code.ts'
 import type { KeysReport, PendingReadModel } from '../../api/history/erasure-reports.ts'
 import { messageOf } from '../../core/errors.ts'
 import type { EarlyEvent } from '../../readers/query/host/find-erased-data.ts'
@@ -7,6 +8,7 @@ import type { KeyStore, SubjectKey } from '../../store/key-store.ts'
 import { pause } from '../../time/waiting.ts'
 import { type Deadline, type EarlyKeysNeeds, isEarly, readEarlyEvents } from './early-keys.ts'
 import { type MemberMethodNeeds, serveToMembers } from './member-methods.ts'
+import { plainTypeMark } from './plain-data.ts'
 
 const pollIntervalMs = 250
 /** The members get this long even if the keys have used up the caller's time. It fits into the grace period of clients. */
@@ -16,7 +18,8 @@ const askMsMax = 5000
 const scanMsMax = 600_000
 
 export interface PendingReadModelsNeeds extends MemberMethodNeeds, EarlyKeysNeeds {
-  readonly keys: Pick<KeyStore, 'keysOf'>
+  readonly aggregates: ReadonlyMap<string, AggregateBinding>
+  readonly keys: Pick<KeyStore, 'keysOf' | 'isForgotten'>
   readonly findErasedData: QueryHost['findErasedData']
   readonly closed: AbortSignal
 }
@@ -50,10 +53,13 @@ export function createPendingReadModels(needs: PendingReadModelsNeeds): PendingR
     'open-in-outage',
     async ({ reference, timeoutMs }: { readonly reference: string; readonly timeoutMs: number }) => {
       const keys = needs.keys.keysOf(String(reference)).filter(({ key }) => key === null)
-      if (keys.length === 0) return []
+      const plainTypes = [...needs.aggregates.keys()].filter(type =>
+        needs.keys.isForgotten(plainTypeMark(String(reference), type)),
+      )
+      if (keys.length + plainTypes.length === 0) return []
       const early = keys.filter(isEarly)
       const earlyEvents = early.length === 0 ? undefined : () => scanOnce(early)
-      return await needs.findErasedData({ keys, earlyEvents, timeoutMs })
+      return await needs.findErasedData({ keys, earlyEvents, plainTypes, timeoutMs })
     },
   )
 

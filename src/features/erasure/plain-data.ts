@@ -43,6 +43,10 @@ export type FindPlainData = (
 /** `name` identifies what an operator accepts. It is absent if waiting will help. */
 type Finding = UnencryptedData & { readonly name?: string; readonly advice: string }
 
+/** Is recorded like an acceptance, and says that `forget` has found the subject in plain events of this aggregate type. */
+export const plainTypeMark = (reference: string, type: string): string =>
+  referenceOf(reference, `type ${type}`)
+
 export function createPlainDataFinder(needs: PlainDataNeeds): FindPlainData {
   const { clock, keys } = needs
   let indexes: readonly PlainIndex[] = []

@@ -1,6 +1,6 @@
 // `forget` stays unfinished while a subject has data in plain text, from before `subject` or `personal` covered it.
 import t from 'tap'
-import { defineActivity, defineAggregate } from '../../../src/index.ts'
+import { defineActivity, defineAggregate, defineQuery } from '../../../src/index.ts'
 import { createServedWorld } from '../../support/served-world.ts'
 import { onVirtualTime } from '../../support/virtual-cluster.ts'
 
@@ -75,6 +75,46 @@ t.test('every member finds the events, also without a replica, and learns of the
     for (const node of [a, b]) t.equal(textsOf(await node.forget('ann')).length, ids.length)
     await b.forget('ann', { acceptUnencrypted: true })
     t.match(await a.forgetStatus('ann'), { complete: true })
+  }),
+)
+
+t.test('during a rollout, a node with the earlier code reports what the other members find', t =>
+  onVirtualTime(t, async world => {
+    const a = await world.start('a', { aggregates: [declaring({ email: 'keep' })] })
+    await place(a, 'o-1', 'ann')
+    const b = await world.start('b', { aggregates: [encrypting] })
+    await world.advance(30_000)
+    const report = await a.forget('ann')
+    t.equal(report.complete, false)
+    t.match(textsOf(report), [/^order\/o-1 has personal data/])
+    t.match(await a.forget('ann', { acceptUnencrypted: true }), { complete: true })
+    t.match(await b.forgetStatus('ann'), { complete: true })
+  }),
+)
+
+const emails = defineQuery({
+  name: 'emails',
+  filter: { aggregateTypes: ['order'], eventTypes: ['Placed'] },
+  init: db => db.exec('create table if not exists emails (email text)'),
+  handle(_id, events, { db }) {
+    for (const { data } of events) db.prepare('insert into emails values (?)').run(data.email)
+  },
+  answer: { all: db => db.prepare('select email from emails').pluck().all() },
+})
+
+t.test('after the deletion of such events, `forget` waits until the read models have lost them', t =>
+  onVirtualTime(t, async world => {
+    const old = await world.start('a', { aggregates: [first], queries: [emails] })
+    await place(old, 'o-1', 'ann')
+    await place(old, 'o-2', 'bob')
+    await old.close()
+    const node = await world.start('a', { aggregates: [encrypting], queries: [emails] })
+    t.match(await node.forget('ann'), { complete: false, readModels: { length: 0 } })
+    await node.deleteAggregate('order', 'o-1')
+    t.match(await node.forgetStatus('ann'), { complete: false, readModels: [{ query: 'emails' }] })
+    t.match(await node.forget('carl', { force: true, timeoutMs: 500 }), { complete: true })
+    t.match(await node.forget('ann', { timeoutMs: 30_000 }), { complete: true })
+    t.strictSame(await node.query('emails', 'all', {}), ['bob@example.org'])
   }),
 )
 

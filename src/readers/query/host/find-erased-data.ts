@@ -5,7 +5,7 @@ import { isGlynError, messageOf } from '../../../core/errors.ts'
 import { passesSinceRenamed, type RenamedTypes } from '../../../core/events/event-filter.ts'
 import { decodeJson } from '../../../core/json/json.ts'
 import { readsType } from '../own-upcasters.ts'
-import type { ErasureInReadModel } from '../query.ts'
+import type { ErasureInReadModel, QueryStatus } from '../query.ts'
 import type { KeyQuestion } from '../thread/destroyed-keys.ts'
 import type { KeyUse } from '../thread/read-model/read-keys.ts'
 import { inspectKeys, listReadModels, readModelPaths } from '../thread/read-model/read-model-files.ts'
@@ -28,6 +28,8 @@ export interface ErasedSubject {
   readonly keys: readonly { readonly id: string; readonly aggregate: { readonly type: string } }[]
   /** Undefined if only this release has used the keys. It reads the history, so it is called only when needed. */
   readonly earlyEvents: (() => Promise<readonly EarlyEvent[]>) | undefined
+  /** The aggregate types in which the subject has had personal data in plain text, which only a deletion removes. */
+  readonly plainTypes: readonly string[]
   readonly timeoutMs: number
 }
 
@@ -68,11 +70,36 @@ async function findInQuery(
     // A question commits the long transaction of a build, so that version is asked only if the serving one is clean.
     for (const { version } of lifecycle.openVersions())
       if (await hasRead(version, subject, renamed)) return [describeErasure(lifecycle.status())]
-    return []
+    return await findDeletedRows(lifecycle, subject)
   } catch (error) {
     if (!isGlynError(error)) throw error
     return [{ query: lifecycle.name, state: 'unknown', text: `it could not be checked: ${error.message}` }]
   }
+}
+
+/** No key shows who has read an event in plain text, so every query of its type must have followed the deletions. */
+async function findDeletedRows(
+  lifecycle: QueryLifecycle,
+  { plainTypes, timeoutMs }: ErasedSubject,
+): Promise<readonly ErasureInReadModel[]> {
+  const { serving, name: query } = lifecycle
+  const { declaration } = serving.identity
+  if (declaration?.form !== 'definition') return []
+  if (!plainTypes.some(type => readsType(declaration.filter, type))) return []
+  const isPending = ({ state, dueRebuild }: QueryStatus): boolean =>
+    state === 'paused' || dueRebuild?.reasons.includes('deletion') === true
+  if (!isPending(lifecycle.status())) {
+    const source = serving.replaySource()?.source
+    if (source === undefined)
+      return [
+        { query, state: 'unknown', text: 'it is not running, and may have rows of a deleted aggregate' },
+      ]
+    // The answer follows the deletions up to these heads, and the report of a rebuild that they have made due.
+    const after = (await source.currentHeads?.()) ?? source.heads()
+    await serving.ask('keys', { keys: [] }, { kind: 'keys', after, timeoutMs })
+  }
+  const status = lifecycle.status()
+  return isPending(status) ? [describeErasure(status)] : []
 }
 
 async function hasRead(
