@@ -26,8 +26,8 @@ async function connectClient(world: World, peerId: string) {
 }
 
 const query = (rpc, question: string): Promise<Uint8Array> => {
-  const body = { name: 'totals', question, parameters: { id: 'c-1' }, after: null, timeoutMs: 10_000 }
-  return rpc.request('a', 'client.query', encodeJson(body), { timeoutMs: 100_000 })
+  const body = { method: 'query', args: ['totals', question, { id: 'c-1' }], options: { timeoutMs: 10_000 } }
+  return rpc.request('a', 'client.call', encodeJson(body), { timeoutMs: 100_000 })
 }
 
 const delayAnswers = (world: World, delayMs: number): void =>

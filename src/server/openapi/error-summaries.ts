@@ -206,13 +206,14 @@ export const errorSummaries: Readonly<Record<ErrorCode, ErrorSummary>> = {
     action: 'Fix the file that the message names. `glyn-node doctor` checks all files.',
   },
   QUERY_FAILED: {
-    meaning: 'The query has stopped, or the code of the question threw.',
+    meaning:
+      "The query has stopped, the code of the question threw, or the query has failed on or parked the caller's own write.",
     action: 'Fix the query file. `glyn-node queries` shows the last error.',
     see: '[Failed events](../runbooks/failed-events.md#queries)',
   },
   QUERY_LAGGING: {
     meaning:
-      'The read model is still being built, or the query or the global order did not reach `after` in time.',
+      'The read model is still being built, or rebuilt after an erasure that the node has missed, or the query or the global order did not reach `after` in time.',
     action: 'Retry, on another node if possible. `glyn-node queries` shows the lag.',
     see: '[While a read model is built](../build/query-rebuilds.md#while-a-read-model-is-built)',
   },

@@ -87,6 +87,7 @@ function cluster(readers: number, { from = 0, entries = readers }: { from?: numb
         role: 'full',
         codeGuard: unguarded,
         cipher: {} as never,
+        keys: { countForgotten: () => 0, destroyed: () => [] },
         mesh: { onPeerChange: () => () => {} },
         logCopy: () => ({ head: async () => entries }),
         readBudget: { nextPage: async () => {} },
