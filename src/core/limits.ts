@@ -23,6 +23,8 @@ export const limits = {
   innerCommandsMax: 10_000,
   /** The levels of inner commands below the one that was sent. */
   commandDepthMax: 16,
+  /** Bytes of the rejections of one command's tried commands, which stay in memory until it is answered. */
+  triedRejectionBytesMax: 16 * 1024 * 1024,
   /** UTF-8 bytes of the JSON of one message to queries. Signed gossip is meant for small payloads. */
   messageBytesMax: 64 * 1024,
   metadataEntriesMax: 64,

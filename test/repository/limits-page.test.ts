@@ -29,7 +29,11 @@ const expected: Readonly<Record<string, readonly number[]>> = {
     limits.groupEventsMax,
     limits.entryBytesMax / mebibyte,
   ],
-  'the [inner commands]': [limits.innerCommandsMax, limits.commandDepthMax],
+  'the [inner commands]': [
+    limits.innerCommandsMax,
+    limits.commandDepthMax,
+    limits.triedRejectionBytesMax / mebibyte,
+  ],
   'the metadata': [limits.metadataEntriesMax, limits.storedMetadataBytesMax / 1024 ** 2],
   'ids, names': [limits.nameBytesMax],
   'the other aggregates': [limits.aggregatesPerCommandMax],

@@ -55,9 +55,6 @@ interface Size {
   readonly characters: number
 }
 
-/** The rejections of tried commands stay in memory until the whole command is answered. */
-const rejectionBytesMax = 16 * 1024 * 1024
-
 type Target = Parameters<AggregateGroup['state']>[0]
 
 const refuseUngrouped = (): never => refuse('`group` requires an aggregate that is declared with `grouped`')
@@ -263,11 +260,11 @@ export function decideInGroup(
   }
 
   function countRejection({ message, details }: Rejection): void {
-    rejectionBytes += leastJsonBytes([message, details], rejectionBytesMax)
-    if (rejectionBytes > rejectionBytesMax)
+    rejectionBytes += leastJsonBytes([message, details], limits.triedRejectionBytesMax)
+    if (rejectionBytes > limits.triedRejectionBytesMax)
       refuseSender(
         'MESSAGE_TOO_LARGE',
-        `tries commands whose rejections have ${rejectionBytes} bytes together; allowed: ${rejectionBytesMax}`,
+        `tries commands whose rejections have ${rejectionBytes} bytes together; allowed: ${limits.triedRejectionBytesMax}`,
       )
   }
 
