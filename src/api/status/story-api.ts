@@ -5,6 +5,7 @@ import { aggregateName } from '../../core/aggregate/aggregate-name.ts'
 import type { AggregateKey } from '../../core/aggregate/command.ts'
 import { processPrefix } from '../../core/aggregate/system-types.ts'
 import { parseEventId } from '../../core/events/record.ts'
+import { formatDuration } from '../../core/text/format.ts'
 
 /** A column of a story: the events of one aggregate, or the steps of one process instance. */
 export interface StoryLane {
@@ -35,6 +36,22 @@ export interface StoryTimer {
   readonly due: string
   readonly state: 'waits' | 'fired' | 'cancelled'
   readonly commands: readonly Pick<StoryCommand, 'aggregate' | 'command'>[]
+}
+
+/** A step or a wait that a run of a workflow has begun. A command appears only while it cannot be delivered. */
+export interface StoryCall {
+  readonly name: string
+  readonly kind: 'step' | 'send' | 'wait' | 'sleep'
+  /** `abandoned`: the run has ended first. */
+  readonly state: 'waits' | 'done' | 'failed' | 'timedOut' | 'abandoned'
+  /** ISO 8601. @format date-time */
+  readonly endedAt: string | null
+  /** ISO 8601: the end of a wait or a sleep, or the next attempt of a failing step. @format date-time */
+  readonly due: string | null
+  /** The failed attempts that are recorded. A few quick retries leave no record. @count */
+  readonly attempts: number
+  /** The last error. */
+  readonly reason: string | null
 }
 
 /** An event, process step or refusal in a story. */
@@ -70,6 +87,10 @@ export interface StoryBox {
   readonly endReason?: string
   /** True if a timer triggered this step. */
   readonly isTimer: boolean
+  /** Set if this step is a turn of a workflow's run. */
+  readonly calls?: readonly StoryCall[]
+  /** Set if this turn has stopped its run, and the run has not continued. `reason` says why. */
+  readonly isStopped?: true
 }
 
 /** The causal trace of a business case. */
@@ -138,6 +159,35 @@ export const pendingTimers = ({ boxes }: Story): readonly StoryTimer[] =>
 /** Describes the effect of a timer without commands. */
 export const askedAgain = 'the process manager runs again'
 
+/** Describes a call of the turn `box`, as in `step scan: done after 2 s`. `clock` formats a time for the reader. */
+export function describeCall(call: StoryCall, box: StoryBox, clock: (time: string) => string): string {
+  const { name, kind, state, endedAt, due, attempts, reason } = call
+  const what = { step: `step ${name}`, send: `command ${name}`, wait: `wait for ${name}`, sleep: name }[kind]
+  const error = reason === null ? '' : `: ${reason}`
+  if (endedAt !== null) {
+    const outcome = state === 'timedOut' ? 'timed out' : state
+    return `${what}: ${outcome} after ${formatDuration(Date.parse(endedAt) - Date.parse(box.time))}${error}`
+  }
+  if (due === null) return `${what}: unfinished since ${clock(box.time)}`
+  if (attempts === 0) return `${what}: until ${clock(due)}`
+  return `${what}: attempt ${attempts + 1} is due at ${clock(due)}, after a failure${error}`
+}
+
+/** Says what the run of the turn `box` is waiting for, if that began in this turn. */
+function summarizeTurn({ lanes }: Story, box: StoryBox, clock: (time: string) => string): readonly string[] {
+  const { calls, reason, isStopped, isEnd } = box
+  const lane = lanes[box.lane]
+  if (calls === undefined || lane === undefined) return []
+  const run = `The run ${aggregateName(lane.aggregate)}`
+  if (isEnd) return reason === null ? [] : [`${run} has failed: ${reason}.`]
+  return [
+    ...calls
+      .filter(({ state }) => state === 'waits')
+      .map(call => `${run} is at ${describeCall(call, box, clock)}.`),
+    ...(isStopped ? [`${run} is stopped until its code is corrected: ${reason}.`] : []),
+  ]
+}
+
 /** Summarises the latest event and what is pending. `clock` formats a time for the reader. */
 export function summarizeStory(story: Story, clock: (time: string) => string): readonly string[] {
   const { boxes, lanes, about } = story
@@ -160,6 +210,7 @@ export function summarizeStory(story: Story, clock: (time: string) => string): r
           askedAgain
         }.`,
     ),
+    ...boxes.flatMap(box => summarizeTurn(story, box, clock)),
     ...waiting.map(one => `${one.command} to ${aggregateName(one.aggregate)} has no outcome yet.`),
     ...refused.map(
       one =>
@@ -168,11 +219,26 @@ export function summarizeStory(story: Story, clock: (time: string) => string): r
   ]
 }
 
+const withheld = 'you may not read the reason'
+
+const withoutReasons = ({ calls = [], ...box }: StoryBox): StoryBox => ({
+  ...box,
+  reason: box.reason === null ? null : withheld,
+  // The name of a command reveals its target.
+  calls: calls
+    .filter(({ kind }) => kind !== 'send')
+    .map(call => ({ ...call, reason: call.reason === null ? null : withheld })),
+})
+
 /** Removes the events that the caller may not read, and the steps that refer to them. */
 export function visibleStory(story: Story, maySee: (aggregate: AggregateKey) => boolean): Story {
   const maySeeInput = ({ told }: StoryBox): boolean => {
     const source = told === null ? null : parseEventId(told)
     return source === null || maySee(source.aggregate)
+  }
+  const maySeeSteps = (lane: number): boolean => {
+    const aggregate = story.lanes[lane]?.aggregate
+    return aggregate !== undefined && maySee({ ...aggregate, type: processPrefix + aggregate.type })
   }
   const isVisible = story.lanes.map(({ kind, aggregate }, lane) => {
     if (kind !== 'process') return maySee(aggregate)
@@ -181,14 +247,13 @@ export function visibleStory(story: Story, maySee: (aggregate: AggregateKey) => 
     const withInput = story.boxes.filter(box => box.lane === lane && box.told !== null)
     if (withInput.length > 0) return withInput.some(maySeeInput)
     // The story of an instance can be requested without knowing any of its events.
-    return (
-      !story.about.id.startsWith(processPrefix) ||
-      maySee({ ...aggregate, type: processPrefix + aggregate.type })
-    )
+    return !story.about.id.startsWith(processPrefix) || maySeeSteps(lane)
   })
   // A step reveals its input event, and its commands reveal their targets.
   const boxes = story.boxes
     .filter(box => isVisible[box.lane] === true && maySeeInput(box))
+    // The errors of a run can quote anything that its code has read.
+    .map(box => (box.calls === undefined || maySeeSteps(box.lane) ? box : withoutReasons(box)))
     .map(box => ({
       ...box,
       commands: box.commands.filter(({ aggregate }) => maySee(aggregate)),

@@ -1,7 +1,13 @@
 // `story` shows the causal history of a business case as a chronological list.
 import { Command } from 'commander'
 import type { StoryOptions } from '../../api/node-api.ts'
-import { askedAgain, type Story, type StoryBox, summarizeStory } from '../../api/status/story-api.ts'
+import {
+  askedAgain,
+  describeCall,
+  type Story,
+  type StoryBox,
+  summarizeStory,
+} from '../../api/status/story-api.ts'
 import { aggregateName } from '../../core/aggregate/aggregate-name.ts'
 import { stringifyStored } from '../../core/json/deep-json.ts'
 import { counted } from '../../core/text/counted.ts'
@@ -85,10 +91,16 @@ function formatStory(io: Io, story: Story): string {
   return `${[paint('bold', showText(story.about.id)), ...text, '', ...summary, ...notes.map(note => paint('yellow', showText(note)))].join('\n')}\n`
 }
 
-function linesOf(
-  { kind, title, data, reason, commands, timers, isEnd, endReason }: StoryBox,
-  paint: ReturnType<typeof createPaint>,
-): readonly string[] {
+const callColors = {
+  waits: 'yellow',
+  done: 'green',
+  failed: 'red',
+  timedOut: 'yellow',
+  abandoned: 'dim',
+} as const
+
+function linesOf(box: StoryBox, paint: ReturnType<typeof createPaint>): readonly string[] {
+  const { kind, title, data, reason, commands, timers, calls, isEnd, endReason } = box
   if (kind === 'refusal') return [paint('red', `refused ${showText(title)}: ${showText(reason ?? '')}`)]
   if (endReason !== undefined) return [paint('yellow', showText(`${title}: ${endReason}`))]
   if (kind === 'event') {
@@ -110,10 +122,18 @@ function linesOf(
         showText(`timer ${name} ${when}: ${what || askedAgain}`),
       )
     }),
+    ...(calls ?? []).map(call => paint(callColors[call.state], showText(describeCall(call, box, clockTime)))),
+  ]
+  if (calls !== undefined) {
+    if (reason !== null)
+      return [...decided, paint('red', `${isEnd ? 'failed' : 'stopped'}: ${showText(reason)}`)]
+    return isEnd ? [...decided, paint('green', 'finished')] : decided
+  }
+  const outcome = [
     ...(reason === null ? [] : [paint('red', `failed: ${showText(reason)}`)]),
     ...(isEnd ? [paint('green', 'finished')] : []),
   ]
-  return [paint('dim', `received ${showText(title)}`), ...decided]
+  return [paint('dim', `received ${showText(title)}`), ...decided, ...outcome]
 }
 
 /** Formats an offset as `+0.7 s` or `+3 min 1 s`. */

@@ -20,6 +20,7 @@ import {
   reactedType,
 } from '../../readers/process/process-aggregate.ts'
 import type { EventFinder } from './find-events.ts'
+import { hasOwnBox, isOfRun, withTurn } from './run-boxes.ts'
 import {
   type CommandResult,
   eventBox,
@@ -238,6 +239,7 @@ export async function buildStory(
     const led = loaded.map(async effect => visitAll(await loadEvent(sources, effect)))
     const reactions = sources.instancesOf(event).map(async instance => {
       const steps = await stepsOf(instance)
+      if (steps.some(isOfRun)) return await visitRun(instance, steps)
       // An activity has one step for each page of an event.
       const found = steps.filter(({ data }) => {
         const { input } = data as Reacted
@@ -273,8 +275,28 @@ export async function buildStory(
     sequence,
   }: NonNullable<ReturnType<typeof stepOfCommand>>): Promise<void> {
     const instance = { stored: process, name: sources.nameOf(process), id }
-    const found = (await stepsOf(instance)).find(step => step.sequence === sequence)
+    const steps = await stepsOf(instance)
+    if (steps.some(isOfRun)) return await visitRun(instance, steps)
+    const found = steps.find(step => step.sequence === sequence)
     if (found !== undefined) await visitStep(instance, found)
+  }
+
+  const visitedRuns = new Set<readonly EventEnvelope[]>()
+
+  /** A run is one function, so each of its turns follows from all earlier ones. */
+  async function visitRun(instance: Instance, steps: readonly EventEnvelope[]): Promise<void> {
+    if (visitedRuns.has(steps)) return
+    visitedRuns.add(steps)
+    const omitted = (steps[0]?.sequence ?? 1) - 1
+    if (omitted > 0)
+      notes.add(`The first ${omitted} steps of the run ${instance.name}/${instance.id} are left out.`)
+    // The newest steps say what the run is waiting for, so they come first if the story is full.
+    await Promise.all(
+      steps
+        .filter(hasOwnBox)
+        .toReversed()
+        .map(step => visitStep(instance, step)),
+    )
   }
 
   async function visitDecider(commandId: string): Promise<void> {
@@ -302,7 +324,7 @@ export async function buildStory(
     const reacted = later.map(one => ({ step: one, data: one.data as Reacted }))
     const ids = sends.map((_, ordinal) => outputId(instance.stored, instance.id, { sequence, ordinal }))
     if (boxes.has(step.id)) return
-    const box = stepBox(instance, step, reacted)
+    const box = withTurn(stepBox(instance, step, reacted), step, later)
     boxes.set(step.id, box)
     const hasEnded = box.isEnd || reacted.some(({ data }) => data.ended === true)
     const results = await Promise.all(
@@ -321,14 +343,16 @@ export async function buildStory(
     const received = reacted.flatMap(({ data }) =>
       data.input.type === 'rejection' && data.waits === undefined ? data.input.commandId : [],
     )
+    const isUnreceived = (id: string): boolean =>
+      box.calls === undefined && hasEnded && !received.includes(id)
     const commands = box.commands.map((command, ordinal) =>
-      withResult(command, results[ordinal], hasEnded && !received.includes(ids[ordinal] ?? '')),
+      withResult(command, results[ordinal], isUnreceived(ids[ordinal] ?? '')),
     )
     boxes.set(step.id, { ...box, commands })
     // Fired timers and rejections are consequences of this step.
     const next = reacted.filter(
       ({ data: { input: trigger } }) =>
-        (trigger.type === 'timer' && trigger.setBy === sequence) ||
+        (trigger.type === 'timer' && trigger.setBy === sequence && box.calls === undefined) ||
         (trigger.type === 'rejection' && ids.includes(trigger.commandId)),
     )
     // No event leads to the step in which an operator ended this run.
@@ -359,6 +383,14 @@ export async function buildStory(
   return { about: beginning.about, ...arrange([...boxes.values()], aggregate), notes: [...notes] }
 }
 
+/** Maps each step to the id of the step before it in its instance, among those that the story has. */
+function findPreviousSteps(found: readonly LooseBox[]): ReadonlyMap<LooseBox, string | undefined> {
+  const sequenceOf = ({ id }: LooseBox): number => Number(id.slice(id.lastIndexOf('/') + 1))
+  const steps = found.filter(({ kind }) => kind === 'step').toSorted((a, b) => sequenceOf(a) - sequenceOf(b))
+  const instances = Map.groupBy(steps, ({ id }) => id.slice(0, id.lastIndexOf('/')))
+  return new Map(instances.values().flatMap(own => own.map((box, at) => [box, own[at - 1]?.id] as const)))
+}
+
 /**
  * Orders boxes by time, but never before their cause, because the leaders' clocks differ. Process lanes come first,
  * then the requested aggregate.
@@ -370,20 +402,22 @@ export function arrange(
   const known = new Map(found.map(box => [box.id, box]))
   const ordered = new Set<(typeof found)[number]>()
   const open = new Set<string>()
+  const previousSteps = findPreviousSteps(found)
   const addAfterCauses = (box: (typeof found)[number]): void => {
     // Guard against cycles, which only a broken history can contain.
     if (ordered.has(box) || open.has(box.id)) return
     open.add(box.id)
     // The steps of an instance keep their order, even within one millisecond.
-    const previous =
-      box.kind === 'step' ? box.id.replace(/\d+$/, sequence => `${Number(sequence) - 1}`) : null
-    for (const id of [previous, box.because, box.told]) {
+    for (const id of [previousSteps.get(box) ?? null, box.because, box.told]) {
       const cause = id === null ? undefined : known.get(id)
       if (cause !== undefined) addAfterCauses(cause)
     }
     ordered.add(box)
   }
-  for (const box of found.toSorted((a, b) => a.time.localeCompare(b.time))) addAfterCauses(box)
+  // A run's turn follows the events of its earlier commands, which may have the same time.
+  const turnsLast = ({ calls }: LooseBox): number => (calls === undefined ? 0 : 1)
+  for (const box of found.toSorted((a, b) => a.time.localeCompare(b.time) || turnsLast(a) - turnsLast(b)))
+    addAfterCauses(box)
   const lanes = new Map<string, StoryLane>()
   for (const { of } of ordered) lanes.set(`${of.kind} ${aggregateName(of.aggregate)}`, of)
   const rankOf = ({ kind, aggregate: own }: StoryLane): number =>
