@@ -48,6 +48,9 @@ export function refuseStartAfterEnd(
     if (startKindOf({ state: emptyState, sequence: 0 }, step) === undefined) return
     // An event that would end a new instance at once is usually the late end of this run.
     if (step.ended === true && !hasBegunThis) return
+    // A process manager notes inputs that may overtake its start, such as a payment, and these may also come late.
+    const isOnlyNoted = (step.sends ?? step.timers) === undefined && workflowOf(process) === undefined
+    if (isOnlyNoted && startedBy !== undefined && !hasBegunThis) return
   } catch {
     // The code does not expect this event in a new instance, or else has a fault at a start.
     if (!hasBegunThis) return

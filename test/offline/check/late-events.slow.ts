@@ -4,9 +4,9 @@ import { edited, runShop, shop, textsOf } from './shop.ts'
 
 const tracking = {
   ...shop,
-  'processes/hold.js': `import { defineProcess, end } from 'glyn-node'
+  'processes/hold.js': `import { after, again, defineProcess, end } from 'glyn-node'
     export default defineProcess({ name: 'hold', correlate: event => event.aggregate.id, emptyState: { seen: 0 },
-      react: ({ seen }) => (seen === 2 ? end() : { state: { seen: seen + 1 } }) })`,
+      react: ({ seen }) => (seen === 2 ? end() : { state: { seen: seen + 1 }, do: [after('1h', again(), { name: 'wait' })] }) })`,
 }
 
 t.test('an event that has begun no instance, but would begin one, is named with the edit', async t => {

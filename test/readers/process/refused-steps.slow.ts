@@ -1,6 +1,6 @@
 // A step fails rather than lose a changed state, or the second run of a workflow.
 import t from 'tap'
-import { defineAggregate, defineProcess, end, reject, send } from '../../../src/index.ts'
+import { cancel, defineAggregate, defineProcess, end, reject, send } from '../../../src/index.ts'
 import { createTestCluster, eventsOf, givenProcess } from '../../../src/testing/index.ts'
 
 const bike = defineAggregate({
@@ -123,6 +123,19 @@ t.test('an event that would begin a run is parked, whatever the node has seen', 
   await listedAfter('b-3', 'Reserved', 'Returned')
   await cluster.restart('a')
   t.match(await listedAfter('b-3', 'Rented'), [parked, parked], 'it has begun one before a restart')
+})
+
+t.test('a late event that a new instance would only note in its state is ignored', async t => {
+  const { listedAfter } = await start(t, {
+    react: (state, event) =>
+      event.type === 'Paid' ? { state: { isPaid: true }, do: [cancel('due')] } : billing.react(state, event),
+  })
+  t.same(await listedAfter('b-1', 'Rented', 'Returned', 'Paid'), [])
+  t.match(
+    await listedAfter('b-2', 'Paid', 'Returned', 'Paid'),
+    [{ command: 'Paid' }],
+    'it has begun this one',
+  )
 })
 
 t.test('an instance that ended at its first event parks an event that would begin one', async t => {

@@ -22,7 +22,7 @@ export function watchLateEvents(process: Definition<AnyProcess>, inner: RunObser
   let hasEnd = false
 
   function isParked(event: EventEnvelope): boolean {
-    const ended = { ...emptyInstance(definition), sequence: 1, ended: true }
+    const ended = { ...emptyInstance(definition), sequence: 1, ended: true, startedBy: 'another type' }
     const context = { id: idOf(definition, event), time: event.time } as CommandContext
     try {
       handle(ended, { type: 'React', data: { event, age: 'live' } }, context)
