@@ -83,7 +83,7 @@ export function sendContextOf(
   { signal, markPersonal }: Pick<PerformContext, 'signal'> & Partial<Pick<PerformContext, 'markPersonal'>>,
 ): SendContext {
   const { environment, runtime, call, brokenSince } = init
-  const { formerly, activity } = init.settings()
+  const { formerly, activity, startFrom, backfill } = init.settings()
   const event = toEventEnvelope(row)
   const instance = activityInstance(formerly, event)
   return {
@@ -92,6 +92,7 @@ export function sendContextOf(
     steps: createStepStore({ environment, instance, row, closed: runtime.closed }),
     signal,
     isPersonal: row.key !== undefined,
+    replays: startFrom === 'beginning' || backfill === true || backfill.length > 0,
     markPersonal,
     senders: runtime.senders,
     brokenSince,

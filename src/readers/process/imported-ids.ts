@@ -10,8 +10,13 @@ import { causeOf, renewedId } from './derived-id.ts'
 import type { Reacted } from './instance-state.ts'
 import { scheduleOf } from './instance-timers.ts'
 
-/** The code under which a command is listed if it may or may not repeat an imported one. */
-export const answeredBeforeImport = 'answered_before_import'
+/** The reason for which a command is listed if it may or may not repeat an imported one. */
+export const mayRepeatImported = {
+  code: 'answered_before_import',
+  message:
+    'it may repeat an imported command, which has its id. Retry it if it is new, and otherwise drop it',
+  attempt: 1,
+} as const
 
 /** Whether the stored event of a command id has another cause than the command with this metadata. */
 export function hasOtherCause(

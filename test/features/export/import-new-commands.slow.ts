@@ -144,3 +144,35 @@ t.test('an operator decides whether a replayed schedule with again() repeats its
     t.same(await creditsOf(node), [9, 9])
   })
 })
+
+t.test('an operator decides whether a replaying activity repeats an imported command', async t => {
+  const activity = (fields = {}) => {
+    const handle = ({ data }) => credit(data.cents)
+    return { handlers: [defineActivity({ name: 'payout', filter, handle, ...fields })] }
+  }
+  const first = await runCluster(t, null, activity(), async (world, node) => {
+    for (const cents of [1, 2]) await pay(world, node, cents)
+  })
+  await runCluster(t, first, activity(replaying), async (world, node) => {
+    await pay(world, node, 3, 3000)
+    t.same([await creditsOf(node), await node.processes.refused('payout')], [[1, 2, 3], []], 'same steps')
+  })
+  // This activity is deployed after the first payment, so each payment has a higher step number in a replay.
+  const late = await runCluster(t, null, {}, async (world, early) => {
+    await pay(world, early, 1)
+    await world.stop('a')
+    const node = await world.start('a', { ...base, ...activity() })
+    await world.advance(1000)
+    for (const cents of [2, 3]) await pay(world, node, cents)
+    return node
+  })
+  const handle = ({ data }) => data.cents < 3 && credit(data.cents)
+  await runCluster(t, late, activity({ ...replaying, handle }), async (world, node) => {
+    await world.advance(3000)
+    t.same(await creditsOf(node), [2, 3])
+    const listed = await node.processes.refused('payout')
+    t.match(listed, [{ code: 'answered_before_import' }, { code: 'answered_before_import' }])
+    await node.processes.retryRefused('payout', { of: listed[0].entry })
+    t.same(await creditsOf(node), [2, 3, 1])
+  })
+})
