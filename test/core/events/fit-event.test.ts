@@ -178,6 +178,23 @@ const rows = [
     ],
   ],
   [
+    'a converted value that only breaks a limit fits',
+    '2027',
+    null,
+    [
+      inZod(z.preprocess(value => new Date(value), z.date().max(new Date(0)))),
+      inZod(z.preprocess(value => [value], z.array(z.string().max(3)).min(2))),
+      inZod3(z3.preprocess(value => [value], z3.array(z3.string().email()))),
+      inValibot(v.pipe(v.unknown(), v.toDate(), v.date(), v.maxValue(new Date(0)))),
+    ],
+  ],
+  [
+    'a converted value of another type is a misfit',
+    '2027',
+    hasOtherType,
+    [inZod(z.preprocess(value => [value], z.array(z.int()).min(2)))],
+  ],
+  [
     'a value that cannot be converted is a misfit',
     'soon',
     hasOtherType,

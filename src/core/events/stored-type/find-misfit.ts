@@ -1,7 +1,7 @@
 // Finds the first field of an event's data that breaks its stored type.
 import type { StandardSchemaV1 } from '@standard-schema/spec'
 import { outsideReplay } from '../../code/replayed.ts'
-import { validateSync } from '../../json/schema-issues.ts'
+import { validateInput, validateSync } from '../../json/schema-issues.ts'
 import { hasFields } from '../personal-fields.ts'
 import { accepts, type ListShape, type ObjectShape, type StoredType } from './stored-type.ts'
 
@@ -59,7 +59,7 @@ export function findMisfit({ shape }: StoredType, value: unknown): MisfitField |
     case 'converted': {
       const found = findMisfit(shape.inner, value)
       const mayConvert = found?.path.length === 0 && value !== undefined && !isNumberOrBoolean(shape.inner)
-      return mayConvert && passesCheck(one => accepts(shape.schema, one), value) ? undefined : found
+      return mayConvert && passesCheck(one => breaksOnlyLimits(shape.schema, one), value) ? undefined : found
     }
     case 'opaque':
       return findInIssues(shape.schema, value)
@@ -169,6 +169,14 @@ const isAboutType = ({ code, kind, type, expected }: Issue): boolean =>
   (code === 'invalid_type' || (kind === 'schema' && type !== 'union')) &&
   expected !== 'int' &&
   expected !== 'never'
+
+const zodLimits: readonly unknown[] = ['too_small', 'too_big', 'invalid_format', 'invalid_string']
+
+/** A converted value exists only inside the library, so only its issues can be read. */
+function breaksOnlyLimits(schema: StandardSchemaV1, value: unknown): boolean {
+  const { issues = [] } = validateSync(schema, value, 'its schema', validateInput)
+  return issues.every(({ code, kind }: Issue) => kind === 'validation' || zodLimits.includes(code))
+}
 
 /** Standard Schema's issues have no codes, so with other libraries only a missing value counts. */
 function findInIssues(schema: StandardSchemaV1, data: unknown): MisfitField | undefined {
