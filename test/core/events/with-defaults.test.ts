@@ -39,6 +39,14 @@ t.test('a tuple gets its defaults, and no gap', async t => {
   t.strictSame(written(type(['string', 'number = 1', 'boolean?']), ['a']), ['a', 1])
 })
 
+t.test('a default that zod takes as the output of a transformation names the edit', async t => {
+  t.throws(() => written(z.object({ isPaid: z.stringbool().default(false) }), {}), {
+    code: 'AGGREGATE_FAILED',
+    message: /^account: the defaults of Deposited cannot be stored: .*write \.prefault\(/,
+  })
+  t.strictSame(written(z.object({ isPaid: z.stringbool().prefault('no') }), {}), { isPaid: 'no' })
+})
+
 t.test('a default that JSON cannot hold is named', async t => {
   t.throws(() => written(z.object({ total: z.coerce.bigint().default(0n) }), {}), {
     code: 'AGGREGATE_FAILED',

@@ -53,7 +53,7 @@ function fill(type: StoredType, value: unknown): unknown {
   const { shape } = type
   switch (shape.type) {
     case 'default':
-      return fill(shape.inner, value === undefined ? toJson(shape.create(), 'a default') : value)
+      return value === undefined ? storedDefault(shape.inner, shape.create()) : fill(shape.inner, value)
     case 'or':
     case 'except':
     case 'converted':
@@ -72,6 +72,16 @@ function fill(type: StoredType, value: unknown): unknown {
     default:
       return value
   }
+}
+
+/** The default of zod 4 is a value of the output type, but an event is stored in the input type. */
+function storedDefault(type: StoredType, created: unknown): unknown {
+  const filled = fill(type, toJson(created, 'a default'))
+  if (findMisfit(type, filled) === undefined) return filled
+  throw new GlynError(
+    'INVALID_ARGUMENT',
+    'a default is not a valid input of its field. With zod, write .prefault(…) with the value before its transformation. Or write .optional()',
+  )
 }
 
 function fillObject(shape: ObjectShape, object: Readonly<Record<string, unknown>>): object {
