@@ -16,6 +16,9 @@ export const toPath = (fields: Readonly<Record<string, unknown>>): string =>
     .map(([field, value]) => encodeURIComponent(toText(field, value)))
     .join('/')
 
+/** Returns the value of a URL's parameter. The ordinary string of a `Date` lacks its milliseconds. */
+export const toParameter = (value: unknown): string => String(value instanceof Date ? value.toJSON() : value)
+
 /** A misspelt option, such as `afer`, must not be ignored silently. */
 export function checkNames(call: string, options: object, allowed: string): void {
   const unknown = Object.entries(options ?? {}).find(

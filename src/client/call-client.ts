@@ -5,7 +5,7 @@ import { argumentsOf, type Call, type Operation } from '../api/operations/operat
 import { type CalledApi, operations } from '../api/operations/operations.ts'
 import { graceMs } from '../api/timeouts.ts'
 import { hasCode } from '../core/errors.ts'
-import { toPath } from './call-arguments.ts'
+import { toParameter, toPath } from './call-arguments.ts'
 import type { HttpCalls } from './http-calls.ts'
 
 const defaultTimeoutMs = 10_000
@@ -53,7 +53,7 @@ function createSend(
     const options = Object.entries({ ...others, timeoutMs }).filter(([, value]) => value !== undefined)
     const inQuery = options
       .filter(([name]) => isInQuery(name))
-      .map(([name, value]) => [name, String(value)] as const)
+      .map(([name, value]) => [name, toParameter(value)] as const)
     const inHeaders = options.flatMap(([name, value]) => {
       const header = headerOf(name)
       return header === undefined ? [] : [[header, String(value)] as const]

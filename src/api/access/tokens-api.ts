@@ -1,6 +1,8 @@
 // The API of named HTTP access tokens, shared by the library, HTTP and the CLI.
+
 import { hash } from 'node:crypto'
 import type { AccessToken, Verb } from '../../core/access/rights.ts'
+import type { Moment } from '../../time/moment.ts'
 import type { ReadOptions } from '../readers/queries-api.ts'
 
 /** The prefix makes a leaked token recognisable. */
@@ -19,8 +21,8 @@ export type TokenStatus = Pick<AccessToken, 'name' | 'may' | 'created'> & {
 export interface NewToken extends ReadOptions {
   /** The permissions, such as `execute bank_account/* DepositMoney`, `query balance` or `metrics`. See docs/operate/access-tokens.md. */
   readonly may: readonly string[]
-  /** ISO 8601, in the future. If null or omitted, the token is valid until it is revoked. */
-  readonly expires?: string | null
+  /** A time in the future. If null or omitted, the token is valid until it is revoked. */
+  readonly expires?: Moment | null
 }
 
 /** Manages the named access tokens of the HTTP API. Changes are replicated to all members. */

@@ -1,10 +1,12 @@
 // The API of named consumers: external clients that share the processing of events. The library, HTTP and the CLI all
 // use it.
+
 import type { EventEnvelope } from '../../core/events/event.ts'
 import type { EventFilter } from '../../core/events/event-filter.ts'
 import type { LastError } from '../../plugin/error-text.ts'
 import type { ConsumerDefinition } from '../../readers/consumer/consumer.ts'
 import type { ParkedEvent } from '../../readers/dead-letters/parked-events.ts'
+import type { Moment } from '../../time/moment.ts'
 import type { ParkedSelection, ReadOptions } from './queries-api.ts'
 
 export type { ConsumerDefinition, ProjectionSettings } from '../../readers/consumer/consumer.ts'
@@ -13,8 +15,8 @@ export type { HandlerContext } from '../../readers/handler/define-handler.ts'
 
 /** The settings of a consumer, fixed when it is created. */
 export interface NewConsumer {
-  /** The starting position: `start`, `now` (default), a position token, or a time in ISO 8601. */
-  readonly from?: 'start' | 'now' | (string & {})
+  /** The starting position: `start`, `now` (default), a position token, or a time. */
+  readonly from?: 'start' | 'now' | (string & {}) | Exclude<Moment, string>
   /** Selects the events. Defaults to all events. */
   readonly filter?: EventFilter
   /**

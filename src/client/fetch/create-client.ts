@@ -12,7 +12,7 @@ import { GlynError, hasCode } from '../../core/errors.ts'
 import type { SubscriptionFilter } from '../../core/events/event-filter.ts'
 import type { AnyQuery } from '../../readers/query/define-query.ts'
 import { aggregatePath, requestEvents, sendCommand } from '../aggregate-calls.ts'
-import { checkNames, nameOf, toPath, typeOf } from '../call-arguments.ts'
+import { checkNames, nameOf, toParameter, toPath, typeOf } from '../call-arguments.ts'
 import type { HttpCall, HttpTransport } from '../http-calls.ts'
 import { retryCommands, retryRead } from '../retry-policy.ts'
 import { createHttpSource } from '../server-sent-events.ts'
@@ -113,7 +113,8 @@ export function createClient(options: FetchClientOptions): WebClient {
       readOptions,
       ({ signal, ...sent }) => {
         const entries = Object.entries(sent).filter(([, value]) => value !== undefined)
-        const path = `${request.path}?${new URLSearchParams(entries as unknown as [string, string][])}`
+        const parameters = entries.map(([name, value]): [string, string] => [name, toParameter(value)])
+        const path = `${request.path}?${new URLSearchParams(parameters)}`
         return calls.call({ ...request, path, timeoutMs: (sent.timeoutMs ?? 0) + graceMs, signal })
       },
       hooks,

@@ -12,7 +12,7 @@ import { checkName } from '../../core/aggregate/names.ts'
 import type { Clock } from '../../core/clock.ts'
 import { GlynError } from '../../core/errors.ts'
 import { showValue } from '../../core/text/format.ts'
-import { checkMoment } from '../../time/moment.ts'
+import { checkMoment, type Moment, momentText } from '../../time/moment.ts'
 
 const timeoutMsDefault = 10_000
 /**
@@ -155,9 +155,9 @@ function checkRights(may: unknown): void {
   parseRights(may as readonly string[])
 }
 
-function checkExpires(expires: string, created: string): string {
+function checkExpires(expires: Moment, created: string): string {
   const allowed = 'a future time in ISO 8601, such as 2030-01-31T00:00:00Z'
-  const time = new Date(checkMoment('expires', expires, allowed)).toISOString()
+  const time = new Date(checkMoment('expires', momentText(expires), allowed)).toISOString()
   // ISO 8601 strings sort chronologically.
   if (time > created) return time
   throw new GlynError('INVALID_ARGUMENT', `expires is ${JSON.stringify(expires)}; allowed: ${allowed}`)

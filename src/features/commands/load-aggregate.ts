@@ -23,7 +23,7 @@ import type { StoredEvent } from '../../core/events/record.ts'
 import { copyState } from '../../core/state/own-state.ts'
 import { toExactEnvelope } from '../../store/event-envelope.ts'
 import { type CodeGuard, unguarded } from '../../time/code-guard.ts'
-import { checkMoment } from '../../time/moment.ts'
+import { checkMoment, momentText } from '../../time/moment.ts'
 
 /** The number of events per page of a replay. */
 const replayPageEvents = 1000
@@ -160,5 +160,5 @@ function parseHistoryPoint(at: unknown): HistoryPoint {
   if (typeof text === 'string' && /^\d{1,15}$/.test(text) && Number(text) > 0)
     return { sequence: Number(text) }
   const allowed = 'a sequence of 1 or more, or a time as a string, such as 2026-03-01T12:00Z'
-  return { timeMs: checkMoment('at', at, allowed) }
+  return { timeMs: checkMoment('at', momentText(at), allowed) }
 }

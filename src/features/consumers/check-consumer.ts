@@ -12,7 +12,8 @@ export const defaults = { max: 100, leaseMs: 30_000, maxAttempts: 10 } as const
 const bounds = { max: 1000, leaseMs: 3_600_000, maxAttempts: 1_000_000 } as const
 
 /** A validated definition, with its defaults filled in. */
-export type WantedConsumer = Required<Omit<NewConsumer, 'order'>> & Pick<NewConsumer, 'order'>
+export type WantedConsumer = Required<Omit<NewConsumer, 'order' | 'from'>> &
+  Pick<NewConsumer, 'order'> & { readonly from: string }
 
 export const allowedFrom = 'start, now, a position token, or a time such as 2026-12-24T18:00:00Z'
 
@@ -28,7 +29,8 @@ export function checkNew(
 ): WantedConsumer {
   if (typeof input !== 'object' || input === null)
     throw invalid('the definition', input, 'an object { from?, filter?, order?, maxAttempts? }')
-  const { from = 'now', filter = {}, order, maxAttempts = defaults.maxAttempts, ...others } = input
+  const { from: given = 'now', filter = {}, order, maxAttempts = defaults.maxAttempts, ...others } = input
+  const from = momentText(given)
   const [unknown] = Object.keys(others)
   if (unknown !== undefined)
     throw invalid(unknown, (others as Record<string, unknown>)[unknown], 'from, filter, order, maxAttempts')
@@ -43,8 +45,7 @@ export function checkNew(
   checkEventFilter(filter)
   if (order !== undefined && order !== 'cluster') throw invalid('order', order, 'cluster, or nothing')
   const inOrder = order === undefined ? {} : { order }
-  // Release 0.13.0 cannot read the name of a time zone after the offset.
-  return { from: momentText(from), filter, ...inOrder, maxAttempts: checkBound('maxAttempts', maxAttempts) }
+  return { from, filter, ...inOrder, maxAttempts: checkBound('maxAttempts', maxAttempts) }
 }
 
 function checkToken(from: string, partitions: number): void {
