@@ -3,6 +3,7 @@
 import type { JSX } from 'preact'
 import {
   askedAgain,
+  describeCall,
   type Story,
   type StoryBox,
   type StoryLane,
@@ -17,6 +18,7 @@ import { arrowsOf, rowsOf } from './story-layout.ts'
 
 const pollMs = 2000
 const dataMax = 90
+const callClasses = { waits: 'wait', done: 'sent', failed: 'bad', timedOut: 'dim', abandoned: 'dim' } as const
 
 export function StoryView({ of }: { readonly of: string }): JSX.Element {
   const path = `v1/story/${encodeURIComponent(of)}`
@@ -147,10 +149,12 @@ function Box(props: {
   readonly row: number
 }): JSX.Element {
   const { box, lane, row } = props
-  const { id, kind, title, data, reason, commands, timers, isEnd, endReason, isTimer } = box
+  const { id, kind, title, data, reason, commands, timers, calls = [], isEnd, endReason, isTimer } = box
   const json = JSON.stringify(data) ?? ''
   const classes = ['box', kind, ...(isTimer ? ['timer'] : []), ...(reason === null ? [] : ['failed'])]
-  const quiet = kind === 'step' && commands.length + timers.length === 0 && !isEnd && reason === null
+  const hasFailed = box.calls !== undefined && reason !== null
+  const quiet =
+    kind === 'step' && commands.length + timers.length + calls.length === 0 && !isEnd && reason === null
   return (
     <article
       class={classes.join(' ')}
@@ -202,8 +206,13 @@ function Box(props: {
               {state === 'waits' && `: ${later.map(({ command }) => command).join(', ') || askedAgain}`}
             </p>
           ))}
+          {calls.map(call => (
+            <p key={call.name} class={callClasses[call.state]}>
+              {describeCall(call, box, formatTime)}
+            </p>
+          ))}
           {reason !== null && <p class="bad">{reason}</p>}
-          {isEnd && endReason === undefined && <strong class="good">finished</strong>}
+          {isEnd && endReason === undefined && !hasFailed && <strong class="good">finished</strong>}
           {endReason !== undefined && <strong class="wait">{`${title}: ${endReason}`}</strong>}
           {quiet && <p class="dim">{isTimer ? '' : 'no action'}</p>}
         </>

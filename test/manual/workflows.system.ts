@@ -52,7 +52,7 @@ t.test('examples/claims/README.md', async t => {
     'forget p-1': {
       before: () =>
         check(t, project, quotedIn(page, 'npx glyn-node story claim c-1'), {
-          output: /Submitted.*settle.*Paid/s,
+          output: /Submitted.*settle +step \S+: done after.*Paid/s,
         }),
     },
     '--test': { output: /^ℹ pass 7$/m, timeoutMs: 600_000 },
