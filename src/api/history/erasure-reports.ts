@@ -43,7 +43,7 @@ export interface PendingReadModel extends Omit<ErasureInReadModel, 'query'> {
 
 /** Events whose personal data is stored as plain text, so that destroying keys does not erase it. */
 export interface UnencryptedData {
-  /** Null if the search for such events has not finished. */
+  /** Null if the search for such events has not finished, or if only read models may still hold their data. */
   readonly aggregate: AggregateKey | null
   /** A description of the events and what to do about them. */
   readonly text: string

@@ -41,7 +41,11 @@ export type FindPlainData = (
 ) => Promise<PlainData>
 
 /** `name` identifies what an operator accepts. It is absent if waiting will help. */
-type Finding = UnencryptedData & { readonly name?: string; readonly advice: string }
+type Finding = UnencryptedData & {
+  readonly name?: string
+  readonly advice: string
+  readonly isShared?: boolean
+}
 
 /** Is recorded like an acceptance, and says that `forget` has found the subject in plain events of this aggregate type. */
 export const plainTypeMark = (reference: string, type: string): string =>
@@ -90,7 +94,24 @@ export function createPlainDataFinder(needs: PlainDataNeeds): FindPlainData {
     const advice = isUnshared
       ? `All its events are about this subject. Remove them with \`glyn-node delete ${aggregate.type} ${quoted(aggregate.id)}\` and discard the backups that contain them, or accept that they remain`
       : 'The aggregate also has events that are not about this subject, so it must stay. Carry its state forward so that the old events are removed, or accept that they remain'
-    return [{ aggregate, text, advice, name: text }]
+    return [{ aggregate, text, advice, name: text, isShared: !isUnshared }]
+  }
+
+  /** A carry removes the events of a shared aggregate, but rebuilds no query. A mark remembers that there were such events. */
+  async function afterCarry(
+    type: string,
+    reference: string,
+    found: readonly Finding[],
+  ): Promise<readonly Finding[]> {
+    const mark = referenceOf(reference, `shared ${type}`)
+    if (found.some(({ isShared }) => isShared)) {
+      if (keys.isForgotten(reference) && !keys.isForgotten(mark)) await needs.erasure.mark(mark)
+      return []
+    }
+    if (!keys.isForgotten(mark)) return []
+    const text = `events of a shared ${type} with personal data in plain text are removed, but the queries that have read them may still hold the data`
+    const advice = 'Run `glyn-node queries rebuild` for those queries on each node, and then accept this'
+    return [{ aggregate: null, text, advice, name: text }]
   }
 
   async function search(reference: string, signal: AbortSignal): Promise<readonly Finding[]> {
@@ -101,8 +122,10 @@ export function createPlainDataFinder(needs: PlainDataNeeds): FindPlainData {
     const findings: Finding[] = []
     for (const index of currentIndexes()) {
       await index.cover(heads).catch((error: unknown) => findings.push(unsearched(error)))
+      const found: Finding[] = []
       for (const exposure of exposuresIn(index, reference))
-        findings.push(...(await describe(index, exposure, { reference, signal })))
+        found.push(...(await describe(index, exposure, { reference, signal })))
+      findings.push(...found, ...(await afterCarry(index.binding.definition.type, reference, found)))
     }
     return findings
   }

@@ -118,6 +118,23 @@ t.test('after the deletion of such events, `forget` waits until the read models 
   }),
 )
 
+t.test('after a carry has removed such events, `forget` names the read models until that is accepted', t =>
+  onVirtualTime(t, async world => {
+    const carrying = { ...encrypting, carry: { events: ['Carried'], keepFor: '1s' } }
+    let node = await world.start('a', { aggregates: [first] })
+    for (const by of ['ann', 'bob']) await place(node, 'shared', by)
+    node = await restart(world, node, carrying)
+    t.match(textsOf(await node.forget('ann')), [/Carry its state forward/])
+    await node.execute('order', 'shared', { type: 'Carried', data: {} })
+    await world.advance(120_000)
+    node = await restart(world, node, carrying)
+    const report = await node.forget('ann')
+    t.equal(report.complete, false)
+    t.match(textsOf(report), [/^events of a shared order .* are removed, .* queries rebuild/])
+    t.match(await node.forget('ann', { acceptUnencrypted: true }), { complete: true })
+  }),
+)
+
 const lines = [{ guest: 'Ann', note: 'at home', price: 30 }]
 const nested = { guest: erased, note: 'keep', price: 'keep' }
 for (const [claim, before, data, after, fields] of [
