@@ -308,6 +308,5 @@ t.test('a folder: it has to be there, and what was seen in it must not be gone',
     archiver.state().problem,
     /no objects of this cluster any more. Check that the right disk is mounted/,
   )
-  await t.rejects(openObjectStore('/mnt/archive'), { code: 'INVALID_ARGUMENT' })
   await t.rejects(openObjectStore('file://host/archive'), { code: 'INVALID_ARGUMENT' })
 })

@@ -20,6 +20,16 @@ const applications = {
       ['bank_account', `a-${n}`, 'DepositMoney', { amount: n + 0.1 }],
     ],
   },
+  'examples/claims/config': {
+    commands: n => [
+      [
+        'claim',
+        `c-${n}`,
+        'Submit',
+        { person: `p-${n}`, policy: 'home', cents: 400, text: 'A leak.', iban: 'DE01' },
+      ],
+    ],
+  },
   'examples/erasure/config': { commands: n => [['customer', `c-${n}`, 'Register', { name: `Name ${n}` }]] },
   'examples/minimal/config': { commands: n => [['show', `s-${n}`, 'Reserve', { seat: 1 + (n % 24) }]] },
   'examples/orders/config': {

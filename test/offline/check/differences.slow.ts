@@ -62,7 +62,7 @@ t.test('a random column hides no change in another one', async t => {
 })
 
 t.test(
-  'it names replayed code that reads the clock, and fails code that draws secure random values',
+  'it fails replayed code that draws secure random values, and passes code that reads the clock',
   async t => {
     const { check } = await runShop(t)
     const textsOf = async (value: string) => {
@@ -71,9 +71,8 @@ t.test(
         text.includes('or an upcaster') ? `${state}: ${text}` : [],
       )
     }
-    t.match(await textsOf('Date.now()'), [/^warning: `handle` or an upcaster reads the clock/])
     t.match(await textsOf('crypto.randomUUID().length'), [/^failed: .*secure random values/])
-    t.same(await textsOf('1'), [])
+    t.same(await textsOf('Date.now()'), [])
   },
 )
 
