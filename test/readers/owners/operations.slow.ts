@@ -6,7 +6,7 @@ import { leaderOf, required, startCluster, startMember } from '../../support/ste
 import { onVirtualTime } from '../../support/virtual-cluster.ts'
 import { aggregates, createWork, emit, emitAll, named, problemsOf, withLimits } from './jobs.ts'
 
-t.test('a restored cluster starts at level 12, and repeats no call beyond a backlog', t =>
+t.test('a restored cluster repeats no call beyond a backlog', t =>
   onVirtualTime(t, async world => {
     const calls = []
     let isBroken = true
@@ -28,7 +28,6 @@ t.test('a restored cluster starts at level 12, and repeats no call beyond a back
     const own = { store: world.diskOf('b').store, peerId: 'b', timeMs: world.clock.wallTime(), signal }
     await fillStore(node.backup(), 'backup', { ...own, clusterId: '01900000-0000-7000-8000-000000000001' })
     world.kill('a')
-    t.equal(world.diskOf('b').store.settings().get('level'), '12')
     isBroken = false
     await (await startMember(world, 'b', options)).resume()
     await world.until(() => new Set(calls).size === 850, 'the backlog is gone')

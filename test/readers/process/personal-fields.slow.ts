@@ -151,12 +151,13 @@ t.test('the timer of a running instance still reads an event from before `person
     const react = (_, { data }, timer) =>
       timer === undefined ? [after('30s', again(), { name: 'remind' })] : { state: { to: data.email } }
     const { personal: _, ...older } = guest
-    const release = (level: number) => ({ release: { understood: level, needed: level, wayBackMs: 0 } })
-    const before = await startMember(world, 'a', optionsOf(reminders({ react }), older), release(12))
+    const before = await startMember(world, 'a', optionsOf(reminders({ react }), older), {
+      writesEarlyEvents: true,
+    })
     await before.execute('guest', 'g1', booked)
     await world.advance(1000)
     await world.stop('a')
-    const node = await startMember(world, 'a', optionsOf(reminders({ react })), release(13))
+    const node = await startMember(world, 'a', optionsOf(reminders({ react })))
     await world.advance(40_000)
     const { state } = await node.loadAggregate('glyn.process.reminders', 'g1')
     t.same(state.state, { to: 'ann@example.org' })
