@@ -2,8 +2,8 @@
 import t from 'tap'
 import type { Client } from '../../../src/client/connect.ts'
 import { createProject } from '../../../src/client/projection/run-projection.ts'
-import { fromErrorBody } from '../../../src/core/errors.ts'
 import { silentLog } from '../../../src/core/log.ts'
+import { unsupportedMethod } from '../../../src/mesh/unsupported-method.ts'
 import { createNode } from '../../../src/node/create-node.ts'
 import { systemClock } from '../../../src/platform/system-clock.ts'
 import { eventually } from '../../support/eventually.ts'
@@ -39,11 +39,8 @@ const retriesWith = (message: RegExp) =>
 
 t.test('behind the node, a leader that does not serve projections yet', async t => {
   let isStarting = true
-  const refusal = 'rpc method is "projections.hash"; that member does not serve it: it is still starting'
   const read: typeof node.projections.read = (...call) =>
-    isStarting
-      ? Promise.reject(fromErrorBody({ code: 'INVALID_ARGUMENT', message: refusal, retryable: false }))
-      : node.projections.read(...call)
+    isStarting ? Promise.reject(unsupportedMethod('projections.hash')) : node.projections.read(...call)
   const project = createProject({
     projections: { ...node.projections, read },
     clock: systemClock,
