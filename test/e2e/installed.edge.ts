@@ -89,11 +89,16 @@ t.test('the packed tarball works in an empty directory', async t => {
     t.match(execute, /Sends a command and waits until its outcome is durable/)
   })
 
-  await t.test('no exported type has any in it', async t => {
+  await t.test('no exported type of a correct definition has any in it', async t => {
     const entries = ['index.d.ts', join('testing', 'index.d.ts')].map(name => join(installed, 'dist', name))
     const { files, found } = anyInTypes(entries)
     t.ok(files > 50, `${files} files`)
-    t.strictSame(found, [])
+    // These apply only to a definition that has a compile error, so that the mistake causes no further errors.
+    const afterMistakes = [
+      'core/aggregate/after-mistake.d.ts',
+      'readers/process/workflow/define-workflow.d.ts',
+    ]
+    t.strictSame(found.map(line => line.split(':')[0]).sort(), afterMistakes)
   })
 
   await t.test('the executable says its version', async t => {

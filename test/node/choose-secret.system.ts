@@ -5,10 +5,11 @@ import t, { type Test } from 'tap'
 import { connect } from '../../src/client/connect.ts'
 import { silentLog } from '../../src/core/log.ts'
 import { sharedSqliteStore } from '../../src/index.ts'
+import { chooseSecret } from '../../src/node/choose-secret.ts'
 import { createNode } from '../../src/node/create-node.ts'
-import { startNode } from '../../src/node/start-node.ts'
 import { openDataDirectory, secretSetting } from '../../src/platform/data-directory.ts'
 import { createSwarmKey } from '../../src/platform/swarm-key.ts'
+import { createMemoryStore } from '../../src/store/memory/memory-store.ts'
 import { asAccount } from '../support/as-account.ts'
 import { counter } from '../support/counter.ts'
 import { withToken } from '../support/http-token.ts'
@@ -62,16 +63,17 @@ t.test('nodes and clients of the same account need no option, and another accoun
 t.test('with the log in a database, a new cache is open only if its members are', async t => {
   const folder = await createFolder(t)
   const inDatabase = (file: string) => ({ store: sharedSqliteStore({ path: join(folder, file) }) })
-  const release = { understood: 12, needed: 12, wayBackMs: 0 }
-  const options = { topic: 'bank', partitions: 1, aggregates: [counter], dataDirectory: null }
-  const earlier = await startNode({ ...options, ...inDatabase('old.db') }, { release })
-  await earlier.execute('counter', 'a', add)
-  await earlier.close()
-  const upgraded = await start(t, join(folder, 'a'), inDatabase('old.db'))
+  const secretBeside = (level: number) =>
+    chooseSecret({
+      options: { bootstrap: [], log: silentLog },
+      directory: { path: folder, store: createMemoryStore() },
+      members: [{ level, addresses: [] }],
+    })
+  t.equal(await secretBeside(12), undefined, 'a member of 0.12.0 may return without a secret')
+  t.type(await secretBeside(13), Uint8Array)
   await (await start(t, join(folder, 'b'), inDatabase('new.db'))).close()
   const replaced = await start(t, join(folder, 'c'), inDatabase('new.db'))
   asAccount(t)
-  t.equal(await read(upgraded), 1)
   await t.rejects(read(replaced), unreachable)
 })
 
