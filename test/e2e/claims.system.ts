@@ -1,11 +1,11 @@
 // The claims desk of examples/claims on three real nodes, whose workflow runs from its file on its own thread.
-import { cpSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
-import { join } from 'node:path'
+import { cpSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { basename, join } from 'node:path'
 import t from 'tap'
 import { startMockServices } from '../../examples/claims/mock-services.ts'
 import { connect } from '../../src/index.ts'
 import { withToken } from '../support/http-token.ts'
-import { createWorkplace, eventually, repository, runHere, settled } from './real-node.ts'
+import { ask, createWorkplace, eventually, type RealNode, repository, runHere, settled } from './real-node.ts'
 
 t.setTimeout(600_000)
 
@@ -20,7 +20,7 @@ const filesWith = (folder: string, text: string): string[] =>
     .map(entry => join(entry.parentPath, entry.name))
     .filter(file => readFileSync(file).includes(text))
 
-t.test('each claim is paid once through a kill and a deployment, and an erasure leaves nothing', async t => {
+t.test('each claim is paid once through a kill, a deployment and a restore, and then erased', async t => {
   const workplace = createWorkplace()
   t.teardown(workplace.close)
   await using services = await startMockServices()
@@ -32,10 +32,14 @@ t.test('each claim is paid once through a kill and a deployment, and an erasure 
   cpSync(deployed, config, { recursive: true })
   writeFileSync(join(workplace.folder, 'package.json'), '{ "type": "module" }')
   const flags = ['--config', config, '--partitions', '1', '--http', '127.0.0.1:0', '--listen', '127.0.0.1:0']
-  const first = await workplace.start('a', flags)
-  const joining = [...flags, '--bootstrap', first.ready.addresses[0]]
-  const nodes = [first, ...(await Promise.all(['b', 'c'].map(name => workplace.start(name, joining))))]
-  await settled(first, 3)
+  async function startCluster(name: string, ...others: string[]): Promise<RealNode[]> {
+    const first = await workplace.start(name, flags)
+    const joining = [...flags, '--bootstrap', first.ready.addresses[0]]
+    const joined = await Promise.all(others.map(other => workplace.start(other, joining)))
+    await settled(first, 1 + others.length, /paused/)
+    return [first, ...joined]
+  }
+  let nodes = await startCluster('a', 'b', 'c')
 
   /** A node has another port after each start. */
   const connectAll = () =>
@@ -68,6 +72,8 @@ t.test('each claim is paid once through a kill and a deployment, and an erasure 
   await approve('c-1')
   await eventually(async () => services.payments.length === 1, 'the bank has paid')
   await leader.kill('SIGKILL')
+  // The client repeats this read at another address, which it does not do for `waitForEnd`.
+  await client.loadAggregate('claim', 'c-1', options)
   t.strictSame(await endOf('c-1'), { status: 'finished', result: { payment: 'payment-1' } })
 
   const file = join(config, 'processes/settle.ts')
@@ -99,10 +105,84 @@ t.test('each claim is paid once through a kill and a deployment, and an erasure 
   await client.close()
   client = await connectAll()
 
+  async function backUp(name: string): Promise<string> {
+    const backup = join(workplace.folder, name)
+    await ask(['backup', backup, '--data-dir', nodes[0].dataDir])
+    return backup
+  }
+  const logs: string[] = []
+  const killAll = () => Promise.all(nodes.map(node => node.kill('SIGKILL')))
+  /** Replaces all nodes and their disks. */
+  async function restore(backup: string, names: [string, ...string[]], args: string[] = []) {
+    await client.close()
+    await killAll()
+    for (const { dataDir } of nodes) rmSync(dataDir, { recursive: true })
+    logs.push(...nodes.map(node => node.log()))
+    const report = await ask(['restore', backup, '--data-dir', join(workplace.folder, names[0]), ...args])
+    nodes = await startCluster(...names)
+    client = await connectAll()
+    await ask(['resume', '--data-dir', nodes[0].dataDir])
+    return report
+  }
+
+  // The restore loses the approval and the payout of the second claim, so the bank is asked again.
+  const firstBackup = await backUp('first.backup')
+  await approve('c-2')
+  const paid = { status: 'finished', result: { payment: 'payment-2' } }
+  t.strictSame(await endOf('c-2'), paid)
+  const { clusterId } = await restore(firstBackup, ['d', 'e', 'f'])
+  await approve('c-2')
+  t.strictSame(await endOf('c-2'), paid)
+
+  const secondBackup = await backUp('second.backup')
+  const readHistory = async () =>
+    JSON.stringify(
+      await Promise.all(
+        ['claim', 'glyn.process.settle'].flatMap(type => ids.map(id => client.loadEvents(type, id))),
+      ),
+    )
+  for (const [name, secret] of Object.entries(secrets))
+    t.match(await readHistory(), secret, `the restored cluster has the ${name}`)
   t.not(filesWith(workplace.folder, secrets.summary).length, 0, 'the search finds the read model')
   t.match(await client.forget('p-1', { timeoutMs: 3000 }), { complete: false })
-  for (const id of ids.slice(1)) await approve(id)
+  const trial = join(workplace.folder, 'trial')
+  const { erasedRuns } = await ask(['restore', await backUp('third.backup'), '--data-dir', trial])
+  t.strictSame(erasedRuns, [], 'a running run keeps its key')
+  rmSync(trial, { recursive: true })
+  for (const id of ids.slice(2)) await approve(id)
   for (const id of ids) t.match(await endOf(id), { status: 'finished' })
+  await eventually(async () => (await client.forgetStatus('p-1')).complete, 'the erasure is complete')
+
+  async function checkErased(where: string): Promise<void> {
+    const readable = await readHistory()
+    await killAll()
+    const log = [...logs, ...nodes.map(node => node.log())].join()
+    for (const [name, secret] of Object.entries(secrets)) {
+      t.notMatch(readable, secret, `${where}: the claims and their runs have lost the ${name}`)
+      t.notMatch(log, secret, `${where}: no log has the ${name}`)
+      t.strictSame(filesWith(workplace.folder, secret), [], `${where}: no file has the ${name}`)
+    }
+  }
+  await checkErased('the cluster')
+
+  // Both backups have runs that were in review, and whose keys are destroyed by now.
+  for (const [backup, name, args, running] of [
+    [secondBackup, 'g', [], ids.slice(2)],
+    [firstBackup, 'h', ['--erasures-from', clusterId], ids.slice(1)],
+  ]) {
+    const report = await restore(backup, [name], args)
+    t.strictSame(
+      report.erasedRuns,
+      running.map(id => ({ workflow: 'settle', id })),
+    )
+    t.match(report.warnings.join(), /cannot continue.*settle\/c-4/s)
+    for (const id of running) {
+      await approve(id)
+      t.match(await endOf(id), { status: 'failed', error: { code: 'erased' } })
+    }
+    await checkErased(basename(backup))
+  }
+
   t.strictSame(services.payments.map(({ claim, iban }) => `${claim} ${iban}`).sort(), [
     'c-1 DE01-slow',
     'c-2 DE02',
@@ -114,13 +194,4 @@ t.test('each claim is paid once through a kill and a deployment, and an erasure 
     'news: c-3',
     'news: c-4',
   ])
-
-  await eventually(async () => (await client.forgetStatus('p-1')).complete, 'the erasure is complete')
-  const readable = JSON.stringify(await client.loadEvents('glyn.process.settle', 'c-2'))
-  await Promise.all(nodes.map(node => node.kill('SIGKILL')))
-  for (const [name, secret] of Object.entries(secrets)) {
-    t.notMatch(readable, secret, `the run has lost the ${name}`)
-    t.notMatch(nodes.map(node => node.log()).join(), secret, `no log has the ${name}`)
-    t.strictSame(filesWith(workplace.folder, secret), [], `no file has the ${name}`)
-  }
 })

@@ -2,6 +2,7 @@
 
 import { GlynError } from '../../core/errors.ts'
 import type { KeyAuditReport } from '../../features/archive/keys/key-audit.ts'
+import type { ErasedRun } from '../../features/process-instances/erased-runs.ts'
 import { quoted } from '../../machine/shell-syntax.ts'
 import { listAggregates } from './restore-report.ts'
 
@@ -60,6 +61,17 @@ export function keyWarnings(report: KeyAuditReport): readonly string[] {
   if (report.encryptedEvents === 0) return []
   return [
     `No keys were restored, so encrypted events cannot be read: ${report.encryptedEvents}.\n${missingAdvice}`,
+  ]
+}
+
+export function erasedRunWarnings(runs: readonly ErasedRun[]): readonly string[] {
+  if (runs.length === 0) return []
+  return [
+    [
+      `Runs of workflows that cannot continue, because their personal data was erased after the restore point: ${runs.length}`,
+      ...listAggregates(runs.map(({ workflow, id }) => ({ type: workflow, id }))),
+      'They call nothing, and end as failed. Compare their aggregates with what the old cluster did for them.',
+    ].join('\n'),
   ]
 }
 
