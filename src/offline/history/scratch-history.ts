@@ -80,6 +80,7 @@ export class ScratchHistory {
   readonly #samplePercent: number
   readonly #insert
   readonly #insertTurn
+  readonly #findCutOff
   readonly #kinds = new Map<string, CountedKind>()
   /** The number of copied events by aggregate type, including the steps of process instances. */
   readonly #copied = new Map<string, number>()
@@ -104,12 +105,14 @@ export class ScratchHistory {
       create table events (${columns}, merge_key, command_entry, marks, sealed);
       create table turns (list, partition, through, turn, primary key (list, partition, through)) without rowid;
       create table cutoffs (aggregate_type, aggregate_id, sequence, primary key (aggregate_type, aggregate_id)) without rowid;
+      create table cut_off (aggregate_type, aggregate_id, primary key (aggregate_type, aggregate_id)) without rowid;
       begin`)
     this.outcomes = new ScratchOutcomes(this.#db)
     this.#insert = this.#db.prepare(
       'insert into events values (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, null, null)',
     )
     this.#insertTurn = this.#db.prepare('insert or ignore into turns values (?, ?, ?, ?)')
+    this.#findCutOff = this.#db.prepare('select 1 from cut_off where aggregate_type = ? and aggregate_id = ?')
   }
 
   /** Takes the events of each partition in log order. */
@@ -265,8 +268,18 @@ export class ScratchHistory {
     this.#db.exec(`
       delete from events where rowid in (
         select events.rowid from cutoffs cross join events using (aggregate_type, aggregate_id)
-        where events.sequence >= cutoffs.sequence)`)
+        where events.sequence >= cutoffs.sequence);
+      insert or ignore into cut_off select aggregate_type, aggregate_id from cutoffs`)
     return this.#db.prepare('delete from cutoffs').run().changes
+  }
+
+  /** Whether the aggregate lacks its later events, because one of them is missing or cannot be decrypted. */
+  isCutOff({ type, id }: AggregateKey): boolean {
+    return this.#findCutOff.get(type, id) !== undefined
+  }
+
+  countCutOff(type: string): number {
+    return Number(this.#db.prepare('select count(*) from cut_off where aggregate_type = ?').pluck().get(type))
   }
 
   /** The kinds of all application events that were read, including those outside of the sample. */

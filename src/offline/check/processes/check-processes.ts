@@ -64,7 +64,7 @@ export async function checkProcess(
   if (workflowOf(process.definition) ?? workflowOf(before?.definition))
     return [
       ...(await guarded(() => checkDecisions(context, process))),
-      ...(await checkRuns(context, process)),
+      ...(await guarded(() => checkRuns(context, process))),
     ]
   const isChanged = before?.hash !== process.hash || hasChangedUpcasts(context, process.definition.filter)
   const running = new RunningInstances(new PastTimers(context.redaction.isInCode))

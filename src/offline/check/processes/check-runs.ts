@@ -3,12 +3,11 @@ import type { StoredEvent } from '../../../core/events/record.ts'
 import type { AnyProcess } from '../../../readers/process/define-process.ts'
 import { instanceType } from '../../../readers/process/process-aggregate.ts'
 import { misfitRemedy, runToJudge } from '../../../readers/process/workflow/replayed-turns.ts'
-import { isolate } from '../../../readers/process/workflow/run-context.ts'
-import { judgeRun } from '../../../readers/process/workflow/serve-workflow.ts'
 import { workflowOf } from '../../../readers/process/workflow/workflow.ts'
-import type { CheckContext } from '../context.ts'
+import { type CheckContext, leftOut } from '../context.ts'
 import { finding, plural, type ReleaseFinding, Tally } from '../finding.ts'
 import type { Definition, Release } from '../release.ts'
+import { createReplayThread, type ReplayThread } from './replay-thread.ts'
 
 export async function checkRuns(
   context: CheckContext,
@@ -17,8 +16,8 @@ export async function checkRuns(
   const { history, next, old, redaction } = context
   const misfits = new Tally()
   const byVersion = new Map<number, number>()
-  // This also reaches a function that continues between two replays, after a timer of its own.
-  using _ = isolate()
+  await using closing = new AsyncDisposableStack()
+  const threads = new Map<Release, ReplayThread>()
 
   /** Returns why the release would stop the run, null if it fits, or undefined if the run does not count. */
   async function judge(
@@ -26,31 +25,42 @@ export async function checkRuns(
     id: string,
     rows: readonly StoredEvent[],
   ): Promise<string | null | undefined> {
-    const workflow = workflowOf(release.processes.get(process.storedName)?.definition)
+    const own = release.processes.get(process.storedName)
+    const workflow = workflowOf(own?.definition)
     const run = runToJudge(id, rows, type => release.aggregates.get(type)?.definition)
     if (typeof run !== 'object') return workflow && run
-    if (workflow === undefined)
+    if (own === undefined || workflow === undefined)
       return release === next ? 'it is the run of a workflow, and this is a process manager' : null
     const version = run.turns[0]?.version ?? 1
     if (release === next) byVersion.set(version, (byVersion.get(version) ?? 0) + 1)
-    return await judgeRun(workflow, run)
+    const thread = threads.getOrInsertComputed(release, () =>
+      closing.use(createReplayThread(context.code, own)),
+    )
+    return await thread.judge(run)
   }
 
-  for (const [id, rows] of runsIn(history.byAggregate(instanceType(process.storedName)))) {
+  const type = instanceType(process.storedName)
+  for (const [id, rows] of runsIn(history.byAggregate(type))) {
+    // The first steps of a run do not say where it is now, or whether it has ended.
+    if (history.isCutOff({ type, id })) continue
     const reason = await judge(next, id, rows)
     if (reason && !(old !== null && (await judge(old, id, rows))))
       misfits.add(() => `${id}: ${redaction.error(reason)}`)
   }
   const count = [...byVersion.values()].reduce((sum, runs) => sum + runs, 0)
+  const cutOff = history.countCutOff(type)
+  const unread = `${plural(cutOff, 'run')} whose steps could not be read or decrypted`
+  const gaps = cutOff === 0 ? [] : [leftOut(context, 'instances', process, unread)]
   if (misfits.count > 0) {
     const text = `it would stop ${plural(misfits.count, 'running run')}, for example ${misfits.example}`
-    return [finding('failed', 'instances', process, text, misfitRemedy)]
+    return [finding('failed', 'instances', process, text, misfitRemedy), ...gaps]
   }
+  if (count === 0 && cutOff > 0) return gaps
   const versions = [...byVersion]
     .sort(([a], [b]) => a - b)
     .map(([version, runs]) => `${runs} of version ${version}`)
   const text = `replayed ${plural(count, 'running run')}${count === 0 ? '' : `: ${versions.join(', ')}`}`
-  return [finding('ok', 'instances', process, text)]
+  return [finding('ok', 'instances', process, text), ...gaps]
 }
 
 function* runsIn(
