@@ -52,7 +52,7 @@ async function followSecondPart(t: Test, project: Project): Promise<void> {
   pinVersions(project, 'react react-dom esbuild @types/react @types/react-dom')
   await follow(t, project, stepsOf(page), {
     'npm install': { timeoutMs },
-    'npm test': { output: /^\S* ?pass 6/m },
+    'npm test': { output: /^\S* ?pass 5/m },
     'npx tsc': { timeoutMs },
   })
   const signIn = await fetch(project.adapt('http://127.0.0.1:3000/v1/dev/sign-in'), {

@@ -1,4 +1,4 @@
-// The tutorial's application runs on three nodes. While timers are pending, a rolling deployment renames a process and an event.
+// The tutorial's aggregates run on three nodes. While timers are pending, a rolling deployment renames a process and an event.
 
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
@@ -16,10 +16,41 @@ const partitions = 4
 const dayMs = 86_400_000
 const books = Array.from({ length: 6 }, (_, n) => `book-${n}`)
 
-/** Loads the tutorial's definitions, with these strings replaced. */
+const ownFiles = [
+  {
+    file: 'config/aggregates/reminder.ts',
+    text: `import { defineAggregate } from 'glyn-node'
+      export default defineAggregate({
+        type: 'reminder',
+        emptyState: {},
+        handle: () => ({ type: 'MemberReminded', data: {} }),
+        apply: state => state,
+      })`,
+  },
+  {
+    file: 'config/processes/reminders.ts',
+    text: `import { after, cancel, defineProcess, send } from 'glyn-node'
+      import book from '../aggregates/book.ts'
+      export default defineProcess({
+        name: 'reminders',
+        filter: { aggregates: [book] },
+        correlate: event => event.aggregate.id,
+        emptyState: {},
+        react(_state, { type, data }) {
+          if (type === 'BookReturned') return [cancel('overdue')]
+          if (type !== 'BookLent') return []
+          return [after('28d', send('reminder', data.member, { type: 'Remind', data: {} }), { name: 'overdue' })]
+        },
+      })`,
+  },
+]
+
+/** Loads the definitions, with these strings replaced. */
 async function load(folder: string, changes: Readonly<Record<string, string>> = {}) {
-  for (const { file, text } of snippetsOf('docs/start/tutorial.md')) {
-    if (file === null || !/^config\/(aggregates|processes)\//.test(file)) continue
+  const aggregates = snippetsOf('docs/start/tutorial.md').filter(({ file }) =>
+    file?.startsWith('config/aggregates/'),
+  )
+  for (const { file, text } of [...aggregates, ...ownFiles]) {
     mkdirSync(dirname(join(folder, file)), { recursive: true })
     const changed = Object.entries(changes).reduce(
       (now, [before, after]) => now.replaceAll(before, after),
@@ -33,6 +64,7 @@ async function load(folder: string, changes: Readonly<Record<string, string>> = 
     aggregates: [
       await definitionIn<AnyAggregate>('aggregates/book.ts'),
       await definitionIn<AnyAggregate>('aggregates/member.ts'),
+      await definitionIn<AnyAggregate>('aggregates/reminder.ts'),
     ],
     processes: [await definitionIn<AnyProcess>('processes/reminders.ts')],
   }
@@ -59,7 +91,7 @@ t.test('a process is renamed while its timers are pending, and each timer fires 
       if (outcome.type !== 'accepted') throw new Error(`${type}: ${JSON.stringify(outcome)}`)
     }
     const remindersOf = async (id: string): Promise<number> =>
-      (await anyNode().loadEvents('member', id)).filter(({ type }) => type === 'MemberReminded').length
+      (await anyNode().loadEvents('reminder', id)).length
     const timers = (): number =>
       membersOf(world)
         .flatMap(({ parts }) => parts.reactions.status())
