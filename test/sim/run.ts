@@ -30,7 +30,7 @@ const usage = `  npm run sim -- --seed 123 [--quiet]                one seed, to
   npm run sim -- --seeds 200 --world copies           small clusters whose replicas fall behind and copy history in bulk
   npm run sim -- --seeds 200 --world bandwidth        small clusters with large events on slow links
   npm run sim -- --seeds 200 --world migrations       small clusters that deploy and roll back versions of a process manager
-  npm run sim -- --seeds 200 --world workflows        small clusters whose process instances receive events from all partitions
+  npm run sim -- --seeds 200 --world instances        small clusters whose process instances receive events from all partitions
   npm run sim -- --seeds 200 --world placing          small clusters whose queries run on some nodes only
   npm run sim -- --seeds 200 --world releases         small clusters that deploy misfitting releases, and roll them back
   npm run sim -- --seeds 200 --world regroupings      small clusters that are stopped, and continue with other groups and partitions

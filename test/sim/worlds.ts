@@ -35,12 +35,12 @@ import { releaseWorld, simulateReleases } from './release-world.ts'
 import { routingWorld } from './routing-world.ts'
 import { stopWorld } from './stop-world.ts'
 import { timerWorld } from './timer-world.ts'
-import { workflowWorld } from './workflow-world.ts'
+import { instanceWorld } from './instance-world.ts'
 import './port-rules.ts'
 
 /** These worlds never choose one partition themselves. */
 export const partitionedWorlds = [
-  ...['causal', 'order', 'healing', 'workflows', 'timers', 'pauses', 'activities'],
+  ...['causal', 'order', 'healing', 'instances', 'timers', 'pauses', 'activities'],
   ...['commands', 'groups', 'routing', 'placing', 'copies', 'bandwidth'],
 ] as const
 
@@ -54,7 +54,7 @@ export const worlds = {
   stops: (seed: number): InternalOptions => stopWorld(seed),
   migrations: migrationWorld,
   timers: timerWorld,
-  workflows: workflowWorld,
+  instances: instanceWorld,
   /** An operator pauses and resumes a process manager, while its events race against its timers and leaders change. */
   pauses: (seed: number): InternalOptions => ({ ...timerWorld(seed), pauses: true }),
   archive: archiveWorld,

@@ -15,7 +15,7 @@ for (const engine of ['raft', 'database'] as const)
     const options = engine === 'database' ? { faults, databaseFaults: [] } : { faults }
     // The first three seeds include a pause, a restore and an upgrade.
     for (let seed = 1; seed <= seedCount(3, 20); seed += 1) {
-      const report = await simulate({ ...optionsOf('workflows', seed, engine), ...options })
+      const report = await simulate({ ...optionsOf('instances', seed, engine), ...options })
       t.equal(report.violation, null, `seed ${seed}`, { story: report.story })
       t.ok(report.accepted > 0, `${report.accepted} commands were accepted`)
     }
@@ -23,6 +23,6 @@ for (const engine of ['raft', 'database'] as const)
 
 t.test('while one partition stalls for some seconds', async t => {
   const stall = { ordered: true, standstill: true, upgrades: false, restores: false, faults: [] }
-  const report = await simulate({ ...optionsOf('workflows', 2), ...stall, seconds: 0.5, clients: 6 })
+  const report = await simulate({ ...optionsOf('instances', 2), ...stall, seconds: 0.5, clients: 6 })
   t.equal(report.violation, null, 'seed 2', { story: report.story })
 })

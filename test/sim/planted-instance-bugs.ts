@@ -1,10 +1,10 @@
 // Planted bugs in the causal order of process managers: one for each mechanism.
 import type { PlantedBug } from './planted-bugs.ts'
 
-const search = { inWorld: 'workflows', seedsMax: 10 } as const
+const search = { inWorld: 'instances', seedsMax: 10 } as const
 const folder = 'src/readers/reactions'
 
-export const workflowBugs: readonly PlantedBug[] = [
+export const instanceBugs: readonly PlantedBug[] = [
   {
     name: 'earlier-events-unseen',
     what: 'a leader names no earlier event of an instance',

@@ -1,4 +1,4 @@
-// The world `workflows`: instances receive events and rejections from all partitions, and one instance receives every event.
+// The world `instances`: instances receive events and rejections from all partitions, and one instance receives every event.
 import { defineProcess, send } from '../../src/index.ts'
 import { counter, totals } from '../../src/testing/default-setup.ts'
 import { createDice } from '../../src/testing/simulator/world/seeded-random.ts'
@@ -31,7 +31,7 @@ const census = defineProcess({
   react: ({ events }) => ({ state: { events: events + 1 } }),
 })
 
-export function workflowWorld(seed: number): InternalOptions {
+export function instanceWorld(seed: number): InternalOptions {
   const dice = createDice(seed).apart('world')
   const onError = dice.pick(['retry', 'park'])
   return {
