@@ -2,6 +2,7 @@
 // it through `reader-view.ts`.
 import { aggregateName } from '../../core/aggregate/aggregate-name.ts'
 import { isSameAggregateKey } from '../dead-letters/parked-events.ts'
+import type { HostedWorkflow } from '../process/workflow/host-workflow.ts'
 import { standInsOf } from '../reactions/checkpoint/checkpoint-keys.ts'
 import { lastFilterOf } from '../reactions/missed-events.ts'
 import { ownersOf, processKeys } from '../reactions/names.ts'
@@ -35,14 +36,18 @@ export function checkpointOfReaction(
 }
 
 /** Describes an instance's unfinished work. Only its own process reads its steps. `process` is the original name. */
-export function describePendingSteps(
-  { aggregate, index }: LastEvent,
+export async function describePendingSteps(
+  last: LastEvent,
   { partition, process }: { readonly partition: PartitionReactions | undefined; readonly process: string },
-): readonly PendingWork[] {
+  workflow: Pick<HostedWorkflow, 'isDeferred'> | undefined,
+): Promise<readonly PendingWork[]> {
+  const { aggregate, index } = last
   const { timers, out, unlisted } = processKeys(process)
   const isDone = [timers, out, unlisted].every(key => (partition?.cursors?.positionOf(key) ?? 0) >= index)
   const text = `process ${process} has not completed all actions of its instance ${aggregate.id}`
-  return isDone ? [] : [{ text, isLag: true }]
+  // The positions are read first, so that work that is deferred meanwhile is on the list when that is read.
+  const isPending = !isDone || (workflow !== undefined && (await workflow.isDeferred(last)))
+  return isPending ? [{ text, isLag: true }] : []
 }
 
 /**

@@ -1,8 +1,9 @@
-// Runs across a restore, a regrouping and retention.
+// Runs across a restore and a regrouping.
 import t from 'tap'
 import { fillStore } from '../../../src/features/backup/restore-backup.ts'
 import { defineWorkflow } from '../../../src/index.ts'
 import { giveUpStart } from '../../../src/readers/process/workflow/give-up-time.ts'
+import { exportKeys } from '../../../src/testing/simulator/world/simulated-keys.ts'
 import { regroupInto } from '../../features/regroup/regrouping.ts'
 import { onVirtualTime } from '../../support/virtual-cluster.ts'
 import { aggregates, callsOf, finished, stock, workflow } from './shop.ts'
@@ -80,6 +81,25 @@ t.test('giveUpAfter does not start again for an occurrence that a restore has lo
     const node = await world.start('b', options)
     await node.resume()
     t.strictSame([await callsOf(node).endOf(id), calls], [finished('expired'), 1])
+  }),
+)
+
+t.test('a run that a restore has lost does not block the erasure of its subject', t =>
+  onVirtualTime(t, async world => {
+    const process = workflow((_, flow) => flow.sleep('review', '30d'), { subject: () => 'ann' })
+    const options = { aggregates, partitions: 2, processes: [process] }
+    const old = await world.start('a', options)
+    await world.advance(3000)
+    const backup = await Array.fromAsync(old.backup())
+    await callsOf(old).emit('Placed')
+    await world.advance(3000)
+    t.match(await callsOf(old).stateOf(), { waitingFor: ['review'] })
+    world.kill('a')
+
+    await world.diskOf('b').keys.join(exportKeys(world.diskOf('a').keys))
+    await restore(world, backup)
+    const node = await world.start('b', options)
+    t.match(await node.forget('ann', { timeoutMs: 3000 }), { complete: true })
   }),
 )
 

@@ -3,10 +3,12 @@ import type { AggregateKey } from '../../../core/aggregate/command.ts'
 import { forgottenEventType } from '../../../core/aggregate/system-types.ts'
 import type { StoredEvent } from '../../../core/events/record.ts'
 import { linkSignal } from '../../../time/linked-signal.ts'
+import { isSameAggregateKey, type ParkedEvent, parkedKey } from '../../dead-letters/parked-events.ts'
 import type { HandlerThread } from '../../handler/handler-thread.ts'
 import type { LeadershipContext } from '../../reaction-host/partition-reactions.ts'
 import { processKeys } from '../../reactions/names.ts'
 import type { Reaction } from '../../reactions/reaction.ts'
+import type { LastEvent } from '../../reader.ts'
 import { isTurnId } from '../derived-id.ts'
 import type { InstanceState, Reacted } from '../instance-state.ts'
 import { sendTimeoutMs } from '../process-sends.ts'
@@ -40,6 +42,8 @@ export interface HostedWorkflow {
   reload(): void
   /** Returns why a run still needs its key, although one of its people is forgotten. It also cancels the run if it asks for that. */
   whyKept(run: AggregateKey, signal: AbortSignal): Promise<string | undefined>
+  /** Whether the run has work on the list of waiting retries, which the position of `out` has passed. */
+  isDeferred(run: LastEvent): Promise<boolean>
   status(): WorkflowStatus
 }
 
@@ -121,7 +125,8 @@ export function hostWorkflow(
       signal,
     })) as InstanceState
     const who = `run ${key.id} of workflow ${init.name()}`
-    if (ended) {
+    // A key outlives its turns if `keepFor` has removed them, or if a restore has lost them.
+    if (ended || run === undefined) {
       unerased.delete(key.id)
       return run?.owesCommands === true
         ? `${who} has ended, but one of its commands has no outcome yet`
@@ -129,11 +134,16 @@ export function hostWorkflow(
     }
     if (
       workflow().cancelOn.includes(forgottenEventType) &&
-      run?.subjectKeys?.some(environment.derived.isDestroyed)
+      run.subjectKeys?.some(environment.derived.isDestroyed)
     )
       await notifyOfErasure(environment, key, signal)
     unerased.set(key.id, undefined)
     return `${who} is running, and loses the data when it ends. To end it now: ${endCommand(init.name(), key.id)}`
+  }
+
+  async function isDeferred({ aggregate, partition }: LastEvent): Promise<boolean> {
+    const { state } = await environment.load(partition, parkedKey({ owner: keys.out, partition }))
+    return (state as readonly ParkedEvent[]).some(one => isSameAggregateKey(one.aggregate, aggregate))
   }
 
   function status(): WorkflowStatus {
@@ -168,6 +178,7 @@ export function hostWorkflow(
       }
     },
     whyKept,
+    isDeferred,
     status,
   }
 }
