@@ -36,6 +36,7 @@ const usage = `  npm run sim -- --seed 123 [--quiet]                one seed, to
   npm run sim -- --seeds 200 --world regroupings      small clusters that are stopped, and continue with other groups and partitions
   npm run sim -- --seeds 200 --world erasure          small clusters that encrypt personal data and forget subjects
   npm run sim -- --seeds 200 --world forgetting       people are forgotten during deletions, rollouts, rebuilds, failovers and regroupings
+  npm run sim -- --seeds 200 --world workflows        workflows run through failovers, releases, erasures, a restore and a regrouping
   npm run sim -- --seeds 200 --world one-partition    the worlds that have several partitions, with one
   npm run sim -- --seeds 200 --engine database        a database commits the log; it works with every world but forks
   npm run sim -- --seeds 200 --engine store           the same on a Store, with lost, late and repeated writes`

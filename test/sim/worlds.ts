@@ -26,6 +26,7 @@ import { commandWorld } from './command-world.ts'
 import { copiesWorld } from './copies-world.ts'
 import { forgettingWorld, simulateForgetting } from './forgetting/simulate-forgetting.ts'
 import { groupWorld } from './group-world.ts'
+import { instanceWorld } from './instance-world.ts'
 import { migrationWorld } from './migration-world.ts'
 import { ownerWorld } from './owner-world.ts'
 import { placingWorld } from './placing-world.ts'
@@ -35,7 +36,7 @@ import { releaseWorld, simulateReleases } from './release-world.ts'
 import { routingWorld } from './routing-world.ts'
 import { stopWorld } from './stop-world.ts'
 import { timerWorld } from './timer-world.ts'
-import { instanceWorld } from './instance-world.ts'
+import { simulateWorkflows, workflowWorld } from './workflows/simulate-workflows.ts'
 import './port-rules.ts'
 
 /** These worlds never choose one partition themselves. */
@@ -65,6 +66,7 @@ export const worlds = {
   regroupings: regroupingWorld,
   forgetting: forgettingWorld,
   releases: releaseWorld,
+  workflows: workflowWorld,
   claims: claimWorld,
   copies: copiesWorld,
   bandwidth: bandwidthWorld,
@@ -226,6 +228,7 @@ export const ownRunners = {
   regroupings: simulateRegroupings,
   forgetting: simulateForgetting,
   releases: simulateReleases,
+  workflows: simulateWorkflows,
 }
 
 /** Runs one seed of a world. */

@@ -71,7 +71,7 @@ export function createCluster({ world, dice, trace, violated }: Run, plan: Clust
     if (database === undefined) return world.start(name, options, tuning, ownPorts)
     const own = { ...options, store: database.storeFor(name), keysStore, bootstrap: [] }
     const databasePorts = database.portsFor(name)
-    return world.start(name, own, { ...tuning, limits: { logTiming } }, all => ({
+    return world.start(name, own, { ...tuning, limits: { ...tuning.limits, logTiming } }, all => ({
       ...databasePorts(all),
       ...ownPorts(all),
     }))
