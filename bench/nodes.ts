@@ -41,7 +41,12 @@ export function createConfig(folder: string, group?: string): string {
 export async function startLibraryNode(
   folder: string,
   cleanUp: CleanUp,
-  options: Partial<Pick<NodeOptions, 'bootstrap' | 'role' | 'store' | 'control' | 'codeTimeoutMs'>> = {},
+  options: Partial<
+    Pick<
+      NodeOptions,
+      'bootstrap' | 'role' | 'store' | 'control' | 'codeTimeoutMs' | 'partitions' | 'configDirectory'
+    >
+  > = {},
   create = createNode,
 ): Promise<NodeApi> {
   const node = await create({

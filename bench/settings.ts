@@ -49,6 +49,8 @@ export const fullSizes = {
   activities: { calls: 8000, limitMs: 20_000, fanOut: 100_000 },
   /** The waiting events of one instance or tenant, those for the figure of memory, and the calls before a leader is killed. */
   backlogs: { events: 100_000, memoryEvents: 1_000_000, finishedCalls: 5000 },
+  /** The steps in the longer loop of a workflow, and the waiting runs that the release gate replays. */
+  workflows: { loopSteps: 10_000, waitingRuns: 100_000 },
   /** The cards in the short and in the long list of `large-states`, and the length of one turn. */
   largeStates: { few: 200, many: 2000, turnMs: 700 },
   /** How often each CLI command runs for one sample. */
@@ -108,6 +110,7 @@ export const quickSizes: Sizes = {
   pastEvents: 20_000,
   activities: { calls: 400, limitMs: 11_000, fanOut: 2000 },
   backlogs: { events: 3000, memoryEvents: 20_000, finishedCalls: 500 },
+  workflows: { loopSteps: 100, waitingRuns: 100 },
   largeStates: { few: 200, many: 400, turnMs: 100 },
   cliRuns: 1,
   aged: { events: [3000], commands: 480 },

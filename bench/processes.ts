@@ -128,7 +128,7 @@ async function compareSides(
       turns.push(turn)
     }
     const { ours, theirs } = median(turns, turn => turn.ours / turn.theirs)
-    return row('workflows', label, {
+    return row('processes', label, {
       'the other checkout': unit(theirs),
       'this checkout': unit(ours),
       'this ÷ the other': { ...plain(ours / theirs), ...bounds },
