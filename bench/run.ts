@@ -29,8 +29,9 @@ const usage = `  npm run bench                       runs all parts except the p
   npm run bench -- --write            with --manual: updates the tables of the README and the manual
   npm run bench -- --dir <folder>     measures on the disk of this folder (default: bench/results)
   npm run bench -- --events <count>   sets the size of history (default: 20,000,000, which take 8 GB, or 200,000 with --manual), and one size for aged, erasure, large-build and unique-values
+  npm run bench -- --runs <count>     sets the waiting runs for the release gate in workflows (default: 100,000)
   npm run bench -- --history <folder> keeps the data of aged, large-build, history, past and sql-events there for later runs
-  npm run bench -- --case <name>      limits aged, paired or sweep to one case, such as join; can be repeated
+  npm run bench -- --case <name>      limits aged, paired, sweep or workflows to one case, such as join; can be repeated
   npm run bench -- --against <folder> compares this checkout with another one, in the part paired or that of --only
 
 Parts:
@@ -48,6 +49,7 @@ const flags = parseFlags(usage, {
   write: { type: 'boolean', default: false },
   dir: { type: 'string', default: join(here, 'results') },
   events: { type: 'string' },
+  runs: { type: 'string' },
   case: { type: 'string', multiple: true, default: [] },
   history: { type: 'string' },
   against: { type: 'string' },
@@ -71,6 +73,10 @@ const historyEventsMin = 100_000
 const historyEvents = Number(flags.events ?? (flags.manual ? 200_000 : 20_000_000))
 if (!Number.isInteger(historyEvents) || historyEvents < historyEventsMin)
   exitWithUsageError(`--events ${flags.events}: not a number of events; allowed: ${historyEventsMin} or more`)
+const sizes = flags.quick ? quickSizes : fullSizes
+const waitingRuns = Number(flags.runs ?? sizes.workflows.waitingRuns)
+if (!Number.isInteger(waitingRuns) || waitingRuns < 1)
+  exitWithUsageError(`--runs ${flags.runs}: not a number of runs; allowed: 1 or more`)
 if (flags.write && (!flags.manual || flags.quick))
   exitWithUsageError('--write publishes a complete run; allowed: with --manual, and without --quick')
 const earlier = flags.from === undefined ? null : readReport(flags.from)
@@ -124,7 +130,6 @@ async function measureParts(): Promise<Report> {
     const built = join(here, 'results/package')
     buildPackage(built)
     process.env['PACKAGE_UNDER_TEST'] = built
-    const sizes = flags.quick ? quickSizes : fullSizes
     const settings: BenchSettings = {
       ...sizes,
       aged: flags.events === undefined ? sizes.aged : { ...sizes.aged, events: [historyEvents] },
@@ -133,6 +138,7 @@ async function measureParts(): Promise<Report> {
       regroupEvents: [...sizes.regroupEvents, ...(flags.events === undefined ? [] : [historyEvents])],
       erasureEvents: flags.events === undefined ? sizes.erasureEvents : historyEvents,
       claimHolders: flags.events === undefined ? sizes.claimHolders : historyEvents,
+      workflows: { ...sizes.workflows, waitingRuns },
       chosenCases: flags.case,
       folder,
       historyEvents,

@@ -131,7 +131,7 @@ export interface BenchSettings extends Readonly<Sizes> {
   readonly folder: string
   /** The number of deposits in the `history` part. */
   readonly historyEvents: number
-  /** The measurements that the parts `aged`, `paired` and `sweep` take. If empty, they take all. */
+  /** The measurements that the parts `aged`, `paired`, `sweep` and `workflows` take. If empty, they take all. */
   readonly chosenCases: readonly string[]
   /** Where long histories are kept for the next run. If null, they are deleted. */
   readonly historyFolder: string | null

@@ -59,6 +59,8 @@ export const tableHeadings = {
   processes: 'process managers on three nodes',
   workflows: 'runs of three steps per second',
   'workflow-loop': 'time of a step',
+  'workflow-variants': 'runs of three steps per second, through the control socket',
+  'workflow-gate': 'from the start of a node to the end of a new run',
   backlogs: 'one partition, three nodes',
   joining: 'two nodes join a third',
   'restore-points': 'restore points',
