@@ -1,4 +1,5 @@
 // The aggregate of a workflow's runs. It adds a few commands to that of a process manager, and none of them runs user code.
+import type { UnguardedCommands } from '../../../aggregates/command-executor.ts'
 import type { NamedKeys } from '../../../aggregates/named-keys.ts'
 import type { AnyAggregate } from '../../../core/aggregate/aggregate.ts'
 import type { Command, CommandContext } from '../../../core/aggregate/command.ts'
@@ -28,7 +29,10 @@ type Decision = { readonly type: string; readonly data: Reacted } | readonly []
 const stepOf = (data: Reacted | undefined): Decision =>
   data === undefined ? [] : { type: reactedType, data }
 
-export function runAggregate(instances: AnyAggregate): AnyAggregate & NamedKeys {
+/** Most commands of a run are turns. Its inputs stay guarded, because they can pass through the application's upcasters. */
+const unguardedCommands = ['Turn']
+
+export function runAggregate(instances: AnyAggregate): AnyAggregate & NamedKeys & UnguardedCommands {
   const { type } = instances
   const decideAsProcess = instances.handle as (
     ...input: [InstanceState, InstanceCommand, Context]
@@ -73,7 +77,7 @@ export function runAggregate(instances: AnyAggregate): AnyAggregate & NamedKeys 
     )
   }
 
-  return Object.assign(Object.create(instances) as AnyAggregate, { handle, namedKeyOf })
+  return Object.assign(Object.create(instances) as AnyAggregate, { handle, namedKeyOf, unguardedCommands })
 }
 
 /** Once an operator has ended the run, a turn only records that its last commands have outcomes. */
