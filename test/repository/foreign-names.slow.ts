@@ -50,6 +50,33 @@ t.test('Node.js has each error code, option and HTTP method', async t => {
   t.same(missing(found(read('src/features/routes/define-route.ts'), /'([A-Z]{3,7})'/g), METHODS), [])
 })
 
+t.test('Node.js has each code of a refused certificate', async t => {
+  const codes = found(source, /\b(?:DEPTH_ZERO|SELF_SIGNED|UNABLE_TO|CERT|HOSTNAME)_[A-Z_]*[A-Z]\b/g)
+  t.ok(codes.includes('CERT_UNTRUSTED'))
+  const executable = readFileSync(process.execPath)
+  t.same(
+    codes.filter(code => !executable.includes(code)),
+    [],
+  )
+})
+
+t.test('PostgreSQL has each SQLSTATE', async t => {
+  const [path] = globSync('/usr/share/postgresql/*/errcodes.txt')
+  if (path === undefined) throw new Error('Install the Debian package postgresql, which lists these codes')
+  const files = globSync(
+    [
+      'src/**/postgres/*.ts',
+      'src/**/postgres-*.ts',
+      'src/features/erasure/database/*.ts',
+      'src/core/foreign-texts/*.ts',
+    ],
+    { cwd: root },
+  )
+  const codes = found(files.map(read).join(), /'(\d[\dA-Z]{4})'/g)
+  t.ok(codes.includes('40P01'))
+  t.same(missing(codes, found(readFileSync(path, 'utf8'), /^([\dA-Z]{5}) /gm)), [])
+})
+
 t.test('SQLite has each result code, opcode and pragma', async t => {
   const sqlite = read('node_modules/better-sqlite3/deps/sqlite3/sqlite3.c')
   t.same(missing(found(source, /['|(^/](SQLITE_[A-Z_]*[A-Z])\b/g), found(sqlite, /\bSQLITE_[A-Z_]+/g)), [])
@@ -139,6 +166,17 @@ t.test('the lists of commands and flags name what the CLI has', async t => {
   t.same(missing(listIn('cli/commands/import.ts', 'recordsOnly'), flagsOf('import')), [])
   for (const list of ['historyOnly', 'readModelOnly'])
     t.same(missing(listIn('cli/commands/sql.ts', list), flagsOf('sql')), [], list)
+})
+
+t.test('the read guard names only methods that a node serves', async t => {
+  const guard = 'node/read-guard.ts'
+  const served = found(
+    source.replace(read(`src/${guard}`), ''),
+    /'((?:cluster|aggregate|controller|log|feed)\.\w+)'/g,
+  )
+  const names = served.flatMap(method => [method, method.split('.')[1]])
+  t.same(missing(listIn(guard, 'openKernelMethods'), names), [])
+  t.same(missing(listIn(guard, 'closedWhenMistaken'), listIn(guard, 'openCalls')), [])
 })
 
 t.test('no question can take the name of a route that manages its query', async t => {

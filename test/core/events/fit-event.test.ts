@@ -189,6 +189,18 @@ const rows = [
     ],
   ],
   [
+    'a list whose spellings are converted fits',
+    ['A'],
+    null,
+    [inZod(z.preprocess(list => list.map(one => one.toLowerCase()), z.array(z.enum(['a', 'b']))))],
+  ],
+  [
+    'a null that is converted to no value fits',
+    null,
+    null,
+    [inZod(z.preprocess(value => value ?? undefined, z.number().optional()))],
+  ],
+  [
     'a converted value of another type is a misfit',
     '2027',
     hasOtherType,

@@ -58,8 +58,8 @@ export function findMisfit({ shape }: StoredType, value: unknown): MisfitField |
       )
     case 'converted': {
       const found = findMisfit(shape.inner, value)
-      const mayConvert = found?.path.length === 0 && value !== undefined && !isNumberOrBoolean(shape.inner)
-      return mayConvert && passesCheck(one => breaksOnlyLimits(shape.schema, one), value) ? undefined : found
+      if (found === undefined || !mayBeConverted(shape.inner, value, found)) return found
+      return passesCheck(one => breaksOnlyLimits(shape.schema, one), value) ? undefined : found
     }
     case 'opaque':
       return findInIssues(shape.schema, value)
@@ -68,6 +68,13 @@ export function findMisfit({ shape }: StoredType, value: unknown): MisfitField |
 
 /** An upcaster can compute NaN. */
 const isSound = (value: unknown): boolean => value !== null && !Number.isNaN(value)
+
+/** A conversion may change a spelling or remove a null. It supplies no missing field, and makes no number or boolean. */
+function mayBeConverted(inner: StoredType, value: unknown, { path, fault }: MisfitField): boolean {
+  if (path.length > 0) return fault === 'other-value'
+  if (value === null && findMisfit(inner, undefined) === undefined) return true
+  return value !== undefined && !isNumberOrBoolean(inner)
+}
 
 function isNumberOrBoolean({ shape }: StoredType): boolean {
   if ('inner' in shape) return isNumberOrBoolean(shape.inner)
