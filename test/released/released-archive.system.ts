@@ -47,7 +47,8 @@ function copyRecording(t: Test, release: string) {
     t.match(await node.loadAggregate('person', 'ann'), { state: { name: 'ann 𝄞' } }, 'keys decrypt')
     t.strictSame(
       (await node.loadAggregate('person', 'bob')).state,
-      { name: null, visits: 6 },
+      // Earlier releases stored no stand-ins.
+      { name: release === '0.13.0' ? 'erased' : null, visits: 6 },
       'bob stays forgotten',
     )
     t.notMatch(JSON.stringify(await node.loadEvents('person', 'eve')), /Visited/, 'eve stays deleted')

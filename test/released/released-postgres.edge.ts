@@ -69,7 +69,7 @@ t.test(
     for (const name of ['new', 'b']) {
       await t.rejects(start(glyn, name), {
         code: 'STORE_FORMAT',
-        message: /member a is running.* to 0\.12\.0 first/,
+        message: /member a is running.* to 0\.13\.0 first/,
       })
       t.match(await visit(a, 'ann', name), { type: 'accepted' })
     }

@@ -91,7 +91,12 @@ for (const release of recorded('busy.backup'))
   })
 
 /** Restores with the CLI, plainly and into one group, and compares what the two nodes show. */
-async function compareRestores(t: Test, source: readonly string[], keysFrom?: string): Promise<void> {
+async function compareRestores(
+  t: Test,
+  release: string,
+  source: readonly string[],
+  keysFrom?: string,
+): Promise<void> {
   const folder = directoryOf(t)
   const grouped = join(folder, 'config')
   cpSync(join(released, 'config'), grouped, { recursive: true })
@@ -133,7 +138,12 @@ async function compareRestores(t: Test, source: readonly string[], keysFrom?: st
   }
 
   const plain = await observe('plain', join(released, 'config'), [])
-  t.match(plain, { partitions: 2, states: { 'person/ann': { name: 'ann 𝄞' }, 'person/bob': { name: null } } })
+  // Earlier releases stored no stand-ins.
+  const erasedName = release === '0.13.0' ? 'erased' : null
+  t.match(plain, {
+    partitions: 2,
+    states: { 'person/ann': { name: 'ann 𝄞' }, 'person/bob': { name: erasedName } },
+  })
   t.ok(plain.timers[0] > 0, 'a timer is pending')
   const regrouped = await observe('regrouped', grouped, ['--regroup', grouped, '--partitions', '5'])
   t.strictSame(regrouped, { ...plain, partitions: 5 })
@@ -141,11 +151,11 @@ async function compareRestores(t: Test, source: readonly string[], keysFrom?: st
 
 for (const release of recorded('whole.backup'))
   t.test(`${release}: a backup with encrypted events`, t =>
-    compareRestores(t, [join(released, release, 'whole.backup')], join(released, release, 'node')),
+    compareRestores(t, release, [join(released, release, 'whole.backup')], join(released, release, 'node')),
   )
 
 for (const release of recorded('history'))
   t.test(`${release}: an archive with a key copy, an erased subject and a deleted aggregate`, t => {
     const urlOf = (name: string) => pathToFileURL(join(released, release, 'history', name)).href
-    return compareRestores(t, [urlOf('archive'), '--keys', urlOf('keys')])
+    return compareRestores(t, release, [urlOf('archive'), '--keys', urlOf('keys')])
   })

@@ -156,7 +156,7 @@ t.test(
 
     // A regrouping refuses keys that it does not know.
     const { parseCheckpointKey } = await import(
-      join(previous.folder, 'src/readers/reactions/checkpoint-keys.ts')
+      join(previous.folder, 'src/readers/reactions/checkpoint/checkpoint-keys.ts')
     )
     const keys = (await node.loadEvents('glyn.reactions', '1.1')).flatMap(({ data }) =>
       Object.keys(data.positions ?? {}),
