@@ -26,7 +26,12 @@ t.ok(releases.includes('0.1.0'))
 for (const release of releases) {
   t.test(release, { timeout: 120_000 }, async t => {
     const written = join(released, release)
-    const answers = JSON.parse(readFileSync(join(written, 'answers.json'), 'utf8')) as readonly Recorded[]
+    // A token ends with the tag of its history, which a restore changes. The rest must begin the new token.
+    const recorded = readFileSync(join(written, 'answers.json'), 'utf8').replaceAll(
+      /("token": *"[\d:,]+@)\w+/g,
+      '$1',
+    )
+    const answers = JSON.parse(recorded) as readonly Recorded[]
     const folder = directoryOf(t)
     const letters = join(folder, 'letters')
     process.env['LETTERS_FILE'] = letters

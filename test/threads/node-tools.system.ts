@@ -40,6 +40,8 @@ const files = {
     const node = await createNode({ topic: 'notes', dataDirectory: 'data', configDirectory: 'config', partitions: 1, log })
     const timeoutMs = 120_000
     const { token } = await node.execute('note', 'a', { type: 'Add', data: {} }, { timeoutMs })
+    // The old version of a changed query answers until the new one is built.
+    while ((await node.queries.list())[0].building !== null) await new Promise(resolve => setTimeout(resolve, 50))
     const count = await node.query('notes', 'count', {}, { after: token, timeoutMs })
     await node.close()
     console.log('count', count)`,

@@ -35,8 +35,8 @@ export function instanceOf(
 
 type Result = { readonly instance: string | null } | { readonly error: unknown }
 
-/** By the guard of a node and by `correlate`, because each partition has a correlator of its own. */
-const allStops = new WeakMap<CodeGuard, WeakMap<object, CorrelateStops>>()
+/** By the clock of a node and by `correlate`, because each partition has a correlator of its own. */
+const allStops = new WeakMap<Clock, WeakMap<object, CorrelateStops>>()
 
 export class Correlator {
   readonly #process: AnyProcess
@@ -58,7 +58,7 @@ export class Correlator {
     const { correlate } = this.#process
     const shared = { run: this.#codeGuard.call }
     const stops = allStops
-      .getOrInsertComputed(this.#codeGuard, () => new WeakMap())
+      .getOrInsertComputed(this.#clock, () => new WeakMap())
       .getOrInsertComputed(correlate, () => new CorrelateStops(this.#clock))
     const correlateRow = (row: StoredEvent): Result => {
       const error = stops.postponement(row)
