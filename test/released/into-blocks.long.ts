@@ -12,7 +12,7 @@ import { eventually, repository } from '../e2e/real-node.ts'
 import { directoryOf } from '../support/directory-of.ts'
 import { gather } from '../support/gather.ts'
 import { runCli } from '../support/memory-io.ts'
-import { comparable } from './questions.ts'
+import { comparable, withoutTags } from './questions.ts'
 
 const released = join(repository, 'test/released')
 const configDirectory = join(released, 'config')
@@ -79,7 +79,9 @@ for (const release of releases)
         await deposit(node)
         return count(recorded) === 0
       }, 'all that the release has written has left the rows')
-      const answers = JSON.parse(readFileSync(join(written, 'answers.json'), 'utf8')) as readonly {
+      const answers = JSON.parse(
+        withoutTags(readFileSync(join(written, 'answers.json'), 'utf8')),
+      ) as readonly {
         readonly question: readonly string[]
         readonly answer: readonly object[]
       }[]

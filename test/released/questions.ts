@@ -18,3 +18,6 @@ export const questions: readonly (readonly string[])[] = [
 /** Releases before 0.10.0 listed events partition by partition, so only the order within each must stay. */
 export const comparable = (question: readonly string[], lines: readonly object[]) =>
   question[0] === 'events' ? lines.toSorted((a, b) => a.position.partition - b.position.partition) : lines
+
+/** A token ends with the tag of its history, which a restore changes. Without the tag, it matches the new token. */
+export const withoutTags = (answers: string): string => answers.replaceAll(/("token": *"[\d:,]+@)\w+/g, '$1')

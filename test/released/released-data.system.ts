@@ -6,7 +6,7 @@ import { eventually, repository } from '../e2e/real-node.ts'
 import { type ServedNode, serveNode } from '../features/backup/served-node.ts'
 import { directoryOf } from '../support/directory-of.ts'
 import { runCli } from '../support/memory-io.ts'
-import { comparable } from './questions.ts'
+import { comparable, withoutTags } from './questions.ts'
 
 interface Recorded {
   readonly question: readonly string[]
@@ -26,11 +26,7 @@ t.ok(releases.includes('0.1.0'))
 for (const release of releases) {
   t.test(release, { timeout: 120_000 }, async t => {
     const written = join(released, release)
-    // A token ends with the tag of its history, which a restore changes. The rest must begin the new token.
-    const recorded = readFileSync(join(written, 'answers.json'), 'utf8').replaceAll(
-      /("token": *"[\d:,]+@)\w+/g,
-      '$1',
-    )
+    const recorded = withoutTags(readFileSync(join(written, 'answers.json'), 'utf8'))
     const answers = JSON.parse(recorded) as readonly Recorded[]
     const folder = directoryOf(t)
     const letters = join(folder, 'letters')
