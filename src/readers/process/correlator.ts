@@ -35,8 +35,8 @@ export function instanceOf(
 
 type Result = { readonly instance: string | null } | { readonly error: unknown }
 
-/** By the clock of a node and by `correlate`, because each partition has a correlator of its own. */
-const allStops = new WeakMap<Clock, WeakMap<object, CorrelateStops>>()
+/** By the guard of a node and by `correlate`, because each partition has a correlator of its own. */
+const allStops = new WeakMap<object, WeakMap<object, CorrelateStops>>()
 
 export class Correlator {
   readonly #process: AnyProcess
@@ -57,8 +57,10 @@ export class Correlator {
   prepare(rows: readonly StoredEvent[]): void {
     const { correlate } = this.#process
     const shared = { run: this.#codeGuard.call }
+    // Nodes without a watchdog share one guard, which stops no call, and must not keep their clocks alive.
+    const owner = this.#codeGuard === unguarded ? this : this.#codeGuard
     const stops = allStops
-      .getOrInsertComputed(this.#clock, () => new WeakMap())
+      .getOrInsertComputed(owner, () => new WeakMap())
       .getOrInsertComputed(correlate, () => new CorrelateStops(this.#clock))
     const correlateRow = (row: StoredEvent): Result => {
       const error = stops.postponement(row)
