@@ -74,26 +74,6 @@ export async function atRate(options: {
   return { sent, seconds: (performance.now() - beganMs) / 1000 }
 }
 
-/** Unlike `atRate`, it sends each command when it is due, without bursts. Returns their number once all are acknowledged. */
-export async function atEvenRate(options: {
-  readonly perSecond: number
-  readonly durationMs: number
-  readonly send: () => Promise<unknown>
-}): Promise<number> {
-  const intervalMs = 1000 / options.perSecond
-  const beganMs = performance.now()
-  const sent: Promise<unknown>[] = []
-  const failures: unknown[] = []
-  while (sent.length * intervalMs < options.durationMs && failures.length === 0) {
-    const waitMs = beganMs + sent.length * intervalMs - performance.now()
-    if (waitMs > 0) await new Promise(resolve => setTimeout(resolve, waitMs))
-    sent.push(options.send().catch(reason => failures.push(reason)))
-  }
-  await Promise.all(sent)
-  if (failures.length > 0) throw failures[0]
-  return sent.length
-}
-
 /** Sorts `latencies` in place. */
 export function summarize(inFlight: number, latencies: number[], elapsedMs: number): Measurement {
   latencies.sort((a, b) => a - b)

@@ -23,7 +23,6 @@ export const partitions = 32
 /** The first start of a node with 800 new files takes minutes. */
 const readyTimeoutMs = 600_000
 const settleTimeoutMs = 120_000
-const syncsMetric = 'glyn_store_sync_seconds_count'
 const accountType = 'bank_account'
 
 /** Creates a config directory with the bank account and no queries. With `group`, all accounts form that group. */
@@ -47,9 +46,8 @@ export async function startLibraryNode(
       'bootstrap' | 'role' | 'store' | 'control' | 'codeTimeoutMs' | 'partitions' | 'configDirectory'
     >
   > = {},
-  create = createNode,
 ): Promise<NodeApi> {
-  const node = await create({
+  const node = await createNode({
     ...names,
     dataDirectory: join(folder, 'library-node'),
     configDirectory: createConfig(folder),
@@ -73,8 +71,6 @@ export interface ChildNode {
   readonly control: string
   /** The URL of its HTTP API, if it was started with `--http`. */
   readonly http: string | null
-  /** The URL of its public listener, if it was started with `--web`. */
-  readonly web: string | null
   /** The id of its OS process. */
   pid(): number | undefined
   status(): Promise<NodeStatus>
@@ -122,7 +118,6 @@ export async function startChildNode(
     addresses: ready.addresses,
     control: ready.control,
     http: ready.http,
-    web: ready.web ?? null,
     pid: () => child.pid,
     async status() {
       const client = createControlClient({ socketPath: ready.control })
@@ -148,7 +143,6 @@ interface ReadyLine {
   readonly control: string
   readonly addresses: readonly string[]
   readonly http: string | null
-  readonly web?: string | null
 }
 
 function launchNode(
@@ -186,17 +180,14 @@ export function clientOf(node: ChildNode, cleanUp: CleanUp): ControlClient {
 interface Usage {
   readonly cpuSeconds: number
   readonly memoryBytes: number
-  /** The number of transactions of the store, each with one fsync. */
-  readonly syncs: number
 }
 
-/** Sums the CPU time, the resident memory and the fsyncs of the nodes. */
+/** Sums the CPU time and the resident memory of the nodes. */
 export async function usageOf(nodes: readonly ChildNode[]): Promise<Usage> {
   const all = await Promise.all(nodes.map(({ control }) => processOf(control)))
   return {
     cpuSeconds: all.reduce((sum, one) => sum + one.cpuSeconds, 0),
     memoryBytes: all.reduce((sum, one) => sum + one.memoryBytes, 0),
-    syncs: all.reduce((sum, one) => sum + one.syncs, 0),
   }
 }
 
@@ -214,7 +205,6 @@ export async function processOf(control: string): Promise<Usage> {
   return {
     cpuSeconds: read('process_cpu_seconds_total'),
     memoryBytes: read('process_resident_memory_bytes'),
-    syncs: read(syncsMetric),
   }
 }
 

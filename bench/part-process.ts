@@ -14,9 +14,8 @@ export function runPartProcess(
 ): Promise<PartOutput> {
   const timeoutMs = (part.isOptIn ? 240 : 20) * 60_000
   const file = join(import.meta.dirname, part.isPeer ? 'peers' : '', `${part.name}.ts`)
-  const [program, ...args] = [...(part.wrapper ?? []), process.execPath, file, JSON.stringify(settings)]
   return new Promise<string>((resolve, reject) => {
-    const child = spawn(program, args, {
+    const child = spawn(process.execPath, [file, JSON.stringify(settings)], {
       stdio: ['ignore', 'pipe', 'inherit'],
       detached: true,
     })

@@ -1,4 +1,4 @@
-// The source text of queries that several parts load.
+// The source text of the queries that the part `queries` loads.
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 
@@ -9,11 +9,11 @@ export function writeQuery(folder: string, file: string, text: string): void {
   writeFileSync(join(directory, file), text)
 }
 
-/** Counts the events of each aggregate. `fields` is the source text of further fields of the definition. */
-export const countingQuery = (name: string, fields = ''): string => `
+/** Counts the events of each aggregate. */
+export const countingQuery = (name: string): string => `
 import { defineQuery, type EventEnvelope } from 'glyn-node'
 export default defineQuery({
-  name: '${name}', ${fields}
+  name: '${name}',
   init: db => void db.exec('create table if not exists counts (id text primary key, events integer)'),
   handle(id: string, events: readonly EventEnvelope[], { db }) {
     db.prepare('insert into counts values (?, ?) on conflict do update set events = events + excluded.events')
@@ -21,17 +21,4 @@ export default defineQuery({
   },
   answer: { get: (db, { id }: { id: string }) => db.prepare('select * from counts where id = ?').get(id) },
 })
-`
-
-/** Writes a row for each deposit of a prefilled history. */
-export const balancesQuery = `
-export default {
-  name: 'balances',
-  init: db => db.exec('create table if not exists balance (id text primary key, amount integer not null)'),
-  handle(id, events, { db }) {
-    const deposit = db.prepare('insert into balance values (?, ?) on conflict do update set amount = amount + excluded.amount')
-    for (const event of events) deposit.run(id, event.data.amount)
-  },
-  answer: { total: db => db.prepare('select total(amount) from balance').pluck().get() },
-}
 `

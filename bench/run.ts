@@ -28,14 +28,14 @@ const usage = `  npm run bench                       runs all parts except the p
   npm run bench -- --from <file>      continues a saved report, and measures only the parts that it lacks or that drifted
   npm run bench -- --write            with --manual: updates the tables of the README and the manual
   npm run bench -- --dir <folder>     measures on the disk of this folder (default: bench/results)
-  npm run bench -- --events <count>   sets the size of history (default: 20,000,000, which take 8 GB, or 200,000 with --manual), and one size for aged, erasure, large-build and unique-values
+  npm run bench -- --events <count>   sets the size of history (default: 20,000,000, which take 8 GB, or 200,000 with --manual), and one size for aged
   npm run bench -- --runs <count>     sets the waiting runs for the release gate in workflows (default: 100,000)
-  npm run bench -- --history <folder> keeps the data of aged, large-build, history, past and sql-events there for later runs
+  npm run bench -- --history <folder> keeps the data of aged and history there for later runs
   npm run bench -- --case <name>      limits aged, paired, sweep or workflows to one case, such as join; can be repeated
   npm run bench -- --against <folder> compares this checkout with another one, in the part paired or that of --only
 
 Parts:
-${parts.map(({ name, summary }) => `  ${name.padEnd(19)}${summary}`).join('\n')}`
+${parts.map(({ name, summary }) => `  ${name.padEnd(16)}${summary}`).join('\n')}`
 
 const flags = parseFlags(usage, {
   readme: { type: 'boolean', default: false },
@@ -133,11 +133,6 @@ async function measureParts(): Promise<Report> {
     const settings: BenchSettings = {
       ...sizes,
       aged: flags.events === undefined ? sizes.aged : { ...sizes.aged, events: [historyEvents] },
-      defaultsEvents: flags.events === undefined ? sizes.defaultsEvents : historyEvents,
-      largeBuildEvents: flags.events === undefined ? sizes.largeBuildEvents : [historyEvents],
-      regroupEvents: [...sizes.regroupEvents, ...(flags.events === undefined ? [] : [historyEvents])],
-      erasureEvents: flags.events === undefined ? sizes.erasureEvents : historyEvents,
-      claimHolders: flags.events === undefined ? sizes.claimHolders : historyEvents,
       workflows: { ...sizes.workflows, waitingRuns },
       chosenCases: flags.case,
       folder,

@@ -4,13 +4,8 @@
 export const tableHeadings = {
   throughput: 'commands per second',
   latency: 'latency of a command',
-  'slow-syncs': 'commands per second with slow syncs',
   'cpu-time': 'CPU time per command and node',
-  'partition-costs': 'per command, on three nodes together',
   paired: 'commands per second, this checkout ÷ the other',
-  'one-partition': 'three nodes',
-  'own-writes': 'per second, on three nodes',
-  groups: 'three nodes, 32 in flight',
   variants: 'commands per second',
   'hot-aggregate': 'commands per second',
   http: 'requests per second',
@@ -20,69 +15,16 @@ export const tableHeadings = {
   'overload-curve': 'offered load ÷ capacity',
   failover: 'the leader of a partition',
   log: 'commands per second on one PostgreSQL',
-  store: 'commands per second on one PostgreSQL, by adapter',
   'log-failover': 'with the log in PostgreSQL, the leader of a partition',
-  'log-cache': 'history of an empty node',
-  'log-snapshot': 'age of the oldest snapshot',
-  partitions: 'partitions',
-  restore: 'step',
-  rebuild: 'read model',
-  validation: 'validation of stored events',
   queries: 'queries',
-  readers: 'readers',
-  'reader-ratios': 'ratio of readers',
-  watch: 'watchers',
-  'own-rows': 'users who watch their own rows',
-  visitors: 'visitors',
-  start: 'from the start to the first answer',
-  crowd: '8,000 streams',
-  'stalled-watchers': 'stalled watchers of a 900 KiB answer',
-  'large-answers': 'concurrent answers of 200 MB',
-  visibility: 'query',
-  projection: 'projection',
-  orders: 'load',
-  activities: 'backlog',
-  'rate-limit': 'rate limit',
-  'fan-out': 'commands',
-  users: 'commands per second',
-  'users-cpu': 'CPU time of the server per command',
-  routes: 'commands per second',
-  'routes-cpu': 'CPU time of the server per command',
-  tenants: 'ten users',
-  grants: 'granted commands per second',
-  isolation: 'isolation',
-  'slow-questions': 'a lookup beside a slow question',
-  streams: 'sequential commands',
-  followers: 'followers of the event stream',
   timers: 'waiting timers in a partition',
-  'timer-firing': 'timers on three loaded nodes',
-  processes: 'process managers on three nodes',
   workflows: 'runs of three steps per second',
   'workflow-loop': 'time of a step',
   'workflow-variants': 'runs of three steps per second, through the control socket',
   'workflow-gate': 'from the start of a node to the end of a new run',
-  backlogs: 'one partition, three nodes',
-  joining: 'two nodes join a third',
-  'restore-points': 'restore points',
-  'cluster-size': 'CPU time per command and node',
   'scale-out': 'successful requests ÷ those of one node',
   'scale-out-details': 'cluster and load',
-  'large-clusters': 'simulated nodes',
-  threads: 'threads for partitions',
-  costs: 'cost',
-  'command-growth': 'cost',
-  'group-commands': 'a command in a group',
-  'busy-join': 'one node copies a history',
   sweep: 'CPU time of a call, at the usual size and at ten times that size',
-  'large-states': 'CPU time of a command',
-  'test-cluster': 'a simulated day',
-  check: 'check against export',
-  'check-memory': 'memory of check',
-  past: 'query --at against check',
-  regroup: 'restore --regroup',
-  'unique-values': 'check of unique values',
-  erasure: 'a shop with personal data',
-  'sql-events': 'sql --events against export',
   cli: 'CPU time of one call',
   history: 'history',
   shop: 'commands to a shop',
@@ -91,8 +33,6 @@ export const tableHeadings = {
   'aged-operations': 'operation beside a bystander',
   'aged-copies': 'copy of an aged shop',
   'aged-verification': 'queries verify',
-  'aged-defaults': 'defaults on an aged shop',
-  'large-build': 'a new query',
   ratios: 'ratio',
 } as const
 
@@ -103,7 +43,7 @@ export type Bound = { readonly min: number } | { readonly max: number }
 export interface Figure {
   readonly value: number
   /** Empty for counts and ratios. */
-  readonly unit: '' | 's' | 'ms' | 'µs' | 'kB' | 'MB' | '%'
+  readonly unit: '' | 's' | 'ms' | 'µs' | 'MB' | '%'
   /** The least that a release must reach. The goal is more ambitious. */
   readonly required?: Bound
   readonly goal?: Bound
@@ -126,7 +66,6 @@ export const plain = (value: number): Figure => ({ value, unit: '' })
 export const inSeconds = (value: number): Figure => ({ value, unit: 's' })
 export const inMs = (value: number): Figure => ({ value, unit: 'ms' })
 export const inMicros = (value: number): Figure => ({ value, unit: 'µs' })
-export const inKilobytes = (bytes: number): Figure => ({ value: bytes / 1e3, unit: 'kB' })
 export const inMegabytes = (bytes: number): Figure => ({ value: bytes / 1e6, unit: 'MB' })
 export const inPercent = (share: number): Figure => ({ value: share * 100, unit: '%' })
 

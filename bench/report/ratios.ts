@@ -36,13 +36,6 @@ const ratios: readonly Ratio[] = [
     goal: { min: 0.55 },
   },
   {
-    name: 'three nodes with a libp2p client ÷ one node in-process',
-    inFlight: 256,
-    dividend: ['variants', labels.meshClient],
-    divisor: ['variants', labels.inProcess],
-    goal: { min: 0.35 },
-  },
-  {
     name: 'one node in-process ÷ SQLite alone',
     inFlight: 256,
     dividend: ['variants', labels.inProcess],
@@ -63,24 +56,6 @@ const ratios: readonly Ratio[] = [
     divisor: ['throughput', labels.nats],
     goal: { min: 1 },
   },
-  ...[32, 256].map(
-    (inFlight): Ratio => ({
-      name: 'commands of 1,000 users with JWTs ÷ with an access token',
-      inFlight,
-      dividend: ['users', labels.withJwts],
-      divisor: ['users', labels.withToken],
-      goal: { min: 0.85 },
-    }),
-  ),
-  ...[32, 256].map(
-    (inFlight): Ratio => ({
-      name: 'commands through a route ÷ through the API',
-      inFlight,
-      dividend: ['routes', labels.withRoute],
-      divisor: ['routes', labels.withToken],
-      goal: { min: 0.6 },
-    }),
-  ),
 ]
 
 /** Takes the rows of one round, and returns the ratios whose operands are both among them. */

@@ -96,12 +96,9 @@ t.test('the median of an even number of rounds lies between the middle ones', as
 
 t.test('a figure is judged against its required value and its goal', async t => {
   const value = { ...inMs(2.5), required: { max: 2.8 }, goal: { max: 2 } }
-  const report = reportOf([row('reader-ratios', 'memory', { value })])
-  t.match(
-    blocksOf(report, true).get('reader-ratios'),
-    '| 2.5 ms (required ≤ 2.8: reached; goal ≤ 2: missed) |',
-  )
-  t.match(blocksOf(report).get('reader-ratios'), '| 2.5 ms |')
+  const report = reportOf([row('cli', 'memory', { value })])
+  t.match(blocksOf(report, true).get('cli'), '| 2.5 ms (required ≤ 2.8: reached; goal ≤ 2: missed) |')
+  t.match(blocksOf(report).get('cli'), '| 2.5 ms |')
 })
 
 const page = 'Before\n<!-- bench: failover -->\nold\n<!-- /bench -->\nAfter\n'

@@ -1,5 +1,5 @@
 // A row for each loan. The events of a faulty loan are parked. It reads no personal field, because `forget` would wait for the
-// pause between rebuilds. The part `erasure` times those.
+// pause between rebuilds.
 import { defineQuery, type EventEnvelope } from 'glyn-node'
 import type { LoanEvent } from '../aggregates/loan.ts'
 
