@@ -64,6 +64,8 @@ interface SpanOptions {
   /** A W3C trace parent: `00-<trace id>-<span id>-<flags>`. */
   readonly parent: string | undefined
   readonly attributes: Api.Attributes
+  /** Set if an error's text may hold personal data, which no erasure could remove from a trace. */
+  readonly mayBePersonal?: boolean
 }
 
 const kinds = { entry: 'INTERNAL', leader: 'SERVER', route: 'SERVER', handler: 'CONSUMER' } as const
@@ -71,7 +73,7 @@ const kinds = { entry: 'INTERNAL', leader: 'SERVER', route: 'SERVER', handler: '
 /** Runs `act` in a span. It receives the span's `traceparent`, or the parent's if tracing is off. */
 export function traced<Result>(
   name: string,
-  { kind, parent, attributes }: SpanOptions,
+  { kind, parent, attributes, mayBePersonal = false }: SpanOptions,
   act: (traceparent: string | undefined) => Promise<Result>,
 ): Promise<Result> {
   const tracing = findTracing()
@@ -92,8 +94,8 @@ export function traced<Result>(
     } catch (error) {
       const text = messageOf(error)
       if (isGlynError(error)) span.setAttribute('error.type', error.code)
-      span.recordException(error instanceof Error ? error : text)
-      span.setStatus({ code: SpanStatusCode.ERROR, message: text })
+      if (!mayBePersonal) span.recordException(error instanceof Error ? error : text)
+      span.setStatus({ code: SpanStatusCode.ERROR, ...(!mayBePersonal && { message: text }) })
       throw error
     } finally {
       span.end()

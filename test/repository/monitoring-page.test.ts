@@ -41,6 +41,7 @@ async function scrape(t: Test): Promise<string> {
       waits: { call: 1 },
       version: 1,
       activeVersion: 1,
+      workflow: {},
     })),
     consumers: [reader],
   } as unknown as NodeStatus

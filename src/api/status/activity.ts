@@ -25,27 +25,33 @@ export interface ClusterActivity {
   readonly silent: readonly string[]
 }
 
-/** Cluster-wide latency of one command type, query question or handler in the last hour. */
+/** Cluster-wide latency of one command type, query question, handler, workflow or step in the last hour. */
 export interface SpeedItem {
-  /** A `command` is timed from its arrival at the leader until it is durable, regardless of the sender. */
-  readonly kind: 'command' | 'query' | 'handler'
-  /** The command type, question or handler, such as `order PlaceOrder`, `orders get` or `receipt`. */
+  /**
+   * A `command` is timed from its arrival at the leader until it is durable, regardless of the sender. A `workflow` counts
+   * each run that its function has ended, from its start event on. A `step` counts each attempt.
+   */
+  readonly kind: 'command' | 'query' | 'handler' | 'workflow' | 'step'
+  /**
+   * The command type, question, handler, workflow or step, such as `order PlaceOrder`, `orders get`, `receipt`, `fulfil` or
+   * `fulfil charge`. A step's name ends before its first number or id.
+   */
   readonly name: string
   /** Counts per minute, oldest first. The last minute is incomplete. @count */
   readonly perMinute: readonly number[]
   /** @count */
   readonly count: number
-  /** The number of commands that the aggregate rejected. @count */
+  /** The number of commands that the aggregate rejected, or of runs that failed with a known outcome. @count */
   readonly rejected: number
-  /** @count */
+  /** For a workflow, the number of runs that failed with an unknown outcome. @count */
   readonly failed: number
-  /** The approximate median latency. */
+  /** The approximate median latency. Both quantiles are at most 10,000, which also stands for any longer time. */
   readonly p50Ms: number
   /** The approximate 99th percentile latency. */
   readonly p99Ms: number
 }
 
-/** Latency by command type, question and handler. */
+/** Latency by command type, question, handler, workflow and step. */
 export interface Speed {
   /** Sorted by total time, highest first. */
   readonly items: readonly SpeedItem[]
@@ -67,6 +73,18 @@ export interface FlowBox {
   readonly aggregateTypes?: readonly string[] | undefined
   /** The event types that a reader's filter admits, also under former names. Absent if it may admit any. */
   readonly eventTypes?: readonly string[] | undefined
+  /** Set for a process manager that is a workflow: the steps that it has called in the last hour, sorted by name. */
+  readonly steps?: readonly FlowStep[]
+}
+
+/** The attempts at one step of a workflow in the last hour. */
+export interface FlowStep {
+  /** The step's name, up to its first number or id. */
+  readonly name: string
+  /** @count */
+  readonly count: number
+  /** @count */
+  readonly failed: number
 }
 
 /**

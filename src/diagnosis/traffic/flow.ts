@@ -3,7 +3,7 @@
 
 import { memberSenderPrefix } from '../../aggregates/traffic-counts.ts'
 import type { ConsumerStatus } from '../../api/readers/consumers-api.ts'
-import type { Flow, FlowBox, FlowLine } from '../../api/status/activity.ts'
+import type { Flow, FlowBox, FlowLine, FlowStep } from '../../api/status/activity.ts'
 import type { AnyAggregate } from '../../core/aggregate/aggregate.ts'
 import { isSystemType } from '../../core/aggregate/system-types.ts'
 import { type RenamedTypes, toStoredFilter } from '../../core/events/event-filter.ts'
@@ -24,18 +24,26 @@ export interface Traffic {
   readonly sentByHandlers: ReadonlyMap<string, number>
 }
 
+export interface ClusterTraffic extends Traffic, Pick<Flow, 'silent'> {
+  /** The attempts at steps, each named `<workflow> <step>`. */
+  readonly steps: readonly FlowStep[]
+}
+
 export const createFlow =
   (init: {
-    readonly traffic: () => Promise<Traffic & Pick<Flow, 'silent'>>
+    readonly traffic: () => Promise<ClusterTraffic>
     readonly aggregates: ReadonlyMap<string, { readonly definition: AnyAggregate }>
     /** Returns the event kinds that are stored on this node. */
     readonly eventKinds: () => readonly EventKind[]
     readonly queries: Pick<QueryHost, 'reads'>
-    readonly reactions: Pick<Reactions, 'reads'>
+    readonly reactions: Pick<Reactions, 'reads' | 'workflows'>
     readonly consumers: () => Promise<readonly ConsumerStatus[]>
   }) =>
   async (): Promise<Flow> => {
-    const [{ silent, sent, ...others }, consumers] = await Promise.all([init.traffic(), init.consumers()])
+    const [{ silent, sent, steps, ...others }, consumers] = await Promise.all([
+      init.traffic(),
+      init.consumers(),
+    ])
     const reactions = init.reactions.reads()
     const types = new Map<string, Set<string>>()
     const learn = (type: string, known: readonly string[]): void =>
@@ -74,8 +82,18 @@ export const createFlow =
     }
     const traffic = { ...others, sent: new Map(ofProcesses), sentByHandlers }
     const renamed = renamedTypes([...init.aggregates.values()].map(({ definition }) => definition))
-    return { ...flowOf(types, readers, traffic, renamed), silent }
+    const { boxes, lines } = flowOf(types, readers, traffic, renamed)
+    const workflows = new Set([...init.reactions.workflows.keys()].map(nameOf))
+    const withSteps = (box: FlowBox): FlowBox =>
+      box.kind === 'process' && workflows.has(box.name) ? { ...box, steps: stepsOf(box.name, steps) } : box
+    return { boxes: boxes.map(withSteps), lines, silent }
   }
+
+const stepsOf = (workflow: string, steps: readonly FlowStep[]): readonly FlowStep[] =>
+  steps
+    .filter(({ name }) => name.startsWith(`${workflow} `))
+    .map(({ name, count, failed }) => ({ name: name.slice(workflow.length + 1), count, failed }))
+    .toSorted((a, b) => (a.name < b.name ? -1 : 1))
 
 /** Builds the graph. `types` maps each aggregate type to its known event types. */
 export function flowOf(

@@ -1,18 +1,18 @@
-// Latency and traffic of commands, queries and handlers across the cluster in the last hour. Each node samples its own
+// Latency and traffic of commands, queries, handlers and workflows across the cluster in the last hour. Each node samples its own
 // counters every minute, and the node that serves a request sums the samples of all members.
 
-import type { Flow, Speed, SpeedItem } from '../../api/status/activity.ts'
+import type { Speed, SpeedItem } from '../../api/status/activity.ts'
 import type { Clock } from '../../core/clock.ts'
 import { durationsMs, noTiming, type Timing, type Timings } from '../../core/meters/timings.ts'
 import { repeat } from '../../time/waiting.ts'
 import { durationQuantile } from './activity.ts'
-import type { Traffic } from './flow.ts'
+import type { ClusterTraffic } from './flow.ts'
 import { type SampleNeeds, shareSamples } from './member-samples.ts'
 
 const stepMs = 60_000
 const stepsMax = 60
 
-/** See {@link Traffic}. */
+/** See {@link ClusterTraffic}. */
 const trafficKinds = ['event', 'sent', 'sentByHandler'] as const
 type TrafficKind = (typeof trafficKinds)[number]
 type Kind = SpeedItem['kind'] | TrafficKind
@@ -53,7 +53,7 @@ export function sampleLastHour<Of extends string>(init: SamplingNeeds<Of>): () =
 
 export function createSpeed(init: SampleNeeds & SamplingNeeds<Kind>): {
   readonly speed: () => Promise<Speed>
-  readonly traffic: () => Promise<Traffic & Pick<Flow, 'silent'>>
+  readonly traffic: () => Promise<ClusterTraffic>
 } {
   const gather = shareSamples(init, 'node.speed', sampleLastHour(init))
   return {
@@ -74,6 +74,7 @@ export function createSpeed(init: SampleNeeds & SamplingNeeds<Kind>): {
         events: countsOf('event'),
         sent: countsOf('sent'),
         sentByHandlers: countsOf('sentByHandler'),
+        steps: addSpeeds(found.filter(({ kind }) => kind === 'step')),
         silent,
       }
     },

@@ -426,6 +426,18 @@ async function metricsOfNode(seen: {
     'Refused commands and events of a process manager that wait for an operator, in the whole cluster',
     ({ refused }) => refused,
   )
+  gauge(
+    'glyn_workflow_runs',
+    'Runs of a workflow that need attention, by state: stopped or failing, in the partitions that this node leads',
+    ['name', 'state'],
+    ({ reactions }) =>
+      reactions.flatMap(({ name, workflow }) =>
+        (['stopped', 'failing'] as const).map(state => [
+          { name, state },
+          workflow && (workflow[state]?.count ?? 0),
+        ]),
+      ),
+  )
 
   // Consumers.
   gauge(
@@ -516,7 +528,7 @@ function timingsOf(timings: Readonly<Record<string, ReadonlyMap<string, Timing>>
     }),
   )
   return [
-    `# HELP ${name} Latency by kind (command, query, handler or route) and name. Commands are timed on their leader. Beyond 100 names per kind, the name is "others"`,
+    `# HELP ${name} Latency by kind (command, query, handler, route, workflow or step) and name. Commands are timed on their leader. Beyond 100 names per kind, or 100 steps per workflow, the name is "others"`,
     `# TYPE ${name} histogram`,
     ...lines.filter((_, index) => index % 2 === 0).flat(),
     '# HELP glyn_calls_refused_total Calls of glyn_call_seconds that did not succeed, by end: rejected or failed',

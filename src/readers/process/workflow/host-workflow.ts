@@ -56,9 +56,7 @@ interface Leadership {
   adapt(reaction: Reaction): Reaction
 }
 
-export function hostWorkflow(
-  init: WorkflowCodeInit & { readonly cluster: WorkflowCluster; name(): string },
-): HostedWorkflow {
+export function hostWorkflow(init: WorkflowCodeInit & { readonly cluster: WorkflowCluster }): HostedWorkflow {
   const { environment, cluster, workflow } = init
   const { clock } = environment
   const process = workflow().name
@@ -69,11 +67,22 @@ export function hostWorkflow(
   /** By the signal that ends each. */
   const leaderships = new Map<AbortSignal, Leadership>()
   const unerased = new Map<string, undefined>()
+  const onEnd: RunScope['onEnd'] = (end, ms) => init.timings.addRun(init.name(), end, ms)
   const waitsForLevel = (): boolean => cluster.level() < levelForWorkflows
 
   function lead(context: LeadershipContext): Leadership {
     const { partition, commitIndex, firstIndex, restores, signal, timers } = context
-    const scope: RunScope = { partition, commitIndex, firstIndex, restores, signal, environment, code, enter }
+    const scope: RunScope = {
+      partition,
+      commitIndex,
+      firstIndex,
+      restores,
+      signal,
+      environment,
+      code,
+      enter,
+      onEnd,
+    }
     const runs = createPartitionRuns(scope, idle)
     let review = new AbortController()
     const own: Leadership = {

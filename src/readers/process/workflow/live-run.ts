@@ -225,6 +225,7 @@ export class LiveRun {
     const isReplayed = this.#scope.code.replaysEachTurn && turn.number < replayedTurns
     if (isStored && result.type === 'waiting' && !isReplayed) this.#function.recorded(turn.number)
     else this.discard()
+    if (isStored && result.type === 'ended') this.#scope.onEnd(result.state, turn.timeMs - record.startedMs)
     return isStored
   }
 }

@@ -6,6 +6,7 @@ import type { Release } from '../../reactions/lane/call-gate.ts'
 import type { ReactionEnvironment } from '../../reactions/reaction.ts'
 import type { StepSettings } from './create-flow.ts'
 import type { PlayedTurn } from './execution.ts'
+import type { RunState } from './flow.ts'
 import type { RunTask, TaskResults } from './run-tasks.ts'
 import type { Workflow } from './workflow.ts'
 
@@ -48,6 +49,8 @@ export interface RunScope
   readonly signal: AbortSignal
   readonly environment: ReactionEnvironment
   readonly code: WorkflowCode
+  /** Called when this leader has recorded the end of a run that took `ms`. */
+  onEnd(end: RunState, ms: number): void
   /** Waits for a step's limit. Resolves with undefined if `halt` aborts or the deadline passes first. */
   enter(settings: StepSettings, halt: AbortSignal, request: LimitRequest): Promise<Release | undefined>
 }

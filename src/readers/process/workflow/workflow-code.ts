@@ -1,7 +1,9 @@
 // Runs the code of a workflow: that of a file on a handler's thread, and a definition in code on the main thread.
 import type { EventEnvelope } from '../../../core/events/event.ts'
+import { traced } from '../../../platform/tracing.ts'
 import type { PluginFile } from '../../../plugin/plugin-files.ts'
 import type { StartThread } from '../../../plugin/start-thread.ts'
+import type { WorkMeter } from '../../../time/work-meter.ts'
 import type { HandlerRuntime } from '../../handler/handler-runtime.ts'
 import { createHandlerThread, type HandlerThread } from '../../handler/handler-thread.ts'
 import type { OnLoad } from '../../handler/read-context.ts'
@@ -11,6 +13,7 @@ import type { WorkflowCode } from './run-scope.ts'
 import type { RunTask, StepTask, TaskResults } from './run-tasks.ts'
 import { workflowHandler } from './serve-workflow.ts'
 import type { Workflow } from './workflow.ts'
+import { stepLabel, type WorkflowTimings } from './workflow-timings.ts'
 
 /** A function that takes longer for its turns is in an endless loop. */
 const playTimeoutMs = 10_000
@@ -22,12 +25,23 @@ export interface WorkflowCodeInit extends Pick<WorkflowCode, 'workflow' | 'hash'
   readonly runtime: Pick<HandlerRuntime, 'read' | 'handlerCalls'>
   readonly startThread: StartThread | undefined
   readonly isDevelopment: boolean
+  readonly timings: WorkflowTimings
+  readonly meter: WorkMeter
+  /** The current name of the workflow. */
+  name(): string
 }
+
+const spanOf = (parent: string, workflow: string, run: string, attempt: number) => ({
+  kind: 'handler' as const,
+  parent,
+  attributes: { 'glyn.workflow': workflow, 'glyn.run.id': run, 'glyn.attempt': attempt },
+  mayBePersonal: true,
+})
 
 export function createWorkflowCode(
   init: WorkflowCodeInit,
 ): WorkflowCode & { readonly thread?: HandlerThread } {
-  const { plugin, environment, runtime, startThread } = init
+  const { plugin, environment, runtime, startThread, timings, meter } = init
   const { clock, log } = environment
   const { read, handlerCalls } = runtime
   const workflow: Workflow = init.workflow()
@@ -79,12 +93,23 @@ export function createWorkflowCode(
       const readmit = async (): Promise<void> => {
         run.turns = await readTurns()
       }
+      const calling = (traceparent: string | undefined) =>
+        call({ event, attempt, timeoutMs, traceparent, run }, signal, onLoad, readmit)
+      const [name, label, startedMs] = [init.name(), stepLabel(task.name), clock.now()]
+      const { traceparent: parent } = event.metadata
       handlerCalls.running += 1
+      meter.begin()
       try {
-        return await environment.traceHandler(`${workflow.name} ${task.name}`, event, traceparent =>
-          call({ event, attempt, timeoutMs, traceparent, run }, signal, onLoad, readmit),
-        )
+        const result = await (parent === undefined
+          ? calling(undefined)
+          : traced(`step ${name} ${label}`, spanOf(parent, name, task.run, attempt), calling))
+        if (result !== null) timings.stepsOf(name).add(label, clock.now() - startedMs, 'done')
+        return result
+      } catch (error) {
+        if (!signal.aborted) timings.stepsOf(name).add(label, clock.now() - startedMs, 'failed')
+        throw error
       } finally {
+        meter.end(0)
         handlerCalls.running -= 1
       }
     },
