@@ -26,6 +26,7 @@ import {
   type ResponseHead,
   refusedPath,
 } from './own-answers.ts'
+import { hasNotEnded } from './wait-for-end.ts'
 
 export const connectMsMax = 3000
 
@@ -237,7 +238,7 @@ export function createHttpCalls(target: HttpRoute): HttpCalls {
   /** Explains a failed call, and fails over if another node might succeed. */
   const failed = (error: unknown, endpoint: Endpoint): unknown => {
     const found = explain(error, endpoint)
-    if (mayFailOver(found)) failOver(endpoint)
+    if (mayFailOver(found) && !hasNotEnded(found)) failOver(endpoint)
     return cluster?.explain(found) ?? found
   }
 

@@ -18,6 +18,7 @@ import type { PeerClient } from './peer-client.ts'
 import { retryRead } from './retry-policy.ts'
 import { executeRetrying } from './retrying.ts'
 import { createTicketCalls } from './ticket-calls.ts'
+import { retryWaitForEnd } from './wait-for-end.ts'
 
 /** Wraps the calls that any member answers with retries. */
 export const createRetryingCalls = (node: ControlClient): MemberApi =>
@@ -85,7 +86,7 @@ export function createHttpClient(target: HttpTarget, options: ControlOptions = {
     })
   const mayRetry = ({ retryable }: GlynError): boolean => retryable && !node.isClosed()
   const { onSilence } = node
-  const { listInstances, endInstance, waitForEnd } = node.processes
+  const { listInstances, countInstances, endInstance, retryRefused, waitForEnd } = node.processes
   const hooks = { mayRetry, onSilence }
   return {
     ...createRetryingCalls(node),
@@ -108,7 +109,13 @@ export function createHttpClient(target: HttpTarget, options: ControlOptions = {
       retryRead(systemClock, options, own => node.findSubject(subject, own), { mayRetry }),
     deleteAggregate: (aggregate, id, options = {}) =>
       retryRead(systemClock, options, own => node.deleteAggregate(typeOf(aggregate), id, own), { mayRetry }),
-    processes: { listInstances, endInstance, waitForEnd },
+    processes: {
+      listInstances,
+      countInstances,
+      endInstance,
+      retryRefused,
+      waitForEnd: retryWaitForEnd(systemClock, waitForEnd, mayRetry),
+    },
     ...createTicketCalls((path, body, options) =>
       retryRead(
         systemClock,

@@ -11,8 +11,11 @@ import type { TicketCalls } from './ticket-calls.ts'
 export interface HttpOnlyCalls extends TicketCalls, Pick<NodeApi, 'forget' | 'forgetStatus' | 'findSubject'> {
   /** Permanently removes the events of an aggregate, as on a node. The access token needs the permission `delete`. */
   deleteAggregate(aggregate: AnyAggregate | string, id: string, options?: ReadOptions): Promise<Deletion>
-  /** Lists, ends and awaits the instances of process managers, as on a node. They are not retried, but are safe to repeat. */
-  readonly processes: Pick<NodeApi['processes'], 'listInstances' | 'endInstance' | 'waitForEnd'>
+  /** Manages the instances of process managers, as on a node. Only `waitForEnd` is retried, but all are safe to repeat. */
+  readonly processes: Pick<
+    NodeApi['processes'],
+    'listInstances' | 'countInstances' | 'endInstance' | 'retryRefused' | 'waitForEnd'
+  >
 }
 
 const refuse =
@@ -33,6 +36,8 @@ export const refusedOverMesh: HttpOnlyCalls = {
   deleteAggregate: refuse('deleteAggregate'),
   processes: {
     listInstances: refuse('processes.listInstances'),
+    countInstances: refuse('processes.countInstances'),
+    retryRefused: refuse('processes.retryRefused'),
     endInstance: refuse('processes.endInstance'),
     waitForEnd: refuse('processes.waitForEnd'),
   },

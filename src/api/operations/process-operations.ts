@@ -1,5 +1,6 @@
 // The HTTP routes of process managers.
 import { processPrefix } from '../../core/aggregate/system-types.ts'
+import { runStatuses } from '../readers/processes-api.ts'
 import { pausing } from './consumer-operations.ts'
 import {
   handlingDeadLetters,
@@ -38,6 +39,16 @@ export const processOperations = {
     parameters: [
       after,
       { name: 'status', schema: { type: 'string', enum: ['running', 'ended'] } },
+      {
+        name: 'runStatus',
+        description: 'Only for a workflow.',
+        schema: { type: 'string', enum: [...runStatuses] },
+      },
+      {
+        name: 'step',
+        description: 'The step that the runs of a workflow are at.',
+        schema: { type: 'string' },
+      },
       { name: 'idleMs', description: 'The minimum time since the last step.', schema: positive },
       limit('The maximum number of instances, up to 1000. Defaults to 100.'),
       timeoutMs,
@@ -77,7 +88,7 @@ export const processOperations = {
     id: 'countInstances',
     group: 'processes',
     right: 'status',
-    summary: 'Counts one page of the instances of a process manager by version',
+    summary: 'Counts one page of the instances of a process manager by version, or all runs of a workflow',
     parameters: [after, timeoutMs],
     answers: { 200: { json: 'InstanceCounts' } },
     errors: ['ENTITY_NOT_FOUND'],
@@ -105,7 +116,7 @@ export const processOperations = {
   },
   'POST /v1/processes/:name/refused/retry': handleRefused(
     { method: 'processes.retryRefused', timeoutMs: 60_000 },
-    'Resends refused commands',
+    'Resends refused commands, and retries the stopped and failing runs of a workflow',
   ),
   'POST /v1/processes/:name/refused/drop': handleRefused(
     { method: 'processes.dropRefused', timeoutMs: 60_000 },

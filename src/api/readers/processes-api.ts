@@ -12,7 +12,7 @@ export type RefusedSelection = ParkedSelection
 
 /** The result of retrying or dropping refused commands. */
 export interface RefusedOutcome {
-  /** The number of commands that were accepted this time. @count */
+  /** The number of commands that were accepted this time, and of the runs of a workflow that are tried again. @count */
   readonly sent: number
   /** @count */
   readonly dropped: number
@@ -28,7 +28,43 @@ export interface InstancesOptions extends ReadOptions {
   readonly after?: string
 }
 
-/** The counts of one page of instances. */
+/** Every {@link RunStatus}. */
+export const runStatuses = [
+  'pending',
+  'running',
+  'failing',
+  'stopped',
+  'finished',
+  'failed',
+  'ended',
+] as const
+
+/**
+ * The status of a workflow's run. It is `pending` if it has events but no start event, `failing` while it retries a step
+ * or a command that has failed five times, `stopped` after a bug, and `ended` if an operator has ended it.
+ */
+export type RunStatus = (typeof runStatuses)[number]
+
+/** The runs that are at one step, command or wait. */
+export interface StepCount {
+  /** The name, without the number of a repetition, and with `*` for the id of a command's target. */
+  readonly step: string
+  /** @count */
+  readonly runs: number
+  /** How many of them have the status `failing`. @count */
+  readonly failing: number
+}
+
+/** The counts of all runs of a workflow, except those that retention has removed. */
+export interface RunCounts {
+  /** @count */
+  readonly statuses: Readonly<Record<RunStatus, number>>
+  /** Up to 100 steps, with the most common first. A run counts at each of its parallel steps. */
+  readonly steps: readonly StepCount[]
+  readonly hasMoreSteps: boolean
+}
+
+/** The counts of one page of instances. The first page of a workflow covers all its runs. */
 export interface InstanceCounts {
   /** The version that the cluster runs. @count */
   readonly activeVersion: number
@@ -36,6 +72,8 @@ export interface InstanceCounts {
   readonly versions: readonly { readonly version: number; readonly instances: number }[]
   /** The number of ended instances, which need no migration. A page counts only its own instances. @count */
   readonly ended: number
+  /** Set for a workflow, unless `after` was passed. */
+  readonly runs?: RunCounts
   /** Pass it as `after` to continue. It is null after the last page. */
   readonly next: string | null
 }
@@ -58,6 +96,10 @@ export interface MigratedInstances {
 export interface ListInstancesOptions extends InstancesOptions {
   /** Defaults to both. */
   readonly status?: ProcessInstance['status']
+  /** Lists only the runs of a workflow that have this status. */
+  readonly runStatus?: RunStatus
+  /** Lists only the runs of a workflow that are at this step. It takes a name from `steps` of a run, or of the counts. */
+  readonly step?: string
   /** Lists only instances whose last step is at least this old. */
   readonly idleMs?: number
   /** The maximum number of instances in the page, up to 1000. Defaults to 100. */
@@ -78,6 +120,10 @@ export interface ProcessInstance {
   readonly timers: number
   /** True if it waits for an operator to retry or drop a parked event. */
   readonly isParked: boolean
+  /** Set for the run of a workflow. */
+  readonly runStatus?: RunStatus
+  /** Set for the run of a workflow: its failing step, and the first ten unfinished steps, commands and waits. */
+  readonly steps?: readonly string[]
 }
 
 /** One page of instances, ordered by id. It may be short or empty, although more follow. */
@@ -137,6 +183,7 @@ export interface ProcessesApi {
   /**
    * Counts one page of instances by version. Repeat the call until `next` is null, and add up the results. Throws
    * ENTITY_NOT_FOUND if the process is not loaded, and UNAVAILABLE if the leader of a partition does not answer.
+   * The first count of a workflow reads every run, and later ones are fast. If it runs out of time, call it again.
    */
   countInstances(name: string, options?: InstancesOptions): Promise<InstanceCounts>
   /**
@@ -169,7 +216,7 @@ export interface ProcessesApi {
   /**
    * Resends refused commands in their original order, and removes accepted ones from the list. Throws like `refused`,
    * and ENTITY_NOT_FOUND if the selection is not listed. If it is interrupted by an error such as UNAVAILABLE, call it
-   * again.
+   * again. For a workflow, it also ends the stop and the backoffs of the selected run, or of all stopped and failing runs.
    */
   retryRefused(name: string, selection: RefusedSelection, options?: ParkedOptions): Promise<RefusedOutcome>
   /** Permanently discards refused commands. Throws like `retryRefused`. */

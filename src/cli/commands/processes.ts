@@ -16,6 +16,7 @@ import {
   countInstances,
   createMigrateCommand,
   describeInstances,
+  describeRuns,
 } from '../readers/process-instances.ts'
 import { countCell, listReactions, type ReactionList, type ReactionRow } from '../readers/reaction-list.ts'
 import { costCells, costHead } from '../readers/reader-cost.ts'
@@ -76,8 +77,8 @@ export function createProcessesCommand(context: CommandContext): Command {
     const countMs = parseDuration('--count-timeout', flags.countTimeout)
     await withControlClient(io, flags, async client => {
       const list = await listReactions(client, 'process')
-      const count = async ({ name }: ReactionRow) =>
-        [name, await countInstances(client, name, countMs)] as const
+      const count = async ({ name, workflow }: ReactionRow) =>
+        [name, await countInstances(client, name, countMs, workflow !== undefined)] as const
       const counts = new Map(flags.instances ? await Promise.all(list.rows.map(count)) : [])
       if (flags.json !== true) return await write(io.stdout, formatProcesses(io, list, counts))
       await writeJson(
@@ -110,7 +111,12 @@ function formatProcesses(io: Io, list: ReactionList, counts: ReadonlyMap<string,
   const lines = [
     ...list.notes,
     ...list.rows.flatMap(each => describeWork(each, Date.now()).map(line => `${each.name}: ${line}`)),
-    ...[...counts].map(([name, counted]) => `${name}: ${asCalled(io, describeInstances(name, counted))}`),
+    ...[...counts].flatMap(([name, counted]) => {
+      const described = counted.runs
+        ? describeRuns(counted.runs, counted.versions)
+        : [asCalled(io, describeInstances(name, counted))]
+      return described.map(line => `${name}: ${line}`)
+    }),
   ]
   return `${formatTable(io, head, rows)}${lines.length === 0 ? '' : `\n${formatLines(lines)}`}`
 }
@@ -155,7 +161,9 @@ Examples:
   # Retry the commands of one instance
   $ glyn-node processes retry welcome acc-1
 
-Commands are sent in the order in which they were decided.
+Commands are sent in the order in which they were decided. For a workflow, this
+also tries a stopped run or a failing step again at once. With --all, it does so
+for every stopped or failing run.
 
 Exit code: 1 if a command is refused again.`,
   },

@@ -1,7 +1,12 @@
 // The subcommands `instances`, `end` and `wait` of `processes`.
 import { Command } from 'commander'
 import { suggesting } from '../../api/input/suggest.ts'
-import type { InstanceEnd, InstanceList, ListInstancesOptions } from '../../api/readers/processes-api.ts'
+import {
+  type InstanceEnd,
+  type InstanceList,
+  type ListInstancesOptions,
+  runStatuses,
+} from '../../api/readers/processes-api.ts'
 import { aggregateName } from '../../core/aggregate/aggregate-name.ts'
 import { GlynError } from '../../core/errors.ts'
 import { parseDelay } from '../../core/text/delay.ts'
@@ -10,7 +15,7 @@ import { quoted } from '../../machine/shell-syntax.ts'
 import { parseCount, parseDuration } from '../arguments/parse-arguments.ts'
 import { type CommandContext, type Io, write, writeJson } from '../io.ts'
 import { confirm } from '../output/confirm.ts'
-import { formatLines } from '../output/show-value.ts'
+import { formatLines, showText } from '../output/show-value.ts'
 import { formatTable } from '../output/table.ts'
 import { type TargetFlags, withControlClient } from '../target.ts'
 
@@ -18,7 +23,7 @@ const pageMax = 1000
 const instancesMax = 100_000
 
 type Flags = TargetFlags & Readonly<Record<'limit' | 'reason' | 'timeout', string>> & Optional
-type Optional = Pick<ListInstancesOptions, 'status' | 'after'> &
+type Optional = Pick<ListInstancesOptions, 'status' | 'runStatus' | 'step' | 'after'> &
   Partial<Record<'idle' | 'run' | 'fromSequence', number> & Record<'json' | 'yes', true>>
 
 const count = (option: string) => (text: string) => parseCount(option, text, Number.MAX_SAFE_INTEGER)
@@ -32,10 +37,12 @@ export function addInstanceCommands(parent: Command, { io }: CommandContext): vo
   }
   add(
     'instances',
-    'Lists the instances of a process manager by id.',
+    'Lists the instances of a process manager, or the runs of a workflow, by id.',
     'glyn-node processes instances transfer --status running --idle 1h',
   )
     .option('--status <status>', 'running or ended')
+    .option('--run-status <status>', `for a workflow: ${runStatuses.join(', ')}`)
+    .option('--step <name>', 'for a workflow: the step, command or wait that the runs are at')
     .option('--idle <duration>', 'the minimum time since the last step, such as 90s, 2h or 7d', parseDelay)
     .option(
       '--limit <n>',
@@ -87,10 +94,19 @@ export function addInstanceCommands(parent: Command, { io }: CommandContext): vo
 }
 
 /** Follows the pages until it has enough instances, because a filter can leave many of them empty. */
-async function listInstances(io: Io, name: string, { status, idle, ...flags }: Flags): Promise<void> {
+async function listInstances(
+  io: Io,
+  name: string,
+  { status, runStatus, step, idle, ...flags }: Flags,
+): Promise<void> {
   const wantsAll = flags.json === true && flags.limit === undefined
   const limit = wantsAll ? instancesMax : parseCount('--limit', flags.limit ?? '100', pageMax)
-  const filter = { ...(status && { status }), ...(idle && { idleMs: idle }) }
+  const filter = {
+    ...(status && { status }),
+    ...(runStatus && { runStatus }),
+    ...(step !== undefined && { step }),
+    ...(idle && { idleMs: idle }),
+  }
   let list: InstanceList = { aggregateType: '', instances: [], next: flags.after ?? null }
   await withControlClient(io, flags, async ({ processes }) => {
     do {
@@ -109,13 +125,16 @@ async function listInstances(io: Io, name: string, { status, idle, ...flags }: F
       `there are more than ${limit} instances. List them in parts, with --limit and --after`,
     )
   if (flags.json) return await writeJson(io.stdout, list)
+  const isWorkflow = list.instances[0]?.steps !== undefined
   const rows = list.instances.map(one => [
     one.id,
-    one.isParked ? `${one.status}, parked` : one.status,
+    `${one.runStatus ?? one.status}${one.isParked ? ', parked' : ''}`,
     formatDuration(Math.max(0, Date.now() - Date.parse(one.lastStepAt))),
-    ...[one.timers, one.version, one.run].map(value => String(value ?? '')),
+    ...[one.timers, one.version, one.steps?.join(', ') ?? one.run].map(value =>
+      showText(String(value ?? '')),
+    ),
   ])
-  const head = ['instance', 'status', 'idle', 'timers', 'version', 'run']
+  const head = ['instance', 'status', 'idle', 'timers', 'version', isWorkflow ? 'step' : 'run']
   await write(io.stdout, rows.length === 0 ? 'no instances\n' : formatTable(io, head, rows))
   if (list.next !== null) await write(io.stdout, formatLines([`Continue with --after ${quoted(list.next)}`]))
 }

@@ -1,7 +1,8 @@
 // Counts the instances of a process manager by version, and migrates the idle ones. Both follow the API's pages.
 import { Command } from 'commander'
 import { suggesting } from '../../api/input/suggest.ts'
-import type { InstanceCounts, MigratedInstances } from '../../api/readers/processes-api.ts'
+import type { InstanceCounts, MigratedInstances, RunCounts } from '../../api/readers/processes-api.ts'
+import { timeoutMsMax } from '../../api/timeouts.ts'
 import type { ControlClient } from '../../client/control-client.ts'
 import { isGlynError } from '../../core/errors.ts'
 import { untilStopped } from '../exit/stopping.ts'
@@ -12,7 +13,7 @@ import { type TargetFlags, withControlClient } from '../target.ts'
 import { formatCount } from './queries-table.ts'
 
 /** The field `instances` of `processes --json`. */
-export interface CountedInstances extends Pick<InstanceCounts, 'versions' | 'ended'> {
+export interface CountedInstances extends Pick<InstanceCounts, 'versions' | 'ended' | 'runs'> {
   /** Null if not even the first page was read. */
   readonly activeVersion: number | null
   readonly isComplete: boolean
@@ -22,6 +23,7 @@ export interface CountedInstances extends Pick<InstanceCounts, 'versions' | 'end
 
 /** Even the last page of a count gets this long, so that a short time limit is not reported as a failed leader. */
 const pageTimeoutMs = 3000
+const stepsListedMax = 10
 const failuresListedMax = 100
 const progressLineMs = 5000
 
@@ -33,23 +35,28 @@ export async function countInstances(
   client: ControlClient,
   name: string,
   timeoutMs: number,
+  isWorkflow = false,
 ): Promise<CountedInstances> {
   const untilMs = performance.now() + timeoutMs
   const byVersion = new Map<number, number>()
   let activeVersion: number | null = null
   let ended = 0
+  let runs: RunCounts | undefined
   const result = (reason: string | null): CountedInstances => ({
     activeVersion,
     versions: [...byVersion]
       .sort(([a], [b]) => a - b)
       .map(([version, instances]) => ({ version, instances })),
     ended,
+    ...(runs && { runs }),
     isComplete: reason === null,
     reason,
   })
   try {
     for (let cursor = {}; ;) {
-      const page = await client.processes.countInstances(name, { ...cursor, timeoutMs: pageTimeoutMs })
+      const leftMs = isWorkflow ? Math.min(timeoutMsMax, Math.max(pageTimeoutMs, timeoutMs)) : pageTimeoutMs
+      const page = await client.processes.countInstances(name, { ...cursor, timeoutMs: leftMs })
+      runs = page.runs
       for (const { version, instances } of page.versions)
         byVersion.set(version, (byVersion.get(version) ?? 0) + instances)
       ended += page.ended
@@ -76,6 +83,24 @@ export function describeInstances(name: string, counted: CountedInstances): stri
   if (running.length === 0) return ended === 0 ? 'no instances' : `no running instances, ${counts}`
   const hasOutdated = versions.some(({ version }) => version < activeVersion)
   return hasOutdated ? `${counts}. Migrate the older ones with: glyn-node processes migrate ${name}` : counts
+}
+
+/** Returns one line for the statuses, one for the versions unless all are 1, and one for each common step. */
+export function describeRuns(runs: RunCounts, versions: InstanceCounts['versions']): readonly string[] {
+  const statuses = Object.entries(runs.statuses).filter(([, count]) => count > 0)
+  const byVersion = versions.map(
+    ({ version, instances }) => `${formatCount(instances)} at version ${version}`,
+  )
+  const steps = runs.steps.slice(0, stepsListedMax).map(({ step, runs, failing }) => {
+    const trouble = failing === 0 ? '' : ` (${formatCount(failing)} failing)`
+    return `${formatCount(runs)} at step ${step}${trouble}`
+  })
+  return [
+    statuses.map(([status, count]) => `${formatCount(count)} ${status}`).join(', ') || 'no runs',
+    ...(versions.some(({ version }) => version > 1) ? [byVersion.join(', ')] : []),
+    ...steps,
+    ...(runs.steps.length > stepsListedMax ? ['--json lists more steps'] : []),
+  ]
 }
 
 const examples = `

@@ -3,7 +3,12 @@
 import { createCommandSender } from '../../aggregates/command-path.ts'
 import { checkPositive, checkSelection } from '../../api/input/check-arguments.ts'
 import type { NodeApi } from '../../api/node-api.ts'
-import type { ProcessesApi, RefusedOutcome, RefusedSelection } from '../../api/readers/processes-api.ts'
+import type {
+  InstanceList,
+  ProcessesApi,
+  RefusedOutcome,
+  RefusedSelection,
+} from '../../api/readers/processes-api.ts'
 import type { ParkedOptions } from '../../api/readers/queries-api.ts'
 import { GlynError } from '../../core/errors.ts'
 import { activityProcess } from '../../readers/activity/activity-steps.ts'
@@ -26,7 +31,10 @@ const listTimeoutMs = 10_000
 /** A thousand commands may have to be sent. */
 const handleTimeoutMs = 60_000
 
-export interface ProcessesNeeds extends RefusedActionsNeeds, Pick<NodeApi, 'loadAggregate'> {}
+export interface ProcessesNeeds
+  extends RefusedActionsNeeds,
+    Pick<NodeApi, 'loadAggregate'>,
+    Pick<ProcessesApi, 'listInstances'> {}
 
 export type RefusedCommandsApi = Pick<ProcessesApi, 'refused' | 'retryRefused' | 'dropRefused'>
 
@@ -62,11 +70,28 @@ export function createProcessesApi(needs: ProcessesNeeds): RefusedCommandsApi {
     return Object.values(state as RefusedCommands)
   }
 
-  /** Ends the stop and the backoffs of a run. Returns the number of runs that had one. */
-  async function retryRun(process: string, selection: RefusedSelection, options: Deadline): Promise<number> {
+  /** Returns the number of runs that had a stop or a backoff. */
+  async function retryRuns(process: string, selection: RefusedSelection, options: Deadline): Promise<number> {
     const chosenBy = checkSelection(selection, 'an entry or an instance')
-    if ('all' in chosenBy) return 0
-    const aggregate = { type: instanceType(process), id: chosenBy.of }
+    if (!('all' in chosenBy)) return await retryRun(process, chosenBy.of, options)
+    // A run that stops during its retry is not retried twice, because the stopped ones come first.
+    let retried = 0
+    for (const runStatus of ['stopped', 'failing'] as const)
+      for (let after: string | null = ''; after !== null;) {
+        const page: InstanceList = await needs.listInstances(process, {
+          runStatus,
+          after,
+          ...definedSignal(options()),
+        })
+        for (const count of await Promise.all(page.instances.map(({ id }) => retryRun(process, id, options))))
+          retried += count
+        after = page.next
+      }
+    return retried
+  }
+
+  async function retryRun(process: string, id: string, options: Deadline): Promise<number> {
+    const aggregate = { type: instanceType(process), id }
     const envelope = {
       aggregate,
       command: { type: 'Retry', data: {} },
@@ -87,7 +112,7 @@ export function createProcessesApi(needs: ProcessesNeeds): RefusedCommandsApi {
     const listed = await load(name, definedSignal(options()))
     const stored = storedName(name)
     const runs =
-      action === 'retry' && reactions.workflows.has(stored) ? await retryRun(stored, selection, options) : 0
+      action === 'retry' && reactions.workflows.has(stored) ? await retryRuns(stored, selection, options) : 0
     const chosen = choose(name, listed, selection, runs > 0)
     const refused: RefusedCommand[] = []
     for (const command of chosen) {

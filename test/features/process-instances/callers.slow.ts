@@ -106,6 +106,10 @@ t.test('each call needs its permission, and an end is audited', async t => {
   t.match(await viewer.listInstances('orders', { status: 'running', limit: 1 }), {
     instances: [{ id: 'a/1' }],
   })
+  await t.rejects(viewer.listInstances('orders', { step: 'pay' }), { message: /not a workflow/ })
+  t.match(await viewer.countInstances('orders'), { versions: [{ instances: 3 }] })
+  await t.rejects(loader.countInstances('orders'), forbidden)
+  await t.rejects(viewer.retryRefused('orders', { all: true }), forbidden)
   await t.rejects(loader.listInstances('orders'), forbidden)
   await t.rejects(viewer.endInstance('orders', 'a/1', 'why'), forbidden)
   await t.rejects(operator.waitForEnd('orders', 'a/1'), forbidden)
@@ -117,6 +121,27 @@ t.test('each call needs its permission, and an end is audited', async t => {
   t.match(audited, [
     { caller: 'operate', name: 'orders', id: 'a/1', reason: 'a duplicate', run: 1, status: 200 },
   ])
+})
+
+t.test('a wait continues at another address', async t => {
+  const { node } = await startReal(t)
+  const asked = Promise.withResolvers<void>()
+  const waitForEnd = (...call) => {
+    asked.resolve()
+    return node.processes.waitForEnd(...call)
+  }
+  const serve = node =>
+    createControlServer({ node, tcp: { host: '127.0.0.1', port: 0, token: 'master' }, log: silentLog })
+  const first = await serve({ ...node, processes: { ...node.processes, waitForEnd } })
+  const second = await serve(node)
+  t.teardown(() => second.close())
+  const client = await connect([first.url, second.url], { token: 'master' })
+  t.teardown(() => client.close())
+  const waiting = client.processes.waitForEnd('orders', 'b', { timeoutMs: 60_000 })
+  await asked.promise
+  await first.close()
+  await node.processes.endInstance('orders', 'b', 'why')
+  t.match(await waiting, { endedBy: 'operator' })
 })
 
 t.test('an export counts what an import would not bring back, from a running and a stopped node', async t => {
