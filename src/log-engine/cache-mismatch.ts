@@ -1,7 +1,6 @@
 // Every difference between a cache and the database is reported as a CacheMismatch, and resolved in one place.
 import type { Clock } from '../core/clock.ts'
 import { GlynError, messageOf } from '../core/errors.ts'
-import { hashEntry } from '../store/hash-entry.ts'
 import type { LocalStore } from '../store/store.ts'
 import { type LogFault, verifyLog } from '../store/verify-log.ts'
 import { pause } from '../time/waiting.ts'
@@ -72,7 +71,7 @@ function findDamage(store: LocalStore, { partition, cached }: CacheMismatch): Lo
   // An end that has not reached the disk yet was confirmed a moment ago.
   if (log.term(cached.index) === undefined) return null
   const fromIndex = Math.max(1, cached.index - verifiedEntries)
-  const steps = verifyLog(log, { fromIndex, throughIndex: cached.index, hashEntry })
+  const steps = verifyLog(log, { fromIndex, throughIndex: cached.index })
   for (;;) {
     const step = steps.next()
     if (step.done === true) return step.value

@@ -1,7 +1,7 @@
 // Reads confirmed entries from the database, in pages that may be appended to a cache as they are.
 import { GlynError } from '../core/errors.ts'
 import type { Entry } from '../raft/entry.ts'
-import { hashEntry } from '../store/hash-entry.ts'
+import { findChainBreak } from '../store/hash-chain.ts'
 import { needsNext } from '../store/sent-entries.ts'
 import { CacheMismatch } from './cache-mismatch.ts'
 import { isSameEnd } from './log-end.ts'
@@ -70,15 +70,13 @@ function isConfirmed(
   { partition, after, confirmed }: PageRequest,
   location: string,
 ): boolean {
-  let end = after
-  for (const entry of page) {
-    if (entry.index !== end.index + 1) return false
-    if (Buffer.compare(hashEntry(end.hash, entry), entry.hash) !== 0) {
-      if (end === after && after.index > 0) throw new CacheMismatch(partition, after)
-      throw damagedError(location, partition, entry.index)
-    }
-    end = entry
-  }
+  const broken = findChainBreak(after, page)
+  if (broken?.type === 'index') return false
+  if (broken !== null)
+    throw broken.index === after.index + 1 && after.index > 0
+      ? new CacheMismatch(partition, after)
+      : damagedError(location, partition, broken.index)
+  const end = page.at(-1) ?? after
   return end.index < confirmed.index || isSameEnd(end, confirmed)
 }
 

@@ -1,7 +1,6 @@
 // Verifies the entries that a bounded reader, such as an export, has read. SQLite has no checksums for its rows.
 import { GlynError } from '../core/errors.ts'
 import type { Log } from '../core/log.ts'
-import { hashEntry } from '../store/hash-entry.ts'
 import type { LocalStore } from '../store/store.ts'
 import { verifyLog } from '../store/verify-log.ts'
 
@@ -31,7 +30,7 @@ export function verifyRead(
     const throughIndex = Math.min(through, lastIndex)
     const fromIndex = Math.max(from, packedThrough + 1)
     if (fromIndex > throughIndex) continue
-    const steps = verifyLog(store.log(partition), { fromIndex, throughIndex, hashEntry })
+    const steps = verifyLog(store.log(partition), { fromIndex, throughIndex })
     let step = steps.next()
     while (step.done !== true) step = steps.next()
     if (step.value === null) continue

@@ -4,8 +4,8 @@
 import type { Clock } from '../core/clock.ts'
 import { GlynError, isGlynError } from '../core/errors.ts'
 import type { Log } from '../core/log.ts'
-import { type Entry, genesisHash, isKnownHash } from '../raft/entry.ts'
-import { hashEntry } from '../store/hash-entry.ts'
+import { type Entry, isKnownHash } from '../raft/entry.ts'
+import { emptyChain, findChainBreak } from '../store/hash-chain.ts'
 import { nextTurn, pause } from '../time/waiting.ts'
 import { createLogReplicas, type EntryRange, type Gap, type LogReplicasNeeds } from './log-replicas.ts'
 
@@ -99,7 +99,7 @@ export function createLogCopy(init: LogCopyInit): LogCopy {
         if (clock.now() >= untilMs) throw unreadable(partition, index - 1, failures.last)
       }
     },
-    async *entries(partition, throughIndex, signal, after = { index: 0, hash: genesisHash }, onGap) {
+    async *entries(partition, throughIndex, signal, after = emptyChain, onGap) {
       const failures: ReadFailures = { damaged: new Map(), last: undefined }
       let previous = after.hash
       let readAt = clock.now()
@@ -108,9 +108,9 @@ export function createLogCopy(init: LogCopyInit): LogCopy {
       for (let afterIndex = after.index; afterIndex < throughIndex;) {
         const range = { afterIndex, throughIndex, isBudgeted }
         const page = await readFromAny(partition, range, { signal, failures }, (entries, peerId) => {
-          const brokenAt = findChainBreak(entries, { afterIndex, previous })
-          if (brokenAt !== null) failures.damaged.set(peerId, reportDamage(partition, peerId, brokenAt))
-          return brokenAt === null
+          const broken = findChainBreak({ index: afterIndex, hash: previous }, entries)
+          if (broken !== null) failures.damaged.set(peerId, reportDamage(partition, peerId, broken.index))
+          return broken === null
         })
         const end = page.at(-1)
         if (end !== undefined) {
@@ -144,21 +144,6 @@ export function createLogCopy(init: LogCopyInit): LogCopy {
     },
   })
   return copyOf(false)
-}
-
-/** Returns the index of the first entry that breaks the hash chain, or null. */
-function findChainBreak(
-  entries: readonly Entry[],
-  after: { readonly afterIndex: number; readonly previous: Uint8Array },
-): number | null {
-  let { afterIndex, previous } = after
-  for (const entry of entries) {
-    const isNext = entry.index === afterIndex + 1
-    if (!isNext || Buffer.compare(hashEntry(previous, entry), entry.hash) !== 0) return afterIndex + 1
-    afterIndex = entry.index
-    previous = entry.hash
-  }
-  return null
 }
 
 function unreadable(partition: number, afterIndex: number, cause: unknown): GlynError {

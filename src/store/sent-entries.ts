@@ -8,7 +8,7 @@ import { type Entry, genesisHash, isKnownHash, unknownHash } from '../raft/entry
 import type { CommittedEnd, HardState, LogReader } from '../raft/raft.ts'
 import { emptyHardState } from './check-write.ts'
 import { readEntry, writeEntry } from './entry-codec.ts'
-import { hashEntry } from './hash-entry.ts'
+import { findChainBreak } from './hash-chain.ts'
 import { readProtobuf } from './read-protobuf.ts'
 import { decodeRecord, isWithNext } from './record-codec.ts'
 import { isWithinRun } from './removed-entry.ts'
@@ -111,16 +111,13 @@ function check({ term, previousTerm, entries }: SentEntries, local: LogEnd): Che
   const last = entries.at(-1)
   if (first === undefined || last === undefined || first.index !== local.index + 1) return null
   if (local.index > 0 && previousTerm !== local.term) return null
-  let previousHash = local.index === 0 ? genesisHash : (local.hash ?? unknownHash)
+  const previousHash = local.index === 0 ? genesisHash : (local.hash ?? unknownHash)
   if (!isKnownHash(previousHash) && first.kind !== 'removed') return null
   if (needsNext(last)) throw new Error(`entry ${last.index} came without the entry that belongs to it`)
+  const broken = findChainBreak({ index: local.index, hash: previousHash }, entries)
+  if (broken !== null) throw new Error(`entry ${broken.index}: ${broken.reason}`)
   const configurations: ConfigurationEntry[] = []
-  const records = entries.map((entry, position) => {
-    const { index, kind, payload, hash } = entry
-    if (index !== first.index + position) throw new Error(`entry ${first.index + position} is missing`)
-    if (Buffer.compare(hashEntry(previousHash, entry), hash) !== 0)
-      throw new Error(`entry ${index} does not match its hash or the entry before it`)
-    previousHash = hash
+  const records = entries.map(({ index, kind, payload }) => {
     if (kind === 'config') configurations.push({ index, configuration: decodeConfiguration(payload) })
     return kind === 'command' ? decodeRecord(payload) : null
   })

@@ -1,8 +1,9 @@
 // Verifies a partition's hash chain and reports the first damaged entry.
 import { isGlynError, messageOf } from '../core/errors.ts'
 import { HistoryOffloaded, type OffloadedBlock } from '../core/history/history-offloaded.ts'
-import { type Entry, genesisHash, type HashEntry, unknownHash } from '../raft/entry.ts'
+import { type Entry, genesisHash, unknownHash } from '../raft/entry.ts'
 import type { LogReader } from '../raft/raft.ts'
+import { type ChainEnd, findChainBreak } from './hash-chain.ts'
 
 export interface LogFault {
   readonly index: number
@@ -11,7 +12,6 @@ export interface LogFault {
 
 export interface VerifyOptions {
   readonly throughIndex: number
-  readonly hashEntry: HashEntry
   /** Defaults to 1. The entry before it is trusted. */
   readonly fromIndex?: number
 }
@@ -31,28 +31,19 @@ export const hashAt = (log: LogReader, index: number): Uint8Array | undefined =>
  * Returns the first fault, or null.
  */
 export function* verifyLog(log: LogReader, options: VerifyOptions): Generator<number, LogFault | null, void> {
-  const { throughIndex, hashEntry, fromIndex = 1 } = options
-  let previous = hashAt(log, fromIndex - 1)
-  if (previous === undefined) return { index: fromIndex - 1, reason: 'it is missing' }
-  for (let next = fromIndex; next <= throughIndex;) {
-    const step = readStep(log, { from: next, to: throughIndex })
+  const { throughIndex, fromIndex = 1 } = options
+  const hash = hashAt(log, fromIndex - 1)
+  if (hash === undefined) return { index: fromIndex - 1, reason: 'it is missing' }
+  for (let end: ChainEnd = { index: fromIndex - 1, hash }; end.index < throughIndex;) {
+    const step = readStep(log, { from: end.index + 1, to: throughIndex })
     if (step.type === 'fault') return { index: step.index, reason: step.reason }
-    if (step.type === 'elsewhere') {
-      previous = step.block.hash
-      next = step.block.lastIndex + 1
-      yield Math.min(throughIndex, next - 1)
-      continue
+    if (step.type === 'elsewhere') end = { index: step.block.lastIndex, hash: step.block.hash }
+    else {
+      const broken = findChainBreak(end, step.entries)
+      if (broken !== null) return { index: broken.index, reason: broken.reason }
+      end = step.entries.at(-1) ?? end
     }
-    for (const entry of step.entries) {
-      if (entry.index !== next) return { index: next, reason: `found entry ${entry.index} instead` }
-      const hash = hashEntry(previous, entry)
-      if (Buffer.compare(hash, entry.hash) !== 0) {
-        return { index: next, reason: 'its content, or the entry before it, does not match its hash' }
-      }
-      previous = hash
-      next += 1
-    }
-    yield next - 1
+    yield Math.min(throughIndex, end.index)
   }
   return null
 }

@@ -8,7 +8,6 @@ import { silentLog } from '../../src/core/log.ts'
 import { createBlockFetch } from '../../src/features/archive/offload/fetch-blocks.ts'
 import { systemClock } from '../../src/platform/system-clock.ts'
 import { isKnownHash } from '../../src/raft/entry.ts'
-import { hashEntry } from '../../src/store/hash-entry.ts'
 import { readWithFetch } from '../../src/store/read-with-fetch.ts'
 import { openSqliteStore } from '../../src/store/sqlite/sqlite-store.ts'
 import type { LocalStore } from '../../src/store/store.ts'
@@ -128,7 +127,7 @@ export async function readDisk(
         for (const { hash } of entries)
           hashes.push(isKnownHash(hash) ? Buffer.from(hash).toString('hex') : '')
       }
-      const walk = verifyLog(log, { throughIndex: lastIndex, hashEntry })
+      const walk = verifyLog(log, { throughIndex: lastIndex })
       let step = walk.next()
       while (step.done !== true) step = walk.next()
       if (step.value !== null)

@@ -16,8 +16,8 @@ export const copyBugs: readonly PlantedBug[] = [
       },
       {
         file: 'src/store/sent-entries.ts',
-        find: 'if (Buffer.compare(hashEntry(previousHash, entry), hash) !== 0)',
-        replace: 'if (position > 0 && Buffer.compare(hashEntry(previousHash, entry), hash) !== 0)',
+        find: 'findChainBreak({ index: local.index, hash: previousHash }, entries)',
+        replace: 'findChainBreak(first, entries.slice(1))',
       },
     ],
   },

@@ -6,7 +6,6 @@ import type { SubscriptionFilter } from '../../src/core/events/event-filter.ts'
 import type { StoredEvent } from '../../src/core/events/record.ts'
 import type { Entry } from '../../src/raft/entry.ts'
 import { entryBytes } from '../../src/raft/entry-bytes.ts'
-import { hashEntry } from '../../src/store/hash-entry.ts'
 import { encodeRecord } from '../../src/store/record-codec.ts'
 import type { LocalStore, Snapshot } from '../../src/store/store.ts'
 import { verifyLog } from '../../src/store/verify-log.ts'
@@ -570,7 +569,7 @@ export async function testConformance(t: Test, subject: ConformanceSubject): Pro
       const bytes = (all: readonly Entry[]): number => all.reduce((sum, one) => sum + entryBytes(one), 0)
       t.ok(bytes(entries) < 0.7 * bytes(chain.entries), `${bytes(entries)} of ${bytes(chain.entries)}`)
       const faultIn = (log: LocalStore): unknown =>
-        [...verifyLog(log.log(1), { throughIndex: length, hashEntry })].at(-1) === length ? null : 'not whole'
+        [...verifyLog(log.log(1), { throughIndex: length })].at(-1) === length ? null : 'not whole'
       t.equal(faultIn(store), null)
 
       const goneOf = (one: LocalStore, ids: readonly string[]): readonly boolean[] =>
@@ -721,7 +720,7 @@ export async function testConformance(t: Test, subject: ConformanceSubject): Pro
     for (let number = 0; number < 40; number += 1) chain.command('a', { data: `"${'x'.repeat(100_000)}"` })
     await store.write(batchOf({ partitions: [{ partition: 1, entries: chain.entries }] }))
     const verify = (fromIndex: number, throughIndex: number) => {
-      const steps = verifyLog(store.log(1), { fromIndex, throughIndex, hashEntry })
+      const steps = verifyLog(store.log(1), { fromIndex, throughIndex })
       const seen: number[] = []
       for (;;) {
         const step = steps.next()

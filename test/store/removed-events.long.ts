@@ -3,7 +3,6 @@ import { join } from 'node:path'
 import { isDeepStrictEqual } from 'node:util'
 import t from 'tap'
 import type { StoredEvent } from '../../src/core/events/record.ts'
-import { hashEntry } from '../../src/store/hash-entry.ts'
 import { checkBlockIndexes } from '../../src/store/sqlite/blocks/block-check.ts'
 import { openReadConnection } from '../../src/store/sqlite/reader/sqlite-connection.ts'
 import { createSqliteReader } from '../../src/store/sqlite/reader/sqlite-reader.ts'
@@ -92,7 +91,7 @@ t.test(`${killsMin} kills leave each account whole or gone (SEED=${seed})`, asyn
               t.fail(`${where}: the first command of ${id} is not known any more`)
           }
           const throughIndex = chain.entries.length
-          if ([...verifyLog(reader.log(partition), { throughIndex, hashEntry })].at(-1) !== throughIndex)
+          if ([...verifyLog(reader.log(partition), { throughIndex })].at(-1) !== throughIndex)
             t.fail(`${where}: the chain of partition ${partition} is broken`)
         }
         const indexes = checkBlockIndexes(connection)

@@ -3,7 +3,6 @@ import { join } from 'node:path'
 import { inflateSync } from 'node:zlib'
 import Database from 'better-sqlite3'
 import t from 'tap'
-import { hashEntry } from '../../src/store/hash-entry.ts'
 import { decodeRecord } from '../../src/store/record-codec.ts'
 import { checkBlockIndexes } from '../../src/store/sqlite/blocks/block-check.ts'
 import { openReadConnection } from '../../src/store/sqlite/reader/sqlite-connection.ts'
@@ -164,7 +163,7 @@ t.test('removed events leave the texts of blocks, and come into none that is mad
 
   const reader = createSqliteReader(connection, path)
   const throughIndex = chain.entries.length
-  const steps = [...verifyLog(reader.log(1), { throughIndex, hashEntry })]
+  const steps = [...verifyLog(reader.log(1), { throughIndex })]
   t.equal(steps.at(-1), throughIndex)
   t.match(reader.recover(), [{ configurations: [{ index: 1 }], lastIndex: throughIndex }])
   const indexes = checkBlockIndexes(connection)
@@ -234,7 +233,7 @@ for (const isBehind of [true, false])
       const all = { afterIndex: 0, throughIndex: 999, limit: 999 }
       t.strictSame(otherReader.readPartition(1, all), reader.readPartition(1, all))
       const throughIndex = chain.entries.length
-      t.equal([...verifyLog(otherReader.log(1), { throughIndex, hashEntry })].at(-1), throughIndex)
+      t.equal([...verifyLog(otherReader.log(1), { throughIndex })].at(-1), throughIndex)
       const kindsIn = (one: typeof reader): unknown => one.eventKinds().map(({ first: _, ...kind }) => kind)
       t.strictSame(kindsIn(otherReader), kindsIn(reader))
       t.end()

@@ -5,25 +5,9 @@ import { isDeletion, removeIdPrefix } from '../../core/aggregate/system-types.ts
 import { hasCode } from '../../core/errors.ts'
 import type { StoredEvent } from '../../core/events/record.ts'
 import { removedEvent } from '../../core/history/retention.ts'
-import type { Entry } from '../../raft/entry.ts'
 import { type RestoredData, readRestored, restoredRecord } from '../../readers/reactions/restores.ts'
-import { hashEntry } from '../../store/hash-entry.ts'
 import { encodeRecord } from '../../store/record-codec.ts'
 import type { LocalStore } from '../../store/store.ts'
-
-/** Assigns consecutive indexes and chained hashes to entries that follow `last`. */
-export function chainEntries(
-  last: Pick<Entry, 'index' | 'hash'>,
-  drafts: readonly Omit<Entry, 'hash' | 'index'>[],
-): Entry[] {
-  let { index, hash } = last
-  return drafts.map(partial => {
-    index += 1
-    const draft = { index, ...partial }
-    hash = hashEntry(hash, draft)
-    return { ...draft, hash }
-  })
-}
 
 /** Builds the record that marks a restore of the partition. See `restores.ts`. */
 export function restoredPayload(

@@ -9,10 +9,10 @@ import { invariant } from '../../core/assert.ts'
 import { GlynError } from '../../core/errors.ts'
 import { parseToken } from '../../core/history/token.ts'
 import { controllerPartition } from '../../core/partitions/partition-of.ts'
+import { chainEntries } from '../../store/hash-chain.ts'
 import { encodeRecord } from '../../store/record-codec.ts'
 import { openStoreReader } from '../../store/sqlite/reader/open-store-reader.ts'
 import type { LocalStore } from '../../store/store.ts'
-import { chainEntries } from './appended-entries.ts'
 import type { BackupHeader } from './backup-contents.ts'
 
 export interface OldTokens {

@@ -11,11 +11,10 @@ import { formatToken } from '../../core/history/token.ts'
 import { limits } from '../../core/limits.ts'
 import { partitionOf } from '../../core/partitions/partition-of.ts'
 import { packageVersion } from '../../platform/version.ts'
-import { genesisHash } from '../../raft/entry.ts'
 import { checkpointType, resumedAggregate } from '../../readers/reactions/checkpoint/checkpoint-aggregate.ts'
+import { chainEntries, emptyChain } from '../../store/hash-chain.ts'
 import { encodeRecord } from '../../store/record-codec.ts'
 import { realTimers, withHardDeadline } from '../../time/waiting.ts'
-import { chainEntries } from './appended-entries.ts'
 import { type BackupHeader, backupVersion, type HistoryPart } from './backup-contents.ts'
 import { encodeBackup } from './encode-backup.ts'
 
@@ -74,7 +73,7 @@ export async function* encodeSharedStore(
   const losses = watchLosses()
 
   async function* readPartition(partition: number, head: number): AsyncGenerator<HistoryPart> {
-    for (let last = { index: 0, hash: genesisHash }; last.index < head;) {
+    for (let last = emptyChain; last.index < head;) {
       const page = await ask(() => store.readLog(partition, { afterIndex: last.index, limit: pageEvents }))
       const commands = [...Map.groupBy(page, ({ index }) => index)].filter(([index]) => index <= head)
       const gap =

@@ -1,9 +1,9 @@
 // Makes a contiguous log from a history with gaps. The restored cluster is a new one, so its hash chains may differ from the old cluster's.
 import { isDeepStrictEqual } from 'node:util'
 import { GlynError } from '../../core/errors.ts'
-import { type Entry, genesisHash } from '../../raft/entry.ts'
+import type { Entry } from '../../raft/entry.ts'
+import { chainEntries, emptyChain } from '../../store/hash-chain.ts'
 import { encodeRecord } from '../../store/record-codec.ts'
-import { chainEntries } from './appended-entries.ts'
 import type { BackupSummary, Gap } from './backup-contents.ts'
 import type { LossPlan } from './plan-loss.ts'
 
@@ -31,7 +31,7 @@ export function createGapFiller(name: string, plan: LossPlan | undefined): GapFi
   }
 
   const append = (partition: number, drafts: Parameters<typeof chainEntries>[1]): readonly Entry[] =>
-    remember(partition, chainEntries(ends.get(partition) ?? { index: 0, hash: genesisHash }, drafts))
+    remember(partition, chainEntries(ends.get(partition) ?? emptyChain, drafts))
 
   return {
     take: (partition, entries) =>

@@ -1,5 +1,5 @@
 // Backups: restore points, the backup file, and restoring it to a new data directory.
-export { chainEntries, restoredPayload } from './appended-entries.ts'
+export { restoredPayload } from './appended-entries.ts'
 export { createBackupApi } from './backup-api.ts'
 export {
   type BackupHeader,

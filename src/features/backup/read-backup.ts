@@ -6,10 +6,10 @@ import { type ErrorBody, fromErrorBody, GlynError } from '../../core/errors.ts'
 import { toStoredEvents } from '../../core/events/record.ts'
 import { formatToken, parseToken } from '../../core/history/token.ts'
 import { decodeEntries } from '../../pubsub/topic-message.ts'
-import { type Entry, genesisHash } from '../../raft/entry.ts'
+import type { Entry } from '../../raft/entry.ts'
 import { createContentHash } from '../../store/content-hash.ts'
 import { toExactEnvelope } from '../../store/event-envelope.ts'
-import { hashEntry } from '../../store/hash-entry.ts'
+import { type ChainEnd, emptyChain, findChainBreak } from '../../store/hash-chain.ts'
 import { decodeRecord } from '../../store/record-codec.ts'
 import {
   type BackupEnd,
@@ -23,11 +23,6 @@ import {
 } from './backup-contents.ts'
 import { backupMagic, type Frame, type FramingError, readFrames } from './backup-frames.ts'
 import { createLostRanges } from './lost-ranges.ts'
-
-interface ChainEnd {
-  readonly index: number
-  readonly hash: Uint8Array
-}
 
 /** `onBytes` receives all verified bytes in order, so that the caller can copy them. */
 export interface ReadBackupOptions {
@@ -140,14 +135,8 @@ class BackupParser {
     try {
       const { partition, entries } = decodeEntries(frame.body)
       if (partition !== this.#nextPosition().partition) return this.#nextPosition()
-      let { index, hash } = this.#chainEndOf(partition)
-      for (const entry of entries) {
-        if (entry.index !== index + 1 || !isSame(hashEntry(hash, entry), entry.hash))
-          return { partition, index: index + 1 }
-        index = entry.index
-        hash = entry.hash
-      }
-      return { partition, index }
+      const end = this.#chainEndOf(partition)
+      return { partition, index: (findChainBreak(end, entries) ?? entries.at(-1) ?? end).index }
     } catch {
       // The frame cannot be decoded, so the damage is reported right after the last valid entry.
       return this.#nextPosition()
@@ -165,17 +154,13 @@ class BackupParser {
     const { partition, entries } = group
     if (partition !== expected.partition && header.isMixed !== true)
       throw this.#damaged(frame.offset, `found partition ${partition} instead`, expected)
-    for (const entry of entries) {
-      const { index, hash } = this.#chainEndOf(partition)
-      const at = { partition, index: index + 1 }
-      if (entry.index !== index + 1)
-        throw this.#damaged(frame.offset, `found index ${entry.index} instead`, at)
-      if (!isSame(hashEntry(hash, entry), entry.hash))
-        throw this.#damaged(frame.offset, 'its content, or the entry before it, does not match its hash', at)
-      this.#chainEnds.set(partition, { index: entry.index, hash: entry.hash })
-      this.#counts.entries += 1
-      if (!this.#skipsContent) this.#addContent(partition, entry)
-    }
+    const end = this.#chainEndOf(partition)
+    const broken = findChainBreak(end, entries)
+    if (broken !== null) throw this.#damaged(frame.offset, broken.reason, { partition, index: broken.index })
+    const { index, hash } = entries.at(-1) ?? end
+    this.#chainEnds.set(partition, { index, hash })
+    this.#counts.entries += entries.length
+    if (!this.#skipsContent) for (const entry of entries) this.#addContent(partition, entry)
     return { type: 'entries', partition, entries }
   }
 
@@ -241,7 +226,7 @@ class BackupParser {
   }
 
   #chainEndOf(partition: number): ChainEnd {
-    return this.#chainEnds.get(partition) ?? { index: 0, hash: genesisHash }
+    return this.#chainEnds.get(partition) ?? emptyChain
   }
 
   /** Returns the expected position of the next entry. */
@@ -269,5 +254,3 @@ const reasons: Readonly<Record<FramingError['type'], string>> = {
   cut: 'the backup is truncated here',
   length: 'the length of the frame is damaged',
 }
-
-const isSame = (a: Uint8Array, b: Uint8Array): boolean => Buffer.compare(a, b) === 0

@@ -18,7 +18,7 @@ import { droppedPartitionsIn } from '../../replication/dropped-logs.ts'
 import { openRow } from '../../store/event-cipher.ts'
 import { toExactEnvelope } from '../../store/event-envelope.ts'
 import type { EventPage } from '../../store/event-page.ts'
-import { hashEntry } from '../../store/hash-entry.ts'
+import { findChainBreak } from '../../store/hash-chain.ts'
 import type { MergeRange } from '../../store/partition-merge.ts'
 import { decodeRecord } from '../../store/record-codec.ts'
 import { hasKeyFiles } from '../../store/sqlite/keys/key-files.ts'
@@ -135,14 +135,13 @@ function readVerified(store: StoppedStore, { partition, afterIndex, throughIndex
   const log = store.log(partition)
   const entries = log.entries(afterIndex + 1, throughIndex, pageBytes)
   if (entries.length === 0) throw corrupt(afterIndex + 1, 'it is missing')
-  const events = entries.flatMap((entry, at) => {
-    const index = afterIndex + 1 + at
-    const previous = entries[at - 1]?.hash ?? hashAt(log, afterIndex)
-    if (previous === undefined) throw corrupt(afterIndex, 'it is missing')
-    if (entry.index !== index || !isSame(hashEntry(previous, entry), entry.hash))
-      throw corrupt(index, 'its content, or the entry before it, does not match its hash')
-    return entry.kind === 'command' ? toStoredEvents(decodeRecord(entry.payload), { partition, index }) : []
-  })
+  const hash = hashAt(log, afterIndex)
+  if (hash === undefined) throw corrupt(afterIndex, 'it is missing')
+  const broken = findChainBreak({ index: afterIndex, hash }, entries)
+  if (broken !== null) throw corrupt(broken.index, broken.reason)
+  const events = entries.flatMap(({ kind, index, payload }) =>
+    kind === 'command' ? toStoredEvents(decodeRecord(payload), { partition, index }) : [],
+  )
   return { events, throughIndex: afterIndex + entries.length }
 
   function corrupt(index: number, why: string): GlynError {
@@ -150,5 +149,3 @@ function readVerified(store: StoppedStore, { partition, afterIndex, throughIndex
     return new GlynError('STORE_CORRUPT', text, { details: { partition, index } })
   }
 }
-
-const isSame = (a: Uint8Array, b: Uint8Array): boolean => Buffer.compare(a, b) === 0

@@ -12,10 +12,10 @@ import { endOf } from '../../log-engine/log-end.ts'
 import type { ClusterRow, LogEnd, PartitionRow } from '../../log-engine/log-store.ts'
 import { firstEntry } from '../../log-engine/open-cache.ts'
 import { missingEntriesError, readPages } from '../../log-engine/read-pages.ts'
-import { genesisHash } from '../../raft/entry.ts'
 import { type RestoredData, restoredKey, restoredRecord } from '../../readers/reactions/restores.ts'
+import { chainEntries, emptyChain } from '../../store/hash-chain.ts'
 import { decodeRecord, encodeRecord } from '../../store/record-codec.ts'
-import { chainEntries, forkedSettings } from '../backup/index.ts'
+import { forkedSettings } from '../backup/index.ts'
 import { checkKeysUnused, type Databases, requireCluster, transferKeys, watchNodes } from './databases.ts'
 import type { LogAdmin, LogPage } from './log-admin.ts'
 
@@ -128,7 +128,7 @@ async function readSettings(
   controller: PartitionRow | undefined,
 ): Promise<ClusterSettings> {
   let state = emptyClusterState
-  let after: LogEnd = { index: 0, hash: genesisHash }
+  let after: LogEnd = emptyChain
   while (controller !== undefined && after.index < controller.end.index) {
     const request = { partition: controllerPartition, after, confirmed: controller.end }
     const [page] = await readPages(admin, [request])

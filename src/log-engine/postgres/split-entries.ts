@@ -7,7 +7,7 @@ import { invariant } from '../../core/assert.ts'
 import { limits } from '../../core/limits.ts'
 import type { Log } from '../../core/log.ts'
 import type { Entry } from '../../raft/entry.ts'
-import { hashEntry } from '../../store/hash-entry.ts'
+import { chainEntries } from '../../store/hash-chain.ts'
 import type { Connections, Session } from '../../store/postgres/connections.ts'
 import { countEvents, decodeRecord, encodeRecord, isWithNext } from '../../store/record-codec.ts'
 import type { EntryRange } from '../log-store.ts'
@@ -63,7 +63,7 @@ export async function splitLargeEntries(
       `${insertEntriesSql(schema)} on conflict (partition, idx) do update
        set (term, kind, hash, payload, aggregate_type, aggregate_id, record) = (excluded.term, excluded.kind,
          excluded.hash, excluded.payload, excluded.aggregate_type, excluded.aggregate_id, excluded.record)`,
-      entryValues([{ partition, entries: chained(before, tail.flatMap(partsOf)) }]),
+      entryValues([{ partition, entries: chainEntries(before, tail.flatMap(partsOf)) }]),
     )
     log.warn(
       { partition, index },
@@ -91,13 +91,4 @@ function partsOf(entry: Entry): Entry[] {
     parts.push({ ...entry, payload: encodeRecord(part, { isWithNext: hasNext }) })
   }
   return parts
-}
-
-function chained(before: Entry, entries: readonly Entry[]): Entry[] {
-  let last = before
-  return entries.map(entry => {
-    const moved = { ...entry, index: last.index + 1 }
-    last = { ...moved, hash: hashEntry(last.hash, moved) }
-    return last
-  })
 }

@@ -21,7 +21,6 @@ import { copyState } from '../../core/state/own-state.ts'
 import { counted } from '../../core/text/counted.ts'
 import { coverageProblems, uncoveredKinds } from '../../diagnosis/history-coverage.ts'
 import { differenceOf } from '../../diagnosis/inspection/rebuild-snapshot.ts'
-import { hashEntry } from '../../store/hash-entry.ts'
 import type { StoreReader } from '../../store/sqlite/reader/open-store-reader.ts'
 import { verifyLog } from '../../store/verify-log.ts'
 import {
@@ -140,7 +139,7 @@ export async function checkChains(
   let done = 0
   const broken: { readonly partition: number; readonly index: number; readonly reason: string }[] = []
   for (const [partition, throughIndex] of ends) {
-    const steps = verifyLog(store.log(partition), { throughIndex, hashEntry })
+    const steps = verifyLog(store.log(partition), { throughIndex })
     for (;;) {
       const step = steps.next()
       if (step.done === true) {

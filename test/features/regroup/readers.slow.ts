@@ -1,10 +1,10 @@
 // The rarer states of readers in a regrouping: backlogs, changed filters, backfills, hand-overs and earlier restores.
 import t from 'tap'
-import { chainEntries } from '../../../src/features/backup/index.ts'
 import { fillStore } from '../../../src/features/backup/restore-backup.ts'
 import { parkedKey } from '../../../src/readers/dead-letters/parked-events.ts'
 import { checkpointPartKey } from '../../../src/readers/reactions/checkpoint/checkpoint-aggregate.ts'
 import { restoredRecord } from '../../../src/readers/reactions/restores.ts'
+import { chainEntries } from '../../../src/store/hash-chain.ts'
 import { encodeRecord } from '../../../src/store/record-codec.ts'
 import { withLimits } from '../../readers/owners/jobs.ts'
 import { onVirtualTime } from '../../support/virtual-cluster.ts'

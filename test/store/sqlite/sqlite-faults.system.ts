@@ -4,7 +4,6 @@ import { closeSync, openSync, readFileSync, writeFileSync, writeSync } from 'nod
 import { join } from 'node:path'
 import Database from 'better-sqlite3'
 import t, { type Test } from 'tap'
-import { hashEntry } from '../../../src/store/hash-entry.ts'
 import { openSqliteLogReader } from '../../../src/store/sqlite/reader/sqlite-log-reader.ts'
 import { openSqliteStore } from '../../../src/store/sqlite/sqlite-store.ts'
 import { migrate, migrations } from '../../../src/store/sqlite/tables/sqlite-schema.ts'
@@ -38,7 +37,7 @@ async function writeSome(path: string, entries = 500) {
 }
 
 function firstFault(store: Awaited<ReturnType<typeof openSqliteStore>>, throughIndex: number) {
-  const steps = verifyLog(store.log(1), { throughIndex, hashEntry })
+  const steps = verifyLog(store.log(1), { throughIndex })
   for (let step = steps.next(); ; step = steps.next()) if (step.done === true) return step.value
 }
 

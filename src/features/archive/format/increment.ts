@@ -10,6 +10,7 @@ import type { ClusterSettings } from '../../../cluster/cluster-state.ts'
 import { GlynError } from '../../../core/errors.ts'
 import { decodeEntries, encodeEntries } from '../../../pubsub/topic-message.ts'
 import { type Entry, genesisHash } from '../../../raft/entry.ts'
+import { emptyChain } from '../../../store/hash-chain.ts'
 import { hashEntry } from '../../../store/hash-entry.ts'
 import { backupMagic, encodeFrame, frameBytesMax, readFrames } from '../../backup/index.ts'
 import type { Span } from './archive-names.ts'
@@ -219,7 +220,7 @@ export async function* unpack(
         name,
         `it has entries of partition ${partition}, which its header does not list`,
       )
-    let { index, hash } = found.get(partition) ?? { index: 0, hash: genesisHash }
+    let { index, hash } = found.get(partition) ?? emptyChain
     const hashed = entries.map(entry => {
       if (entry.index !== index + 1)
         throw damagedIn(

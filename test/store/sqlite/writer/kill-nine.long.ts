@@ -2,7 +2,6 @@
 import { join } from 'node:path'
 import { isDeepStrictEqual } from 'node:util'
 import t from 'tap'
-import { hashEntry } from '../../../../src/store/hash-entry.ts'
 import { openStoreReader } from '../../../../src/store/sqlite/reader/open-store-reader.ts'
 import { openReadConnection } from '../../../../src/store/sqlite/reader/sqlite-connection.ts'
 import { createSqliteReader } from '../../../../src/store/sqlite/reader/sqlite-reader.ts'
@@ -74,7 +73,7 @@ t.test(`${rounds} kills lose nothing acknowledged (SEED=${seed})`, async t => {
     }
 
     function verifyWhole(partition: number, throughIndex: number) {
-      const steps = verifyLog(store.log(partition), { throughIndex, hashEntry })
+      const steps = verifyLog(store.log(partition), { throughIndex })
       for (let step = steps.next(); ; step = steps.next()) if (step.done === true) return step.value
     }
 

@@ -6,7 +6,6 @@ import { Worker } from 'node:worker_threads'
 import Database from 'better-sqlite3'
 import t, { type Test } from 'tap'
 import type { Entry } from '../../../../src/raft/entry.ts'
-import { hashEntry } from '../../../../src/store/hash-entry.ts'
 import { createMemoryStore } from '../../../../src/store/memory/memory-store.ts'
 import { decodeRecord } from '../../../../src/store/record-codec.ts'
 import type { PackingOptions } from '../../../../src/store/sqlite/blocks/packer.ts'
@@ -259,7 +258,7 @@ t.test('a process that dies between the slices of a fold leaves one whole histor
           entries,
           `${folded} steps, partition ${partition}`,
         )
-        const walk = verifyLog(store.log(partition), { throughIndex: 300, hashEntry })
+        const walk = verifyLog(store.log(partition), { throughIndex: 300 })
         for (let step = walk.next(); ; step = walk.next()) {
           if (step.done !== true) continue
           t.equal(step.value, null)
