@@ -1,7 +1,7 @@
 // The states of the concurrent cursor, and their transitions. Those of its lanes are in `lane-state.ts`.
 
 import { invariant } from '../../../core/assert.ts'
-import type { CursorInit } from '../cursor/cursor.ts'
+import type { CursorInit } from '../cursor/cursor-types.ts'
 import { isHalted } from '../write-stop.ts'
 
 type Phase = 'idle' | 'reading' | 'draining'

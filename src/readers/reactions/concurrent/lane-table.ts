@@ -4,7 +4,7 @@ import { eventIdOf, isBefore, type StoredEvent } from '../../../core/events/reco
 import { hash32 } from '../../../core/partitions/hash.ts'
 import { keyOf, nextOf, parkedMax } from '../../dead-letters/parked-events.ts'
 import { tenantOf } from '../backlogs/owner-shares.ts'
-import { type CursorInit, isLate } from '../cursor/cursor.ts'
+import { type CursorInit, isLate } from '../cursor/cursor-types.ts'
 import type { ReadWindow } from '../cursor/read-window.ts'
 import { AggregateLane } from './aggregate-lane.ts'
 import type { ConcurrentState } from './concurrent-state.ts'

@@ -2,7 +2,7 @@
 import { runningTime } from '../../../core/clock.ts'
 import { Alarm } from '../../../time/alarm.ts'
 import { tenantOf } from '../backlogs/owner-shares.ts'
-import type { CursorInit } from '../cursor/cursor.ts'
+import type { CursorInit } from '../cursor/cursor-types.ts'
 import type { RunnerParts } from './lane-runner.ts'
 
 /** How often lanes are checked, and how often while one cannot be deferred. */

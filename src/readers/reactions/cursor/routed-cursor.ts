@@ -4,7 +4,7 @@ import { invariant } from '../../../core/assert.ts'
 import type { LocalRows } from '../causal-order/lane-order.ts'
 import type { PartitionRoute, PartitionRoutes } from '../partition/partition-routes.ts'
 import type { Reaction } from '../reaction.ts'
-import type { Cursor } from './cursor.ts'
+import type { Cursor } from './cursor-types.ts'
 import type { OwnerPositions } from './read-window.ts'
 
 export class RoutedCursor {
