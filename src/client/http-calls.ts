@@ -2,7 +2,6 @@
 
 import type { Dispatcher } from 'undici'
 import { toKeyPair } from '../api/access/key-pair.ts'
-import { clusterHeader } from '../api/http/media-types.ts'
 import { GlynError, hasCode, messageOf } from '../core/errors.ts'
 import { fakeTimersHint, systemClock } from '../platform/system-clock.ts'
 import { withHardDeadline } from '../time/waiting.ts'
@@ -12,21 +11,14 @@ import { guardPaths } from './decoding-proxy.ts'
 import {
   type Endpoint,
   isStream,
-  mayFailOver,
   parseAnswer,
   parseUrl,
   preferencesOf,
   toCallError,
   toCallResult,
 } from './http-protocol.ts'
-import {
-  checkHead,
-  createResultCheck,
-  type JsonResponse,
-  type ResponseHead,
-  refusedPath,
-} from './own-answers.ts'
-import { hasNotEnded } from './wait-for-end.ts'
+import { createNodeChoice } from './node-choice.ts'
+import { createResultCheck, type JsonResponse, type ResponseHead, refusedPath } from './own-answers.ts'
 
 export const connectMsMax = 3000
 
@@ -187,8 +179,8 @@ export function createHttpCalls(target: HttpRoute): HttpCalls {
       ? [target.url ?? ''].flat().map(parseUrl)
       : [{ name: target.socketPath, origin: 'http://localhost', prefix: '' }]
   const { cluster } = target
-  let turn = 0
-  const current = (): Endpoint => endpoints[turn % endpoints.length] as Endpoint
+  const nodes = createNodeChoice(endpoints, cluster, systemClock, retirePool)
+  const { current } = nodes
   const authorization: Record<string, string> =
     target.token === undefined ? {} : { authorization: `Bearer ${target.token}` }
   let opened: { readonly pool: Pool; readonly atMs: number } | null = null
@@ -203,22 +195,16 @@ export function createHttpCalls(target: HttpRoute): HttpCalls {
     opened ??= { pool: target.openPool(current().origin, checked), atMs: systemClock.now() }
     return opened.pool
   }
-  const retire = async (old: Pool): Promise<void> => {
+  /** The calls in flight finish, and later ones open a new pool. */
+  function retirePool(): void {
+    if (opened === null || isClosed) return
+    const old = opened.pool
+    opened = null
     retired.add(old)
-    await old.close()
-    retired.delete(old)
+    void old.close().then(() => retired.delete(old))
   }
   const onSilence = (sinceMs: number): void => {
-    if (opened === null || opened.atMs > sinceMs || isClosed || target.socketPath !== undefined) return
-    void retire(opened.pool)
-    opened = null
-  }
-  /** Fails over to the next endpoint, unless another call already has. */
-  const failOver = (from: Endpoint): void => {
-    if (endpoints.length === 1 || current() !== from || isClosed) return
-    turn += 1
-    if (opened !== null) void retire(opened.pool)
-    opened = null
+    if (opened !== null && opened.atMs <= sinceMs && target.socketPath === undefined) retirePool()
   }
   const explain = (error: unknown, { name, origin } = current()): unknown => {
     const isSocket = target.socketPath !== undefined
@@ -238,18 +224,17 @@ export function createHttpCalls(target: HttpRoute): HttpCalls {
   /** Explains a failed call, and fails over if another node might succeed. */
   const failed = (error: unknown, endpoint: Endpoint): unknown => {
     const found = explain(error, endpoint)
-    if (mayFailOver(found) && !hasNotEnded(found)) failOver(endpoint)
+    nodes.failed(endpoint, found)
     return cluster?.explain(found) ?? found
   }
 
-  /** Throws NODE_NOT_RUNNING if another cluster has answered, and the errors of `checkHead`. */
-  async function request({ name, prefix }: Endpoint, options: PoolRequest): ReturnType<Pool['request']> {
+  /** Throws the errors of `admit`. */
+  async function request(endpoint: Endpoint, options: PoolRequest): ReturnType<Pool['request']> {
     const headers = { ...authorization, ...(cluster?.headers(options.headers) ?? options.headers) }
-    const response = await pool().request({ ...options, path: `${prefix}${options.path}`, headers })
+    const response = await pool().request({ ...options, path: `${endpoint.prefix}${options.path}`, headers })
     hasAnswered = true
     try {
-      checkHead(name, options.method, headOf(response))
-      cluster?.admit(name, response.headers[clusterHeader])
+      nodes.admit(endpoint, options.method, headOf(response))
     } catch (error) {
       // This frees the connection, and never rejects.
       void response.body.dump({ limit: 1 })
@@ -325,14 +310,15 @@ export function createHttpCalls(target: HttpRoute): HttpCalls {
       const sentMs = systemClock.now()
       const endpoint = current()
       const { name } = endpoint
+      const { silenceMsMax, beginMsMax = silenceMsMax } = call
       try {
         const response = await request(endpoint, {
           method: call.method,
           path: call.path,
           headers: call.headers,
           ...(call.body === undefined ? {} : { body: call.body }),
-          headersTimeout: call.beginMsMax ?? call.silenceMsMax,
-          bodyTimeout: call.silenceMsMax,
+          headersTimeout: beginMsMax,
+          bodyTimeout: silenceMsMax,
           signal: call.signal,
         })
         if (isStream(response.statusCode, String(response.headers['content-type'])))
@@ -343,11 +329,10 @@ export function createHttpCalls(target: HttpRoute): HttpCalls {
         if (call.signal.aborted) throw call.signal.reason
         if (latePhaseOf(error) !== 'headers') throw failed(error, endpoint)
         onSilence(sentMs)
-        failOver(endpoint)
-        const withinMs = call.beginMsMax ?? call.silenceMsMax
-        throw new GlynError('TIMEOUT', `${name} did not begin to answer within ${withinMs} ms`, {
-          cause: error,
-        })
+        const text = `${name} did not begin to answer within ${beginMsMax} ms`
+        const late = new GlynError('TIMEOUT', text, { cause: error })
+        nodes.failed(endpoint, late)
+        throw late
       }
     },
     isClosed: () => isClosed,

@@ -1,6 +1,6 @@
 // Interprets the addresses and responses of the HTTP API, for both HTTP clients. This file also runs in browsers.
 import { endMark, eventStream, inOrder, ndjson, octets } from '../api/http/media-types.ts'
-import { type ErrorBody, fromErrorBody, GlynError, hasCode } from '../core/errors.ts'
+import { type ErrorBody, fromErrorBody, GlynError } from '../core/errors.ts'
 
 export interface Endpoint {
   readonly name: string
@@ -71,15 +71,6 @@ export const preferencesOf = (
   hasEndMark: applied === endMark.preference,
   isInOrder: applied === inOrder,
 })
-
-/** Whether another node might succeed where one has failed with this error. */
-export const mayFailOver = (error: unknown): boolean =>
-  isBuilding(error) || hasCode(error, 'NODE_NOT_RUNNING', 'UNAVAILABLE', 'SHUTTING_DOWN', 'TIMEOUT')
-
-/** Whether a question failed because the node is still building the read model. */
-const isBuilding = (error: unknown): boolean =>
-  hasCode(error, 'QUERY_LAGGING') &&
-  (error.details as { readonly building?: unknown } | undefined)?.building !== undefined
 
 /** Yields the lines of a response, grouped as they arrived. Throws UNAVAILABLE if it ends within a line. */
 export async function* readResponseLines(body: AsyncIterable<Uint8Array>): AsyncGenerator<string[]> {

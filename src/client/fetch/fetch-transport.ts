@@ -1,5 +1,4 @@
 // HTTP calls with `fetch`. Every call has a deadline, and every connection failure becomes a GlynError.
-import { clusterHeader } from '../../api/http/media-types.ts'
 import { GlynError, messageOf } from '../../core/errors.ts'
 import { withHardDeadline } from '../../time/waiting.ts'
 import { chooseAmong } from '../cluster-choice.ts'
@@ -8,20 +7,14 @@ import type { HttpCall, HttpTransport } from '../http-calls.ts'
 import {
   type Endpoint,
   isStream,
-  mayFailOver,
   parseAnswer,
   parseUrl,
   preferencesOf,
   toCallError,
   toCallResult,
 } from '../http-protocol.ts'
-import {
-  checkHead,
-  createResultCheck,
-  type JsonResponse,
-  type ResponseHead,
-  refusedPath,
-} from '../own-answers.ts'
+import { createNodeChoice } from '../node-choice.ts'
+import { createResultCheck, type JsonResponse, type ResponseHead, refusedPath } from '../own-answers.ts'
 import type { Credential } from './credentials.ts'
 import type { UserCredential } from './user-session.ts'
 import { clock, countConnection, warn } from './web-platform.ts'
@@ -61,26 +54,20 @@ export function createFetchNodes(urls: readonly string[], fetch: Fetch): FetchNo
   const cluster = chooseAmong(endpoints.map(({ name }) => name))
   /** The origins that have responded, or for which the console already has advice. */
   const known = new Set<string>()
-  let turn = 0
-  let turnedMs = 0
-  const current = (): Endpoint => endpoints[turn % endpoints.length] as Endpoint
-  function failOver(sinceMs: number): void {
-    if (turnedMs > sinceMs) return
-    turn += 1
-    turnedMs = clock.now()
-  }
+  const { current, admit, failed, failOver } = createNodeChoice(endpoints, cluster, clock)
 
   /** Runs one step of a call. */
   async function step<Result>(
-    { name }: Endpoint,
+    endpoint: Endpoint,
     { timeoutMs, signal }: Pick<HttpCall, 'timeoutMs' | 'signal'>,
     act: (signal: AbortSignal) => Promise<Result>,
   ): Promise<Result> {
-    const late = (): GlynError => new GlynError('TIMEOUT', `${name} did not answer within ${timeoutMs} ms`)
+    const late = (): GlynError =>
+      new GlynError('TIMEOUT', `${endpoint.name} did not answer within ${timeoutMs} ms`)
     try {
       return await withHardDeadline(clock, timeoutMs, act, { late, outer: signal })
     } catch (error) {
-      if (signal?.aborted !== true && mayFailOver(error) && name === current().name) failOver(clock.now())
+      if (signal?.aborted !== true) failed(endpoint, error)
       throw cluster?.explain(error) ?? error
     }
   }
@@ -130,8 +117,7 @@ export function createFetchNodes(urls: readonly string[], fetch: Fetch): FetchNo
     const init = { method, headers, body: body === undefined ? null : JSON.stringify(body), signal }
     const response = await overNetwork(endpoint, fetchFrom(endpoint, path, init))
     try {
-      checkHead(endpoint.name, method, headOf(response))
-      cluster?.admit(endpoint.name, response.headers.get(clusterHeader))
+      admit(endpoint, method, headOf(response))
     } catch (error) {
       await response.body?.cancel()
       throw error
