@@ -1,8 +1,8 @@
-// Merges the partitions of a feed for one stream or for the cuts, and decides how long to wait for an unreadable partition.
+// Merges the partitions of a feed for one stream or for the cuts, and leaves out a partition that stays unreadable.
 import type { LRUCache } from 'lru-cache'
 import type { Clock } from '../core/clock.ts'
 import type { SubscriptionFilter } from '../core/events/event-filter.ts'
-import { renewedWaitMs, unavailableWaitMs } from '../core/history/causal-order.ts'
+import { remainingWaitMs, renewedWaitMs, unavailableWaitMs } from '../core/history/causal-order.ts'
 import type { Positions } from '../core/history/position.ts'
 import type { EventPage } from '../store/event-page.ts'
 import { type MergedRun, type MergeRange, PartitionMerge } from '../store/partition-merge.ts'
@@ -143,12 +143,13 @@ export class MergedReader {
   #renewWaits(): boolean {
     const { clock, closedHeads } = this.#needs
     const nowMs = clock.now()
-    const waitMs = renewedWaitMs(Math.max(...this.#pending.values().map(read => read.leaveOutAtMs)), nowMs)
+    const leftOutAtMs = Math.max(...this.#pending.values().map(read => read.leaveOutAtMs))
+    const waitMs = renewedWaitMs(nowMs - leftOutAtMs, retryMs)
     let hasRenewed = false
     for (const [partition, read] of this.#pending) {
       if (read.isOvertaken) continue
       read.isOvertaken = true
-      if (waitMs <= retryMs || closedHeads.leftOut().includes(partition)) continue
+      if (waitMs === 0 || closedHeads.leftOut().includes(partition)) continue
       hasRenewed = true
       read.cancel.abort()
       const state = { type: 'due', atMs: nowMs } as const
@@ -213,13 +214,12 @@ export class MergedReader {
   #begin(range: MergeRange, { hasWaited }: Step): PendingRead {
     const { clock, closedHeads, outages } = this.#needs
     const nowMs = clock.now()
-    // More partitions can be unavailable than are read at once, and their waits must not add up, nor add to that of closing.
     const wasAwaited = hasWaited || closedHeads.leftOut().includes(range.partition)
-    const endMs = wasAwaited ? nowMs : (outages.get(nameOf(range)) ?? nowMs) + unavailableWaitMs
+    const waitedMs = wasAwaited ? unavailableWaitMs : nowMs - (outages.get(nameOf(range)) ?? nowMs)
     const read: PendingRead = {
       afterIndex: range.afterIndex,
       sinceMs: nowMs,
-      leaveOutAtMs: Math.max(endMs, nowMs + retryMs),
+      leaveOutAtMs: nowMs + remainingWaitMs(waitedMs, retryMs),
       cancel: new AbortController(),
       state: { type: 'due', atMs: nowMs },
     }

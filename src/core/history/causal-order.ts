@@ -1,5 +1,9 @@
 // The default order of readers, in which causes precede their effects. Each entry has a stamp from its leader's stamp
 // clock, and readers merge the partitions by it (`store/partition-merge.ts`).
+//
+// An unreadable partition may have the next entry, so a merge waits for it, and then leaves it out. Streams, cuts and
+// queries read in different ways, but take the length of each wait from here. Each passes its own `graceMs`, which is the
+// time that it grants any read.
 import type { StoredEvent } from '../events/record.ts'
 
 /** Above every time that a `Date` can hold. */
@@ -19,8 +23,16 @@ export const unavailableWaitMs = 4000
 export const giveWayMs = 60_000
 
 /**
- * How long a reader waits again before the first event overtakes a partition that it has left out. A node that was cut off
- * receives the backlog of all partitions at once. An event that arrives just after the first wait was probably delayed by it.
+ * How long a reader still waits for a read, if it has already waited `waitedMs`. More partitions can be unavailable than
+ * are read at once, and their waits must not add up, nor add to that for closed heads.
  */
-export const renewedWaitMs = (leftOutAtMs: number, nowMs: number): number =>
-  Math.min(unavailableWaitMs, nowMs - leftOutAtMs)
+export const remainingWaitMs = (waitedMs: number, graceMs: number): number =>
+  Math.max(graceMs, unavailableWaitMs - waitedMs)
+
+/**
+ * How long a reader waits again before the first event overtakes a partition that it has left out, or 0 if it does not.
+ * A node that was cut off receives the backlog of all partitions at once. An event that arrives just after the first
+ * wait was probably delayed by it.
+ */
+export const renewedWaitMs = (leftOutForMs: number, graceMs: number): number =>
+  leftOutForMs > graceMs ? Math.min(unavailableWaitMs, leftOutForMs) : 0
