@@ -190,30 +190,6 @@ t.test('every new part is frozen, wherever it is and whatever the code has froze
   t.ok(isFrozen(freezeState({ ...unfrozen }, unfrozen)))
 })
 
-t.test('status suggests frozenState only where commands copy much', t =>
-  onVirtualTime(t, async world => {
-    const emptyState = { cards: cardsUpTo(600) }
-    const aggregates = [
-      board({ type: 'copied', emptyState, frozenState: false }),
-      board({ type: 'frozen', emptyState }),
-      board({ type: 'small', frozenState: false }),
-      board({
-        type: 'untouched',
-        emptyState,
-        frozenState: false,
-        apply: state => ({ ...(state as Board), note: 1 }),
-      }),
-    ]
-    const node = await world.start('a', { aggregates })
-    for (const { type } of aggregates)
-      await Promise.all(Array.from({ length: 100 }, () => node.execute(type, '1', command('Add'))))
-    t.match(
-      (await node.status()).notes.filter(note => note.includes('frozenState')),
-      [/the commands of copied are slow.*copied 2,549 values on average.*Add frozenState: true/],
-    )
-  }),
-)
-
 t.test("an apply that changes its event's data gives the same state as without the field", async t => {
   const order = defineAggregate({
     type: 'order',

@@ -1,11 +1,8 @@
-// A mutation that a node cannot contain by copying is reported in tests and in `status`.
+// A mutation that a node cannot contain by copying is reported by `given`.
 import t from 'tap'
 import type { AnyAggregate } from '../../src/core/aggregate/aggregate.ts'
-import { decide } from '../../src/core/aggregate/decide.ts'
-import { mutationBy } from '../../src/core/state/state-access.ts'
 import { given } from '../../src/testing/given.ts'
 import { captureFieldWarnings } from '../support/field-warnings.ts'
-import { onVirtualTime } from '../support/virtual-cluster.ts'
 
 interface Cart {
   add(): unknown
@@ -84,39 +81,6 @@ const harmless = () => [
 const opened = { type: 'Opened', data: {} }
 const added = { type: 'Added', data: {} }
 
-t.test('status names each aggregate whose mutation reaches a shared state', t =>
-  onVirtualTime(t, async world => {
-    class Copied extends Ordinary {}
-    const aggregates = [...unsafe(), ...harmless(), shop('copied', () => new Copied())]
-    const node = await world.start('a', { aggregates })
-    for (const { type } of aggregates)
-      for (const command of [opened, added, added]) await node.execute(type, '1', command)
-    const notes = (await node.status()).notes.filter(note => note.includes('class instance'))
-    t.strictSame(
-      notes.map(note => note.split(':')[0]),
-      unsafe().map(({ type }) => `aggregate ${type} may have wrong states, or data of other aggregates`),
-    )
-    t.match(notes[0], 'changed during "Added"')
-  }),
-)
-
-t.test('a handle that starts to mutate after many commands is found in the sample', async t => {
-  const aggregate: AnyAggregate = {
-    ...shop('late', () => new WithJson()),
-    handle({ cart }: { cart: Cart }, { type }) {
-      if (type === 'Add') cart.add()
-      return opened
-    },
-  }
-  const repeat = (type: string, times: number) => {
-    for (let done = 0; done < times; done += 1) decide(aggregate, aggregate.emptyState, { type, data: {} })
-  }
-  repeat('Open', 1000)
-  t.equal(mutationBy(aggregate), undefined)
-  repeat('Add', 211)
-  t.equal(mutationBy(aggregate), 'Add')
-})
-
 t.test('given warns of a mutated instance', async t => {
   const warnings = captureFieldWarnings(t, 'GLYN_UNSAFE_CODE')
   for (const aggregate of [...unsafe(), ...harmless()]) given(aggregate, [opened]).when(added).then(added)
@@ -129,7 +93,7 @@ t.test('given warns of a mutated instance', async t => {
   )
 })
 
-t.test('the check follows getters one level deep, and soon gives up on a large instance', async t => {
+t.test('given follows getters one level deep, and gives up on a large instance', async t => {
   let reads = 0
   class Money {
     readonly #parts: readonly number[]
@@ -147,12 +111,13 @@ t.test('the check follows getters one level deep, and soon gives up on a large i
       return this
     }
   }
-  const readsOfTenCommands = (size: number) => {
+  const readsOfCommand = (size: number) => {
     reads = 0
-    const aggregate = shop('money', () => new Money(Array(size).fill(1)))
-    for (let done = 0; done < 10; done += 1) decide(aggregate, aggregate.emptyState, added)
+    given(shop('money', () => new Money(Array(size).fill(1))))
+      .when(added)
+      .then(added)
     return reads
   }
-  t.equal(readsOfTenCommands(1), 40, 'before and after both handle and apply')
-  t.equal(readsOfTenCommands(5000), 1)
+  t.equal(readsOfCommand(1), 2, 'before and after the command')
+  t.equal(readsOfCommand(5000), 1)
 })

@@ -62,7 +62,7 @@ t.test('a load that outlasts its leadership decides nothing', t =>
 )
 
 for (const snapshotEvery of [undefined, 100]) {
-  t.test(`status notes a slow load only for lack of snapshots (snapshotEvery: ${snapshotEvery})`, t =>
+  t.test(`a slow load reads one page after the other (snapshotEvery: ${snapshotEvery})`, t =>
     onVirtualTime(t, async world => {
       const counter = counterAggregate(snapshotEvery === undefined ? {} : { snapshotEvery })
       const { applied: _, ...definition } = counter
@@ -70,23 +70,13 @@ for (const snapshotEvery of [undefined, 100]) {
       const twice = { type: 'AddTwice', data: { by: 1 } }
       await Promise.all(Array.from({ length: 600 }, () => node.execute('counter', 'cold', twice)))
       await world.advance(1000)
-      async function notesAfterLoad(pageMs) {
-        const requests = slowDown(node, () => pause(world.clock, pageMs))
-        t.match(await node.loadAggregate('counter', 'cold'), { state: { total: 1200 } })
-        t.same(
-          requests.map(({ fromSequence }) => fromSequence),
-          snapshotEvery === undefined ? [1, 1001] : [1],
-        )
-        await world.advance(5000)
-        const { notes = [], problems } = await node.status()
-        t.same(problems, [])
-        return notes.filter(note => note.includes('to load'))
-      }
-      t.same(await notesAfterLoad(10), [])
-      const notes = await notesAfterLoad(600)
-      if (snapshotEvery !== undefined) t.same(notes, [])
-      else
-        t.match(notes, [/counter\/cold took 1.2 s to load.*1,200 events were replayed.*snapshotEvery: 100/])
+      const requests = slowDown(node, () => pause(world.clock, 600))
+      t.match(await node.loadAggregate('counter', 'cold'), { state: { total: 1200 } })
+      t.same(
+        requests.map(({ fromSequence }) => fromSequence),
+        snapshotEvery === undefined ? [1, 1001] : [1],
+      )
+      t.same((await node.status()).problems, [])
     }),
   )
 }

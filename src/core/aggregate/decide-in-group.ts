@@ -164,7 +164,7 @@ export function decideInGroup(
       state(target, otherId) {
         const at = answers.push(undefined) - 1
         const { definition: other, state } = take(target, otherId)
-        const read = (): unknown => accessFor(other, access).read(state, '', own => own)
+        const read = (): unknown => accessFor(other, access).read(state, own => own)
         answers[at] = read
         return read() as never
       },

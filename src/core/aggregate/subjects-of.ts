@@ -9,7 +9,7 @@ import { openErased, parseErased } from '../events/sealed-data.ts'
 import { toApplied, upcastEvent } from '../events/upcast.ts'
 import { locatedMessage } from '../failures/located-message.ts'
 import { carriedIn } from '../history/retention.ts'
-import { accessFor, onCopies } from '../state/state-access.ts'
+import { accessFor } from '../state/state-access.ts'
 import type { AnyAggregate } from './aggregate.ts'
 import { applyNew } from './decide.ts'
 import { checkName } from './names.ts'
@@ -68,14 +68,14 @@ function subjectsFrom(
   events: readonly RecordedEvent[],
   { state: first, sequence, timeMs }: BeforeEvents,
 ): readonly (string | undefined)[] {
-  const access = accessFor(aggregate, onCopies)
+  const access = accessFor(aggregate)
   let state = first
   return events.map((event, offset) => {
-    const subject = access.read(state, event.type, own => subjectOf(aggregate, aggregateId, event, own))
+    const subject = access.read(state, own => subjectOf(aggregate, aggregateId, event, own))
     if (offset === events.length - 1 || event.type === removedEventType) return subject
     const origin = { aggregateType: aggregate.type, aggregateId, sequence: sequence + offset + 1, timeMs }
     const applied = toApplied(openErased(event))
-    state = access.change(state, event.type, own => applyNew(aggregate, own, applied, origin))
+    state = access.change(state, own => applyNew(aggregate, own, applied, origin))
     return subject
   })
 }

@@ -9,7 +9,7 @@ import type { Clock } from '../../core/clock.ts'
 import { hasCode } from '../../core/errors.ts'
 import type { StoredEvent } from '../../core/events/record.ts'
 import { copyState } from '../../core/state/own-state.ts'
-import { accessFor, onCopies } from '../../core/state/state-access.ts'
+import { accessFor } from '../../core/state/state-access.ts'
 import { referenceOf } from '../../store/event-cipher.ts'
 import type { CodeGuard } from '../../time/code-guard.ts'
 
@@ -54,14 +54,14 @@ export async function walkSubjects(
   signal: AbortSignal,
   visit: (row: StoredEvent, reference: string | undefined) => boolean,
 ): Promise<void> {
-  const access = accessFor(definition, onCopies)
+  const access = accessFor(definition)
   let state = copyState(definition.emptyState, true)
   let isWanted = true
   function step(row: StoredEvent): void {
     if (!isWanted || row.type === removedEventType) return
     const find = (own: unknown) => referenceOfPlain(needs, definition, row, own)
     if (!isOwnEvent(row.type))
-      isWanted = visit(row, row.key === undefined ? access.read(state, row.type, find) : undefined)
+      isWanted = visit(row, row.key === undefined ? access.read(state, find) : undefined)
     if (subjectTakesState(definition)) state = unlessFailed(() => applyStored(definition, state, row), state)
   }
   for (let fromSequence = 1; isWanted;) {

@@ -1,9 +1,7 @@
-// Code that gets a large state on loan does with it what it does with a copy, and nobody else notices.
-import { types } from 'node:util'
+// Code may mutate the copy of a large state that it gets, and nobody else notices.
 import t from 'tap'
-import { ChangedObject } from '../../../src/core/state/changed-object.ts'
 import { copyState } from '../../../src/core/state/own-state.ts'
-import { onCopies, onLoan } from '../../../src/core/state/state-access.ts'
+import { onCopies } from '../../../src/core/state/state-access.ts'
 import { createRandom } from '../../store/random.ts'
 import { seed } from '../../support/seed.ts'
 
@@ -82,43 +80,30 @@ const steps: readonly ((state: State, key: number) => State)[] = [
     return state
   },
   (state, key) => {
-    // Nothing that a proxy can do.
     const next = structuredClone(state)
     next.count = key
     return next
   },
 ]
 
-t.test(`a lent state becomes what a copy would become (SEED=${seed})`, async t => {
+t.test(`apply leaves earlier states and constants as they were (SEED=${seed})`, async t => {
   const random = createRandom(seed)
-  const loan = onLoan({})
   const upTo = (limit: number): number => Math.floor(random() * limit)
-  let lent: unknown = newState()
-  let copied: unknown = newState()
-  const kept: { readonly state: unknown; readonly text: string }[] = []
-  let shared = 0
-  for (let round = 0; round < 120; round += 1) {
-    const step = steps[upTo(round % 30 === 29 ? steps.length : steps.length - 1)] ?? (state => state)
+  let state: unknown = newState()
+  for (const [round, step] of [...steps, ...steps, ...steps].entries()) {
     const key = upTo(sizes.numbers)
-    const apply = (state: unknown): unknown => step(state as State, key)
-    if (round % 20 === 0) kept.push({ state: lent, text: JSON.stringify(lent) })
-    lent = loan.change(lent, step.toString(), apply)
-    copied = onCopies.change(copied, '', apply)
-    if (JSON.stringify(lent) !== JSON.stringify(copied)) {
-      t.equal(JSON.stringify(lent), JSON.stringify(copied), `round ${round}, ${step}`)
-      return
-    }
-    if ((lent as State).numbers instanceof ChangedObject) shared += 1
+    const [before, text] = [state, JSON.stringify(state)]
+    state = onCopies.change(before, own => step(own as State, key))
+    t.ok(JSON.stringify(before) === text, `the state before round ${round} is unchanged`)
+    t.ok(JSON.stringify(state) === JSON.stringify(step(JSON.parse(text), key)), 'the next state is correct')
   }
-  for (const { state, text } of kept) t.equal(JSON.stringify(state), text, 'states before are as they were')
-  t.ok(shared > 10, 'changes were kept beside what they change')
   t.strictSame(emptyLine, { n: 0, tags: [] })
 })
 
 t.test('what `handle` does with a large state, and returns of it, is its own', async t => {
   const state = newState()
   const text = JSON.stringify(state)
-  const answer = onLoan({}).read(state, '', given => {
+  const answer = onCopies.read(state, given => {
     const { numbers, lines, list } = given as State
     numbers['a1'] = 1000
     delete numbers['a2']
@@ -133,78 +118,15 @@ t.test('what `handle` does with a large state, and returns of it, is its own', a
   t.equal(JSON.stringify(state), text)
 })
 
-t.test('a large object is not copied for each command', async t => {
-  const apply = (state: unknown): unknown => {
-    const { numbers } = state as State
-    numbers['a5'] = (numbers['a5'] ?? 0) + 1
-    return state
+t.test('code that throws is called only once', async t => {
+  let calls = 0
+  const failing = (): never => {
+    calls += 1
+    throw new Error('out of stock')
   }
-  const bases = new Set<unknown>()
-  let state: unknown = newState()
-  const { lines } = state as State
-  for (let round = 0; round < 500; round += 1) {
-    onLoan({}).read(state, '', given => (given as State).numbers['a5'])
-    state = onLoan(bases).change(state, '', apply)
-    bases.add(((state as State).numbers as unknown as ChangedObject).base)
-  }
-  t.equal(bases.size, 1)
-  t.equal((state as State).lines, lines, 'nor one that was not touched')
-  t.match(JSON.parse(JSON.stringify(state)), { numbers: { a5: 505 } })
+  t.throws(() => onCopies.change(newState(), failing), { message: 'out of stock' })
+  t.equal(calls, 1)
 })
-
-t.test('a list that the code only passes on is not copied', async t => {
-  const state = newState()
-  const next = onLoan({}).change(state, '', given => ({
-    ...(given as State),
-    count: (given as State).list.length,
-  }))
-  t.equal((next as State).list, state.list)
-  t.equal((next as State).count, sizes.list)
-})
-
-t.test('every way to reach an item of a list gets a copy, also in sloppy mode', async t => {
-  const uses = [
-    'list[0].n = -1',
-    'list[0] = null',
-    'list.length = 1',
-    'delete list[1]',
-    'Object.getOwnPropertyDescriptor(list, 0).value.n = -1',
-    'Object.defineProperty(list, 0, { value: 1 })',
-    'Object.freeze(list)[0].n = -1',
-    '[].concat(list)[0].n = -1',
-    'state.count = structuredClone(list).length',
-  ]
-  const state = { count: 0, list: newState().list }
-  for (const use of uses) {
-    const apply = new Function('state', `const { list } = state; ${use}; return state`) as (
-      state: unknown,
-    ) => unknown
-    const loan = onLoan({})
-    const expected = JSON.stringify(onCopies.change(state, '', apply))
-    for (const call of ['first', 'second'])
-      t.equal(JSON.stringify(loan.change(state, '', apply)), expected, `${use}, ${call} call`)
-  }
-  t.strictSame(state.list, newState().list)
-})
-
-t.test(
-  'a map that the code enumerates is no proxy in later calls, and its large parts are still shared',
-  async t => {
-    const { lines, list } = newState()
-    const state = { lines: { ...lines, list } }
-    const loan = onLoan({})
-    const proxies = [1, 2].map(() => {
-      let isProxy = false
-      const next = loan.change(state, '', given => {
-        isProxy = types.isProxy((given as State).lines)
-        return { lines: { ...(given as State).lines } }
-      })
-      t.equal((next as typeof state).lines.list, list)
-      return isProxy
-    })
-    t.strictSame(proxies, [true, false])
-  },
-)
 
 t.test(
   'a replay copies a large object once, and a constant of the code each time it is taken over',

@@ -52,8 +52,6 @@ export default {
     report: sum,
     gated: db => db.prepare('select gate() from settings').pluck().get(),
     paused,
-    undeclared: paused,
-    awaiting: () => new Promise(resolve => setTimeout(resolve, 150, 0)),
     endless: db => db.prepare('with recursive n(i) as (select 1 union all select i + 1 from n) select count(*) from n').get(),
     sized: { parameters: z.object({ length: z.number() }), answer: (_, { length }) => 'x'.repeat(length) },
     writing: db => db.prepare('delete from sales').run(),
@@ -83,7 +81,7 @@ async function start(t, { text = sales(), ...given } = {}) {
   return { ...running, ask, sell }
 }
 
-t.test('a slow answer delays neither lookups nor events, and status names one that does', async t => {
+t.test('a slow answer delays neither lookups nor events', async t => {
   const { node, folder } = await startQueryNode(t, { 'sales.ts': sales() })
   const ask = (question: string, parameters = {}, options = {}) =>
     node.query('sales', question, parameters, { ...patient, ...options })
@@ -106,13 +104,6 @@ t.test('a slow answer delays neither lookups nor events, and status names one th
     t.match(answer, { total: 6, pid: process.pid }, 'a watch stays on the thread')
     break
   }
-
-  for (let round = 0; round < 3; round += 1)
-    for (const question of ['paused', 'awaiting', 'undeclared'])
-      await Promise.all([ask(question, { ms: 150 }), ask('lookup')])
-  const { queries, notes } = await node.status()
-  t.match(queries, [{ blockingAnswers: [{ question: 'undeclared', calls: 3 }] }])
-  t.match(notes.join('\n'), /query sales delays .* while it answers undeclared, for up to \d+ ms/)
 
   await node.close()
   t.notOk(isAlive(report.pid), 'the process ends with the node')

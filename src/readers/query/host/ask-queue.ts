@@ -95,10 +95,6 @@ export interface AskQueue {
   /** Like `defer`, but the request is sent again only by a later call. */
   recall(id: number): void
   isPending(id: number): boolean
-  /** Returns undefined if the request is no longer pending. */
-  kindOf(id: number): AskKind | undefined
-  /** Whether a request was sent that the runner has not begun, except for the questions that it does not answer itself. */
-  hasUnbegun(except: readonly string[]): boolean
   /** Describes the work of this request, for timeout messages. */
   workOf(id: number): string
   settle(id: number, result: { readonly json: Uint8Array } | { readonly error: Error }): void
@@ -364,8 +360,6 @@ export function createAskQueue(init: AskQueueInit): AskQueue {
       if (ask !== undefined) ask.phase = 'waiting'
     },
     isPending: id => asks.has(id),
-    kindOf: id => asks.get(id)?.kind,
-    hasUnbegun: except => asks.values().some(ask => ask.phase === 'sent' && !except.includes(ask.question)),
     workOf(id) {
       const ask = asks.get(id)
       if (ask === undefined) return 'its answer to an abandoned question'

@@ -1,33 +1,9 @@
-// Notices code that mutates a class instance which the node could not copy for it. The change then bypasses the events, and
-// may reach other aggregates. It is reported and not refused, because it may be a harmless cache.
-import { hasPrivateMembers } from './empty-state-guard.ts'
-import { copySmall, isPlain } from './own-state.ts'
+// Records what a state shows before and after a command, so that `given` notices code that mutates a class instance. A node
+// cannot copy such an instance, so the change would bypass the events, and might reach other aggregates.
+import { hasPrivateMembers } from '../core/state/empty-state-guard.ts'
+import { isPlain } from '../core/state/own-state.ts'
 
-/** After this many calls, only a sample is checked. The interval is prime, so that it does not follow a pattern of commands. */
-const firstCalls = 1000
-const sampleInterval = 211
 const valuesMax = 1000
-
-export class MutationWatch {
-  /** The first command or event type whose code has changed the original state. */
-  found: string | undefined
-  #calls = 0
-
-  /** Runs code that must leave `state` as it is. */
-  run(state: unknown, name: string, code: () => unknown): unknown {
-    this.#calls += 1
-    const isDue = this.#calls <= firstCalls || this.#calls % sampleInterval === 0
-    if (!isDue || this.found !== undefined) return code()
-    const before = contentOf(state)
-    // A large state is not worth many attempts.
-    if (before.size === 0) this.#calls = Math.max(this.#calls, firstCalls)
-    try {
-      return code()
-    } finally {
-      if (hasChanged(state, before)) this.found = name
-    }
-  }
-}
 
 /** A value that was undefined does not count, because that is how a cache starts. */
 export function hasChanged(state: unknown, before: ReadonlyMap<string, unknown>): boolean {
@@ -51,8 +27,7 @@ export function contentOf(state: unknown): ReadonlyMap<string, unknown> {
     if (isList || isPlain(value)) content.set(path, count)
   }
   try {
-    const small = copySmall(state)
-    if (small !== undefined) add('', small.copy, false)
+    add('', state, false)
   } catch {
     // A `toJSON` or a getter that throws does not keep the code from working.
     content.clear()
