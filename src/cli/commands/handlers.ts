@@ -114,5 +114,4 @@ Examples:
   chosenBy: 'an event (bank_account/acc-1/7) or an aggregate (acc-1)',
   retried: 'queued for redelivery',
   timeout: '10s',
-  toJson: (handler, events) => ({ handler, events }),
 }

@@ -180,5 +180,4 @@ parked event, its instance continues with the events that waited behind it.`,
   chosenBy: 'an entry (2.0/acc-1) or an instance (acc-1)',
   retried: 'sent',
   timeout: '60s',
-  toJson: (process, commands) => ({ process, commands }),
 }

@@ -133,7 +133,6 @@ it.`,
   retried: 'handled',
   timeout: '60s',
   hasStacks: true,
-  toJson: (query, list) => ({ query, ...list }),
 }
 
 // `queries pause` and `queries resume`. A paused query receives no events but still answers.

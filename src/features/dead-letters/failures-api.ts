@@ -1,15 +1,9 @@
 // Lists, retries, parks and drops failed events across the cluster. Each node knows only its read models and the
 // partitions that it leads, so the receiving node asks all members. The lists of refused commands are cluster-wide.
 import { checkPositive, checkSelection } from '../../api/input/check-arguments.ts'
-import type { NodeApi, ReadOptions } from '../../api/node-api.ts'
-import type { ParkedEventsApi } from '../../api/readers/consumers-api.ts'
-import { deadLettersHandled, deadLettersIn } from '../../api/readers/dead-letters.ts'
-import type {
-  FailureKind,
-  FailureOutcome,
-  FailureSelection,
-  FailuresApi,
-} from '../../api/readers/failures-api.ts'
+import type { ReadOptions } from '../../api/node-api.ts'
+import { type ClusterWideLists, deadLetterOwners } from '../../api/readers/dead-letters.ts'
+import type { FailureOutcome, FailureSelection, FailuresApi } from '../../api/readers/failures-api.ts'
 import { type ClusterState, members } from '../../cluster/cluster-state.ts'
 import type { MemberContacts } from '../../cluster/fitness/member-contacts.ts'
 import type { MemberCalls, MemberMethod } from '../../cluster/member-calls.ts'
@@ -24,10 +18,8 @@ import {
   listLocalFailures,
   nothingHandled,
   type OwnFailures,
-  toFailedEntry,
 } from './local-failures.ts'
 import { mergeOwners } from './merge-failures.ts'
-import type { RefusedCommandsApi } from './refused-commands-api.ts'
 
 const listTimeoutMs = 2000
 const handleTimeoutMs = 60_000
@@ -38,10 +30,7 @@ export interface FailuresNeeds extends LocalFailuresNeeds {
   readonly state: () => ClusterState
   readonly memberContacts: Pick<MemberContacts, 'isThere'>
   /** The dead-letter APIs of the readers. Only that of the queries is limited to this node. */
-  readonly node: Pick<NodeApi, 'consumers'> & {
-    readonly processes: RefusedCommandsApi
-    readonly handlers: ParkedEventsApi
-  } & LocalFailuresNeeds['node']
+  readonly node: ClusterWideLists & LocalFailuresNeeds['node']
   /** The number of refused commands per process, or null if it is unknown. */
   readonly refusedCounts: () => Promise<ReadonlyMap<string, number | null>>
 }
@@ -63,7 +52,7 @@ export function createFailuresApi(needs: FailuresNeeds): FailuresApi {
   async function refused(limit: number): Promise<readonly OwnFailures[]> {
     const counts = [...(await needs.refusedCounts())].filter(([, count]) => count !== 0)
     const lists = counts.map(async ([name]): Promise<OwnFailures> => {
-      const failures = deadLettersIn(await node.processes.refused(name)).map(asFailure)
+      const failures = (await deadLetterOwners.process.list(node, name, {})).letters.map(asFailure)
       return { kind: 'process', name, total: failures.length, failures: failures.slice(0, limit) }
     })
     return await Promise.all(lists)
@@ -77,15 +66,13 @@ export function createFailuresApi(needs: FailuresNeeds): FailuresApi {
   ): Promise<Handled> {
     const { kind, name } = selection
     if (kind === 'query') return nothingHandled
-    const { retry, drop } = {
-      handler: { retry: node.handlers.retryParked, drop: node.handlers.dropParked },
-      consumer: { retry: node.consumers.retryParked, drop: node.consumers.dropParked },
-      process: { retry: node.processes.retryRefused, drop: node.processes.dropRefused },
-    }[kind]
     try {
-      const outcome = await (action === 'retry' ? retry : drop)(name, entriesOf(selection), options)
-      const { retried, dropped, failed } = deadLettersHandled(action, outcome)
-      return { handled: retried, dropped, failed: failed.map(toFailedEntry) }
+      return await deadLetterOwners[kind].handle(node, {
+        action,
+        name,
+        selection: entriesOf(selection),
+        options,
+      })
     } catch (error) {
       if (hasCode(error, 'ENTITY_NOT_FOUND')) return nothingHandled
       throw error
@@ -163,7 +150,7 @@ async function askAll<Input, Output>(
 
 const isAny = ({ handled, dropped, failed }: Handled): boolean => handled + dropped + failed.length > 0
 
-const kinds: readonly FailureKind[] = ['query', 'handler', 'process', 'consumer']
+const kinds = Object.keys(deadLetterOwners)
 
 /** Validates a selection. Throws INVALID_ARGUMENT. */
 function checkFailures(input: FailureSelection): FailureSelection {

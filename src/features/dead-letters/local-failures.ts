@@ -2,8 +2,14 @@
 // handlers, process managers and consumers in the partitions that it leads.
 
 import type { NodeApi } from '../../api/node-api.ts'
-import { type DeadLetter, deadLettersHandled, deadLettersIn } from '../../api/readers/dead-letters.ts'
-import type { Failure, FailureOutcome, FailureSelection, FailuresOf } from '../../api/readers/failures-api.ts'
+import { letterOfEntry, letterOfEvent } from '../../api/readers/dead-letters.ts'
+import type {
+  DeadLetter,
+  Failure,
+  FailureOutcome,
+  FailureSelection,
+  FailuresOf,
+} from '../../api/readers/failures-api.ts'
 import { aggregateNameOfRow } from '../../core/aggregate/aggregate-name.ts'
 import { hasCode } from '../../core/errors.ts'
 import { type EventFilter, toStoredFilter } from '../../core/events/event-filter.ts'
@@ -91,7 +97,7 @@ async function parkedInQuery(
   limit: number,
 ): Promise<readonly DeadLetter[]> {
   try {
-    return deadLettersIn(await node.queries.parked(name, { limit }))
+    return (await node.queries.parked(name, { limit })).entries.map(letterOfEntry)
   } catch (error) {
     if (hasCode(error, 'QUERY_FAILED', 'UNKNOWN_QUERY', 'TIMEOUT')) return []
     throw error
@@ -119,7 +125,7 @@ async function failuresOfLeaderReader(
   )
   // The parked events of a process are on its list of refused commands.
   const lists = kind === 'process' ? [] : [...owners.values()].map(owner => owner.parked(limit))
-  const parked = deadLettersIn((await Promise.all(lists)).flat()).map(asFailure)
+  const parked = (await Promise.all(lists)).flat().map(letterOfEvent).map(asFailure)
   return {
     kind,
     name,
@@ -143,8 +149,13 @@ export async function handleLocalFailures(
   try {
     const handle = action === 'retry' ? queries.retryParked : queries.dropParked
     const outcome = await handle(selection.name, entriesOf(selection), { timeoutMs })
-    const { retried, dropped, failed } = deadLettersHandled(action, outcome)
-    return { handled: handled + retried, dropped, failed: failed.map(toFailedEntry) }
+    const failed = outcome.failed.map(({ entry, aggregate, message, stack }) => ({
+      entry,
+      aggregate,
+      message,
+      stack,
+    }))
+    return { handled: handled + outcome.handled, dropped: outcome.dropped, failed }
   } catch (error) {
     // Another node may have the entry.
     if (hasCode(error, 'ENTITY_NOT_FOUND', 'UNKNOWN_QUERY')) return { ...nothingHandled, handled }
@@ -236,17 +247,3 @@ export const entriesOf = (selection: FailureSelection): { readonly all: true } |
   'all' in selection ? { all: true } : { of: selection.of }
 
 export const asFailure = (letter: DeadLetter): OwnFailure => ({ ...letter, behind: [] })
-
-export const toFailedEntry = ({
-  entry,
-  aggregate,
-  message,
-  stack = null,
-}: Pick<Failure, 'entry' | 'aggregate' | 'message'> & {
-  readonly stack?: string | null
-}): Handled['failed'][number] => ({
-  entry,
-  aggregate,
-  message,
-  stack,
-})

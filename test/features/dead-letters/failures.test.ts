@@ -2,7 +2,7 @@
 
 import t from 'tap'
 import type { GlynNode } from '../../../src/api/glyn-node.ts'
-import { deadLetterOwners, deadLettersIn } from '../../../src/api/readers/dead-letters.ts'
+import { deadLetterOwners } from '../../../src/api/readers/dead-letters.ts'
 import type { Failure, FailureKind } from '../../../src/api/readers/failures-api.ts'
 import { defineAggregate, reject } from '../../../src/core/aggregate/aggregate.ts'
 import { createFailuresApi } from '../../../src/features/dead-letters/failures-api.ts'
@@ -210,10 +210,11 @@ t.test('the list of a query says which nodes have put aside what, and who did no
     },
   } as unknown as GlynNode
   const { query } = deadLetterOwners
-  const list = await query.deadLetters(node).list('list')
-  t.match(list, { elsewhere: [{ entry: '1:2' }], silent: ['c'] })
+  const list = await query.list(node, 'list', {})
+  t.match(list.json, { elsewhere: [{ entry: '1:2' }], silent: ['c'] })
+  t.match(list, { isSpread: true, silent: ['c'] })
   t.same(
-    deadLettersIn(list).map(({ entry, nodes }) => ({ entry, nodes })),
+    list.letters.map(({ entry, nodes }) => ({ entry, nodes })),
     [
       { entry: '1:1', nodes: ['a', 'b'] },
       { entry: '1:2', nodes: ['b'] },
