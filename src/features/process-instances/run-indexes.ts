@@ -23,9 +23,13 @@ import {
 import { positionOf, statusOf } from './run-position.ts'
 import { explainTableError, type IndexedRun, RunTable } from './run-table.ts'
 
-/** A request waits this long for the index. The work continues without it. */
-const waitMsMax = 250
+/** How long a request waits for an index that is being filled, and for one that only lags. The work continues without it. */
+const waitMsMax = { filling: 50, filled: 1000 }
 const followIntervalMs = 2000
+/** While the logs grow by more entries than this in an interval, only requests advance the index, so it slows no run down. */
+const busyEntriesMin = 1000
+/** With a greater lag, filling a new index is likely to be faster. */
+const lagEntriesMax = 2_000_000
 const unusedMsMax = 86_400_000
 /** Each of these reads is one page of the read budget. */
 const idsPerRead = 250
@@ -54,7 +58,8 @@ interface FollowedIndex {
   /** Aborted with `discarded`, or with the error of the index. */
   readonly ended: AbortController
   covers(heads: Heads): boolean
-  use<Result>(heads: Heads, read: ReadIndex<Result>): Promise<Result>
+  /** Resolves with undefined if the index does not reach the heads in time. */
+  use<Result>(heads: Heads, read: ReadIndex<Result>): Promise<Result | undefined>
 }
 
 export function createRunIndexes(needs: RunIndexesNeeds): UseRunIndex {
@@ -71,7 +76,7 @@ export function createRunIndexes(needs: RunIndexesNeeds): UseRunIndex {
     if (known?.signal.reason === discarded) indexes.delete(process)
     const index = indexes.getOrInsertComputed(process, () => followRuns(needs, process, heads))
     try {
-      return await within(needs.clock, waitMsMax, index.use(heads, read))
+      return await index.use(heads, read)
     } catch (error) {
       if (indexes.get(process) === index) indexes.delete(process)
       index.ended.abort(discarded)
@@ -89,6 +94,7 @@ function followRuns(needs: RunIndexesNeeds, process: string, first: Heads): Foll
   const wanted = new Map(first)
   const ended = new AbortController()
   const { signal } = ended
+  let polled = first
   let isFilled = false
   let usedMs = clock.now()
 
@@ -157,7 +163,11 @@ function followRuns(needs: RunIndexesNeeds, process: string, first: Heads): Foll
   const stopFollowing = repeat(clock, followIntervalMs, async () => {
     if (clock.now() - usedMs > unusedMsMax) return ended.abort(discarded)
     try {
-      await reach(await readHeads(needs, [...first.keys()]))
+      const newer = await readHeads(needs, [...first.keys()])
+      const isBusy = entriesIn(newer) - entriesIn(polled) >= busyEntriesMin
+      polled = newer
+      if (!isBusy) await reach(newer)
+      else if (entriesIn(newer) - entriesIn(wanted) > lagEntriesMax) ended.abort(discarded)
     } catch (error) {
       log.debug({ process, error: messageOf(error) }, 'workflow: the index of its runs is discarded')
       ended.abort(discarded)
@@ -173,12 +183,15 @@ function followRuns(needs: RunIndexesNeeds, process: string, first: Heads): Foll
     covers: others => others.size === first.size && others.keys().every(one => first.has(one)),
     async use(newer, read) {
       usedMs = clock.now()
-      await reach(newer)
+      const reaching = reach(newer).then(() => true)
+      const isReached = await within(clock, waitMsMax[isFilled ? 'filled' : 'filling'], reaching)
       signal.throwIfAborted()
-      return read(table, heads)
+      return isReached ? read(table, heads) : undefined
     },
   }
 }
+
+const entriesIn = (heads: Heads): number => heads.values().reduce((sum, head) => sum + head, 0)
 
 const unknownRun: IndexedRun = { ...positionOf(undefined, false), sequence: 0, version: 1 }
 
