@@ -17,7 +17,7 @@ const fulfil = (provider = { isFixed: false }, fields = {}) =>
     if (kind === 'bug' && !provider.isFixed) throw new TypeError('a bug')
     if (kind === 'refused') throw new PermanentError('no')
     if (kind === 'send') await flow.send('missing', flow.id, { type: 'Reserve' })
-    if (kind === 'own') await flow.sleep(`item ${flow.id}`, '1d')
+    if (kind === 'own') await flow.sleep(`Item ${flow.id}`, '1d')
     const label = () =>
       flow.step('label', ({ attempt }) => {
         if (kind === 'down' && !provider.isFixed) throw new Error(`attempt ${attempt} for Zebulon`)
@@ -166,15 +166,15 @@ t.test('commands count together, and the common steps are exact among many rare 
       await startMember(world, name, { aggregates, partitions: 4, processes: [fulfil()] })
     await world.advance(120_000)
     const [node] = world.nodes()
-    const ids = [...Array.from({ length: 300 }, (_, at) => `own-${at}`), 'send-1', 'send-2']
+    const ids = [...Array.from({ length: 300 }, (_, at) => `own-${at}`), 'send-1', 'send-2', 'send-3']
     await Promise.all(ids.map(id => callsOf(node).emit('Placed', id)))
     await world.advance(60_000)
     const { steps, hasMoreSteps } = await countsOf(node)
     t.strictSame(
       [steps[0], steps.length, hasMoreSteps],
-      [{ step: 'Reserve missing/*', runs: 2, failing: 2 }, 100, true],
+      [{ step: 'Reserve missing/*', runs: 3, failing: 3 }, 100, true],
     )
-    t.strictSame(await idsOf(node, { step: 'Reserve missing/*' }), ['send-1', 'send-2'])
+    t.strictSame(await idsOf(node, { step: 'Reserve missing/*' }), ['send-1', 'send-2', 'send-3'])
     t.strictSame(await idsOf(node, { step: 'Reserve missing/send-2' }), ['send-2'])
   }),
 )
