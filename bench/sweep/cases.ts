@@ -211,6 +211,7 @@ export const exemptions: Readonly<Record<string, readonly string[]>> = {
   'reads no stored data': ['demo', 'init', 'keygen', 'completion', 'signInForDevelopment'],
   'the sweep times a start through the library, and the part start times the executable': ['start', 'dev'],
   'runs until it is stopped, and repeats pullEvents and ackEvents': ['consume'],
+  'needs a workflow, and a test counts the rows that it reads': ['getTimeline'],
   'only a heading for its subcommands, or a short form of one': ['archive', 'store', 'token'],
   'needs several nodes, and copies replicas as the part busy-join does': [
     'leave',

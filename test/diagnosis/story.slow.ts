@@ -18,6 +18,7 @@ import { defineHandler } from '../../src/readers/handler/define-handler.ts'
 import { eventually } from '../support/eventually.ts'
 import { testTiming } from '../support/test-timing.ts'
 
+const request = { nowMs: 0, findWaits: async () => [] }
 const repository = join(import.meta.dirname, '../..')
 
 /** A line for each box, with what it decided. */
@@ -218,11 +219,11 @@ t.test('of an event that led to thousands, only what is told is read', async t =
     },
     unreachable: new Map(),
   }
-  const story = await buildStory(sources, 'campaign/a', { nowMs: 0 })
+  const story = await buildStory(sources, 'campaign/a', request)
   t.equal(story?.boxes.length, 300)
   t.equal(read, 300)
   t.match(story?.notes, [/more than 300 steps/])
-  await t.rejects(buildStory(sources, 'cart-7', { nowMs: 0 }), {
+  await t.rejects(buildStory(sources, 'cart-7', request), {
     code: 'TIMEOUT',
     message: /repeat the request to continue the search/,
   })
@@ -233,7 +234,7 @@ t.test('of an event that led to thousands, only what is told is read', async t =
     byId: async () => ({ ids: ['campaign/a/1'], lookedBackTo }),
   }
   t.match(
-    (await buildStory({ ...sources, finder }, 'cart-7', { nowMs: 0 }))?.notes,
+    (await buildStory({ ...sources, finder }, 'cart-7', request))?.notes,
     [`Events before ${lookedBackTo} have not been searched`, `sent before ${lookedBackTo} may be missing`],
     'the story reports each unfinished search',
   )
@@ -275,18 +276,18 @@ t.test('where nobody leads, the rest is told, and who could not be read', async 
       },
       ({ type }) => (type === 'order' ? 1 : 2),
     )
-  const story = await buildStory(sources(), 'order/a', { nowMs: 0 })
+  const story = await buildStory(sources(), 'order/a', request)
   t.same(
     story?.boxes.map(({ title }) => title),
     ['OrderPlaced'],
   )
   t.match(story?.notes, [/stock\/gadget, stock\/other could not be read, because no leader/])
-  await t.rejects(buildStory(sources(), 'stock/gadget', { nowMs: 0 }), {
+  await t.rejects(buildStory(sources(), 'stock/gadget', request), {
     code: 'UNAVAILABLE',
     message: /^stock\/gadget could not be read, because no leader can be reached$/,
   })
   asked.length = 0
-  await buildStory(sources(), 'stock/gadget', { nowMs: 0 }).catch(() => {})
+  await buildStory(sources(), 'stock/gadget', request).catch(() => {})
   t.same(asked, ['stock'], 'a partition without a leader holds up the story once')
 })
 

@@ -61,6 +61,7 @@ import type {
   SnapshotRebuildSummary,
   SystemStats,
 } from '../../src/api/status/inspection.ts'
+import type { RunTimeline } from '../../src/api/status/run-timeline.ts'
 import type { FoundList, Story } from '../../src/api/status/story-api.ts'
 import type { SharedWatchMessage } from '../../src/api/streams/shared-watch-protocol.ts'
 import type { WatchHistory } from '../../src/api/streams/watch-api.ts'
@@ -141,6 +142,7 @@ export interface Responses {
   readonly Speed: Speed
   readonly SqlAnswer: SqlAnswer
   readonly Story: Story
+  readonly RunTimeline: RunTimeline
   readonly SubjectReport: SubjectReport
   readonly Subscribers: readonly NodeSubscribers[]
   readonly SystemStats: SystemStats

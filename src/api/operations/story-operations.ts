@@ -1,7 +1,8 @@
 // The HTTP routes of stories and search.
 
+import { visibleTimeline } from '../status/run-timeline.ts'
 import { visibleFound, visibleStory } from '../status/story-api.ts'
-import { type Operation, timeoutMs } from './operation.ts'
+import { type Operation, positive, timeoutMs } from './operation.ts'
 
 export const storyOperations = {
   'GET /v1/find/:text': {
@@ -36,5 +37,19 @@ export const storyOperations = {
     answers: { 200: { json: 'Story' } },
     errors: ['ENTITY_NOT_FOUND', 'TIMEOUT'],
     call: { method: 'story', anyMember: true, forCaller: visibleStory },
+  },
+  'GET /v1/processes/:name/instances/:id/timeline': {
+    id: 'getTimeline',
+    group: 'processes',
+    right: 'status',
+    summary: 'Returns the steps, commands and waits of a run of a workflow, and what comes next',
+    description: 'Results and errors need the permission `events glyn.process.<name>/<id>`.',
+    parameters: [
+      { name: 'before', description: 'The `earlier` of the previous response.', schema: positive },
+      timeoutMs,
+    ],
+    answers: { 200: { json: 'RunTimeline' } },
+    errors: ['ENTITY_NOT_FOUND', 'TIMEOUT'],
+    call: { method: 'timeline', forCaller: visibleTimeline },
   },
 } satisfies Readonly<Record<string, Operation>>

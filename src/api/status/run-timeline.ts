@@ -1,8 +1,9 @@
 // The timeline of one run of a workflow: its steps, commands and waits with their times and outcomes.
+import type { AggregateKey } from '../../core/aggregate/command.ts'
 import type { StoryCall } from './story-api.ts'
-import type { StoryWait } from './story-waits.ts'
+import { type StoryWait, withoutReason } from './story-waits.ts'
 
-/** A timeline has at most this many calls. */
+/** A timeline has this many calls, or a few more, because the calls of one turn stay together. */
 export const timelineCallsMax = 500
 /** A longer result is cut. */
 export const resultCharactersMax = 1000
@@ -50,4 +51,15 @@ export interface RunTimeline {
   readonly waits: readonly StoryWait[]
   /** What the timeline omits, and why. */
   readonly notes: readonly string[]
+}
+
+/** Removes the results and the errors, unless the caller may read the events of the run. */
+export function visibleTimeline(run: RunTimeline, maySee: (aggregate: AggregateKey) => boolean): RunTimeline {
+  if (maySee({ type: run.aggregateType, id: run.id })) return run
+  const hide = <One extends Pick<RunCall, 'result' | 'reason'>>(one: One): One => ({
+    ...withoutReason(one),
+    result: one.result && { json: null, state: 'withheld' },
+  })
+  const waits = run.waits.map(wait => (wait.owner.kind === 'partition' ? wait : withoutReason(wait)))
+  return { ...hide(run), calls: run.calls.map(hide), waits }
 }

@@ -6,6 +6,9 @@ import type { AggregateKey } from '../../core/aggregate/command.ts'
 import { processPrefix } from '../../core/aggregate/system-types.ts'
 import { parseEventId } from '../../core/events/record.ts'
 import { formatDuration } from '../../core/text/format.ts'
+import { linesOfWait, type StoryWait, storyWait, withoutReason } from './story-waits.ts'
+
+export { askedAgain } from './story-waits.ts'
 
 /** A column of a story: the events of one aggregate, or the steps of one process instance. */
 export interface StoryLane {
@@ -14,6 +17,8 @@ export interface StoryLane {
   readonly name: string
   /** The aggregate, or the process manager and its instance. */
   readonly aggregate: AggregateKey
+  /** Set if the instance is a run of a workflow. */
+  readonly isWorkflow?: true
 }
 
 /** A command that a process has decided. */
@@ -48,7 +53,7 @@ export interface StoryCall {
   readonly endedAt: string | null
   /** ISO 8601: the end of a wait or a sleep, or the next attempt of a failing step. @format date-time */
   readonly due: string | null
-  /** The failed attempts that are recorded. A few quick retries leave no record. @count */
+  /** The failed attempts. The first few are recorded only when the call ends. @count */
   readonly attempts: number
   /** The last error. */
   readonly reason: string | null
@@ -103,6 +108,8 @@ export interface Story {
   readonly lanes: readonly StoryLane[]
   /** In causal order: no effect precedes its cause. */
   readonly boxes: readonly StoryBox[]
+  /** Everything that is pending, with what needs an operator last. Nodes of release 0.13.0 omit it. */
+  readonly waits?: readonly StoryWait[]
   /** What the story omits, and why. */
   readonly notes: readonly string[]
 }
@@ -150,15 +157,6 @@ export const visibleFound = (
   notAsked: list.notAsked.filter(maySee),
 })
 
-/** Returns the pending timers, earliest first. */
-export const pendingTimers = ({ boxes }: Story): readonly StoryTimer[] =>
-  boxes
-    .flatMap(({ timers }) => timers.filter(({ state }) => state === 'waits'))
-    .toSorted((a, b) => a.due.localeCompare(b.due))
-
-/** Describes the effect of a timer without commands. */
-export const askedAgain = 'the process manager runs again'
-
 /** Describes a call of the turn `box`, as in `step scan: done after 2 s`. `clock` formats a time for the reader. */
 export function describeCall(call: StoryCall, box: StoryBox, clock: (time: string) => string): string {
   const { name, kind, state, endedAt, due, attempts, reason } = call
@@ -166,72 +164,116 @@ export function describeCall(call: StoryCall, box: StoryBox, clock: (time: strin
   const error = reason === null ? '' : `: ${reason}`
   if (endedAt !== null) {
     const outcome = state === 'timedOut' ? 'timed out' : state
-    return `${what}: ${outcome} after ${formatDuration(Date.parse(endedAt) - Date.parse(box.time))}${error}`
+    const retried = state === 'done' && attempts > 0 ? `, at attempt ${attempts + 1}` : ''
+    return `${what}: ${outcome} after ${formatDuration(Date.parse(endedAt) - Date.parse(box.time))}${retried}${error}`
   }
   if (due === null) return `${what}: unfinished since ${clock(box.time)}`
   if (attempts === 0) return `${what}: until ${clock(due)}`
   return `${what}: attempt ${attempts + 1} is due at ${clock(due)}, after a failure${error}`
 }
 
-/** Says what the run of the turn `box` is waiting for, if that began in this turn. */
-function summarizeTurn({ lanes }: Story, box: StoryBox, clock: (time: string) => string): readonly string[] {
-  const { calls, reason, isStopped, isEnd } = box
-  const lane = lanes[box.lane]
-  if (calls === undefined || lane === undefined) return []
-  const run = `The run ${aggregateName(lane.aggregate)}`
-  if (isEnd) return reason === null ? [] : [`${run} has failed: ${reason}.`]
-  return [
-    ...calls
-      .filter(({ state }) => state === 'waits')
-      .map(call => `${run} is at ${describeCall(call, box, clock)}.`),
-    ...(isStopped ? [`${run} is stopped until its code is corrected: ${reason}.`] : []),
-  ]
+/** A node of release 0.13.0 sends no `waits`, so they are taken from the boxes. */
+export function waitsOf({ waits, boxes, lanes }: Story): readonly StoryWait[] {
+  if (waits !== undefined) return waits
+  return boxes.flatMap(box => {
+    const { name = '', aggregate } = lanes[box.lane] ?? {}
+    return waitsInBox(box, { kind: 'process', name, instance: aggregate?.id ?? null })
+  })
 }
 
-/** Summarises the latest event and what is pending. `clock` formats a time for the reader. */
+/** Returns the timers and the commands of a step that are still pending. */
+export const waitsInBox = (
+  { timers, commands, time }: Pick<StoryBox, 'timers' | 'commands' | 'time'>,
+  owner: StoryWait['owner'],
+): readonly StoryWait[] => [
+  ...timers.flatMap(({ state, ...timer }) =>
+    state === 'waits' ? storyWait({ owner, kind: 'timer', ...timer }) : [],
+  ),
+  ...commands.flatMap(({ state, command, aggregate }) =>
+    state === 'waits'
+      ? storyWait({ owner, kind: 'send', name: sendName(command, aggregate), aggregate, since: time })
+      : [],
+  ),
+]
+
+/** Names a command as a workflow does. */
+export const sendName = (command: string, target: AggregateKey): string =>
+  `${command} ${aggregateName(target)}`
+
+/** Summarises the latest event, what has gone wrong, and what is pending. `clock` formats a time for the reader. */
 export function summarizeStory(story: Story, clock: (time: string) => string): readonly string[] {
   const { boxes, lanes, about } = story
   const own = boxes.filter(
     ({ lane, kind }) => kind !== 'step' && (about.kind !== 'aggregate' || lanes[lane]?.name === about.id),
   )
   const last = own.at(-1)
-  const refused = boxes.flatMap(({ commands }) => commands.filter(({ state }) => state === 'refused'))
-  const waiting = boxes.flatMap(({ commands }) => commands.filter(({ state }) => state === 'waits'))
+  const waits = waitsOf(story)
+  const isListed = ({ command, aggregate }: StoryCommand): boolean =>
+    waits.some(({ state, name }) => state === 'refused' && name === sendName(command, aggregate))
+  const refused = boxes
+    .flatMap(({ commands }) => commands)
+    .filter(one => one.state === 'refused' && (one.isUnreceived === true || !isListed(one)))
   return [
     ...(last === undefined
       ? []
       : [
           `Last activity at ${clock(last.time)}: ${last.title}${last.reason === null ? '' : `, refused: ${last.reason}`}.`,
         ]),
-    ...pendingTimers(story).map(
-      ({ name, due, commands }) =>
-        `Waiting${name.startsWith('#') ? '' : ` for ${name}`}: at ${clock(due)}, ${
-          commands.map(one => `${one.command} is sent to ${aggregateName(one.aggregate)}`).join(' and ') ||
-          askedAgain
-        }.`,
-    ),
-    ...boxes.flatMap(box => summarizeTurn(story, box, clock)),
-    ...waiting.map(one => `${one.command} to ${aggregateName(one.aggregate)} has no outcome yet.`),
     ...refused.map(
       one =>
         `${aggregateName(one.aggregate)} refused ${one.command}: ${one.reason ?? 'no reason was recorded'}.${one.isUnreceived ? ' The instance ended without receiving the rejection.' : ''}`,
     ),
+    ...boxes.flatMap(({ lane, calls, isEnd, reason }) => {
+      const run = lanes[lane]?.aggregate
+      return run && calls && isEnd && reason !== null
+        ? `The run ${aggregateName(run)} has failed: ${reason}.`
+        : []
+    }),
+    ...waits.flatMap(wait => linesOfWait(wait, clock)),
   ]
 }
 
-const withheld = 'you may not read the reason'
-
 const withoutReasons = ({ calls = [], ...box }: StoryBox): StoryBox => ({
-  ...box,
-  reason: box.reason === null ? null : withheld,
+  ...withoutReason(box),
   // The name of a command reveals its target.
-  calls: calls
-    .filter(({ kind }) => kind !== 'send')
-    .map(call => ({ ...call, reason: call.reason === null ? null : withheld })),
+  calls: calls.filter(({ kind }) => kind !== 'send').map(withoutReason),
 })
 
+interface WaitAccess {
+  maySee(aggregate: AggregateKey): boolean
+  /** Whether the caller may see the instance at all, and whether its steps. */
+  instance(key: AggregateKey): 'none' | 'outline' | 'steps'
+  readonly mayReadStatus: boolean
+}
+
+/** Returns what the caller may see of a wait, or nothing. */
+function visibleWait(wait: StoryWait, access: WaitAccess): readonly StoryWait[] {
+  const { owner, kind, aggregate, behind, state } = wait
+  const { maySee } = access
+  const instance =
+    owner.instance === null ? 'none' : access.instance({ type: owner.name, id: owner.instance })
+  const commands = wait.commands.filter(one => maySee(one.aggregate))
+  const isVisible =
+    (aggregate === null ? kind !== 'send' || instance === 'steps' : maySee(aggregate)) &&
+    (kind === 'event' || owner.instance === null || instance !== 'none') &&
+    (commands.length > 0 || wait.commands.length === 0)
+  if (!isVisible) return []
+  const blocker = behind === null ? undefined : parseEventId(behind)?.aggregate
+  const seen = { ...wait, commands, ...(blocker && !maySee(blocker) && { behind: null, resolve: null }) }
+  // An error can quote whatever the code has read. `status` shows those of handlers and process managers too.
+  const mayReadReason =
+    owner.kind === 'workflow' && kind !== 'event'
+      ? instance === 'steps'
+      : access.mayReadStatus || state === 'refused' || state === 'unknown'
+  return [mayReadReason ? seen : withoutReason(seen)]
+}
+
 /** Removes the events that the caller may not read, and the steps that refer to them. */
-export function visibleStory(story: Story, maySee: (aggregate: AggregateKey) => boolean): Story {
+export function visibleStory(
+  story: Story,
+  maySee: (aggregate: AggregateKey) => boolean,
+  may: (verb: 'status') => boolean = () => false,
+): Story {
   const maySeeInput = ({ told }: StoryBox): boolean => {
     const source = told === null ? null : parseEventId(told)
     return source === null || maySee(source.aggregate)
@@ -264,8 +306,16 @@ export function visibleStory(story: Story, maySee: (aggregate: AggregateKey) => 
         )
         .map(timer => ({ ...timer, commands: timer.commands.filter(({ aggregate }) => maySee(aggregate)) })),
     }))
+  const instance: WaitAccess['instance'] = ({ type, id }) => {
+    if (maySee({ type: processPrefix + type, id })) return 'steps'
+    const isOwn = ({ kind, aggregate }: StoryLane): boolean =>
+      kind === 'process' && aggregate.type === type && aggregate.id === id
+    return isVisible[story.lanes.findIndex(isOwn)] === true ? 'outline' : 'none'
+  }
+  const access = { maySee, instance, mayReadStatus: may('status') }
+  const waits = story.waits && { waits: story.waits.flatMap(wait => visibleWait(wait, access)) }
   const hidden = story.boxes.length - boxes.length
-  if (hidden === 0) return { ...story, boxes }
+  if (hidden === 0) return { ...story, ...waits, boxes }
   const used = [...new Set(boxes.map(({ lane }) => lane))].toSorted((a, b) => a - b)
   const notes = [
     ...story.notes,
@@ -273,6 +323,7 @@ export function visibleStory(story: Story, maySee: (aggregate: AggregateKey) => 
   ]
   return {
     ...story,
+    ...waits,
     lanes: story.lanes.filter((_, index) => used.includes(index)),
     boxes: boxes.map(box => ({ ...box, lane: used.indexOf(box.lane) })),
     notes,

@@ -1,12 +1,18 @@
 // `explain` shows where an aggregate is placed, why, and the lag of its replicas and queries.
 import { Command } from 'commander'
+import type { MemberApi } from '../../api/node-api.ts'
 import type { Explanation, LeadershipChange, ReplicaExplanation } from '../../api/status/explanation.ts'
+import { waitsOf } from '../../api/status/story-api.ts'
+import { isTrouble, linesOfWait, type StoryWait } from '../../api/status/story-waits.ts'
 import { aggregateName } from '../../core/aggregate/aggregate-name.ts'
+import { isGlynError } from '../../core/errors.ts'
 import { counted } from '../../core/text/counted.ts'
+import { asOperand } from '../../machine/shell-syntax.ts'
 import { type CommandContext, createPaint, type Io, write, writeJson } from '../io.ts'
 import { formatLines, showText } from '../output/show-value.ts'
 import { formatTable } from '../output/table.ts'
 import { addPeerOptions, addTargetOptions, type TargetFlags, withMemberClient } from '../target.ts'
+import { clockTime } from './story.ts'
 
 const examples = `
 Examples:
@@ -18,6 +24,8 @@ aggregate does not have to exist yet.`
 
 /** The number of leadership changes printed as text. --json includes all retained ones. */
 const changesShownMax = 8
+/** `explain` must also answer while the leaders that a story needs do not. */
+const storyTimeoutMs = 5000
 
 export function createExplainCommand({ io }: CommandContext): Command {
   const command = new Command('explain')
@@ -33,13 +41,41 @@ export function createExplainCommand({ io }: CommandContext): Command {
       await withMemberClient(io, flags, async client => {
         const explanation = await client.explain(type, id)
         if (flags.json === true) await writeJson(io.stdout, explanation)
-        else await write(io.stdout, formatExplanation(io, explanation))
+        else await write(io.stdout, formatExplanation(io, explanation, await troubleOf(client, explanation)))
       })
     },
   )
 }
 
-function formatExplanation(io: Io, explanation: Explanation): string {
+/** Returns what holds the aggregate up, or why that is unknown. */
+async function troubleOf(
+  client: Pick<MemberApi, 'story'>,
+  { aggregate, leader }: Explanation,
+): Promise<readonly StoryWait[] | string> {
+  if (leader === null) return 'its partition has no leader'
+  try {
+    const story = await client.story(aggregateName(aggregate), {
+      linkedOnly: true,
+      timeoutMs: storyTimeoutMs,
+    })
+    return waitsOf(story).filter(isTrouble)
+  } catch (error) {
+    if (!isGlynError(error)) throw error
+    return error.code === 'ENTITY_NOT_FOUND' ? [] : error.message
+  }
+}
+
+function formatTrouble(io: Io, { aggregate }: Explanation, trouble: readonly StoryWait[] | string): string {
+  const paint = createPaint(io, io.stdout)
+  const found =
+    typeof trouble === 'string'
+      ? [`What it is waiting for is unknown: ${trouble}`]
+      : trouble.flatMap(wait => linesOfWait(wait, clockTime))
+  const pointer = `To see all that it is waiting for: glyn-node story ${asOperand(aggregateName(aggregate))}`
+  return [...found.map(line => paint('yellow', showText(line))), showText(pointer), ''].join('\n')
+}
+
+function formatExplanation(io: Io, explanation: Explanation, trouble: readonly StoryWait[] | string): string {
   const paint = createPaint(io, io.stdout)
   const { aggregate, partition, partitions, leader, term, commitIndex, pending, queries, problems } =
     explanation
@@ -95,11 +131,10 @@ function formatExplanation(io: Io, explanation: Explanation): string {
         : `The nodes may not remember refusals from before ${refusalsSince}.\n`,
     )
   if (explanation.quarantined !== null) parts.push(formatQuarantined(io, explanation.quarantined))
-  parts.push(
-    problems.length === 0
-      ? `${paint('green', 'No problems with this partition.')}\n`
-      : formatLines(problems.map(problem => `${paint('yellow', 'problem:')} ${problem}`)),
-  )
+  parts.push(formatTrouble(io, explanation, trouble))
+  if (problems.length > 0)
+    parts.push(formatLines(problems.map(problem => `${paint('yellow', 'problem:')} ${problem}`)))
+  else if (trouble.length === 0) parts.push(`${paint('green', 'No problems with this partition.')}\n`)
   return parts.join('\n')
 }
 

@@ -18,7 +18,7 @@ import { addPeerOptions, addTargetOptions, type TargetFlags, withMemberClient } 
 const examples = `
 Examples:
   $ glyn-node story order o-300
-  $ glyn-node story order o-300 --json | jq '.boxes[] | {time, title}'
+  $ glyn-node story order o-300 --json | jq '.waits[] | {owner, name, state, reason}'
 
   # Trace the second event of that order
   $ glyn-node story order/o-300/2
@@ -26,23 +26,31 @@ Examples:
   # Trace a command id or a correlation id
   $ glyn-node story 01a2b3c4-…`
 
+interface StoryFlags extends TargetFlags {
+  readonly linkedOnly?: boolean
+  readonly json?: boolean
+}
+
 export function createStoryCommand({ io }: CommandContext): Command {
   const command = new Command('story')
     .description(
-      'Traces an aggregate, an event or a command through its causes, its effects and its pending timers.',
+      'Traces an aggregate, an event or a command through its causes and effects, and says what it is waiting for.',
     )
     .argument(
       '<type>',
       'the aggregate type; or, as the only argument, an event id, command id or correlation id',
     )
     .argument('[id]', 'the aggregate id')
+    .option('--linked-only', 'do not search the log for the commands of handlers and other clients')
     .option('--json', 'print the result as JSON')
     .addHelpText('after', examples)
   return addPeerOptions(addTargetOptions(command)).action(
-    async (type: string, id: string | undefined, flags: TargetFlags & { readonly json?: boolean }) => {
+    async (type: string, id: string | undefined, flags: StoryFlags) => {
       await withMemberClient(io, flags, async client => {
         const of = id === undefined ? type : aggregateName({ type, id })
-        if (flags.json === true) await writeJson(io.stdout, await client.story(of))
+        const linkedOnly = flags.linkedOnly === true
+        if (flags.json === true) await writeJson(io.stdout, await client.story(of, { linkedOnly }))
+        else if (linkedOnly) await write(io.stdout, formatStory(io, await client.story(of, { linkedOnly })))
         else await printStory(io, options => client.story(of, options))
       })
     },
@@ -88,7 +96,7 @@ function formatStory(io: Io, story: Story): string {
     ]
   })
   const summary = summarizeStory(story, clockTime).map(showText)
-  return `${[paint('bold', showText(story.about.id)), ...text, '', ...summary, ...notes.map(note => paint('yellow', showText(note)))].join('\n')}\n`
+  return `${[paint('bold', showText(story.about.id)), ...text, '', ...notes.map(note => paint('yellow', showText(note))), ...summary].join('\n')}\n`
 }
 
 const callColors = {
@@ -147,4 +155,4 @@ function sinceStart(ms: number): string {
 }
 
 /** Formats a UTC time as `2026-01-31T08:31:04Z`. */
-const clockTime = (iso: string): string => `${iso.slice(0, 19)}Z`
+export const clockTime = (iso: string): string => `${iso.slice(0, 19)}Z`

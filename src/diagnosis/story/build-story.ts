@@ -4,6 +4,7 @@
 
 import type { Refusal } from '../../aggregates/refusals.ts'
 import type { Story, StoryBox, StoryLane } from '../../api/status/story-api.ts'
+import type { StoryWait } from '../../api/status/story-waits.ts'
 import { aggregateName } from '../../core/aggregate/aggregate-name.ts'
 import type { AggregateKey } from '../../core/aggregate/command.ts'
 import { causationName, ownIdPrefix } from '../../core/aggregate/system-types.ts'
@@ -21,6 +22,7 @@ import {
 } from '../../readers/process/process-aggregate.ts'
 import type { EventFinder } from './find-events.ts'
 import { hasOwnBox, isOfRun, withTurn } from './run-boxes.ts'
+import { followCalls, type TrackedCall } from './run-calls.ts'
 import {
   type CommandResult,
   eventBox,
@@ -71,6 +73,23 @@ export function stepOfCommand(
   if (match === null) return null
   const [, sent, again, sequence = '', instance = ''] = match
   return { process: sent ?? again ?? '', instance, sequence: Number(sequence) }
+}
+
+/** What a story has come across. What is pending follows from it. */
+export interface StoryParts {
+  /** The aggregate that was asked for, if any. */
+  readonly subject: AggregateKey | undefined
+  readonly events: readonly { readonly event: EventEnvelope; readonly instances: readonly Instance[] }[]
+  /** The newest steps of each instance that has some. */
+  readonly instances: readonly { readonly instance: Instance; readonly steps: readonly EventEnvelope[] }[]
+  readonly boxes: ReadonlyMap<string, LooseBox>
+}
+
+interface StoryRequest {
+  /** The wall time. */
+  readonly nowMs: number
+  readonly linkedOnly?: boolean
+  readonly findWaits: (parts: StoryParts) => Promise<readonly StoryWait[]>
 }
 
 /** The subject of the story and its initial events. */
@@ -129,7 +148,7 @@ async function loadEvent(sources: StorySources, id: string): Promise<readonly Ev
 }
 
 /** Throws if an aggregate was unreachable, because it may hold the missing events. */
-function checkAllReachable({ unreachable }: StorySources): void {
+export function checkAllReachable({ unreachable }: StorySources): void {
   if (unreachable.size > 0) throw new GlynError('UNAVAILABLE', describeUnreachable(unreachable))
 }
 
@@ -181,17 +200,18 @@ export function skippingLeaderless(
   }
 }
 
-/** Returns null if nothing has this name. `nowMs` is the wall time. */
+/** Returns null if nothing has this name. */
 export async function buildStory(
   sources: StorySources,
   of: string,
-  { nowMs, linkedOnly = false }: { readonly nowMs: number; readonly linkedOnly?: boolean },
+  { nowMs, linkedOnly = false, findWaits }: StoryRequest,
 ): Promise<Story | null> {
   const beginning = await findStart(sources, of, linkedOnly)
   if (beginning === null) return null
   const boxes = new Map<string, LooseBox>()
   const notes = new Set(beginning.notes)
-  const instances = new Map<string, Promise<readonly EventEnvelope[]>>()
+  const events: StoryParts['events'][number][] = []
+  const instances = new Map<string, { instance: Instance; loading: Promise<readonly EventEnvelope[]> }>()
   const firstMs = Math.min(...beginning.events.map(({ time }) => Date.parse(time)))
   const effects =
     linkedOnly || beginning.events.length === 0 ? undefined : await sources.finder.effects(firstMs)
@@ -206,17 +226,17 @@ export async function buildStory(
     return true
   }
 
-  function stepsOf({ stored, id }: Pick<Instance, 'stored' | 'id'>): Promise<readonly EventEnvelope[]> {
-    const aggregate = { type: instanceType(stored), id }
+  function stepsOf(instance: Instance): Promise<readonly EventEnvelope[]> {
+    const aggregate = { type: instanceType(instance.stored), id: instance.id }
     const known = instances.get(aggregateName(aggregate))
-    if (known !== undefined) return known
+    if (known !== undefined) return known.loading
     const loading = (async () => {
       const from = Math.max(1, (await sources.sequenceOf(aggregate)) - eventsMax + 1)
       return (await sources.events(aggregate, { from, limit: eventsMax })).filter(
         ({ type }) => type === reactedType,
       )
     })()
-    instances.set(aggregateName(aggregate), loading)
+    instances.set(aggregateName(aggregate), { instance, loading })
     return loading
   }
 
@@ -237,7 +257,9 @@ export async function buildStory(
     // An event may have many effects, such as one per customer.
     const loaded = isFull(caused.length) ? caused.slice(0, boxesMax - boxes.size) : caused
     const led = loaded.map(async effect => visitAll(await loadEvent(sources, effect)))
-    const reactions = sources.instancesOf(event).map(async instance => {
+    const receivers = sources.instancesOf(event)
+    events.push({ event, instances: receivers })
+    const reactions = receivers.map(async instance => {
       const steps = await stepsOf(instance)
       if (steps.some(isOfRun)) return await visitRun(instance, steps)
       // An activity has one step for each page of an event.
@@ -281,12 +303,12 @@ export async function buildStory(
     if (found !== undefined) await visitStep(instance, found)
   }
 
-  const visitedRuns = new Set<readonly EventEnvelope[]>()
+  const callsOfRuns = new Map<readonly EventEnvelope[], readonly TrackedCall[]>()
 
   /** A run is one function, so each of its turns follows from all earlier ones. */
   async function visitRun(instance: Instance, steps: readonly EventEnvelope[]): Promise<void> {
-    if (visitedRuns.has(steps)) return
-    visitedRuns.add(steps)
+    if (callsOfRuns.has(steps)) return
+    callsOfRuns.set(steps, followCalls(steps))
     const omitted = (steps[0]?.sequence ?? 1) - 1
     if (omitted > 0)
       notes.add(`The first ${omitted} steps of the run ${instance.name}/${instance.id} are left out.`)
@@ -320,11 +342,12 @@ export async function buildStory(
     if (boxes.has(step.id) || isFull()) return
     const { sequence } = step
     const { input, sends = [] } = step.data as Reacted
-    const later = (await stepsOf(instance)).filter(one => one.sequence > sequence)
+    const steps = await stepsOf(instance)
+    const later = steps.filter(one => one.sequence > sequence)
     const reacted = later.map(one => ({ step: one, data: one.data as Reacted }))
     const ids = sends.map((_, ordinal) => outputId(instance.stored, instance.id, { sequence, ordinal }))
     if (boxes.has(step.id)) return
-    const box = withTurn(stepBox(instance, step, reacted), step, later)
+    const box = withTurn(stepBox(instance, step, reacted), step, later, callsOfRuns.get(steps))
     boxes.set(step.id, box)
     const hasEnded = box.isEnd || reacted.some(({ data }) => data.ended === true)
     const results = await Promise.all(
@@ -378,9 +401,14 @@ export async function buildStory(
       const box = refusalBox(aggregate, refusal)
       boxes.set(box.id, box)
     }
+  const loaded = await Promise.all(
+    instances.values().map(async ({ instance, loading }) => ({ instance, steps: await loading })),
+  )
+  const begun = loaded.filter(({ steps }) => steps.length > 0)
+  const waits = await findWaits({ subject: aggregate, events, instances: begun, boxes })
   if (sources.unreachable.size > 0)
     notes.add(`The story is incomplete: ${describeUnreachable(sources.unreachable)}.`)
-  return { about: beginning.about, ...arrange([...boxes.values()], aggregate), notes: [...notes] }
+  return { about: beginning.about, ...arrange([...boxes.values()], aggregate), waits, notes: [...notes] }
 }
 
 /** Maps each step to the id of the step before it in its instance, among those that the story has. */
@@ -419,7 +447,7 @@ export function arrange(
   for (const box of found.toSorted((a, b) => a.time.localeCompare(b.time) || turnsLast(a) - turnsLast(b)))
     addAfterCauses(box)
   const lanes = new Map<string, StoryLane>()
-  for (const { of } of ordered) lanes.set(`${of.kind} ${aggregateName(of.aggregate)}`, of)
+  for (const { of } of ordered) lanes.getOrInsert(`${of.kind} ${aggregateName(of.aggregate)}`, of)
   const rankOf = ({ kind, aggregate: own }: StoryLane): number =>
     kind === 'process'
       ? 0

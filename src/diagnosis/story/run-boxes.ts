@@ -1,9 +1,8 @@
 // Describes the turns of a workflow's run: each step and wait that a turn has begun, and what has become of it since.
-import type { StoryCall } from '../../api/status/story-api.ts'
 import type { EventEnvelope } from '../../core/events/event.ts'
 import type { Reacted } from '../../readers/process/process-aggregate.ts'
 import type { RunState } from '../../readers/process/workflow/flow.ts'
-import { isRetryTimer, type Start, type Turn } from '../../readers/process/workflow/turns.ts'
+import type { TrackedCall } from './run-calls.ts'
 import type { LooseBox } from './story-boxes.ts'
 
 const dataOf = (step: EventEnvelope): Reacted => step.data as Reacted
@@ -19,16 +18,27 @@ export function hasOwnBox(step: EventEnvelope): boolean {
 }
 
 /** Adds a turn's calls to the box of its step. `later` are the run's later steps. Other boxes are returned unchanged. */
-export function withTurn(box: LooseBox, step: EventEnvelope, later: readonly EventEnvelope[]): LooseBox {
-  const { turn, state, timers = [] } = dataOf(step)
+export function withTurn(
+  box: LooseBox,
+  step: EventEnvelope,
+  later: readonly EventEnvelope[],
+  callsOfRun: readonly TrackedCall[] = [],
+): LooseBox {
+  const { turn, state } = dataOf(step)
   if (turn === undefined) return box
-  const waitTimers = timers.filter(({ name }) => !isRetryTimer(name)).values()
-  const calls = turn.starts.flatMap(start => {
-    const due = start.kind === 'wait' ? dueOf(step, waitTimers.next().value?.delayMs) : null
-    const call = followCall(start, due, later)
+  const calls = callsOfRun
+    .filter(({ sequence }) => sequence === step.sequence)
+    .map(({ call: { name, kind, state, endedAt, due, attempts, reason } }) => ({
+      name,
+      kind,
+      state,
+      endedAt,
+      due,
+      attempts,
+      reason,
+    }))
     // A command is already in the box, unless it cannot be delivered.
-    return start.kind === 'send' && (call.attempts === 0 || call.state !== 'waits') ? [] : [call]
-  })
+    .filter(call => call.kind !== 'send' || (call.attempts > 0 && call.state === 'waits'))
   const isNewest = !later.map(dataOf).some(one => one.turn !== undefined || one.ended === true)
   const run = state as RunState
   return {
@@ -39,32 +49,4 @@ export function withTurn(box: LooseBox, step: EventEnvelope, later: readonly Eve
     reason: run.status === 'failed' ? run.error.message : (turn.stop?.reason ?? null),
     ...(turn.stop !== undefined && isNewest && { isStopped: true }),
   }
-}
-
-const dueOf = ({ time }: EventEnvelope, delayMs: number | undefined): string | null =>
-  delayMs === undefined ? null : new Date(Date.parse(time) + delayMs).toISOString()
-
-function followCall(start: Start, due: string | null, later: readonly EventEnvelope[]): StoryCall {
-  const { name } = start
-  const kind = start.kind === 'wait' && start.types.length === 0 ? 'sleep' : start.kind
-  let call: StoryCall = { name, kind, state: 'waits', endedAt: null, due, attempts: 0, reason: null }
-  for (const step of later) {
-    const { turn, ended } = dataOf(step)
-    if (turn !== undefined) call = withRetry(call, step, turn)
-    const answer = turn?.answers.find(one => one.name === name)
-    if (answer === undefined && ended !== true) continue
-    const over = { ...call, endedAt: step.time, due, reason: null }
-    if (answer === undefined) return { ...over, state: 'abandoned' }
-    if (answer.failure !== undefined) return { ...over, state: 'failed', reason: answer.failure.message }
-    return { ...over, state: kind === 'wait' && answer.input === undefined ? 'timedOut' : 'done' }
-  }
-  return call
-}
-
-function withRetry(call: StoryCall, step: EventEnvelope, { retries = [] }: Turn): StoryCall {
-  const at = retries.findIndex(({ name }) => name === call.name)
-  const retry = retries[at]
-  if (retry === undefined) return call
-  const timer = dataOf(step).timers?.filter(({ name }) => isRetryTimer(name))[at]
-  return { ...call, attempts: retry.attempts, reason: retry.message, due: dueOf(step, timer?.delayMs) }
 }

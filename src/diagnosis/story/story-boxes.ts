@@ -97,6 +97,7 @@ export function stepBox(
       kind: 'process',
       name: instance.name,
       aggregate: { type: instance.name, id: instance.id },
+      ...((data.turn ?? data.received) !== undefined && { isWorkflow: true }),
     },
     commands,
   }

@@ -7,10 +7,12 @@ import { keptOutcomeKey } from '../../aggregates/outcomes.ts'
 import { checkPositive } from '../../api/input/check-arguments.ts'
 import type { NodeApi, ReadOptions } from '../../api/node-api.ts'
 import { prefixMatchesMax } from '../../api/status/story-api.ts'
+import { aggregateName } from '../../core/aggregate/aggregate-name.ts'
 import type { AggregateKey } from '../../core/aggregate/command.ts'
+import { checkAggregateKey } from '../../core/aggregate/names.ts'
 import { isSystemType } from '../../core/aggregate/system-types.ts'
 import type { Clock } from '../../core/clock.ts'
-import { GlynError } from '../../core/errors.ts'
+import { GlynError, hasCode, isGlynError } from '../../core/errors.ts'
 import type { EventEnvelope } from '../../core/events/event.ts'
 import type { Feed } from '../../pubsub/feed.ts'
 import type { Reactions } from '../../readers/reaction-host/reactions.ts'
@@ -23,15 +25,19 @@ import { asProcessStep } from './activity-steps.ts'
 import { buildStory, orNothing, type StorySources, skippingLeaderless } from './build-story.ts'
 import { createEventFinder, type EventFinder } from './find-events.ts'
 import { findText } from './find-text.ts'
+import { findWaits } from './find-waits.ts'
+import { readTimeline } from './read-timeline.ts'
+import { createWorkReader, noLeader, type WorkNeeds } from './read-work.ts'
 import type { CommandResult } from './story-boxes.ts'
+import type { WaitSources } from './wait-sources.ts'
 import { eventIdsOfCommand } from './whole-command.ts'
 
 const timeoutMsDefault = 10_000
 /** Elections finish sooner. A partition that still has no leader after this time is left out of the story. */
 const askMsMax = 1500
 
-export interface StoryNeeds extends CommandPath {
-  readonly reactions: Pick<Reactions, 'instancesOf' | 'activityInstancesOf' | 'openStep' | 'reads'>
+export interface StoryNeeds extends CommandPath, WorkNeeds {
+  readonly reactions: Pick<Reactions, 'instancesOf' | 'activityInstancesOf' | 'openStep' | 'reads' | 'workOn'>
   readonly feed: Pick<Feed, 'heads' | 'read'>
   readonly upcaster: Pick<EventUpcaster, 'upcast'>
   readonly readBudget: ReadBudget
@@ -46,9 +52,11 @@ export interface StoryNeeds extends CommandPath {
   readonly closed: AbortSignal
 }
 
-export function createStoryApi(needs: StoryNeeds): Pick<NodeApi, 'story' | 'find'> {
+export function createStoryApi(needs: StoryNeeds): Pick<NodeApi, 'story' | 'find' | 'timeline'> {
   const { clock, partitionOf } = needs
   const finder = createEventFinder(needs)
+  const readWork = createWorkReader(needs)
+  const reads = createLeaderReads({ ...needs, host: () => needs.host })
 
   /** Finds the first locally stored aggregates of a type by id prefix. */
   const findByPrefix = (type: string, text: string): readonly AggregateKey[] =>
@@ -67,7 +75,58 @@ export function createStoryApi(needs: StoryNeeds): Pick<NodeApi, 'story' | 'find
       partitionOf,
     )
 
+  function waitSources(sources: StorySources, timeoutMs: number, signal: AbortSignal): WaitSources {
+    const options = { timeoutMs: Math.min(timeoutMs, askMsMax), signal }
+    const isLeaderless = (partition: number): boolean =>
+      sources.unreachable.values().some(one => partitionOf(one) === partition)
+    return {
+      events: sources.events,
+      partitionOf,
+      workOn: async query =>
+        isLeaderless(partitionOf(query.aggregate))
+          ? noLeader
+          : await readWork(partitionOf(query.aggregate), query, options),
+      async stateOf(aggregate) {
+        try {
+          return isLeaderless(partitionOf(aggregate))
+            ? undefined
+            : (await reads.load(aggregate, options)).state
+        } catch (error) {
+          if (!isGlynError(error)) throw error
+          if (hasCode(error, 'UNAVAILABLE', 'TIMEOUT'))
+            sources.unreachable.set(aggregateName(aggregate), aggregate)
+          return undefined
+        }
+      },
+    }
+  }
+
+  function withDeadline<Result>(
+    what: string,
+    { timeoutMs = timeoutMsDefault, signal }: ReadOptions,
+    read: (sources: StorySources, pending: WaitSources) => Promise<Result>,
+  ): Promise<Result> {
+    checkPositive('timeoutMs', timeoutMs)
+    const start = (deadline: AbortSignal): Promise<Result> => {
+      const sources = sourcesUntil(timeoutMs, deadline)
+      return read(sources, waitSources(sources, timeoutMs, deadline))
+    }
+    return withHardDeadline(clock, timeoutMs, start, {
+      late: () => new GlynError('TIMEOUT', `${what} could not be read within ${timeoutMs} ms`),
+      outer: signal,
+    })
+  }
+
   return {
+    async timeline(workflow, id, { before, ...options } = {}) {
+      if (before !== undefined) checkPositive('before', before)
+      const known = needs.reactions.reads().find(one => one.kind === 'process' && one.name === workflow)
+      const run = { name: known?.name ?? workflow, stored: known?.formerly ?? workflow, id }
+      checkAggregateKey({ type: run.stored, id })
+      return await withDeadline(`the timeline of ${workflow}/${id}`, options, (sources, pending) =>
+        readTimeline(sources, pending, { run, before }),
+      )
+    },
     async find(text, { timeoutMs = timeoutMsDefault, signal } = {}) {
       checkPositive('timeoutMs', timeoutMs)
       const kinds = needs.store.eventKinds().filter(({ aggregateType }) => !isSystemType(aggregateType))
@@ -80,19 +139,19 @@ export function createStoryApi(needs: StoryNeeds): Pick<NodeApi, 'story' | 'find
         findByPrefix,
       })
     },
-    async story(of, { timeoutMs = timeoutMsDefault, signal, linkedOnly = false } = {}) {
+    async story(of, { linkedOnly = false, ...options } = {}) {
       if (typeof of !== 'string' || of === '')
         throw new GlynError(
           'INVALID_ARGUMENT',
           `of is ${JSON.stringify(of)}; allowed: an aggregate, such as order/o-300, or the id of an event, a command or a correlation`,
         )
-      checkPositive('timeoutMs', timeoutMs)
-      const build = (deadline: AbortSignal) =>
-        buildStory(sourcesUntil(timeoutMs, deadline), of, { nowMs: clock.wallTime(), linkedOnly })
-      const story = await withHardDeadline(clock, timeoutMs, build, {
-        late: () => new GlynError('TIMEOUT', `the story of ${of} could not be read within ${timeoutMs} ms`),
-        outer: signal,
-      })
+      const story = await withDeadline(`the story of ${of}`, options, (sources, pending) =>
+        buildStory(sources, of, {
+          nowMs: clock.wallTime(),
+          linkedOnly,
+          findWaits: parts => findWaits(pending, parts),
+        }),
+      )
       if (story !== null) return story
       const advice = of.includes('/')
         ? 'check the type and the id'

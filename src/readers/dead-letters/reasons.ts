@@ -18,6 +18,8 @@ export interface Reasons {
   readonly isPersonal: IsPersonal
   /** `otherKeys` are those of other personal data that the message may quote. */
   keep(message: string, row: StoredEvent, otherKeys?: readonly string[]): KeptReason
+  /** Whether an erasure could reach a stored reason about this row. Otherwise `keep` stores none. */
+  canKeep(row: StoredEvent, otherKeys: readonly string[]): boolean
   /** `sequence` is that of the event that failed. */
   read(kept: KeptReason, about: { readonly aggregate: AggregateKey; readonly sequence: number }): string
   /** Encrypts the result of an activity for its event. Returns undefined if the key is destroyed. */
@@ -45,18 +47,27 @@ const resultOf = (event: string): StateIdentity => ({
 })
 
 /** Shown instead of a reason that cannot be decrypted. */
-const forgotten = 'the reason was erased with the data of the event, or its key is not on this node'
+export const erasedReason = 'the reason was erased with the data of the event, or its key is not on this node'
 
 export function createReasons(
   cipher: Pick<SubjectCipher, 'sealState' | 'openState'>,
   isPersonal: IsPersonal,
 ): Reasons {
+  const keysOf = ({ key }: StoredEvent, otherKeys: readonly string[]): readonly string[] => [
+    ...new Set(key === undefined ? otherKeys : [key, ...otherKeys]),
+  ]
+  const canKeep: Reasons['canKeep'] = (row, otherKeys) =>
+    (row.key !== undefined || !isPersonal(row.aggregateType)) &&
+    !otherKeys.includes(unknownKey) &&
+    keysOf(row, otherKeys).length <= keysMax
   return {
     isPersonal,
-    keep(message, { key, aggregateType: type, aggregateId: id, sequence }, otherKeys = []) {
+    canKeep,
+    keep(message, row, otherKeys = []) {
       if (message === unknownAfterErasure) return { message }
-      const keys = [...new Set(key === undefined ? otherKeys : [key, ...otherKeys])]
-      if ((key === undefined && isPersonal(type)) || keys.length > keysMax) return { message: reasonNotKept }
+      if (!canKeep(row, otherKeys)) return { message: reasonNotKept }
+      const { aggregateType: type, aggregateId: id, sequence } = row
+      const keys = keysOf(row, otherKeys)
       if (keys.length === 0) return { message }
       const context = { aggregate: { type, id }, sequence, definition }
       const sealed = cipher.sealState(message, { ...context, keys })
@@ -65,7 +76,7 @@ export function createReasons(
     read: ({ message, sealed }, about) =>
       sealed === undefined
         ? message
-        : (cipher.openState(sealed, { ...about, definition })?.state ?? forgotten),
+        : (cipher.openState(sealed, { ...about, definition })?.state ?? erasedReason),
     seal: (text, { event, key }) => cipher.sealState(text, { ...resultOf(event), keys: [key] }),
     open: (sealed, event) => cipher.openState(sealed, resultOf(event))?.state,
   }

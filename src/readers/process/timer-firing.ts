@@ -31,6 +31,9 @@ const pausePollMs = 1000
 export interface TimerFailure {
   readonly process: string
   readonly error: string
+  readonly attempts: number
+  /** The wall-clock time of the next attempt. */
+  readonly retryMs: number
 }
 
 export interface TimerFiring {
@@ -105,7 +108,8 @@ export function createTimerFiring(init: TimerFiringInit): TimerFiring {
       } catch (error) {
         if (isStopped()) break
         const text = `process/${process}: timer ${timer.name} of ${instance} could not be fired: ${String(error)}; retrying`
-        if (attempt > 3) failing.set(key, { process, error: messageOf(error) })
+        const retryMs = clock.wallTime() + retryDelayMs(attempt)
+        if (attempt > 3) failing.set(key, { process, error: messageOf(error), attempts: attempt, retryMs })
         if (attempt > 3)
           throttledLog(log, clock, `process/${process}: ${String(error)}`).warn(
             { process, partition, attempt },

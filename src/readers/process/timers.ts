@@ -21,7 +21,15 @@ export interface Timers {
   of(process: string): readonly PendingTimer[]
   /** Returns the timers that cannot fire, because their process has no file here or is stalled, or their delivery fails. */
   stuck(): readonly StuckTimers[]
+  /** Returns undefined unless the timer is pending. */
+  workOf(timer: Pick<PendingTimer, 'process' | 'instance' | 'name'>): TimerWork | undefined
   stop(): void
+}
+
+export interface TimerWork extends Pick<PendingTimer, 'name' | 'dueMs'> {
+  readonly failure: TimerFailure | undefined
+  /** Why it does not fire, although it is due. */
+  readonly obstacle: string | undefined
 }
 
 export interface StuckTimers {
@@ -159,6 +167,16 @@ export function createTimers(init: TimersInit): Timers {
         error: all[0]?.error ?? '',
       })),
     ],
+    workOf(id) {
+      const known = pending.get(timerKey(id))
+      if (known === undefined) return undefined
+      const { name, dueMs } = known.timer
+      const blocked = dueMs > clock.wallTime() ? [] : findBlocked(id.process, queueOf(known.timer))
+      const error = blocked.find(({ instance = id.instance }) => instance === id.instance)?.error
+      const obstacle =
+        error === null ? 'the leader has no file with the active version of its process' : error
+      return { name, dueMs, failure: failing.get(timerKey(id)), obstacle }
+    },
     stop,
   }
 }

@@ -30,8 +30,8 @@ t.test('each call has its outcome and its duration, in the order of the function
   await cluster.advance('2h')
   const waiting = await node.story('order/o1')
   t.strictSame(waitsOf(waiting), [
-    'The run fulfil/o1 is at wait for Shipped: until T.',
-    'The run fulfil/o1 is at patience: until T.',
+    'Workflow fulfil/o1: the wait for Shipped lasts until T.',
+    'Workflow fulfil/o1: the sleep patience lasts until T.',
   ])
   const { time, calls } = waiting.boxes.at(-1)
   t.strictSame(
@@ -69,11 +69,15 @@ t.test(
     await cluster.advance('1h')
     const story = await node.story('order/o1')
     t.match(waitsOf(story), [
-      /^The run fulfil\/o1 is at step label: attempt \d\d is due at T, after a failure: 503 from/,
+      /^Workflow fulfil\/o1: step label has failed \d\d times; the next attempt is at T. Last error: 503 from/,
+      '  After a fix: glyn-node processes retry fulfil o1',
     ])
     t.ok(Date.parse(story.boxes.at(-1).calls[0].due) > cluster.now())
     const restricted = visibleStory(story, ({ type }) => type === 'order')
-    t.match(waitsOf(restricted), [/step label: attempt \d\d .* you may not read the reason/])
+    t.match(waitsOf(restricted), [
+      /step label has failed \d\d times.* you may not read the reason/,
+      /After a fix/,
+    ])
     t.notMatch(JSON.stringify(restricted), /503/)
   },
 )
@@ -88,7 +92,10 @@ t.test('a stopped run and a failed one say why', async t => {
   await emit('Placed')
   await emit('Placed', 'o2')
   await cluster.advance('1s')
-  t.match(waitsOf(await node.story('order/o1')), [/^The run fulfil\/o1 is stopped until .*a bug/])
+  t.match(waitsOf(await node.story('order/o1')), [
+    /^Workflow fulfil\/o1: the run is stopped until .*a bug/,
+    /processes retry fulfil o1$/,
+  ])
   t.strictSame(waitsOf(await node.story('order/o2')), ['The run fulfil/o2 has failed: no such product.'])
 })
 
@@ -103,7 +110,7 @@ t.test('a long run shows its newest steps', async t => {
   await emit('Placed')
   await cluster.advance('1m')
   const story = await node.story('order/o1')
-  t.strictSame(waitsOf(story), ['The run fulfil/o1 is at wait for Paid: until T.'])
+  t.strictSame(waitsOf(story), ['Workflow fulfil/o1: the wait for Paid lasts until T.'])
   t.match(story.notes, [/^The first 52 steps of the run fulfil\/o1 are left out/])
 })
 

@@ -27,8 +27,9 @@ export function erasedForm(step: Reacted): Reacted {
     ...step,
     turn: {
       ...turn,
-      answers: answers.map(({ name, input, failure }) => ({
+      answers: answers.map(({ name, input, failure, attempts }) => ({
         name,
+        ...(attempts !== undefined && { attempts }),
         ...(input !== undefined && { input }),
         ...(failure && { failure: erasedFailure(failure) }),
       })),

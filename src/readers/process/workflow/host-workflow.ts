@@ -32,7 +32,7 @@ export interface WorkflowCluster {
   isTimingOnAllMembers(process: string, timing: Timing | null): Promise<boolean>
 }
 
-export interface HostedWorkflow {
+export interface HostedWorkflow extends Pick<PartitionRuns, 'callsOf'> {
   readonly code: WorkflowCode
   readonly thread: HandlerThread | undefined
   waitsForLevel(): boolean
@@ -47,7 +47,7 @@ export interface HostedWorkflow {
   status(): WorkflowStatus
 }
 
-interface Leadership {
+interface Leadership extends Pick<PartitionRuns, 'callsOf'> {
   readonly watch: RunWatch
   /** Set in the scheduler's partition. */
   scheduler?: SchedulerState
@@ -87,6 +87,7 @@ export function hostWorkflow(init: WorkflowCodeInit & { readonly cluster: Workfl
     let review = new AbortController()
     const own: Leadership = {
       watch: createRunWatch(scope, timers),
+      callsOf: runs.callsOf,
       reviewSchedule() {
         if (cluster.partitionOf(schedulerOf(process)) !== partition) return
         review.abort()
@@ -188,6 +189,7 @@ export function hostWorkflow(init: WorkflowCodeInit & { readonly cluster: Workfl
     },
     whyKept,
     isDeferred,
+    callsOf: id => [...leaderships.values()].flatMap(one => one.callsOf(id)),
     status,
   }
 }

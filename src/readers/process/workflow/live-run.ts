@@ -36,6 +36,8 @@ const erasedEnd = {
 
 export class LiveRun {
   readonly log: RunLog
+  /** Set while the run works. */
+  calls: OpenCalls | undefined
   readonly #scope: RunScope
   readonly #key: AggregateKey
   readonly #function: RunFunction
@@ -66,6 +68,7 @@ export class LiveRun {
     const turns = () => this.log.readTurns()
     const context = { scope: this.#scope, id: this.#key.id, record, privacy, halt, execution, onLost, turns }
     const calls = new OpenCalls(context, this.wake)
+    this.calls = calls
     for (let failures = 0, isDone = false; !isDone;) {
       try {
         isDone = await this.#advance(calls, privacy, halt)
@@ -81,6 +84,7 @@ export class LiveRun {
         await pause(environment.clock, Math.min(1000, retryDelayMs(++failures)), signal)
       }
     }
+    this.calls = undefined
   }
 
   /** Does the next thing, or waits for it. Returns true if there is nothing left to do. */

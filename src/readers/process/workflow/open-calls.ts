@@ -1,7 +1,14 @@
 // Tracks the steps and commands of one run from their first attempt until a turn has recorded their outcome.
 import { invariant } from '../../../core/assert.ts'
 import type { StepSettings } from './create-flow.ts'
-import { type CallContext, type CallOutcome, callStep, type Failures, sendCommand } from './run-calls.ts'
+import {
+  type CallContext,
+  type CallOutcome,
+  type CallProgress,
+  callStep,
+  type Failures,
+  sendCommand,
+} from './run-calls.ts'
 import type { Open } from './run-record.ts'
 import type { TurnInput } from './turn-step.ts'
 import type { Answer, Stop } from './turns.ts'
@@ -18,6 +25,11 @@ export interface Outcomes extends Pick<TurnInput, 'retries'> {
   /** The names of the calls. */
   readonly names: readonly string[]
 }
+
+const withAttempts = (outcome: CallOutcome, { attempts }: Failures): CallOutcome =>
+  outcome.type === 'answer' && attempts > 0
+    ? { ...outcome, answer: { ...outcome.answer, attempts } }
+    : outcome
 
 export class OpenCalls {
   readonly #context: CallContext
@@ -40,6 +52,10 @@ export class OpenCalls {
 
   get hasOutcomes(): boolean {
     return this.#outcomes.size > 0
+  }
+
+  get progress(): readonly CallProgress[] {
+    return [...this.#running].map(name => ({ name, attempts: 0, ...this.#failures.get(name) }))
   }
 
   /** Returns the recorded calls that nobody makes, as far as there is room for them. An ended run only sends commands. */
@@ -71,7 +87,7 @@ export class OpenCalls {
     this.#running.add(start.name)
     call()
       .then(
-        outcome => outcome && this.#outcomes.set(start.name, outcome),
+        outcome => outcome && this.#outcomes.set(start.name, withAttempts(outcome, failures)),
         (cause: unknown) => (this.#error = { cause }),
       )
       .finally(() => {

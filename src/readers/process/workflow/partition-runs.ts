@@ -8,6 +8,7 @@ import type { Reacted } from '../instance-state.ts'
 import type { IdleRuns } from './idle-runs.ts'
 import { reportEnd } from './keep-schedule.ts'
 import { LiveRun } from './live-run.ts'
+import type { CallProgress } from './run-calls.ts'
 import type { RunScope } from './run-scope.ts'
 
 export interface PartitionRuns {
@@ -15,6 +16,8 @@ export interface PartitionRuns {
   notice(row: StoredEvent, step: Reacted): void
   /** Resolves when the run of this input has nothing left to do. */
   perform(row: StoredEvent, step: Reacted, context: PerformContext): Promise<void>
+  /** Returns the calls that the run is making. */
+  callsOf(id: string): readonly CallProgress[]
 }
 
 /** The number of ended runs whose last step is remembered. */
@@ -41,6 +44,7 @@ export function createPartitionRuns(scope: RunScope, idle: IdleRuns): PartitionR
   }
 
   return {
+    callsOf: id => runs.get(id)?.calls?.progress ?? [],
     notice(row, step) {
       const run = runs.get(row.aggregateId)
       run?.log.notice(row, step, row.data.length)

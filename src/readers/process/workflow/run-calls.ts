@@ -36,7 +36,12 @@ export type CallOutcome =
 export interface Failures {
   attempts: number
   message?: string | undefined
+  /** What the call is doing, for `story`. A backoff lasts until the wall-clock time `dueMs`. */
+  phase?: 'limit' | 'call' | 'backoff'
+  dueMs?: number
 }
+
+export type CallProgress = Readonly<Failures & { name: string }>
 
 export interface CallContext {
   readonly scope: RunScope
@@ -85,12 +90,14 @@ export async function callStep(
     if (failures.attempts >= attemptsMax)
       return failed(name, 'exhausted', `step ${name} has failed ${failures.attempts} times${lastError}`)
     if (leftMs() < 0) return failed(name, 'expired', `giveUpAfter of step ${name} has passed${lastError}`)
+    failures.phase = 'limit'
     const release = await scope.enter(settings, halt, {
       tenant: tenantOf(id),
       isRetry: failures.attempts > 0,
       deadlineMs,
     })
     if (release === undefined) continue
+    failures.phase = 'call'
     let error: unknown
     try {
       const execution = context.execution()
@@ -133,8 +140,8 @@ async function afterFailure(
   const process = code.workflow().name
   const message = locatedMessage(error, messageCharactersMax)
   const attempts = failures.attempts + 1
-  Object.assign(failures, { attempts, message })
   const delayMs = Math.min(waitMsMax, adviceOf(error)?.afterMs ?? backoffMs(attempts, backoff))
+  Object.assign(failures, { attempts, message, phase: 'backoff', dueMs: clock.wallTime() + delayMs })
   throttledLog(log, clock, `workflow/${process}: ${message}`).warn(
     { process, instance: id, partition, attempt: attempts },
     `workflow/${process}: "${name}" of run ${id} failed: ${message}`,
@@ -162,6 +169,7 @@ export async function sendCommand(
     ...(record.key !== undefined && { keys: [record.key] }),
   }
   while (!halt.aborted && !record.isStopped) {
+    failures.phase = 'call'
     try {
       const outcome = await sendAsNew(envelope, one =>
         environment.send(one, { timeoutMs: sendTimeoutMs, signal }),

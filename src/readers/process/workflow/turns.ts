@@ -18,6 +18,8 @@ export interface Answer {
   /** The outcome of an accepted command. `events` is omitted if they are too large. */
   readonly sent?: { readonly sequence: number; readonly events?: readonly EventEnvelope[] }
   readonly failure?: Omit<FlowFailure, 'step'>
+  /** The number of failed attempts before this outcome. */
+  readonly attempts?: number
   /** The sequence of the input whose event this answer uses up. */
   readonly input?: number
   /** That event as the function has received it, if an erasure can change the input. */

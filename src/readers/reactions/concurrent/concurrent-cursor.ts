@@ -208,7 +208,7 @@ export function createConcurrentCursor(init: ConcurrentCursorInit): Cursor {
   }
 
   return {
-    ...laneRequests(init, { state, lanes, runner, load, endStop }),
+    ...laneRequests(init, { state, window, lanes, policy, runner, load, endStop }),
     advance,
     status,
     receive(range) {
@@ -220,6 +220,7 @@ export function createConcurrentCursor(init: ConcurrentCursorInit): Cursor {
     position: () => window.position,
     waitingSinceMs: () => window.waitingSinceMs,
     isPaused: () => state.isPaused,
+    pausedBy: () => init.pausedBy?.(),
     mark: progress.mark,
     isWorking: () => runner.runs.size > 0,
     async logAll() {

@@ -1,10 +1,13 @@
 // Answers an operator's requests to list, retry, park or drop the events of the concurrent cursor.
 
+import { aggregateName } from '../../../core/aggregate/aggregate-name.ts'
 import { GlynError } from '../../../core/errors.ts'
 import { parseEventId } from '../../../core/events/record.ts'
 import { pause } from '../../../time/waiting.ts'
 import type { FailingEvent, ParkedEvent, ParkedOwner } from '../../dead-letters/parked-events.ts'
-import type { CursorInit } from '../cursor/cursor-types.ts'
+import type { Cursor, CursorInit } from '../cursor/cursor-types.ts'
+import { findEventWork, haltOf } from '../lane/event-work.ts'
+import type { FailurePolicy } from '../lane/failure-policy.ts'
 import { refuseIfHalted } from '../write-stop.ts'
 import type { AggregateLane } from './aggregate-lane.ts'
 import type { DeferredEvent } from './deferred-list.ts'
@@ -13,15 +16,15 @@ import type { LaneRunner, RunnerParts } from './lane-runner.ts'
 /** How long a request waits for a dropped event to finish if the drop cannot be stored, and how often it checks. */
 const unstoredDrop = { timeoutMs: 2000, pollMs: 250 } as const
 
-interface RequestParts extends Pick<RunnerParts, 'state' | 'lanes'> {
+interface RequestParts extends Pick<RunnerParts, 'state' | 'window' | 'lanes' | 'policy'> {
   readonly runner: LaneRunner
   readonly load: () => Promise<void>
   /** Lets a cursor continue that `onError: 'stop'` has stopped. */
   readonly endStop: () => void
 }
 
-export function laneRequests(init: CursorInit, parts: RequestParts): ParkedOwner {
-  const { state, lanes, runner, load, endStop } = parts
+export function laneRequests(init: CursorInit, parts: RequestParts): ParkedOwner & Pick<Cursor, 'workOn'> {
+  const { state, window, lanes, policy, runner, load, endStop } = parts
   const { reaction, partition, signal } = init
   const { clock, reasons } = init.environment
 
@@ -33,10 +36,14 @@ export function laneRequests(init: CursorInit, parts: RequestParts): ParkedOwner
     return entry === undefined ? [] : [lane.stored(entry)]
   }
 
-  function shown(listed: DeferredEvent, hasReason: boolean): ParkedEvent {
+  /** While an event is retried, its reason is that of `status`, even if it cannot be stored. */
+  function shown(lane: AggregateLane, listed: DeferredEvent, hasReason: boolean): ParkedEvent {
     const { aggregate, event, type, sequence, attempts, time, state } = listed
     const about = { aggregate, sequence: parseEventId(event)?.sequence ?? 0 }
-    const message = hasReason ? reasons.read(listed, about) : ''
+    const failure = state === 'parked' ? undefined : lane.attempts.failure
+    const read = (): string =>
+      failure === undefined ? reasons.read(listed, about) : policy.reasonOf(failure)
+    const message = hasReason ? read() : ''
     return { aggregate, event, type, sequence, attempts, message, time, state }
   }
 
@@ -66,7 +73,15 @@ export function laneRequests(init: CursorInit, parts: RequestParts): ParkedOwner
   return {
     async parked(reasonsMax = Number.POSITIVE_INFINITY) {
       await load()
-      return lanes.all.flatMap(listedOf).map((listed, at) => shown(listed, at < reasonsMax))
+      const all = lanes.all.flatMap(lane => listedOf(lane).map(listed => ({ lane, listed })))
+      return all.map(({ lane, listed }, at) => shown(lane, listed, at < reasonsMax))
+    },
+    workOn(query) {
+      const own = lanes.of(aggregateName(query.aggregate))
+      const [lane] = own
+      const listed = lane?.entry && { ...shown(lane, lane.stored(lane.entry), true), lane }
+      const halt = haltOf(init, { isStopped: state.hasStopped, isPaused: state.isPaused })
+      return findEventWork({ ...init, policy, window, listed, lanes: () => own, halt }, query)
     },
     async handleParked(action, isChosen, named) {
       await load()
@@ -93,12 +108,12 @@ export function laneRequests(init: CursorInit, parts: RequestParts): ParkedOwner
       await requireDurable(chosen)
       return chosen.length
     },
-    failing: () => lanes.inWindow.flatMap(failingOf),
+    failing: () => lanes.inWindow.flatMap(lane => failingOf(lane, policy)),
     async urge(action, isChosen) {
       refuseIfHalted(init)
       // `handleParked` retries the deferred lanes, so only a request to park applies to them here.
       const eligible = action === 'retry' ? lanes.inWindow : lanes.all.filter(one => one.phase !== 'parked')
-      const chosen = eligible.filter(lane => failingOf(lane).some(isChosen))
+      const chosen = eligible.filter(lane => failingOf(lane, policy).some(isChosen))
       for (const lane of chosen) {
         if (lane.phase === 'running') lane.send({ type: 'request', action })
         else if (action === 'park') {
@@ -116,9 +131,14 @@ export function laneRequests(init: CursorInit, parts: RequestParts): ParkedOwner
   }
 }
 
-function failingOf({ aggregate, attempts, entry, rows: [row] }: AggregateLane): readonly FailingEvent[] {
+function failingOf(
+  { aggregate, attempts, entry, rows: [row] }: AggregateLane,
+  policy: FailurePolicy,
+): readonly FailingEvent[] {
   const { type, index = 0 } = row ?? entry ?? {}
   const { event, count, postponed, failure } = attempts
   if (event === undefined || failure === undefined || type === undefined) return []
-  return [{ aggregate, event, type, index, stopsAll: false, attempts: count + postponed, ...failure }]
+  return [
+    { aggregate, event, type, index, stopsAll: false, attempts: count + postponed, ...policy.shown(failure) },
+  ]
 }

@@ -48,6 +48,11 @@ export class LaneTable {
     return this.#writes > 0
   }
 
+  /** Returns the lanes of one aggregate, by its name. */
+  of(name: string): readonly AggregateLane[] {
+    return [this.#onList.get(name), this.#inWindow.get(name)].filter(lane => lane !== undefined)
+  }
+
   has(lane: AggregateLane): boolean {
     return this.#indexOf(lane).get(lane.name) === lane
   }

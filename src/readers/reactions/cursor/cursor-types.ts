@@ -5,6 +5,7 @@ import type { LastError } from '../../../plugin/error-text.ts'
 import type { ParkedEvents, ParkedOwner } from '../../dead-letters/parked-events.ts'
 import type { LocalRows } from '../causal-order/lane-order.ts'
 import type { PartitionCallStatus } from '../concurrent/call-status.ts'
+import type { EventWork, WorkQuery } from '../lane/event-work.ts'
 import type { BackfillRange } from '../missed-events.ts'
 import type { RoutedRange } from '../partition/partition-routes.ts'
 import type { PausedBy } from '../pauses.ts'
@@ -49,6 +50,10 @@ export interface Cursor extends ParkedOwner {
   position(): number
   waitingSinceMs(): number | null
   isPaused(): boolean
+  /** Undefined during a stop of writes. */
+  pausedBy(): PausedBy | undefined
+  /** Returns what it is doing with these events, unless they are finished. */
+  workOn(query: WorkQuery): readonly EventWork[]
   /** The concurrent cursor orders no lanes across partitions. */
   localRows?(): LocalRows
   /** Returns undefined unless its rows belong to instances, and those without unfinished rows can advance. */

@@ -22,6 +22,7 @@ import { skippingClock } from '../../../time/skipping-clock.ts'
 import { isSameAggregateKey, type ParkedEvent } from '../../dead-letters/parked-events.ts'
 import { listBacklogs } from '../backlogs/backlog-status.ts'
 import { OrderedRows } from '../causal-order/ordered-rows.ts'
+import { findEventWork, haltOf } from '../lane/event-work.ts'
 import { createFailurePolicy } from '../lane/failure-policy.ts'
 import { countWaits, mostFailures } from '../lane/lane.ts'
 import { waitOf } from '../lane/lane-state.ts'
@@ -199,6 +200,12 @@ export function createCursor(init: CursorInit): Cursor {
     position: () => window.position,
     waitingSinceMs: () => window.waitingSinceMs,
     isPaused,
+    pausedBy: () => init.pausedBy?.(),
+    workOn(query) {
+      const halt = haltOf(init, { isStopped: gate.isStopped, isPaused: isPaused() })
+      const listed = parked?.of(query.aggregate)
+      return findEventWork({ ...init, policy, window, listed, lanes: () => lanes.all, halt }, query)
+    },
     localRows: () => ({ rows: ordered?.rows, readIndex: window.readIndex }),
     instancePositions: () =>
       gate.mode === 'running' && window.hasRoom ? window.ownerPositions() : undefined,
@@ -229,7 +236,7 @@ export function createCursor(init: CursorInit): Cursor {
       advance()
       return count
     },
-    failing: () => lanes.failing(),
+    failing: () => lanes.failing(policy.shown),
     async urge(action, isChosen) {
       refuseIfHalted(init)
       const count = lanes.urge(action, isChosen)

@@ -1,6 +1,7 @@
 // Schedules the lanes of the ordered cursor, of which a limited number runs at once. An empty lane is removed.
 import { aggregateNameOfRow } from '../../../core/aggregate/aggregate-name.ts'
 import { eventIdOf, type StoredEvent } from '../../../core/events/record.ts'
+import type { LastError } from '../../../plugin/error-text.ts'
 import {
   type FailingAction,
   type FailingEvent,
@@ -127,8 +128,8 @@ export class Lanes {
     this.#ready.push(lane)
   }
 
-  failing(): readonly FailingEvent[] {
-    return this.all.flatMap(failingOf)
+  failing(shown: (failure: LastError) => LastError): readonly FailingEvent[] {
+    return this.all.flatMap(lane => failingOf(lane, shown))
   }
 
   /** Ends the backoff of the chosen failing lanes, and returns their number. */
@@ -166,15 +167,14 @@ export class Lanes {
 
 const firstIndexOf = ({ rows }: OrderedLane): number => rows[0]?.index ?? 0
 
-function failingOf({
-  name,
-  rows: [row],
-  attempts: { count, postponed, failure },
-}: OrderedLane): readonly FailingEvent[] {
+function failingOf(
+  { name, rows: [row], attempts: { count, postponed, failure } }: OrderedLane,
+  shown = (one: LastError): LastError => one,
+): readonly FailingEvent[] {
   const attempts = count + postponed
   if (row === undefined || attempts === 0 || failure === undefined) return []
   const { type, index } = row
   // The unnamed lane is shared by all events.
   const event = { aggregate: keyOf(row), event: eventIdOf(row), type, index, stopsAll: name === '' }
-  return [{ ...event, attempts, ...failure }]
+  return [{ ...event, attempts, ...shown(failure) }]
 }

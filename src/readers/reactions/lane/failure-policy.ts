@@ -1,15 +1,17 @@
 // Decides what follows a failed attempt, and reports it. Both cursors use this one policy.
 
+import { reasonNotKept } from '../../../core/aggregate/outcome.ts'
 import { runningTime } from '../../../core/clock.ts'
 import { fullMessage } from '../../../core/errors.ts'
 import { eventIdOf, type StoredEvent } from '../../../core/events/record.ts'
 import { locatedMessage } from '../../../core/failures/located-message.ts'
 import { hints } from '../../../core/text/terminal-hints.ts'
-import { createErrorMemory, type LastError, toErrorText } from '../../../plugin/error-text.ts'
+import { createErrorMemory, type LastError, toError, toErrorText } from '../../../plugin/error-text.ts'
 import { throttledLog } from '../../../time/throttled-log.ts'
 import type { Verdict } from '../../blame.ts'
 import { parkedCommand } from '../../dead-letters/parked-command.ts'
 import { messageCharactersMax } from '../../dead-letters/parked-events.ts'
+import { erasedReason } from '../../dead-letters/reasons.ts'
 import { readerOfKey } from '../checkpoint/checkpoint-keys.ts'
 import { Postponed } from '../concurrent/lane-turn.ts'
 import { type Reaction, type ReactionEnvironment, retryDelayMs } from '../reaction.ts'
@@ -90,6 +92,10 @@ export interface FailurePolicy {
   /** Records the failure in the running lane, and decides what follows. */
   judge(lane: Lane, row: StoredEvent, failed: FailedAttempt): Judgement
   lastError(): LastError | null
+  /** Returns a lane's failure as operators may see it. Like a stored reason, it is erased with the data that it may quote. */
+  shown(failure: LastError): LastError
+  /** Like `shown`, as one line with the location in the application's code. */
+  reasonOf(failure: LastError): string
   /** Records and logs a failure that is not the reaction's own, such as a failed read. */
   reportError(error: unknown): void
 }
@@ -97,11 +103,26 @@ export interface FailurePolicy {
 export function createFailurePolicy(init: {
   readonly reaction: Pick<Reaction, 'key' | 'afterFailure' | 'blockerOf'>
   readonly partition: number
-  readonly environment: Pick<ReactionEnvironment, 'clock' | 'log'>
+  readonly environment: Pick<ReactionEnvironment, 'clock' | 'log' | 'derived' | 'reasons'>
 }): FailurePolicy {
   const { reaction, partition } = init
   const { clock, log } = init.environment
   const errors = createErrorMemory(clock)
+  /** The keys whose data a failure may quote, and all of its keys that were destroyed when it occurred. */
+  const quoted = new WeakMap<
+    LastError,
+    { readonly keys: readonly string[]; readonly gone: readonly string[] }
+  >()
+  const isDestroyed = (key: string): boolean => init.environment.derived.isDestroyed(key)
+
+  /** An attempt cannot quote what was already erased at the failure before it. */
+  function noteKeys(failure: LastError, before: LastError | undefined, all: readonly string[]): void {
+    const gone = (before && quoted.get(before)?.gone) ?? []
+    quoted.set(failure, { keys: all.filter(key => !gone.includes(key)), gone: all.filter(isDestroyed) })
+  }
+
+  const shown = (failure: LastError): LastError =>
+    quoted.get(failure)?.keys.some(isDestroyed) ? { ...failure, message: erasedReason, stack: null } : failure
 
   function report(row: StoredEvent, attempt: number, error: unknown, { action, delayMs }: Decision): void {
     const message = locatedMessage(error)
@@ -134,7 +155,10 @@ export function createFailurePolicy(init: {
       }
       const kind = isPostponed ? 'postponed' : 'call'
       const remembered = errors.remember(isPostponed ? { message, stack: null } : toErrorText(error))
+      const before = lane.attempts.failure
       lane.send({ type: 'fail', failure: { kind, message, blocker, error: remembered }, nowMs })
+      const ownKeys = row.key === undefined || row.isErased === true ? [] : [row.key]
+      noteKeys(remembered, before, [...ownKeys, ...lane.failureKeys])
       const { attempts } = lane
       const decision = decideAfterFailure({
         attempts,
@@ -145,13 +169,18 @@ export function createFailurePolicy(init: {
         afterFailure: (count, isParkRequested) =>
           reaction.afterFailure?.(count, row, isParkRequested) ?? 'again',
       })
+      // `status` must not show what the list of parked events withholds.
+      if (decision.action === 'park' && !init.environment.reasons.canKeep(row, lane.failureKeys))
+        errors.remember({ ...remembered, message: reasonNotKept, stack: null })
       return {
         ...decision,
         message: locatedMessage(error, messageCharactersMax),
         report: action => report(row, attempts.count, error, { ...decision, action }),
       }
     },
-    lastError: () => errors.last,
+    lastError: () => errors.last && shown(errors.last),
+    shown,
+    reasonOf: failure => locatedMessage(toError(shown(failure)), messageCharactersMax),
     reportError(error) {
       errors.remember(toErrorText(error))
       const text = `${reaction.key}: ${fullMessage(error)}; retrying`

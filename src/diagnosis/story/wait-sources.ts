@@ -1,0 +1,71 @@
+// What the search for pending work reads, and how it turns a leader's answer into waits with their remedies.
+import { type StoryWait, storyWait } from '../../api/status/story-waits.ts'
+import type { AggregateKey } from '../../core/aggregate/command.ts'
+import type { EventEnvelope } from '../../core/events/event.ts'
+import { asOperand, quoted } from '../../machine/shell-syntax.ts'
+import type { AggregateQuery } from '../../readers/reaction-host/local-work.ts'
+import type { AskedEvent, EventWork } from '../../readers/reactions/lane/event-work.ts'
+import type { StorySources } from './build-story.ts'
+import type { LeaderWork } from './read-work.ts'
+
+/** Each of these reads one aggregate, within a deadline. None scans, so other aggregates cost nothing. */
+export interface WaitSources extends Pick<StorySources, 'events'> {
+  partitionOf(aggregate: AggregateKey): number
+  workOn(query: AggregateQuery): Promise<LeaderWork>
+  /** Returns undefined if the aggregate cannot be loaded. */
+  stateOf(aggregate: AggregateKey): Promise<unknown>
+}
+
+type Owner = StoryWait['owner']
+
+export const asAsked = ({ id, type, sequence, position, time }: EventEnvelope): AskedEvent => ({
+  id,
+  type,
+  sequence,
+  index: position.index,
+  timeMs: Date.parse(time),
+})
+
+export const timeOf = (ms: number | undefined): string | null =>
+  ms === undefined ? null : new Date(ms).toISOString()
+
+const commandGroups = {
+  workflow: 'processes',
+  process: 'processes',
+  activity: 'handlers',
+  handler: 'handlers',
+  consumer: 'consumers',
+  query: 'queries',
+  partition: '',
+} as const
+
+/** `what` is an entry, an event, an aggregate's id or an instance. */
+export const retryCommand = ({ kind, name }: Pick<Owner, 'kind' | 'name'>, what: string): string =>
+  `glyn-node ${commandGroups[kind]} retry ${quoted(name)} ${asOperand(what)}`
+
+export function resumeCommand({ kind, name }: Owner, { pausedBy }: Pick<EventWork, 'pausedBy'>): string {
+  if (pausedBy === 'operator') return `glyn-node ${commandGroups[kind]} resume ${quoted(name)}`
+  return pausedBy === 'restore' ? 'glyn-node resume' : 'glyn-node resume-writes'
+}
+
+/** Returns the fields of a wait that say how its work is going. */
+export function progressOf(owner: Owner, work: EventWork, retried: string): Partial<StoryWait> {
+  const { state, cause = null, behind = null, attempts = 0, reason = null } = work
+  const progress = { state, cause, behind, attempts, reason, due: timeOf(work.dueMs) }
+  if (state === 'paused') return { ...progress, resolve: resumeCommand(owner, work) }
+  if (behind !== null) return { ...progress, resolve: `glyn-node story ${asOperand(behind)}` }
+  const isRetriable = state === 'parked' || (work.isListed === true && owner.kind !== 'workflow')
+  return isRetriable ? { ...progress, resolve: retryCommand(owner, retried) } : progress
+}
+
+/** Says that the leader of the aggregate's partition has not answered in full, if that is so. */
+export function unknownWork(
+  sources: WaitSources,
+  aggregate: AggregateKey,
+  work: LeaderWork,
+): readonly StoryWait[] {
+  if (work.unknown === undefined) return []
+  const name = String(sources.partitionOf(aggregate))
+  const owner = { kind: 'partition', name, instance: null } as const
+  return [storyWait({ owner, kind: 'event', name, state: 'unknown', reason: work.unknown })]
+}

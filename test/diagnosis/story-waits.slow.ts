@@ -1,0 +1,374 @@
+// A story ends with everything that its aggregate is waiting for, whichever reader has the work and whichever node is asked.
+import t from 'tap'
+import { summarizeStory, visibleStory } from '../../src/api/status/story-api.ts'
+import { GlynError } from '../../src/core/errors.ts'
+import { findWaits } from '../../src/diagnosis/story/find-waits.ts'
+import { createWorkReader } from '../../src/diagnosis/story/read-work.ts'
+import {
+  after,
+  defineActivity,
+  defineHandler,
+  defineProcess,
+  defineQuery,
+  every,
+  send,
+} from '../../src/index.ts'
+import { unsupportedMethod } from '../../src/mesh/unsupported-method.ts'
+import { createTestCluster } from '../../src/testing/index.ts'
+import { countReads, happen } from '../readers/backlog/aged-shop.ts'
+import { aggregates, callsOf, stock, workflow } from '../readers/workflow/shop.ts'
+import { createServedWorld } from '../support/served-world.ts'
+import { onVirtualTime } from '../support/virtual-cluster.ts'
+
+const filter = { eventTypes: ['Placed'] }
+const fail = (message: string) => () => {
+  throw new Error(message)
+}
+const processOf = (react, fields = {}) =>
+  defineProcess({
+    name: 'billing',
+    filter: { aggregateTypes: ['order'] },
+    correlate: event => event.aggregate.id,
+    emptyState: {},
+    react,
+    ...fields,
+  })
+
+async function start(t, options) {
+  const cluster = await createTestCluster({ aggregates, partitions: 1, ...options })
+  t.teardown(() => cluster[Symbol.asyncDispose]())
+  const [node] = cluster.nodes
+  const waits = async (of = 'order/o1') => (await node.story(of)).waits
+  return { cluster, node, waits, ...callsOf(node) }
+}
+
+t.test('a failing activity is the same on every node, and after a failover', async t => {
+  const handlers = [defineActivity({ name: 'assess', filter, handle: fail('the model answered 503') })]
+  const { cluster, node, emit } = await start(t, { nodes: 3, handlers })
+  await emit('Placed')
+  await cluster.advance('2m')
+  for (const asked of cluster.nodes) {
+    const { waits } = await asked.story('order/o1')
+    t.match(waits, {
+      length: 1,
+      0: {
+        owner: { kind: 'activity', name: 'assess' },
+        state: 'failing',
+        event: 'order/o1/1',
+        reason: /^the model answered 503 \(story-waits.*:\d+\)$/,
+        resolve: 'glyn-node handlers retry assess order/o1/1',
+      },
+    })
+    t.ok(waits[0].attempts >= 8 && Date.parse(waits[0].due) > cluster.now())
+  }
+  t.match(await node.handlers.retryParked('assess', { of: 'order/o1/1' }), { handled: 1 }, 'the remedy works')
+
+  const { name } = (await node.explain('order', 'o1')).leader
+  cluster.kill(name)
+  await cluster.advance('1m')
+  const other = cluster.nodes[name === 'a' ? 1 : 0]
+  t.match((await other.story('order/o1')).waits, [{ state: 'failing', reason: /503/ }], 'after a failover')
+})
+
+t.test('a call is running, limited, paused and then done', async t => {
+  const slow = defineActivity({
+    name: 'assess',
+    filter,
+    concurrency: 1,
+    timeoutMs: 60_000,
+    handle: async () => (await cluster.sleep('20s')) ?? [],
+  })
+  const { cluster, node, emit, waits } = await start(t, { handlers: [slow] })
+  await emit('Placed')
+  await emit('Placed', 'o2')
+  await cluster.advance('1s')
+  t.match(await waits(), [{ state: 'running', attempts: 0, reason: null }])
+  t.match(await waits('order/o2'), [{ state: 'limited', cause: 'concurrency' }])
+  await node.handlers.pause('assess')
+  await cluster.advance('30s')
+  t.strictSame(await waits(), [])
+  t.match(await waits('order/o2'), [{ state: 'paused', resolve: 'glyn-node handlers resume assess' }])
+  await node.handlers.resume('assess')
+  await cluster.advance('30s')
+  t.strictSame(await waits('order/o2'), [])
+})
+
+t.test('an event waits behind that of another aggregate, also beyond the read window', async t => {
+  const handlers = [defineHandler({ name: 'mail', filter, handle: fail('no mailbox') })]
+  const { cluster, node, emit, waits } = await start(t, { handlers })
+  await emit('Placed')
+  await emit('Placed', 'o2')
+  await emit('Noted', 'o3')
+  await happen(node, ['order', 'Placed'], 2500)
+  await cluster.advance('10s')
+  t.match(await waits(), [{ state: 'failing', reason: /no mailbox/, resolve: null }])
+  const story = await node.story('order/o2')
+  t.match(story.waits, [{ state: 'waiting', behind: 'order/o1/1', reason: null }])
+  t.notMatch(JSON.stringify(visibleStory(story, ({ id }) => id === 'o2')), /o1/)
+  t.strictSame(await waits('order/o3'), [], 'the handler does not want its event')
+  t.match(await waits('order/order-2499'), [{ owner: { name: 'mail' }, state: 'waiting' }])
+})
+
+t.test('the parked events of handlers, process managers, queries and consumers', async t => {
+  const { cluster, node, emit, waits } = await start(t, {
+    handlers: [defineHandler({ name: 'mail', filter, onError: 'park', handle: fail('no mailbox') })],
+    processes: [processOf(fail('no tariff'))],
+    queries: [
+      defineQuery({ name: 'totals', onError: 'park', init() {}, handle: fail('no column'), answer: {} }),
+    ],
+  })
+  await node.consumers.create('ship', { filter, maxAttempts: 1 })
+  await emit('Placed')
+  await cluster.advance('1m')
+  const stop = new AbortController()
+  const consuming = node.consume('ship', fail('no carrier'), { signal: stop.signal })
+  await cluster.advance('10s')
+  stop.abort()
+  await consuming
+  const found = Object.fromEntries((await waits()).map(wait => [wait.owner.kind, wait]))
+  const parked = (reason, resolve) => ({ state: 'parked', event: 'order/o1/1', reason, resolve })
+  t.match(found, {
+    handler: parked(/no mailbox \(story-waits/, 'glyn-node handlers retry mail order/o1/1'),
+    process: parked(/no tariff/, /^glyn-node processes retry billing \S+o1/),
+    query: parked(/no column/, 'glyn-node queries retry totals o1'),
+    consumer: parked(/no carrier/, 'glyn-node consumers retry ship order/o1/1'),
+  })
+  t.equal((await waits()).length, 4)
+})
+
+t.test('each timer has its present date, and a refused command stays until it is dropped', async t => {
+  const reserve = send(stock, 'pen', { type: 'Reserve' })
+  const billing = processOf((_, { type }) =>
+    type === 'Placed'
+      ? [
+          every('1h', send('order', 'o1', { type: 'Meter' }), { name: 'meter' }),
+          after('30d', [reserve], { name: 'renew' }),
+          reserve,
+          reserve,
+        ]
+      : [],
+  )
+  const { cluster, node, emit, waits } = await start(t, { processes: [billing] })
+  await emit('Placed')
+  const placedMs = cluster.now().getTime()
+  await cluster.advance('110h30m')
+  const hoursOf = ({ due }) => due && Math.round((Date.parse(due) - placedMs) / 3_600_000)
+  const found = await waits()
+  t.strictSame(
+    found.map(wait => [wait.name, wait.state, hoursOf(wait)]),
+    [
+      ['meter', 'waiting', 111],
+      ['renew', 'waiting', 720],
+      ['Reserve stock/pen', 'refused', null],
+    ],
+  )
+  t.match(found[2], { reason: 'nothing is left', resolve: 'glyn-node processes retry billing 1.1/o1' })
+  await node.processes.dropRefused('billing', { of: '1.1/o1' })
+  await node.processes.pause('billing')
+  t.match(await waits(), { length: 2, 1: { state: 'paused', resolve: 'glyn-node processes resume billing' } })
+})
+
+t.test('the timers that a shared instance has set for other aggregates are left out', async t => {
+  const remind = (_, { aggregate: { id } }) => [
+    after('1d', [send('order', id, { type: 'Due' })], { name: id }),
+  ]
+  const { cluster, emit, waits } = await start(t, {
+    processes: [processOf(remind, { correlate: () => 'all' })],
+  })
+  await emit('Placed')
+  await emit('Placed', 'o2')
+  await cluster.advance('1s')
+  t.match(await waits(), { length: 1, 0: { kind: 'timer', name: 'o1' } })
+})
+
+t.test('a reason follows the permissions and the erasure of its subject, in every report', async t => {
+  const handle = ({ data }) => fail(`no mail for ${data.name}`)()
+  const common = { filter: { aggregateTypes: ['customer'] }, handle }
+  const { cluster, node } = await start(t, {
+    handlers: [defineHandler({ name: 'mail', ...common }), defineActivity({ name: 'greet', ...common })],
+  })
+  await node.execute('customer', 'c1', { type: 'Register', data: { name: 'Zebulon' } })
+  await cluster.advance('1m')
+  const reports = async () =>
+    [
+      await node.story('customer/c1').then(({ waits }) => waits),
+      (await node.status()).reactions,
+      await node.handlers.parked('greet'),
+      await node.failures.list(),
+    ].map(report => JSON.stringify(report).includes('Zebulon'))
+  t.strictSame(await reports(), [true, true, true, true])
+  const story = await node.story('customer/c1')
+  const seen = (maySee, mayReadStatus) =>
+    visibleStory(
+      story,
+      () => maySee,
+      () => mayReadStatus,
+    ).waits
+  t.match(seen(true, true), [{ reason: /Zebulon/ }, { reason: /Zebulon/ }])
+  t.match(seen(true, false), [
+    { reason: 'you may not read the reason' },
+    { reason: 'you may not read the reason' },
+  ])
+  t.strictSame(seen(false, true), [])
+
+  await node.handlers.pause('mail')
+  await node.handlers.pause('greet')
+  await node.forget('c1')
+  t.strictSame(await reports(), [false, false, false, false])
+  await node.handlers.resume('mail')
+  await cluster.advance('2m')
+  t.match(JSON.stringify((await node.story('customer/c1')).waits), /no mail for Former customer/)
+})
+
+t.test(
+  'a reason that no key covers is shown while it is retried, and by no report once it is parked',
+  async t => {
+    const note = defineHandler({
+      name: 'note',
+      concurrency: 2,
+      onError: 'park',
+      attempts: 12,
+      handle: fail('no pen'),
+    })
+    const { cluster, node, waits } = await start(t, { handlers: [note] })
+    await node.execute('customer', 'c1', { type: 'Note', data: {} })
+    const reasons = async () => [
+      (await waits('customer/c1'))[0].reason,
+      (await node.handlers.parked('note'))[0].message,
+      (await node.status()).reactions[0].lastError.message,
+    ]
+    await cluster.advance('1m')
+    t.match(await reasons(), [/no pen/, /no pen/, /no pen/])
+    await cluster.advance('10m')
+    t.match(await reasons(), [/not kept/, /not kept/, /not kept/])
+  },
+)
+
+t.test('the steps of a run are running, limited and failing before anything is recorded', async t => {
+  const fulfil = workflow(
+    (_, flow) =>
+      Promise.all([
+        flow.step('first', () => cluster.sleep('20s'), { limit: 'one' }),
+        flow.step('second', () => cluster.sleep('20s'), { limit: 'one' }),
+        flow.step('label', fail('503 from the carrier')),
+      ]),
+    { limits: { one: { concurrency: 1 } } },
+  )
+  const { cluster, node, emit, waits } = await start(t, { processes: [fulfil] })
+  await emit('Placed')
+  await cluster.advance('500ms')
+  t.match(await waits(), [
+    { name: 'first', state: 'running' },
+    { name: 'second', state: 'limited' },
+    {
+      name: 'label',
+      state: 'failing',
+      attempts: Number,
+      due: String,
+      reason: /carrier \(story-waits.*:\d+\)$/,
+    },
+  ])
+  await node.processes.pause('fulfil')
+  await cluster.advance('30s')
+  t.match(await waits(), { length: 2, 0: { state: 'paused' }, 1: { state: 'paused' } })
+})
+
+t.test('a wait that began before the newest steps of a long run is still shown', async t => {
+  const fulfil = workflow(async (_, flow) => {
+    const paid = flow.waitFor('Paid', { timeout: '9d' })
+    for (let page = 0; page < 150; page += 1) await flow.step('page', () => page)
+    await paid
+  })
+  const { cluster, node, emit } = await start(t, { processes: [fulfil] })
+  await emit('Placed')
+  await cluster.advance('1m')
+  t.match(summarizeStory(await node.story('order/o1'), () => 'T').slice(1), [
+    'Workflow fulfil/o1: the wait for Paid lasts until T.',
+  ])
+})
+
+t.test('a run whose leader is cut off is never silently missing', async t => {
+  const { cluster, node, emit } = await start(t, {
+    nodes: 3,
+    partitions: 6,
+    processes: [workflow((_, flow) => flow.waitFor('Paid', { timeout: '9d' }))],
+  })
+  await cluster.advance('1m')
+  const leaderOf = async (type, id) => (await node.explain(type, id)).leader.name
+  const ids = Array.from({ length: 30 }, (_, at) => `o${at}`)
+  const leaders = await Promise.all(
+    ids.map(id => Promise.all([leaderOf('order', id), leaderOf('glyn.process.fulfil', id)])),
+  )
+  const at = leaders.findIndex(([order, run]) => order === 'a' && run !== 'a')
+  await emit('Placed', ids[at])
+  await cluster.advance('1s')
+  cluster.cut(leaders[at][1])
+  const startMs = cluster.now().getTime()
+  const story = await node.story(`order/${ids[at]}`)
+  t.match(
+    [...summarizeStory(story, String), ...story.notes].join(),
+    /the wait for Paid lasts|incomplete: fulfil for o\d+ could not be read/,
+    'a new leader may be elected within the deadline',
+  )
+  t.ok(cluster.now().getTime() - startMs < 4000)
+})
+
+t.test('a leader of the previous release, or one that does not answer, is named as unknown', async t => {
+  const { node, emit } = await start(t, {})
+  await emit('Placed')
+  const [event] = await node.loadEvents('order', 'o1')
+  const parts = { events: [{ event, instances: [] }], instances: [], boxes: new Map() }
+  for (const [error, reason] of [
+    [unsupportedMethod('story.work'), /older release/],
+    [new GlynError('TIMEOUT', 'no answer'), /no leader has answered/],
+  ]) {
+    const readWork = createWorkReader({
+      members: { method: () => ({ onLeader: () => Promise.reject(error) }) },
+    })
+    const sources = { partitionOf: () => 1, workOn: query => readWork(1, query, { timeoutMs: 1 }) }
+    t.match(await findWaits(sources, parts), [
+      { owner: { kind: 'partition', name: '1' }, state: 'unknown', reason },
+    ])
+  }
+})
+
+t.test('the rows that a story and a timeline read do not grow with the number of runs', t =>
+  onVirtualTime(t, async world => {
+    const counts = countReads(world, 'a')
+    const fulfil = workflow((_, flow) =>
+      Promise.all([flow.step('scan', () => 1), flow.waitFor('Paid', { timeout: '9d' })]),
+    )
+    const handlers = [defineHandler({ name: 'mail', filter, handle: fail('no mailbox') })]
+    const node = await world.start('a', { aggregates, partitions: 2, processes: [fulfil], handlers })
+    await node.execute('order', 'o1', { type: 'Placed', data: {} })
+    async function cost() {
+      await world.advance(20_000)
+      counts.reset()
+      const { waits } = await node.story('order/o1', { linkedOnly: true })
+      await node.timeline('fulfil', 'o1')
+      return { waits: waits.length, rows: counts.rows, steps: counts.steps }
+    }
+    const alone = await cost()
+    t.match(alone, { waits: 2, rows: 0 })
+    t.ok(alone.steps > 0)
+    await happen(node, ['order', 'Placed'], 1000)
+    t.strictSame(await cost(), alone)
+  }),
+)
+
+t.test('the terminal shows an error as text, and explain does not call the aggregate healthy', async t => {
+  const { start, cli, advance } = await createServedWorld(t)
+  const handlers = [defineActivity({ name: 'assess', filter, handle: fail('503\u001b[2J\nNo luck') })]
+  const node = await start('data', { partitions: 1, aggregates, handlers })
+  await node.execute('order', 'o;1', { type: 'Placed', data: {} })
+  await node.execute('order', 'o2', { type: 'Noted', data: {} })
+  await advance(60_000)
+  const [story, explanation] = [(await cli('story order o;1')).out, (await cli('explain order o;1')).out]
+  const failure =
+    /\nActivity assess: Placed \(order\/o;1\/1\) has failed \d+ times; the next attempt is at \S+Z. Last error: 503\S+No luck \(\S+\)\n {2}After a fix: glyn-node handlers retry assess 'order\/o;1\/1'\n/
+  t.match(story, new RegExp(`${failure.source}$`))
+  t.match(explanation, new RegExp(`${failure.source}To see all .*: glyn-node story 'order/o;1'\n$`))
+  t.notOk((story + explanation).includes('\u001b'))
+  t.match((await cli('explain order o2')).out, /glyn-node story order\/o2\n\nNo problems/)
+  t.match(JSON.parse((await cli('story order o;1 --json --linked-only')).out).waits, [{ state: 'failing' }])
+})
