@@ -29,7 +29,7 @@ export interface InstancesOptions extends ReadOptions {
 }
 
 /** Every {@link RunStatus}. */
-export const runStatuses = [
+export const runStatuses: readonly RunStatus[] = [
   'pending',
   'running',
   'failing',
@@ -37,13 +37,13 @@ export const runStatuses = [
   'finished',
   'failed',
   'ended',
-] as const
+]
 
 /**
  * The status of a workflow's run. It is `pending` if it has events but no start event, `failing` while it retries a step
  * or a command that has failed five times, `stopped` after a bug, and `ended` if an operator has ended it.
  */
-export type RunStatus = (typeof runStatuses)[number]
+export type RunStatus = 'pending' | 'running' | 'failing' | 'stopped' | 'finished' | 'failed' | 'ended'
 
 /** The runs that are at one step, command or wait. */
 export interface StepCount {
