@@ -175,7 +175,7 @@ function Aggregate(props: {
       <Section id="found" title={`${type}/${id}`} about={may('load', aggregate) ? count : undefined}>
         {events.length > 0 && (
           <p>
-            <a href={hrefOfStory(`${type}/${id}`)}>Story</a>: causes, effects and pending timers
+            <a href={hrefOfStory(`${type}/${id}`)}>Story</a>: causes, effects, and what it is waiting for
           </p>
         )}
         {loaded === null && ![id, ''].includes(id.trim()) && (

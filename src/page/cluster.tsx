@@ -8,6 +8,7 @@ import { Activity } from './activity.tsx'
 import { call, usePolled } from './calls.ts'
 import { confirm, Failure, Section, TableHead, useDoing } from './elements.tsx'
 import { formatCount, formatNumber, formatSince, formatTime, withoutIds } from './format.ts'
+import { useHrefOfReader } from './reader-kinds.ts'
 import { resumeCluster } from './resume-cluster.ts'
 import { useMay } from './rights.ts'
 import { hrefOf } from './routes.ts'
@@ -55,6 +56,7 @@ function describeStorage({ node, database }: NodeStatus): string {
 
 function Problems({ status }: { readonly status: NodeStatus }): JSX.Element | null {
   const problems = describeProblems(status, Date.now())
+  const hrefOfReader = useHrefOfReader()
   if (problems.length + status.notes.length === 0) return null
   return (
     <section class="wide" aria-labelledby="problems">
@@ -71,11 +73,12 @@ function Problems({ status }: { readonly status: NodeStatus }): JSX.Element | nu
               </strong>
               {todo !== null && subject === undefined && <span>{adviceOf(todo)}</span>}
               {promise === 'resumed' && <ResumeButton />}
-              {subject !== undefined && (
-                <a href={hrefOf(['processing', subject.kind, subject.name])}>
-                  {subject.hasFailures ? 'Show the failures' : 'Show details'}
-                </a>
-              )}
+              {subject !== undefined &&
+                (subject.hasFailures ? (
+                  <a href={hrefOf(['processing', subject.kind, subject.name])}>Show the failures</a>
+                ) : (
+                  <a href={hrefOfReader(subject.kind, subject.name)}>Show details</a>
+                ))}
             </li>
           )
         })}

@@ -142,40 +142,51 @@ interface Question {
   readonly text: string
   /** The label of the confirm button. */
   readonly action: string
+  /** The label of an input that the user must fill in. */
+  readonly label?: string
 }
 
-let ask: (question: Question) => Promise<boolean> = async () => false
+/** Resolves with the text that the user has entered, or with null if the user has cancelled. */
+let ask: (question: Question) => Promise<string | null> = async () => null
 
 /** Asks the user to confirm an irreversible action. */
-export const confirm = (question: Question): Promise<boolean> => ask(question)
+export const confirm = async (question: Question): Promise<boolean> => (await ask(question)) !== null
+
+/** Like `confirm`, but also asks for a text. Resolves with null if the user has cancelled. */
+export const confirmWithText = (question: Required<Question>): Promise<string | null> => ask(question)
 
 /** The confirmation dialog. Render it once per page. */
 export function Confirmation(): JSX.Element {
   const dialog = useRef<HTMLDialogElement>(null)
-  const [open, setOpen] = useState<(Question & { readonly answer: (isYes: boolean) => void }) | null>(null)
+  const [open, setOpen] = useState<(Question & { readonly answer: (text: string | null) => void }) | null>(
+    null,
+  )
   useEffect(() => {
     ask = question => new Promise(answer => setOpen({ ...question, answer }))
   }, [])
   useEffect(() => {
     if (open !== null) dialog.current?.showModal()
   }, [open])
-  const close = (isYes: boolean): void => {
-    open?.answer(isYes)
+  const close = (text: string | null): void => {
+    open?.answer(text)
     setOpen(null)
     dialog.current?.close()
   }
   return (
-    <dialog ref={dialog} aria-labelledby="question" onCancel={() => close(false)}>
-      <h2 id="question">{open?.title}</h2>
-      <p>{open?.text}</p>
-      <div class="buttons">
-        <button type="button" onClick={() => close(false)}>
-          Cancel
-        </button>
-        <button type="button" class="danger" onClick={() => close(true)}>
-          {open?.action}
-        </button>
-      </div>
+    <dialog ref={dialog} aria-labelledby="question" onCancel={() => close(null)}>
+      <form onSubmit={onSubmitted(read => close(read('text')))}>
+        <h2 id="question">{open?.title}</h2>
+        <p>{open?.text}</p>
+        {open?.label !== undefined && <NameInput label={open.label} name="text" defaultValue="" required />}
+        <div class="buttons">
+          <button type="button" onClick={() => close(null)}>
+            Cancel
+          </button>
+          <button type="submit" class="danger">
+            {open?.action}
+          </button>
+        </div>
+      </form>
     </dialog>
   )
 }

@@ -16,6 +16,10 @@ export const formatRate = (rate: number): string =>
 export const formatMs = (ms: number): string =>
   ms < 1000 ? `${ms < 10 ? ms.toFixed(1) : Math.round(ms)} ms` : `${(ms / 1000).toFixed(1)} s`
 
+/** `35 ms`, `1.2 s`, `3 h 5 min`. The clocks of two machines may differ, so a negative time counts as zero. */
+export const formatElapsed = (ms: number): string =>
+  ms < 1000 ? `${Math.max(0, Math.round(ms))} ms` : ms < 60_000 ? formatMs(ms) : formatDuration(ms)
+
 /** Formats a local time as `2026-03-01 13:00:00 +01:00`, which the options of the CLI accept. */
 export function formatFullTime(moment: number | string): string {
   const { day, time, offset } = localTimeOf(new Date(moment).getTime())

@@ -19,6 +19,8 @@ import { Reactions } from './reader-kinds.ts'
 import { ignoreRepeatedPresses } from './repeated-presses.ts'
 import { type May, mayWith, Rights, useMay } from './rights.ts'
 import { decodePart, eventOfRoute, hrefOf, parseRoute, type Route } from './routes.ts'
+import { RunView } from './run.tsx'
+import { RunsView } from './runs.tsx'
 import { SpeedView } from './speed.tsx'
 import { StoryView } from './story.tsx'
 
@@ -168,6 +170,16 @@ function View(props: {
       />
     )
   if (view === 'events') return <EventsView route={route} />
+  if (view === 'workflows' && type !== undefined && id.length > 0)
+    return (
+      <RunView
+        key={hrefOf(path)}
+        workflow={type}
+        id={id.join('/')}
+        before={route.query.get('before') ?? ''}
+      />
+    )
+  if (view === 'workflows') return <RunsView route={route} />
   if (view === 'speed') return <SpeedView />
   if (view === 'map') return <MapView />
   if (status !== null && view === 'processing')
@@ -191,6 +203,7 @@ const views = [
   ['aggregates', 'Aggregates', ['load', 'execute']],
   ['events', 'Events', ['events']],
   ['questions', 'Questions', ['query']],
+  ['workflows', 'Workflows', ['status']],
   ['processing', 'Processing', ['status']],
   ['speed', 'Speed', ['status']],
   ['map', 'Map', ['status']],
@@ -205,7 +218,9 @@ function Header(props: {
 }): JSX.Element {
   const { verdict, route, status } = props
   const parked = status === null ? 0 : countParked(status)
+  const hasWorkflows = status?.reactions.some(({ workflow }) => workflow !== undefined) === true
   const may = useMay()
+  const shownViews = allowedViews(may).filter(([view]) => view !== 'workflows' || hasWorkflows)
   return (
     <header>
       <div class="top">
@@ -218,7 +233,7 @@ function Header(props: {
       {verdict.state !== 'locked' && (
         <div class="bar">
           <nav aria-label="Views">
-            {allowedViews(may).map(([view, name]) => {
+            {shownViews.map(([view, name]) => {
               const isHere = view === route.view
               return (
                 <a key={view} href={hrefOf([view])} aria-current={isHere ? 'page' : undefined}>

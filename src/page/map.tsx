@@ -3,7 +3,8 @@
 import type { JSX } from 'preact'
 import { useMemo, useState } from 'preact/hooks'
 import type { FailureList } from '../api/readers/failures-api.ts'
-import type { Flow } from '../api/status/activity.ts'
+import type { ReactionTotal } from '../api/readers/reaction-totals.ts'
+import type { Flow, FlowBox } from '../api/status/activity.ts'
 import { usePolled } from './calls.ts'
 import { Failure, Missing, Section, TableHead, useRectangles } from './elements.tsx'
 import { formatCount, formatNumber } from './format.ts'
@@ -17,17 +18,26 @@ const pollMs = 5000
 const manyBoxes = 15
 /** A narrower window gets thin lines, because the columns are close together. */
 const deskPx = 720
+/** The Speed view has all steps of a workflow. */
+const stepsMax = 12
 const nothing: FailureList = { owners: [], silent: [] }
 
 function titlesOf({ boxes }: Graph): readonly string[] {
   const hasRoutes = boxes.some(box => box.kind === 'route' && !box.isAsking)
-  const hasProcesses = boxes.some(({ kind }) => kind === 'process')
-  const senders = !hasRoutes ? 'Process managers' : hasProcesses ? 'Routes and processes' : 'Routes'
+  const processes = boxes.flatMap(box => (box.kind === 'process' ? box : []))
+  const workflows = processes.filter(({ steps }) => steps !== undefined).length
+  const own =
+    workflows === 0 ? 'Process managers' : workflows === processes.length ? 'Workflows' : 'Processes'
+  const senders = !hasRoutes ? own : processes.length > 0 ? 'Routes and processes' : 'Routes'
   return [senders, 'Aggregates', 'Readers', 'Routes that ask']
 }
 
-function hrefOfBox({ kind, name }: MapBox): string {
+const stepsOf = (box: MapBox): FlowBox['steps'] => (box.kind === 'process' ? box.steps : undefined)
+
+function hrefOfBox(box: MapBox): string {
+  const { kind, name } = box
   if (kind === 'route') return hrefOf(['speed'])
+  if (stepsOf(box) !== undefined) return hrefOf(['workflows', name])
   return kind === 'aggregate'
     ? hrefOf(['events'], { aggregateType: name })
     : hrefOf(['processing', kind, name])
@@ -70,6 +80,9 @@ function Drawing({ flow, failures }: { readonly flow: Graph; readonly failures: 
   /** The box whose lines are highlighted. */
   const [chosen, setChosen] = useState<number | null>(null)
   const { grid, rectangles } = useRectangles(flow)
+  const hasWorkflows = boxes.some(box => stepsOf(box) !== undefined)
+  const totals =
+    usePolled<readonly ReactionTotal[]>(hasWorkflows ? 'v1/processes' : null, pollMs).answer ?? []
   const columns = columnsOf(flow)
     .map((indexes, column) => ({ title: titlesOf(flow)[column], indexes }))
     .filter(column => column.indexes.length > 0)
@@ -121,7 +134,7 @@ function Drawing({ flow, failures }: { readonly flow: Graph; readonly failures: 
           <ul>
             {column.map(index => (
               <li key={index}>
-                <Box {...{ flow, failures, index }} onChoose={setChosen} />
+                <Box {...{ flow, failures, totals, index }} onChoose={setChosen} />
               </li>
             ))}
           </ul>
@@ -134,10 +147,11 @@ function Drawing({ flow, failures }: { readonly flow: Graph; readonly failures: 
 function Box(props: {
   readonly flow: Graph
   readonly failures: FailureList
+  readonly totals: readonly ReactionTotal[]
   readonly index: number
   readonly onChoose: (index: number | null) => void
 }): JSX.Element | null {
-  const { flow, failures, index, onChoose } = props
+  const { flow, failures, totals, index, onChoose } = props
   const kindOf = useKindOf()
   const box = flow.boxes[index]
   if (box === undefined) return null
@@ -146,11 +160,14 @@ function Box(props: {
     kind === 'route'
       ? box.failed
       : (failures.owners.find(owner => owner.kind === kind && owner.name === name)?.total ?? 0)
+  const steps = stepsOf(box)
+  const { stopped, failing } = totals.find(one => one.kind === kind && one.name === name)?.workflow ?? {}
+  const stuck = (stopped?.count ?? 0) + (failing?.count ?? 0)
   const choose = (): void => onChoose(index)
   const leave = (): void => onChoose(null)
   return (
     <a
-      class={`box ${kind} ${failed > 0 ? 'failed' : ''}`}
+      class={`box ${kind} ${failed + stuck > 0 ? 'failed' : ''}`}
       data-box={index}
       href={hrefOfBox(box)}
       onMouseEnter={choose}
@@ -174,7 +191,22 @@ function Box(props: {
       {failed > 0 ? (
         <span class="bad">{formatCount(failed, 'failure')}</span>
       ) : (
-        !['aggregate', 'process', 'route'].includes(kind) && <span class="dim">{kindOf(kind, name)}</span>
+        !['aggregate', 'process', 'route'].includes(kindOf(kind, name)) && (
+          <span class="dim">{kindOf(kind, name)}</span>
+        )
+      )}
+      {stuck > 0 && <span class="bad">{formatCount(stuck, 'stuck run')}</span>}
+      {steps?.slice(0, stepsMax).map(step => (
+        <span key={step.name} class="attempts">
+          {step.name}{' '}
+          <span class={step.failed > 0 ? 'bad' : 'dim'}>
+            {step.failed > 0 && `${formatNumber(step.failed)} failed of `}
+            {formatNumber(step.count)}
+          </span>
+        </span>
+      ))}
+      {steps !== undefined && steps.length > stepsMax && (
+        <span class="dim">and {steps.length - stepsMax} more</span>
       )}
     </a>
   )

@@ -23,6 +23,7 @@ import { OwnerFailures } from './failures.tsx'
 import { formatCount, formatNumber, formatSince, formatTime } from './format.ts'
 import { Instances } from './instances.tsx'
 import { Lag, rememberLags } from './lag.tsx'
+import { useHrefOfReader } from './reader-kinds.ts'
 import { resumeCluster } from './resume-cluster.ts'
 import { useMay } from './rights.ts'
 import { hrefOf } from './routes.ts'
@@ -128,7 +129,7 @@ export function ProcessingView({ status, refresh, path }: ViewProps): JSX.Elemen
       {(isWhole || shownReactions.length > 0) && (
         <Section
           id="reactions"
-          title="Handlers, activities and process managers"
+          title="Workflows, handlers, activities and process managers"
           about={ofCluster === null ? `for the partitions that ${node.name} leads` : 'on all nodes'}
         >
           {reactions.length === 0 && <p class="dim">There are none.</p>}
@@ -139,7 +140,9 @@ export function ProcessingView({ status, refresh, path }: ViewProps): JSX.Elemen
           </ul>
         </Section>
       )}
-      {path[0] === 'process' && shownReactions[0] && <Instances key={wanted} name={shownReactions[0].name} />}
+      {path[0] === 'process' && shownReactions[0] && !shownReactions[0].workflow && (
+        <Instances key={wanted} name={shownReactions[0].name} />
+      )}
       {(isWhole || shownConsumers.length > 0) && (
         <Section id="consumers" title="Consumers" about="workers outside the cluster">
           {consumers.length === 0 && <p class="dim">There are none.</p>}
@@ -317,6 +320,7 @@ function ReactionItem(props: {
   const { missing = [], lastErrorNode = null, activeVersion = 1 } = reaction
   const doing = useDoing()
   const may = useMay()
+  const hrefOfReader = useHrefOfReader()
   const isFailing = state !== 'running' && state !== 'loading'
   const isRoutine = isRoutineRetry(reaction)
   const isPaused = pausedBy !== undefined
@@ -353,7 +357,9 @@ function ReactionItem(props: {
             ...(activeVersion > 1 ? [`version ${activeVersion} is active`] : []),
           ]}
         >
-          {kind === 'process' && <a href={hrefOf(['processing', kind, name])}>Instances</a>}
+          {kind === 'process' && (
+            <a href={hrefOfReader(kind, name)}>{reaction.workflow ? 'Runs' : 'Instances'}</a>
+          )}
           {missing.length > 0 && <p>{describeMissing(missing)}</p>}
           {describeWork(reaction, Date.now()).map(line => (
             <p key={line}>{line}</p>

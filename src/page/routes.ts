@@ -48,3 +48,9 @@ export function hrefOfEvent(id: string): string {
 
 /** `of` is an aggregate such as `order/o-300`, or an event, command or correlation id. */
 export const hrefOfStory = (of: string): string => hrefOf(['story', of])
+
+export const hrefOfRun = (
+  workflow: string,
+  id: string,
+  query: Readonly<Record<string, string>> = {},
+): string => hrefOf(['workflows', workflow, id], query)

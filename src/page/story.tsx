@@ -1,6 +1,7 @@
 // Draws a story with one lane per process and aggregate, and time running downwards. Solid arrows link a command to its
 // result, and dotted ones an event to the process that received it. The view updates live.
 import type { JSX } from 'preact'
+import { useRef } from 'preact/hooks'
 import {
   askedAgain,
   describeCall,
@@ -11,10 +12,13 @@ import {
 } from '../api/status/story-api.ts'
 import { formatDuration } from '../core/text/format.ts'
 import { usePolled } from './calls.ts'
-import { Failure, useRectangles } from './elements.tsx'
+import { Failure, Section, useRectangles } from './elements.tsx'
 import { formatJson, formatTime, shorten } from './format.ts'
-import { hrefOf, hrefOfAggregate, hrefOfEvent } from './routes.ts'
+import { useHrefOfReader } from './reader-kinds.ts'
+import { useMay } from './rights.ts'
+import { hrefOf, hrefOfAggregate, hrefOfEvent, hrefOfRun } from './routes.ts'
 import { arrowsOf, rowsOf } from './story-layout.ts'
+import { Waits } from './waits.tsx'
 
 const pollMs = 2000
 const dataMax = 90
@@ -26,6 +30,8 @@ export function StoryView({ of }: { readonly of: string }): JSX.Element {
   // The search can take seconds, and the linked steps need none.
   const linked = usePolled<Story>(searched === null ? `${path}?linkedOnly=true` : null, pollMs)
   const answer = searched ?? linked.answer
+  const may = useMay()
+  const end = useRef<HTMLDivElement>(null)
   if (answer === null)
     return (
       <main class="single">
@@ -33,7 +39,8 @@ export function StoryView({ of }: { readonly of: string }): JSX.Element {
         {error === null ? <p class="dim">Loading …</p> : <Failure error={error} />}
       </main>
     )
-  const { about, boxes, notes } = answer
+  const { about, boxes, notes, waits = [] } = answer
+  const runs = answer.lanes.filter(({ isWorkflow }) => isWorkflow && may('status'))
   const first = boxes[0]
   const last = boxes.at(-1)
   const tookMs =
@@ -49,9 +56,23 @@ export function StoryView({ of }: { readonly of: string }): JSX.Element {
         </p>
       </div>
       <ul class="words" aria-label="Summary">
-        {summarizeStory(answer, formatTime).map(words => (
+        {summarizeStory({ ...answer, waits: [] }, formatTime).map(words => (
           <li key={words}>{words}</li>
         ))}
+        {runs.map(({ name, aggregate: { id } }) => (
+          <li key={hrefOfRun(name, id)}>
+            <a href={hrefOfRun(name, id)}>
+              The timeline of the run {name}/{id}
+            </a>
+          </li>
+        ))}
+        {waits.length > 0 && (
+          <li>
+            <button type="button" onClick={() => end.current?.focus()}>
+              Show what it is waiting for
+            </button>
+          </li>
+        )}
         {searched === null && error === null && (
           <li class="wait">Searching for the commands of handlers and other clients …</li>
         )}
@@ -63,6 +84,13 @@ export function StoryView({ of }: { readonly of: string }): JSX.Element {
       </ul>
       <Failure error={error} />
       <Drawing story={answer} />
+      {waits.length > 0 && (
+        <div ref={end} tabIndex={-1}>
+          <Section id="waits" title="What it is waiting for">
+            <Waits waits={waits} isLinked />
+          </Section>
+        </div>
+      )}
     </main>
   )
 }
@@ -129,16 +157,19 @@ function Drawing({ story }: { readonly story: Story }): JSX.Element {
 
 function LaneTitle({ lane, index }: { readonly lane: StoryLane; readonly index: number }): JSX.Element {
   const { kind, name, aggregate } = lane
+  const hrefOfReader = useHrefOfReader()
   return (
     <div class="lane" style={{ gridColumn: index + 2 }}>
       <h2>
         {kind === 'aggregate' ? (
           <a href={hrefOfAggregate(aggregate)}>{name}</a>
         ) : (
-          <a href={hrefOf(['processing', 'process', name])}>{name}</a>
+          <a href={hrefOfReader('process', name)}>{name}</a>
         )}
       </h2>
-      <p class="dim">{kind === 'aggregate' ? 'events' : `decisions for ${aggregate.id}`}</p>
+      <p class="dim">
+        {kind === 'aggregate' ? 'events' : `${lane.isWorkflow ? 'run' : 'decisions for'} ${aggregate.id}`}
+      </p>
     </div>
   )
 }
@@ -214,7 +245,7 @@ function Box(props: {
           {reason !== null && <p class="bad">{reason}</p>}
           {isEnd && endReason === undefined && !hasFailed && <strong class="good">finished</strong>}
           {endReason !== undefined && <strong class="wait">{`${title}: ${endReason}`}</strong>}
-          {quiet && <p class="dim">{isTimer ? '' : 'no action'}</p>}
+          {quiet && <p class="dim">{isTimer ? '' : lane?.isWorkflow ? `received ${title}` : 'no action'}</p>}
         </>
       )}
     </article>

@@ -1,9 +1,9 @@
 // Checks a page with axe, on a desktop and on a phone. `SCREENSHOTS=<folder>` saves pictures of it.
 import { readFileSync } from 'node:fs'
 import { createRequire } from 'node:module'
-import { join } from 'node:path'
 import type { Page } from 'playwright-core'
 import type { Test } from 'tap'
+import { savePicture } from './save-picture.ts'
 
 const axe = readFileSync(createRequire(import.meta.url).resolve('axe-core/axe.min.js'), 'utf8')
 
@@ -11,20 +11,18 @@ export async function inspectPage(t: Test, page: Page, name: string): Promise<vo
   await page.evaluate(axe)
   for (const [device, viewport, colorScheme] of [
     ['phone', { width: 390, height: 844 }, 'dark'],
-    ['desktop', { width: 1280, height: 800 }, 'light'],
+    ['desk', { width: 1280, height: 800 }, 'light'],
   ] as const) {
     await page.setViewportSize(viewport)
     await page.emulateMedia({ colorScheme })
     const violations = await page.evaluate(
-      'axe.run().then(found => found.violations.map(({ id, nodes }) => [id, nodes[0].html]))',
+      'axe.run({ resultTypes: ["violations"] }).then(found => found.violations.map(({ id, nodes }) => [id, nodes[0].html]))',
     )
     t.same(violations, [], `${name} is accessible on a ${device}`)
     t.ok(
       await page.evaluate('document.documentElement.scrollWidth <= innerWidth'),
       `${name} fits on a ${device}`,
     )
-    const folder = process.env['SCREENSHOTS']
-    if (folder !== undefined)
-      await page.screenshot({ path: join(folder, `portal-${name}-${device}.png`), fullPage: true })
+    await savePicture(page, `${name}-${device}-${colorScheme}`, page.locator('body, main > *').last())
   }
 }

@@ -1,6 +1,6 @@
 // The page of a node in a real Chromium, as people use it: by what they see and by the roles that a screen reader names, never by the
 // insides of the page. With SCREENSHOTS=docs/images it makes the pictures of the manual anew.
-import { cpSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { cpSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { createRequire } from 'node:module'
 import { join } from 'node:path'
 import type { Page } from 'playwright-core'
@@ -9,15 +9,13 @@ import { createControlClient } from '../../src/client/control-client.ts'
 import { ask, createWorkplace, eventually, repository, runHere, settled } from '../e2e/real-node.ts'
 import { httpToken, withToken } from '../support/http-token.ts'
 import { freePort } from '../support/postgres-server.ts'
+import { savePicture } from './save-picture.ts'
 import { startBrowser } from './start-browser.ts'
 
 t.setTimeout(900_000)
 const soonMs = 90_000
 const workplace = createWorkplace()
 t.teardown(() => workplace.close())
-const pictures = process.env['SCREENSHOTS']
-/** An empty folder gets all pictures, and any other folder only those that it already has. */
-const wanted = pictures === undefined ? [] : readdirSync(pictures)
 const axe = readFileSync(createRequire(import.meta.url).resolve('axe-core/axe.min.js'), 'utf8')
 
 // The orders of the example, a query with a bug that the tests switch on, and a handler that fails at one order.
@@ -159,11 +157,7 @@ async function look(
       t.same(violations, [], `${name}, ${device}, ${colorScheme}`)
       const width = (await page.evaluate('document.documentElement.scrollWidth')) as number
       t.ok(width <= viewport.width, `${name} fits a ${device}`)
-      const picture = `${name}-${device}-${colorScheme}.png`
-      if (pictures === undefined || (wanted.length > 0 && !wanted.includes(picture))) continue
-      const bottom = await last.evaluate(element => element.getBoundingClientRect().bottom + scrollY)
-      const clip = { x: 0, y: 0, width: viewport.width, height: Math.ceil(bottom) + 16 }
-      await page.screenshot({ path: join(pictures, picture), clip, fullPage: true })
+      await savePicture(page, `${name}-${device}-${colorScheme}`, last)
     }
   }
   await page.setViewportSize({ width: 1280, height: 900 })
