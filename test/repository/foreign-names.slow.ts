@@ -1,8 +1,9 @@
 // Each list in `src` that repeats the names of another module is compared with that module. The lists of `node:crypto`,
 // `Temporal.Now` and SQLite's functions are in core/code/replayed.test.ts, and a statement's in user-statement.test.ts.
 
+import { execFileSync } from 'node:child_process'
 import dns from 'node:dns'
-import { globSync, readFileSync } from 'node:fs'
+import { globSync, readFileSync, writeFileSync } from 'node:fs'
 import { METHODS } from 'node:http'
 import { constants } from 'node:os'
 import { join } from 'node:path'
@@ -13,7 +14,7 @@ import { generateKeyPair } from 'jose'
 import t from 'tap'
 import { z } from 'zod'
 import { createProgram } from '../../src/cli/create-program.ts'
-import { createMemoryIo } from '../support/memory-io.ts'
+import { createFolder, createMemoryIo } from '../support/memory-io.ts'
 
 const root = join(import.meta.dirname, '../..')
 const read = (path: string): string => readFileSync(join(root, path), 'utf8')
@@ -148,6 +149,23 @@ t.test('jose has each algorithm, multiaddr each protocol, and zod each field', a
       ofZod,
     ),
     [],
+  )
+})
+
+t.test('the AWS SDK has each name of an S3 error', async t => {
+  const folder = await createFolder(t)
+  writeFileSync(join(folder, 'package.json'), '{ "private": true }')
+  const install = ['install', '--no-audit', '--no-fund', '@aws-sdk/client-s3@3']
+  execFileSync('npm', install, { cwd: folder, stdio: ['ignore', 'ignore', 'inherit'] })
+  // It has a class for only a few errors. Its declarations list the codes of the others, under `_Error`.
+  const sdk = globSync('node_modules/@aws-sdk/client-s3/dist-types/{models,commands}/*.d.ts', { cwd: folder })
+    .concat(globSync('node_modules/@{aws-sdk,smithy}/*/dist-cjs/**/*.js', { cwd: folder }))
+    .flatMap(path => found(readFileSync(join(folder, path), 'utf8'), /\b[A-Z][a-z]+[A-Z]\w+/g))
+  const names = found(read('src/features/archive/locations/s3-errors.ts'), /'([A-Z][a-z]+[A-Z]\w+)'/g)
+  t.same(
+    missing(names, sdk),
+    ['InvalidRegionName', 'ObjectLockedByBucketPolicy'],
+    'only other services send these',
   )
 })
 
