@@ -34,6 +34,32 @@ t.test('it counts the changed rows of a query, and shows them only on request', 
   )
 })
 
+t.test('a new migration is a rebuild, although no tracked file has changed', async t => {
+  const folder = "import.meta.dirname + '/../migrations/'"
+  const migrating = {
+    ...edited(
+      shop,
+      ['queries', 'import {', "import { readdirSync, readFileSync } from 'node:fs'; import {"],
+      [
+        'queries',
+        /db\.exec\(.*/g,
+        `{ for (const name of readdirSync(${folder})) db.exec(readFileSync(${folder} + name, 'utf8')) },`,
+      ],
+    ),
+    'migrations/1.sql': 'create table if not exists orders (id text primary key, total integer not null)',
+  }
+  const added = { 'migrations/2.sql': 'create table if not exists notes (text text)' }
+  const notes = async (check, files) =>
+    (await check(files)).findings.filter(({ check }) => check === 'rebuild' || check === 'tables')
+  const { check } = await runShop(t, migrating)
+  t.same(await notes(check, { ...migrating, 'migrations/2.sql': '-- Nothing yet.' }), [])
+  t.match(await notes(check, { ...migrating, ...added }), [
+    { text: 'will be rebuilt (3 events), because the schema that its init creates has changed' },
+  ])
+  const kept = edited(migrating, ['queries', "'orders',", "'orders', rebuildOn: 'version',"])
+  t.notOk((await notes(check, { ...kept, ...added })).some(({ check }) => check === 'rebuild'))
+})
+
 t.test('other code in another file is a rebuild, whatever rebuildOn says', async t => {
   const { check } = await runShop(t)
   const kept = edited(shop, doubled, ['queries', "'orders',", "'orders', rebuildOn: 'version',"])

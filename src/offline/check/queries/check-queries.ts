@@ -4,6 +4,7 @@ import { messageOf } from '../../../core/errors.ts'
 import { passesSinceRenamed } from '../../../core/events/event-filter.ts'
 import type { NormalQuery } from '../../../readers/query/query-declaration.ts'
 import { fingerprintOf, isOfAnotherFile, ownerOf, whyRebuilt } from '../../../readers/query/rebuild-rule.ts'
+import { schemaOf } from '../../../readers/query/thread/read-model/check-init.ts'
 import type { ReadModel } from '../../../readers/query/thread/read-model/read-model.ts'
 import { PersonalReadError } from '../../../readers/query/thread/watch-reads.ts'
 import { describeUnreadable } from '../../../readers/query/verify/compare-tables.ts'
@@ -43,8 +44,14 @@ async function checkBuilds(
   const fingerprint = fingerprintOf(query.definition, query.parts)
   const names = { file: query.parts[0]?.file ?? null, name: query.name, formerly: query.storedName }
   const isForeign = isOfAnotherFile(before && ownerOf(before.parts[0]?.file ?? null), names)
-  const why =
+  const whyByCode =
     previous && whyRebuilt(previous, isForeign ? { ...fingerprint, rebuildOn: 'code' } : fingerprint)
+  const hasOtherSchema =
+    before !== undefined && whyByCode === null && differInSchema(context, before.definition, query.definition)
+  const why =
+    hasOtherSchema && query.definition.rebuildOn === 'code'
+      ? 'the schema that its init creates has changed'
+      : whyByCode
   const isKept = why === null
   const rebuild =
     old === null || isKept || (before === undefined && hasUnloaded(old, 'query'))
@@ -58,7 +65,9 @@ async function checkBuilds(
     ]
   }
   const isChanged =
-    before?.hash !== query.hash || hasChangedUpcasts(context, query.definition.definition?.filter)
+    before?.hash !== query.hash ||
+    hasOtherSchema ||
+    hasChangedUpcasts(context, query.definition.definition?.filter)
   if (query.definition.form === 'function')
     return isChanged || !isKept
       ? skip('a function query is never called, because it has side effects')
@@ -114,6 +123,19 @@ async function checkBuilds(
     ...ofBuild,
     ...rebuild.map(notice => (changes ? { ...notice, tables: changes.certain } : notice)),
   ]
+}
+
+/** `init` may take its schema from files that no hash covers, such as a folder of migrations. */
+function differInSchema({ code }: CheckContext, ...queries: readonly NormalQuery[]): boolean {
+  if (queries.some(({ definition }) => definition?.init === undefined)) return false
+  try {
+    const schemas = new Set<string>()
+    for (const { definition } of queries) code.run(() => schemas.add(schemaOf(db => definition?.init?.(db))))
+    return schemas.size > 1
+  } catch {
+    // The build of the read model runs `init` again, and reports its failure.
+    return false
+  }
 }
 
 function rebuildNotice(
