@@ -10,6 +10,8 @@ import {
 import type { Clock } from '../../core/clock.ts'
 import { GlynError, hasCode, messageOf } from '../../core/errors.ts'
 import { decodeJson, encodeJson } from '../../core/json/json.ts'
+import { checkEncodable } from '../../core/json/json-size.ts'
+import { limits } from '../../core/limits.ts'
 import { hash32 } from '../../core/partitions/hash.ts'
 import type { CopyState } from '../../readers/query/copy-state.ts'
 import type { QueryCopies } from '../../readers/query/query-copies.ts'
@@ -284,6 +286,7 @@ const isLostOnTheWay = (error: unknown): boolean =>
   hasCode(error, 'PEER_UNREACHABLE', 'OUTCOME_UNKNOWN', 'SHUTTING_DOWN', 'UNAVAILABLE')
 
 function checkJson<Input>(input: Input): Input {
+  checkEncodable('the question has', input, limits.commandBytesMax)
   try {
     JSON.stringify(input)
     return input

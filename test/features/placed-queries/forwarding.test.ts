@@ -41,6 +41,20 @@ t.test('a forwarded question has the position tokens and the errors of a local o
   }),
 )
 
+t.test('huge parameters are refused before they are encoded, with and without a copy', t =>
+  onVirtualTime(t, async world => {
+    const cluster = placedCluster(world, { copies: 1 })
+    const { holders, others } = await cluster.startAll('a', 'b', 'c')
+    // Their JSON would have a gigabyte.
+    const parameters = { ids: Array(1000).fill('x'.repeat(2 ** 20)) }
+    const refusal = { code: 'MESSAGE_TOO_LARGE', message: /^the question has more than 4194304 bytes/ }
+    for (const node of [holders[0], others[0]].map(peerId => cluster.node(peerId))) {
+      await t.rejects(node.query('totals', 'of', parameters), refusal)
+      await t.rejects(node.watch('totals', 'of', parameters)[Symbol.asyncIterator]().next(), refusal)
+    }
+  }),
+)
+
 t.test('abandoned questions do not occupy the copy', t =>
   onVirtualTime(t, async world => {
     const cluster = placedCluster(world, { copies: 1 })

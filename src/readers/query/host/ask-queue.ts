@@ -5,6 +5,7 @@ import { GlynError, messageOf } from '../../../core/errors.ts'
 import { locatedMessage } from '../../../core/failures/located-message.ts'
 import type { Positions } from '../../../core/history/position.ts'
 import { checkDepth } from '../../../core/json/json-depth.ts'
+import { checkEncodable } from '../../../core/json/json-size.ts'
 import { stringify } from '../../../core/json/non-json-values.ts'
 import { checkBytes, limits } from '../../../core/limits.ts'
 import { type ErrorText, toError } from '../../../plugin/error-text.ts'
@@ -424,6 +425,7 @@ export const isOperation = (kind: AskKind | undefined): boolean =>
   kind === 'parked' || kind === 'retry' || kind === 'drop' || kind === 'keys'
 
 function toJson(parameters: Readonly<Record<string, unknown>>): string {
+  checkEncodable('the question has', parameters, limits.commandBytesMax)
   let json: string
   try {
     json = stringify(parameters, 'parameters') as string
