@@ -8,6 +8,13 @@ import { z as z3 } from 'zod/v3'
 
 const isObject = value => typeof value === 'object' && value !== null && !Array.isArray(value)
 const isEven = value => typeof value === 'number' && value % 2 === 0
+function isBigintInput(value) {
+  try {
+    return typeof BigInt(value) === 'bigint'
+  } catch {
+    return false
+  }
+}
 const mapFields = (fields, map) =>
   Object.fromEntries(Object.entries(fields).map(([name, field]) => [name, map(...field)]))
 
@@ -15,10 +22,18 @@ const mapFields = (fields, map) =>
 export function fitsModel([kind, inner, other], value) {
   switch (kind) {
     case 'unknown':
+    case 'refined unknown':
+    case 'transformed unknown':
       return true
+    case 'template':
+      return typeof value === 'string' && value.startsWith('a')
+    case 'coerced bigint':
+      return isBigintInput(value)
     case 'string':
     case 'long string':
     case 'transformed string':
+    case 'parsed string':
+    case 'encoded string':
       return typeof value === 'string'
     case 'number':
     case 'small integer':
@@ -55,16 +70,28 @@ export function fitsModel([kind, inner, other], value) {
         Object.entries(inner).every(([name, [presence, type]]) =>
           name in value
             ? fitsModel(type, value[name])
-            : presence === 'optional' || (presence === 'required' && fitsModel(type, undefined)),
+            : presence === 'optional' ||
+              presence === 'empty default' ||
+              (presence === 'required' && fitsModel(type, undefined)),
         )
       )
   }
 }
 
-/** Returns data that also keeps all limits. It is the value of every default too. */
+const inputs = {
+  'transformed string': '',
+  'parsed string': '12',
+  'encoded string': 'true',
+  'coerced bigint': '12',
+}
+const bigints = { 'coerced bigint': 12n }
+const outputs = { 'transformed string': 0, 'parsed string': 12, 'encoded string': true, ...bigints }
+
+/** Returns data that also keeps all limits. It is the stored value of every default too. `values` replaces some leaves. */
 export function exampleOf([kind, inner, other], options = { hasDefaults: true }) {
   const of = type => exampleOf(type, options)
-  if (kind.includes('string') || kind === 'unknown') return 'abc'
+  if (kind in inputs) return options.values?.[kind] ?? inputs[kind]
+  if (kind.includes('string') || kind.includes('unknown') || kind === 'template') return 'abc'
   if (kind.includes('number') || kind === 'small integer' || kind === 'custom') return 2
   if (kind.includes('boolean')) return true
   if (kind === 'enum') return 'x'
@@ -74,11 +101,14 @@ export function exampleOf([kind, inner, other], options = { hasDefaults: true })
   if (kind === 'record') return { key: of(inner) }
   if (kind === 'intersection') return { ...of(inner), ...of(other) }
   // Without its defaults, the data could mean the other option.
-  if (kind === 'union') return exampleOf(inner)
+  const whole = type => exampleOf(type, { ...options, hasDefaults: true })
+  if (kind === 'union') return whole(inner)
   // `refused` fails every validation, after which no option of a union is chosen.
-  if (kind === 'tagged union') return JSON.stringify(other).includes('refused') ? exampleOf(other) : of(other)
+  if (kind === 'tagged union') return JSON.stringify(other).includes('refused') ? whole(other) : of(other)
   if (!kind.includes('object')) return of(inner)
-  const kept = Object.entries(inner).filter(([, [presence]]) => options.hasDefaults || presence !== 'default')
+  const kept = Object.entries(inner).filter(
+    ([, [presence]]) => presence !== 'empty default' && (options.hasDefaults || presence !== 'default'),
+  )
   return mapFields(Object.fromEntries(kept), (_, type) => of(type))
 }
 
@@ -87,6 +117,12 @@ const leaves = [
   'string',
   'long string',
   'transformed string',
+  'parsed string',
+  'encoded string',
+  'template',
+  'refined unknown',
+  'transformed unknown',
+  'coerced bigint',
   'number',
   'small integer',
   'coerced number',
@@ -100,7 +136,10 @@ const leaves = [
 export function drawnTypes(lacks) {
   const kinds = (...names) => fc.constantFrom(...names.filter(name => !lacks.includes(name)))
   const objectOf = (type, names, kind = kinds('object', 'strict object')) => {
-    const field = fc.tuple(fc.constantFrom('required', 'required', 'optional', 'default'), type)
+    const field = fc.tuple(
+      fc.constantFrom('required', 'required', 'optional', 'default', 'default', 'empty default'),
+      type,
+    )
     const fields = fc.dictionary(fc.constantFrom(...names), field, {
       minKeys: 1,
       maxKeys: 2,
@@ -139,6 +178,7 @@ const strays = [
   'x',
   'y',
   'z',
+  'a',
   2,
   7,
   0.5,
@@ -170,26 +210,33 @@ function placesIn(value) {
   return keys.flatMap(key => [[value, key], ...placesIn(value[key])])
 }
 
-/** `writers` has a function for each kind, which receives the schemas of the type's parts. */
-function writerOf(writers, fieldWriters) {
+/** `writers` has a function for each kind, which receives the schemas of the type's parts. `values` are the leaves of defaults. */
+function writerOf(writers, fieldWriters, values) {
   return function write([kind, inner, other]) {
     if (kind === 'literal') return writers.literal(inner)
     if (kind === 'tuple') return writers.tuple(inner.map(write))
     if (kind === 'caught') return writers.caught(write(inner), exampleOf(inner))
     if (!kind.includes('object')) return writers[kind](inner && write(inner), other && write(other))
     const field = (presence, type) =>
-      fieldWriters[presence]?.(write(type), () => exampleOf(type)) ?? write(type)
+      fieldWriters[presence]?.(write(type), () => exampleOf(type, { hasDefaults: true, values })) ??
+      write(type)
     return writers[kind](mapFields(inner, field))
   }
 }
 
-const inZod = zod =>
+const inZod = (zod, values) =>
   writerOf(
     {
       unknown: () => zod.unknown(),
       string: () => zod.string(),
       'long string': () => zod.string().min(3),
       'transformed string': () => zod.string().transform(text => text.length),
+      'parsed string': () => zod.string().transform(Number),
+      'encoded string': () => zod.stringbool(),
+      template: () => zod.templateLiteral(['a', zod.string().min(2)]),
+      'refined unknown': () => zod.any().refine(value => value !== null),
+      'transformed unknown': () => zod.transform?.(value => value) ?? zod.any().transform(value => value),
+      'coerced bigint': () => zod.coerce.bigint(),
       number: () => zod.number(),
       'small integer': () => zod.number().int().max(5),
       'coerced number': () => zod.coerce.number(),
@@ -210,7 +257,12 @@ const inZod = zod =>
       object: fields => zod.object(fields),
       'strict object': fields => zod.strictObject(fields),
     },
-    { optional: inner => inner.optional(), default: (inner, create) => inner.default(create) },
+    {
+      optional: inner => inner.optional(),
+      default: (inner, create) => inner.default(create),
+      'empty default': inner => inner.optional().default(() => undefined),
+    },
+    values,
   )
 
 const inValibot = writerOf(
@@ -224,6 +276,18 @@ const inValibot = writerOf(
         v.transform(text => text.length),
         v.number(),
       ),
+    'parsed string': () => v.pipe(v.string(), v.toNumber()),
+    'refined unknown': () =>
+      v.pipe(
+        v.any(),
+        v.check(value => value !== null),
+      ),
+    'transformed unknown': () =>
+      v.pipe(
+        v.unknown(),
+        v.transform(value => value),
+      ),
+    'coerced bigint': () => v.pipe(v.unknown(), v.toBigint(), v.bigint()),
     number: () => v.number(),
     'small integer': () => v.pipe(v.number(), v.integer(), v.maxValue(5)),
     'coerced number': () => v.pipe(v.unknown(), v.transform(Number)),
@@ -248,7 +312,12 @@ const inValibot = writerOf(
     object: fields => v.object(fields),
     'strict object': fields => v.strictObject(fields),
   },
-  { optional: inner => v.optional(inner), default: (inner, create) => v.optional(inner, create) },
+  {
+    optional: inner => v.optional(inner),
+    default: (inner, create) => v.optional(inner, create),
+    'empty default': inner => v.optional(inner, () => undefined),
+  },
+  bigints,
 )
 
 const inArk = writerOf(
@@ -257,6 +326,8 @@ const inArk = writerOf(
     string: () => ark.string,
     'long string': () => ark('string >= 3'),
     'transformed string': () => ark.string.pipe(text => text.length),
+    'parsed string': () => ark('string.numeric.parse'),
+    'transformed unknown': () => ark.unknown.pipe(value => value),
     number: () => ark.number,
     'small integer': () => ark('number.integer <= 5'),
     'coerced number': () => ark.unknown.pipe(Number),
@@ -269,13 +340,23 @@ const inArk = writerOf(
     array: inner => inner.array().atLeastLength(2),
     tuple: items => ark(items),
     record: inner => ark({ '[string]': inner }),
-    union: (one, other) => one.or(other),
+    union(one, other) {
+      const union = one.or(other)
+      // ArkType drops a strict object that the other option includes, and with it the spare fields that would fit.
+      const isReduced = union.equals(one) || union.equals(other)
+      fc.pre(!(isReduced && JSON.stringify([one.json, other.json]).includes('undeclared')))
+      return union
+    },
     'tagged union': (one, other) => one.or(other),
     intersection: (left, right) => left.and(right),
     object: fields => ark(fields),
     'strict object': fields => ark({ ...fields, '+': 'reject' }),
   },
-  { optional: inner => inner.optional(), default: (inner, create) => inner.default(create) },
+  {
+    optional: inner => inner.optional(),
+    default: (inner, create) => inner.default(create),
+    'empty default': inner => inner.or('undefined').default(undefined),
+  },
 )
 
 /** ArkType refuses a union whose options overlap and would transform the data differently. */
@@ -288,10 +369,15 @@ function inArkIfPossible(type) {
   }
 }
 
+const onlyInZod4 = ['encoded string', 'template']
+
 export const libraries = {
-  'zod 4': { write: inZod(z), lacks: [] },
-  // A refinement of `unknown` is how zod 3 writes a custom type.
-  'zod 3': { write: inZod(z3), lacks: ['refused'] },
-  Valibot: { write: inValibot, lacks: [] },
-  ArkType: { write: inArkIfPossible, lacks: ['caught', 'refused'] },
+  // Only in zod 4 is a default an output.
+  'zod 4': { write: inZod(z, outputs), lacks: [] },
+  'zod 3': { write: inZod(z3, bigints), lacks: onlyInZod4 },
+  Valibot: { write: inValibot, lacks: onlyInZod4 },
+  ArkType: {
+    write: inArkIfPossible,
+    lacks: [...onlyInZod4, 'caught', 'refused', 'refined unknown', 'coerced bigint'],
+  },
 }

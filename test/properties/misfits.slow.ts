@@ -41,7 +41,12 @@ for (const [name, { write, lacks }] of Object.entries(libraries)) {
 
   property(t, `with ${name}, an event that omits its defaults is written with exactly those`, types, type => {
     const data = exampleOf(type, { hasDefaults: false })
-    const written = withDefaults(aggregateWith(write(type)), { ...event, data })
-    assert.deepEqual(written, exampleOf(type))
+    const schema = write(type)
+    const written = withDefaults(aggregateWith(schema), { ...event, data })
+    assert.equal(objectionTo(schema, written), undefined)
+    // Several options of a union may yield the output that a default of zod 4 names.
+    if (name === 'zod 4' && /union.*(parsed|encoded|transformed|bigint)/.test(JSON.stringify(type)))
+      assert.deepEqual(schema.safeParse(written).data, schema.safeParse(exampleOf(type)).data)
+    else assert.deepEqual(written, exampleOf(type))
   })
 }

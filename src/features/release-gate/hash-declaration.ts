@@ -47,7 +47,7 @@ function outlineOf(schema: StandardSchemaV1, recordHash: string | undefined): re
   const numbers = new Map([[typeOf(schema), 0]])
   function replace(key: string, value: unknown): unknown {
     if (value instanceof StoredType) return numbers.getOrInsert(value, numbers.size)
-    if (key === 'create') return undefined
+    if (key === 'create' || key === 'fieldList') return undefined
     if (key === 'check') return recordHash ?? String(value)
     if (key === 'schema' || key === 'names') return value && (recordHash ?? key)
     if (key === 'values') return (value as unknown[]).map(one => `${typeof one} ${String(one)}`)

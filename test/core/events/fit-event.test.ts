@@ -101,6 +101,9 @@ const rows = [
       inZod(z.int().default(0)),
       inZod(z.int().prefault(0).nullable()),
       inZod(z.int().optional().default(0)),
+      inZod(z.stringbool().default(false)),
+      inZod(z.coerce.bigint().default(0n)),
+      inValibot(v.optional(v.number(), () => 0)),
       z.preprocess(data => data, inZod(z.int().default(0))),
       inZod3(z3.number().default(0)),
       inValibot(v.optional(v.number(), 0)),
@@ -121,7 +124,10 @@ const rows = [
       inZod(z.coerce.boolean()),
       inZod(z.preprocess(value => value ?? '', z.string())),
       inZod(z.string().optional()).required(),
+      inZod(z.transform(text => text.trim())),
       inZod3(z3.custom(isInteger)),
+      inZod3(z3.custom(isInteger, { fatal: false })),
+      inValibot(v.pipe(v.unknown(), v.toString())),
       inValibot(v.custom(isInteger)),
       inValibot(v.fallback(v.string(), '')),
       inValibot(v.pipe(v.unknown(), v.guard(isInteger))),
@@ -142,6 +148,19 @@ const rows = [
       inValibot(v.unknown()),
       inArk('unknown'),
       inArk('string | undefined'),
+      inZod(z.transform(value => [value])),
+      inZod(z.any().transform(value => [value])),
+      inZod3(z3.any().transform(value => [value])),
+      inZod3(z3.any().refine(value => value !== null)),
+      inZod3(z3.unknown().refine(isInteger)),
+      inValibot(
+        v.pipe(
+          v.unknown(),
+          v.transform(value => [value]),
+        ),
+      ),
+      inValibot(v.pipe(v.unknown(), v.brand('Note'))),
+      inArk(type.unknown.pipe(value => [value])),
     ],
   ],
   [
@@ -184,6 +203,16 @@ const rows = [
     [
       inZod(z.preprocess(value => new Date(value), z.date().max(new Date(0)))),
       inZod(z.preprocess(value => [value], z.array(z.string().max(3)).min(2))),
+      inZod(z.preprocess(value => [value / 2], z.array(z.int().multipleOf(5)))),
+      inZod(
+        z.preprocess(
+          value => [value],
+          z.array(z.string()).refine(() => false),
+        ),
+      ),
+      inZod(z.preprocess(value => BigInt(value), z.bigint().max(5n))),
+      inZod(z.preprocess(value => ({ value }), z.strictObject({}))),
+      inZod3(z3.preprocess(value => [value / 2], z3.array(z3.number().int()))),
       inZod3(z3.preprocess(value => [value], z3.array(z3.string().email()))),
       inValibot(v.pipe(v.unknown(), v.toDate(), v.date(), v.maxValue(new Date(0)))),
     ],
@@ -218,6 +247,9 @@ const rows = [
     'the field a has a value that its schema does not list',
     [
       inZod(z.enum(['a', 'b']).catch('a')),
+      inZod(z.preprocess(text => text.trim(), z.enum(['a', 'b']).catch('a'))),
+      inZod3(z3.preprocess(text => text.trim(), z3.enum(['a', 'b']).catch('a'))),
+      inValibot(v.fallback(v.pipe(v.unknown(), v.toString(), v.picklist(['a', 'b'])), 'a')),
       inZod3(z3.nativeEnum({ c: 0, 0: 'c', d: 'd' })),
       inValibot(v.fallback(v.picklist(['a', 'b']), 'a')),
       inArk("'a' | 'b'"),
@@ -277,6 +309,14 @@ for (const [claim, a, verdict, schemas] of rows)
     for (const [at, schema] of schemas.entries())
       t.equal(why(schema, { a }), verdict, `schema ${at + 1}, of ${schema['~standard'].vendor}`)
   })
+
+t.test('a template literal has the texts and the types of its parts, but not their limits', async t => {
+  const amount = z.templateLiteral([z.int().max(5), z.enum(['eur', 'usd']).optional()])
+  const schema = inZod(z.templateLiteral([z.email(), '.', z.string().min(3), ':', amount]))
+  for (const a of ['ann@example.org.abc:1eur', 'ann.a:1', '.\n:-7.5usd']) t.equal(why(schema, { a }), null, a)
+  for (const a of ['ann-a:1eur', 'ann.a:eur', 'ann.a:1chf', 1])
+    t.equal(why(schema, { a }), hasOtherType, `${a}`)
+})
 
 t.test('a recursive schema is followed as deep as the data', async t => {
   const inZod = () =>

@@ -20,10 +20,7 @@ t.test('every kind of zod has a case, or is judged by zod', async t => {
   const [all, cases] = [found(kinds, /"(\w+)"/g).union(new Set(ofZod3)), casesIn('zod-shape.ts')]
   t.equal(sorted(cases.difference(all)), '')
   // `z.int()` has the kind `number`.
-  t.equal(
-    sorted(all.difference(cases)),
-    'file function int map nan promise set success symbol template_literal',
-  )
+  t.equal(sorted(all.difference(cases)), 'bigint date file function int map nan promise set success symbol')
 })
 
 t.test('every kind of Valibot has a case, or is judged by Valibot', async t => {

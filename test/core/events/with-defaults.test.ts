@@ -2,7 +2,10 @@
 import { type } from 'arktype'
 import t from 'tap'
 import { request } from 'undici'
+import * as v from 'valibot'
 import { z } from 'zod'
+import * as mini from 'zod/mini'
+import { z as z3 } from 'zod/v3'
 import { decide } from '../../../src/core/aggregate/decide.ts'
 import { withDefaults } from '../../../src/core/events/stored-type/with-defaults.ts'
 import { silentLog } from '../../../src/core/log.ts'
@@ -39,18 +42,229 @@ t.test('a tuple gets its defaults, and no gap', async t => {
   t.strictSame(written(type(['string', 'number = 1', 'boolean?']), ['a']), ['a', 1])
 })
 
-t.test('a default that zod takes as the output of a transformation names the edit', async t => {
-  t.throws(() => written(z.object({ isPaid: z.stringbool().default(false) }), {}), {
-    code: 'AGGREGATE_FAILED',
-    message: /^account: the defaults of Deposited cannot be stored: .*write \.prefault\(/,
+const seconds = z.codec(z.int(), z.date(), {
+  decode: count => new Date(count * 1000),
+  encode: date => Math.floor(date.getTime() / 1000),
+})
+const cents = z.codec(z.number(), z.int(), { decode: euros => euros * 100, encode: count => count / 100 })
+const toNumber = z.string().transform(Number)
+const inZod = a => z.object({ a })
+
+class Sealed {
+  readonly #text: string
+  constructor(text: string) {
+    this.#text = text
+  }
+  get text() {
+    return this.#text
+  }
+}
+
+/** Each row has a claim, and pairs of a schema and the value that is stored for its omitted field `a`. */
+const rows = {
+  'the default of a codec is stored encoded': [
+    [inZod(z.stringbool().default(false)), 'false'],
+    [
+      inZod(
+        z
+          .stringbool({ truthy: ['ja'], falsy: ['nein'] })
+          .nullable()
+          .default(true),
+      ),
+      'ja',
+    ],
+    [inZod(z.stringbool().prefault('no')), 'no'],
+    [mini.object({ a: mini._default(mini.stringbool(), true) }), 'true'],
+    [inZod(seconds.default(new Date(2500))), 2],
+    [inZod(seconds.or(z.literal('never')).default(new Date(2500))), 2],
+    [inZod(cents.default(500)), 5],
+    [inZod(z.object({ b: toNumber, c: z.array(cents) }).default({ b: 1, c: [200] })), { b: '1', c: [2] }],
+  ],
+  'the default of a transformation is stored as an input that yields it': [
+    [inZod(toNumber.default(0)), '0'],
+    [inZod(toNumber.pipe(z.int()).default(7)), '7'],
+    [
+      inZod(
+        z
+          .string()
+          .transform(text => text.length)
+          .default(0),
+      ),
+      '',
+    ],
+    [
+      inZod(
+        z
+          .string()
+          .transform(text => text || null)
+          .default(null),
+      ),
+      '',
+    ],
+    [
+      inZod(
+        z
+          .string()
+          .transform(text => JSON.parse(text))
+          .default({ b: [1] }),
+      ),
+      '{"b":[1]}',
+    ],
+    [
+      inZod(
+        z
+          .string()
+          .transform(text => text.split(','))
+          .default(['b', 'c']),
+      ),
+      'b,c',
+    ],
+    [inZod(z.string().transform(Temporal.Duration.from).default(new Temporal.Duration(1))), 'P1Y'],
+    [
+      inZod(
+        z
+          .int()
+          .transform(ms => new Date(ms))
+          .default(new Date(5)),
+      ),
+      5,
+    ],
+    [
+      inZod(
+        z
+          .array(z.int())
+          .transform(list => new Set(list))
+          .default(new Set([1])),
+      ),
+      [1],
+    ],
+    [
+      inZod(
+        z
+          .enum(['on', 'off'])
+          .transform(text => text === 'on')
+          .default(false),
+      ),
+      'off',
+    ],
+  ],
+  'a default that breaks a limit is stored as it is': [
+    [
+      inZod(
+        z
+          .string()
+          .min(1)
+          .transform(text => text.trim())
+          .default(''),
+      ),
+      '',
+    ],
+    [inZod(z.string().pipe(z.email()).default('')), ''],
+    [inZod(z.email().or(z.url()).default('')), ''],
+    [inZod(z.string().toLowerCase().default('EUR')), 'EUR'],
+  ],
+  'a bigint is stored as a string': [
+    [inZod(z.coerce.bigint().default(0n)), '0'],
+    [inZod(z.array(z.coerce.bigint()).prefault([2n ** 64n])), ['18446744073709551616']],
+    [z3.object({ a: z3.coerce.bigint().default(0n) }), '0'],
+    [v.object({ a: v.optional(v.pipe(v.unknown(), v.toBigint()), 0n) }), '0'],
+    [type({ a: type('string | bigint').pipe(BigInt).default(0n) }), '0'],
+  ],
+  'the default of a coerced number or boolean is stored as one': [
+    [
+      inZod(
+        z.coerce
+          .number()
+          .transform(euros => euros * 100)
+          .prefault('5'),
+      ),
+      5,
+    ],
+    [
+      z3.object({ a: z3.preprocess(text => text === true || text === 'yes', z3.boolean()).default('no') }),
+      false,
+    ],
+    [v.object({ a: v.nullish(v.pipe(v.unknown(), v.toNumber()), '5') }), 5],
+    [type({ a: type.unknown.pipe(Number).default('5') }), 5],
+  ],
+  'a default that no stored input yields leaves the field missing': [
+    [
+      inZod(
+        z
+          .number()
+          .transform(euros => euros * 100)
+          .default(500),
+      ),
+      undefined,
+    ],
+    [
+      inZod(
+        z
+          .number()
+          .max(100)
+          .transform(euros => euros * 100)
+          .or(z.string())
+          .default(500),
+      ),
+      undefined,
+    ],
+    [
+      inZod(
+        z
+          .string()
+          .transform(text => text.split(','))
+          .default([]),
+      ),
+      undefined,
+    ],
+    [
+      inZod(
+        z
+          .string()
+          .transform(text => new Sealed(text))
+          .default(new Sealed('a')),
+      ),
+      undefined,
+    ],
+    [inZod(z.number().default(Number.POSITIVE_INFINITY)), undefined],
+    [inZod(z.any().default(new Map())), undefined],
+    [inZod(z.date().default(() => new Date())), undefined],
+    [v.object({ a: v.optional(v.bigint(), 0n) }), undefined],
+    [type({ a: type('Date').default(() => new Date()) }), undefined],
+  ],
+  'a default of undefined leaves the field missing': [
+    [inZod(z.string().optional().default(undefined)), undefined],
+    [inZod(z.stringbool().default(() => undefined)), undefined],
+    [z3.object({ a: z3.string().optional().default(undefined) }), undefined],
+    [v.object({ a: v.optional(v.string(), () => undefined) }), undefined],
+    [type({ a: type('string | undefined').default(undefined) }), undefined],
+  ],
+}
+const deposited = (Deposited, data) =>
+  decide(account({}, { events: { Deposited }, handle: () => ({ type: 'Deposited', data }) }), [], {
+    type: 'Deposit',
+    data: {},
   })
-  t.strictSame(written(z.object({ isPaid: z.stringbool().prefault('no') }), {}), { isPaid: 'no' })
+
+for (const [claim, pairs] of Object.entries(rows))
+  t.test(claim, async t => {
+    for (const [at, [schema, a]] of pairs.entries())
+      t.equal(deposited(schema, {}).events[0].data, JSON.stringify({ a }), `schema ${at + 1}`)
+  })
+
+t.test('a default that was undefined at first is stored once it has a value', async t => {
+  let region: string | undefined
+  const schema = v.object({ region: v.optional(v.string(), () => region) })
+  t.strictSame(written(schema, {}), {})
+  region = 'eu'
+  t.strictSame(written(schema, {}), { region: 'eu' })
 })
 
-t.test('a default that JSON cannot hold is named', async t => {
-  t.throws(() => written(z.object({ total: z.coerce.bigint().default(0n) }), {}), {
+t.test('a default of another type is named', async t => {
+  t.throws(() => written(inZod(z.int().default('0')), {}), {
     code: 'AGGREGATE_FAILED',
-    message: /^account: the defaults of Deposited cannot be stored: .*bigint/,
+    message:
+      /^account: the defaults of Deposited cannot be stored: a default has another type than its field/,
   })
 })
 

@@ -3,7 +3,14 @@ import type { StandardSchemaV1 } from '@standard-schema/spec'
 import { outsideReplay } from '../../code/replayed.ts'
 import { validateInput, validateSync } from '../../json/schema-issues.ts'
 import { hasFields } from '../personal-fields.ts'
-import { accepts, type ListShape, type ObjectShape, type StoredType } from './stored-type.ts'
+import {
+  accepts,
+  type ConvertedShape,
+  type ListShape,
+  type ObjectShape,
+  type Shape,
+  type StoredType,
+} from './stored-type.ts'
 
 export type FieldFault = 'missing' | 'missing-default' | 'other-type' | 'other-value' | 'no-option'
 
@@ -21,30 +28,43 @@ const otherValue = here('other-value')
 
 const refused = (value: unknown): MisfitField => (value === undefined ? missing : otherType)
 const under = (key: PropertyKey, { path, fault }: MisfitField): MisfitField => ({
-  path: [key, ...path],
+  path: path.length === 0 ? [key] : [key, ...path],
   fault,
 })
 
 /** Throws AGGREGATE_FAILED if a schema that has to run throws or is asynchronous. */
-export function findMisfit({ shape }: StoredType, value: unknown): MisfitField | undefined {
+export function findMisfit(type: StoredType, value: unknown): MisfitField | undefined {
+  return hasBasicType(type, value) ? undefined : findInShape(type.shape, value)
+}
+
+/** Most values are plain strings and numbers, and this is several times faster than reading a shape. */
+export function hasBasicType({ basicName }: StoredType, value: unknown): boolean {
+  if (typeof value === 'string') return basicName === 'string'
+  if (typeof value === 'number') return basicName === 'number' && !Number.isNaN(value)
+  return typeof value === 'boolean' && basicName === 'boolean'
+}
+
+function findInShape(shape: Shape, value: unknown): MisfitField | undefined {
   switch (shape.type) {
     case 'any':
       return undefined
     case 'basic':
       return typeof value === shape.name && isSound(value) ? undefined : refused(value)
     case 'values':
-      if (shape.values.includes(value)) return undefined
-      return value !== null && shape.values.some(one => typeof one === typeof value)
-        ? otherValue
-        : refused(value)
+      return shape.values.includes(value) ? undefined : unlisted(shape.values, value)
     case 'checked':
+      // A check that passes everything, as in `z.custom<Money>()`, does not make a field optional.
+      if (value === undefined && !shape.mayBeMissing && passesCheck(shape.check, Symbol())) return missing
       return passesCheck(shape.check, value) ? undefined : refused(value)
+    case 'transformed':
+      return value !== undefined || takesUndefined(shape.schema) ? undefined : missing
     case 'or':
       return shape.values.includes(value) ? undefined : findMisfit(shape.inner, value)
     case 'except':
       return findMisfit(shape.inner, value) ?? (shape.values.includes(value) ? refused(value) : undefined)
     case 'default':
-      return value === undefined ? missingDefault : findMisfit(shape.inner, value)
+      if (value !== undefined) return findMisfit(shape.inner, value)
+      return shape.isEmpty ? undefined : missingDefault
     case 'object':
       return hasFields(value) ? findInObject(shape, value) : refused(value)
     case 'list':
@@ -52,19 +72,23 @@ export function findMisfit({ shape }: StoredType, value: unknown): MisfitField |
     case 'union':
       return findInUnion(shape.parts, value)
     case 'intersection':
-      return shape.parts.reduce<MisfitField | undefined>(
-        (found, part) => found ?? findMisfit(part, value),
-        undefined,
-      )
+      return findInAll(shape.parts, value)
     case 'converted': {
       const found = findMisfit(shape.inner, value)
       if (found === undefined || !mayBeConverted(shape.inner, value, found)) return found
-      return passesCheck(one => breaksOnlyLimits(shape.schema, one), value) ? undefined : found
+      return fitsConverted(shape, value) ? undefined : found
     }
     case 'opaque':
       return findInIssues(shape.schema, value)
   }
 }
+
+// A closure in `findInShape` would cost an allocation for every value, so these two are separate functions.
+const unlisted = (values: readonly unknown[], value: unknown): MisfitField =>
+  value !== null && values.some(one => typeof one === typeof value) ? otherValue : refused(value)
+
+const findInAll = (parts: readonly StoredType[], value: unknown): MisfitField | undefined =>
+  parts.reduce<MisfitField | undefined>((found, part) => found ?? findMisfit(part, value), undefined)
 
 /** An upcaster can compute NaN. */
 const isSound = (value: unknown): boolean => value !== null && !Number.isNaN(value)
@@ -82,16 +106,12 @@ function isNumberOrBoolean({ shape }: StoredType): boolean {
 }
 
 function passesCheck(check: (value: unknown) => unknown, value: unknown): boolean {
-  const passes = (given: unknown): boolean => {
-    try {
-      return Boolean(outsideReplay(() => check(given)))
-    } catch {
-      // A check such as `value => value.length > 0` refuses another type by throwing.
-      return false
-    }
+  try {
+    return Boolean(outsideReplay(() => check(value)))
+  } catch {
+    // A check such as `value => value.length > 0` refuses another type by throwing.
+    return false
   }
-  // A check that passes everything, as in `z.custom<Money>()`, does not make a field optional.
-  return passes(value) && (value !== undefined || !passes(Symbol()))
 }
 
 /** JSON has no functions, so a field such as `constructor` is missing if its value is one. */
@@ -100,21 +120,24 @@ export function fieldOf(object: Readonly<Record<string, unknown>>, name: string)
   return typeof value === 'function' ? undefined : value
 }
 
-/** Returns the type of a field that the object does not list, or undefined if the field is spare. */
-export const otherFieldType = ({ others }: ObjectShape, name: string): StoredType | undefined =>
-  others.find(({ names }) => names === undefined || accepts(names, name))?.value
+/** Returns the type of a field that the object does not list, or undefined if the field is listed or spare. */
+export function otherFieldType({ fields, others }: ObjectShape, name: string): StoredType | undefined {
+  if (fields.has(name)) return undefined
+  return others.find(({ names }) => names === undefined || accepts(names, name))?.value
+}
 
 function findInObject(
   shape: ObjectShape,
   object: Readonly<Record<string, unknown>>,
 ): MisfitField | undefined {
-  for (const [name, type] of shape.fields) {
+  if (shape.surelyFits?.(object) === true) return undefined
+  for (const { name, type } of shape.fieldList) {
     const found = findMisfit(type, fieldOf(object, name))
     if (found !== undefined) return under(name, found)
   }
   if (shape.others.length === 0) return undefined
   for (const name of Object.keys(object)) {
-    const type = shape.fields.has(name) ? undefined : otherFieldType(shape, name)
+    const type = otherFieldType(shape, name)
     const found = type && findMisfit(type, object[name])
     if (found !== undefined) return under(name, found)
   }
@@ -159,7 +182,7 @@ function findInUnion(options: readonly StoredType[], value: unknown): MisfitFiel
 /** A tag is a field with a single value, by which a union tells its options apart. */
 function findWrongTag({ shape }: StoredType, value: unknown): MisfitField | undefined {
   if (shape.type !== 'object' || !hasFields(value)) return undefined
-  for (const [name, type] of shape.fields) {
+  for (const { name, type } of shape.fieldList) {
     const isTag = type.shape.type === 'values' && type.shape.values.length === 1
     const found = isTag ? findMisfit(type, fieldOf(value, name)) : undefined
     if (found !== undefined) return under(name, found)
@@ -178,12 +201,24 @@ const isAboutType = ({ code, kind, type, expected }: Issue): boolean =>
   expected !== 'never'
 
 const zodLimits: readonly unknown[] = ['too_small', 'too_big', 'invalid_format', 'invalid_string']
+const isLimit = ({ code, kind }: Issue): boolean => kind === 'validation' || zodLimits.includes(code)
 
-/** A converted value exists only inside the library, so only its issues can be read. */
-function breaksOnlyLimits(schema: StandardSchemaV1, value: unknown): boolean {
-  const { issues = [] } = validateSync(schema, value, 'its schema', validateInput)
-  return issues.every(({ code, kind }: Issue) => kind === 'validation' || zodLimits.includes(code))
+/** The whole schema would hide a misfit behind a `catch`, so the result of the conversion is judged where possible. */
+function fitsConverted({ inner, schema, convert }: ConvertedShape, given: unknown): boolean {
+  return passesCheck(value => {
+    if (convert !== undefined) {
+      const converted = convert(value)
+      if (converted.issues !== undefined) return false
+      const found = findMisfit(inner, converted.value)
+      // A default inside a converted value has no place in the stored one.
+      if (found?.fault !== 'missing-default') return found === undefined
+    }
+    return (validateSync(schema, value, 'its schema', validateInput).issues ?? []).every(isLimit)
+  }, given)
 }
+
+const takesUndefined = (schema: StandardSchemaV1): boolean =>
+  passesCheck(one => !validateSync(schema, one, 'its schema').issues?.some(isAboutType), undefined)
 
 /** Standard Schema's issues have no codes, so with other libraries only a missing value counts. */
 function findInIssues(schema: StandardSchemaV1, data: unknown): MisfitField | undefined {

@@ -1,11 +1,13 @@
 // Reads the structure of a schema of Valibot.
 import type { StandardSchemaV1 } from '@standard-schema/spec'
+import { withDefault } from './fill.ts'
 import {
   checkedBy,
   convertedBy,
   listedValues,
   objectOf,
   optional,
+  present,
   recordOf,
   type Shape,
   type StoredType,
@@ -28,6 +30,13 @@ interface Item extends StandardSchemaV1, Readonly<Record<'wrapped' | 'item' | 'k
   readonly check: (value: unknown) => unknown
   readonly requirement: (value: unknown) => unknown
   readonly getter: () => Item
+  '~run'(dataset: Dataset, config: object): Dataset
+}
+
+interface Dataset {
+  readonly typed: boolean
+  readonly value: unknown
+  readonly issues?: unknown
 }
 
 /** Returns undefined for a wrapper that hides the schema, and for a schema that depends on the data. */
@@ -100,29 +109,37 @@ export function valibotShape(standard: StandardSchemaV1, typeOf: TypeOf): Shape 
   }
 }
 
-function omittable({ default: given }: Item, inner: StoredType): Shape {
-  if (given === undefined) return optional(inner)
-  return { type: 'default', inner, create: () => (typeof given === 'function' ? given() : given) }
-}
+const omittable = ({ default: given }: Item, inner: StoredType): Shape =>
+  given === undefined ? optional(inner) : withDefault(inner, given)
 
 const itemsOf = (item: Item): readonly Item[] => item.pipe?.flatMap(itemsOf) ?? [item]
+
+const onlyForTypes: readonly unknown[] = ['readonly', 'brand', 'flavor']
 
 /** If a pipe takes any input, its later items say what the value is. */
 function pipeShape(schema: Item, typeOf: TypeOf): Shape {
   const later = itemsOf(schema).slice(1)
   const target = later.find(({ kind }) => kind === 'schema')
-  if (target !== undefined) return { type: 'converted', inner: typeOf(target), schema }
-  const action = later.find(({ kind, type }) => kind === 'transformation' && type !== 'readonly')
+  if (target !== undefined) {
+    const steps = later.slice(0, later.indexOf(target)).filter(({ kind }) => kind === 'transformation')
+    const convert = (value: unknown) =>
+      steps.reduce<Dataset>((dataset, step) => step['~run'](dataset, {}), { typed: true, value })
+    return { type: 'converted', inner: typeOf(target), schema, convert }
+  }
+  const action = later.find(({ kind, type }) => kind === 'transformation' && !onlyForTypes.includes(type))
   switch (action?.type) {
     case undefined:
       return { type: 'any' }
     case 'guard':
       return { type: 'checked', check: action.requirement }
     case 'to_number':
-      return convertedBy(Number)
+      return convertedBy(Number, schema)
     case 'to_boolean':
-      return convertedBy(Boolean)
+      return convertedBy(Boolean, schema)
+    case 'transform':
+    case 'raw_transform':
+      return convertedBy(action.operation, schema)
     default:
-      return convertedBy(action?.operation)
+      return present
   }
 }

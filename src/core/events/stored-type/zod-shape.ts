@@ -1,18 +1,21 @@
 // Reads the structure of a schema of zod 4 or zod 3.
 import type { StandardSchemaV1 } from '@standard-schema/spec'
 import { validateSync } from '../../json/schema-issues.ts'
+import { withDefault } from './fill.ts'
 import {
   accepts,
-  checkedBy,
   convertedBy,
   listedValues,
   objectOf,
+  objectWith,
   optional,
   present,
   recordOf,
   type Shape,
   type TypeOf,
 } from './stored-type.ts'
+import { defaultInput } from './zod-default.ts'
+import { templateShape } from './zod-template.ts'
 
 type Part = 'innerType' | 'element' | 'keyType' | 'valueType' | 'left' | 'right' | 'in' | 'out'
 
@@ -39,7 +42,7 @@ interface Zod3Definition extends Omit<Definition, 'type' | 'shape' | 'defaultVal
   readonly type: StandardSchemaV1
   readonly schema: StandardSchemaV1
   readonly value: unknown
-  readonly effect: { readonly type: string; readonly transform?: unknown }
+  readonly effect: { readonly type: string; readonly transform: (value: unknown, context: object) => unknown }
   readonly shape: () => Definition['shape']
   readonly defaultValue: () => unknown
 }
@@ -67,9 +70,6 @@ function shapeOf(schema: ZodSchema, definition: Definition, typeOf: TypeOf): Sha
     case 'number':
     case 'boolean':
       return { type: 'basic', name: type }
-    case 'date':
-    case 'bigint':
-      return coerce ? { type: 'checked', check: value => isConvertible(schema, value) } : checkedBy(schema)
     case 'enum':
     case 'literal':
       return { type: 'values', values: [...(schema._zod?.values ?? definition.values ?? [])] }
@@ -89,8 +89,11 @@ function shapeOf(schema: ZodSchema, definition: Definition, typeOf: TypeOf): Sha
     case 'nonoptional':
       return { type: 'except', values: [undefined], inner: typeOf(innerType) }
     case 'default':
+      return withDefault(typeOf(innerType), () => defaultInput(innerType, definition.defaultValue, typeOf))
     case 'prefault':
-      return { type: 'default', inner: typeOf(innerType), create: () => definition.defaultValue }
+      return withDefault(typeOf(innerType), () => definition.defaultValue)
+    case 'template_literal':
+      return templateShape(schema, typeOf)
     case 'catch':
     case 'readonly':
       return typeOf(innerType).shape
@@ -111,14 +114,15 @@ function shapeOf(schema: ZodSchema, definition: Definition, typeOf: TypeOf): Sha
     case 'intersection':
       return { type, parts: [typeOf(definition.left), typeOf(definition.right)] }
     case 'transform':
-      return convertedBy(definition.transform)
+      return convertedBy(definition.transform, schema)
     case 'pipe': {
       const { shape } = typeOf(definition.in)
-      const takesAnything = shape.type === 'any' || shape === present
-      return takesAnything ? { type: 'converted', inner: typeOf(definition.out), schema } : shape
+      const takesAnything = shape.type === 'any' || shape.type === 'transformed' || shape === present
+      const convert = (value: unknown) => validateSync(definition.in, value, 'its schema')
+      return takesAnything ? { type: 'converted', inner: typeOf(definition.out), schema, convert } : shape
     }
     default:
-      return checkedBy(schema)
+      return { type: 'checked', check: value => hasType(schema, value) }
   }
 }
 
@@ -126,8 +130,8 @@ function shapeOf(schema: ZodSchema, definition: Definition, typeOf: TypeOf): Sha
 const restOf = (rest: ZodSchema | undefined): ZodSchema | undefined =>
   rest?._zod?.def?.type === 'never' || rest?._def?.typeName === 'ZodNever' ? undefined : rest
 
-/** The other issues of a coerced value are about its limits. */
-function isConvertible(schema: StandardSchemaV1, value: unknown): boolean {
+/** For kinds that JSON lacks, such as a date, which may be coerced. Their other issues are about limits. */
+function hasType(schema: StandardSchemaV1, value: unknown): boolean {
   const { issues = [] } = validateSync(schema, value, 'its schema')
   return !issues.some(
     issue => 'code' in issue && (issue.code === 'invalid_type' || issue.code === 'invalid_date'),
@@ -137,8 +141,18 @@ function isConvertible(schema: StandardSchemaV1, value: unknown): boolean {
 function recordShape({ keyType, valueType, partial = false, mode }: Definition, typeOf: TypeOf): Shape {
   const [keys, value] = [listedValues(typeOf(keyType)), typeOf(valueType)]
   if (keys !== undefined || mode !== 'loose') return recordOf(keys, value, partial)
-  return { type: 'object', fields: new Map(), others: [{ value, names: keyType }] }
+  return objectWith([], [{ value, names: keyType }])
 }
+
+function preprocess({ transform }: Zod3Definition['effect'], given: unknown) {
+  const issues: unknown[] = []
+  const value = transform(given, { path: [], addIssue: (issue: unknown) => issues.push(issue) })
+  return issues.length === 0 ? { value } : { issues }
+}
+
+/** In zod 3, `z.custom` is a refinement of `z.any()`. Unlike a limit, it says whether its issue is `fatal`. */
+const passesCustom = (schema: StandardSchemaV1, value: unknown): boolean =>
+  !validateSync(schema, value, 'its schema').issues?.some(issue => 'fatal' in issue)
 
 /** Most definitions of zod 3 differ from those of zod 4 only in the name of their type. */
 function zod3Shape(schema: ZodSchema, definition: Zod3Definition, typeOf: TypeOf): Shape {
@@ -155,7 +169,7 @@ function zod3Shape(schema: ZodSchema, definition: Zod3Definition, typeOf: TypeOf
         values: Object.values(definition.values ?? {}).filter(one => accepts(schema, one)),
       }
     case 'default':
-      return { type, inner: typeOf(definition.innerType), create: definition.defaultValue }
+      return withDefault(typeOf(definition.innerType), definition.defaultValue)
     case 'branded':
       return typeOf(definition.type).shape
     case 'object':
@@ -170,10 +184,11 @@ function zod3Shape(schema: ZodSchema, definition: Zod3Definition, typeOf: TypeOf
       return like({ type: 'pipe' })
     case 'effects': {
       const [{ effect }, inner] = [definition, typeOf(definition.schema)]
-      if (effect.type === 'preprocess') return { type: 'converted', inner, schema }
+      if (effect.type === 'preprocess')
+        return { type: 'converted', inner, schema, convert: value => preprocess(effect, value) }
       if (inner.shape.type !== 'any') return inner.shape
-      // `z.custom` is a refinement of `z.any()`.
-      return effect.type === 'refinement' ? checkedBy(schema) : convertedBy(effect.transform)
+      if (effect.type !== 'refinement') return convertedBy(effect.transform, schema)
+      return { type: 'checked', check: value => passesCustom(schema, value), mayBeMissing: true }
     }
     default:
       return like({})
