@@ -327,3 +327,64 @@ tests:
             exp_annotations:
               summary: "The newest backup is 2d 2h 0m 0s old"
               description: "Check the scheduled job that runs `glyn-node backup`, and make a backup now. See docs/operate/backups.md#backups-every-night"
+
+  - name: runs are stopped on two nodes, and one provider is down for long and another only briefly
+    interval: 1m
+    input_series:
+      - { series: 'glyn_workflow_runs{instance="a",name="settle",state="stopped"}', values: 2x20 }
+      - { series: 'glyn_workflow_runs{instance="b",name="settle",state="stopped"}', values: 1x20 }
+      - { series: 'glyn_workflow_runs{instance="a",name="settle",state="failing"}', values: 0x10 5x5 0x5 }
+      - { series: 'glyn_workflow_runs{instance="a",name="fulfil",state="stopped"}', values: 0x20 }
+      - { series: 'glyn_workflow_runs{instance="a",name="fulfil",state="failing"}', values: 4x20 }
+    alert_rule_test:
+      - eval_time: 15m
+        alertname: GlynRunsStopped
+        exp_alerts:
+          - exp_labels: { severity: warning, name: settle }
+            exp_annotations:
+              summary: "3 runs of the workflow settle are stopped"
+              description: "A bug, or code that does not fit a run, has stopped them. `glyn-node status` shows the reason. Deploy corrected code or roll back, and they continue. See docs/runbooks/troubleshooting.md#a-workflow-needs-attention"
+      - eval_time: 15m
+        alertname: GlynStepsFail
+        exp_alerts:
+          - exp_labels: { severity: warning, name: fulfil }
+            exp_annotations:
+              summary: "4 runs of the workflow fulfil have a failing step"
+              description: "`glyn-node status` shows the step and its last error. Fix the cause, and the step is retried automatically. See docs/runbooks/troubleshooting.md#a-workflow-needs-attention"
+
+  - name: one unknown outcome is old, one is new, and one is the first run that its node has ended
+    interval: 1m
+    input_series:
+      - {
+          series: 'glyn_calls_refused_total{instance="a",kind="workflow",name="old",end="failed"}',
+          values: 1x100,
+        }
+      - {
+          series: 'glyn_calls_refused_total{instance="a",kind="workflow",name="old",end="rejected"}',
+          values: 0+1x100,
+        }
+      - {
+          series: 'glyn_calls_refused_total{instance="a",kind="step",name="old pay",end="failed"}',
+          values: 0+1x100,
+        }
+      - {
+          series: 'glyn_calls_refused_total{instance="a",kind="workflow",name="new",end="failed"}',
+          values: 0x50 1x50,
+        }
+      - {
+          series: 'glyn_calls_refused_total{instance="a",kind="workflow",name="first",end="failed"}',
+          values: _x50 1x50,
+        }
+    alert_rule_test:
+      - eval_time: 1h
+        alertname: GlynRunOutcomeUnknown
+        exp_alerts:
+          - exp_labels: { severity: warning, name: first }
+            exp_annotations:
+              summary: "A run of the workflow first has failed with an unknown outcome"
+              description: "It gave up on a step that may have taken effect, such as a payment. Ask the provider before you repeat or undo it. See docs/runbooks/troubleshooting.md#a-workflow-needs-attention"
+          - exp_labels: { severity: warning, name: new }
+            exp_annotations:
+              summary: "A run of the workflow new has failed with an unknown outcome"
+              description: "It gave up on a step that may have taken effect, such as a payment. Ask the provider before you repeat or undo it. See docs/runbooks/troubleshooting.md#a-workflow-needs-attention"
+      - { eval_time: 90m, alertname: GlynRunOutcomeUnknown, exp_alerts: [] }

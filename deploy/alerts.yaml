@@ -172,6 +172,29 @@ groups:
         annotations:
           summary: "The process manager {{ $labels.name }} has {{ $value }} refused commands or parked events"
           description: "List them with `glyn-node processes refused {{ $labels.name }}`. Fix the cause, and then retry or drop them. See docs/runbooks/failed-events.md#refused-commands"
+      - alert: GlynRunsStopped
+        expr: sum by (name) (glyn_workflow_runs{state="stopped"}) > 0
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $value }} runs of the workflow {{ $labels.name }} are stopped"
+          description: "A bug, or code that does not fit a run, has stopped them. `glyn-node status` shows the reason. Deploy corrected code or roll back, and they continue. See docs/runbooks/troubleshooting.md#a-workflow-needs-attention"
+      - alert: GlynStepsFail
+        expr: sum by (name) (glyn_workflow_runs{state="failing"}) > 0
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $value }} runs of the workflow {{ $labels.name }} have a failing step"
+          description: "`glyn-node status` shows the step and its last error. Fix the cause, and the step is retried automatically. See docs/runbooks/troubleshooting.md#a-workflow-needs-attention"
+      # The second condition finds a node's first failure, which begins the series and is therefore no increase.
+      - alert: GlynRunOutcomeUnknown
+        expr: |
+          sum by (name) (increase(glyn_calls_refused_total{kind="workflow",end="failed"}[30m])) > 0
+          or sum by (name) (glyn_calls_refused_total{kind="workflow",end="failed"} unless glyn_calls_refused_total offset 30m) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "A run of the workflow {{ $labels.name }} has failed with an unknown outcome"
+          description: "It gave up on a step that may have taken effect, such as a payment. Ask the provider before you repeat or undo it. See docs/runbooks/troubleshooting.md#a-workflow-needs-attention"
       - alert: GlynConsumerBehind
         expr: max by (name) (glyn_consumer_lag_seconds unless on (instance) glyn_promise_lost{promise="writes"} > 0) > 300
         for: 10m

@@ -7,6 +7,7 @@ import t from 'tap'
 import { connect, defineActivity, defineHandler, defineRoute, type GlynNode, send } from '../../src/index.ts'
 import { createTestCluster } from '../../src/testing/index.ts'
 import { add, createPlace } from '../readers/reactions/on-a-node.ts'
+import { startShop, stock, workflow } from '../readers/workflow/shop.ts'
 import { counter } from '../support/counter.ts'
 import { eventually } from '../support/eventually.ts'
 import { bearer, withToken } from '../support/http-token.ts'
@@ -19,13 +20,17 @@ interface Recorded {
   readonly spanId: string
   readonly parent: string | undefined
   readonly links: readonly (string | undefined)[]
+  /** Its attributes, statuses and exceptions. */
+  readonly details: unknown[]
   isEnded: boolean
 }
 
 const spans: Recorded[] = []
 
+/** The product keeps the first context manager that it finds, so all of them share this. */
+const storage = new AsyncLocalStorage<Context>()
+
 function registerSdk(): void {
-  const storage = new AsyncLocalStorage<Context>()
   context.setGlobalContextManager({
     active: () => storage.getStore() ?? ROOT_CONTEXT,
     with: (given, act, self, ...args) => storage.run(given, () => act.apply(self as never, args)),
@@ -43,12 +48,14 @@ function registerSdk(): void {
     const spanId = hex(16, spans.length + 1)
     const traceId = parent?.traceId ?? hex(32, spans.length + 1)
     const links = (options.links ?? []).map(link => link.context.traceId)
-    const recorded = { name, traceId, spanId, parent: parent?.spanId, links, isEnded: false }
+    const details: unknown[] = [options.attributes]
+    const recorded = { name, traceId, spanId, parent: parent?.spanId, links, details, isEnded: false }
     spans.push(recorded)
     return {
       spanContext: () => ({ traceId, spanId, traceFlags: 1 }),
       setAttribute: () => {},
-      setStatus: () => {},
+      setStatus: status => details.push(status),
+      recordException: error => details.push(String(error)),
       end() {
         recorded.isEnded = true
       },
@@ -176,4 +183,37 @@ t.test('a request to a route is a span, whose trace a visitor cannot choose', as
     spans.findLast(({ name }) => name === 'execute Add'),
     { parent: route?.spanId },
   )
+})
+
+t.test("each attempt at a step is a span in the trace of its run's start, without personal data", async t => {
+  registerSdk()
+  const active: (string | undefined)[] = []
+  const { emit, endOf } = await startShop(
+    t,
+    workflow(async ({ data }, flow) => {
+      await flow.waitFor('Paid', { timeout: '1d' })
+      await flow.step(`mail ${data.to}`, async ({ attempt }) => {
+        await null
+        active.push(trace.getActiveSpan()?.spanContext().spanId)
+        if (attempt === 1) throw new Error(`no mailbox for ${data.to}`)
+      })
+      await flow.send(stock, 'pen', { type: 'Reserve' })
+    }),
+  )
+  await emit('Placed', 'o1', { to: 'anna@example.com' })
+  await emit('Paid')
+  await endOf()
+  const { traceId } = spans.findLast(({ name }) => name === 'execute Placed')
+  const steps = spans.filter(({ name }) => name === 'step fulfil mail')
+  const attributes = attempt => ({ 'glyn.workflow': 'fulfil', 'glyn.run.id': 'o1', 'glyn.attempt': attempt })
+  t.match(steps, [
+    { traceId, isEnded: true, details: [attributes(1), { code: 2 }] },
+    { traceId, isEnded: true, details: [attributes(2)] },
+  ])
+  t.strictSame(
+    active,
+    steps.map(({ spanId }) => spanId),
+  )
+  t.equal(spans.findLast(({ name }) => name === 'decide Reserve')?.traceId, traceId)
+  t.notMatch(JSON.stringify(spans), 'anna')
 })

@@ -58,6 +58,7 @@ const files = {
     `{ name: 'mail', startFrom: 'beginning', onError: 'park', attempts: 1, handle: work }`,
   ),
   'config/handlers/charge.js': `import { defineActivity } from 'glyn-node'${failing('activity', `defineActivity({ name: 'charge', startFrom: 'beginning', filter: { aggregateTypes: ['note'] }, handle: work })`)}`,
+  'config/processes/settle.js': `import { defineWorkflow } from 'glyn-node'${failing('step', `defineWorkflow({ name: 'settle', startFrom: 'beginning', filter: { aggregateTypes: ['note'] }, startOn: 'Added', run: (_, flow) => flow.step('pay', work) })`)}`,
   'config/routes/hook.js': failing('route', `{ path: '/hook', access: 'anyone', handle: work }`),
   'config/queries/notes.js': `export default { name: 'notes', handle() { throw new Error('error of query') } }`,
 }
@@ -88,11 +89,11 @@ for (const flags of [[], ['--shared-threads=1']])
     const command = { method: 'POST', headers, body: '{"command":"Add"}' }
     t.equal((await fetch(`${http}/v1/aggregates/note/a/commands`, command)).status, 200)
     await eventually(async () => (await fetch(`${web}/hook`)).status === 500, node.output)
-    await node.printed('error of handler', 'error of activity', 'error of query')
+    await node.printed('error of handler', 'error of activity', 'error of step', 'error of query')
     t.strictSame(await node.stop(), [0, null])
     const sent = readFileSync(join(node.cwd, 'sent'), 'utf8')
     // A request of the public listener starts a new trace.
-    for (const [name, id] of Object.entries({ handler: traceId, activity: traceId, route: 'c'.repeat(32) }))
+    for (const [name, id] of Object.entries({ handler: traceId, activity: traceId, step: traceId, route: 'c'.repeat(32) }))
       for (const what of ['span', 'error']) t.match(sent, `${what} of ${name} in ${id}\n`)
     t.match(sent, 'error of query')
     t.match(sent, `handle mail in ${traceId}\n`, 'the main thread is flushed too')
