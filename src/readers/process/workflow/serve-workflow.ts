@@ -7,7 +7,7 @@ import type { RecordedRun, RunServer, RunTask, StepTask, TaskResults } from './r
 import type { Workflow } from './workflow.ts'
 
 /** Returns why this code would stop the run, or null if the run fits. It calls no step. */
-export async function judgeRun(workflow: Workflow, { id, turns }: RecordedRun): Promise<string | null> {
+async function judgeRun(workflow: Workflow, { id, turns }: RecordedRun): Promise<string | null> {
   const execution = new Execution(workflow, id)
   await execution.play(turns)
   const progress = execution.takeProgress()

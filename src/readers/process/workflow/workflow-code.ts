@@ -1,8 +1,10 @@
 // Runs the code of a workflow: that of a file on a handler's thread, and a definition in code on the main thread.
+import { messageOf } from '../../../core/errors.ts'
 import type { EventEnvelope } from '../../../core/events/event.ts'
 import { traced } from '../../../platform/tracing.ts'
 import type { PluginFile } from '../../../plugin/plugin-files.ts'
 import type { StartThread } from '../../../plugin/start-thread.ts'
+import { pause } from '../../../time/waiting.ts'
 import type { WorkMeter } from '../../../time/work-meter.ts'
 import type { HandlerRuntime } from '../../handler/handler-runtime.ts'
 import { createHandlerThread, type HandlerThread } from '../../handler/handler-thread.ts'
@@ -17,12 +19,14 @@ import { stepLabel, type WorkflowTimings } from './workflow-timings.ts'
 
 /** A function that takes longer for its turns is in an endless loop. */
 const playTimeoutMs = 10_000
+/** A discarded execution may hold personal data, so it waits no longer than this for the next turn. */
+const discardDelayMs = 1000
 
 export interface WorkflowCodeInit extends Pick<WorkflowCode, 'workflow' | 'hash'> {
   /** Undefined for a definition in code. */
   readonly plugin: PluginFile | undefined
   readonly environment: ReactionEnvironment
-  readonly runtime: Pick<HandlerRuntime, 'read' | 'handlerCalls'>
+  readonly runtime: Pick<HandlerRuntime, 'read' | 'handlerCalls' | 'closed'>
   readonly startThread: StartThread | undefined
   readonly isDevelopment: boolean
   readonly timings: WorkflowTimings
@@ -43,7 +47,7 @@ export function createWorkflowCode(
 ): WorkflowCode & { readonly thread?: HandlerThread } {
   const { plugin, environment, runtime, startThread, timings, meter } = init
   const { clock, log } = environment
-  const { read, handlerCalls } = runtime
+  const { read, handlerCalls, closed } = runtime
   const workflow: Workflow = init.workflow()
   const thread =
     plugin &&
@@ -58,8 +62,9 @@ export function createWorkflowCode(
       onSent() {},
     })
   const inline = workflowHandler(workflow)
-  /** Sent with the next replay, which saves a message for each. */
+  /** Sent with the next turn, which saves a message for each. */
   const discarded: number[] = []
+  let isDiscardDue = false
   let lastExecution = 0
 
   async function call<Task extends RunTask>(
@@ -76,16 +81,32 @@ export function createWorkflowCode(
   }
 
   const replaying = { event: { id: workflow.name } as EventEnvelope, attempt: 1, timeoutMs: playTimeoutMs }
+  const play: WorkflowCode['play'] = (task, signal) =>
+    call({ ...replaying, run: { type: 'play', ...task, discarded: discarded.splice(0) } }, signal)
+
+  async function discardSoon(): Promise<void> {
+    isDiscardDue = true
+    await pause(clock, discardDelayMs, closed)
+    isDiscardDue = false
+    if (discarded.length === 0 || closed.aborted) return
+    // No execution has this number. The request fails only if the thread is gone, and its executions with it.
+    await play({ execution: 0, turns: [], hasMore: false }, closed).catch((error: unknown) =>
+      log.debug({ process: workflow.name, error: messageOf(error) }, 'workflow: its thread is gone'),
+    )
+  }
+
   return {
     ...(thread && { thread }),
     workflow: init.workflow,
     hash: init.hash,
     replaysEachTurn: init.isDevelopment || workflow.callStep !== undefined,
     nextExecution: () => ++lastExecution,
-    play: (task, signal) =>
-      call({ ...replaying, run: { type: 'play', ...task, discarded: discarded.splice(0) } }, signal),
+    play,
     judge: (task, signal) => call({ ...replaying, run: { type: 'judge', ...task } }, signal),
-    discard: execution => void discarded.push(execution),
+    discard(execution) {
+      discarded.push(execution)
+      if (!isDiscardDue) void discardSoon()
+    },
     async callStep({ attempt, timeoutMs, cause: event, onLoad, readTurns, ...task }, signal) {
       const run: StepTask = { type: 'step', ...task }
       // After a crash, the thread repeats its calls one at a time to find the cause. It plays nothing meanwhile, so each
