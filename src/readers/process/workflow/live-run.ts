@@ -22,7 +22,7 @@ import { RunFunction } from './run-function.ts'
 import { RunLog } from './run-log.ts'
 import { RunPrivacy } from './run-privacy.ts'
 import type { RunScope } from './run-scope.ts'
-import { linkSubjects } from './run-subject.ts'
+import { linkSubjects, type Subjects } from './run-subject.ts'
 import { type TurnInput, type TurnResult, turnStep } from './turn-step.ts'
 import { type Answer, stopTimer, type Turn } from './turns.ts'
 
@@ -122,16 +122,21 @@ export class LiveRun {
 
   /** Changed code may ask for more than the record holds, or end the run, without any answer. */
   async #replay(privacy: RunPrivacy): Promise<void> {
-    const progress = await this.#function.replay(await this.log.takeTurns())
+    const turns = await this.log.takeTurns()
+    // A run that has asked for nothing was stopped in its first turn, perhaps before it was linked to its subject.
+    const start = this.log.record.starts === 0 ? turns[0]?.answers[0]?.event : undefined
+    const { stop, ...keys } = start === undefined ? {} : await linkSubjects(this.#scope, privacy, start)
+    const progress: Progress | undefined =
+      stop === undefined ? await this.#function.replay(turns) : { type: 'stopped', reason: stop.reason }
     if (progress === undefined) return
     const isUnchanged = progress.type === 'waiting' && progress.requests.length === 0
     if (!isUnchanged || this.log.record.stop !== undefined)
-      await this.#store(this.#input([]), progress, privacy)
+      await this.#store({ ...this.#input([]), ...keys }, progress, privacy)
   }
 
   async #takeTurn(calls: OpenCalls, arrived: readonly Answer[], privacy: RunPrivacy): Promise<void> {
     const { record } = this.log
-    const { answers, retries, stop, bytes, names } = calls.outcomes(resultBytesMax)
+    const { answers, retries, stop: stopOfCall, bytes, names } = calls.outcomes(resultBytesMax)
     let size = bytes
     for (const answer of arrived) {
       if (size > resultBytesMax) break
@@ -140,7 +145,8 @@ export class LiveRun {
       answers.push(received)
     }
     const played = answers.map(record.withEvent)
-    const input = { ...this.#input(answers), retries, ...(await this.#beginning(played, privacy)) }
+    const { stop = stopOfCall, ...beginning } = await this.#beginning(played, privacy)
+    const input = { ...this.#input(answers), retries, ...beginning }
     const lasting = stop ?? (record.isStopped ? record.stop : undefined)
     let isStored = false
     if (lasting !== undefined)
@@ -160,11 +166,11 @@ export class LiveRun {
   async #beginning(
     [first]: readonly Answer[],
     privacy: RunPrivacy,
-  ): Promise<Pick<Turn, 'version' | 'subjectKeys'>> {
+  ): Promise<Pick<Turn, 'version'> & Subjects> {
     if (first?.name !== '' || first.event === undefined) return {}
     this.log.dropTurns()
-    const subjectKeys = await linkSubjects(this.#scope, privacy, first.event)
-    return { version: this.#scope.code.workflow().version, ...(subjectKeys.length > 0 && { subjectKeys }) }
+    const subjects = await linkSubjects(this.#scope, privacy, first.event)
+    return { version: this.#scope.code.workflow().version, ...subjects }
   }
 
   /** An erasure can change the input of a personal event, so the turn keeps the event as the function receives it. */

@@ -9,15 +9,22 @@ import { inputId } from '../derived-id.ts'
 import { withoutPersonal } from '../personal-reads.ts'
 import { processOf } from '../process-aggregate.ts'
 import { sendTimeoutMs } from '../process-sends.ts'
+import { messageCharactersMax } from './execution.ts'
 import type { RunPrivacy } from './run-privacy.ts'
 import type { RunScope } from './run-scope.ts'
+import { type Stop, stopTimer, type Turn } from './turns.ts'
 
-/** Links the run to its subjects, and returns the keys that their erasure destroys. Throws if `subject` fails. */
+export interface Subjects extends Pick<Turn, 'subjectKeys'> {
+  /** Set if `subject` has failed, which is a bug. */
+  readonly stop?: Stop | undefined
+}
+
+/** Links the run to its subjects, and returns the keys that their erasure destroys. It can be repeated. */
 export async function linkSubjects(
   scope: RunScope,
   privacy: RunPrivacy,
   start: EventEnvelope,
-): Promise<readonly string[]> {
+): Promise<Subjects> {
   const { code, environment } = scope
   const { name, subject: subjectOf, cancelOn } = code.workflow()
   const isCancelled = cancelOn.includes(forgottenEventType)
@@ -31,6 +38,7 @@ export async function linkSubjects(
     dataId: '',
   }
   let subject: string | undefined
+  let stop: Stop | undefined
   try {
     subject =
       subjectOf &&
@@ -40,12 +48,13 @@ export async function linkSubjects(
       )
     if (subject !== undefined) checkName('what it returned', subject)
   } catch (cause) {
-    throw new Error(`subject failed at event ${start.id}: ${locatedMessage(cause)}`, { cause })
+    const reason = `subject failed at event ${start.id}: ${locatedMessage(cause, messageCharactersMax)}`
+    stop = { reason, timer: stopTimer() }
   }
-  if (subject !== undefined) keys.push(...(await privacy.linkSubject(subject)))
+  if (subject !== undefined && stop === undefined) keys.push(...(await privacy.linkSubject(subject)))
   if (isCancelled && keys.some(environment.derived.isDestroyed))
     await notifyOfErasure(environment, privacy.holder, scope.signal)
-  return keys
+  return { ...(keys.length > 0 && { subjectKeys: keys }), stop }
 }
 
 /** The notice is stored once, however often it is sent. */
