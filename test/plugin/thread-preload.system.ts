@@ -93,7 +93,12 @@ for (const flags of [[], ['--shared-threads=1']])
     t.strictSame(await node.stop(), [0, null])
     const sent = readFileSync(join(node.cwd, 'sent'), 'utf8')
     // A request of the public listener starts a new trace.
-    for (const [name, id] of Object.entries({ handler: traceId, activity: traceId, step: traceId, route: 'c'.repeat(32) }))
+    for (const [name, id] of Object.entries({
+      handler: traceId,
+      activity: traceId,
+      step: traceId,
+      route: 'c'.repeat(32),
+    }))
       for (const what of ['span', 'error']) t.match(sent, `${what} of ${name} in ${id}\n`)
     t.match(sent, 'error of query')
     t.match(sent, `handle mail in ${traceId}\n`, 'the main thread is flushed too')

@@ -271,6 +271,17 @@ export async function buildStory(
     })
     const before = step === null ? causeOf(cause) : visitStepAt(step)
     await Promise.all([...led, ...reactions, before, visitRestOfCommand(event)])
+    if (step?.sequence === 0) await linkToTurn(event, step.process, step.instance)
+  }
+
+  /** The id of a run's command has its mark, and no sequence. */
+  async function linkToTurn({ id, commandId }: EventEnvelope, stored: string, run: string): Promise<void> {
+    const instance = { stored, name: sources.nameOf(stored), id: run }
+    const turn = (await stepsOf(instance)).find(({ data }) =>
+      (data as Reacted).sends?.some(({ mark }) => commandId.includes(`/${mark}~`)),
+    )
+    const box = boxes.get(id)
+    if (turn !== undefined && box !== undefined) boxes.set(id, { ...box, because: turn.id })
   }
 
   /** The events whose command has been looked up. */
@@ -345,7 +356,9 @@ export async function buildStory(
     const steps = await stepsOf(instance)
     const later = steps.filter(one => one.sequence > sequence)
     const reacted = later.map(one => ({ step: one, data: one.data as Reacted }))
-    const ids = sends.map((_, ordinal) => outputId(instance.stored, instance.id, { sequence, ordinal }))
+    const ids = sends.map(({ mark }, ordinal) =>
+      outputId(instance.stored, instance.id, { sequence, ordinal, mark }),
+    )
     if (boxes.has(step.id)) return
     const box = withTurn(stepBox(instance, step, reacted), step, later, callsOfRuns.get(steps))
     boxes.set(step.id, box)

@@ -112,8 +112,10 @@ async function findPending(needs: FindEndNeeds, key: AggregateKey, last: number)
   for await (const step of stepsThrough(needs, key, last)) {
     const { sequence, partition, index } = step
     if ((await needs.reactions.pendingWork({ aggregate: key, partition, index })).length === 0) break
-    for (const [ordinal, { aggregate, command }] of [...(dataOf(step).sends ?? []).entries()].reverse()) {
-      const commandId = outputId(processOf(key.type) ?? '', key.id, { sequence, ordinal })
+    for (const [ordinal, { aggregate, command, mark }] of [
+      ...(dataOf(step).sends ?? []).entries(),
+    ].reverse()) {
+      const commandId = outputId(processOf(key.type) ?? '', key.id, { sequence, ordinal, mark })
       if (pending.length === pendingMax || (await hasOutcome(aggregate, commandId))) return pending
       pending.unshift({ aggregate, command: command.type })
     }

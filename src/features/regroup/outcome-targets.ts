@@ -51,7 +51,11 @@ export class OutcomeTargets {
       if (type !== reactedType || !/"(sends|sealed)"/.test(data)) continue
       const { sends = [] } = this.#open(JSON.parse(data), aggregate.type, keys)
       for (const [ordinal, send] of sends.entries()) {
-        const id = outputId(process, aggregate.id, { sequence: firstSequence + offset, ordinal })
+        const id = outputId(process, aggregate.id, {
+          sequence: firstSequence + offset,
+          ordinal,
+          mark: send.mark,
+        })
         this.#learn(id, send.aggregate)
         if (this.#hasRenewedIds) this.#learn(renewedId(id, JSON.parse(metadata)), send.aggregate)
       }

@@ -8,9 +8,26 @@ import { limits } from '../../core/limits.ts'
 export const inputId = (process: string, eventId: string, restore?: number): string =>
   derived(withRestoreNumber('in', restore), process, eventId)
 
-/** The id of command number `ordinal` in an instance's step `sequence`. */
-export const outputId = (process: string, instance: string, step: { sequence: number; ordinal: number }) =>
-  derived('out', process, outputEntry(instance, step))
+/** The id of command number `ordinal` in an instance's step `sequence`. The `mark` of a run's command replaces both. */
+export const outputId = (
+  process: string,
+  instance: string,
+  step: { sequence: number; ordinal: number; mark?: string | undefined },
+): string =>
+  derived(
+    'out',
+    process,
+    step.mark === undefined ? outputEntry(instance, step) : `${step.mark}~0.0/${instance}`,
+  )
+
+const markOf = (text: string): string => createHash('sha256').update(text).digest('hex').slice(0, 16)
+
+/**
+ * Identifies a command of a run by its name and the run's start event. After an import, a run's events arrive sooner, so
+ * the numbers of its steps differ, but neither of these does.
+ */
+export const commandMark = (name: string, metadata: Metadata): string =>
+  markOf(`${causeOf(metadata)}\n${name}`)
 
 /** Names the event and the timer's date that have caused a command. It is empty if the metadata has neither. */
 export const causeOf = (metadata: Metadata): string =>
@@ -19,8 +36,7 @@ export const causeOf = (metadata: Metadata): string =>
 /** The id of a command whose own id belongs to an imported command; see `imported-ids.ts`. */
 export function renewedId(commandId: string, metadata: Metadata): string {
   const [kind = '', process = '', ...entry] = commandId.slice(ownIdPrefix.length).split('/')
-  const mark = createHash('sha256').update(causeOf(metadata)).digest('hex').slice(0, 16)
-  return derived(kind, process, `${mark}~${entry.join('/')}`)
+  return derived(kind, process, `${markOf(causeOf(metadata))}~${entry.join('/')}`)
 }
 
 /** The start of the id of every command that a step of this process has decided. */

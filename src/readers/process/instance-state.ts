@@ -41,7 +41,8 @@ export interface Reacted {
   readonly state?: unknown
   /** The fields of `emptyState` that this state lacks; see `state-fields.ts`. */
   readonly omitted?: readonly string[]
-  readonly sends?: readonly Pick<Send, 'aggregate' | 'command'>[]
+  /** A workflow's commands have a `mark`, from which their ids follow. */
+  readonly sends?: readonly (Pick<Send, 'aggregate' | 'command'> & { readonly mark?: string })[]
   /** Set with `sends` since release 0.11.0: their rejections are listed if they arrive after the instance's end. */
   readonly tracked?: true
   /** The timers set in this step. */

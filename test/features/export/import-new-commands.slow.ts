@@ -8,6 +8,7 @@ import {
   defineActivity,
   defineAggregate,
   defineProcess,
+  defineWorkflow,
   every,
   reject,
   send,
@@ -35,6 +36,10 @@ const payout = (react, fields = {}) => ({
     defineProcess({ name: 'payout', filter, emptyState: {}, correlate: () => 'o-1', react, ...fields }),
   ],
 })
+const payoutFlow = (run, fields = {}) => ({
+  processes: [defineWorkflow({ name: 'payout', filter, startOn: 'Paid', run, ...fields })],
+})
+const sendCredit = (flow, cents: number) => flow.send(wallet, 'shop', { type: 'Credit', data: { cents } })
 const replaying = { startFrom: 'beginning' }
 const atOnce = (_, { data }) => credit(data.cents)
 const creditsOf = async node => (await node.loadEvents('wallet', 'shop')).map(({ data }) => data.cents)
@@ -68,6 +73,7 @@ async function runCluster(t, earlier, readers, work) {
 
 for (const [kind, readers] of [
   ['a process manager', payout(atOnce)],
+  ['a workflow', payoutFlow(({ data }, flow) => sendCredit(flow, data.cents))],
   ['a timer', payout((_, { data }) => after('100ms', credit(data.cents)))],
   [
     'an activity',
@@ -120,6 +126,32 @@ t.test('a replay whose steps have other numbers repeats nothing, and loses no ne
   await runCluster(t, first, payout(react, replaying), async (world, node) => {
     await pay(world, node, 4)
     t.same(await creditsOf(node), [1, 100, 2, 3, 4])
+  })
+})
+
+t.test('a replayed run whose turns have other numbers repeats nothing, and loses no new command', async t => {
+  const run = async (start, flow) => {
+    for (let paid = start; paid !== undefined; paid = await flow.waitFor('Paid', { timeout: '1d' }))
+      await sendCredit(flow, paid.data.cents)
+  }
+  const first = await runCluster(t, null, payoutFlow(run), async (world, node) => {
+    for (const cents of [1, 2, 3]) await pay(world, node, cents)
+  })
+  await runCluster(t, first, payoutFlow(run, replaying), async (world, node) => {
+    t.same(await creditsOf(node), [1, 2, 3])
+    await pay(world, node, 4)
+    t.same(await creditsOf(node), [1, 2, 3, 4])
+  })
+})
+
+t.test('a replayed run sends a new command in the turn that had sent another', async t => {
+  const run = (gift: boolean) => async (_, flow) => {
+    if (gift) await flow.send(wallet, 'shop', { type: 'Gift', data: { cents: 7 } })
+    await sendCredit(flow, 1)
+  }
+  const first = await runCluster(t, null, payoutFlow(run(false)), (world, node) => pay(world, node, 1))
+  await runCluster(t, first, payoutFlow(run(true), replaying), async (_, node) => {
+    t.same(await creditsOf(node), [1, 7])
   })
 })
 

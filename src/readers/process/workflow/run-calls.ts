@@ -11,7 +11,6 @@ import { tenantOf } from '../../reactions/backlogs/owner-shares.ts'
 import { adviceOf } from '../../reactions/lane/call-errors.ts'
 import { withRestore } from '../../reactions/restores.ts'
 import { outputId } from '../derived-id.ts'
-import { sendAsNew } from '../imported-ids.ts'
 import { sendTimeoutMs } from '../process-sends.ts'
 import type { StepSettings } from './create-flow.ts'
 import { messageCharactersMax, resultBytesMax } from './execution.ts'
@@ -152,7 +151,7 @@ async function afterFailure(
   return void (await pause(skippingClock(clock), delayMs, halt))
 }
 
-/** Sends the command as it was recorded, under the id that a process manager would use. */
+/** Sends the command as it was recorded, under the id that follows from its mark. */
 export async function sendCommand(
   context: CallContext,
   { start: { name }, index, command: recorded }: Open & Required<Pick<Open, 'command'>>,
@@ -171,9 +170,7 @@ export async function sendCommand(
   while (!halt.aborted && !record.isStopped) {
     failures.phase = 'call'
     try {
-      const outcome = await sendAsNew(envelope, one =>
-        environment.send(one, { timeoutMs: sendTimeoutMs, signal }),
-      )
+      const outcome = await environment.send(envelope, { timeoutMs: sendTimeoutMs, signal })
       if (outcome.type === 'rejected' && outcome.code === answeredBeforeRestore)
         return { type: 'stop', stop: { reason: `"${name}": ${outcome.message}`, timer: stopTimer() } }
       // No code receives the outcome after an operator's end.

@@ -19,7 +19,11 @@ export interface Open {
   /** The time and the log index of the turn that has asked for it. */
   readonly timeMs: number
   readonly index: number
-  readonly command?: StoredSend & { readonly sequence: number; readonly ordinal: number }
+  readonly command?: StoredSend & {
+    readonly sequence: number
+    readonly ordinal: number
+    readonly mark?: string
+  }
   /** The length of a wait. */
   readonly delayMs?: number
   /** The last recorded failure of a step or a command. */

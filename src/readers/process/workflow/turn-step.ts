@@ -1,4 +1,5 @@
 // Builds the step that records a turn. Its commands, timers and end go into the fields that every instance has.
+import { commandMark } from '../derived-id.ts'
 import type { Reacted } from '../instance-state.ts'
 import type { StoredTimer } from '../instance-timers.ts'
 import type { Due, Request } from './create-flow.ts'
@@ -43,7 +44,9 @@ export function turnStep(record: RunRecord, { retries, ...input }: TurnInput, re
   const answered = new Set(input.answers.map(({ name }) => name))
   const remaining = [...record.open.values()].filter(({ start }) => !answered.has(start.name))
   const requests = result.type === 'waiting' ? result.requests : []
-  const sends = requests.flatMap(({ send }) => send ?? [])
+  const sends = requests.flatMap(({ name, send }) =>
+    send ? { ...send, mark: commandMark(name, record.metadata) } : [],
+  )
   const numberOf = (name: string): number => record.open.get(name)?.number ?? 0
   const timers = [
     ...requests.flatMap(({ due }, at) =>

@@ -396,8 +396,8 @@ export class ReactionWatch {
     for (const name of reacted.cancelled ?? []) this.#timers.delete(timerOf(process, instance, name))
     this.#setTimers(process, row, reacted)
     const because = input.type === 'rejection' ? this.#decided.get(input.commandId)?.basis : undefined
-    for (const [ordinal, { aggregate }] of (reacted.sends ?? []).entries()) {
-      const id = outputId(process, instance, { sequence, ordinal })
+    for (const [ordinal, { aggregate, mark }] of (reacted.sends ?? []).entries()) {
+      const id = outputId(process, instance, { sequence, ordinal, mark })
       const nothingYet = { outcome: 'none', isRejectionDelivered: false, isListed: false } as const
       this.#decided.set(id, { aggregate, process, instance, sequence, because, ...nothingYet })
     }
