@@ -1,6 +1,6 @@
 // What a node takes from its environment. Production uses the system ports; tests pass others to run the same node on virtual time.
 
-import { v7 as uuidv7 } from 'uuid'
+import { randomUUIDv7 } from 'node:crypto'
 import type { AggregateBinding } from '../aggregates/aggregate-code.ts'
 import { createCommandId } from '../api/commands/command-id.ts'
 import type { Clock, Random } from '../core/clock.ts'
@@ -96,7 +96,7 @@ export interface NodePorts {
 export const systemPorts: NodePorts = {
   clock: systemClock,
   random: Math.random,
-  createClusterId: () => uuidv7(),
+  createClusterId: () => randomUUIDv7(),
   createCommandId,
   createSubjectKey,
   async refuseDuplicate(options, signal) {

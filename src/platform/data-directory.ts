@@ -16,7 +16,6 @@ import { openSqliteKeyStore } from '../store/sqlite/keys/sqlite-key-store.ts'
 import { type LockKeeper, noLockKeeper, startLockKeeper } from '../store/sqlite/locks/lock-keeper.ts'
 import { openSqliteStore } from '../store/sqlite/sqlite-store.ts'
 import type { LocalStore, StoreProblem } from '../store/store.ts'
-import { closeInReverse } from './close-in-reverse.ts'
 import { ignoreInGit } from './ignore-in-git.ts'
 import { refuseHalfRestored } from './restoring.ts'
 
@@ -64,6 +63,9 @@ export async function openDataDirectory(
     const store = createMemoryStore()
     await markAsUndecided(store)
     const keys = createMemoryKeyStore()
+    const opened = new AsyncDisposableStack()
+    opened.defer(store.close)
+    opened.defer(keys.close)
     return {
       path,
       databasePath: null,
@@ -71,7 +73,7 @@ export async function openDataDirectory(
       store,
       keys,
       keep: noLockKeeper.keep,
-      close: () => closeInReverse([store.close, keys.close]),
+      close: () => opened.disposeAsync(),
     }
   }
   makeDirectory(path, { what: 'the data directory', mode: 0o700 })
@@ -84,40 +86,33 @@ export async function openDataDirectory(
   const keeper =
     options.onTaken === undefined ? noLockKeeper : keepLock(lock, { log, onTaken: options.onTaken })
   let failedDatabase: string | undefined
-  const closers: (() => Promise<void> | void)[] = [
-    () => {
-      if (options.lock === undefined) lock.release()
-    },
-    () => keeper.close(failedDatabase),
-  ]
-  const close = (): Promise<void> => closeInReverse(closers)
-  try {
-    const store = await openSqliteStore({
-      path: databasePath,
-      log,
-      lock,
-      packing: options.packing,
-      isCache: options.isCache,
-    })
-    closers.push(store.close)
-    void store.whenFailed?.().then(error => {
-      // A checkpoint would retry the sync, which may then report success for data that the kernel has dropped.
-      if (isGlynError(error) && String(Object(error.details).sqlite).startsWith('SQLITE_IOERR'))
-        failedDatabase = resolve(databasePath)
-    })
-    await Promise.all([lock.path, databasePath].map(keeper.keep))
-    await ignoreInGit(path, log)
-    if (!hasKey && !store.settings().has(peerIdSetting)) await markAsUndecided(store)
-    if (options.renewsIdentity === true) await discardIdentity(keyPath, store)
-    const identity = await identityOf(path, { keyPath, hasKey, store })
-    const keys = await openKeys(path, { store, keeper })
-    closers.push(keys.close)
-    const problems = (): readonly StoreProblem[] => [...store.problems(), ...keeper.problems()]
-    return { path, databasePath, identity, store: { ...store, problems }, keys, keep: keeper.keep, close }
-  } catch (error) {
-    await close()
-    throw error
-  }
+  await using opening = new AsyncDisposableStack()
+  if (options.lock === undefined) opening.defer(() => lock.release())
+  opening.defer(() => keeper.close(failedDatabase))
+  const store = await openSqliteStore({
+    path: databasePath,
+    log,
+    lock,
+    packing: options.packing,
+    isCache: options.isCache,
+  })
+  opening.defer(store.close)
+  void store.whenFailed?.().then(error => {
+    // A checkpoint would retry the sync, which may then report success for data that the kernel has dropped.
+    if (isGlynError(error) && String(Object(error.details).sqlite).startsWith('SQLITE_IOERR'))
+      failedDatabase = resolve(databasePath)
+  })
+  await Promise.all([lock.path, databasePath].map(keeper.keep))
+  await ignoreInGit(path, log)
+  if (!hasKey && !store.settings().has(peerIdSetting)) await markAsUndecided(store)
+  if (options.renewsIdentity === true) await discardIdentity(keyPath, store)
+  const identity = await identityOf(path, { keyPath, hasKey, store })
+  const keys = await openKeys(path, { store, keeper })
+  opening.defer(keys.close)
+  const problems = (): readonly StoreProblem[] => [...store.problems(), ...keeper.problems()]
+  const opened = opening.move()
+  const close = (): Promise<void> => opened.disposeAsync()
+  return { path, databasePath, identity, store: { ...store, problems }, keys, keep: keeper.keep, close }
 }
 
 export const markAsUndecided = (store: LocalStore): Promise<unknown> =>

@@ -2,7 +2,6 @@
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import t, { type Test } from 'tap'
-import { version } from 'uuid'
 import type { Fetch, GetTicket, TicketScope } from '../../src/client/fetch/index.ts'
 import type { Accepted } from '../../src/core/aggregate/outcome.ts'
 import { silentLog } from '../../src/core/log.ts'
@@ -59,7 +58,10 @@ t.test('it executes, loads, queries and subscribes', async t => {
   const id = 'ä/1 ?'
   const outcome = (await client.execute(cappedCounter, id, add(2), { metadata: { user: 'ann' } })) as Accepted
   t.match(outcome, { type: 'accepted', events: [{ data: { by: 2 }, metadata: { user: 'ann' } }] })
-  t.equal(version(node.executed.at(-1)?.options.commandId ?? ''), 7)
+  t.match(
+    node.executed.at(-1)?.options.commandId,
+    /^[\da-f]{8}-[\da-f]{4}-7[\da-f]{3}-[89ab][\da-f]{3}-[\da-f]{12}$/,
+  )
   await client.execute('counter', id, add())
   t.match(await client.execute('counter', id, add(1000)), { type: 'rejected', code: 'too_much' })
   await t.rejects(client.execute('counter', id, add(), { expectedSequence: 1 }), {

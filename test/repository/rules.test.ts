@@ -199,7 +199,7 @@ t.test('imports go down only, and adapters are private', async t => {
     'src/core/upwards.ts': uses('../raft/one.ts'),
     'src/core/upwards-for-a-type.ts':
       "import type { one } from '../raft/one.ts'\nexport type One = typeof one\n",
-    'src/core/package.ts': "import { v7 } from 'uuid'\nexport const id = v7()\n",
+    'src/core/package.ts': "import { parse } from 'yaml'\nexport const none = parse('')\n",
     'src/core/schema.ts':
       "import type { StandardSchemaV1 } from '@standard-schema/spec'\nexport type Schema = StandardSchemaV1\n",
     'src/raft/one.ts': one,

@@ -1,5 +1,5 @@
 // Generates a steady load of deposits of 1, and records acknowledgements and latencies.
-import { v7 as uuidv7 } from 'uuid'
+import { randomUUIDv7 } from 'node:crypto'
 import type { BatchRequest } from '../../api/commands/command-request.ts'
 import type { ControlClient } from '../../client/control-client.ts'
 import type { Accepted } from '../../core/aggregate/outcome.ts'
@@ -57,7 +57,7 @@ export async function startDeposits(
       id: `acc-${account}`,
       command,
       data,
-      commandId: uuidv7(),
+      commandId: randomUUIDv7(),
     }
     const outcome = await send(request, depositMsMax)
     if (outcome.type === 'accepted') return outcome

@@ -1,6 +1,6 @@
 // Reads a shared store of releases 0.1.0 to 0.12.0 as a backup. Checkpoints, timers and the states of process managers
 // are events in that store. They stay valid, because every entry keeps its position.
-import { v7 as uuidv7 } from 'uuid'
+import { randomUUIDv7 } from 'node:crypto'
 import { checkPositive } from '../../api/input/check-arguments.ts'
 import { aggregateName } from '../../core/aggregate/aggregate-name.ts'
 import { checkName } from '../../core/aggregate/names.ts'
@@ -108,7 +108,7 @@ export async function* encodeSharedStore(
     losses.check()
   }
 
-  const clusterId = (await ask(() => store.cluster())) ?? uuidv7()
+  const clusterId = (await ask(() => store.cluster())) ?? randomUUIDv7()
   const header: BackupHeader = {
     version: backupVersion,
     cluster: { clusterId, topic, scope, partitions, replicas: 3 },

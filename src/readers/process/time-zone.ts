@@ -3,13 +3,14 @@ import { GlynError } from '../../core/errors.ts'
 import { showValue } from '../../core/text/format.ts'
 import { StepRefusal } from './step-refusal.ts'
 
-const dayMs = 86_400_000
+const hourMs = 3_600_000
+const dayMs = 24 * hourMs
 
 /** Throws INVALID_ARGUMENT unless the time zone is known. `action` names the caller in the message. */
 export function checkTimeZone(action: 'at' | 'every', timeZone: unknown): void {
   try {
     if (typeof timeZone === 'string') {
-      formatOf(timeZone)
+      regionOf(timeZone)
       return
     }
   } catch {
@@ -40,7 +41,7 @@ const likelyRegions: Readonly<Record<string, string>> = {
  */
 export function refuseAbbreviation(timeZone: string | undefined): void {
   if (timeZone === undefined || !isAbbreviation(timeZone)) return
-  const region = formatOf(timeZone).resolvedOptions().timeZone
+  const region = regionOf(timeZone)
   throw new StepRefusal(
     `the time zone ${timeZone} is ambiguous`,
     `Replace ${timeZone} with the name of a region, such as ${likelyRegions[timeZone.toUpperCase()] ?? region}. JavaScript reads it as ${region}`,
@@ -58,35 +59,24 @@ export function toUtc(timeZone: string, localMs: number): number {
   return localMs - (fits ?? before)
 }
 
-const formats = new Map<string, Intl.DateTimeFormat>()
+const regions = new Map<string, string>()
 
-/** Formats are cached, because creating one is slow. Throws RangeError for an unknown time zone. */
-function formatOf(timeZone: string): Intl.DateTimeFormat {
-  let format = formats.get(timeZone)
-  if (format === undefined) {
-    const digits = {
-      month: 'numeric',
-      day: 'numeric',
-      hour: 'numeric',
-      minute: 'numeric',
-      second: 'numeric',
-    } as const
-    format = new Intl.DateTimeFormat('en-US', { timeZone, hourCycle: 'h23', year: 'numeric', ...digits })
-    formats.set(timeZone, format)
-  }
-  return format
-}
+/**
+ * Stored timers name their zones as `Intl` reads them, and `Temporal` does not know all those names. They are cached, because
+ * creating a format is slow. Throws RangeError for an unknown time zone.
+ */
+const regionOf = (timeZone: string): string =>
+  regions.getOrInsertComputed(
+    timeZone,
+    () => new Intl.DateTimeFormat('en-US', { timeZone }).resolvedOptions().timeZone,
+  )
 
 /** Returns how far the time zone is ahead of UTC. */
 export function offsetMs(timeZone: string, atMs: number): number {
-  // `Date.UTC` reads the years before 100 as 19xx. No zone has changed its offset that early.
-  const timeMs = Math.max(atMs, Date.UTC(1600, 0))
-  const parts = new Map(
-    formatOf(timeZone)
-      .formatToParts(timeMs)
-      .map(({ type, value }) => [type, Number(value)]),
-  )
-  const of = (type: Intl.DateTimeFormatPartTypes): number => parts.get(type) ?? 0
-  const shownMs = Date.UTC(of('year'), of('month') - 1, of('day'), of('hour'), of('minute'), of('second'))
-  return shownMs - Math.floor(timeMs / 1000) * 1000
+  const region = regionOf(timeZone)
+  const instant = Temporal.Instant.fromEpochMilliseconds(Math.floor(atMs))
+  if (!region.startsWith('SystemV/')) return instant.toZonedDateTimeISO(region).offsetNanoseconds / 1e6
+  // `Temporal` has no name for these zones. Their offsets are whole hours.
+  const text = instant.toLocaleString('en-US', { timeZone, timeZoneName: 'shortOffset' })
+  return Number(text.split('GMT')[1]) * hourMs
 }

@@ -1,7 +1,6 @@
 // The environment of complete nodes on virtual time: a clock, a network and disks in memory, and randomness from one seed.
 // `createTestCluster` and this project's own tests both start their nodes here, through `startNode`.
 
-import { v4 as uuidv4 } from 'uuid'
 import type { GlynNode } from '../../api/glyn-node.ts'
 import { readClusterSettings } from '../../cluster/node-settings.ts'
 import { unsafeCode } from '../../core/aggregate/personal-in-id.ts'
@@ -21,7 +20,8 @@ import { createMemoryStore } from '../../store/memory/memory-store.ts'
 import type { PackingOptions } from '../../store/sqlite/blocks/packer.ts'
 import type { LocalStore } from '../../store/store.ts'
 import { skippingClock } from '../../time/skipping-clock.ts'
-import { bytesOf, createSeededPorts } from '../simulator/world/seeded-ports.ts'
+import { seededUuidV4 } from '../simulator/world/seeded-ids.ts'
+import { createSeededPorts } from '../simulator/world/seeded-ports.ts'
 import { seededRandom } from '../simulator/world/seeded-random.ts'
 import { createSimulatedProcess, type SimulatedProcess } from '../simulator/world/simulated-process.ts'
 import { virtualNodes } from '../simulator/world/virtual-start.ts'
@@ -150,7 +150,7 @@ export function createVirtualWorld(init: VirtualWorldInit): VirtualWorld {
 
   function diskOf(name: string, packing?: PackingOptions): Disk {
     return disks.getOrInsertComputed(name, () => {
-      const storageId = uuidv4({ random: bytesOf(random, 16) })
+      const storageId = seededUuidV4(random)
       const packed = packing === undefined ? undefined : init.createPackedStore?.(storageId, packing)
       return { store: packed ?? createMemoryStore({ storageId }), keys: createMemoryKeyStore() }
     })

@@ -1,9 +1,9 @@
 // The ports of a node that produce ids and keys, driven by a seed. The simulator and the test cluster share them.
-import { v7 as uuidv7 } from 'uuid'
 import { markAsGenerated } from '../../../core/aggregate/generated-id.ts'
 import type { Clock, Random } from '../../../core/clock.ts'
 import { GlynError } from '../../../core/errors.ts'
 import type { NodePorts } from '../../../node/node-ports.ts'
+import { bytesOf, seededUuidV7 } from './seeded-ids.ts'
 
 export type SeededPorts = Pick<
   NodePorts,
@@ -22,8 +22,7 @@ export function createSeededPorts(init: {
   readonly idRandom: Random
 }): SeededPorts {
   const { clock, random, idRandom } = init
-  const createId = (source: Random): string =>
-    uuidv7({ msecs: clock.wallTime(), random: bytesOf(source, 16) })
+  const createId = (source: Random): string => seededUuidV7(source, clock.wallTime())
   return {
     random,
     createClusterId: () => createId(random),
@@ -43,6 +42,3 @@ export function createSeededPorts(init: {
     },
   }
 }
-
-export const bytesOf = (random: Random, count: number): Uint8Array =>
-  Uint8Array.from({ length: count }, () => Math.floor(256 * random()))
