@@ -369,6 +369,10 @@ t.test('the terminal shows an error as text, and explain does not call the aggre
   t.match(story, new RegExp(`${failure.source}$`))
   t.match(explanation, new RegExp(`${failure.source}To see all .*: glyn-node story 'order/o;1'\n$`))
   t.notOk((story + explanation).includes('\u001b'))
+  t.match(
+    (await cli('story order o;1', { env: { npm_command: 'exec' } })).out,
+    'After a fix: npx glyn-node handlers',
+  )
   t.match((await cli('explain order o2')).out, /glyn-node story order\/o2\n\nNo problems/)
   t.match(JSON.parse((await cli('story order o;1 --json --linked-only')).out).waits, [{ state: 'failing' }])
 })

@@ -9,10 +9,11 @@ import { isGlynError } from '../../core/errors.ts'
 import { counted } from '../../core/text/counted.ts'
 import { asOperand } from '../../machine/shell-syntax.ts'
 import { type CommandContext, createPaint, type Io, write, writeJson } from '../io.ts'
+import { asCalled } from '../output/as-called.ts'
 import { formatLines, showText } from '../output/show-value.ts'
 import { formatTable } from '../output/table.ts'
 import { addPeerOptions, addTargetOptions, type TargetFlags, withMemberClient } from '../target.ts'
-import { clockTime } from './story.ts'
+import { clockTime, withProgram } from './story.ts'
 
 const examples = `
 Examples:
@@ -70,8 +71,8 @@ function formatTrouble(io: Io, { aggregate }: Explanation, trouble: readonly Sto
   const found =
     typeof trouble === 'string'
       ? [`What it is waiting for is unknown: ${trouble}`]
-      : trouble.flatMap(wait => linesOfWait(wait, clockTime))
-  const pointer = `To see all that it is waiting for: glyn-node story ${asOperand(aggregateName(aggregate))}`
+      : trouble.flatMap(wait => linesOfWait(withProgram(io, wait), clockTime))
+  const pointer = `To see all that it is waiting for: ${asCalled(io, 'glyn-node story')} ${asOperand(aggregateName(aggregate))}`
   return [...found.map(line => paint('yellow', showText(line))), showText(pointer), ''].join('\n')
 }
 

@@ -7,11 +7,14 @@ import {
   type Story,
   type StoryBox,
   summarizeStory,
+  waitsOf,
 } from '../../api/status/story-api.ts'
+import type { StoryWait } from '../../api/status/story-waits.ts'
 import { aggregateName } from '../../core/aggregate/aggregate-name.ts'
 import { stringifyStored } from '../../core/json/deep-json.ts'
 import { counted } from '../../core/text/counted.ts'
 import { type CommandContext, createPaint, type Io, write, writeJson } from '../io.ts'
+import { asCalled } from '../output/as-called.ts'
 import { showText } from '../output/show-value.ts'
 import { addPeerOptions, addTargetOptions, type TargetFlags, withMemberClient } from '../target.ts'
 
@@ -95,9 +98,16 @@ function formatStory(io: Io, story: Story): string {
       ...more.map(line => margin + line),
     ]
   })
-  const summary = summarizeStory(story, clockTime).map(showText)
+  const waits = waitsOf(story).map(wait => withProgram(io, wait))
+  const summary = summarizeStory({ ...story, waits }, clockTime).map(showText)
   return `${[paint('bold', showText(story.about.id)), ...text, '', ...notes.map(note => paint('yellow', showText(note))), ...summary].join('\n')}\n`
 }
+
+/** Spells the wait's command so that it runs when pasted. Its operands are the application's data, and stay as they are. */
+export const withProgram = (io: Io, wait: StoryWait): StoryWait => ({
+  ...wait,
+  resolve: wait.resolve?.replace(/^\S+ \S+/, start => asCalled(io, start)) ?? null,
+})
 
 const callColors = {
   waits: 'yellow',

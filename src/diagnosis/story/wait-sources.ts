@@ -29,23 +29,23 @@ export const asAsked = ({ id, type, sequence, position, time }: EventEnvelope): 
 export const timeOf = (ms: number | undefined): string | null =>
   ms === undefined ? null : new Date(ms).toISOString()
 
-const commandGroups = {
-  workflow: 'processes',
-  process: 'processes',
-  activity: 'handlers',
-  handler: 'handlers',
-  consumer: 'consumers',
-  query: 'queries',
-  partition: '',
-} as const
+const isProcess = (kind: Owner['kind']): boolean => kind === 'workflow' || kind === 'process'
 
-/** `what` is an entry, an event, an aggregate's id or an instance. */
-export const retryCommand = ({ kind, name }: Pick<Owner, 'kind' | 'name'>, what: string): string =>
-  `glyn-node ${commandGroups[kind]} retry ${quoted(name)} ${asOperand(what)}`
+/** `what` is an entry, an event, an aggregate's id or an instance. Each command is spelled out, so that a test can check it. */
+export function retryCommand({ kind, name }: Pick<Owner, 'kind' | 'name'>, what: string): string {
+  const operands = `${quoted(name)} ${asOperand(what)}`
+  if (isProcess(kind)) return `glyn-node processes retry ${operands}`
+  if (kind === 'query') return `glyn-node queries retry ${operands}`
+  return kind === 'consumer'
+    ? `glyn-node consumers retry ${operands}`
+    : `glyn-node handlers retry ${operands}`
+}
 
 export function resumeCommand({ kind, name }: Owner, { pausedBy }: Pick<EventWork, 'pausedBy'>): string {
-  if (pausedBy === 'operator') return `glyn-node ${commandGroups[kind]} resume ${quoted(name)}`
-  return pausedBy === 'restore' ? 'glyn-node resume' : 'glyn-node resume-writes'
+  if (pausedBy !== 'operator') return pausedBy === 'restore' ? 'glyn-node resume' : 'glyn-node resume-writes'
+  return isProcess(kind)
+    ? `glyn-node processes resume ${quoted(name)}`
+    : `glyn-node handlers resume ${quoted(name)}`
 }
 
 /** Returns the fields of a wait that say how its work is going. */

@@ -12,5 +12,10 @@ export const plainEnvironment = {
   whenReached: () => undefined,
   traceHandler: (_name, _event, call) => call(undefined),
   wasErased: () => false,
-  reasons: { isPersonal: () => false, keep: message => ({ message }), read: ({ message }) => message },
+  reasons: {
+    isPersonal: () => false,
+    canKeep: () => true,
+    keep: message => ({ message }),
+    read: ({ message }) => message,
+  },
 }
