@@ -23,7 +23,7 @@ const restoreEmptyState = ({ emptyState }: AnyAggregate): void => void guardEmpt
 /** A call with the state of these actors. They are loaded again after a stop, because a state can have shared parts. */
 export function stateCall(
   actor: Actor,
-  { input, dataId }: Required<Pick<CodeCall, 'input' | 'dataId'>>,
+  { input, dataId, kind = input }: Required<Pick<CodeCall, 'input' | 'dataId'>> & Pick<CodeCall, 'kind'>,
   others: ReadonlyMap<string, Actor> = new Map(),
 ): CodeCall {
   function onStopped(): void {
@@ -32,7 +32,7 @@ export function stateCall(
       restoreEmptyState(one.definition)
     }
   }
-  return { definition: definitionName(actor.key.type), id: actor.key.id, input, dataId, onStopped }
+  return { definition: definitionName(actor.key.type), id: actor.key.id, input, dataId, kind, onStopped }
 }
 
 /** The schemas, `handle` and `apply` for one command, or the reaction of a process instance to one input. */
@@ -40,13 +40,16 @@ export const commandCall = (
   actor: Actor,
   { command, commandId }: CommandEnvelope,
   others: ReadonlyMap<string, Actor>,
-): CodeCall => stateCall(actor, { input: inputOf(actor.key, command), dataId: commandId }, others)
+): CodeCall => stateCall(actor, { ...inputOf(actor.key, command), dataId: commandId }, others)
 
-function inputOf({ type }: AggregateKey, command: Command): string {
-  if (!type.startsWith(processPrefix)) return `command ${command.type}`
+function inputOf({ type }: AggregateKey, command: Command): Pick<CodeCall, 'input' | 'kind'> {
+  if (!type.startsWith(processPrefix)) return { input: `command ${command.type}` }
   const { event, name } = command.data as { readonly event?: EventEnvelope; readonly name?: string }
-  if (command.type === 'React') return `event ${event?.id} (${event?.type})`
-  return command.type === 'Fire' ? `timer ${name}` : `input ${command.type}`
+  if (command.type === 'React')
+    return { input: `event ${event?.id} (${event?.type})`, kind: `event ${event?.type}` }
+  return command.type === 'Fire'
+    ? { input: `timer ${name}`, kind: 'timer' }
+    : { input: `input ${command.type}` }
 }
 
 /** The upcasters and `apply` for a stored event. All replays share this name, so that the event stalls a node only once. */
@@ -55,11 +58,12 @@ export const eventCall = (definition: AnyAggregate, event: StoredEvent): CodeCal
   id: event.aggregateId,
   input: `event ${event.sequence} (${event.type} v${event.version})`,
   dataId: '',
+  kind: `stored ${event.type} v${event.version}`,
   onStopped: () => restoreEmptyState(definition),
 })
 
-/** The upcasters alone. Readers must get an upcast event even if `apply` was stopped at it. */
+/** The upcasters alone. Readers must get an upcast event even if `apply` was stopped at it, and limit their own stops. */
 export function upcastCall(definition: AnyAggregate, event: StoredEvent): CodeCall {
   const call = eventCall(definition, event)
-  return { ...call, input: `the upcast of ${call.input}` }
+  return { ...call, input: `the upcast of ${call.input}`, kind: undefined }
 }

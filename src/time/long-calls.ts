@@ -1,5 +1,5 @@
 // Remembers the calls of application code that were stopped or slow. It names them for operators, and refuses the repeats
-// of stopped calls, because each would stall the node again.
+// of stopped calls, because each would stall the node again. Code that loops for every id gets a backoff as a whole.
 import { LRUCache } from 'lru-cache'
 import type { Clock } from '../core/clock.ts'
 import { type CodeCall, describeCall, type StoppedDetails } from '../core/code/watched-calls.ts'
@@ -48,13 +48,27 @@ interface Stops extends Pick<CodeCall, 'definition' | 'id'> {
   readonly backoffUntilMs: number
 }
 
-export const backoffAfterStop = (limitMs: number, earlierBackoffs: number): number =>
+/** The stops of one kind of call. Only the first stop at each input of an id counts, because it then has its own backoff. */
+interface KindStops extends Pick<CodeCall, 'definition'> {
+  readonly limitMs: number
+  /** The backoffs since a call of this kind last returned. */
+  readonly backoffs: number
+  /** The time of the stop, if it has caused no backoff. */
+  readonly backoffUntilMs: number
+  /** The calls that have begun since that stop. */
+  calls: number
+}
+
+const kindKeyOf = ({ definition, kind }: CodeCall): string => `${definition}: ${kind}`
+
+const backoffAfterStop = (limitMs: number, earlierBackoffs: number): number =>
   Math.min(backoffMsMax, backoffFactor * limitMs * 2 ** earlierBackoffs)
 
 const seconds = (ms: number): string => `${Number((ms / 1000).toFixed(1))} s`
 
 export function createLongCalls({ clock, log }: { readonly clock: Clock; readonly log: Log }): LongCalls {
   const stops = new LRUCache<string, Stops>({ max: inputsMax })
+  const kinds = new LRUCache<string, KindStops>({ max: inputsMax })
   const shown = new LRUCache<string, LongCall & Pick<CodeCall, 'id'>>({ max: shownMax })
 
   function show(call: CodeCall, isStopped: boolean, ms: number): void {
@@ -66,6 +80,31 @@ export function createLongCalls({ clock, log }: { readonly clock: Clock; readonl
   function failure(name: string, stoppedAfterMs: number): GlynError {
     const text = `${name} did not return within ${seconds(stoppedAfterMs)}, and was stopped. Look for an endless loop, or raise --code-timeout`
     return new GlynError('AGGREGATE_FAILED', text, { details: { stoppedAfterMs } satisfies StoppedDetails })
+  }
+
+  /** A stop causes a backoff if it follows another one directly, or soon. */
+  function countStop(call: CodeCall, limitMs: number): void {
+    const earlier = kinds.get(kindKeyOf(call))
+    const isInRow = earlier?.calls === 1
+    const isSoon =
+      earlier !== undefined && clock.now() - limitMs < earlier.backoffUntilMs + backoffAfterStop(limitMs, 0)
+    const backoffs = isInRow ? earlier.backoffs + 1 : Number(isSoon)
+    const backoffUntilMs = clock.now() + (backoffs === 0 ? 0 : backoffAfterStop(limitMs, backoffs - 1))
+    const { definition } = call
+    kinds.set(kindKeyOf(call), { definition, limitMs, backoffs, backoffUntilMs, calls: 0 })
+  }
+
+  /** `stopped` names the call that has caused the backoff. */
+  function refuseDuring(
+    backoff: Pick<Stops, 'limitMs' | 'backoffUntilMs'>,
+    name: string,
+    stopped: string,
+  ): void {
+    const retryAfterMs = Math.ceil(backoff.backoffUntilMs - clock.now())
+    if (retryAfterMs <= 0) return
+    const text = `${name} is refused for another ${seconds(retryAfterMs)}, because ${stopped} did not return within ${seconds(backoff.limitMs)}`
+    const details = { stoppedAfterMs: backoff.limitMs, retryAfterMs } satisfies StoppedDetails
+    throw new GlynError('UNAVAILABLE', text, { details })
   }
 
   return {
@@ -81,6 +120,7 @@ export function createLongCalls({ clock, log }: { readonly clock: Clock; readonl
         dataIds: dataId === undefined ? dataIds : [dataId, ...dataIds].slice(0, dataIdsMax),
         backoffUntilMs: clock.now() + backoffAfterStop(limitMs, count),
       })
+      if (count === 0 && call.kind !== undefined) countStop(call, limitMs)
       show(call, true, limitMs)
       const error = failure(name, limitMs)
       log.error({ definition, id, input }, `code: ${error.message}`)
@@ -101,21 +141,25 @@ export function createLongCalls({ clock, log }: { readonly clock: Clock; readonl
       const call = nameOf()
       const name = describeCall(call)
       const found = stops.get(name)
-      if (found === undefined) return
-      // The timeouts of retries vary, so only a much higher limit is a new attempt.
-      const isSame = call.dataId !== undefined && found.dataIds.includes(call.dataId)
-      if (isSame && limitMs < 2 * found.limitMs) throw failure(name, found.limitMs)
-      const retryAfterMs = Math.ceil(found.backoffUntilMs - clock.now())
-      if (retryAfterMs <= 0) return
-      const text = `${name} is refused for another ${seconds(retryAfterMs)}, because an earlier one did not return within ${seconds(found.limitMs)}`
-      const details = { stoppedAfterMs: found.limitMs, retryAfterMs } satisfies StoppedDetails
-      throw new GlynError('UNAVAILABLE', text, { details })
+      if (found !== undefined) {
+        // The timeouts of retries vary, so only a much higher limit is a new attempt.
+        const isSame = call.dataId !== undefined && found.dataIds.includes(call.dataId)
+        if (isSame && limitMs < 2 * found.limitMs) throw failure(name, found.limitMs)
+        refuseDuring(found, name, 'an earlier one')
+      }
+      const ofKind = kinds.get(kindKeyOf(call))
+      if (ofKind === undefined) return
+      // The other call's id may be personal, and this caller may have no right to see it.
+      refuseDuring(ofKind, name, 'the same code for other ids')
+      ofKind.calls += 1
     },
     recent: () => [...shown.values()].filter(({ atMs }) => clock.wallTime() - atMs < shownMs),
     forget(definition, id) {
       for (const known of [stops, shown])
         for (const [key, one] of [...known.entries()])
           if (one.definition === definition && (id ?? one.id) === one.id) known.delete(key)
+      if (id !== undefined) return
+      for (const [key, one] of [...kinds.entries()]) if (one.definition === definition) kinds.delete(key)
     },
   }
 }

@@ -398,6 +398,74 @@ t.test('the events that wait for the backoff of correlate are not parked', t =>
   }),
 )
 
+t.test('a react that always loops gets a backoff, and its other events wait for the fix', t =>
+  onVirtualTime(t, async world => {
+    const stalls: Stall[] = []
+    let isFixed = false
+    const reached = new Set<string>()
+    const reminders = defineProcess({
+      name: 'reminders',
+      correlate: ({ aggregate }) => aggregate.id,
+      emptyState: {},
+      react: (_state, { aggregate }) => void (isFixed ? reached.add(aggregate.id) : loop()),
+    })
+    const node = await start(world, 'a', stalls, { processes: [reminders] })
+    await Promise.all(
+      Array.from({ length: 20 }, (_, id) => node.execute('loan', `l-${id}`, pay(), { timeoutMs: 600_000 })),
+    )
+    await world.advance(100_000)
+    t.equal(stalls.length, 3, 'it was tried again after 30 s')
+    t.match((await findingsOf(node)).problems, /did not return within 10 s|was stopped/)
+    isFixed = true
+    await world.advance(200_000)
+    t.same([(await node.processes.refused('reminders')).length, reached.size], [3, 17])
+  }),
+)
+
+t.test('a command that loops for every id gets a backoff, and other commands continue', t =>
+  onVirtualTime(t, async world => {
+    const stalls: Stall[] = []
+    const node = await start(world, 'a', stalls)
+    const codeOf = (id: string, command: object) =>
+      node.execute('loan', id, command).then(
+        ({ type }) => type,
+        ({ code, details }) => `${code} ${details.retryAfterMs ?? 0}`,
+      )
+    t.equal(await codeOf('l-1', looping), 'AGGREGATE_FAILED 0')
+    t.equal(await codeOf('good', pay()), 'accepted', 'one stop concerns only its id')
+    t.equal(await codeOf('l-2', looping), 'AGGREGATE_FAILED 0')
+    t.equal(await codeOf('l-3', looping), 'UNAVAILABLE 30000')
+    await world.advance(30_000)
+    t.equal(await codeOf('l-3', looping), 'AGGREGATE_FAILED 0')
+    t.equal(await codeOf('l-4', looping), 'UNAVAILABLE 60000')
+    t.equal(await codeOf('l-4', { type: 'Cancel', data: {} }), 'accepted')
+    await world.advance(120_000)
+    t.equal(await codeOf('good', pay()), 'accepted')
+    t.equal(await codeOf('l-5', looping), 'AGGREGATE_FAILED 0')
+    t.equal(await codeOf('good', pay()), 'accepted', 'a rare loop blocks no other id')
+    t.equal(stalls.length, 4)
+  }),
+)
+
+t.test('an apply that loops in many replays gets a backoff, which quarantines nothing', t =>
+  onVirtualTime(t, async world => {
+    const stalls: Stall[] = []
+    const old = await start(world, 'a', stalls)
+    for (const id of ['l-1', 'l-2', 'l-3']) await old.execute('loan', id, pay({ bad: id !== 'l-3' }))
+    await world.stop('a')
+    const apply = (state, { data }) => (data.bad ? loop() : state)
+    const node = await start(world, 'a', stalls, { aggregates: [{ ...loan, apply }] })
+    const load = (id: string) => node.loadAggregate('loan', id, { timeoutMs: 20_000 })
+    for (const id of ['l-1', 'l-2']) await t.rejects(load(id), { code: 'AGGREGATE_QUARANTINED' })
+    await t.rejects(load('l-3'), {
+      code: 'UNAVAILABLE',
+      message: /the same code for other ids did not return/,
+    })
+    await world.advance(30_000)
+    t.match(await load('l-3'), { sequence: 1 })
+  }),
+)
+
 t.test('looping rules refuse only their user', t =>
   onVirtualTime(t, async world => {
     const stalls: Stall[] = []

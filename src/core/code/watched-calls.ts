@@ -1,5 +1,5 @@
 // Types for the calls of application code on the main thread, which a watchdog stops if they exceed their time limit.
-import { isGlynError } from '../errors.ts'
+import { type GlynError, hasCode, isGlynError } from '../errors.ts'
 
 /** The port that stops calls. */
 export interface Watchdog {
@@ -25,6 +25,8 @@ export interface CodeCall {
   readonly input: string
   /** Identifies the data of the input, such as a command id. The same data is never tried twice; other data gets a backoff. */
   readonly dataId?: string
+  /** Names the code that it runs, whatever the id, such as `command Pay`. If two ids are stopped, the whole kind gets a backoff. */
+  readonly kind?: string | undefined
   /** Discards what the call may have left half changed. */
   readonly onStopped?: () => void
 }
@@ -38,6 +40,10 @@ export interface StoppedDetails {
   /** Set while the backoff lasts. */
   readonly retryAfterMs?: number
 }
+
+/** Whether the call was not made, because of a backoff after other calls. */
+export const waitsForBackoff = (error: unknown): error is GlynError =>
+  wasStopped(error) && hasCode(error, 'UNAVAILABLE')
 
 /** Whether code was stopped at this input. Another node would only be stalled too. */
 export const wasStopped = (error: unknown): boolean =>

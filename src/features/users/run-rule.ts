@@ -25,7 +25,7 @@ export function limitRule<Result>(
   call: () => Result,
 ): Result {
   try {
-    return codeGuard.run(() => ({ definition: rulesDefinition, id: subject, input: what }), call)
+    return codeGuard.run(() => ({ definition: rulesDefinition, id: subject, input: what, kind: what }), call)
   } catch (error) {
     throw wasStopped(error) ? new GlynError('PLUGIN_FAILED', fullMessage(error)) : error
   }

@@ -3,13 +3,13 @@
 import { definitionName } from '../../aggregates/code-calls.ts'
 import { aggregateName } from '../../core/aggregate/aggregate-name.ts'
 import { checkName } from '../../core/aggregate/names.ts'
-import type { Clock } from '../../core/clock.ts'
 import { isPromise } from '../../core/code/check-definition.ts'
+import { waitsForBackoff } from '../../core/code/watched-calls.ts'
 import type { EventEnvelope } from '../../core/events/event.ts'
 import type { StoredEvent } from '../../core/events/record.ts'
 import { toEventEnvelope } from '../../store/event-envelope.ts'
 import { type CodeGuard, shareAmong, unguarded } from '../../time/code-guard.ts'
-import { CorrelateStops } from './correlate-stops.ts'
+import { Postponed } from '../reactions/concurrent/lane-turn.ts'
 import type { AnyProcess } from './define-process.ts'
 import { withoutPersonal } from './personal-reads.ts'
 import { instanceType } from './process-aggregate.ts'
@@ -25,6 +25,7 @@ export function instanceOf(
     id: aggregateName(event.aggregate),
     input: `correlate at event ${event.id} (${event.type})`,
     dataId: '',
+    kind: 'correlate',
   })
   const instance: unknown = run(name, () => process.correlate(withoutPersonal(event)))
   if (instance === null || instance === undefined) return null
@@ -35,44 +36,27 @@ export function instanceOf(
 
 type Result = { readonly instance: string | null } | { readonly error: unknown }
 
-/** By the guard of a node and by `correlate`, because each partition has a correlator of its own. */
-const allStops = new WeakMap<object, WeakMap<object, CorrelateStops>>()
-
 export class Correlator {
   readonly #process: AnyProcess
   readonly #codeGuard: CodeGuard
-  readonly #clock: Clock
   /** A reload replaces `correlate`, which makes the results of the old one stale. */
   readonly #results = new WeakMap<StoredEvent, Result & { readonly correlate: unknown }>()
 
-  constructor(
-    process: AnyProcess,
-    { codeGuard, clock }: { readonly codeGuard: CodeGuard; readonly clock: Clock },
-  ) {
+  constructor(process: AnyProcess, codeGuard: CodeGuard) {
     this.#process = process
     this.#codeGuard = codeGuard
-    this.#clock = clock
   }
 
   prepare(rows: readonly StoredEvent[]): void {
     const { correlate } = this.#process
     const shared = { run: this.#codeGuard.call }
-    // Nodes without a watchdog share one guard, which stops no call, and must not keep their clocks alive.
-    const owner = this.#codeGuard === unguarded ? this : this.#codeGuard
-    const stops = allStops
-      .getOrInsertComputed(owner, () => new WeakMap())
-      .getOrInsertComputed(correlate, () => new CorrelateStops(this.#clock))
-    const correlateRow = (row: StoredEvent): Result => {
-      const error = stops.postponement(row)
-      if (error !== undefined) return { error }
-      const instance = instanceOf(this.#process, toEventEnvelope(row), shared)
-      stops.returned()
-      return { instance }
-    }
-    const results = shareAmong(this.#codeGuard, rows, correlateRow, (row, error): Result => {
-      stops.failed(row, error)
-      return { error }
-    })
+    const results = shareAmong<StoredEvent, Result>(
+      this.#codeGuard,
+      rows,
+      row => ({ instance: instanceOf(this.#process, toEventEnvelope(row), shared) }),
+      // Such an event waits instead of being parked, because the loop may not concern it.
+      (_, error) => ({ error: waitsForBackoff(error) ? new Postponed(error.message) : error }),
+    )
     for (const [at, row] of rows.entries()) this.#results.set(row, { ...(results[at] as Result), correlate })
   }
 
