@@ -1,7 +1,13 @@
 // Completes the option `web` for the server, for `start` and the library.
 import { fileURLToPath } from 'node:url'
+import { isFolder, toLocation } from '../api/history/archive-location.ts'
 import type { WebListener } from '../server/web/web-listener.ts'
 import type { NodeOptions } from './node-options.ts'
+
+function folderOf(location = ''): string | undefined {
+  const url = URL.parse(toLocation(location))
+  return url !== null && isFolder(url) ? fileURLToPath(url) : undefined
+}
 
 /** `secretFiles` are further files that the static folder must not hold, by their descriptions. */
 export function webListenerOf(
@@ -9,8 +15,6 @@ export function webListenerOf(
   secretFiles: Readonly<Record<string, string | undefined>> = {},
 ): WebListener | undefined {
   if (web === undefined) return undefined
-  const folderOf = (url: string | undefined): string | undefined =>
-    url?.startsWith('file:///') === true ? fileURLToPath(url) : undefined
   const privatePaths = {
     'the config directory': configDirectory,
     'the data directory': dataDirectory,

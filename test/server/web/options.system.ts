@@ -3,6 +3,7 @@
 import { X509Certificate } from 'node:crypto'
 import { mkdir, symlink, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
+import { pathToFileURL } from 'node:url'
 import t, { type Test } from 'tap'
 import { createNode } from '../../../src/index.ts'
 import { createWorkplace } from '../../e2e/real-node.ts'
@@ -81,6 +82,27 @@ t.test('createNode refuses bad options', async t => {
   await t.rejects(create({ port: 0, statc: 'dist' }), /did you mean static/)
   await t.rejects(create({ port: 0, tls: { cert: tls.cert, key: tls.cert } }), /web-cert .* and web-key/)
 })
+
+t.test(
+  'createNode refuses a static folder that holds the archive or the keys, as a URL or a path',
+  async t => {
+    const folder = await createProject(t)
+    const [dist, inside, outside] = ['dist', 'dist/private', 'config'].map(name => join(folder, name))
+    await mkdir(inside)
+    for (const location of [pathToFileURL(inside).href, inside])
+      for (const [options, message] of [
+        [{ archive: location }, /holds the archive/],
+        [{ archive: outside, keysTo: location }, /holds the backup of the keys/],
+      ]) {
+        const web = { port: 0, static: dist }
+        const starting = createNode({ topic: 't', dataDirectory: null, partitions: 1, web, ...options })
+        await t.rejects(
+          starting.then(node => node.close()),
+          message,
+        )
+      }
+  },
+)
 
 t.test('start refuses incomplete settings, and a folder that holds anything private', async t => {
   const cwd = await createProject(t)
