@@ -1,5 +1,5 @@
 // Lets commands that read a backup read an archive instead.
-import { statSync } from 'node:fs'
+import { existsSync, statSync } from 'node:fs'
 import { pathToFileURL } from 'node:url'
 import { GlynError } from '../../core/errors.ts'
 import type { ObjectStore } from '../../features/archive/locations/object-store.ts'
@@ -58,10 +58,11 @@ export async function openArchived(
   if (url === null) {
     if (at === undefined && cluster === undefined) return null
     const option = at === undefined ? '--cluster' : '--at'
-    throw new GlynError(
-      'INVALID_ARGUMENT',
-      `${option} needs an archive, but ${location} is a backup file, which holds one cluster at one point in time`,
-    )
+    const found =
+      location === '-' || existsSync(path)
+        ? 'is a backup file, which holds one cluster at one point in time'
+        : 'does not exist. Check the path'
+    throw new GlynError('INVALID_ARGUMENT', `${option} needs an archive, but ${location} ${found}`)
   }
   const store = await openLocation(url, progress)
   const atMs =

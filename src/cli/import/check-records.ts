@@ -8,16 +8,16 @@ import { eventIssues } from '../../core/json/schema-issues.ts'
 import { showValue } from '../../core/text/format.ts'
 import { quoted } from '../../machine/shell-syntax.ts'
 import type { RecordCommand } from './read-records.ts'
-import { refusedFields, schemaOf } from './schema-fields.ts'
+import { fieldsOf, refusedFields, schemaOf } from './schema-fields.ts'
 
 /**
- * Gives each field of an empty cell the first of `values` that it accepts, if the schema refuses its absence. An optional
- * field stays absent.
+ * Gives each field of an empty cell null or else an empty string, if the schema refuses its absence and accepts that. An
+ * optional field stays absent. The NULL of a database is never an empty string, and takes precedence over a default.
  */
 export function fillEmptyCells(
   definitions: ReadonlyMap<string, AnyAggregate>,
   record: RecordCommand,
-  values: readonly (null | '')[],
+  { isOfDatabase }: { readonly isOfDatabase: boolean },
 ): RecordCommand {
   const [event] = record.events
   const schema = event && schemaOf(definitions, event)
@@ -28,16 +28,21 @@ export function fillEmptyCells(
     .filter(({ name, isOwn }) => !isOwn && !Object.hasOwn(read, name))
   if (empty.length === 0) return record
   const required = refusedFields(schema, read)
-  let missing = empty.map(({ name }) => name).filter(name => required.has(name))
+  const { notNull, withDefault, kindOf } = fieldsOf(schema)
+  let missing = empty
+    .map(({ name }) => name)
+    .filter(name => required.has(name) || (isOfDatabase && withDefault.has(name)))
   let data = read
-  for (const value of missing.length === 0 ? [] : values) {
+  for (const value of isOfDatabase ? [null] : [null, '']) {
+    const tried = missing.filter(name => (value === null ? !notNull.has(name) : kindOf(name) === 'text'))
+    if (tried.length === 0) continue
     const filled = (names: readonly string[]): object => ({
       ...data,
       ...Object.fromEntries(names.map(name => [name, value])),
     })
-    const refused = refusedFields(schema, filled(missing))
-    data = filled(missing.filter(name => !refused.has(name)))
-    missing = missing.filter(name => refused.has(name))
+    const refused = refusedFields(schema, filled(tried))
+    data = filled(tried.filter(name => !refused.has(name)))
+    missing = missing.filter(name => !Object.hasOwn(data, name))
   }
   return { ...record, events: [{ ...event, data }] }
 }

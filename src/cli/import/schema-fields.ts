@@ -15,6 +15,9 @@ export interface SchemaFields {
   readonly required: ReadonlySet<string>
   /** Returns `text` unless the field is known to take no string. */
   kindOf(name: string): FieldKind
+  /** The fields that would coerce null, as `z.coerce.date()` makes it 1970, or that refuse it. */
+  readonly notNull: ReadonlySet<string>
+  readonly withDefault: ReadonlySet<string>
 }
 
 /** An older version of an event has no schema. */
@@ -32,38 +35,50 @@ export function schemaOf(
   return schemas !== undefined && Object.hasOwn(schemas, type) ? schemas[type] : undefined
 }
 
+/** A schema may rely on a field that every real record has. If it throws for a whole record, that is reported. */
+function tryValidate(schema: StandardSchemaV1, data: unknown): StandardSchemaV1.Result<unknown> | undefined {
+  try {
+    return validateSync(schema, data, 'an event schema')
+  } catch (error) {
+    if (hasCode(error, 'AGGREGATE_FAILED')) return undefined
+    throw error
+  }
+}
+
 /** Returns an issue for each top-level field that the schema refuses. */
 export function refusedFields(
   schema: StandardSchemaV1,
   data: unknown,
 ): ReadonlyMap<string, StandardSchemaV1.Issue> {
-  try {
-    const { issues = [] } = validateSync(schema, data, 'an event schema')
-    return new Map(
-      [...issues].flatMap(issue => {
-        const [part] = issue.path ?? []
-        return part === undefined
-          ? []
-          : [[String(typeof part === 'object' ? part.key : part), issue] as const]
-      }),
-    )
-  } catch (error) {
-    // A schema may rely on a field that every real record has. If it throws for a whole record, that is reported.
-    if (hasCode(error, 'AGGREGATE_FAILED')) return new Map()
-    throw error
-  }
+  return new Map(
+    [...(tryValidate(schema, data)?.issues ?? [])].flatMap(issue => {
+      const [part] = issue.path ?? []
+      return part === undefined ? [] : [[String(typeof part === 'object' ? part.key : part), issue] as const]
+    }),
+  )
 }
 
-/** Returns the shapes that a value of this type can have, apart from null. */
-function variantsOf({ shape }: StoredType): readonly Shape[] {
+/** Returns the shapes of a type and of all its alternatives, including those that only wrap another. */
+function shapesOf({ shape }: StoredType): readonly Shape[] {
   if (shape.type === 'or' || shape.type === 'except' || shape.type === 'default')
-    return variantsOf(shape.inner)
-  if (shape.type === 'union' || shape.type === 'intersection') return shape.parts.flatMap(variantsOf)
-  return [shape]
+    return [shape, ...shapesOf(shape.inner)]
+  return shape.type === 'union' || shape.type === 'intersection' ? shape.parts.flatMap(shapesOf) : [shape]
+}
+
+function mayMeanNull(shape: Shape): boolean {
+  if (shape.type === 'or' || shape.type === 'values') return shape.values.includes(null)
+  return shape.type === 'converted' || shape.type === 'opaque'
+}
+
+/** Whether the schema of a field returns null unchanged. */
+function keepsNull({ schema }: StoredType): boolean {
+  const result = schema && tryValidate(schema, null)
+  return result !== undefined && result.issues === undefined && result.value === null
 }
 
 /** Returns results of `typeof`. A shape that only a function knows may take a string. */
 function typeNamesOf(shape: Shape): readonly string[] {
+  if (shape.type === 'or' || shape.type === 'except' || shape.type === 'default') return []
   if (shape.type === 'basic') return shape.name === 'undefined' ? [] : [shape.name]
   if (shape.type === 'values') return shape.values.flatMap(value => (value == null ? [] : typeof value))
   return shape.type === 'object' || shape.type === 'list' ? ['object'] : ['string']
@@ -75,19 +90,26 @@ export const fieldsOf = (schema: StandardSchemaV1): SchemaFields =>
   knownFields.getOrInsertComputed(schema, describeFields)
 
 function describeFields(schema: StandardSchemaV1): SchemaFields {
-  const described = variantsOf(typeOf(schema)).flatMap(shape =>
+  const described = shapesOf(typeOf(schema)).flatMap(shape =>
     shape.type === 'object' ? [...shape.fields] : [],
   )
   const required = new Set(refusedFields(schema, {}).keys())
   const kinds = new Map<string, FieldKind>()
+  const notNull = new Set<string>()
+  const withDefault = new Set<string>()
   for (const [name, fields] of Map.groupBy(described, ([found]) => found)) {
-    const types = fields.flatMap(([, type]) => variantsOf(type)).flatMap(typeNamesOf)
+    const shapes = fields.flatMap(([, type]) => shapesOf(type))
+    if (!shapes.some(mayMeanNull) && !fields.some(([, type]) => keepsNull(type))) notNull.add(name)
+    if (shapes.some(({ type }) => type === 'default')) withDefault.add(name)
+    const types = shapes.flatMap(typeNamesOf)
     if (types.length > 0 && types.every(type => ['number', 'boolean', 'object'].includes(type)))
       kinds.set(name, types.every(type => type === 'boolean') ? 'boolean' : 'json')
   }
   return {
     names: new Set([...required, ...described.map(([name]) => name)]),
     required,
+    notNull,
+    withDefault,
     kindOf: name => kinds.get(name) ?? 'text',
   }
 }

@@ -30,7 +30,7 @@ async function read(events: object, table: string, { columns = [], event = 'Paid
       columns: parseColumnMappings(columns),
       typeCells: row => typeCells(definitions, defaults, row),
     }),
-    record => fillEmptyCells(definitions, record, [null, '']),
+    record => fillEmptyCells(definitions, record, { isOfDatabase: options.dialect !== undefined }),
   )
   return {
     data: records.map(record => addDefaults(definitions, record).events[0].data),
@@ -78,6 +78,36 @@ t.test('a field that takes a string keeps it, and each row has the schema of its
   const { data } = await read(events, 'id,event,value\na,Paid,5\na,Named,5\na,Weighed,5 kg\n')
   t.strictSame(data, [{ value: 5 }, { value: '5' }, { value: '5 kg' }])
 })
+
+t.test('an empty cell is not coerced to zero or to 1970', async t => {
+  const Paid = z.object({
+    amount: z.coerce.number(),
+    due: z.coerce.date(),
+    note: z.coerce.string(),
+    paidAt: z.coerce.date().nullable(),
+    code: z.custom(value => value === null),
+  })
+  const { data, advice } = await read(
+    { Paid },
+    'id,amount,due,note,paidAt,code\na,,2020-01-02,x,,\nb,1,,x,,\n',
+  )
+  t.strictSame(data, [
+    { due: '2020-01-02', note: 'x', paidAt: null, code: null },
+    { amount: 1, note: 'x', paidAt: null, code: null },
+  ])
+  t.match(advice, [/^The cell of amount is empty/, /^The cell of due is empty/])
+})
+
+for (const [library, Paid] of Object.entries({
+  zod: z.object({ limit: z.int().nullable().default(7), fee: z.int().default(7) }),
+  valibot: v.object({ limit: v.optional(v.nullable(v.number()), 7), fee: v.optional(v.number(), 7) }),
+  arktype: type({ limit: 'number | null = 7', fee: 'number = 7' }),
+}))
+  t.test(`${library}: the NULL of a database becomes a default only if its field takes no null`, async t => {
+    const { data } = await read({ Paid }, 'id\tlimit\tfee\na\tNULL\tNULL\n', { dialect: 'mysql' })
+    t.strictSame(data, [{ limit: null, fee: 7 }])
+    t.strictSame((await read({ Paid }, 'id,limit,fee\na,,\n')).data, [{ limit: 7, fee: 7 }], 'a spreadsheet')
+  })
 
 t.test('the column of the id also fills a required field', async t => {
   const dataOf = async (fields: object, table: string, ...columns: string[]) =>

@@ -67,6 +67,10 @@ t.test('aggregates that were deleted after --at', async t => {
       code: 2,
       err: /needs an archive, and --at/,
     })
+    t.match(await runCli(folder, ['restore', './misspelt', '--data-dir', 'refused', '--at', '2026-01-01']), {
+      code: 2,
+      err: /--at needs an archive, but .\/misspelt does not exist/,
+    })
   })
 
   await t.test('stay deleted behind a missing file, with a warning', async t => {
