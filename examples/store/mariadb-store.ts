@@ -1,4 +1,4 @@
-// A complete store in one table of MariaDB. It refuses a server that lacks the settings in `checkServer`.
+// A complete store in MariaDB. It refuses a server that lacks the settings in `checkServer`.
 import type { Socket } from 'node:net'
 import type { Row, RowChange, Store } from 'glyn-node'
 import { createPool, format, type PoolConnection, type RowDataPacket } from 'mysql2/promise'
@@ -13,16 +13,25 @@ const createTable = `create table if not exists glyn (
 const setSession = `set idle_transaction_timeout = 2, innodb_lock_wait_timeout = 5, tx_isolation = 'READ-COMMITTED',
   autocommit = 1, sql_mode = 'STRICT_ALL_TABLES,NO_ENGINE_SUBSTITUTION'`
 
-/** Without a synced binary log, InnoDB shows a commit to other sessions before it is on disk. */
-async function checkServer(connection: PoolConnection): Promise<void> {
-  const [[settings = {}]] = await connection.query<RowDataPacket[]>(`select
-    @@log_bin and @@sql_log_bin as log_bin,
-    @@sync_binlog = 1 as 'sync_binlog=1',
+// Without a binary log, InnoDB shows a commit to other sessions before it is on disk. Every commit flushes all earlier
+// ones, so a read then ends with a commit of its own. Several rows keep the sessions from waiting for each other.
+const createFlushTable =
+  'create table if not exists glyn_flush (id int primary key, flushes bigint not null) engine = InnoDB'
+const flush =
+  'insert into glyn_flush values (connection_id() % 1000, 1) on duplicate key update flushes = flushes + 1'
+
+/** Returns whether reads must flush. Throws if the server could lose a commit, or refuse a large write. */
+async function checkServer(connection: PoolConnection): Promise<boolean> {
+  const [[row]] = await connection.query<RowDataPacket[]>(`select
+    @@log_bin and @@sql_log_bin as hasBinaryLog,
+    @@sync_binlog = 1 or not @@log_bin as 'sync_binlog=1',
     @@innodb_flush_log_at_trx_commit in (1, 3) as 'innodb_flush_log_at_trx_commit=1',
     @@max_allowed_packet >= 32 * 1024 * 1024 as 'max_allowed_packet=32M'`)
+  const { hasBinaryLog, ...settings }: Record<string, unknown> = { ...row }
   const missing = Object.entries(settings).flatMap(([name, isSet]) => (Number(isSet) === 1 ? [] : name))
   if (missing.length > 0)
     throw new Error(`the server's settings are unsafe. Start it with ${missing.join(', ')}`)
+  return Number(hasBinaryLog) !== 1
 }
 
 /** The driver's `destroy` only asks the server to close the socket, and a silent server never does. */
@@ -63,6 +72,7 @@ export function mariadbStore(url: string): Store {
   /** Rises with each abandoned call. Connections from before it have probably gone silent too, and are replaced. */
   let generation = 0
   const generations = new WeakMap<object, number>()
+  const flushing = new WeakSet<object>()
 
   async function takeConnection(): Promise<PoolConnection> {
     const connection = await pool.getConnection()
@@ -84,8 +94,12 @@ export function mariadbStore(url: string): Store {
     async function run(connection: PoolConnection): Promise<Result> {
       if (!generations.has(connection.connection)) {
         generations.set(connection.connection, generation)
-        await checkServer(connection)
+        const mustFlush = await checkServer(connection)
         for (const sql of [setSession, createTable]) await connection.query(sql)
+        if (mustFlush) {
+          await connection.query(createFlushTable)
+          flushing.add(connection.connection)
+        }
       }
       return action(connection)
     }
@@ -110,7 +124,9 @@ export function mariadbStore(url: string): Store {
     read: ({ from, to, limit }, options) =>
       withConnection(options, async connection => {
         const sql = 'select id as `key`, value from glyn where id >= ? and id < ? order by id limit ?'
-        return (await connection.query<(Row & RowDataPacket)[]>(sql, [from, to, limit]))[0]
+        const [rows] = await connection.query<(Row & RowDataPacket)[]>(sql, [from, to, limit])
+        if (flushing.has(connection.connection)) await connection.query(flush)
+        return rows
       }),
     write: (changes, options) =>
       withConnection(options, async connection => {
@@ -118,6 +134,8 @@ export function mariadbStore(url: string): Store {
           if (error.code === 'ER_DUP_ENTRY' || error.code === 'ER_LOCK_DEADLOCK') return false
           throw error
         })
+        // A transaction that has changed no row flushes nothing, although its conditions have read rows.
+        if (isApplied && flushing.has(connection.connection)) await connection.query(flush)
         await (isApplied ? connection.commit() : connection.rollback())
         return isApplied
       }),

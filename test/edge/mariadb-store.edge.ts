@@ -8,6 +8,7 @@ import { createConnection } from 'mysql2/promise'
 import t, { type Test } from 'tap'
 import { mariadbStore } from '../../examples/store/mariadb-store.ts'
 import { createControlClient } from '../../src/client/control-client.ts'
+import { checkStore } from '../../src/testing/store/check-store.ts'
 import {
   askInWords,
   createWorkplace,
@@ -71,6 +72,30 @@ t.test('it refuses a server that could show a commit and then lose it', async t 
   await t.rejects(store.read(range), /settings are unsafe. Start it with sync_binlog=1$/)
   await admin.query('set global sync_binlog = 1')
   t.strictSame(await store.read(range), [])
+})
+
+t.test('without a binary log, a call returns only when all that it has seen is on disk', async t => {
+  const plain = await startMariadb({ hasBinaryLog: false })
+  const admin = await createConnection(plain.url)
+  const store = mariadbStore(plain.url)
+  t.teardown(() => Promise.all([admin.end(), store.close()]).finally(plain.stop))
+  t.equal((await checkStore(() => mariadbStore(plain.url))).length, 9)
+  const lsnOf = async (name: string) =>
+    Number((await admin.query(`show status like 'Innodb_lsn_${name}'`))[0][0].Value)
+  await store.read(range)
+  await admin.query('set global innodb_flush_log_at_timeout = 2700')
+  for (const [key, call] of Object.entries({
+    a1: async () => (await store.read(range)).length === 1,
+    a2: () => store.write([{ key: 'a2', value: 'new', expected: 'new' }]),
+  })) {
+    // This commit stays in the state that every commit passes through: it is visible, but not on disk.
+    await admin.query('set global innodb_flush_log_at_trx_commit = 0')
+    await admin.query(`insert into glyn values (?, 'new')`, [key])
+    await admin.query('set global innodb_flush_log_at_trx_commit = 1')
+    const written = await lsnOf('current')
+    t.ok(await call())
+    t.ok((await lsnOf('flushed')) >= written, `${key} is on disk`)
+  }
 })
 
 t.test('one abandoned call replaces all connections that have gone silent', async t => {

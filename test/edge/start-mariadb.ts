@@ -11,7 +11,7 @@ import { freePort } from '../support/postgres-server.ts'
 const startTimeoutMs = 120_000
 
 /** It has the settings that examples/store/mariadb-store.ts asks for. Throws if MariaDB is not installed. */
-export async function startMariadb() {
+export async function startMariadb({ hasBinaryLog = true } = {}) {
   const folder = mkdtempSync(join(tmpdir(), 'glyn-mariadb-'))
   const env = { PATH: `${process.env['PATH']}${delimiter}/usr/sbin` }
   const common = ['--no-defaults', `--datadir=${join(folder, 'data')}`, `--user=${userInfo().username}`]
@@ -21,7 +21,10 @@ export async function startMariadb() {
   })
   const port = await freePort()
   const where = ['--bind-address=127.0.0.1', `--port=${port}`, `--socket=${join(folder, 'socket')}`]
-  const settings = ['--max-allowed-packet=32M', '--log-bin=binlog', '--sync-binlog=1']
+  const settings = [
+    '--max-allowed-packet=32M',
+    ...(hasBinaryLog ? ['--log-bin=binlog', '--sync-binlog=1'] : []),
+  ]
   const server = spawn('mariadbd', [...common, ...where, ...settings], {
     env,
     stdio: ['ignore', 'ignore', 'pipe'],
