@@ -5,6 +5,9 @@ import { atLevel } from '../../support/steering.ts'
 import { onVirtualTime } from '../../support/virtual-cluster.ts'
 import { aggregates, callsOf, finished, order, startShop, workflow } from './shop.ts'
 
+/** A megabyte in memory, and more JSON than a string can hold. */
+const repeated = Array.from({ length: 1000 }).fill('x'.repeat(900_000))
+
 const bugs = [
   [
     'throws a TypeError',
@@ -35,6 +38,18 @@ const bugs = [
         [1, 2].map(n => flow.send(order, `big-${n}`, { type: 'Noted', data: 'x'.repeat(600_000) })),
       ),
     /turn cannot be stored/,
+  ],
+  ['repeats a large value in a result', flow => flow.step('big', () => repeated), /step big has more than/],
+  [
+    'repeats a large value in a command',
+    flow => flow.send(order, 'big', { type: 'Noted', data: { repeated } }),
+    /command Noted has more than/,
+  ],
+  [
+    'repeats a large value in many commands',
+    flow =>
+      Promise.all(repeated.slice(0, 20).map((data, n) => flow.send(order, `${n}`, { type: 'Noted', data }))),
+    /its commands have more than 1048576 bytes together/,
   ],
 ]
 for (const [what, bug, reason] of bugs)

@@ -8,7 +8,8 @@ import { randomOf } from '../../../core/code/replayed.ts'
 import { GlynError, messageOf } from '../../../core/errors.ts'
 import { locatedMessage } from '../../../core/failures/located-message.ts'
 import { toJson } from '../../../core/json/json.ts'
-import { checkBytes } from '../../../core/limits.ts'
+import { checkEncodable, leastJsonBytes } from '../../../core/json/json-size.ts'
+import { checkBytes, limits } from '../../../core/limits.ts'
 import { invalidResult } from '../../activity/activity-result.ts'
 import { adviceOf } from '../../reactions/lane/call-errors.ts'
 import { type Callbacks, createFlow, type Request, type StepSettings } from './create-flow.ts'
@@ -113,6 +114,12 @@ export class Execution {
     const reason = this.#bug ?? this.#misfit()
     if (reason !== undefined) return stopped(reason)
     const requests = [...this.#unrecorded.values()]
+    // The commands may share one large value, which the node would receive once for each.
+    const sends = requests.map(({ send }) => send)
+    if (leastJsonBytes(sends, limits.dataBytesMax) > limits.dataBytesMax)
+      return stopped(
+        `the turn cannot be stored, because its commands have more than ${limits.dataBytesMax} bytes together. Await some before you send the others`,
+      )
     const recorded = this.#hasReported ? [] : [...this.#waiters.values()]
     this.#unrecorded.clear()
     this.#skipped = undefined
@@ -264,6 +271,7 @@ const stopped = (reason: string): Progress => ({
 })
 
 function toResult(value: unknown, what: string): unknown {
+  checkEncodable(`${what} has`, value, resultBytesMax)
   const result = toJson(value, what)
   checkBytes(what, JSON.stringify(result) ?? '', resultBytesMax)
   return result
