@@ -4,10 +4,41 @@ import { defineQuery } from '../../../src/index.ts'
 import { pause } from '../../../src/time/waiting.ts'
 import { counter } from '../../support/counter.ts'
 import { directoryOf } from '../../support/directory-of.ts'
-import { onVirtualTime } from '../../support/virtual-cluster.ts'
+import { onVirtualTime, type World } from '../../support/virtual-cluster.ts'
 
 const first = 'create table if not exists adds (id, weight default 1)'
 const changed = 'create table if not exists adds (id, weight default 2)'
+
+/** Starts a node whose read models outlast it. */
+const startIn = (world: World, path: string, query: object) =>
+  world.start('a', { aggregates: [counter], queries: [query], partitions: 1, bootstrap: [] }, {}, ports => ({
+    openDirectory: async request => ({ ...(await ports.openDirectory(request)), path }),
+  }))
+
+t.test('a migration that fails on the old tables names the remedy', t =>
+  onVirtualTime(t, async world => {
+    let migration = first
+    const adds = {
+      name: 'adds',
+      init: db => db.exec(migration),
+      handle: (id, _events, { db }) => void db.prepare('insert into adds (id) values (?)').run(id),
+      answer: { all: db => db.prepare('select * from adds').all() },
+    }
+    const path = directoryOf(t)
+    const before = await startIn(world, path, adds)
+    await before.execute('counter', 'c', { type: 'Add', data: { by: 1 } })
+    await before.query('adds', 'all', {}, { after: 'now' })
+    await before.close()
+
+    migration = 'create table if not exists adds (id, day); create index if not exists by_day on adds (day)'
+    await t.rejects(
+      startIn(world, path, adds).then(node => node.query('adds', 'all', {}).finally(() => node.close())),
+      /fails on the old ones: no such column: day.*Raise the query's version/,
+    )
+    const node = await startIn(world, path, { ...adds, version: 2 })
+    t.same(await node.query('adds', 'all', {}, { after: 'now' }), [{ id: 'c', day: null }])
+  }),
+)
 
 for (const [name, second, settings, expected] of [
   ['a changed migration rebuilds the query', changed, {}, { total: 2, calls: 2, problems: [] }],
@@ -45,13 +76,7 @@ for (const [name, second, settings, expected] of [
         ...settings,
       })
       const path = directoryOf(t)
-      const start = () =>
-        world.start(
-          'a',
-          { aggregates: [counter], queries: [adds], partitions: 1, bootstrap: [] },
-          {},
-          ports => ({ openDirectory: async request => ({ ...(await ports.openDirectory(request)), path }) }),
-        )
+      const start = () => startIn(world, path, adds)
       const before = await start()
       await before.execute('counter', 'c', { type: 'Add', data: { by: 1 } })
       t.equal(await before.query('adds', 'total', {}, { after: 'now' }), 1)

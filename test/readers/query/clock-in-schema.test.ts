@@ -59,6 +59,11 @@ t.test('each expression in each place', async t => {
   t.equal(refusals, 5 * refused.length + 4)
 })
 
+t.test('a table may have the name of a date function', async t => {
+  const sql = `create table a (at); create table time (id, zone check (zone in ('utc', 'localtime')))`
+  t.ok(isAccepted(sql, { isGuarded: true }))
+})
+
 t.test('a prepared statement is refused too, with advice', async t => {
   const db = new Sqlite(':memory:')
   t.teardown(() => void db.close())

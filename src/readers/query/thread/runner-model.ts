@@ -1,5 +1,6 @@
 // Manages the read model of a runner: opens it, moves it to another path, and reopens it if it is damaged or closed.
 import type { Database } from 'better-sqlite3'
+import { locatedMessage } from '../../../core/failures/located-message.ts'
 import { type ErrorText, toErrorText } from '../../../plugin/error-text.ts'
 import type { NormalQuery } from '../query-declaration.ts'
 import { selectionOf } from '../rebuild-rule.ts'
@@ -128,13 +129,26 @@ export function createRunnerModel(init: RunnerModelInit): RunnerModel {
     rebuildReasons.set('schema', recorded !== null && present !== null)
   }
 
+  /** The node cannot rebuild a query that does not load, and must not discard its rows for a faulty migration. */
+  function initialize({ db, own }: ReadModel): void {
+    const recorded = readRecord(own).schema
+    try {
+      runInit(db)
+    } catch (cause) {
+      const isOutdated = isSchemaTracked && recorded !== null && recorded !== schema
+      if (!isOutdated || (cause as { readonly code?: unknown } | null)?.code !== 'SQLITE_ERROR') throw cause
+      const text = `init creates other tables now, and fails on the old ones: ${locatedMessage(cause)}. Raise the query's version, which rebuilds it`
+      throw new Error(text, { cause })
+    }
+  }
+
   const activate = (opened: OpenedReadModel): void => {
     try {
       opened.model.own.pragma(`cache_size = -${Math.ceil(init.settings.cacheBytes / 1024)}`)
       if (init.settings.readsSubjects) opened.model.own.pragma('secure_delete = on')
       // This comes first, because `init` may keep its database in a variable.
       if (isSchemaTracked) schema ??= schemaOf(runInit)
-      runInit(opened.model.db)
+      initialize(opened.model)
       opened.model.recordIdentity()
       compareSchema(opened.model)
       if (opened.model.mark !== null) opened.model.rebuildReasons.noteBuild(init.wallTime())

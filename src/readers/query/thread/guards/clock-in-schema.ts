@@ -39,7 +39,9 @@ function findClock(tokens: readonly string[]): string | undefined {
     if (place !== undefined) {
       // SQLite allows the keywords in a check.
       if (Object.hasOwn(keywords, token) && place !== 'a check') return `${token} in ${place}`
-      const call = groups.findLast(({ name }) => Object.hasOwn(timeArguments, name))
+      // The outermost parenthesis of a table follows its name, which may be `time`.
+      const inner = groups.slice(kind === 'table' ? 1 : 0)
+      const call = inner.findLast(({ name }) => Object.hasOwn(timeArguments, name))
       if (call && readsClock(call, { token, previous: tokens[at - 1], isDirect: call === groups.at(-1) }))
         return `${call.name}() in ${place}`
     }
