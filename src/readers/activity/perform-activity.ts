@@ -92,6 +92,7 @@ export function sendContextOf(
     steps: createStepStore({ environment, instance, row, closed: runtime.closed }),
     signal,
     isPersonal: row.key !== undefined,
+    eventTimeMs: row.timeMs,
     replays: startFrom === 'beginning' || backfill === true || backfill.length > 0,
     markPersonal,
     senders: runtime.senders,

@@ -3,7 +3,7 @@
 // because it names the cause of each. A new command is then sent under an id that includes its cause.
 import type { CommandEnvelope, Metadata } from '../../core/aggregate/command.ts'
 import type { Outcome } from '../../core/aggregate/outcome.ts'
-import { causationName, scheduledForName } from '../../core/aggregate/system-types.ts'
+import { causationName, removedEventType, scheduledForName } from '../../core/aggregate/system-types.ts'
 import { parseEventId, type StoredEvent } from '../../core/events/record.ts'
 import type { ReactionEnvironment } from '../reactions/reaction.ts'
 import { causeOf, renewedId } from './derived-id.ts'
@@ -17,6 +17,9 @@ export const mayRepeatImported = {
     'it may repeat an imported command, which has its id. Retry it if it is new, and otherwise drop it',
   attempt: 1,
 } as const
+
+/** A removed command shows no cause, so an operator's retry needs the id of the next attempt. */
+export const mayRepeatRemoved = { ...mayRepeatImported, attempt: 2 } as const
 
 /** Whether the stored event of a command id has another cause than the command with this metadata. */
 export function hasOtherCause(
@@ -33,6 +36,24 @@ export const isOfImported = (outcome: Outcome, { metadata, keepsOutcome }: Comma
   outcome.type === 'accepted' &&
   outcome.replayed &&
   hasOtherCause(outcome.events[0], metadata)
+
+/** The clocks of two leaders may differ by this much. */
+const clockSkewMsMax = 300_000
+
+/**
+ * Whether the id's events were removed before `causeMs`, the time of this command's cause, and so belong to an imported
+ * command. Only clocks tell that, so the caller lists the command instead of sending it under another id.
+ */
+export async function wasRemovedBefore(
+  { readEvent }: Pick<ReactionEnvironment, 'readEvent'>,
+  outcome: Outcome,
+  causeMs: number,
+  options: Parameters<ReactionEnvironment['readEvent']>[1],
+): Promise<boolean> {
+  if (outcome.type !== 'accepted' || !outcome.replayed || outcome.events.length > 0) return false
+  const [removal] = await readEvent({ aggregate: outcome.aggregate, sequence: outcome.sequence }, options)
+  return removal?.type === removedEventType && removal.timeMs < causeMs - clockSkewMsMax
+}
 
 export const renewed = (envelope: CommandEnvelope): CommandEnvelope => ({
   ...envelope,

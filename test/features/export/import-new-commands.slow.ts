@@ -102,6 +102,33 @@ for (const [kind, readers] of [
     })
   })
 
+for (const [kind, readers] of [
+  ['a process manager', payout(atOnce)],
+  [
+    'an activity',
+    { handlers: [defineActivity({ name: 'payout', filter, handle: ({ data }) => credit(data.cents) })] },
+  ],
+])
+  t.test(`the command of ${kind} is listed if the imported one with its id has been removed`, async t => {
+    const closing = defineAggregate({
+      type: 'wallet',
+      emptyState: {},
+      carry: { events: ['Closed'], keepFor: '1s' },
+      handle: (_, { type, data }) => ({ type: type === 'Close' ? 'Closed' : 'Credited', data }),
+      apply: state => state,
+    })
+    const first = await runCluster(t, null, readers, (world, node) => pay(world, node, 1))
+    await runCluster(t, first, { ...readers, aggregates: [order, closing] }, async (world, node) => {
+      await node.execute('wallet', 'shop', { type: 'Close', data: {} })
+      await world.advance(600_000)
+      t.notOk((await creditsOf(node)).includes(1), 'the imported event is removed')
+      await pay(world, node, 2, 3000)
+      t.match(await node.processes.refused('payout'), [{ command: 'Credit', code: 'answered_before_import' }])
+      await node.processes.retryRefused('payout', { all: true })
+      t.same((await creditsOf(node)).filter(Boolean), [2])
+    })
+  })
+
 t.test('the rejection of a new command reaches its instance', async t => {
   const readers = payout(atOnce, { rejected: () => credit(7) })
   const first = await runCluster(t, null, readers, async (world, node) => {
