@@ -1,6 +1,6 @@
-// Attributes a failure to an event and decides what happens next. Queries, handlers, process managers and consumers
-// take events in batches, and a crashed thread or an expired lease does not identify the faulty event. A failed batch
-// is therefore redelivered one event at a time, and only the failure of a single event counts as an attempt.
+// Attributes a failure to an event and decides whether and when it is tried again. Queries, handlers, process managers
+// and consumers take events in batches, and a crashed thread or an expired lease does not identify the faulty event. A
+// failed batch is therefore redelivered one event at a time, and only the failure of a single event counts as an attempt.
 //
 // | in flight | attempts  | `onError`      | next                                                           |
 // | --------- | --------- | -------------- | -------------------------------------------------------------- |
@@ -10,6 +10,8 @@
 // | one       | any       | `retry`        | `again`, indefinitely                                          |
 // | one       | remaining | `park`, `skip` | `again`                                                        |
 // | one       | exhausted | `park`, `skip` | `park`, `skip`                                                 |
+
+import { backoffMs } from '../time/waiting.ts'
 
 export type Verdict = 'again' | 'singly' | 'park' | 'skip' | 'stop'
 
@@ -33,11 +35,19 @@ const retryIndefinitely: FailurePolicy = {
  */
 export function blame(
   inFlight: number,
-  { onError, attemptsMax, attempts }: FailurePolicy = retryIndefinitely,
+  policy: FailurePolicy = retryIndefinitely,
 ): { readonly next: Verdict; readonly attempts: number } {
-  if (inFlight !== 1) return { next: inFlight === 0 ? 'again' : 'singly', attempts }
-  const counted = attempts + 1
-  if (onError === 'stop') return { next: 'stop', attempts: counted }
-  const isExhausted = onError !== 'retry' && counted >= attemptsMax
-  return { next: isExhausted ? onError : 'again', attempts: counted }
+  if (inFlight !== 1) return { next: inFlight === 0 ? 'again' : 'singly', attempts: policy.attempts }
+  const attempts = policy.attempts + 1
+  return { next: verdictOf({ ...policy, attempts }), attempts }
 }
+
+/** Decides about an event whose `attempts` already include its last failure. */
+export function verdictOf({ onError, attemptsMax, attempts }: FailurePolicy): Verdict {
+  if (onError === 'retry') return 'again'
+  return onError === 'stop' || attempts >= attemptsMax ? onError : 'again'
+}
+
+/** Returns the backoff after the given failed attempt, counted from 1. A query has the backoff of its thread instead. */
+export const retryDelayMs = (attempt: number): number =>
+  backoffMs(attempt, { backoffMsMin: 100, backoffMsMax: 30_000 })

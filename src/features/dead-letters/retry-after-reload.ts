@@ -4,8 +4,8 @@
 import type { ProcessesApi } from '../../api/readers/processes-api.ts'
 import type { Clock } from '../../core/clock.ts'
 import type { Log } from '../../core/log.ts'
+import { retryDelayMs } from '../../readers/blame.ts'
 import { stoppedCode } from '../../readers/dead-letters/refused-commands.ts'
-import { retryDelayMs } from '../../readers/reactions/reaction.ts'
 import { pause } from '../../time/waiting.ts'
 
 /** The cluster may still be starting. All attempts together take a few minutes. */

@@ -14,7 +14,7 @@ import type { Positions } from '../../core/history/position.ts'
 import { createErrorMemory, type LastError, toOwnErrorText } from '../../plugin/error-text.ts'
 import { throttledLog } from '../../time/throttled-log.ts'
 import { createOneAtATime } from '../../time/waiting.ts'
-import { blame } from '../blame.ts'
+import { blame, retryDelayMs } from '../blame.ts'
 import {
   createParkedEvents,
   type FailingEvent,
@@ -25,7 +25,6 @@ import {
   type ParkedOwner,
   parkedMax,
 } from '../dead-letters/parked-events.ts'
-import { retryDelayMs } from '../reactions/reaction.ts'
 import { withRestore } from '../reactions/restores.ts'
 import { isHalted, isSealed, stopPollMs } from '../reactions/write-stop.ts'
 import { consumerKey, type StoredConsumer } from './consumer.ts'

@@ -1,7 +1,7 @@
 // The last failure of one consumer in one partition, and the backoff during which no events are handed out.
 import { type Clock, runningTime } from '../../core/clock.ts'
 import { eventIdOf, type StoredEvent } from '../../core/events/record.ts'
-import { retryDelayMs } from '../reactions/reaction.ts'
+import { retryDelayMs } from '../blame.ts'
 import type { ConsumerBatch } from './consumer-reader.ts'
 
 interface Failure {

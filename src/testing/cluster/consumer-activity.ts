@@ -1,7 +1,7 @@
 // Reports to the test cluster when a `node.consume` loop has work. A consumer is a client, so the node itself does not
 // know.
 import type { Clock, Sleeper } from '../../core/clock.ts'
-import { retryDelayMs } from '../../readers/reactions/reaction.ts'
+import { retryDelayMs } from '../../readers/blame.ts'
 
 /** A waiting consumer receives a new event within this time. */
 const deliveryMsMax = 250

@@ -2,7 +2,7 @@
 import * as fc from 'fast-check'
 import t, { type Test } from 'tap'
 import { InvariantError } from '../../../src/core/assert.ts'
-import { blame } from '../../../src/readers/blame.ts'
+import { verdictOf } from '../../../src/readers/blame.ts'
 import { AggregateLane } from '../../../src/readers/reactions/concurrent/aggregate-lane.ts'
 import { decideAfterFailure } from '../../../src/readers/reactions/lane/failure-policy.ts'
 import { newLane, nextLaneState, waitOf } from '../../../src/readers/reactions/lane/lane-state.ts'
@@ -136,7 +136,7 @@ const decide = ({ count, postponed, request, onError, ...input }, isReleased = f
     isReleased,
     attempts: { count, postponed, request },
     afterFailure: (attempts, isParkRequested) =>
-      isParkRequested ? 'park' : blame(1, { onError, attemptsMax: 5, attempts: attempts - 1 }).next,
+      isParkRequested ? 'park' : verdictOf({ onError, attemptsMax: 5, attempts }),
   })
 
 t.test(

@@ -4,7 +4,7 @@ import type { Cancel, Clock } from '../../../core/clock.ts'
 import { unavailableWaitMs } from '../../../core/history/causal-order.ts'
 import { type LastError, newestError } from '../../../plugin/error-text.ts'
 import { type Backoff, backoffMs } from '../../../time/waiting.ts'
-import { blame } from '../../blame.ts'
+import { blame, verdictOf } from '../../blame.ts'
 
 export interface PartitionRetriesInit extends Backoff {
   readonly clock: Clock
@@ -78,7 +78,8 @@ export function createPartitionRetries(init: PartitionRetriesInit): PartitionRet
   const failures = new Map<number, Failed>()
   const suspects = new Map<number, number>()
 
-  const isGivenUp = ({ attempts }: PartitionFailure): boolean => attempts >= init.attemptsMax()
+  const isGivenUp = ({ attempts }: PartitionFailure): boolean =>
+    verdictOf({ onError: 'park', attemptsMax: init.attemptsMax(), attempts }) === 'park'
 
   const schedule = (partition: number, failed: Omit<Failed, 'cancel'>): void => {
     failures.get(partition)?.cancel()

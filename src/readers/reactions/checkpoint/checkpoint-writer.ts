@@ -2,7 +2,8 @@ import { ownIdPrefix } from '../../../core/aggregate/system-types.ts'
 import { isWriteStop } from '../../../core/errors.ts'
 import { throttledLog } from '../../../time/throttled-log.ts'
 import { pause } from '../../../time/waiting.ts'
-import { type ReactionEnvironment, retryDelayMs } from '../reaction.ts'
+import { retryDelayMs } from '../../blame.ts'
+import type { ReactionEnvironment } from '../reaction.ts'
 import { stopPollMs } from '../write-stop.ts'
 import {
   applyChange,

@@ -6,13 +6,14 @@ import type { AggregateKey } from '../../../core/aggregate/command.ts'
 import { ownIdPrefix } from '../../../core/aggregate/system-types.ts'
 import { isWriteStop } from '../../../core/errors.ts'
 import { pause } from '../../../time/waiting.ts'
+import { retryDelayMs } from '../../blame.ts'
 import {
   type ParkedChange,
   type ParkedListId,
   parkedKey,
   type StoredParkedEvent,
 } from '../../dead-letters/parked-events.ts'
-import { type ReactionEnvironment, retryDelayMs } from '../reaction.ts'
+import type { ReactionEnvironment } from '../reaction.ts'
 import { stopPollMs } from '../write-stop.ts'
 
 /** The maximum number of entries that one log entry changes. */
