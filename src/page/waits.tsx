@@ -30,7 +30,7 @@ export function Waits(props: {
       {props.waits.map((wait, index) => (
         <li key={index} class="card" data-tone={toneOfWait[wait.state]}>
           <p>
-            {describeWait({ ...wait, reason: null, resolve: null }, formatTime)}{' '}
+            <span>{describeWait({ ...wait, reason: null, resolve: null }, formatTime)}</span>{' '}
             {props.isLinked === true && may('status') && <OwnerLink {...wait.owner} />}
           </p>
           {wait.reason !== null && <p class="bad reason">{wait.reason}</p>}

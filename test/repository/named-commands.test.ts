@@ -15,7 +15,7 @@ const prose =
 const verbs = ['hands', 'lists', 'names', 'says', 'shows']
 /** Flags of Node.js, npm, systemd-notify, createdb and an example program, and CSS variables. */
 const foreignFlags = new Set(
-  '--test --save-dev --eval --experimental-vm-modules --no-warnings --expose-gc --no-expose-gc --semi-space-growth-factor --heap-growing-percent --disable-warning --ready --encoding --template --now --columns --lanes'.split(
+  '--test --save-dev --eval --experimental-vm-modules --no-warnings --expose-gc --no-expose-gc --semi-space-growth-factor --heap-growing-percent --disable-warning --ready --encoding --template --now --columns --lanes --left --width --top --height'.split(
     ' ',
   ),
 )
