@@ -1,7 +1,11 @@
 // Code may mutate the copy of a large state that it gets, and nobody else notices.
 import t from 'tap'
+import { decide } from '../../../src/core/aggregate/decide.ts'
 import { copyState } from '../../../src/core/state/own-state.ts'
 import { onCopies } from '../../../src/core/state/state-access.ts'
+import { after, defineProcess, send } from '../../../src/index.ts'
+import { consumersAggregate, noConsumers } from '../../../src/readers/consumer/consumer.ts'
+import { processAggregate } from '../../../src/readers/process/process-aggregate.ts'
 import { createRandom } from '../../store/random.ts'
 import { seed } from '../../support/seed.ts'
 
@@ -146,3 +150,35 @@ t.test(
     t.strictSame(fresh, newState())
   },
 )
+
+t.test('a step of a process copies the state that its code gets, and shares the timers', async t => {
+  const instances = processAggregate(
+    defineProcess({
+      name: 'remind',
+      filter: { aggregateTypes: ['order'] },
+      correlate: () => 'all',
+      emptyState: { ids: [] as string[] },
+      react(state, { id }) {
+        state.ids.push(id)
+        return { state, do: [after('1h', send('order', id, { type: 'Remind', data: {} }), { name: id })] }
+      },
+    }),
+  )
+  const step = (instance, id: string) =>
+    decide(instances, instance, { type: 'React', data: { event: { id, aggregate: { type: 'order', id } } } })
+      .state
+  const first = step(instances.emptyState, 'a')
+  const second = step(first, 'b')
+  t.strictSame([first.state.ids, Object.keys(first.timers)], [['a'], ['a']])
+  t.strictSame([second.state.ids, Object.keys(second.timers)], [['a', 'b'], ['a', 'b']])
+  t.equal(second.timers.a, first.timers.a)
+})
+
+t.test('a command of a built-in aggregate shares what it does not change', async t => {
+  const create = (consumers, name: string) =>
+    decide(consumersAggregate, consumers, { type: 'Create', data: { consumer: { name }, replaces: false } })
+      .state
+  const first = create(noConsumers, 'a')
+  t.equal(create(first, 'b').byName.a, first.byName.a)
+  t.strictSame(Object.keys(first.byName), ['a'])
+})
