@@ -170,7 +170,13 @@ t.test('a step of a process copies the state that its code gets, and shares the 
   const first = step(instances.emptyState, 'a')
   const second = step(first, 'b')
   t.strictSame([first.state.ids, Object.keys(first.timers)], [['a'], ['a']])
-  t.strictSame([second.state.ids, Object.keys(second.timers)], [['a', 'b'], ['a', 'b']])
+  t.strictSame(
+    [second.state.ids, Object.keys(second.timers)],
+    [
+      ['a', 'b'],
+      ['a', 'b'],
+    ],
+  )
   t.equal(second.timers.a, first.timers.a)
 })
 

@@ -25,6 +25,11 @@ const bugs = [
     /result of step big.*262144/,
   ],
   [
+    'returns a deeply nested value from a step',
+    flow => flow.step('deep', () => JSON.parse(`${'['.repeat(1001)}${']'.repeat(1001)}`)),
+    /result of step deep is nested too deeply/,
+  ],
+  [
     'waits without a timeout',
     flow => flow.waitFor('Paid').catch(() => {}),
     /timeout of waitFor Paid is missing/,
@@ -222,6 +227,30 @@ for (const [change, source, reason] of [
     }),
   )
 
+for (const [what, call] of [
+  [
+    'command',
+    (type: string) => `await flow.send('stock', 's1', { type: 'Book', data: { type: '${type}' } })`,
+  ],
+  ['step', (type: string) => `await flow.step('book', () => void calls.push('${type}'))`],
+])
+  t.test(`a run stops if a later ${what} gets the name of a removed one, until a rollback`, async t => {
+    const calls = []
+    const both = `${call('fee')}; await wait(); ${call('price')}`
+    const { cluster, emit, endOf, stateOf, typesOf } = await startShop(t, withSteps(both, calls))
+    const count = async () => calls.length + (await typesOf('stock', 's1')).length
+    await emit('Placed')
+    await cluster.advance('3s')
+    await cluster.deploy({ processes: [withSteps(`await wait(); ${call('price')}`, calls)] })
+    await emit('Paid')
+    await cluster.settle()
+    t.match(await stateOf(), { status: 'stopped', reason: /has finished "book.*" earlier/i })
+    t.equal(await count(), 1)
+    await cluster.deploy({ processes: [withSteps(both, calls)] })
+    t.match(await endOf(), { status: 'finished' })
+    t.equal(await count(), 2)
+  })
+
 t.test(
   'a refused node is not ready, while the others continue the runs, and becomes ready when those have ended',
   async t => {
@@ -271,6 +300,21 @@ t.test('a workflow does not take over the running instances of a process manager
   await cluster.deploy({ processes: [withSteps(deployed)] })
   await cluster.sleep('1s')
   t.match(cluster.logs.join('\n'), /instance of a process manager.*new name/)
+})
+
+t.test('a process manager that replaces a workflow does not repeat the commands of its runs', async t => {
+  const sending = workflow(async (_, flow) => {
+    await flow.send('stock', 's1', { type: 'Book', data: {} })
+    await flow.step('slow', () => cluster.sleep('20s'))
+  })
+  const { cluster, emit, typesOf } = await startShop(t, sending)
+  await emit('Placed')
+  await cluster.sleep('3s')
+  const filter = { aggregates: [order] }
+  const process = defineProcess({ name: 'fulfil', filter, correlate: () => 'o1', emptyState: {}, react() {} })
+  await cluster.deploy({ processes: [process] })
+  await cluster.sleep('30s')
+  t.strictSame(await typesOf('stock', 's1'), ['Book'])
 })
 
 t.test('the recorded events of a run are upcast', async t => {

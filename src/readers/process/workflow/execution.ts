@@ -8,6 +8,7 @@ import { randomOf } from '../../../core/code/replayed.ts'
 import { GlynError, messageOf } from '../../../core/errors.ts'
 import { locatedMessage } from '../../../core/failures/located-message.ts'
 import { toJson } from '../../../core/json/json.ts'
+import { checkDepth } from '../../../core/json/json-depth.ts'
 import { checkEncodable, leastJsonBytes } from '../../../core/json/json-size.ts'
 import { checkBytes, limits } from '../../../core/limits.ts'
 import { invalidResult } from '../../activity/activity-result.ts'
@@ -59,6 +60,8 @@ export class Execution {
   readonly #unasked = new Map<string, Start>()
   /** A finished step of the record that the function has not asked for. */
   #skipped: string | undefined
+  /** The finished steps and commands that the function has not asked for. Their names have used up their keys and ids. */
+  readonly #skippedCalls = new Set<string>()
   /** The failures that wait until no call is unfinished, so that a compensation overtakes none. */
   readonly #heldBack: { readonly waiter: Waiter; readonly error: FlowError }[] = []
   /** The number of steps and commands without an answer. */
@@ -193,6 +196,8 @@ export class Execution {
       if (!this.#isInTurn)
         this.#bug ??= `"${given.name}" follows an await that is not part of flow. Move that into flow.step`
       const request = { ...given, name: this.#uniqueName(given.name) }
+      if (this.#skippedCalls.has(request.name))
+        this.#bug ??= `the run has finished "${request.name}" earlier, and the code asks for it only now. It may be the same call or another one`
       this.#waiters.set(request.name, { ...waiting, ...callbacks, request, givenName: given.name })
       this.#unrecorded.set(request.name, request)
       if (request.kind !== 'wait') this.#calls += 1
@@ -224,7 +229,12 @@ export class Execution {
   #deliver(answer: Answer): void {
     const { name, failure } = answer
     // If a repeated step is missing, the others of its name may have received the wrong answers, so it stays a misfit.
-    if (!/#\d+$/.test(name) && this.#unasked.delete(name)) this.#skipped ??= name
+    const unasked = /#\d+$/.test(name) ? undefined : this.#unasked.get(name)
+    if (unasked !== undefined) {
+      this.#unasked.delete(name)
+      this.#skipped ??= name
+      if (unasked.kind !== 'wait') this.#skippedCalls.add(name)
+    }
     const waiter = this.#waiters.get(name)
     if (waiter === undefined) return
     this.#waiters.delete(name)
@@ -273,7 +283,9 @@ const stopped = (reason: string): Progress => ({
 function toResult(value: unknown, what: string): unknown {
   checkEncodable(`${what} has`, value, resultBytesMax)
   const result = toJson(value, what)
-  checkBytes(what, JSON.stringify(result) ?? '', resultBytesMax)
+  const json = JSON.stringify(result) ?? ''
+  checkBytes(what, json, resultBytesMax)
+  checkDepth(json, what)
   return result
 }
 
