@@ -18,8 +18,9 @@ import type { LogEnd, LogReader } from './raft.ts'
  * copies surviving objects.
  */
 const recentBytesMax = 64 * 1024
-/** The cache size of a partition without other members. It holds the last few commits, which the local readers need. */
-const loneRecentBytesMax = 8 * 1024
+/** A partition without other members caches only its last few commits, which the local readers need. */
+const loneRecentCommits = 4
+const loneRecentBytesMin = 8 * 1024
 /** The array is compacted when at least this many slots at its front, and half of all slots, are unused. */
 const droppedSlotsMin = 256
 /** Fills an unused slot, so that its former entry can be garbage collected immediately. */
@@ -43,6 +44,7 @@ export class RaftLog {
   #dropped = 0
   #firstInMemory: number
   #memoryBytes = 0
+  #loneBytesMax = loneRecentBytesMin
   #uncommittedBytes = 0
   #lastIndex: number
   #lastTerm: number
@@ -183,10 +185,13 @@ export class RaftLog {
       index <= this.#lastIndex,
       () => `index ${index} is said to be committed, but this log ends at ${this.#lastIndex}`,
     )
+    const bytesBefore = this.#uncommittedBytes
     for (let at = Math.max(this.#commitIndex + 1, this.#firstInMemory); at <= index; at += 1) {
       this.#uncommittedBytes -= commandBytes(this.#inMemory(at))
     }
     this.#commitIndex = index
+    const recentBytes = loneRecentCommits * (bytesBefore - this.#uncommittedBytes)
+    this.#loneBytesMax = Math.min(recentBytesMax, loneRecentBytesMin + recentBytes + this.#uncommittedBytes)
     this.#dropOld()
   }
 
@@ -337,7 +342,7 @@ export class RaftLog {
     this.#dropOld(0)
   }
 
-  #dropOld(bytesMax = this.#hasReaders ? recentBytesMax : loneRecentBytesMax): void {
+  #dropOld(bytesMax = this.#hasReaders ? recentBytesMax : this.#loneBytesMax): void {
     const droppable = Math.min(this.#durableIndex, this.#commitIndex)
     while (this.#memoryBytes > bytesMax && this.#firstInMemory <= droppable) {
       this.#memoryBytes -= entryBytes(this.#inMemory(this.#firstInMemory))

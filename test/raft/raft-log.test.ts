@@ -41,3 +41,21 @@ t.test(
     t.same(log.entries(1, 3, 10_000), [], 'they come from the store')
   },
 )
+
+t.test('a busy log without other members keeps its last commit through the next write', async t => {
+  const reader = { entries: () => [], term: () => undefined, hash: () => undefined }
+  const log = new RaftLog({ reader, hashEntry, lastIndex: 0, commitIndex: 0, formerEnd: null })
+  log.hasReaders = false
+  const write = () => {
+    const entries = Array.from({ length: 30 }, () =>
+      log.append({ term: 1, kind: 'command', payload: new Uint8Array(500) }),
+    )
+    log.takeWrite()
+    log.written()
+    return entries
+  }
+  const first = write()
+  log.commitTo(log.lastIndex)
+  write()
+  t.same(log.entries(1, 30, 100_000), first)
+})

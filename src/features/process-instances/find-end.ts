@@ -7,8 +7,9 @@ import type { AggregateKey } from '../../core/aggregate/command.ts'
 import type { Clock } from '../../core/clock.ts'
 import { isGlynError } from '../../core/errors.ts'
 import type { StoredEvent } from '../../core/events/record.ts'
+import { parseSealed } from '../../core/events/sealed-data.ts'
 import { outputId } from '../../readers/process/derived-id.ts'
-import { type InstanceState, runOf } from '../../readers/process/instance-state.ts'
+import { type InstanceState, type Reacted, runOf } from '../../readers/process/instance-state.ts'
 import { processOf, reactedType } from '../../readers/process/process-aggregate.ts'
 import type { Reactions } from '../../readers/reaction-host/reactions.ts'
 import { dataOf } from './local-instances.ts'
@@ -49,16 +50,29 @@ export async function findEnd(needs: FindEndNeeds, { key, fromSequence }: EndReq
   if (step === undefined) return found
   const { operator, turn } = dataOf(step)
   const end: FinishedInstance = {
-    endedBy: operator === undefined ? 'code' : 'operator',
-    reason: operator?.reason ?? null,
-    endedAt: new Date(step.timeMs).toISOString(),
-    sequence: step.sequence,
+    ...endingOf(step, operator),
     // A run ends by itself only when its commands have outcomes.
     pendingCommands: turn === undefined ? await findPending(needs, key, step.sequence) : [],
     state: step.sequence === sequence ? instance.state : await stateAt(needs, key, step.sequence),
   }
   return { ...found, end }
 }
+
+/** Returns the end if this step alone shows it, as the last turn of a workflow's run does. */
+export function endInStep(step: StoredEvent): FinishedInstance | undefined {
+  if (step.type !== reactedType || parseSealed(step.data) !== undefined) return undefined
+  const { ended, turn, state } = dataOf(step)
+  if (ended !== true || turn === undefined || state === undefined) return undefined
+  return { ...endingOf(step, undefined), pendingCommands: [], state }
+}
+
+const endingOf = ({ timeMs, sequence }: StoredEvent, operator: Reacted['operator']) =>
+  ({
+    endedBy: operator === undefined ? 'code' : 'operator',
+    reason: operator?.reason ?? null,
+    endedAt: new Date(timeMs).toISOString(),
+    sequence,
+  }) as const
 
 /** Yields the steps from this one back to the first, except those that only queue an input. */
 async function* stepsThrough({ host, partitionOf }: FindEndNeeds, key: AggregateKey, last: number) {

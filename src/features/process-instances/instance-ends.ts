@@ -8,11 +8,12 @@ import type { MemberCalls } from '../../cluster/member-calls.ts'
 import { checkName } from '../../core/aggregate/names.ts'
 import type { Accepted } from '../../core/aggregate/outcome.ts'
 import { GlynError } from '../../core/errors.ts'
+import type { StoredEvent } from '../../core/events/record.ts'
 import type { EventRouter } from '../../pubsub/event-router.ts'
 import { instanceType } from '../../readers/process/process-aggregate.ts'
-import { pause } from '../../time/waiting.ts'
+import { within } from '../../time/waiting.ts'
 import { createEndWatch } from './end-watch.ts'
-import { type EndRequest, type FindEndNeeds, findEnd } from './find-end.ts'
+import { type EndRequest, endInStep, type FindEndNeeds, findEnd } from './find-end.ts'
 
 const reasonCharactersMax = 500
 
@@ -71,29 +72,35 @@ export function createInstanceEnds(
     },
 
     async waitForEnd<State>(name: string, id: string, options: WaitForEndOptions = {}) {
-      const { untilMs, left, ask } = begin(requireProcess(name, 'waiting for an instance'), id, options)
+      const { key, untilMs, left, ask } = begin(requireProcess(name, 'waiting for an instance'), id, options)
       const { signal } = options
       let fromSequence =
         options.fromSequence === undefined ? null : checkPositive('fromSequence', options.fromSequence)
       let isParked = false
-      let woken = new AbortController()
-      const wake = (): void => woken.abort()
+      let woken = Promise.withResolvers<{ readonly step?: StoredEvent | undefined }>()
+      const wake = (): void => woken.resolve({})
       // The watch begins before the first request, so no end falls between the two.
-      const stop = watch(id, wake)
+      const stop = watch(id, step => {
+        if (step === undefined || step.aggregateType === key.type) woken.resolve({ step })
+      })
       signal?.addEventListener('abort', wake)
       try {
         do {
-          woken = new AbortController()
+          woken = Promise.withResolvers()
           const found = await ask(fromSequence)
           const { end, sequence } = found
           isParked = found.isParked
           if (end !== null) return end as FinishedInstance<State>
           fromSequence = Math.max(fromSequence ?? 1, sequence + 1)
-          await pause(clock, left().timeoutMs, woken.signal)
+          const hint = await within(clock, left().timeoutMs, woken.promise)
           signal?.throwIfAborted()
           if (closed.aborted)
             throw new GlynError('SHUTTING_DOWN', 'the node is stopping', { details: { fromSequence } })
-        } while (woken.signal.aborted && clock.now() < untilMs)
+          if (hint === undefined) break
+          const { step } = hint
+          const shown = step !== undefined && step.sequence >= fromSequence ? endInStep(step) : undefined
+          if (shown !== undefined) return shown as FinishedInstance<State>
+        } while (clock.now() < untilMs)
       } finally {
         stop()
         signal?.removeEventListener('abort', wake)

@@ -9,7 +9,14 @@ import type { HandlerSettings } from './define-handler.ts'
 import type { ReadRequest } from './read-context.ts'
 import type { HandlerCall } from './run-handler.ts'
 
+/** A message costs far more than its content, so a busy workflow sends its calls and their results in batches. */
+interface Batch<Message> {
+  readonly type: 'batch'
+  readonly messages: readonly Message[]
+}
+
 export type ToHandler =
+  | Batch<ToHandler>
   | ({ readonly type: 'handle'; readonly id: number } & HandlerCall)
   /** Another of these messages, with one field as JSON. JSON would change other fields, such as an infinite deadline. */
   | { readonly type: 'with-json'; readonly others: object; readonly field: string; readonly json: string }
@@ -21,6 +28,7 @@ export type ToHandler =
   | { readonly type: 'read-failed'; readonly id: number; readonly code: ErrorCode; readonly message: string }
 
 export type FromHandler =
+  | Batch<FromHandler>
   | {
       readonly type: 'loaded'
       readonly facts: HandlerSettings

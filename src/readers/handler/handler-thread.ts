@@ -99,6 +99,7 @@ export function createHandlerThread(init: {
   /** Counts the threads that have ended. Each numbers its reads from 1, so it must not get the answers for another. */
   let generation = 0
   let callsOfThread = 0
+  let cancelDispatch: Cancel | undefined
   const name = (): string => settings?.name ?? stemOf(file)
   const kind = (): string => init.kind ?? (settings?.activity === undefined ? 'handler' : 'activity')
   const label = (): string => `${kind()} ${name()}`
@@ -149,6 +150,9 @@ export function createHandlerThread(init: {
         kept = message.code
         thread.becomeOpen()
         dispatchNext()
+        return
+      case 'batch':
+        for (const one of message.messages) receive(one)
         return
       case 'load-failed':
         thread.failToLoad(message.error)
@@ -214,10 +218,34 @@ export function createHandlerThread(init: {
   function dispatchNext(): void {
     if (thread.phase !== 'open') return
     const [suspect] = suspects
+    const due: Call[] = []
     for (const call of suspect === undefined ? calls.values() : [suspect]) {
       if (call.state === 'delayed' && call.readmit !== undefined) awaitAdmission(call, call.readmit)
-      else if (call.state === 'admitted' || call.state === 'delayed') dispatch(call)
+      else if (call.state === 'admitted' || call.state === 'delayed') due.push(call)
     }
+    postCalls(due.map(dispatch))
+  }
+
+  /** The calls of a busy workflow wait for the end of this turn of the event loop, and then share a message. */
+  function dispatchSoon(): void {
+    if (init.kind !== 'workflow' || calls.size <= 1) dispatchNext()
+    else
+      cancelDispatch ??= clock.soon(() => {
+        cancelDispatch = undefined
+        dispatchNext()
+      })
+  }
+
+  function postCalls(messages: readonly Call['message'][]): void {
+    if (messages.length > 1) {
+      try {
+        thread.post({ type: 'batch', messages })
+        return
+      } catch (error) {
+        if (!(error instanceof RangeError)) throw error
+      }
+    }
+    for (const message of messages) postDeep(message, message.run === undefined ? 'event' : 'run')
   }
 
   function awaitAdmission(call: Call, admit: () => Promise<void>): void {
@@ -248,15 +276,16 @@ export function createHandlerThread(init: {
       ? unhandled
       : undefined
 
-  function dispatch(call: Call): void {
+  /** Returns the message, which the caller must post. */
+  function dispatch(call: Call): Call['message'] {
     const timeoutMs = call.message.timeoutMs ?? settings?.timeoutMs ?? 0
     call.state = 'dispatched'
     callsOfThread += 1
-    postDeep(call.message, 'event')
     call.stopTimer = deadlines.after(timeoutMs + graceMs, () => {
       const message = `a call did not return within ${timeoutMs} ms, and blocks its thread`
       lose({ message, stack: null, fault: 'timeout' })
     })
+    return call.message
   }
 
   function interrupt(id: number): void {
@@ -312,13 +341,13 @@ export function createHandlerThread(init: {
             signal.removeEventListener('abort', onAbort)
             if (error === undefined) resolve(result)
             else reject(error)
-            dispatchNext()
+            dispatchSoon()
           },
         }
         calls.set(id, call)
         if (!mayDispatch(call)) call.state = 'delayed'
         signal.addEventListener('abort', onAbort)
-        dispatchNext()
+        dispatchSoon()
       })
     },
     start: () => thread.start(),
@@ -330,6 +359,7 @@ export function createHandlerThread(init: {
       const reason = new GlynError('SHUTTING_DOWN', 'the node is stopping')
       const closed = thread.stop(reason)
       for (const { finish } of [...calls.values()]) finish(callError ?? reason)
+      cancelDispatch?.()
       await closed
     },
   }

@@ -30,6 +30,8 @@ function runHandlerFile(thread: InsideThread<ToHandler, FromHandler>): void {
   const running = new Map<number, AbortController>()
   const reads = new Map<number, PromiseWithResolvers<unknown>>()
   let lastReadId = 0
+  /** The results of a workflow's calls that wait for the others of this turn of the event loop. */
+  const results: FromHandler[] = []
 
   const rejections = watchRejections((reason, event) =>
     thread.post({ type: 'unhandled', error: toErrorText(reason), event }),
@@ -45,7 +47,10 @@ function runHandlerFile(thread: InsideThread<ToHandler, FromHandler>): void {
             rejections.call(event.id, handler.timeoutMs, () => handler.handle(event, context)),
         }
         thread.onMessage(function receive(message) {
-          if (message.type === 'with-json')
+          // The next call may block the thread, and must not hold these back.
+          postResults()
+          if (message.type === 'batch') for (const one of message.messages) receive(one)
+          else if (message.type === 'with-json')
             receive({ ...message.others, [message.field]: JSON.parse(message.json) } as ToHandler)
           else if (message.type === 'abort') running.get(message.id)?.abort()
           else if (message.type === 'handle')
@@ -59,6 +64,16 @@ function runHandlerFile(thread: InsideThread<ToHandler, FromHandler>): void {
       },
       (error: unknown) => thread.post({ type: 'load-failed', error: toErrorText(error) }),
     )
+
+  function postResult(result: FromHandler): void {
+    results.push(result)
+    if (running.size <= 1) postResults()
+    else if (results.length === 1) systemClock.soon(postResults)
+  }
+
+  function postResults(): void {
+    if (results.length > 0) thread.post({ type: 'batch', messages: results.splice(0) })
+  }
 
   function close(): void {
     rejections.close()
@@ -95,7 +110,9 @@ function runHandlerFile(thread: InsideThread<ToHandler, FromHandler>): void {
         read: request => read(request, id),
         onSent: aggregateType => thread.post({ type: 'sent', aggregateType }),
       })
-      thread.post({ type: 'done', id, result })
+      const done = { type: 'done', id, result } as const
+      if (call.run === undefined) thread.post(done)
+      else postResult(done)
     } catch (error) {
       if (!ending.signal.aborted) reportToPreload(error)
       thread.post({ type: 'failed', id, error: toErrorText(error), advice: adviceOf(error) })

@@ -86,7 +86,8 @@ export async function runHandler(
   const forget = async (subject: string): Promise<void> => void (await read({ type: 'forget', subject }))
   const context = {
     idempotencyKey,
-    idempotencyUuid: idempotencyUuidOf(idempotencyKey, event),
+    // A workflow derives the keys of its steps itself.
+    idempotencyUuid: run === undefined ? idempotencyUuidOf(idempotencyKey, event) : '',
     attempt,
     ...readContextOf(read),
     ...(kind === 'activity' ? { cursor, forget } : {}),

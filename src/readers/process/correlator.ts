@@ -13,6 +13,7 @@ import { Postponed } from '../reactions/concurrent/lane-turn.ts'
 import type { AnyProcess } from './define-process.ts'
 import { withoutPersonal } from './personal-reads.ts'
 import { instanceType } from './process-aggregate.ts'
+import { byAggregateId } from './workflow/workflow.ts'
 
 /** Returns the event's instance id, or null if it has none. Throws if `correlate` throws or returns an invalid id. */
 export function instanceOf(
@@ -49,9 +50,10 @@ export class Correlator {
 
   prepare(rows: readonly StoredEvent[]): void {
     const { correlate } = this.#process
-    const shared = { run: this.#codeGuard.call }
+    const guard = correlate === byAggregateId ? unguarded : this.#codeGuard
+    const shared = { run: guard.call }
     const results = shareAmong<StoredEvent, Result>(
-      this.#codeGuard,
+      guard,
       rows,
       row => ({ instance: instanceOf(this.#process, toEventEnvelope(row), shared) }),
       // Such an event waits instead of being parked, because the loop may not concern it.

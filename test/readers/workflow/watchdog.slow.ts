@@ -30,7 +30,7 @@ t.test('the start of a run is watched, and its turns are not', t =>
     calls = 0
     await emit('Placed')
     t.strictSame(await endOf(), finished(steps))
-    t.ok(calls >= 3, 'the command, correlate and the input are watched')
+    t.ok(calls >= 2, 'the command and the input are watched')
     t.ok(calls < steps / 2, `${calls} watched calls for ${steps} steps`)
   }),
 )

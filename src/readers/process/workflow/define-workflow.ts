@@ -26,7 +26,7 @@ import { type AnyProcess, checkProcess } from '../define-process.ts'
 import { timeZoneOf } from '../schedule.ts'
 import { refuseAbbreviation } from '../time-zone.ts'
 import type { RunState, WorkflowContext } from './flow.ts'
-import { occurrenceType, type StepLimit, type Timing, withWorkflow } from './workflow.ts'
+import { byAggregateId, occurrenceType, type StepLimit, type Timing, withWorkflow } from './workflow.ts'
 
 /** When the runs of a workflow start. The fields mean the same as in `every`. */
 export interface WorkflowSchedule extends Pick<ScheduleOptions, 'timeZone' | 'on' | 'catchUp' | 'skipAfter'> {
@@ -149,7 +149,7 @@ export function defineWorkflow(input: object): AnyProcess {
   const process = {
     ...shared,
     filter: shared.filter ?? { aggregateTypes: [] },
-    correlate: shared.correlate ?? (({ aggregate }: EventEnvelope) => aggregate.id),
+    correlate: shared.correlate ?? byAggregateId,
     emptyState: {},
     // The instance only keeps its inputs. The function decides later, outside the instance.
     react: (state: Partial<RunState>, { type }: DomainEvent) =>

@@ -48,6 +48,9 @@ export interface StepCall {
   readonly call: (context: StepContext) => unknown
 }
 
+/** The default `correlate`. */
+export const byAggregateId = ({ aggregate }: EventEnvelope): string => aggregate.id
+
 /** A registered symbol, because the workflow's file may import another copy of this package. */
 const workflowKey = Symbol.for('glyn-node.workflow')
 
