@@ -40,6 +40,8 @@ export async function scanRuns(
   const steps = localSteps(needs.store, needs.partitionOf, heads)
   const type = instanceType(code.workflow().name)
   const stopped: StoppedRun[] = []
+  /** The workflow's thread replays one page while this thread reads the next. */
+  let replaying = Promise.resolve<StoppedRun[]>([])
   for (let after: AggregateKey | undefined; ; await nextTurn(needs.clock)) {
     signal.throwIfAborted()
     const listed = await steps.list({ type, limit: runsPerPage, ...(after && { after }) })
@@ -50,9 +52,13 @@ export async function scanRuns(
       const [last] = await steps.read(key, sequence, 1)
       if (last === undefined || dataOf(last).ended !== true) running.push(key.id)
     }
-    stopped.push(...(await judgeRuns(needs, code, running, signal)))
+    const earlier = replaying
+    replaying = judgeRuns(needs, code, running, signal)
+    // Its error is thrown when it is awaited, unless the scan has failed by then.
+    replaying.catch(() => {})
+    stopped.push(...(await earlier))
     const last = listed.at(-1)
-    if (last === undefined || listed.length < runsPerPage) return stopped
+    if (last === undefined || listed.length < runsPerPage) return [...stopped, ...(await replaying)]
     after = { type, id: last.id }
   }
 }
