@@ -9,6 +9,7 @@
 import type { Metadata } from '../../core/aggregate/command.ts'
 import { runningTime } from '../../core/clock.ts'
 import { GlynError } from '../../core/errors.ts'
+import { isReadablePersonal } from '../../core/events/personal-fields.ts'
 import { eventIdOf, type StoredEvent } from '../../core/events/record.ts'
 import type { Positions } from '../../core/history/position.ts'
 import { createErrorMemory, type LastError, toOwnErrorText } from '../../plugin/error-text.ts'
@@ -25,6 +26,7 @@ import {
   type ParkedOwner,
   parkedMax,
 } from '../dead-letters/parked-events.ts'
+import { erasedReason } from '../dead-letters/reasons.ts'
 import { withRestore } from '../reactions/restores.ts'
 import { isHalted, isSealed, stopPollMs } from '../reactions/write-stop.ts'
 import { consumerKey, type StoredConsumer } from './consumer.ts'
@@ -140,6 +142,8 @@ export function createConsumerPartition(init: ConsumerPartitionInit): ConsumerPa
   const reader = ordered ?? partitionReader
   const turns = createOneAtATime()
   const lastError = createErrorMemory(clock)
+  /** The key of the personal data that an error may quote. */
+  const quoted = new WeakMap<LastError, string>()
   const leases = new Leases(`${partition}.${term}.${consumer.generation}`, clock)
   const retries = new Retries(clock)
   let lastPullMs = now()
@@ -216,7 +220,8 @@ export function createConsumerPartition(init: ConsumerPartitionInit): ConsumerPa
     const policy = { onError: 'park', attemptsMax: consumer.maxAttempts, attempts: before } as const
     const { next, attempts } = blame(1, policy)
     if (released !== undefined) return await parked.park(row, { message, attempts })
-    lastError.remember({ message, stack: null })
+    const error = lastError.remember({ message, stack: null })
+    if (isReadablePersonal(row)) quoted.set(error, row.key)
     const text = `${key}: event ${event}: ${message}`
     const fields = { consumer: consumer.name, partition, index: row.index, attempt: attempts }
     retries.fail(row, attempts)
@@ -389,7 +394,7 @@ export function createConsumerPartition(init: ConsumerPartitionInit): ConsumerPa
         isRetrying: retries.failing !== undefined || isProjectionFailing,
         parked: parked.count,
         silentMs: now() - lastPullMs,
-        lastError: lastError.last,
+        lastError: shownError(),
       }
     },
     parked: reasonsMax =>
@@ -430,13 +435,22 @@ export function createConsumerPartition(init: ConsumerPartitionInit): ConsumerPa
     },
   }
 
+  function shownError(): LastError | null {
+    const { last } = lastError
+    if (last === null) return null
+    const quotedKey = quoted.get(last)
+    const isErased = quotedKey !== undefined && environment.derived.isDestroyed(quotedKey)
+    return isErased ? { ...last, message: erasedReason } : last
+  }
+
   function failingNow(): readonly FailingEvent[] {
     const { failing } = retries
-    if (failing === undefined || lastError.last === null) return []
+    const error = shownError()
+    if (failing === undefined || error === null) return []
     const { event, row, attempts } = failing
     const { type, index } = row
     const about = { aggregate: keyOf(row), event, type, index, stopsAll: true }
-    return [{ ...about, attempts, ...lastError.last }]
+    return [{ ...about, attempts, ...error }]
   }
 }
 
