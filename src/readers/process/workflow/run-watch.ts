@@ -10,14 +10,14 @@ import type { Timers } from '../timers.ts'
 import type { RunState } from './flow.ts'
 import type { RunScope } from './run-scope.ts'
 import { isFailingTimer, isStopTimer, stopTimer } from './turns.ts'
+import { type RunReasons, reasonOf } from './workflow-status.ts'
 
 /** A new leader reads this many of the runs, so that `status` can give an example. */
 const examplesMax = 3
 
 export interface RunWatch {
-  /** The ids of the runs, each with its state if that is known. */
-  readonly stopped: ReadonlyMap<string, RunState | undefined>
-  readonly failing: ReadonlyMap<string, RunState | undefined>
+  readonly stopped: RunReasons
+  readonly failing: RunReasons
   /** Called for each step, after its timers are tracked. */
   notice(row: StoredEvent, step: Reacted): void
   retryStopped(): void
@@ -27,8 +27,8 @@ export function createRunWatch(scope: RunScope, timers: Timers): RunWatch {
   const { code, environment, partition, firstIndex } = scope
   const { clock, log } = environment
   const process = code.workflow().name
-  const stopped = new Map<string, RunState | undefined>()
-  const failing = new Map<string, RunState | undefined>()
+  const stopped = new Map<string, string | undefined>()
+  const failing = new Map<string, string | undefined>()
 
   for (const { instance, name } of timers.of(process)) {
     if (isStopTimer(name)) stopped.set(instance, undefined)
@@ -38,10 +38,11 @@ export function createRunWatch(scope: RunScope, timers: Timers): RunWatch {
     for (const id of runs.keys().take(examplesMax)) void readExample(runs, id)
   retryStopped()
 
-  async function readExample(runs: Map<string, RunState | undefined>, id: string): Promise<void> {
+  async function readExample(runs: Map<string, string | undefined>, id: string): Promise<void> {
     try {
-      const { state } = await environment.load(partition, { type: instanceType(process), id })
-      if (runs.has(id)) runs.set(id, runs.get(id) ?? ((state as InstanceState).state as RunState))
+      const loaded = await environment.load(partition, { type: instanceType(process), id })
+      const { state, run } = loaded.state as InstanceState
+      if (runs.has(id)) runs.set(id, runs.get(id) ?? reasonOf(state as RunState, run?.isPersonal === true))
     } catch (error) {
       log.debug(
         { process, instance: id, error: messageOf(error) },
@@ -73,9 +74,10 @@ export function createRunWatch(scope: RunScope, timers: Timers): RunWatch {
           { process, instance },
           `workflow/${process}: run ${instance} is stopped until other code is deployed: ${state.reason}`,
         )
-      if (state.status === 'stopped') stopped.set(instance, state)
+      const reason = reasonOf(state, step.sealedWith !== undefined)
+      if (state.status === 'stopped') stopped.set(instance, reason)
       else stopped.delete(instance)
-      if (state.status === 'running' && state.failing !== undefined) failing.set(instance, state)
+      if (state.status === 'running' && state.failing !== undefined) failing.set(instance, reason)
       else failing.delete(instance)
       if (!isNew)
         for (const { name } of step.timers ?? [])

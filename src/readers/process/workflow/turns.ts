@@ -62,15 +62,18 @@ export interface Turn {
 export interface RunSummary extends Pick<Turn, 'subjectKeys' | 'owesCommands'> {
   readonly turns: number
   readonly version: number
+  /** Set if the last turn is encrypted. */
+  readonly isPersonal?: true
 }
 
-export function summarize(before: RunSummary | undefined, turn: Turn): RunSummary {
+export function summarize(before: RunSummary | undefined, turn: Turn, isPersonal: boolean): RunSummary {
   const { version = before?.version ?? 1, subjectKeys = before?.subjectKeys, owesCommands } = turn
   return {
     turns: turn.number,
     version,
     ...(subjectKeys && { subjectKeys }),
     ...(owesCommands && { owesCommands }),
+    ...(isPersonal && { isPersonal }),
   }
 }
 

@@ -1,7 +1,6 @@
 // The part of a process manager's status that only a workflow has.
 import { asOperand } from '../../../machine/shell-syntax.ts'
 import type { RunState } from './flow.ts'
-import type { RunWatch } from './run-watch.ts'
 
 /** A number of runs, with one of them as an example. */
 export interface RunGroup {
@@ -26,20 +25,26 @@ export interface WorkflowStatus {
   readonly overdue?: { readonly run: string; readonly dueAt: string }
 }
 
-function reasonOf(state: RunState | undefined): string | undefined {
-  if (state?.status === 'stopped') return state.reason
-  if (state?.status !== 'running' || state.failing === undefined) return undefined
+/** The ids of some runs, each with its reason if that is known. */
+export type RunReasons = ReadonlyMap<string, string | undefined>
+
+/** A caller who may read the status need not be allowed to read the run. */
+const personalReason = 'the error may be personal, so only the story and the timeline of the run show it'
+
+/** Returns undefined unless the run is stopped or failing. */
+export function reasonOf(state: RunState, isPersonal: boolean): string | undefined {
+  if (state.status === 'stopped') return isPersonal ? personalReason : state.reason
+  if (state.status !== 'running' || state.failing === undefined) return undefined
   const { step, attempts, message, holdsBack } = state.failing
   const held = holdsBack === undefined ? '' : `, and holds back the failure of "${holdsBack}"`
-  return `"${step}" has failed ${attempts} times${held}: ${message}`
+  return `"${step}" has failed ${attempts} times${held}: ${isPersonal ? personalReason : message}`
 }
 
 /** Returns undefined if there is no such run. */
-export function groupOf(partitions: readonly RunWatch['stopped'][]): RunGroup | undefined {
+export function groupOf(partitions: readonly RunReasons[]): RunGroup | undefined {
   const count = partitions.reduce((sum, { size }) => sum + size, 0)
   const examples = partitions.flatMap(runs => runs.entries().take(1).toArray())
-  const [run, state] = examples.find(([, known]) => known !== undefined) ?? examples[0] ?? []
-  const reason = reasonOf(state)
+  const [run, reason] = examples.find(([, known]) => known !== undefined) ?? examples[0] ?? []
   return run === undefined ? undefined : { count, run, ...(reason !== undefined && { reason }) }
 }
 
