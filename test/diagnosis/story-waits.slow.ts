@@ -1,12 +1,14 @@
 // A story ends with everything that its aggregate is waiting for, whichever reader has the work and whichever node is asked.
 import t from 'tap'
 import { summarizeStory, visibleStory } from '../../src/api/status/story-api.ts'
+import { describeWait, storyWait } from '../../src/api/status/story-waits.ts'
 import { GlynError } from '../../src/core/errors.ts'
 import { findWaits } from '../../src/diagnosis/story/find-waits.ts'
 import { createWorkReader } from '../../src/diagnosis/story/read-work.ts'
 import {
   after,
   defineActivity,
+  defineAggregate,
   defineHandler,
   defineProcess,
   defineQuery,
@@ -16,7 +18,7 @@ import {
 import { unsupportedMethod } from '../../src/mesh/unsupported-method.ts'
 import { createTestCluster } from '../../src/testing/index.ts'
 import { countReads, happen } from '../readers/backlog/aged-shop.ts'
-import { aggregates, callsOf, stock, workflow } from '../readers/workflow/shop.ts'
+import { aggregates, callsOf, customer, order, stock, workflow } from '../readers/workflow/shop.ts'
 import { createServedWorld } from '../support/served-world.ts'
 import { onVirtualTime } from '../support/virtual-cluster.ts'
 
@@ -317,7 +319,12 @@ t.test('a leader of the previous release, or one that does not answer, is named 
   const { node, emit } = await start(t, {})
   await emit('Placed')
   const [event] = await node.loadEvents('order', 'o1')
-  const parts = { events: [{ event, instances: [] }], instances: [], boxes: new Map() }
+  const parts = {
+    events: [{ event, instances: [] }],
+    instances: [],
+    boxes: new Map(),
+    unreachable: new Map(),
+  }
   for (const [error, reason] of [
     [unsupportedMethod('story.work'), /older release/],
     [new GlynError('TIMEOUT', 'no answer'), /no leader has answered/],
@@ -330,6 +337,14 @@ t.test('a leader of the previous release, or one that does not answer, is named 
       { owner: { kind: 'partition', name: '1' }, state: 'unknown', reason },
     ])
   }
+})
+
+t.test('an instance that cannot be read leaves the waits unknown, and not empty', async t => {
+  const unreachable = new Map([['fulfil for o1', { type: 'glyn.process.fulfil', id: 'o1' }]])
+  const parts = { events: [], instances: [], boxes: new Map(), unreachable }
+  t.match(await findWaits({ partitionOf: () => 2 }, parts), [
+    { owner: { kind: 'partition', name: '2' }, state: 'unknown' },
+  ])
 })
 
 t.test('the rows that a story and a timeline read do not grow with the number of runs', t =>
@@ -375,4 +390,154 @@ t.test('the terminal shows an error as text, and explain does not call the aggre
   )
   t.match((await cli('explain order o2')).out, /glyn-node story order\/o2\n\nNo problems/)
   t.match(JSON.parse((await cli('story order o;1 --json --linked-only')).out).waits, [{ state: 'failing' }])
+})
+
+const onlyPlacedAndPaid = { filter: { aggregates: [order], eventTypes: ['Placed', 'Paid'] } }
+const waitForPayment = (_, flow) => flow.waitFor('Paid', { timeout: '9d' })
+
+t.test('the work of an event stays in the story once newer events have displaced it', async t => {
+  const renew = () => [after('30d', [send(stock, 'pen', { type: 'Reserve' })], { name: 'renew' })]
+  const { cluster, node, emit, waits } = await start(t, {
+    handlers: [
+      defineActivity({ name: 'assess', filter, handle: fail('503') }),
+      defineHandler({
+        name: 'mail',
+        filter: { eventTypes: ['Packed'] },
+        onError: 'park',
+        handle: fail('no'),
+      }),
+    ],
+    processes: [
+      workflow(waitForPayment, onlyPlacedAndPaid),
+      processOf(renew, { filter, correlate: event => `bill-${event.aggregate.id}` }),
+    ],
+  })
+  const note = count => Promise.all(Array.from({ length: count }, () => emit('Noted')))
+  const owners = found => found.map(({ owner, state }) => `${owner.name} ${state}`).sort()
+  const expected = ['assess failing', 'billing waiting', 'fulfil waiting', 'mail parked']
+  await emit('Placed')
+  await note(150)
+  await emit('Packed')
+  await note(150)
+  await cluster.advance('2m')
+  const story = await node.story('order/o1')
+  t.strictSame(owners(story.waits), expected)
+  t.strictSame(story.notes, ['The first 202 events of order/o1 are left out.'])
+  t.strictSame(owners(visibleStory(story, ({ type }) => !type.startsWith('glyn.')).waits), expected)
+
+  await note(1000)
+  t.strictSame(owners(await waits()), expected.slice(0, 3))
+  t.match((await node.story('order/o1')).notes, [/left out/, /older events of order\/o1 .* may be missing/])
+})
+
+t.test('a command that its target has failed on is refused, and no longer in flight', async t => {
+  const broken = defineAggregate({ type: 'broken', emptyState: {}, handle: fail('a bug'), apply: one => one })
+  const { cluster, node, emit, waits } = await start(t, {
+    aggregates: [...aggregates, broken],
+    processes: [processOf(() => [send('broken', 'b', { type: 'Charge', data: {} })])],
+  })
+  await emit('Placed')
+  await cluster.advance('10m')
+  t.match(await waits(), [{ name: 'Charge broken/b', state: 'refused', reason: /a bug/ }])
+  await node.processes.dropRefused('billing', { all: true })
+  t.strictSame(await waits(), [])
+})
+
+t.test('a run without its start event says so', async t => {
+  const { cluster, node, emit } = await start(t, { processes: [workflow(waitForPayment, onlyPlacedAndPaid)] })
+  await emit('Paid')
+  await cluster.advance('1s')
+  t.strictSame(summarizeStory(await node.story('order/o1'), String).slice(1), [
+    'Workflow fulfil/o1: the wait for its start event has no deadline.',
+  ])
+  await t.rejects(node.timeline('fulfil', 'o1'), { message: /has not begun.*waits for its start event/ })
+})
+
+t.test('a stopped run also needs the end of its pause', async t => {
+  const { cluster, node, emit, waits } = await start(t, { processes: [workflow(fail('a bug'))] })
+  await emit('Placed')
+  await cluster.advance('1s')
+  await node.processes.pause('fulfil')
+  t.match(await waits(), [
+    { state: 'stopped' },
+    { state: 'paused', resolve: 'glyn-node processes resume fulfil' },
+  ])
+})
+
+t.test('a retry during an attempt says why it has nothing to do', async t => {
+  const label = ({ attempt }) => (attempt < 6 ? fail('503')() : cluster.sleep('5m'))
+  const fulfil = workflow((_, flow) => flow.step('label', label, { timeoutMs: 600_000 }))
+  const { cluster, node, emit, waits } = await start(t, { processes: [fulfil] })
+  await emit('Placed')
+  await cluster.advance('1m')
+  t.match(await waits(), [{ state: 'running', attempts: 5 }])
+  await t.rejects(node.processes.retryRefused('fulfil', { of: 'o1' }), {
+    message: /attempt may be in progress/,
+  })
+  await cluster.advance('5m')
+})
+
+t.test('during an upgrade, a workflow does not wait for an active version', async t => {
+  const owner = { kind: 'workflow', name: 'fulfil', instance: 'o1' } as const
+  const wait = storyWait({ owner, kind: 'event', name: 'Placed', cause: 'version' })
+  t.match(describeWait(wait, String), 'Placed waits for the end of the upgrade')
+})
+
+t.test('the status has no error of a run with personal data, also after a restart', t =>
+  onVirtualTime(t, async world => {
+    const fulfil = workflow(
+      async ({ data }, flow) => {
+        await flow.step('greet', () => flow.id === 'failing' && fail(`no mail for ${data.name}`)())
+        throw new TypeError(`no tariff for ${data.name}`)
+      },
+      { filter: { aggregates: [customer] }, startOn: 'Register' },
+    )
+    const options = { aggregates, partitions: 1, processes: [fulfil] }
+    let node = await world.start('a', options)
+    for (const id of ['failing', 'stopped'])
+      await node.execute('customer', id, { type: 'Register', data: { name: 'Zebulon' } })
+    async function check() {
+      t.notMatch(JSON.stringify([await node.status(), await node.processes.list()]), 'Zebulon')
+      t.match((await node.processes.list())[0].workflow, {
+        failing: { reason: /^"greet" has failed \d+ times: the error may be personal/ },
+        stopped: { reason: /^the error may be personal/ },
+      })
+      for (const id of ['failing', 'stopped'])
+        t.match((await node.story(`customer/${id}`)).waits, [{ reason: /Zebulon/ }])
+    }
+    await world.advance(900_000)
+    await check()
+    await world.stop('a')
+    node = await world.start('a', options)
+    await world.advance(5000)
+    await check()
+  }),
+)
+
+t.test('the error of a consumer is erased with its subject', async t => {
+  const { cluster, node } = await start(t, {})
+  await node.consumers.create('ship', { filter: { eventTypes: ['Register'] } })
+  await node.execute('customer', 'c1', { type: 'Register', data: { name: 'Zebulon' } })
+  async function work() {
+    const stop = new AbortController()
+    const handle = ({ data }) => fail(`no parcel for ${data.name}`)()
+    const consuming = node.consume('ship', handle, { signal: stop.signal })
+    await cluster.advance('5s')
+    stop.abort()
+    await consuming
+  }
+  const reports = async () =>
+    [
+      (await node.story('customer/c1')).waits,
+      await node.status(),
+      await node.consumers.list(),
+      await node.failures.list(),
+    ].map(report => /no parcel for (\w+)/.exec(JSON.stringify(report))?.[1])
+  await work()
+  t.strictSame(await reports(), Array(4).fill('Zebulon'))
+  await node.forget('c1')
+  t.strictSame(await reports(), Array(4).fill(undefined))
+  await cluster.advance('1m')
+  await work()
+  t.strictSame(await reports(), Array(4).fill('Former'))
 })

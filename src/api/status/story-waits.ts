@@ -133,10 +133,18 @@ const subjectOf = ({ kind, name, event }: StoryWait): string =>
     timer: name.startsWith('#') ? 'a timer' : `timer ${name}`,
   })[kind]
 
-function progressOf({ kind, state, cause, behind, since, due, attempts }: StoryWait, clock: Clock): string {
+function obstacleOf({ owner, cause, behind }: StoryWait): string | null | undefined {
+  if (behind !== null) return `${behind}, which is before it`
+  // A workflow has no active version, and is held only until the cluster has its level.
+  if (cause === 'version' && owner.kind === 'workflow') return 'the end of the upgrade of the cluster'
+  return cause && causes[cause]
+}
+
+function progressOf(wait: StoryWait, clock: Clock): string {
+  const { kind, state, since, due, attempts } = wait
   const failed = attempts === 0 ? '' : ` after ${counted(attempts, 'failed attempt')}`
   const begun = since === null ? '' : `, unfinished since ${clock(since)}`
-  const obstacle = behind === null ? cause && causes[cause] : `${behind}, which is before it`
+  const obstacle = obstacleOf(wait)
   const date = due === null ? '' : clock(due)
   switch (state) {
     case 'running':
@@ -147,6 +155,7 @@ function progressOf({ kind, state, cause, behind, since, due, attempts }: StoryW
       return `waits for ${obstacle ?? 'its limit'}${failed}${begun}`
     case 'waiting':
       if (obstacle) return `waits for ${obstacle}${begun}`
+      if (date === '' && kind === 'wait') return 'has no deadline'
       if (date === '') return `${kind === 'send' ? 'has no outcome yet' : 'waits for its turn'}${begun}`
       return kind === 'wait' || kind === 'sleep' ? `lasts until ${date}` : `is due at ${date}`
     case 'paused':

@@ -21,6 +21,7 @@ import {
   reactedType,
 } from '../../readers/process/process-aggregate.ts'
 import type { EventFinder } from './find-events.ts'
+import { type OlderEvents, type OlderSources, readOlderEvents } from './older-events.ts'
 import { hasOwnBox, isOfRun, withTurn } from './run-boxes.ts'
 import { followCalls, type TrackedCall } from './run-calls.ts'
 import {
@@ -38,7 +39,7 @@ const boxesMax = 300
 /** The number of newest events that are loaded for the requested aggregate and for each instance. */
 const eventsMax = 100
 
-export interface StorySources {
+export interface StorySources extends OlderSources {
   /** Returns upcast events by sequence. An aggregate without events returns none, even if its type is unknown. */
   events(
     aggregate: AggregateKey,
@@ -47,8 +48,6 @@ export interface StorySources {
   /** Returns 0 for an aggregate without events. */
   sequenceOf(aggregate: AggregateKey): Promise<number>
   resultOf(aggregate: AggregateKey, commandId: string): Promise<CommandResult>
-  /** Returns the process instances that this event correlates to. */
-  instancesOf(event: EventEnvelope): readonly Instance[]
   /** Maps the stored name of a process to its current name. */
   nameOf(process: string): string
   /** Returns the client commands that the aggregate refused. */
@@ -76,7 +75,7 @@ export function stepOfCommand(
 }
 
 /** What a story has come across. What is pending follows from it. */
-export interface StoryParts {
+export interface StoryParts extends Pick<StorySources, 'unreachable'> {
   /** The aggregate that was asked for, if any. */
   readonly subject: AggregateKey | undefined
   readonly events: readonly { readonly event: EventEnvelope; readonly instances: readonly Instance[] }[]
@@ -99,6 +98,7 @@ interface StoryStart {
   readonly notes: readonly string[]
   /** The aggregate whose refusals belong in the story. */
   readonly aggregate?: AggregateKey
+  readonly older?: OlderEvents
 }
 
 /** Returns null if nothing has this name. Throws TIMEOUT while the search is incomplete. */
@@ -110,8 +110,14 @@ async function findStart(sources: StorySources, of: string, isQuick: boolean): P
     if (sequence > 0) {
       const from = Math.max(1, sequence - eventsMax + 1)
       const events = await sources.events(aggregate, { from, limit: eventsMax })
-      const notes = from === 1 ? [] : [`The first ${from - 1} events of ${of} are left out.`]
-      return { about: { kind: 'aggregate', id: of }, events, notes, aggregate }
+      const start = { about: { kind: 'aggregate', id: of }, events, notes: [], aggregate } as const
+      if (from === 1) return start
+      const older = await readOlderEvents(sources, aggregate, { omitted: from - 1, newest: events })
+      return {
+        ...start,
+        older,
+        notes: [`The first ${from - 1} events of ${of} are left out.`, ...older.notes],
+      }
     }
     const events = await loadEvent(sources, of)
     // The name is an event id, so the failed lookup of an aggregate with that name does not matter.
@@ -337,13 +343,16 @@ export async function buildStory(
     if (step !== null) await visitStepAt(step)
   }
 
-  /** An aggregate that has ended stores no outcome. If the instance has ended too, only the list shows the rejection. */
+  /**
+   * Only the list shows that a target has failed on a command (attempt 1). An aggregate that has ended stores no outcome
+   * either, so the same holds for its rejection if the instance has ended too (attempt 2).
+   */
   async function listedResult(
     { stored, id }: Instance,
-    sequence: number,
-    ordinal: number,
+    origin: { readonly sequence: number; readonly ordinal: number },
+    attempt: 1 | 2,
   ): Promise<CommandResult> {
-    const listingId = refusedId(outputEntry(id, { sequence, ordinal }), stored, 2)
+    const listingId = refusedId(outputEntry(id, origin), stored, attempt)
     const listing = await sources.resultOf(refusedKey(stored), listingId)
     const refused = listing.type === 'accepted' ? (listing.events[0]?.data as RefusedCommand) : undefined
     return refused === undefined ? { type: 'unknown' } : { type: 'refused', reason: refused.message }
@@ -363,6 +372,7 @@ export async function buildStory(
     const box = withTurn(stepBox(instance, step, reacted), step, later, callsOfRuns.get(steps))
     boxes.set(step.id, box)
     const hasEnded = box.isEnd || reacted.some(({ data }) => data.ended === true)
+    const failedOn = new Set<string>()
     const results = await Promise.all(
       sends.map(async ({ aggregate }, ordinal) => {
         const id = ids[ordinal] ?? ''
@@ -371,8 +381,12 @@ export async function buildStory(
           const own = await sources.resultOf(aggregate, renewedId(id, step.metadata))
           if (own.type !== 'unknown') result = own
         }
+        // A run lists no commands.
+        if (result.type !== 'unknown' || box.calls !== undefined) return result
+        result = await listedResult(instance, { sequence, ordinal }, 1)
+        if (result.type === 'refused') failedOn.add(id)
         return result.type === 'unknown' && hasEnded
-          ? await listedResult(instance, sequence, ordinal)
+          ? await listedResult(instance, { sequence, ordinal }, 2)
           : result
       }),
     )
@@ -380,7 +394,7 @@ export async function buildStory(
       data.input.type === 'rejection' && data.waits === undefined ? data.input.commandId : [],
     )
     const isUnreceived = (id: string): boolean =>
-      box.calls === undefined && hasEnded && !received.includes(id)
+      box.calls === undefined && hasEnded && !received.includes(id) && !failedOn.has(id)
     const commands = box.commands.map((command, ordinal) =>
       withResult(command, results[ordinal], isUnreceived(ids[ordinal] ?? '')),
     )
@@ -405,8 +419,10 @@ export async function buildStory(
     ])
   }
 
-  await visitAll(beginning.events)
-  const { aggregate } = beginning
+  const { aggregate, older } = beginning
+  await visitAll([...(older?.starters ?? []), ...beginning.events])
+  for (const event of older?.samples ?? [])
+    if (!boxes.has(event.id)) events.push({ event, instances: sources.instancesOf(event) })
   if (aggregate !== undefined)
     for (const refusal of await sources.refusalsOf(aggregate)) {
       // The refusals of process commands are shown at the step that sent them.
@@ -418,9 +434,9 @@ export async function buildStory(
     instances.values().map(async ({ instance, loading }) => ({ instance, steps: await loading })),
   )
   const begun = loaded.filter(({ steps }) => steps.length > 0)
-  const waits = await findWaits({ subject: aggregate, events, instances: begun, boxes })
-  if (sources.unreachable.size > 0)
-    notes.add(`The story is incomplete: ${describeUnreachable(sources.unreachable)}.`)
+  const { unreachable } = sources
+  const waits = await findWaits({ subject: aggregate, events, instances: begun, boxes, unreachable })
+  if (unreachable.size > 0) notes.add(`The story is incomplete: ${describeUnreachable(unreachable)}.`)
   return { about: beginning.about, ...arrange([...boxes.values()], aggregate), waits, notes: [...notes] }
 }
 

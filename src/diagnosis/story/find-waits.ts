@@ -14,7 +14,7 @@ import type { InstanceState } from '../../readers/process/instance-state.ts'
 import type { InstanceTimer } from '../../readers/process/instance-timers.ts'
 import { instanceType } from '../../readers/process/process-aggregate.ts'
 import type { StoryParts } from './build-story.ts'
-import type { LeaderWork } from './read-work.ts'
+import { type LeaderWork, noLeader } from './read-work.ts'
 import { isOfRun } from './run-boxes.ts'
 import { waitsOfRun } from './run-waits.ts'
 import type { Instance } from './story-boxes.ts'
@@ -47,8 +47,9 @@ export async function findWaits(sources: WaitSources, parts: StoryParts): Promis
       return await waitsOfInstance(sources, parts, one)
     }),
   ])
+  const unread = [...parts.unreachable.values()].flatMap(one => unknownWork(sources, one, noLeader))
   const distinct = new Map(
-    found.flat().map((wait, at) => [wait.owner.kind === 'partition' ? wait.name : at, wait]),
+    [...found.flat(), ...unread].map((wait, at) => [wait.owner.kind === 'partition' ? wait.name : at, wait]),
   )
   return [...distinct.values()].sort(
     (a, b) => Number(isTrouble(a)) - Number(isTrouble(b)) || (a.due ?? '').localeCompare(b.due ?? ''),

@@ -41,10 +41,16 @@ export async function readTimeline(
   const first = from === 1 && end === last ? page : await read(1, Math.min(last, firstSteps))
   const { state, waits } = await waitsOfRun(pending, run, newest)
   const start = first.find(step => 'state' in dataOf(step)) ?? first[0]
-  if (state === undefined || start === undefined || !first.some(step => dataOf(step).received !== undefined))
+  const id = JSON.stringify(run.id)
+  if (start === undefined || !first.some(step => dataOf(step).received !== undefined))
     throw new GlynError(
       'ENTITY_NOT_FOUND',
-      `workflow ${run.name} has no run ${JSON.stringify(run.id)}. Check the name and the id`,
+      `workflow ${run.name} has no run ${id}. Check the name and the id`,
+    )
+  if (state === undefined)
+    throw new GlynError(
+      'ENTITY_NOT_FOUND',
+      `run ${id} of workflow ${run.name} has not begun. It has received events, and waits for its start event`,
     )
 
   const begun = followCalls(page).filter(({ sequence }) => sequence !== undefined && sequence <= end)

@@ -40,8 +40,11 @@ export async function waitsOfRun(
   const newest = steps.map(({ data }) => data as Reacted).findLast(step => 'state' in step) ?? stored
   const found = newest?.state as RunState | undefined
   const state = found?.status === undefined ? undefined : found
+  const owner = { kind: 'workflow', name: run.name, instance: run.id } as const
+  if (state === undefined)
+    return { state, waits: [storyWait({ owner, kind: 'wait', name: 'its start event' })] }
   const recent = followCalls(steps).filter(({ call }) => call.state === 'waits')
-  const isOver = state?.status !== 'running' && state?.status !== 'stopped'
+  const isOver = state.status !== 'running' && state.status !== 'stopped'
   if (isOver && recent.length === 0) return { state, waits: [] }
 
   const older = stored === undefined ? [] : await olderCalls(sources, run, { steps, stored })
@@ -49,9 +52,8 @@ export async function waitsOfRun(
   const open = [...tracked.values()].toSorted((a, b) => b.call.attempts - a.call.attempts).slice(0, callsMax)
   const timers = open.flatMap(({ timer }) => timer ?? [])
   const work = await sources.workOn({ aggregate, events: steps.slice(-1).map(asAsked), timers })
-  const owner = { kind: 'workflow', name: run.name, instance: run.id } as const
   const unknown = unknownWork(sources, aggregate, work)
-  if (state?.status === 'stopped') {
+  if (state.status === 'stopped') {
     const since = steps.findLast(({ data }) => (data as Reacted).turn !== undefined)?.time ?? null
     const stop = {
       state: 'stopped',
@@ -59,10 +61,12 @@ export async function waitsOfRun(
       reason: state.reason,
       resolve: retryCommand(owner, run.id),
     } as const
-    return { state, waits: [storyWait({ owner, kind: 'run', name: run.id, ...stop })] }
+    const wait = storyWait({ owner, kind: 'run', name: run.id })
+    // Neither corrected code nor a retry has an effect during a pause.
+    return { state, waits: [{ ...wait, ...stop }, ...(work.isPaused === true ? [paused(wait, work)] : [])] }
   }
   const untracked = new Set([
-    ...(state?.status === 'running' ? state.waitingFor : []),
+    ...(state.status === 'running' ? state.waitingFor : []),
     ...(work.calls ?? []).map(({ name }) => name),
   ]).difference(tracked)
   const calls = [
@@ -103,6 +107,13 @@ function recordedWait(owner: StoryWait['owner'], { call, sequence, target, timer
   return { ...wait, state: 'failing', resolve: retryCommand(owner, owner.instance ?? '') }
 }
 
+const paused = (wait: StoryWait, work: LeaderWork): StoryWait => ({
+  ...wait,
+  state: 'paused',
+  cause: 'paused',
+  resolve: resumeCommand(wait.owner, work),
+})
+
 const phases = { limit: 'limited', call: 'running', backoff: 'failing' } as const
 
 /** Adds what only the leader knows: the attempts that are not recorded, limits and pauses. */
@@ -113,8 +124,7 @@ function withProgress(wait: StoryWait, work: LeaderWork, timer: string | undefin
     const due = phase === 'backoff' ? timeOf(dueMs) : null
     return { ...wait, state: phases[phase], attempts, reason: message, due, resolve: null }
   }
-  if (work.isPaused === true)
-    return { ...wait, state: 'paused', cause: 'paused', resolve: resumeCommand(wait.owner, work) }
+  if (work.isPaused === true) return paused(wait, work)
   if (work.unknown !== undefined && wait.due === null) return { ...wait, state: 'unknown' }
   const { failure, obstacle = failure?.error } = work.timers?.find(({ name }) => name === timer) ?? {}
   return { ...wait, reason: wait.reason ?? obstacle ?? null }

@@ -172,19 +172,21 @@ function leaderSources(
 ): Omit<StorySources, 'unreachable'> {
   const { router, host, remote, partitionOf, reactions, upcaster } = needs
   const reads = createLeaderReads({ router, host: () => host, remote, partitionOf })
+  const events: StorySources['events'] = async ({ type, id }, { from, limit }) => {
+    const range = { ...options, fromSequence: from, limit }
+    const stored = await orNothing(needs.loadEvents(type, id, range), [])
+    return upcaster
+      .upcast(stored.map(event => toStoredEvent(event, 0)))
+      .map(row => asProcessStep(toEventEnvelope(row), reactions.openStep))
+  }
   return {
     finder,
     commandOf: async event =>
       needs.groupedTypes.mayHaveBeenGrouped(event.aggregate.type)
         ? await eventIdsOfCommand(needs, event)
         : [],
-    async events({ type, id }, { from, limit }) {
-      const range = { ...options, fromSequence: from, limit }
-      const stored = await orNothing(needs.loadEvents(type, id, range), [])
-      return upcaster
-        .upcast(stored.map(event => toStoredEvent(event, 0)))
-        .map(row => asProcessStep(toEventEnvelope(row), reactions.openStep))
-    },
+    events,
+    olderEvents: events,
     sequenceOf: aggregate => orNothing(reads.sequenceOf(aggregate, options), 0),
     async resultOf(aggregate, commandId): Promise<CommandResult> {
       const events = await orNothing(reads.readCommand(aggregate, { aggregate, commandId }, options), [])

@@ -111,9 +111,14 @@ export function createProcessesApi(needs: ProcessesNeeds): RefusedCommandsApi {
     const options: Deadline = () => ({ timeoutMs: Math.max(1, Math.ceil(untilMs - clock.now())), signal })
     const listed = await load(name, definedSignal(options()))
     const stored = storedName(name)
-    const runs =
-      action === 'retry' && reactions.workflows.has(stored) ? await retryRuns(stored, selection, options) : 0
-    const chosen = choose(name, listed, selection, runs > 0)
+    const isOfRuns = action === 'retry' && reactions.workflows.has(stored)
+    const runs = isOfRuns ? await retryRuns(stored, selection, options) : 0
+    const chosen = choose(listed, selection, of => {
+      if (runs > 0) return undefined
+      return isOfRuns
+        ? `workflow ${name} has no run ${of} that is stopped or waits for a retry. An attempt may be in progress, which its story shows`
+        : `process ${name} has no refused command ${of}`
+    })
     const refused: RefusedCommand[] = []
     for (const command of chosen) {
       const again = await act(action, stored, command, options)
@@ -136,11 +141,11 @@ export function createProcessesApi(needs: ProcessesNeeds): RefusedCommandsApi {
   }
 }
 
+/** `whyNone` returns the error for a selection that matches nothing, if that is one. */
 function choose(
-  name: string,
   listed: readonly RefusedCommand[],
   selection: RefusedSelection,
-  mayBeEmpty: boolean,
+  whyNone: (of: string) => string | undefined,
 ): readonly RefusedCommand[] {
   const chosenBy = checkSelection(selection, 'an entry or an instance')
   if ('all' in chosenBy) return listed
@@ -148,6 +153,7 @@ function choose(
   const chosen = listed.filter(
     ({ entry, instance, aggregate }) => entry === of || (instance || aggregate.id) === of,
   )
-  if (chosen.length > 0 || mayBeEmpty) return chosen
-  throw new GlynError('ENTITY_NOT_FOUND', `process ${name} has no refused command ${JSON.stringify(of)}`)
+  const error = chosen.length > 0 ? undefined : whyNone(JSON.stringify(of))
+  if (error !== undefined) throw new GlynError('ENTITY_NOT_FOUND', error)
+  return chosen
 }
