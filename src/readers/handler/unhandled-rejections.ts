@@ -79,6 +79,8 @@ function settled(promise: Promise<unknown>): void {
 /** A rejection whose origin is unknown is reported to all files of the thread. */
 export function watchRejections(report: OnRejection, clock: Clock = systemClock): RejectionWatch {
   if (!isListening) {
+    // This module creates a promise that never settles. The first `fetch` would load it, and then wait for that promise.
+    process.getBuiltinModule('node:stream/web')
     process.on('unhandledRejection', dispatch)
     process.on('rejectionHandled', promise => rejectedIn.get(promise)?.rejected?.delete(promise))
     promiseHooks.createHook({ init, settled })

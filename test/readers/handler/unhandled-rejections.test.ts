@@ -76,3 +76,10 @@ t.test('after a rejection, every call of the file waits for its forgotten promis
   })
   t.same(outcomes, ['refused', 'done', 'done', 'done', 'refused'])
 })
+
+t.test('the first fetch of a thread does not wait for a promise of Node.js itself', async t => {
+  const outcome = await onThread(({ outcomeOf }) =>
+    outcomeOf(async () => await (await fetch('data:text/plain,hello')).text()),
+  )
+  t.equal(outcome, 'done')
+})
