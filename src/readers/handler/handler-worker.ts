@@ -41,11 +41,12 @@ function runHandlerFile(thread: InsideThread<ToHandler, FromHandler>): void {
     .within(() => thread.load('handler', toHandler))
     .then(
       handler => {
-        const watched: NormalHandler = {
+        /** A step has a timeout of its own, and the wait for its forgotten promises must end before that. */
+        const watched = (timeoutMs = handler.timeoutMs): NormalHandler => ({
           ...handler,
           handle: (event, context) =>
-            rejections.call(event.id, handler.timeoutMs, () => handler.handle(event, context)),
-        }
+            rejections.call(event.id, timeoutMs, () => handler.handle(event, context)),
+        })
         thread.onMessage(function receive(message) {
           // The next call may block the thread, and must not hold these back.
           postResults()
@@ -54,7 +55,9 @@ function runHandlerFile(thread: InsideThread<ToHandler, FromHandler>): void {
             receive({ ...message.others, [message.field]: JSON.parse(message.json) } as ToHandler)
           else if (message.type === 'abort') running.get(message.id)?.abort()
           else if (message.type === 'handle')
-            void rejections.within(() => underSpan(message.traceparent, () => handle(watched, message)))
+            void rejections.within(() =>
+              underSpan(message.traceparent, () => handle(watched(message.timeoutMs), message)),
+            )
           else if (message.type === 'close') close()
           else endRead(message)
         })

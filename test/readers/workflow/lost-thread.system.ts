@@ -52,3 +52,23 @@ t.test('runs that share messages to their thread get their own results, also fro
   )
   t.strictSame(await endsOf(), ends, 'a caller that has waited gets the same as one that asks later')
 })
+
+t.test('a step that leaves a promise pending returns within its own timeout', async t => {
+  const place = createPlace(t)
+  place.write({
+    'processes/fulfil.ts': `import { defineWorkflow } from 'glyn-node'
+      function call() {
+        void new Promise(() => {})
+        return 'done'
+      }
+      export default defineWorkflow({
+        name: 'fulfil',
+        filter: { eventTypes: ['Placed'] },
+        startOn: 'Placed',
+        run: (_, flow) => flow.step('call', call, { attempts: 1, timeoutMs: 1900 }),
+      })`,
+  })
+  const { emit, endOf } = callsOf(await place.start({ aggregates }))
+  await emit('Placed')
+  t.strictSame(await endOf(), finished('done'))
+})
