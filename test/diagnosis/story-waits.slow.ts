@@ -13,6 +13,7 @@ import {
   defineProcess,
   defineQuery,
   every,
+  reject,
   send,
 } from '../../src/index.ts'
 import { unsupportedMethod } from '../../src/mesh/unsupported-method.ts'
@@ -103,7 +104,7 @@ t.test('an event waits behind that of another aggregate, also beyond the read wi
   await emit('Noted', 'o3')
   await happen(node, ['order', 'Placed'], 2500)
   await cluster.advance('10s')
-  t.match(await waits(), [{ state: 'failing', reason: /no mailbox/, resolve: null }])
+  t.match(await waits(), [{ state: 'failing', reason: /no mailbox/, resolve: /retry mail order\/o1\/1$/ }])
   const story = await node.story('order/o2')
   t.match(story.waits, [{ state: 'waiting', behind: 'order/o1/1', reason: null }])
   t.notMatch(JSON.stringify(visibleStory(story, ({ id }) => id === 'o2')), /o1/)
@@ -371,6 +372,101 @@ t.test('the rows that a story and a timeline read do not grow with the number of
   }),
 )
 
+for (const hasHandler of [false, true])
+  t.test(`the default story waits for few rows in any log, ${hasHandler ? 'with' : 'without'} a handler`, t =>
+    onVirtualTime(t, async world => {
+      const counts = countReads(world, 'a')
+      const fulfil = workflow((_, flow) =>
+        Promise.all([flow.step('scan', () => 1), flow.waitFor('Paid', { timeout: '9d' })]),
+      )
+      const note = (id, options) => node.execute('order', id, { type: 'Noted', data: {} }, options)
+      const handle = ({ aggregate: { id } }) => (id.startsWith('mine') ? note(`for-${id}`) : undefined)
+      const handlers = hasHandler ? [defineHandler({ name: 'note', filter, handle })] : []
+      const node = await world.start('a', { aggregates, partitions: 2, processes: [fulfil], handlers })
+      const happenLater = async (event, count) => {
+        await world.advance(100_000)
+        await happen(node, ['order', event], count)
+        await world.advance(100_000)
+      }
+      async function ask(id) {
+        counts.reset()
+        const { boxes, notes } = await node.story(`order/${id}`)
+        const effects = boxes
+          .filter(({ kind, title }) => kind === 'event' && title === 'Noted')
+          .map(box => box.id)
+        return { rows: counts.rows, effects, notes }
+      }
+      await node.execute('order', 'mine', { type: 'Placed', data: {} })
+      await happenLater('Placed', 600)
+      await node.execute('order', 'mine2', { type: 'Placed', data: {} })
+      await happenLater('Placed', 10)
+      await note('late', { metadata: { 'glyn.causationId': 'order/mine2/1' } })
+      await happenLater('Metered', 1500)
+      const first = await ask('mine2')
+      if (!hasHandler) {
+        t.strictSame(first, { rows: 0, effects: [], notes: [] })
+        await world.advance(10_000)
+        return t.ok(counts.rows < 100, `nothing is searched in the background: ${counts.rows} rows`)
+      }
+      t.match(first, { effects: ['order/for-mine2/1'], notes: [/may be missing/] })
+      t.ok(first.rows < 1500, `${first.rows} rows`)
+      await world.advance(10_000)
+      const second = await ask('mine2')
+      t.strictSame([second.effects, second.notes], [['order/for-mine2/1', 'order/late/1'], []])
+      t.ok(second.rows < 100, `${second.rows} rows on a repeat`)
+      await happenLater('Metered', 4000)
+      const old = await ask('mine')
+      t.strictSame(old.effects, ['order/for-mine/1'])
+      t.ok(old.rows < 1500, `${old.rows} rows in a log of twice the length`)
+    }),
+  )
+
+t.test('a refused command that an operator has retried is found in a long log without handlers', async t => {
+  const reserve = send(stock, 'pen', { type: 'Reserve' })
+  const billing = processOf(() => [reserve], { filter })
+  let isEmpty = true
+  const refusing = {
+    ...stock,
+    handle: () => (isEmpty ? reject('empty', 'nothing is left') : { type: 'Reserved', data: {} }),
+  }
+  const { cluster, node, emit } = await start(t, {
+    aggregates: aggregates.map(one => (one === stock ? refusing : one)),
+    processes: [billing],
+  })
+  await happen(node, ['order', 'Noted'], 1100)
+  await cluster.advance('1m')
+  await emit('Placed')
+  await cluster.advance('1m')
+  isEmpty = false
+  await node.processes.retryRefused('billing', { all: true })
+  t.ok((await node.story('order/o1')).boxes.some(({ title }) => title === 'Reserved'))
+})
+
+for (const [fields, id] of [
+  [{}, 'o1'],
+  [{ onError: 'stop' }, 'o1'],
+  [{ onError: 'stop', concurrency: 2 }, 'o1'],
+  [{ onError: 'stop', concurrency: 2 }, 'o2'],
+])
+  t.test(`the printed command resolves the failure of ${id} with ${JSON.stringify(fields)}`, async t => {
+    const { start, cli, advance } = await createServedWorld(t)
+    let isBroken = true
+    const handle = () => (isBroken ? fail('no mailbox')() : undefined)
+    const handlers = [defineHandler({ name: 'mail', filter, handle, ...fields })]
+    const node = await start('data', { partitions: 1, aggregates, handlers })
+    for (const one of ['o1', 'o2']) {
+      await node.execute('order', one, { type: 'Placed', data: {} })
+      await advance(60_000)
+    }
+    const { out } = await cli(`story order ${id}`)
+    const [, command = ''] = /After a fix: glyn-node (.*)/.exec(out) ?? []
+    isBroken = false
+    t.match((await cli(command)).out, /^1 queued for redelivery/, out)
+    await advance(50)
+    t.strictSame((await node.story(`order/${id}`)).waits, [])
+    t.match(JSON.stringify(await cli('handlers retry mail o1')), /has no parked event that matches/)
+  })
+
 t.test('the terminal shows an error as text, and explain does not call the aggregate healthy', async t => {
   const { start, cli, advance } = await createServedWorld(t)
   const handlers = [defineActivity({ name: 'assess', filter, handle: fail('503\u001b[2J\nNo luck') })]
@@ -389,7 +485,7 @@ t.test('the terminal shows an error as text, and explain does not call the aggre
     'After a fix: npx glyn-node handlers',
   )
   t.match((await cli('explain order o2')).out, /glyn-node story order\/o2\n\nNo problems/)
-  t.match(JSON.parse((await cli('story order o;1 --json --linked-only')).out).waits, [{ state: 'failing' }])
+  t.match(JSON.parse((await cli('story order o;1 --json')).out).waits, [{ state: 'failing' }])
 })
 
 const onlyPlacedAndPaid = { filter: { aggregates: [order], eventTypes: ['Placed', 'Paid'] } }

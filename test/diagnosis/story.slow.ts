@@ -210,11 +210,12 @@ t.test('of an event that led to thousands, only what is told is read', async t =
     sequenceOf: async () => 1,
     resultOf: async () => ({ type: 'unknown' }),
     instancesOf: () => [],
+    isHandled: async () => true,
     nameOf: process => process,
     commandOf: async () => [],
     refusalsOf: async () => [],
     finder: {
-      effects: async () => ({ of: id => (id === 'campaign/a/1' ? effects : []), lookedBackTo: null }),
+      promptEffects: () => ({ of: id => (id === 'campaign/a/1' ? effects : []), finish: () => null }),
       byId: async () => ({ ids: [], lookedBackTo: '2026-01-31T08:00:00.000Z' }),
     },
     unreachable: new Map(),
@@ -230,7 +231,7 @@ t.test('of an event that led to thousands, only what is told is read', async t =
 
   const lookedBackTo = '2026-01-31T09:00:00.000Z'
   const finder = {
-    effects: async () => ({ of: () => [], lookedBackTo }),
+    promptEffects: () => ({ of: () => [], finish: () => lookedBackTo }),
     byId: async () => ({ ids: ['campaign/a/1'], lookedBackTo }),
   }
   t.match(
@@ -266,11 +267,12 @@ t.test('where nobody leads, the rest is told, and who could not be read', async 
         sequenceOf: aggregate => answer(aggregate, aggregate.type === 'order' ? 1 : 0),
         resultOf: aggregate => answer(aggregate, { type: 'unknown' }),
         instancesOf: () => [],
+        isHandled: async () => true,
         nameOf: process => process,
         commandOf: async () => [],
         refusalsOf: aggregate => answer(aggregate, []),
         finder: {
-          effects: async () => ({ of: () => ['stock/gadget/8', 'stock/other/1'], lookedBackTo: null }),
+          promptEffects: () => ({ of: () => ['stock/gadget/8', 'stock/other/1'], finish: () => null }),
           byId: async () => ({ ids: [], lookedBackTo: null }),
         },
       },

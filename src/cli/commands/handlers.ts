@@ -90,7 +90,8 @@ Examples:
   $ glyn-node handlers parked mail`,
   },
   retry: {
-    description: 'Redelivers parked events, followed by the events that wait behind them.',
+    description:
+      'Redelivers parked events, followed by the events that wait behind them. If none matches, retries failing events at once.',
     examples: `
 Examples:
   $ glyn-node handlers retry mail --all

@@ -30,7 +30,6 @@ Examples:
   $ glyn-node story 01a2b3c4-…`
 
 interface StoryFlags extends TargetFlags {
-  readonly linkedOnly?: boolean
   readonly json?: boolean
 }
 
@@ -44,16 +43,13 @@ export function createStoryCommand({ io }: CommandContext): Command {
       'the aggregate type; or, as the only argument, an event id, command id or correlation id',
     )
     .argument('[id]', 'the aggregate id')
-    .option('--linked-only', 'do not search the log for the commands of handlers and other clients')
     .option('--json', 'print the result as JSON')
     .addHelpText('after', examples)
   return addPeerOptions(addTargetOptions(command)).action(
     async (type: string, id: string | undefined, flags: StoryFlags) => {
       await withMemberClient(io, flags, async client => {
         const of = id === undefined ? type : aggregateName({ type, id })
-        const linkedOnly = flags.linkedOnly === true
-        if (flags.json === true) await writeJson(io.stdout, await client.story(of, { linkedOnly }))
-        else if (linkedOnly) await write(io.stdout, formatStory(io, await client.story(of, { linkedOnly })))
+        if (flags.json === true) await writeJson(io.stdout, await client.story(of))
         else await printStory(io, options => client.story(of, options))
       })
     },

@@ -48,6 +48,8 @@ export interface StorySources extends OlderSources {
   /** Returns 0 for an aggregate without events. */
   sequenceOf(aggregate: AggregateKey): Promise<number>
   resultOf(aggregate: AggregateKey, commandId: string): Promise<CommandResult>
+  /** Whether a handler, an activity or a consumer receives this event, and so may send a command because of it. */
+  isHandled(event: EventEnvelope): Promise<boolean>
   /** Maps the stored name of a process to its current name. */
   nameOf(process: string): string
   /** Returns the client commands that the aggregate refused. */
@@ -219,12 +221,7 @@ export async function buildStory(
   const events: StoryParts['events'][number][] = []
   const instances = new Map<string, { instance: Instance; loading: Promise<readonly EventEnvelope[]> }>()
   const firstMs = Math.min(...beginning.events.map(({ time }) => Date.parse(time)))
-  const effects =
-    linkedOnly || beginning.events.length === 0 ? undefined : await sources.finder.effects(firstMs)
-  if (effects !== undefined && effects.lookedBackTo !== null)
-    notes.add(
-      `Commands that handlers sent before ${effects.lookedBackTo} may be missing. Repeat the request to continue the search.`,
-    )
+  const effects = linkedOnly ? undefined : sources.finder.promptEffects(firstMs)
 
   const isFull = (more = 1): boolean => {
     if (boxes.size + more <= boxesMax) return false
@@ -257,12 +254,8 @@ export async function buildStory(
     const because =
       step === null ? (cause ?? null) : `${instanceType(step.process)}/${step.instance}/${step.sequence}`
     boxes.set(id, eventBox(event, because))
-    const caused = ((await effects?.of(id, Date.parse(event.time))) ?? []).filter(
-      effect => !boxes.has(effect),
-    )
-    // An event may have many effects, such as one per customer.
-    const loaded = isFull(caused.length) ? caused.slice(0, boxesMax - boxes.size) : caused
-    const led = loaded.map(async effect => visitAll(await loadEvent(sources, effect)))
+    const caused = await effects?.of(id, Date.parse(event.time), await sources.isHandled(event))
+    const led = visitEffects(caused ?? [])
     const receivers = sources.instancesOf(event)
     events.push({ event, instances: receivers })
     const reactions = receivers.map(async instance => {
@@ -276,8 +269,21 @@ export async function buildStory(
       await Promise.all(found.map(one => visitStep(instance, one)))
     })
     const before = step === null ? causeOf(cause) : visitStepAt(step)
-    await Promise.all([...led, ...reactions, before, visitRestOfCommand(event)])
+    await Promise.all([led, ...reactions, before, visitRestOfCommand(event)])
     if (step?.sequence === 0) await linkToTurn(event, step.process, step.instance)
+  }
+
+  async function visitEffects(ids: readonly string[]): Promise<void> {
+    const caused = ids.filter(id => !boxes.has(id))
+    // An event may have many effects, such as one per customer.
+    const loaded = isFull(caused.length) ? caused.slice(0, boxesMax - boxes.size) : caused
+    await Promise.all(loaded.map(async id => visitAll(await loadEvent(sources, id))))
+  }
+
+  /** A refused command that an operator has retried has a new id, so only the search finds it. */
+  async function visitRetried({ metadata, time }: EventEnvelope): Promise<void> {
+    const cause = metadata[causationName]
+    if (cause !== undefined) await visitEffects((await effects?.of(cause, Date.parse(time), true)) ?? [])
   }
 
   /** The id of a run's command has its mark, and no sequence. */
@@ -411,6 +417,7 @@ export async function buildStory(
     await Promise.all([
       ...results.map(async result => result.type === 'accepted' && visitAll(result.events)),
       ...next.map(one => visitStep(instance, one.step)),
+      results.some(({ type }) => type === 'refused') ? visitRetried(step) : undefined,
       input.type === 'event' ? causeOf(input.id) : undefined,
       input.type === 'timer'
         ? visitStepAt({ process: instance.stored, instance: instance.id, sequence: input.setBy })
@@ -430,6 +437,11 @@ export async function buildStory(
       const box = refusalBox(aggregate, refusal)
       boxes.set(box.id, box)
     }
+  const lookedBackTo = (await effects?.finish()) ?? null
+  if (lookedBackTo !== null)
+    notes.add(
+      `Commands that handlers sent before ${lookedBackTo} may be missing. The search continues, so repeat the request in a few seconds.`,
+    )
   const loaded = await Promise.all(
     instances.values().map(async ({ instance, loading }) => ({ instance, steps: await loading })),
   )

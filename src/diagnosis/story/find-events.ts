@@ -6,7 +6,8 @@ import { LRUCache } from 'lru-cache'
 import { causationName, ownIdPrefix } from '../../core/aggregate/system-types.ts'
 import { eventIdOf, type StoredEvent } from '../../core/events/record.ts'
 import type { LocalStore } from '../../store/store.ts'
-import { scanAfter } from './scan-after.ts'
+import { pause } from '../../time/waiting.ts'
+import { scanAfter, scanPageAfter } from './scan-after.ts'
 import {
   indexAt,
   PartitionUnreadable,
@@ -23,7 +24,14 @@ const idsMax = 1000
 const foundMax = 1000
 /** The time limit of a scan. The result says how far back it got. */
 const scanMsMax = 3800
-/** The first request for a story scans about this many of the newest events, so that its cost does not grow with the history. */
+/** A story waits for about this many entries of the backward scan. A log that is no longer is always searched. */
+const awaitedEntries = 1000
+const awaitedChunk = 100
+/** A story waits for the page after this many of its events. */
+const awaitedMomentsMax = 10
+/** The story is sent before the search continues. */
+const continueAfterMs = 100
+/** The first search for a story scans about this many of the newest events, so that its cost does not grow with the history. */
 const firstScanEvents = 50_000
 /** The time limit for all scans just after the events of one story that the backward scan has not reached. */
 const nearScanMsMax = 1500
@@ -49,7 +57,17 @@ interface Effects extends Pick<FoundEvents, 'lookedBackTo'> {
   of(eventId: string, timeMs: number): Promise<readonly string[]>
 }
 
+/** The effects for one story, which waits only for a number of rows that does not depend on the length of the log. */
+interface PromptEffects {
+  /** `isExpected` says whether any known code can have sent a command because of the event. */
+  of(eventId: string, timeMs: number, isExpected: boolean): Promise<readonly string[]>
+  /** Returns `lookedBackTo`. Unless that is null, the search continues in the background, for the next request. */
+  finish(): Promise<string | null>
+}
+
 export interface EventFinder {
+  /** Like `effects`, but reads nothing until an event needs it. */
+  promptEffects(sinceMs: number): PromptEffects
   /** Maps events to the effects that senders other than processes caused since this time. */
   effects(sinceMs: number): Promise<Effects>
   /**
@@ -106,21 +124,95 @@ export function createEventFinder(needs: FinderNeeds): EventFinder {
   const toTimestamp = (ms: number): string | null =>
     ms <= 0 || !Number.isFinite(ms) ? null : new Date(ms).toISOString()
 
-  return {
+  function currentCache(): typeof known {
+    if (known.links + known.requested.size > linksMax) known = noLinks()
+    return known
+  }
+
+  function addLink(cache: typeof known, row: StoredEvent): void {
+    if (!row.metadata.includes(causationName) || row.commandId.startsWith(`${ownIdPrefix}out/`)) return
+    const cause = (JSON.parse(row.metadata) as Readonly<Record<string, string>>)[causationName]
+    if (cause === undefined) return
+    const found = cache.effects.get(cause) ?? new Set()
+    cache.links += found.has(eventIdOf(row)) ? 0 : 1
+    cache.effects.set(cause, found.add(eventIdOf(row)))
+  }
+
+  /** Only one search runs in the background. If it fails, the next story that needs it throws the error. */
+  let background: 'idle' | 'running' | { readonly error: unknown } = 'idle'
+
+  async function continueSearch(sinceMs: number, events: ReadonlyMap<string, number>): Promise<void> {
+    background = 'running'
+    try {
+      await pause(clock, continueAfterMs, needs.closed)
+      needs.closed.throwIfAborted()
+      const effects = await finder.effects(sinceMs)
+      for (const [id, timeMs] of events) await effects.of(id, timeMs)
+      background = 'idle'
+    } catch (error) {
+      background = { error }
+    }
+  }
+
+  /** Returns the time reached, or 0 if the scan is complete. */
+  async function scanBriefly(cache: typeof known, sinceMs: number, isShort: boolean): Promise<number> {
+    const heads = feed.heads()
+    const scans = [...heads].map(([partition, through]) => {
+      let chunksLeft = Math.ceil(awaitedEntries / awaitedChunk / heads.size)
+      return scanBackwards(needs, cache.scanned, partition, {
+        through,
+        chunk: awaitedChunk,
+        mustStop: () => !isShort && chunksLeft-- <= 0,
+        isEnough: oldestMs => oldestMs < sinceMs,
+        visit: row => addLink(cache, row),
+      })
+    })
+    return Math.max(0, ...(await Promise.all(scans)))
+  }
+
+  function promptEffects(sinceMs: number): PromptEffects {
+    const cache = currentCache()
+    const isShort = [...feed.heads().values()].reduce((sum, head) => sum + head, 0) <= awaitedEntries
+    /** The events that the backward scan has not reached, with their times. */
+    const unreached = new Map<string, number>()
+    let reaching: Promise<number> | undefined
+    let momentsLeft = awaitedMomentsMax
+    return {
+      async of(eventId, timeMs, isExpected) {
+        if (!isExpected && !isShort) return []
+        reaching ??= scanBriefly(cache, sinceMs, isShort)
+        if (timeMs <= (await reaching)) {
+          unreached.set(eventId, timeMs)
+          const near = { timeMs, visit: (row: StoredEvent) => addLink(cache, row) }
+          if (!cache.moments.has(momentOf(timeMs)) && momentsLeft-- > 0)
+            await Promise.all([...feed.heads()].map(head => scanPageAfter(needs, head, near)))
+        }
+        return [...(cache.effects.get(eventId) ?? [])]
+      },
+      async finish() {
+        const lookedBackTo = toTimestamp((await reaching) ?? 0)
+        if (unreached.size === 0) return null
+        if (typeof background === 'object') {
+          const { error } = background
+          background = 'idle'
+          throw error
+        }
+        if (background === 'idle') void continueSearch(sinceMs, unreached)
+        return lookedBackTo
+      },
+    }
+  }
+
+  const finder: EventFinder = {
+    promptEffects,
     async effects(sinceMs) {
-      if (known.links + known.requested.size > linksMax) known = noLinks()
       // Another call may replace the cache meanwhile.
-      const cache = known
+      const cache = currentCache()
       let eventsLeft = cache.requested.has(sinceMs) ? Number.POSITIVE_INFINITY : firstScanEvents
       cache.requested.add(sinceMs)
       const learn = (row: StoredEvent): void => {
         eventsLeft -= 1
-        if (!row.metadata.includes(causationName) || row.commandId.startsWith(`${ownIdPrefix}out/`)) return
-        const cause = (JSON.parse(row.metadata) as Readonly<Record<string, string>>)[causationName]
-        if (cause === undefined) return
-        const found = cache.effects.get(cause) ?? new Set()
-        cache.links += found.has(eventIdOf(row)) ? 0 : 1
-        cache.effects.set(cause, found.add(eventIdOf(row)))
+        addLink(cache, row)
       }
       const untilMs = clock.now() + scanMsMax
       const mustStop = (): boolean => eventsLeft <= 0 || clock.now() >= untilMs
@@ -144,7 +236,7 @@ export function createEventFinder(needs: FinderNeeds): EventFinder {
       return {
         async of(eventId, timeMs) {
           if (timeMs <= reachedMs) {
-            scanning = scanning.then(() => scanMoment(timeMs - (timeMs % momentMs)))
+            scanning = scanning.then(() => scanMoment(momentOf(timeMs)))
             await scanning
           }
           return [...(cache.effects.get(eventId) ?? [])]
@@ -183,7 +275,10 @@ export function createEventFinder(needs: FinderNeeds): EventFinder {
       return { ids, lookedBackTo: toTimestamp(Math.max(0, ...reached)) }
     },
   }
+  return finder
 }
+
+const momentOf = (timeMs: number): number => timeMs - (timeMs % momentMs)
 
 const correlationOf = ({ metadata }: StoredEvent): string | undefined =>
   (JSON.parse(metadata) as Readonly<Record<string, string>>)['correlationId']

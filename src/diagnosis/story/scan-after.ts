@@ -35,3 +35,22 @@ export async function scanAfter(
     return false
   }
 }
+
+/** How closely `scanPageAfter` finds the moment. */
+const precisionEntries = 16
+
+/** Reads only the first page after the moment, however busy the partition was. */
+export async function scanPageAfter(
+  needs: ScanNeeds,
+  [partition, head]: readonly [number, number],
+  { timeMs, visit }: { readonly timeMs: number; readonly visit: (row: StoredEvent) => void },
+): Promise<void> {
+  try {
+    const index = await indexAt(needs, partition, head, timeMs - 1, precisionEntries)
+    const afterIndex = Math.max(0, index - precisionEntries)
+    for (const row of (await readOne(needs, partition, { afterIndex, limit: pageEvents })).events) visit(row)
+  } catch (error) {
+    // The backward scan reports such a partition.
+    if (!(error instanceof PartitionUnreadable)) throw error
+  }
+}

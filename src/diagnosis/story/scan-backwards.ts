@@ -37,7 +37,7 @@ export class PartitionUnreadable extends Error {}
 export async function readOne(
   { feed, readBudget, closed }: ScanNeeds,
   partition: number,
-  range: { readonly afterIndex: number; readonly limit: number },
+  range: { readonly afterIndex: number; readonly limit: number; readonly withOwn?: boolean },
 ) {
   await readBudget.nextPage('awaited')
   const page = await readPage(feed, { partition, ...range, signal: closed })
@@ -52,7 +52,8 @@ async function read(
   { after, through }: { readonly after: number; readonly through: number },
   visit: (row: StoredEvent) => void,
 ): Promise<void> {
-  const pages = scanPages(afterIndex => readOne(needs, partition, { afterIndex, limit: pageEvents }), {
+  const limit = Math.min(pageEvents, through - after)
+  const pages = scanPages(afterIndex => readOne(needs, partition, { afterIndex, limit }), {
     partition,
     afterIndex: after,
     throughIndex: through,
@@ -71,25 +72,27 @@ export async function scanBackwards(
   partition: number,
   options: {
     readonly through: number
+    /** `mustStop` is asked before each chunk of this many entries. */
+    readonly chunk?: number
     readonly mustStop: () => boolean
     readonly isEnough: (oldestMs: number) => boolean
     readonly visit: (row: StoredEvent) => void
   },
 ): Promise<number> {
   const { clock } = needs
-  const { through, mustStop, isEnough, visit } = options
+  const { through, chunk = chunkEntries, mustStop, isEnough, visit } = options
   const last = scanned.get(partition)
   const before = last !== undefined && through - last.high <= newEntriesMax ? last : undefined
   let { low, lowMs } = before ?? { low: through, lowMs: clock.wallTime() }
   try {
     while (before !== undefined && before.high < through) {
       if (mustStop()) return clock.wallTime()
-      const high = Math.min(through, before.high + chunkEntries)
+      const high = Math.min(through, before.high + chunk)
       await read(needs, partition, { after: before.high, through: high }, visit)
       before.high = Math.max(before.high, high)
     }
     while (low > 0 && !isEnough(lowMs) && !mustStop()) {
-      const after = Math.max(0, low - chunkEntries)
+      const after = Math.max(0, low - chunk)
       await read(needs, partition, { after, through: low }, row => {
         // Imported records have old times regardless of their position.
         if (!row.commandId.startsWith(pastIdPrefix)) lowMs = Math.min(lowMs, row.timeMs)
@@ -117,7 +120,8 @@ export async function indexAt(
   let high = head
   while (high - low > precision) {
     const middle = Math.floor((low + high) / 2)
-    const { events } = await readOne(needs, partition, { afterIndex: middle, limit: 1 })
+    // An entry that is hidden from readers, such as the step of a run, has a time too.
+    const { events } = await readOne(needs, partition, { afterIndex: middle, limit: 1, withOwn: true })
     if ((events[0]?.timeMs ?? Number.POSITIVE_INFINITY) > timeMs) high = middle
     else low = middle
   }

@@ -14,8 +14,10 @@ import { isSystemType } from '../../core/aggregate/system-types.ts'
 import type { Clock } from '../../core/clock.ts'
 import { GlynError, hasCode, isGlynError } from '../../core/errors.ts'
 import type { EventEnvelope } from '../../core/events/event.ts'
+import { passesSinceRenamed } from '../../core/events/event-filter.ts'
 import type { Feed } from '../../pubsub/feed.ts'
 import type { Reactions } from '../../readers/reaction-host/reactions.ts'
+import type { ConsumerReader } from '../../readers/reader-view.ts'
 import type { EventUpcaster } from '../../readers/upcast-events.ts'
 import { toEventEnvelope, toStoredEvent } from '../../store/event-envelope.ts'
 import type { LocalStore } from '../../store/store.ts'
@@ -39,7 +41,7 @@ const askMsMax = 1500
 export interface StoryNeeds extends CommandPath, WorkNeeds {
   readonly reactions: Pick<Reactions, 'instancesOf' | 'activityInstancesOf' | 'openStep' | 'reads' | 'workOn'>
   readonly feed: Pick<Feed, 'heads' | 'read'>
-  readonly upcaster: Pick<EventUpcaster, 'upcast'>
+  readonly upcaster: Pick<EventUpcaster, 'upcast' | 'renamed'>
   readonly readBudget: ReadBudget
   readonly clock: Clock
   readonly loadEvents: NodeApi['loadEvents']
@@ -179,8 +181,30 @@ function leaderSources(
       .upcast(stored.map(event => toStoredEvent(event, 0)))
       .map(row => asProcessStep(toEventEnvelope(row), reactions.openStep))
   }
+  let consumers: Promise<readonly ConsumerReader[] | null> | undefined
+  /** Returns null if the list is unavailable. */
+  async function loadConsumers(): Promise<readonly ConsumerReader[] | null> {
+    try {
+      return await withHardDeadline(needs.clock, options.timeoutMs, () => needs.readers.consumers('cached'), {
+        late: () => new GlynError('TIMEOUT', 'the list of consumers could not be read'),
+        outer: options.signal,
+      })
+    } catch (error) {
+      if (!isGlynError(error)) throw error
+      return null
+    }
+  }
   return {
     finder,
+    async isHandled({ aggregate, type }) {
+      consumers ??= loadConsumers()
+      const known = await consumers
+      // A reader whose filter is unknown may receive any event.
+      if (known === null || needs.readers.unloadedFiles().length > 0) return true
+      return [...reactions.reads().filter(({ kind }) => kind === 'handler'), ...known].some(({ filter }) =>
+        passesSinceRenamed(filter, { aggregateType: aggregate.type, type }, upcaster.renamed),
+      )
+    },
     commandOf: async event =>
       needs.groupedTypes.mayHaveBeenGrouped(event.aggregate.type)
         ? await eventIdsOfCommand(needs, event)

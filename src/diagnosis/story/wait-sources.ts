@@ -54,7 +54,11 @@ export function progressOf(owner: Owner, work: EventWork, retried: string): Part
   const progress = { state, cause, behind, attempts, reason, due: timeOf(work.dueMs) }
   if (state === 'paused') return { ...progress, resolve: resumeCommand(owner, work) }
   if (behind !== null) return { ...progress, resolve: `glyn-node story ${asOperand(behind)}` }
-  const isRetriable = state === 'parked' || (work.isListed === true && owner.kind !== 'workflow')
+  // The event that has stopped the handler belongs to another aggregate.
+  if (state === 'stopped' && attempts === 0 && owner.kind === 'handler')
+    return { ...progress, resolve: `glyn-node handlers retry ${quoted(owner.name)} --all` }
+  const isFailing = (state === 'failing' || state === 'stopped') && !isProcess(owner.kind)
+  const isRetriable = state === 'parked' || isFailing || (work.isListed === true && owner.kind !== 'workflow')
   return isRetriable ? { ...progress, resolve: retryCommand(owner, retried) } : progress
 }
 
