@@ -28,6 +28,13 @@ const wallet = defineAggregate({
   handle: (_, { data }) => (data.cents < 0 ? reject('negative', 'no') : { type: 'Credited', data }),
   apply: state => state,
 })
+const closing = defineAggregate({
+  type: 'wallet',
+  emptyState: {},
+  carry: { events: ['Closed'], keepFor: '1s' },
+  handle: (_, { type, data }) => ({ type: type === 'Close' ? 'Closed' : 'Credited', data }),
+  apply: state => state,
+})
 const base = { aggregates: [order, wallet], partitions: 2 }
 const filter = { eventTypes: ['Paid'] }
 const credit = (cents: number) => send('wallet', 'shop', { type: 'Credit', data: { cents } })
@@ -110,13 +117,6 @@ for (const [kind, readers] of [
   ],
 ])
   t.test(`the command of ${kind} is listed if the imported one with its id has been removed`, async t => {
-    const closing = defineAggregate({
-      type: 'wallet',
-      emptyState: {},
-      carry: { events: ['Closed'], keepFor: '1s' },
-      handle: (_, { type, data }) => ({ type: type === 'Close' ? 'Closed' : 'Credited', data }),
-      apply: state => state,
-    })
     const first = await runCluster(t, null, readers, (world, node) => pay(world, node, 1))
     await runCluster(t, first, { ...readers, aggregates: [order, closing] }, async (world, node) => {
       await node.execute('wallet', 'shop', { type: 'Close', data: {} })
@@ -128,6 +128,26 @@ for (const [kind, readers] of [
       t.same((await creditsOf(node)).filter(Boolean), [2])
     })
   })
+
+for (const isRemoved of [false, true])
+  t.test(
+    `a replayed run stops if a new event leads to the id of ${isRemoved ? 'a removed' : 'an'} imported command`,
+    async t => {
+      const run = async (_, flow) => {
+        const paid = await flow.waitFor('Paid', { timeout: '5m' })
+        await sendCredit(flow, paid?.data.cents ?? 100)
+      }
+      const first = await runCluster(t, null, payoutFlow(run), (world, node) => pay(world, node, 1, 310_000))
+      const readers = { ...payoutFlow(run, replaying), aggregates: [order, closing] }
+      await runCluster(t, first, readers, async (world, node) => {
+        if (isRemoved) await node.execute('wallet', 'shop', { type: 'Close', data: {} })
+        await world.advance(60_000)
+        await pay(world, node, 2)
+        t.same((await creditsOf(node)).filter(Boolean), isRemoved ? [] : [100])
+        t.match(JSON.stringify(await node.story('order/o-1/2')), /an imported command may have its id/)
+      })
+    },
+  )
 
 t.test('the rejection of a new command reaches its instance', async t => {
   const readers = payout(atOnce, { rejected: () => credit(7) })

@@ -37,7 +37,7 @@ export interface HostedWorkflow extends Pick<PartitionRuns, 'callsOf'> {
   readonly thread: HandlerThread | undefined
   waitsForLevel(): boolean
   /** Returns the changes to the reactions of a process manager in this partition. */
-  inPartition(context: LeadershipContext): Pick<Leadership, 'onStep' | 'adapt'>
+  inPartition(context: LeadershipContext, replayedUntilMs?: number): Pick<Leadership, 'onStep' | 'adapt'>
   /** Call it when the file has changed. */
   reload(): void
   /** Returns why a run still needs its key, although one of its people is forgotten. It also cancels the run if it asks for that. */
@@ -70,7 +70,7 @@ export function hostWorkflow(init: WorkflowCodeInit & { readonly cluster: Workfl
   const onEnd: RunScope['onEnd'] = (end, ms) => init.timings.addRun(init.name(), end, ms)
   const waitsForLevel = (): boolean => cluster.level() < levelForWorkflows
 
-  function lead(context: LeadershipContext): Leadership {
+  function lead(context: LeadershipContext, replayedUntilMs: number | undefined): Leadership {
     const { partition, commitIndex, firstIndex, restores, signal, timers } = context
     const scope: RunScope = {
       partition,
@@ -80,6 +80,7 @@ export function hostWorkflow(init: WorkflowCodeInit & { readonly cluster: Workfl
       signal,
       environment,
       code,
+      replayedUntilMs,
       enter,
       onEnd,
     }
@@ -179,7 +180,8 @@ export function hostWorkflow(init: WorkflowCodeInit & { readonly cluster: Workfl
     code,
     thread: code.thread,
     waitsForLevel,
-    inPartition: context => leaderships.getOrInsertComputed(context.signal, () => lead(context)),
+    inPartition: (context, replayedUntilMs) =>
+      leaderships.getOrInsertComputed(context.signal, () => lead(context, replayedUntilMs)),
     reload() {
       code.thread?.reload()
       for (const one of leaderships.values()) {

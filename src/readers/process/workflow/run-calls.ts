@@ -11,6 +11,7 @@ import { tenantOf } from '../../reactions/backlogs/owner-shares.ts'
 import { adviceOf } from '../../reactions/lane/call-errors.ts'
 import { withRestore } from '../../reactions/restores.ts'
 import { outputId } from '../derived-id.ts'
+import { wasRemovedBefore } from '../imported-ids.ts'
 import { sendTimeoutMs } from '../process-sends.ts'
 import type { StepSettings } from './create-flow.ts'
 import { messageCharactersMax, resultBytesMax } from './execution.ts'
@@ -154,7 +155,7 @@ async function afterFailure(
 /** Sends the command as it was recorded, under the id that follows from its mark. */
 export async function sendCommand(
   context: CallContext,
-  { start: { name }, index, command: recorded }: Open & Required<Pick<Open, 'command'>>,
+  { start: { name }, index, eventMs, command: recorded }: Open & Required<Pick<Open, 'command'>>,
   failures: Failures,
 ): Promise<CallOutcome | undefined> {
   const { scope, id, record, halt } = context
@@ -173,6 +174,10 @@ export async function sendCommand(
       const outcome = await environment.send(envelope, { timeoutMs: sendTimeoutMs, signal })
       if (outcome.type === 'rejected' && outcome.code === answeredBeforeRestore)
         return { type: 'stop', stop: { reason: `"${name}": ${outcome.message}`, timer: stopTimer() } }
+      if (!record.isEnded && (await mayBeOfImported(context, outcome, eventMs))) {
+        const reason = `"${name}" follows a new event, but an imported command may have its id, so it was not executed again. Inspect the aggregate, send the command yourself if it is new, and end the run`
+        return { type: 'stop', stop: { reason, timer: stopTimer() } }
+      }
       // No code receives the outcome after an operator's end.
       return {
         type: 'answer',
@@ -189,6 +194,24 @@ export async function sendCommand(
     }
   }
   return undefined
+}
+
+/**
+ * A replayed run repeats its imported commands under their ids. Once it has received a new event, it may have taken
+ * another path than before the export, on which the same name stands for a new command.
+ */
+async function mayBeOfImported(
+  { scope: { environment, signal, replayedUntilMs }, record }: CallContext,
+  outcome: Outcome,
+  eventMs: number,
+): Promise<boolean> {
+  if (replayedUntilMs === undefined || outcome.type !== 'accepted' || !outcome.replayed) return false
+  if (record.startedMs > replayedUntilMs || eventMs <= replayedUntilMs) return false
+  const [event] = outcome.events
+  if (event !== undefined) return Date.parse(event.time) <= replayedUntilMs
+  // The run is known to be a replay, so a removal at any time counts.
+  const options = { timeoutMs: sendTimeoutMs, signal }
+  return await wasRemovedBefore(environment, outcome, Number.POSITIVE_INFINITY, options)
 }
 
 async function answerOf(privacy: RunPrivacy, name: string, outcome: Outcome): Promise<Answer> {

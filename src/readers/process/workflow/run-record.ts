@@ -19,6 +19,8 @@ export interface Open {
   /** The time and the log index of the turn that has asked for it. */
   readonly timeMs: number
   readonly index: number
+  /** The time of the latest event that the function had received by then. */
+  readonly eventMs: number
   readonly command?: StoredSend & {
     readonly sequence: number
     readonly ordinal: number
@@ -63,6 +65,7 @@ export class RunRecord {
   /** The names of the pending timers. */
   readonly timers = new Set<string>()
   readonly #inbox = new RunInbox()
+  #eventMs = 0
 
   get isStopped(): boolean {
     return this.stop !== undefined && this.timers.has(this.stop.timer)
@@ -157,8 +160,9 @@ export class RunRecord {
     this.key ??= step.sealedWith
     this.isErased ||= isErased === true
     this.#noteLoneSleep(answers)
-    for (const { name, input } of answers) {
+    for (const { name, input, event } of answers) {
       this.open.delete(name)
+      if (event !== undefined) this.#eventMs = Math.max(this.#eventMs, Date.parse(event.time))
       if (input !== undefined) this.#inbox.delete(input)
     }
     const delays = new Map(timers.map(({ name, delayMs }) => [name, delayMs]))
@@ -168,7 +172,14 @@ export class RunRecord {
       const send = start.kind === 'send' ? sends[ordinal] : undefined
       const command = send && { command: { ...send, sequence, ordinal: ordinal++ } }
       const delayMs = delays.get(waitTimer(this.starts))
-      const open = { start, number: this.starts, timeMs: turn.timeMs, index, ...command }
+      const open = {
+        start,
+        number: this.starts,
+        timeMs: turn.timeMs,
+        index,
+        eventMs: this.#eventMs,
+        ...command,
+      }
       this.open.set(start.name, delayMs === undefined ? open : { ...open, delayMs })
     }
     for (const retry of turn.retries ?? []) {

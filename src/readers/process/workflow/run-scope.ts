@@ -49,6 +49,8 @@ export interface RunScope
   readonly signal: AbortSignal
   readonly environment: ReactionEnvironment
   readonly code: WorkflowCode
+  /** Set if the workflow receives events from before its deployment. It is the time of that deployment. */
+  readonly replayedUntilMs?: number | undefined
   /** Called when this leader has recorded the end of a run that took `ms`. */
   onEnd(end: RunState, ms: number): void
   /** Waits for a step's limit. Resolves with undefined if `halt` aborts or the deadline passes first. */
