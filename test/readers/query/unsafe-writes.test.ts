@@ -89,6 +89,34 @@ for (const [sql, isRefused] of [
       )
     })
 
+for (const [method, sql] of [
+  ['exec', 'select 1; PRAGMA /* all */ optimize = 0x10002; select 2'],
+  ['prepare', 'pragma optimize(0x10002)'],
+  ['pragma', 'optimize = 0x10002'],
+])
+  t.test(`${method}: pragma optimize analyzes the read model, and leaves an attached file alone`, async t => {
+    const indexed = (name: string) => `create table ${name} (n unique); insert into ${name} values (1)`
+    const other = new Sqlite(join(directoryOf(t), 'other.db')).exec(
+      `pragma synchronous = off; ${indexed('rates')}; ${indexed('fees')}`,
+    )
+    t.teardown(() => void other.close())
+    const statistics = `select count(*) from sqlite_schema where name = 'sqlite_stat1'`
+    let analyzed = 0
+    const query = {
+      init(db) {
+        if (db.pragma('database_list').some(({ name }) => name === 'other')) return
+        init(db).exec(`attach '${other.name}' as other; ${indexed('orders')}`)
+      },
+      handle(_id, _events, { db }) {
+        db[method](sql).run?.()
+        analyzed = db.prepare(statistics).pluck().get()
+      },
+    }
+    const runner = await openRunner(t, { query })
+    await runner.send(heads(runner.route(1)))
+    t.strictSame([runner.reports('failed'), analyzed, other.prepare(statistics).pluck().get()], [[], 1, 0])
+  })
+
 t.test('init cannot write to an attached file, not even when it is tried on a scratch database', async t => {
   const other = new Sqlite(join(directoryOf(t), 'other.db'))
   t.teardown(() => void other.close())

@@ -45,6 +45,13 @@ interface Sql extends Pick<Statement, 'source' | 'readonly'> {
 const isOneSelect = (script: string): boolean =>
   wordAt(script, 0)[0] === 'select' && statementAt(script, 0).end === script.length
 
+/** `pragma optimize` would also write statistics into attached files, so it is limited to the read model. */
+function withOwnOptimize(source: string): string {
+  const [first, end] = wordAt(source, 0)
+  const isOptimize = first === 'pragma' && wordAt(source, end)[0] === 'optimize'
+  return isOptimize ? `pragma main.${source.slice(end)}` : source
+}
+
 /** Turns `db` into the query's handle. */
 export function shareConnection(db: Database): SharedConnection {
   const plain: Database = Object.create(Object.getPrototypeOf(db), Object.getOwnPropertyDescriptors(db))
@@ -70,7 +77,12 @@ export function shareConnection(db: Database): SharedConnection {
   function compile(source: string): Compiled {
     refuseClockInSchema(source)
     const { hasSafeIntegers } = settings
-    return { statement: plain.prepare(source), shape: null, hasSafeIntegers, wasIterated: false }
+    return {
+      statement: plain.prepare(withOwnOptimize(source)),
+      shape: null,
+      hasSafeIntegers,
+      wasIterated: false,
+    }
   }
 
   function readSetup(source: string): void {
@@ -128,7 +140,7 @@ export function shareConnection(db: Database): SharedConnection {
     let done = 0
     function runUpTo(end: number, kind: StatementKind): void {
       if (end === done) return
-      const text = script.slice(done, end)
+      const text = withOwnOptimize(script.slice(done, end))
       done = end
       // A read-only connection rewrites a `create` whose `drop` it has skipped.
       const source = isReadOnly && wordAt(text, 0)[0] === 'create' ? cached(text).statement.source : text
@@ -178,10 +190,12 @@ export function shareConnection(db: Database): SharedConnection {
     }
     return db
   }
-  db.pragma = (source, options) =>
-    guarded({ source: `pragma ${source}`, readonly: false, kind: 'setup' }, 'all', () =>
-      plain.pragma(source, options),
+  db.pragma = (text, options) => {
+    const source = withOwnOptimize(`pragma ${text}`)
+    return guarded({ source, readonly: false, kind: 'setup' }, 'all', () =>
+      plain.pragma(source.slice('pragma '.length), options),
     )
+  }
   db.defaultSafeIntegers = (toggle = true) => {
     plain.defaultSafeIntegers(toggle)
     settings.hasSafeIntegers = toggle
