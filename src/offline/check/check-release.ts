@@ -2,6 +2,7 @@
 import { GlynError } from '../../core/errors.ts'
 import { type HistoryOptions, withHistory } from '../history/with-history.ts'
 import { checkAggregate, checkEventKinds } from './aggregates/check-aggregates.ts'
+import { checkDefaults } from './aggregates/check-defaults.ts'
 import { checkGrouping, checkPartitions } from './aggregates/check-grouping.ts'
 import { checkPersonal } from './aggregates/check-personal.ts'
 import { checkClients } from './check-clients.ts'
@@ -95,6 +96,7 @@ async function runChecks(context: CheckContext): Promise<readonly ReleaseFinding
       withReplayedUses('replay', aggregate, () => checkAggregate(context, aggregate)),
     )
     await add('replay', aggregate, () => checkNewEvents(context, aggregate))
+    await add('load', aggregate, async () => checkDefaults(context, aggregate))
     await add('personal', aggregate, () => checkPersonal(context, aggregate))
     findings.push(...checkGrouping(context, aggregate))
   }

@@ -43,3 +43,12 @@ t.test('it names an upcaster that fails only for the stand-ins', async t => {
   t.match(await misfitsOf("data.email.split('@')[1].trim()"), [/once its subject is erased\): Cannot read/])
   t.same(await misfitsOf("data.email.split('@')[1] ?? ''"), [])
 })
+
+t.test('it names a default of another type than its field', async t => {
+  const { check } = await runShop(t)
+  const wrong = edited(shop, ['aggregates', schema, "Opened: z.object({ cents: z.int().default('0') })"])
+  t.match(
+    textsOf(await check(wrong), 'warning').join(),
+    /writes Opened without a field that has a default: a default has another type/,
+  )
+})

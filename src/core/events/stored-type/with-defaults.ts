@@ -1,4 +1,5 @@
 // Adds the defaults of its schema to an event that is being written. Nothing else of the schema's output is used.
+import type { StandardSchemaV1 } from '@standard-schema/spec'
 import type { AnyAggregate } from '../../aggregate/aggregate.ts'
 import { fullMessage, GlynError } from '../../errors.ts'
 import { fromJsonToWrite } from '../../json/json.ts'
@@ -48,6 +49,20 @@ function mayHaveDefault(root: StoredType): boolean {
   } catch {
     // A lazy schema has thrown. It throws again if an event reaches it.
     return true
+  }
+}
+
+/** Returns why a default of this schema cannot be stored, if one cannot. It calls the defaults that are functions. */
+export function findBadDefault(schema: StandardSchemaV1): string | undefined {
+  try {
+    const found = new Set([typeOf(schema)])
+    for (const { shape } of found) {
+      if (shape.type === 'default') shape.create()
+      if (found.size <= partsMax) for (const part of partsOf(shape)) found.add(part)
+    }
+    return undefined
+  } catch (error) {
+    return fullMessage(error)
   }
 }
 
