@@ -5,7 +5,7 @@ import { build } from 'esbuild'
 import t from 'tap'
 import { buildClient, forBrowsers } from '../../tools/build-client.ts'
 
-const gzippedBytesMax = 16_800
+const gzippedBytesMax = 17_000
 
 t.test('the client has about 16 KB gzipped, and uses no package and nothing of Node.js', async t => {
   const { code, inputs } = await buildClient()

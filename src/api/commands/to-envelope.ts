@@ -10,8 +10,6 @@ import {
 } from '../../core/aggregate/command.ts'
 import { checkAggregateKey, checkName } from '../../core/aggregate/names.ts'
 import { refuseOwnNames } from '../../core/aggregate/system-types.ts'
-import { checkEncodable } from '../../core/json/json-size.ts'
-import { limits } from '../../core/limits.ts'
 import { withCause } from '../../readers/reactions/cause.ts'
 import { checkMetadata, checkRetry } from '../input/check-arguments.ts'
 import type { ExecuteOptions } from '../node-api.ts'
@@ -35,7 +33,6 @@ export function toEnvelope(
   refuseOwnNames({ type: aggregate.type, commandId: user === undefined ? commandId : '' })
   const metadata = withCause(checkMetadata(options.metadata ?? {}), aggregate.type)
   const conditions = readForLeader(options)
-  checkEncodable(`command ${command.type} has`, command.data, limits.commandBytesMax)
   const envelope = { ...conditions, aggregate, command: toJsonCommand(command), commandId, metadata }
   if (user !== undefined) return asRetry({ ...envelope, user }, checkRetry(options))
   // Clients also send a timeout that nobody chose, which must not override a lower limit of the node.

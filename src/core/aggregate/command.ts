@@ -5,6 +5,7 @@ import { GlynError } from '../errors.ts'
 import type { Position } from '../history/position.ts'
 import { NotJson, toJson } from '../json/json.ts'
 import { checkDepth } from '../json/json-depth.ts'
+import { checkEncodable } from '../json/json-size.ts'
 import { checkBytes, limits } from '../limits.ts'
 
 /** The address of one aggregate. Both parts are non-empty and at most `limits.nameBytesMax` bytes of UTF-8. */
@@ -200,6 +201,7 @@ export interface CommandEnvelope extends CommandOptions {
  * Throws INVALID_ARGUMENT for data that JSON would change or that is nested too deeply, and MESSAGE_TOO_LARGE.
  */
 export function toJsonCommand({ type, data }: Command): Command {
+  checkEncodable(`command ${type} has`, data, limits.commandBytesMax)
   try {
     const json = toJson(data ?? {}, 'data') ?? {}
     const text = JSON.stringify(json)

@@ -3,7 +3,7 @@
 
 import { GlynError, hasCode, messageOf } from '../errors.ts'
 import type { RecordedEvent } from '../events/record.ts'
-import { checkEncodable, leastJsonBytes } from '../json/json-size.ts'
+import { leastJsonBytes } from '../json/json-size.ts'
 import { checkEventCount, limits } from '../limits.ts'
 import { groupOf } from '../partitions/partition-of.ts'
 import { accessFor, onCopies, type StateAccess } from '../state/state-access.ts'
@@ -203,7 +203,6 @@ export function decideInGroup(
     undo = own
     let isAccepted = false
     try {
-      checkEncodable(`command ${type} has`, data, limits.commandBytesMax)
       const decided = run(member, toJsonCommand({ type, data }), call)
       if (decided.type === 'accepted' && chainOf(call).some(one => one.isTried))
         call.rejection = checkAttempt(member, decided)

@@ -6,6 +6,7 @@ import { isPromise } from '../code/check-definition.ts'
 import { fullMessage, GlynError } from '../errors.ts'
 import { errorLocationOf } from '../failures/located-message.ts'
 import { toJson } from '../json/json.ts'
+import { leastJsonBytes } from '../json/json-size.ts'
 import { limits } from '../limits.ts'
 import { showValue } from '../text/format.ts'
 import type { DomainEvent, ErasedMark } from './event.ts'
@@ -123,6 +124,9 @@ export function upcastEvent(
   )
 }
 
+/** Each part may repeat data of the stored event, so the parts may be much larger than an entry. */
+const partsBytesMax = 64 * 1024 * 1024
+
 /**
  * Splits an event and validates the parts. Each part gets its own copy of the data, so that mutating one cannot affect
  * another.
@@ -150,6 +154,8 @@ function partsOf(
     return fail(`returned ${showValue(parts, 80)}; allowed: a list of { type, data }, [] for nothing`)
   if (parts.length > limits.eventsPerCommandMax)
     fail(`returned ${parts.length} events; allowed: ${limits.eventsPerCommandMax}`)
+  if (leastJsonBytes(parts, partsBytesMax) > partsBytesMax)
+    fail(`returned too much data; allowed: ${partsBytesMax} bytes`)
   return parts.map((part: unknown, index): Required<DomainEvent> => {
     const where = `returned at [${index}]`
     if (typeof part !== 'object' || part === null)

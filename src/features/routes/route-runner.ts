@@ -7,6 +7,8 @@ import { checkingArguments } from '../../api/input/call-fields.ts'
 import { toJsonCommand } from '../../core/aggregate/command.ts'
 import { describeValue } from '../../core/code/check-definition.ts'
 import { fromErrorBody, GlynError, isGlynError } from '../../core/errors.ts'
+import { checkEncodable } from '../../core/json/json-size.ts'
+import { limits } from '../../core/limits.ts'
 import { underSpan } from '../../platform/tracing.ts'
 import { toErrorText } from '../../plugin/error-text.ts'
 import { reportToPreload } from '../../plugin/thread-preload.ts'
@@ -44,6 +46,7 @@ export function createRouteRunner(
     async function call(name: CallName, input: readonly unknown[], all: CallOptions): Promise<unknown> {
       const { signal, ...options } = all ?? {}
       signal?.throwIfAborted()
+      checkEncodable(`the arguments of ${name} have`, [input, options], limits.commandBytesMax)
       const json = JSON.stringify([...input, options])
       lastCallId += 1
       const result = Promise.withResolvers<string>()

@@ -1,5 +1,7 @@
 // The size of a value is bounded from below without encoding it.
 import t from 'tap'
+import { toJsonCommand } from '../../../src/core/aggregate/command.ts'
+import { upcastEvent } from '../../../src/core/events/upcast.ts'
 import { checkEncodable, leastJsonBytes, sizeAbove } from '../../../src/core/json/json-size.ts'
 
 const megabyte = 'x'.repeat(2 ** 20)
@@ -41,4 +43,22 @@ t.test('a size is exact unless encoding would be unsafe', async t => {
   t.equal(sizeAbove(['éé'], 8), undefined)
   t.equal(sizeAbove(['éé'], 7), '8 bytes')
   t.equal(sizeAbove(Array(1000).fill(megabyte), 7), 'more than 4194304 bytes')
+})
+
+t.test('the commands of routes and clients are added up before they are encoded', async t => {
+  t.throws(() => toJsonCommand({ type: 'Send', data: Array(1000).fill(megabyte) }), {
+    code: 'MESSAGE_TOO_LARGE',
+    message: /^command Send has more than 4194304 bytes/,
+  })
+})
+
+t.test('the parts of a split event may repeat its data, within a limit', async t => {
+  const split = ({ count }) => Array(count).fill({ type: 'Line', data: { megabyte } })
+  const aggregate = { type: 'order', upcast: { Placed: { into: ['Line'], split } } }
+  const partsOf = (count: number) => upcastEvent(aggregate, { type: 'Placed', version: 1, data: { count } })
+  t.equal(partsOf(10).length, 10)
+  t.throws(() => void partsOf(100), {
+    code: 'AGGREGATE_FAILED',
+    message: /split of v1 returned too much data/,
+  })
 })

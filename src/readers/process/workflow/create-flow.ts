@@ -3,8 +3,6 @@ import { toJsonCommand } from '../../../core/aggregate/command.ts'
 import { checkName } from '../../../core/aggregate/names.ts'
 import { checkOptionNames, type FieldNames } from '../../../core/code/unknown-fields.ts'
 import { GlynError } from '../../../core/errors.ts'
-import { checkEncodable } from '../../../core/json/json-size.ts'
-import { limits } from '../../../core/limits.ts'
 import { durationMs, parseDelay } from '../../../core/text/delay.ts'
 import { showValue } from '../../../core/text/format.ts'
 import { checkMoment, momentText } from '../../../time/moment.ts'
@@ -92,7 +90,6 @@ export function createFlow({ workflow, id, version, ask }: Asker): WorkflowConte
   function sendRequest(...input: Parameters<typeof send>): Request {
     const { aggregate, command } = send(...input)
     const name = `${command.type} ${aggregate.type}/${aggregate.id}`
-    checkEncodable(`command ${command.type} has`, command.data, limits.commandBytesMax)
     return { kind: 'send', name, send: { aggregate, command: toJsonCommand(command) } }
   }
 
