@@ -408,7 +408,7 @@ for (const hasHandler of [false, true])
         await world.advance(10_000)
         return t.ok(counts.rows < 100, `nothing is searched in the background: ${counts.rows} rows`)
       }
-      t.match(first, { effects: ['order/for-mine2/1'], notes: [/may be missing/] })
+      t.match(first, { effects: ['order/for-mine2/1', 'order/late/1'], notes: [/may be missing/] })
       t.ok(first.rows < 1500, `${first.rows} rows`)
       await world.advance(10_000)
       const second = await ask('mine2')
