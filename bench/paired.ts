@@ -95,7 +95,7 @@ async function compare(setup: Setup, own: Side, other: Side, settings: BenchSett
 
 function geometricMean(ratios: readonly Ratio[]): Figure {
   const product = ratios.reduce((all, { value }) => all * value, 1)
-  return { ...plain(product ** (1 / ratios.length)), required: { min: 0.9 } }
+  return { ...plain(product ** (1 / ratios.length)), required: { min: 0.95 }, goal: { min: 1.3 } }
 }
 
 function rowOf(label: string, ratios: readonly Ratio[]): Row {

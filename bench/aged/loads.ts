@@ -1,8 +1,10 @@
 // Commands to orders that are not in memory, on a newly started node. A load lasts until the queries have caught up.
+// Its bytes are counted from the start of the warm-up, when nothing is pending, until all postponed work is done.
 import { randomUUID } from 'node:crypto'
 import { meanCpuMicros } from '../load/driver.ts'
 import { summarize } from '../measure.ts'
 import { type Figure, inMegabytes, inMicros, inMs, plain } from '../report/figures.ts'
+import { finalBytes } from './final-bytes.ts'
 import {
   type Cases,
   queriesCaughtUp,
@@ -59,20 +61,24 @@ export async function load(
     const outcome = await node.note(id, notes[visited % notes.length] ?? {})
     if (hasReads) await node.client.call(`/v1/queries/orders/get?id=${id}&after=${JSON.parse(outcome).token}`)
   }
+  const bytesBefore = { all: writtenBytes(node.pid()), store: storeBytes(node) }
   await sendAll(count / 3, send)
   await queriesCaughtUp(node)
   const microsBefore = meanCpuMicros([node.pid()])
-  const before = { ms: performance.now(), all: writtenBytes(node.pid()), store: storeBytes(node) }
+  const startedMs = performance.now()
   const latencies = await sendAll(count, send)
   await queriesCaughtUp(node)
-  const { perSecond, p99Ms } = summarize(loadInFlight, latencies, performance.now() - before.ms)
+  const { perSecond, p99Ms } = summarize(loadInFlight, latencies, performance.now() - startedMs)
+  const micros = meanCpuMicros([node.pid()]) - microsBefore
+  const memory = residentBytes(node)
+  const bytes = await finalBytes(shop, node)
   return {
     'per second': plain(perSecond),
-    'CPU time per command': inMicros((meanCpuMicros([node.pid()]) - microsBefore) / count),
+    'CPU time per command': inMicros(micros / count),
     p99: inMs(p99Ms),
-    'kB written per command': plain((writtenBytes(node.pid()) - before.all) / count / 1000),
-    'of these to the store': plain((storeBytes(node) - before.store) / count / 1000),
-    memory: inMegabytes(residentBytes(node)),
+    'kB written per command': plain((bytes.all - bytesBefore.all) / visited / 1000),
+    'of these to the store': plain((bytes.store - bytesBefore.store) / visited / 1000),
+    memory: inMegabytes(memory),
   }
 }
 

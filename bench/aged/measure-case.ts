@@ -3,16 +3,33 @@ import { execFileSync } from 'node:child_process'
 import { chmodSync, cpSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { executable } from '../../test/support/executable.ts'
-import { formatCount, plain, type Row, row, type TableName } from '../report/figures.ts'
+import { type Figure, formatCount, plain, type Row, row, type TableName } from '../report/figures.ts'
 import { createScope } from '../run-part.ts'
 import type { Cases, Shop } from './shop-node.ts'
 import { perStep } from './workload.ts'
 
-const divide = (ours: Row['figures'], theirs: Row['figures']): Row['figures'] =>
+type Bounds = Readonly<Record<string, Pick<Figure, 'required' | 'goal'>>>
+
+const fewerBytes: Bounds = { 'kB written per command': { required: { max: 0.6 }, goal: { max: 0.3 } } }
+
+/** The bounds of the ratios to release 0.13.0, by the label of the measurement and the column. */
+const boundsOfRatios: Readonly<Record<string, Bounds>> = {
+  'cold commands, 210,000 events': {
+    'per second': { required: { min: 1.35 }, goal: { min: 2 } },
+    ...fewerBytes,
+  },
+  'a read per write, 210,000 events': {
+    'per second': { required: { min: 1.15 }, goal: { min: 2 } },
+    ...fewerBytes,
+  },
+  'cold commands, 1,002,000 events': { 'per second': { goal: { min: 2 } } },
+}
+
+const divide = (ours: Row['figures'], theirs: Row['figures'], bounds: Bounds = {}): Row['figures'] =>
   Object.fromEntries(
     Object.entries(ours).flatMap(([column, { value }]) => {
       const ratio = value / (theirs[column]?.value ?? 0)
-      return Number.isFinite(ratio) ? [[column, plain(ratio)]] : []
+      return Number.isFinite(ratio) ? [[column, { ...plain(ratio), ...bounds[column] }]] : []
     }),
   )
 
@@ -50,6 +67,6 @@ export async function measureCase(
   return [
     row(table, label, ours),
     row(table, `${label}, other checkout`, theirs),
-    row(table, `${label}, this ÷ other`, divide(ours, theirs)),
+    row(table, `${label}, this ÷ other`, divide(ours, theirs, boundsOfRatios[label])),
   ]
 }
