@@ -9,7 +9,7 @@ export const refusalWith = (found: string, backup: string): GlynError =>
       `${found} a shared store of glyn-node 0.12.0 or earlier, which this release cannot run on. Stop all its nodes, and move it:`,
       `  ${backup}`,
       '  glyn-node restore moved.backup --data-dir <new directory> --store <new store>',
-      'The old store is only read. See docs/operate/upgrading.md#move-from-a-shared-store.',
+      'The old store is only read. See CHANGELOG.md#move-from-a-shared-store.',
     ].join('\n'),
   )
 

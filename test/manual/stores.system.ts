@@ -14,7 +14,7 @@ t.test('docs/operate/stores.md#run-on-another-database', async t => {
   await follow(t, project, stepsOf('docs/operate/stores.md#write-your-own-store'))
 })
 
-t.test('docs/operate/upgrading.md#move-from-a-shared-store', async t => {
+t.test('CHANGELOG.md#move-from-a-shared-store', async t => {
   const project = await createBankProject(t, 'docs/operate/stores.md')
   const recorded = join(import.meta.dirname, '../released/shared/0.12.0')
   cpSync(join(recorded, 'store.db'), join(project.folder, 'history.db'))
@@ -24,5 +24,5 @@ t.test('docs/operate/upgrading.md#move-from-a-shared-store', async t => {
     join(project.folder, 'config/aggregates/order.ts'),
     "export default { type: 'order', emptyState: null, handle: () => [], apply: state => state }",
   )
-  await follow(t, project, stepsOf('docs/operate/upgrading.md#move-from-a-shared-store'))
+  await follow(t, project, stepsOf('CHANGELOG.md#move-from-a-shared-store'))
 })
