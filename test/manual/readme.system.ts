@@ -19,6 +19,9 @@ t.test('README.md', async t => {
   const project = await createProject(t)
   project.copy('config')
   await followReadmeExample(t, project)
+  await follow(t, project, stepsOf('README.md', 'Add a workflow'), {
+    'unused-accounts.ts': { after: () => project.start(project.node().command) },
+  })
 
   project.replace('127.0.0.1:…', await project.node().ready())
   await follow(t, project, stepsOf('README.md', 'Start a cluster'), {
@@ -30,10 +33,6 @@ t.test('README.md', async t => {
           output: /"asWanted":true/,
         }),
     },
-  })
-  const starts = ['npm ci && npx glyn-node start', '--bootstrap'].map(text => blockWith('README.md', text))
-  await follow(t, project, stepsOf('README.md', 'Add a workflow'), {
-    'unused-accounts.ts': { after: () => follow(t, project, stepsIn(starts)) },
   })
   await check(t, project, 'npx glyn-node init my-bank && ls my-bank', {
     output: /^AGENTS\.md\nconfig\npackage\.json\ntest$/m,

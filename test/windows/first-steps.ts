@@ -51,23 +51,20 @@ export async function init(project: Project): Promise<void> {
 export async function readme(project: Project): Promise<void> {
   project.copyConfig()
   const startFirst = stepsWith('npm ci && npx glyn-node start')[0].command.replace('npm ci && ', '')
-  const first = await project.start(startFirst)
+  const withoutWorkflow = await project.start(startFirst)
   await follow(project, [...stepsWith('acc-1 OpenAccount'), ...stepsOf('README.md', 'Drop in a query')])
-
-  const [joining, ...onTwoNodes] = stepsOf('README.md', 'Start a cluster')
-  const startSecond = joining.command.replace('127.0.0.1:…', first.address)
-  const second = await project.start(startSecond)
-  await untilPassing(async () => assert.equal((await project.ask('placement')).asWanted, true))
-  await follow(project, onTwoNodes)
 
   const [workflow, ...withWorkflow] = stepsOf('README.md', 'Add a workflow')
   await follow(project, [workflow])
-  await first.kill()
-  await project.start(startFirst)
-  await second.kill()
-  await project.start(startSecond)
+  await withoutWorkflow.kill()
+  const first = await project.start(startFirst)
   await untilPassing(async () => assert.deepEqual((await project.ask('status')).problems, []))
   await follow(project, withWorkflow)
+
+  const [joining, ...onTwoNodes] = stepsOf('README.md', 'Start a cluster')
+  await project.start(joining.command.replace('127.0.0.1:…', first.address))
+  await untilPassing(async () => assert.equal((await project.ask('placement')).asWanted, true))
+  await follow(project, onTwoNodes)
 }
 
 const depositsQuery = (amount: string): string => `import { defineQuery } from 'glyn-node'
