@@ -9,8 +9,8 @@ const library = await connect('./data')
 const escaped = (value: string): string => value.replace(/[&<>"]/g, sign => `&#${sign.charCodeAt(0)};`)
 
 async function page(address: URL): Promise<string> {
-  const books = await library.query(shelf, 'all', {})
-  const rows = books.map(({ id, title, member }) => {
+  const { items } = await library.query(shelf, 'page', { limit: 100 })
+  const rows = items.map(({ id, title, member }) => {
     const rest =
       member === null
         ? '<input name="member" placeholder="member" required> <button formaction="/lend">Lend</button>'

@@ -11,20 +11,18 @@ t.setTimeout(900_000)
 t.test('docs/build/aggregates.md', async t => {
   const page = t.name
   const project = await createProject(t)
-  const file = 'config/aggregates/loan.ts'
+  const file = 'config/aggregates/bank-account.ts'
   await follow(t, project, stepsOf(page), {
-    [file]: { after: () => project.node().waitFor('loan: the new code is live') },
+    'glyn-node dev': {
+      before: () => project.save(file, project.read(file).replace('snapshotEvery: 100', 'snapshotEvery: 1')),
+    },
   })
 
-  await project.node().stop()
-  project.save(file, project.read(file).replace('emptyState:', 'snapshotEvery: 1, emptyState:'))
-  await project.start(project.node().command)
-  project.replace('book-1', 'book-2')
-  await project.succeed('npx glyn-node send-command loan book-2 Lend days:=1')
-  await check(t, project, mentioned(page, 'snapshot loan'), { output: /sequence 1.*"due"/s })
+  await project.succeed('npx glyn-node send-command bank_account acc-1 OpenAccount')
+  await check(t, project, mentioned(page, 'snapshot bank_account'), { output: /sequence 1.*"balance"/s })
   const rebuild = mentioned(page, 'snapshot rebuild')
   await check(t, project, rebuild, { output: /rebuilt, no differences/ })
-  await check(t, project, `${rebuild} book-2`, { output: '1 snapshot rebuilt, no differences' })
+  await check(t, project, `${rebuild} acc-1`, { output: '1 snapshot rebuilt, no differences' })
 })
 
 t.test('the pages with aggregate types of their own, on one node', async t => {
@@ -87,5 +85,5 @@ t.test('docs/start/designing-an-application.md', async t => {
   const project = await createProject(t)
   await follow(t, project, stepsOf(t.name))
   await check(t, project, 'npx glyn-node state account ann', { output: /"cents": 700/ })
-  await check(t, project, 'npx glyn-node processes', { output: /^transfer: .*2 ended/m })
+  await check(t, project, 'npx glyn-node processes', { output: /^transfer: 2 finished$/m })
 })

@@ -1,7 +1,7 @@
 // Every page with an example is followed by a test of this folder, or README.md of this folder says why it is not.
 
 import { globSync, readFileSync } from 'node:fs'
-import { join } from 'node:path'
+import { basename, join } from 'node:path'
 import t from 'tap'
 import { readDocument } from '../support/anchors.ts'
 import { withSlashes } from '../support/platforms.ts'
@@ -41,11 +41,18 @@ t.test('each page with an example is either followed or listed', async t => {
   )
 })
 
-t.test('the path to a first web application has at most 12,000 words, and all its examples run', async t => {
-  const links = readDocument('docs/README.md#your-first-web-application').matchAll(/\]\((.+?)\)/g)
+t.test('the tutorial has at most ten pages and 12,000 words, and all its examples run', async t => {
+  const links = readDocument('docs/README.md#tutorial').matchAll(/\]\((.+?)\)/g)
   const path = [...links].map(([, page]) => `docs/${page}`)
-  const words = path.map(read).join('\n').split(/\s+/).length
-  t.ok(path.length > 2 && words <= 12_000, `${path.length} pages have ${words} words`)
+  const text = path.map(read).join('\n')
+  const words = text.split(/\s+/).length
+  t.ok(path.length > 2 && path.length <= 10 && words <= 12_000, `${path.length} pages have ${words} words`)
+  t.notMatch(text, /define(Handler|Activity|Process)/, 'a workflow is its only reaction')
+  t.strictSame(
+    path.slice(1).filter((page, index) => !read(path[index] ?? '').includes(`](${basename(page)})`)),
+    [],
+    'each page links to the next',
+  )
   t.strictSame(
     path.filter(page => !isFollowed(page) || exceptions.some(row => row.page === page)),
     [],

@@ -1,7 +1,7 @@
 // The programs of docs/connect/library.md and examples/library.
 import t from 'tap'
 import { check, follow } from './support/follow.ts'
-import { blockWith, stepsOf } from './support/page.ts'
+import { stepsOf } from './support/page.ts'
 import { createProject } from './support/project.ts'
 import { quotedIn } from './support/prose.ts'
 
@@ -65,21 +65,6 @@ t.test('docs/connect/library.md', async t => {
     ]
     project.save('use-typed.ts', program.join('\n'))
     await check(t, project, 'node use-typed.ts', { output: 'added 9 full' })
-  })
-
-  await t.test('a loan is due the given number of days after the command', async t => {
-    const program = [
-      "import { given } from 'glyn-node/testing'",
-      "import loan from './loan.ts'",
-      "const lend = { type: 'Lend', data: { days: 28 } } as const",
-      "const lent = given(loan).when(lend, { id: 'c-1', time: '2026-01-01', metadata: { user: 'ann' } })",
-      "lent.then({ type: 'Lent', data: { due: '2026-01-29T00:00:00.000Z', by: 'ann' } })",
-      "  .when(lend, { time: '2026-01-28' }).thenRejected('lent')",
-      "  .when(lend, { time: '2026-01-30' }).thenState({ due: '2026-02-27T00:00:00.000Z' })",
-    ]
-    project.save('loan.ts', blockWith('docs/build/aggregates.md', '// config/aggregates/loan.ts').text)
-    project.save('use-loan.ts', program.join('\n'))
-    await check(t, project, 'node use-loan.ts', { output: '' })
   })
 
   await t.test('money moves between two accounts of a group', async t => {

@@ -12,8 +12,7 @@ t.setTimeout(900_000)
 t.test('the pages about testing', async t => {
   const project = await createProject(t)
   for (const path of ['config', 'examples/testing', 'examples/orders']) project.copy(path)
-  for (const page of ['docs/build/testing.md', 'docs/build/test-cluster.md'])
-    await follow(t, project, stepsOf(page), { 'node --test': { output: /pass 1$/m } })
+  await follow(t, project, stepsOf('docs/build/test-cluster.md'), { 'node --test': { output: /pass 1$/m } })
   await follow(t, project, stepsOf('docs/build/simulator.md'), { 'node test/': { timeoutMs: 300_000 } })
   const body = project.read('examples/orders/test/orders.test.ts').replace(/^.*\n/, '')
   t.ok(

@@ -10,8 +10,15 @@ t.setTimeout(600_000)
 t.test('docs/connect/users.md', async t => {
   const project = await createProject(t)
   await follow(t, project, stepsOutside(t.name, 'Members that change at run time'), {
-    'glyn-node dev': { output: /dashboard and HTTP API at \S+ with the access token \w{32}/ },
-    'org=globex': { exitCode: 0 },
+    'node --test': { output: /^ℹ pass 1$/m },
+  })
+  project.save(
+    'config/queries/desk.ts',
+    `import { defineQuery } from 'glyn-node'
+     export default defineQuery({ name: 'desk', handle() {}, answer: { open: (_db, { org }) => [{ org }] } })`,
+  )
+  await check(t, project, 'npx glyn-node dev --topic desk --users --http 127.0.0.1:8080', {
+    output: /dashboard and HTTP API at \S+ with the access token \w{32}/,
   })
 
   const recipe = 'docs/connect/identity-providers.md#cookie-sessions'
@@ -22,11 +29,12 @@ t.test('docs/connect/users.md', async t => {
   project.save(
     'session.ts',
     `import { signJwt } from './sign-jwt.ts'
-     console.log(await signJwt({ sub: 'ann', org: 'acme', role: 'member' }))`,
+     console.log(await signJwt({ sub: 'ann', org: 'acme' }))`,
   )
   const ask = `curl -s '127.0.0.1:8080/v1/queries/desk/open?org=acme' -H "authorization: Bearer $(node session.ts)"`
   // The node needs a moment to reload the rules.
-  await check(t, project, ask, { output: '[{"id":"acme/17","title":"No coffee"}]', poll: true })
+  await check(t, project, ask, { output: '[{"org":"acme"}]', poll: true })
+  await check(t, project, ask.replace('org=acme', 'org=globex'), { output: /"code":"FORBIDDEN"/ })
 })
 
 t.test('docs/connect/browser-client.md', async t => {
@@ -56,6 +64,6 @@ t.test('docs/connect/browser-client.md', async t => {
 
 t.test('docs/connect/users.md#members-that-change-at-run-time', async t => {
   await follow(t, await createProject(t), stepsOf(t.name), {
-    'node --test': { output: /^ℹ pass 2$/m },
+    'node --test': { output: /^ℹ pass 1$/m },
   })
 })

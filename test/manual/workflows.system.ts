@@ -2,6 +2,7 @@
 import t from 'tap'
 import { check, follow } from './support/follow.ts'
 import { createGuideProject, followGuide } from './support/guide.ts'
+import { mentioned } from './support/mentioned.ts'
 import { stepsOf } from './support/page.ts'
 import { createProject } from './support/project.ts'
 import { quotedIn } from './support/prose.ts'
@@ -9,15 +10,17 @@ import { quotedIn } from './support/prose.ts'
 t.setTimeout(900_000)
 
 t.test('docs/build/workflows.md', async t => {
+  const page = t.name
   const project = await createGuideProject(t)
-  await followGuide(t, project, stepsOf(t.name), { 'node --test': { output: /^ℹ pass 1$/m } })
+  // The page has no workflow of its own, so its commands are tried on that of the README.
+  await followGuide(t, project, stepsOf('README.md', 'Add a workflow'))
+  const aboutRun = (fragment: string) =>
+    mentioned(page, fragment).replace('<name> <run>', 'unused-accounts acc-2')
+  await check(t, project, aboutRun('state glyn.process'), { output: /"waitingFor": \[\s*"Cust/ })
 
-  const file = 'config/processes/onboard.ts'
+  const file = 'config/processes/unused-accounts.ts'
   const source = project.read(file)
-  await project.succeed('cp -R config deployed && npx glyn-node send-command bank_account acc-2 OpenAccount')
-  await check(t, project, 'npx glyn-node state glyn.process.onboard acc-2', {
-    output: /"waitingFor": \[\s*"Cust/,
-  })
+  await project.succeed('cp -R config deployed')
   const step = "await flow.step('greet', () => {})\n"
   project.save(file, source.replace('const deposit', `${step}const deposit`))
   await check(t, project, 'npx glyn-node check --against deployed', {
@@ -26,7 +29,7 @@ t.test('docs/build/workflows.md', async t => {
   })
   await project.succeed('npx glyn-node send-command bank_account acc-2 DepositMoney amount:=1')
   await check(t, project, 'npx glyn-node status', {
-    output: /run acc-2 of workflow onboard is stopped/,
+    output: /run acc-2 of workflow unused-accounts is stopped/,
     exitCode: [0, 1],
   })
 
@@ -34,7 +37,7 @@ t.test('docs/build/workflows.md', async t => {
     .replace('const deposit', `if (flow.version >= 2) ${step}const deposit`)
     .replace('startOn', 'version: 2, startOn')
   project.save(file, versioned)
-  await check(t, project, 'npx glyn-node state glyn.process.onboard acc-2', { output: /"bonus": 5/ })
+  await check(t, project, aboutRun('processes wait'), { output: /finished/, poll: true })
 })
 
 t.test('examples/claims/README.md', async t => {

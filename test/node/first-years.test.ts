@@ -47,9 +47,9 @@ const ownFiles = [
 
 /** Loads the definitions, with these strings replaced. */
 async function load(folder: string, changes: Readonly<Record<string, string>> = {}) {
-  const aggregates = snippetsOf('docs/start/tutorial.md').filter(({ file }) =>
-    file?.startsWith('config/aggregates/'),
-  )
+  const aggregates = ['docs/start/tutorial.md', 'docs/start/tutorial-groups.md']
+    .flatMap(page => snippetsOf(page))
+    .filter(({ file }) => file?.startsWith('config/aggregates/'))
   for (const { file, text } of [...aggregates, ...ownFiles]) {
     mkdirSync(dirname(join(folder, file)), { recursive: true })
     const changed = Object.entries(changes).reduce(

@@ -14,10 +14,15 @@ import { withoutTapHooks } from '../support/without-tap-hooks.ts'
 t.setTimeout(600_000)
 const installation = await sharedInstallation()
 
+const tutorial = 'docs/start/tutorial.md'
+/** These pages add their files to the project of the tutorial's first page. */
+const sequels = ['groups', 'queries', 'workflows', 'users', 'erasure'].map(
+  topic => `docs/start/tutorial-${topic}.md`,
+)
+
 /** The documents whose programs are files, each with its name. */
 const documents = [
   'README.md',
-  'docs/build/aggregates.md',
   'docs/connect/consumers.md',
   'docs/connect/frameworks.md#express-and-fastify',
   'docs/build/handlers.md#write-a-handler',
@@ -32,17 +37,17 @@ const documents = [
   'docs/build/queries.md',
   'docs/build/retention.md',
   'docs/operate/stores.md',
-  'docs/build/testing.md',
-  'docs/start/tutorial.md',
+  tutorial,
+  'docs/connect/users.md#separate-tenants',
   'docs/start/designing-an-application.md',
   'docs/build/types.md',
-  'docs/build/workflows.md',
 ]
 
 /** The folder as a reader has it at each moment: a file that the document changes begins another one. */
 function foldersOf(document: string): readonly ReadonlyMap<string, string>[] {
   const folders: Map<string, string>[] = [new Map()]
-  for (const { language, file, text } of snippetsOf(document)) {
+  const pages = document === tutorial ? [tutorial, ...sequels] : [document]
+  for (const { language, file, text } of pages.flatMap(page => snippetsOf(page))) {
     if (language !== 'ts' || file === null) continue
     if (folders.at(-1)?.has(file) === true) folders.push(new Map(folders.at(-1)))
     folders.at(-1)?.set(file, text)
@@ -87,7 +92,7 @@ t.test('the programs of the documents compile', async t => {
           snippetsOf(document).find(({ text }) => /^ +\/\/ store\.ts/.test(text)).text,
         )
       // It stands among the files of the tutorial.
-      if (document === 'docs/start/tutorial.md')
+      if (document === tutorial)
         cpSync(join(root, 'examples', 'tutorial', 'server.ts'), join(folder, 'server.ts'))
     }
   }

@@ -1,30 +1,22 @@
-// The tests that docs/build/testing.md writes, and those of examples/testing, are run as they stand there.
+// The tests of examples/testing, which docs/build/testing.md quotes, run as they are.
 import { execFile } from 'node:child_process'
-import { cpSync, readdirSync, writeFileSync } from 'node:fs'
+import { cpSync, readdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import t from 'tap'
 import { directoryOf } from '../support/directory-of.ts'
-import { root, snippetsOf } from '../support/snippets.ts'
+import { root } from '../support/snippets.ts'
 import { withoutTapHooks } from '../support/without-tap-hooks.ts'
 
 t.test('docs/build/testing.md: given, when, then', async t => {
   const folder = directoryOf(t)
   cpSync(join(root, 'config'), join(folder, 'config'), { recursive: true })
-  const files: string[] = []
-  for (const { file, text } of snippetsOf('docs/build/testing.md')) {
-    if (file === null) continue
-    writeFileSync(join(folder, file), text)
-    files.push(file)
-  }
   const examples = join('examples', 'testing')
   cpSync(join(root, examples), join(folder, examples), { recursive: true })
-  files.push(
-    ...readdirSync(join(folder, examples)).flatMap(name =>
-      name.endsWith('.test.ts') ? join(examples, name) : [],
-    ),
+  const files = readdirSync(join(folder, examples)).flatMap(name =>
+    name.endsWith('.test.ts') ? join(examples, name) : [],
   )
-  t.equal(files.length, 5)
+  t.equal(files.length, 3)
 
   const hooks = join(root, 'test', 'support', 'resolve-glyn-node.ts')
   for (const file of files) {
