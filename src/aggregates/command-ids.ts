@@ -1,8 +1,8 @@
 // Tracks the command ids of one aggregate in memory. Most commands are new, and checking that in the store costs more
 // than the command itself. Ids are kept as hashes, about eight bytes each.
 
-/** The size of the smallest table. All sizes are powers of two. */
-const slotsMin = 64
+/** The size of the smallest table. All sizes are powers of two. V8 keeps up to 64 bytes on its heap, which is much cheaper. */
+const slotsMin = 16
 /** The size of the largest table, which holds 1.5 million ids. Beyond that, every id counts as possibly present. */
 const slotsMax = 2 ** 21
 /** The maximum load factor, which keeps probes short. */

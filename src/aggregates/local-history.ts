@@ -18,7 +18,7 @@ import {
   replayEvent,
   resetProposedState,
 } from './aggregate-actor.ts'
-import { replayPage } from './aggregate-code.ts'
+import { createReplay, hasEvents, replayPage } from './aggregate-code.ts'
 import { IdFilter } from './command-ids.ts'
 import { TryAgain } from './journal.ts'
 import { keptOutcomeType, retriesKey, retriesPrefix } from './outcomes.ts'
@@ -30,6 +30,13 @@ const olderIdsPerRead = 32
  * every aggregate is checked.
  */
 const retriedMax = 500
+/** A postponed page stays in memory until its command is decided. A longer one gains little from sharing the guard. */
+const postponedEventsMax = 100
+const postponedBytesMax = 64 * 1024
+
+const isShort = (page: readonly StoredEvent[]): boolean =>
+  page.length <= postponedEventsMax &&
+  page.reduce((bytes, { data, metadata }) => bytes + data.length + metadata.length, 0) <= postponedBytesMax
 
 /** A partition and its commit index, which bounds a read. */
 interface Range {
@@ -155,7 +162,7 @@ export function createLocalHistory(init: {
 
   /** Loads the snapshot, if this code took it, and the later events. Yields after each page. */
   function* loadActor(actorInit: ActorInit, throughIndex: number): Steps<AggregateActor> {
-    const { key, definition, definitionId, partition, blocksUntilMs } = actorInit
+    const { key, definition, definitionId, partition, blocksUntilMs, mayPostpone = false } = actorInit
     const snapshotOf = definition.snapshotEvery === undefined ? undefined : definitionId
     const mayBlock = (): boolean => blocksUntilMs !== undefined && clock.now() < blocksUntilMs
     if (!mayBlock()) yield* prefetch(key, 1, snapshotOf)
@@ -168,10 +175,14 @@ export function createLocalHistory(init: {
     // A snapshot with erased data cannot be decrypted, so the state is rebuilt from the events.
     const snapshot = usable === undefined || opened === undefined ? undefined : { ...usable, ...opened }
     const actor = newActor(actorInit, snapshot)
+    const apply = (event: StoredEvent): void => replayEvent(actor, event)
     for (;;) {
       const fromSequence = actor.committedSequence + 1
       const page = yield* readPage(key, { partition, fromSequence, throughIndex, limit: loadPageEvents })
-      replayPage(codeGuard, definition, page.map(cipher.open), event => replayEvent(actor, event))
+      const events = page.map(cipher.open)
+      if (mayPostpone && hasEvents(events) && isShort(events))
+        actor.pendingReplay = createReplay(codeGuard, definition, events, apply)
+      else replayPage(codeGuard, definition, events, apply)
       if (page.length < loadPageEvents) break
       if (mayBlock()) continue
       yield undefined

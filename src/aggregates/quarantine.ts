@@ -45,6 +45,8 @@ export interface Quarantine {
     actor: ActorInit,
     load: () => AggregateActor | Promise<AggregateActor | undefined>,
   ): AggregateActor | Promise<AggregateActor | undefined>
+  /** Returns AGGREGATE_QUARANTINED if a replay has failed at an event, and otherwise the error itself. */
+  remember(actor: ActorInit, error: unknown): unknown
   /** Remembers the aggregate for `status`, and returns AGGREGATE_QUARANTINED. */
   refuseLoss(actor: AggregateActor, loss: OpenLoss): GlynError
   /** This node no longer leads the partition, so it would not notice when a loss is accepted. */
@@ -102,6 +104,7 @@ export function createQuarantine(init: { readonly clock: Clock; readonly log: Lo
         throw remember(actor, error)
       }
     },
+    remember,
     refuseLoss({ key, name, definitionId, partition }, { sequence, isCertain }) {
       const found = known.get(name) ?? {
         aggregate: key,

@@ -21,6 +21,7 @@ import { createRaftEngine } from '../../src/replication/raft-engine.ts'
 import { createMemoryStore } from '../../src/store/memory/memory-store.ts'
 import type { LocalStore } from '../../src/store/store.ts'
 import { noCipher, type SubjectCipher } from '../../src/store/subject-cipher.ts'
+import type { CodeGuard } from '../../src/time/code-guard.ts'
 import { eventually } from '../support/eventually.ts'
 import { noStamps } from '../support/no-stamps.ts'
 import { testTiming } from '../support/test-timing.ts'
@@ -125,6 +126,8 @@ export async function startSingleHost(
     readonly definitionId?: string
     readonly cache?: AggregateHostInit['cache']
     readonly cipher?: SubjectCipher
+    readonly codeGuard?: CodeGuard
+    readonly clock?: AggregateHostInit['clock']
     readonly pendingMax?: number
     readonly pendingBytesMax?: number
   } = {},
@@ -160,7 +163,7 @@ export async function startSingleHost(
       read: read => host.read(number, read),
     }),
   })
-  const { cipher = noCipher } = options
+  const { cipher = noCipher, codeGuard, clock = turnClock } = options
   const host = createAggregateHost({
     cluster: () => ({ level: thisRelease.needed }),
     journal: createRaftJournal({
@@ -169,9 +172,11 @@ export async function startSingleHost(
       store,
       clock: systemClock,
       cipher,
+      codeGuard,
     }),
+    codeGuard,
     statusOf: engine.status,
-    clock: turnClock,
+    clock,
     log: { ...silentLog, warn, error: warn },
     aggregates: new Map([
       [aggregate.type, { definition: aggregate, definitionId: options.definitionId ?? 'first' }],

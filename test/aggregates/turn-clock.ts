@@ -5,6 +5,7 @@ let turnBeganMs: number | undefined
 
 export const turnClock = {
   ...systemClock,
+  utilization: () => 0,
   now(): number {
     if (turnBeganMs === undefined)
       systemClock.soon(() => {

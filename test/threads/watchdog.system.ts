@@ -115,6 +115,34 @@ t.test('an embedded node stops a command, and keeps nothing that it has changed'
   t.match(await node.loadAggregate('loan', 'good'), { state: { total: { cents: 100 } } })
 })
 
+t.test('a loop in one replay of a group quarantines only its aggregate', async t => {
+  let loops = false
+  const note = defineAggregate({
+    type: 'note',
+    emptyState: { count: 0 },
+    handle: (_state, { data }) => ({ type: 'Noted', data }),
+    apply({ count }, { data }) {
+      while (loops && data.isBad);
+      return { count: count + 1 }
+    },
+  })
+  const options = { topic: 'notes', dataDirectory: directoryOf(t), partitions: 1, aggregates: [note] }
+  const ids = ['a', 'bad', 'c', 'bad']
+  const before = await createNode(options)
+  for (const [number, id] of [...ids, 'bad'].entries())
+    await before.execute(note, id, { type: 'Note', data: { isBad: number === 3 } })
+  await before.close()
+  const node = await createNode({ ...options, codeTimeoutMs: 500 })
+  t.teardown(() => node.close())
+  await node.execute(note, 'other', { type: 'Note', data: {} })
+  loops = true
+  const results = await Promise.allSettled(ids.map(id => node.execute(note, id, { type: 'Note', data: {} })))
+  const details = { aggregate: { id: 'bad' }, sequence: 2, misfit: 'apply-failed' }
+  const refused = { reason: { code: 'AGGREGATE_QUARANTINED', details } }
+  t.match(results, [{ value: { sequence: 2 } }, refused, { value: { sequence: 2 } }, refused])
+  t.match(await node.loadAggregate(note, 'c'), { state: { count: 2 } })
+})
+
 t.test('concurrent commands each run in the async context of their own caller', async t => {
   const users = new AsyncLocalStorage<string>()
   const note = defineAggregate({
