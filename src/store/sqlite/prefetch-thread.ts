@@ -1,6 +1,7 @@
 // A thread of `prefetcher.ts`. It reads the pages that hold an aggregate's events, and reports only how long that took.
 import { workerData } from 'node:worker_threads'
 import type { AggregateKey } from '../../core/aggregate/command.ts'
+import { readThreadTimes } from '../../machine/thread-times.ts'
 import { parentChannel } from '../../threads/own-messages.ts'
 import type { PrefetchRequest } from '../store.ts'
 import type { ReadTime } from './reader/prefetcher.ts'
@@ -33,11 +34,14 @@ const readEvents = database
   )
   .pluck()
 
+/** A wait for a CPU says nothing about the disk. */
+const nowWithoutWaitsMs = (): number => performance.now() - (readThreadTimes()?.waitedMs ?? 0)
+
 port.onMessage(({ aggregate, fromSequence, limit, snapshotOf }: PrefetchRequest) => {
-  const beganMs = performance.now()
+  const beganMs = nowWithoutWaitsMs()
   const covered =
     snapshotOf === undefined ? 0 : (readSnapshot.get({ ...aggregate, definition: snapshotOf }) ?? 0)
   const rows = readEvents.get({ ...aggregate, first: Math.max(fromSequence, covered + 1), limit }) ?? 0
-  port.post({ ms: performance.now() - beganMs, rows } satisfies ReadTime)
+  port.post({ ms: nowWithoutWaitsMs() - beganMs, rows } satisfies ReadTime)
 })
 port.post('ready')

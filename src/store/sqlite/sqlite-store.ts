@@ -3,6 +3,7 @@ import { dirname, resolve } from 'node:path'
 import { GlynError, hasCode } from '../../core/errors.ts'
 import { HistoryOffloaded } from '../../core/history/history-offloaded.ts'
 import { type Log, silentLog } from '../../core/log.ts'
+import { readThreadTimes } from '../../machine/thread-times.ts'
 import { realTimers } from '../../time/waiting.ts'
 import type { ArchivableBlocks } from '../archivable.ts'
 import { archiveSetting } from '../check-write.ts'
@@ -10,7 +11,7 @@ import { type DirectoryLock, lockDirectory } from '../directory-lock.ts'
 import type { LocalStore } from '../store.ts'
 import type { PackingOptions } from './blocks/packer.ts'
 import { createPrefetcher } from './reader/prefetcher.ts'
-import { openReadConnection } from './reader/sqlite-connection.ts'
+import { openReadConnection, prepareSharedTransaction } from './reader/sqlite-connection.ts'
 import { createSqliteReader } from './reader/sqlite-reader.ts'
 import { guardedLog, toStoreError } from './sqlite-errors.ts'
 import { startWriterClient } from './writer/writer-client.ts'
@@ -71,7 +72,7 @@ function createStore(components: {
   const { path, log, writer, releaseLock, packing } = components
   const compresses = packing !== undefined
   const database = openReadConnection(path)
-  const prefetcher = createPrefetcher({ path, log, timers: realTimers })
+  const prefetcher = createPrefetcher({ path, log, timers: realTimers, threadTimes: readThreadTimes })
   const reader = createSqliteReader(database, path, {
     packing,
     onRead: prefetcher.observe,
@@ -105,6 +106,14 @@ function createStore(components: {
       throw failure
     }
   }
+
+  const shareTransaction = prepareSharedTransaction(database)
+  /** For the reads of a command, because commands start in groups. */
+  const readShared = <Result>(action: () => Result): Result =>
+    read(() => {
+      shareTransaction()
+      return action()
+    })
 
   let fetching: Parameters<ArchivableBlocks['fetchWith']>[0] | undefined
   const archivable: ArchivableBlocks = {
@@ -155,11 +164,11 @@ function createStore(components: {
         })
       await fetching(blocks)
     },
-    readAggregate: (aggregate, range) => read(() => reader.readAggregate(aggregate, range)),
-    readCommand: (aggregate, command) => read(() => reader.readCommand(aggregate, command)),
+    readAggregate: (aggregate, range) => readShared(() => reader.readAggregate(aggregate, range)),
+    readCommand: (aggregate, command) => readShared(() => reader.readCommand(aggregate, command)),
     indexesOfCommand: (...command) => read(() => reader.indexesOfCommand(...command)),
     readPartition: (partition, range) => read(() => reader.readPartition(partition, range)),
-    latestSnapshot: aggregate => read(() => reader.latestSnapshot(aggregate)),
+    latestSnapshot: aggregate => readShared(() => reader.latestSnapshot(aggregate)),
     settings: () => read(() => reader.settings()),
     statistics: () => read(() => ({ ...reader.statistics(), commits: writer.commits() })),
     syncs: () => writer.syncs(),

@@ -3,7 +3,7 @@
 // late or failed prefetch only means that the load waits for the disk itself.
 
 import type { Worker } from 'node:worker_threads'
-import type { Cancel } from '../../../core/clock.ts'
+import type { Cancel, ThreadTimes } from '../../../core/clock.ts'
 import { entryPointUrl } from '../../../core/entry-points.ts'
 import { messageOf } from '../../../core/errors.ts'
 import { faultOf } from '../../../core/failures/faults.ts'
@@ -16,7 +16,10 @@ const threadCount = 4
 /** A read from the cache of the OS takes a fraction of this time, and one miss on a network volume takes longer. */
 const slowMs = 0.4
 const slowMsPerRow = 0.01
-/** The threads start if this share of a window's reads is slow. A busy CPU alone delays far fewer. */
+/**
+ * The threads start if this share of a window's reads is slow, twice in a row. A busy CPU slows reads too, and more threads
+ * would make that worse, so the second window excludes the waits for a CPU. Measuring those is too costly for every read.
+ */
 const starting = { reads: 100, slowShare: 0.2 }
 /** They stop below this share. The window is longer, so that they do not start and stop repeatedly. */
 const stopping = { reads: 5000, slowShare: 0.05 }
@@ -52,14 +55,16 @@ interface Thread {
 
 type State =
   | { readonly type: 'observing' | 'failed' | 'closed' }
+  | { readonly type: 'confirming'; waitedMs: number }
   | { readonly type: 'prefetching'; readonly threads: readonly Thread[]; wasUsed: boolean }
 
 export function createPrefetcher(init: {
   readonly path: string
   readonly log: Log
   readonly timers: Timers
+  readonly threadTimes: () => ThreadTimes | undefined
 }): Prefetcher {
-  const { path, log, timers } = init
+  const { path, log, timers, threadTimes } = init
   let state: State = { type: 'observing' }
   let window = { reads: 0, slow: 0 }
   let cancelTimer: Cancel | undefined
@@ -123,16 +128,29 @@ export function createPrefetcher(init: {
     return thread
   }
 
+  function startThreads(): void {
+    log.debug({ store: path }, 'reads are slow, so threads prefetch the events of aggregates')
+    const threads: Thread[] = []
+    enter({ type: 'prefetching', threads, wasUsed: false })
+    try {
+      while (threads.length < threadCount) threads.push(startThread())
+    } catch (error) {
+      fail(error)
+    }
+  }
+
+  const readWaitedMs = (): number => threadTimes()?.waitedMs ?? 0
+
   return {
     observe(read) {
-      if (state.type !== 'observing' || judge(read, starting) !== 'slow') return
-      log.debug({ store: path }, 'reads are slow, so threads prefetch the events of aggregates')
-      const threads: Thread[] = []
-      enter({ type: 'prefetching', threads, wasUsed: false })
-      try {
-        while (threads.length < threadCount) threads.push(startThread())
-      } catch (error) {
-        fail(error)
+      if (state.type === 'observing') {
+        if (judge(read, starting) === 'slow') enter({ type: 'confirming', waitedMs: readWaitedMs() })
+      } else if (state.type === 'confirming') {
+        const beforeMs = state.waitedMs
+        state.waitedMs = readWaitedMs()
+        const verdict = judge({ ms: read.ms - (state.waitedMs - beforeMs), rows: read.rows }, starting)
+        if (verdict === 'slow') startThreads()
+        else if (verdict === 'fast') enter({ type: 'observing' })
       }
     },
     prefetch(request) {

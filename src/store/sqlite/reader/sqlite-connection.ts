@@ -1,5 +1,6 @@
 // Read-only connections for the main thread and for query workers.
 import Database from 'better-sqlite3'
+import { nativeMicrotask } from '../../../time/native-timers.ts'
 
 /** The page cache size for random reads. */
 const cacheBytesDefault = 64 * 1024 * 1024
@@ -43,11 +44,47 @@ export function readTransaction<Parameters extends readonly unknown[], Result>(
   const rollback = database.prepare('rollback')
   return (...parameters) => {
     if (database.inTransaction) return read(...parameters)
+    // SQLite ends a transaction after some errors, even a shared one.
+    sharedTransactions.delete(database)
     begin.run()
     try {
       return read(...parameters)
     } finally {
       if (database.inTransaction) rollback.run()
     }
+  }
+}
+
+/** Identifies the shared transaction of each connection that has one. */
+const sharedTransactions = new WeakMap<Database.Database, symbol>()
+
+/**
+ * Returns a function that begins a transaction, which all reads share until the microtasks queued so far have run. The first read
+ * of a transaction takes locks, and after a commit it empties the page cache. The connection misses commits meanwhile, so its
+ * thread must learn of them only through the event loop.
+ */
+export function prepareSharedTransaction(database: Database.Database): () => void {
+  const begin = database.prepare('begin')
+  const rollback = database.prepare('rollback')
+  function end(): void {
+    sharedTransactions.delete(database)
+    if (database.open && database.inTransaction) rollback.run()
+  }
+  return () => {
+    if (database.inTransaction) return
+    begin.run()
+    sharedTransactions.set(database, Symbol())
+    nativeMicrotask(end)
+  }
+}
+
+/** Skips a refresh from the database that has already succeeded in the current shared transaction. */
+export function oncePerTransaction(database: Database.Database, refresh: () => void): () => void {
+  let refreshedIn: symbol | undefined
+  return () => {
+    const current = sharedTransactions.get(database)
+    if (current !== undefined && current === refreshedIn && database.inTransaction) return
+    refresh()
+    refreshedIn = current
   }
 }

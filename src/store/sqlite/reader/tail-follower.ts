@@ -2,6 +2,7 @@
 // folding keeps them small. Every method must be called in a read transaction.
 import type { Database, Statement } from 'better-sqlite3'
 import { InvariantError } from '../../../core/assert.ts'
+import { oncePerTransaction } from './sqlite-connection.ts'
 
 /**
  * Returns a function that catches up with the tail. It calls `add` once per row in order, `forget` when the rows up to
@@ -25,7 +26,7 @@ export function followTail<Row extends [id: number, ...rest: unknown[]]>(
   let epoch = 0
   let forgottenThrough = 0
   let lastId = 0
-  return () => {
+  return oncePerTransaction(database, () => {
     const state = readState.get()
     if (state === undefined) throw new InvariantError('tail_state has no row')
     if (state.epoch !== epoch) {
@@ -38,7 +39,7 @@ export function followTail<Row extends [id: number, ...rest: unknown[]]>(
       listener.add(row)
       lastId = row[0]
     }
-  }
+  })
 }
 
 /** Indexes the tail by partition. Some rows may already be in the log, so ask only for those after the log's end. */

@@ -33,7 +33,8 @@ function create(t, file = path) {
   }
   const warnings = []
   const log = { ...silentLog, warn: (_, message) => warnings.push(message) }
-  const prefetcher = createPrefetcher({ path: file, log, timers })
+  const times = { ranMs: 0, waitedMs: 0 }
+  const prefetcher = createPrefetcher({ path: file, log, timers, threadTimes: () => times })
   t.teardown(prefetcher.close)
   return {
     prefetcher,
@@ -42,8 +43,11 @@ function create(t, file = path) {
     fire(ms) {
       for (const timer of [...pending]) if (timer.ms === ms && pending.delete(timer)) timer.action()
     },
-    observe(count, read) {
-      for (let done = 0; done < count; done += 1) prefetcher.observe(read)
+    observe(count, read, waitedMs = 0) {
+      for (let done = 0; done < count; done += 1) {
+        times.waitedMs += waitedMs
+        prefetcher.observe(read)
+      }
     },
   }
 }
@@ -65,13 +69,21 @@ t.test('a few slow reads, or long reads of many rows, start nothing', async t =>
     observe(81, { ms: 5, rows: 1000 })
   }
   t.equal(pending.size, 0)
-  observe(20, slow)
-  t.equal(pending.size, 1, 'a fifth of the reads starts the threads, with their idle timer')
+  observe(40, slow)
+  t.equal(pending.size, 1, 'a fifth of the reads in two windows starts the threads, with their idle timer')
+})
+
+t.test('reads that have waited for a CPU start nothing, unless the disk is slow too', async t => {
+  const { observe, pending } = create(t)
+  observe(1200, slow, 1.9)
+  t.equal(pending.size, 0)
+  observe(40, slow, 1)
+  t.equal(pending.size, 1)
 })
 
 t.test('a prefetch reads the events, ends at its deadline, and the threads stop when idle', async t => {
   const { prefetcher, observe, fire, warnings, pending } = create(t)
-  observe(20, slow)
+  observe(40, slow)
   t.equal(prefetcher.prefetch(request), undefined, 'no load waits for a thread to start')
   const unknown = { ...request, aggregate: { ...aggregate, id: 'unknown' } }
   await eventually(() => prefetcher.prefetch(unknown) !== undefined, 'a thread is ready')
@@ -95,13 +107,13 @@ t.test('a prefetch reads the events, ends at its deadline, and the threads stop 
 
 t.test('a failure is logged once, and the threads stay off for a minute', async t => {
   const { prefetcher, observe, fire, warnings } = create(t, `${path}.missing`)
-  observe(20, slow)
+  observe(40, slow)
   await eventually(() => warnings.length > 0, 'the failure is logged')
-  observe(20, slow)
+  observe(40, slow)
   t.equal(prefetcher.prefetch(request), undefined)
   fire(60_000)
   t.same(warnings, ['prefetching failed, so aggregates load without it for a minute'])
-  observe(20, slow)
+  observe(40, slow)
   await eventually(() => warnings.length === 2, 'the threads have started again')
 })
 
@@ -110,8 +122,8 @@ t.test('the store prefetches once its reads are slow, and leaves no WAL when it 
   t.teardown(store.close)
   t.equal(store.prefetch(request), undefined)
   let nowMs = performance.now()
-  const { restore } = t.capture(performance, 'now', () => (nowMs += 5))
-  for (let count = 0; count < 20; count += 1)
+  const { restore } = t.capture(performance, 'now', () => (nowMs += 5000))
+  for (let count = 0; count < 60; count += 1)
     store.readAggregate(aggregate, { partition: 1, fromSequence: 1, throughIndex: 10, limit: 1 })
   restore()
   await eventually(() => store.prefetch(request) !== undefined, 'a thread is ready')
