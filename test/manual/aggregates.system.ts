@@ -40,9 +40,14 @@ t.test('the pages with aggregate types of their own, on one node', async t => {
     [...steps.filter(step => 'file' in step), ...steps.filter(step => 'command' in step)],
     {
       'delete parcel': { after: output => t.match(output, /can remain.*glyn\.db.*backups/s) },
-      'forget customer': { after: output => t.match(output, /cannot erase.*logs/s) },
     },
   )
+  await check(t, project, `${mentioned('docs/build/erasure.md', 'forget customer')} --yes`, {
+    output: /customer-4711 is forgotten.*cannot erase.*logs/s,
+  })
+  await check(t, project, 'npx glyn-node query names all', {
+    output: 'id name plan 4711 Former customer gold',
+  })
 })
 
 t.test('docs/build/the-past.md', async t => followGuide(t, await createGuideProject(t), stepsOf(t.name)))
