@@ -10,7 +10,8 @@ t.test('the schedules and dates fire when their pages say', async t => {
   const project = await createProject(t)
   const timers = [
     ...blocksOf('docs/build/timers.md', 'Recurring schedules').slice(0, 1),
-    ...blocksOf('docs/build/timers.md', 'After downtime', 'Time zones'),
+    ...blocksOf('docs/build/timers.md', 'After downtime'),
+    ...blocksOf('docs/build/timers.md', 'Time zones'),
   ]
     .filter(({ language }) => language === 'ts')
     .flatMap(({ text }) => text.trim().split('\n'))
