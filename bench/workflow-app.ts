@@ -45,7 +45,8 @@ export default defineWorkflow({
 /** Starts a new run with this many steps, and resolves with its result. */
 export type Count = (steps: number) => Promise<unknown>
 
-let jobs = 0
+/** A later process continues with other ids. */
+let jobs = Date.now() * 1000
 
 /** Resolves with the id of the job and its run. */
 export async function startJob(node: Pick<NodeApi, 'execute'>, data: object): Promise<string> {

@@ -4,6 +4,8 @@
 // - `loop`: the time of a step in a long loop;
 // - `variants`: runs of three steps with personal data, with 32 partitions, and on three nodes;
 // - `gate`: the release gate with `--runs` waiting runs.
+import { execFileSync } from 'node:child_process'
+import { chmodSync, cpSync, existsSync } from 'node:fs'
 import { join } from 'node:path'
 import { counted } from '../../src/core/text/counted.ts'
 import { measure } from '../measure.ts'
@@ -135,6 +137,7 @@ async function measureGate(settings: BenchSettings, cleanUp: CleanUp): Promise<R
     return inSeconds(seconds)
   }
 
+  async function seed(): Promise<void> {
   const seeding = await start()
   for (let started = 0; started < runs; started += runsPerBatch) {
     const batch = { length: Math.min(runsPerBatch, runs - started) }
@@ -145,6 +148,19 @@ async function measureGate(settings: BenchSettings, cleanUp: CleanUp): Promise<R
     })
   }
   await seeding.stop()
+  }
+
+  const data = join(folder, 'node')
+  const kept = settings.historyFolder === null ? null : join(settings.historyFolder, `runs-${runs}`)
+  if (kept !== null && existsSync(kept)) {
+    cpSync(kept, data, { recursive: true })
+    chmodSync(data, 0o700)
+    // Otherwise the first fsync of the node would write the whole copy.
+    execFileSync('sync', ['-f', data])
+  } else {
+    await seed()
+    if (kept !== null) cpSync(data, kept, { recursive: true })
+  }
   const unchanged = await secondsToFirstRun()
   const changed = await secondsToFirstRun({ timeout: '60d' })
 
