@@ -2,7 +2,12 @@
 import type { JSX } from 'preact'
 import { useContext } from 'preact/hooks'
 import { describeState } from '../api/readers/describe-calls.ts'
-import type { InstanceCounts, InstanceList, RunStatus } from '../api/readers/processes-api.ts'
+import {
+  type InstanceCounts,
+  type InstanceList,
+  isIndexingRuns,
+  type RunStatus,
+} from '../api/readers/processes-api.ts'
 import type { ReactionTotal } from '../api/readers/reaction-totals.ts'
 import { call, usePolled } from './calls.ts'
 import { Failure, Section, TableHead } from './elements.tsx'
@@ -17,6 +22,8 @@ const pollMs = 3000
 const pageSize = 50
 /** The node bounds the work of one request, so a page may need several. */
 const requestsMax = 10
+/** After this time, the page says that the runs are being counted. */
+const countWaitMs = 1000
 
 const tones: Readonly<Record<RunStatus, Tone>> = {
   running: 'busy',
@@ -82,13 +89,25 @@ async function askPage(workflow: string, filter: Filter, after: string, signal: 
   return { instances, next }
 }
 
+async function askCounts(path: string, signal: AbortSignal): Promise<InstanceCounts> {
+  try {
+    return await call(`${path}?timeoutMs=${countWaitMs}`, { signal })
+  } catch (error) {
+    if (isIndexingRuns(error)) throw error
+    // An election can take longer.
+    return await call(path, { signal })
+  }
+}
+
 function Runs(props: {
   readonly workflow: string
   readonly filter: Filter
   readonly after: string
 }): JSX.Element {
   const { workflow, filter, after } = props
-  const counts = usePolled<InstanceCounts>(`${pathOf(workflow)}/count`, pollMs)
+  const countPath = `${pathOf(workflow)}/count`
+  const counts = usePolled(countPath, pollMs, signal => askCounts(countPath, signal))
+  const isCounting = isIndexingRuns(counts.error)
   const page = usePolled(JSON.stringify(props), pollMs, signal => askPage(workflow, filter, after, signal))
   // Only the leaders of the partitions know of a pause.
   const total = usePolled<readonly ReactionTotal[]>('v1/processes', pollMs).answer?.find(
@@ -106,8 +125,13 @@ function Runs(props: {
       {total !== undefined && describeState(total) !== 'running' && (
         <p class="wait">The state of the workflow: {describeState(total)}.</p>
       )}
-      <Filters {...{ workflow, filter }} counts={counts.answer?.runs} />
-      <Failure error={page.error ?? counts.error} />
+      <Filters {...{ workflow, filter }} counts={isCounting ? undefined : counts.answer?.runs} />
+      {isCounting && (
+        <p class="wait">
+          Counting the runs … Until that is done, a filtered list may continue on the next page.
+        </p>
+      )}
+      <Failure error={page.error ?? (isCounting ? null : counts.error)} />
       {actions.said}
       {page.answer?.instances.length === 0 && (
         <p class="dim">There are no such runs{next && ' on this page'}.</p>

@@ -185,6 +185,23 @@ t.test('the list counts and filters the runs of all nodes', async t => {
   await see(page, 'There is no workflow shop.')
 })
 
+t.test(
+  'while a leader indexes the runs, the list stays, and the old counts give way to a notice',
+  async t => {
+    const page = await open(t, 'workflows/ship')
+    await link(page, '6 all').waitFor()
+    const error = { code: 'UNAVAILABLE', message: 'counting is under way', details: { isIndexing: true } }
+    await page.route(/instances\/count/, route => route.fulfill({ status: 503, json: { error } }))
+    await see(page, 'Counting the runs')
+    await link(page, '… all').waitFor()
+    t.notMatch(await page.getByRole('main').textContent(), 'UNAVAILABLE')
+    t.equal((await listed(page)).length, 6)
+    await page.unrouteAll()
+    await link(page, '6 all').waitFor()
+    t.equal(await page.getByText('Counting the runs').count(), 0)
+  },
+)
+
 t.test('the story ends with the failing step, and leads to its run', async t => {
   const page = await open(t, 'story/parcel%2Fp-1')
   const waits = region(page, 'What it is waiting for')

@@ -51,7 +51,7 @@ export interface StepCount {
   readonly step: string
   /** @count */
   readonly runs: number
-  /** How many of them have the status `failing`. @count */
+  /** How many of them are failing at this step, and not only at a parallel one. @count */
   readonly failing: number
 }
 
@@ -63,6 +63,9 @@ export interface RunCounts {
   readonly steps: readonly StepCount[]
   readonly hasMoreSteps: boolean
 }
+
+/** Whether a count has failed only because a leader is still indexing the runs. */
+export const isIndexingRuns = (error: unknown): boolean => 'isIndexing' in Object(Object(error).details)
 
 /** The counts of one page of instances. The first page of a workflow covers all its runs. */
 export interface InstanceCounts {
@@ -124,6 +127,8 @@ export interface ProcessInstance {
   readonly runStatus?: RunStatus
   /** Set for the run of a workflow: its failing step, and the first ten unfinished steps, commands and waits. */
   readonly steps?: readonly string[]
+  /** Those of `steps` that have failed at least five times. Set only if the run is `failing`. */
+  readonly failingSteps?: readonly string[]
 }
 
 /** One page of instances, ordered by id. It may be short or empty, although more follow. */
@@ -183,7 +188,8 @@ export interface ProcessesApi {
   /**
    * Counts one page of instances by version. Repeat the call until `next` is null, and add up the results. Throws
    * ENTITY_NOT_FOUND if the process is not loaded, and UNAVAILABLE if the leader of a partition does not answer.
-   * The first count of a workflow reads every run, and later ones are fast. If it runs out of time, call it again.
+   * The first count of a workflow reads every run, and later ones are fast. If it runs out of time, its error has
+   * `details.isIndexing`, and the work continues, so call it again.
    */
   countInstances(name: string, options?: InstancesOptions): Promise<InstanceCounts>
   /**

@@ -26,7 +26,9 @@ export function createRunCounts(needs: InstancePagesNeeds, useIndex: UseRunIndex
     const heads = await readHeads(needs, request.partitions)
     const counts = await useIndex(request.process, heads, table => table.counts(request.steps))
     if (counts !== undefined) return counts
-    throw new GlynError('UNAVAILABLE', 'it is still indexing the runs; try again in a few seconds')
+    const text =
+      'counting is under way, because a leader is still indexing the runs; try again in a few seconds'
+    throw new GlynError('UNAVAILABLE', text, { details: { isIndexing: true } })
   })
 
   return async (process, options) => {

@@ -1,6 +1,6 @@
 // Lists the instances of a process manager in the whole cluster, page by page in the order of their ids.
 
-import { runStatuses } from '../../api/readers/processes-api.ts'
+import { isIndexingRuns, runStatuses } from '../../api/readers/processes-api.ts'
 import type { ClusterState } from '../../cluster/cluster-state.ts'
 import { type CallOptions, isUnsupportedMethod, type MemberCalls } from '../../cluster/member-calls.ts'
 import type { Random } from '../../core/clock.ts'
@@ -83,6 +83,7 @@ export function createAskLeaders<Request, Answer>(
     try {
       return await ofMember.on(peerId, request, call)
     } catch (error) {
+      if (isIndexingRuns(error)) throw error
       const name = needs.state().nodes.get(peerId)?.name ?? peerId
       if (isUnsupportedMethod(error, method)) throw unavailable(`${name} is starting`, error)
       if (hasCode(error, 'PEER_UNREACHABLE', 'TIMEOUT')) throw unavailable(`${name} does not answer`, error)
@@ -98,16 +99,26 @@ export function createAskLeaders<Request, Answer>(
     )
   }
 
-  return (request, options) =>
-    retrying(({ timeoutMs }) => askLeaders(request, { ...options, timeoutMs }), {
-      clock,
-      random,
-      backoff,
-      timeoutMs: options.timeoutMs,
-      signal: options.signal,
-      // An upgrade takes longer than any deadline.
-      mayRetry: error => error.retryable && !isUnsupportedMethod(error.cause, method),
-    })
+  return async (request, options) => {
+    let before: GlynError | undefined
+    try {
+      return await retrying(({ timeoutMs }) => askLeaders(request, { ...options, timeoutMs }), {
+        clock,
+        random,
+        backoff,
+        timeoutMs: options.timeoutMs,
+        signal: options.signal,
+        // An upgrade takes longer than any deadline.
+        mayRetry: error => error.retryable && !isUnsupportedMethod(error.cause, method),
+        onRetry(error) {
+          before = error
+        },
+      })
+    } catch (error) {
+      // The deadline may cut off the last attempt, while the leader waits for its index.
+      throw isGlynError(error) && hasCode(error.cause, 'TIMEOUT') && isIndexingRuns(before) ? before : error
+    }
+  }
 }
 
 /** The leaders' pages end at different ids. The merged page ends at the lowest, and the rest is read again with the next. */

@@ -2,7 +2,8 @@
 import type { ProcessInstance, RunStatus } from '../../api/readers/processes-api.ts'
 import type { RunState } from '../../readers/process/workflow/flow.ts'
 
-export type RunPosition = Required<Pick<ProcessInstance, 'runStatus' | 'steps'>>
+export type RunPosition = Required<Pick<ProcessInstance, 'runStatus' | 'steps'>> &
+  Pick<ProcessInstance, 'failingSteps'>
 
 export const statusOf = (runStatus: RunStatus): ProcessInstance['status'] =>
   runStatus === 'finished' || runStatus === 'failed' || runStatus === 'ended' ? 'ended' : 'running'
@@ -18,7 +19,8 @@ export function positionOf(stored: unknown, isEnded: boolean): RunPosition {
   if (state.status !== 'running' || !Array.isArray(state.waitingFor))
     return { runStatus: 'pending', steps: [] }
   if (state.failing === undefined) return { runStatus: 'running', steps: state.waitingFor }
-  return { runStatus: 'failing', steps: [...new Set([state.failing.step, ...state.waitingFor])] }
+  const failingSteps = [state.failing.step, ...(state.failing.others ?? [])]
+  return { runStatus: 'failing', steps: [...new Set([...failingSteps, ...state.waitingFor])], failingSteps }
 }
 
 /** Returns the name that runs share at one line of the code: `page#2` counts as `page`, and `Pay card/7` as `Pay card/*`. */

@@ -37,7 +37,7 @@ export interface LocalRunCounts {
   readonly steps: readonly StepCount[]
 }
 
-type RunRow = Omit<IndexedRun, 'steps'> & { readonly steps: string }
+type RunRow = Omit<IndexedRun, 'steps' | 'failingSteps'> & { readonly steps: string }
 
 export const noRuns = () =>
   Object.fromEntries(runStatuses.map(status => [status, 0])) as Record<RunStatus, number>
@@ -51,14 +51,15 @@ export class RunTable {
   get(id: string): IndexedRun | undefined {
     const query = this.#sql('select sequence, status as runStatus, version, steps from runs where id = ?')
     const row = query.get(id) as RunRow | undefined
-    return row && { ...row, steps: JSON.parse(row.steps) as string[] }
+    return row && { ...row, ...(JSON.parse(row.steps) as Pick<IndexedRun, 'steps' | 'failingSteps'>) }
   }
 
   /** `before` must be what `get` returns. Without `after`, the run is removed. */
   replace(id: string, before: IndexedRun | undefined, after: IndexedRun | undefined): void {
     if (before !== undefined) this.#count(id, before, -1)
     if (after === undefined) return void this.#sql('delete from runs where id = ?').run(id)
-    const row = [id, after.sequence, after.runStatus, after.version, JSON.stringify(after.steps)]
+    const { sequence, runStatus, version, steps, failingSteps } = after
+    const row = [id, sequence, runStatus, version, JSON.stringify({ steps, failingSteps })]
     this.#sql('insert or replace into runs values (?, ?, ?, ?, ?)').run(row)
     this.#count(id, after, 1)
   }
@@ -86,7 +87,7 @@ export class RunTable {
     this.#database.close()
   }
 
-  #count(id: string, { runStatus, version, steps }: IndexedRun, change: 1 | -1): void {
+  #count(id: string, { runStatus, version, steps, failingSteps }: IndexedRun, change: 1 | -1): void {
     this.#statuses[runStatus] += change
     if (statusOf(runStatus) === 'running') this.#versions[version] = (this.#versions[version] ?? 0) + change
     const position = this.#sql(
@@ -95,11 +96,12 @@ export class RunTable {
         : 'delete from positions where step = ? and status = ? and id = ?',
     )
     position.run('', runStatus, id)
+    const failing = new Set(runStatus === 'failing' ? failingSteps?.map(sharedName) : [])
     for (const step of new Set(steps.map(sharedName))) {
       position.run(step, runStatus, id)
       this.#sql(
         'insert into steps values (?, ?, ?) on conflict do update set runs = runs + excluded.runs, failing = failing + excluded.failing',
-      ).run(step, change, runStatus === 'failing' ? change : 0)
+      ).run(step, change, failing.has(step) ? change : 0)
       if (change === -1) this.#sql('delete from steps where step = ? and runs = 0').run(step)
     }
   }

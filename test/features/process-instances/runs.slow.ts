@@ -2,6 +2,7 @@
 import t from 'tap'
 import { fillStore } from '../../../src/features/backup/restore-backup.ts'
 import { PermanentError } from '../../../src/index.ts'
+import { pause } from '../../../src/time/waiting.ts'
 import { aggregates, callsOf, startShop, workflow } from '../../readers/workflow/shop.ts'
 import { createServedWorld } from '../../support/served-world.ts'
 import { startMember } from '../../support/steering.ts'
@@ -71,7 +72,7 @@ async function hasAllKinds(t, node, when: string): Promise<void> {
   const runs = {
     statuses: { pending: 1, running: 3, failing: 2, stopped: 1, finished: 1, failed: 1, ended: 1 },
     steps: [
-      { step: 'Paid', runs: 5, failing: 2 },
+      { step: 'Paid', runs: 5, failing: 0 },
       { step: 'label', runs: 2, failing: 2 },
     ],
     hasMoreSteps: false,
@@ -216,13 +217,64 @@ t.test('a page and the counts read as many rows with 600 other runs as with 100'
   }),
 )
 
+for (const isFollowing of [true, false])
+  t.test(
+    `each failing step of a run counts, ${isFollowing ? 'after' : 'before'} the first count`,
+    async t => {
+      const broken = new Set(['label', 'scan'])
+      const call = name => () => {
+        if (broken.has(name)) throw new Error('503')
+      }
+      const process = workflow((_, flow) =>
+        Promise.all([...['label', 'scan'].map(name => flow.step(name, call(name))), flow.sleep('nap', '9d')]),
+      )
+      const { cluster, node, emit } = await startShop(t, process)
+      const failing = async () =>
+        (await countsOf(node)).steps.map(({ step, failing }) => `${step} ${failing}`)
+      if (isFollowing) await countsOf(node)
+      await emit('Placed')
+      await cluster.advance('1m')
+      t.strictSame(await failing(), ['label 1', 'nap 0', 'scan 1'])
+      broken.delete('label')
+      await cluster.advance('15m')
+      t.strictSame(await failing(), ['nap 0', 'scan 1'])
+    },
+  )
+
+t.test('while the index is filled, the first page comes at once, and a count says that it is under way', t =>
+  onVirtualTime(t, async world => {
+    for (const name of ['a', 'b'])
+      await startMember(world, name, { aggregates, partitions: 4, processes: [fulfil()] })
+    await world.advance(120_000)
+    const [node] = world.nodes()
+    for (const id of ['wait-1', 'wait-2']) await callsOf(node).emit('Placed', id)
+    await world.advance(1000)
+    // Only the first read of an index begins after the empty id.
+    const { store } = world.diskOf('b')
+    const read = store.aggregates.bind(store)
+    store.aggregates = range =>
+      range.after?.id === '' ? pause(world.clock, 13_000).then(() => read(range)) : read(range)
+    for (let timeoutMs = 200; timeoutMs < 600; timeoutMs += 20)
+      await t.rejects(node.processes.countInstances('fulfil', { timeoutMs }), {
+        message: /^counting is under way/,
+        details: { isIndexing: true },
+      })
+    const startMs = world.clock.now()
+    t.match(await node.processes.listInstances('fulfil'), { instances: [{ id: 'wait-1' }, { id: 'wait-2' }] })
+    t.ok(world.clock.now() - startMs < 50)
+    t.equal((await node.processes.listInstances('fulfil', { runStatus: 'running' })).instances.length, 2)
+    await world.advance(13_000)
+    t.has((await countsOf(node)).statuses, { running: 2 })
+  }),
+)
+
 t.test('the command line', async t => {
   const { start, advance, cli } = await createServedWorld(t)
   const node = await start('data', { aggregates, partitions: 2, processes: [fulfil()] })
   await placeAllKinds(node, advance)
   t.match(
     (await cli('processes')).out,
-    'fulfil: 1 pending, 3 running, 2 failing, 1 stopped, 1 finished, 1 failed, 1 ended\nfulfil: 5 at step Paid (2 failing)\n',
+    'fulfil: 1 pending, 3 running, 2 failing, 1 stopped, 1 finished, 1 failed, 1 ended\nfulfil: 5 at step Paid\nfulfil: 2 at step label (2 failing)\n',
   )
   t.has(JSON.parse((await cli('processes --json')).out)[0].instances.runs.statuses, { failing: 2 })
   t.match(

@@ -149,6 +149,8 @@ export type RunState<Result = unknown> =
       readonly status: 'running'
       /** The first ten of its unfinished steps, commands and waits. */
       readonly waitingFor: readonly string[]
+      /** The number of further ones, if there are any. @count */
+      readonly moreWaiting?: number
       readonly failing?: FailingStep
     }
   /** A bug, or code that does not fit the record, has stopped the run. It continues with other code. */
@@ -165,6 +167,8 @@ export interface FailingStep {
   readonly attempts: number
   /** The last error. */
   readonly message: string
+  /** Up to ten parallel steps or commands that are failing too. */
+  readonly others?: readonly string[]
   /** Another step that has failed permanently. The function receives that failure only once this step has finished. */
   readonly holdsBack?: string
 }

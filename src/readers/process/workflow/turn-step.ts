@@ -89,18 +89,23 @@ function stateAfter(
   if (result.type === 'ended') return result.state
   if (result.type === 'stopped') return { status: 'stopped', reason: result.stop.reason }
   const waitingFor = [...remaining.slice(0, shownMax).map(({ start }) => start), ...starts.slice(0, shownMax)]
-  const worst = [...retries, ...remaining.flatMap(({ retry }) => retry ?? [])].find(
+  const moreWaiting = remaining.length + starts.length - shownMax
+  const reported = [...retries, ...remaining.flatMap(({ retry }) => retry ?? [])].filter(
     one => one.attempts >= reportedAttempts,
   )
+  const [worst] = reported
+  const others = [...new Set(reported.map(({ name }) => name))].slice(1, 1 + shownMax)
   const failing: FailingStep | undefined = worst && {
     step: worst.name,
     attempts: worst.attempts,
     message: worst.message,
+    ...(others.length > 0 && { others }),
     ...(result.heldBack !== undefined && { holdsBack: result.heldBack }),
   }
   return {
     status: 'running',
     waitingFor: waitingFor.slice(0, shownMax).map(({ name }) => name),
+    ...(moreWaiting > 0 && { moreWaiting }),
     ...(failing && { failing }),
   }
 }
