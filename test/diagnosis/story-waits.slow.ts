@@ -390,11 +390,11 @@ for (const hasHandler of [false, true])
       }
       async function ask(id) {
         counts.reset()
-        const { boxes, notes } = await node.story(`order/${id}`)
+        const { boxes, notes, isSearching } = await node.story(`order/${id}`)
         const effects = boxes
           .filter(({ kind, title }) => kind === 'event' && title === 'Noted')
           .map(box => box.id)
-        return { rows: counts.rows, effects, notes }
+        return { rows: counts.rows, effects, notes, isSearching }
       }
       await node.execute('order', 'mine', { type: 'Placed', data: {} })
       await happenLater('Placed', 600)
@@ -402,24 +402,51 @@ for (const hasHandler of [false, true])
       await happenLater('Placed', 10)
       await note('late', { metadata: { 'glyn.causationId': 'order/mine2/1' } })
       await happenLater('Metered', 1500)
+      await note('later', { metadata: { 'glyn.causationId': 'order/mine2/1' } })
+      await happenLater('Metered', 1500)
+      const prompt = hasHandler ? ['order/for-mine2/1', 'order/late/1'] : []
       const first = await ask('mine2')
-      if (!hasHandler) {
-        t.strictSame(first, { rows: 0, effects: [], notes: [] })
-        await world.advance(10_000)
-        return t.ok(counts.rows < 100, `nothing is searched in the background: ${counts.rows} rows`)
-      }
-      t.match(first, { effects: ['order/for-mine2/1', 'order/late/1'], notes: [/may be missing/] })
-      t.ok(first.rows < 1500, `${first.rows} rows`)
+      t.match(first, { effects: prompt, notes: [/may be missing. The search continues/], isSearching: true })
+      t.ok(first.rows <= (hasHandler ? 1500 : 1), `${first.rows} rows`)
       await world.advance(10_000)
+      await note('other')
       const second = await ask('mine2')
-      t.strictSame([second.effects, second.notes], [['order/for-mine2/1', 'order/late/1'], []])
+      t.strictSame(
+        [second.effects, second.notes, second.isSearching],
+        [[...prompt, ...(hasHandler ? [] : ['order/late/1']), 'order/later/1'], [], undefined],
+        'only the search in the background reaches the last one',
+      )
       t.ok(second.rows < 100, `${second.rows} rows on a repeat`)
+      await node.execute('order', 'new', { type: 'Metered', data: {} })
+      await note('for-new', { metadata: { 'glyn.causationId': 'order/new/1' } })
+      t.match(
+        await ask('new'),
+        { effects: ['order/for-new/1'], notes: [] },
+        'a recent story is complete at once',
+      )
       await happenLater('Metered', 4000)
       const old = await ask('mine')
-      t.strictSame(old.effects, ['order/for-mine/1'])
-      t.ok(old.rows < 1500, `${old.rows} rows in a log of twice the length`)
+      t.strictSame(old.effects, hasHandler ? ['order/for-mine/1'] : [])
+      t.ok(old.rows <= (hasHandler ? 1500 : 1), `${old.rows} rows in a longer log`)
     }),
   )
+
+t.test('the search of a story is not dropped because that of another is running', t =>
+  onVirtualTime(t, async world => {
+    const node = await world.start('a', { aggregates, partitions: 1 })
+    for (const id of ['o1', 'o2']) {
+      const metadata = { 'glyn.causationId': `order/${id}/1` }
+      await callsOf(node).emit('Placed', id)
+      await node.execute('order', `for-${id}`, { type: 'Noted', data: {} }, { metadata })
+      await happen(node, ['order', 'Metered'], 1100)
+      await world.advance(1000)
+    }
+    for (const id of ['o2', 'o1']) t.ok((await node.story(`order/${id}`)).isSearching)
+    await world.advance(10_000)
+    const { boxes, notes } = await node.story('order/o1')
+    t.strictSame([boxes.map(({ id }) => id), notes], [['order/o1/1', 'order/for-o1/1'], []])
+  }),
+)
 
 t.test('a refused command that an operator has retried is found in a long log without handlers', async t => {
   const reserve = send(stock, 'pen', { type: 'Reserve' })
@@ -466,6 +493,97 @@ for (const [fields, id] of [
     t.strictSame((await node.story(`order/${id}`)).waits, [])
     t.match(JSON.stringify(await cli('handlers retry mail o1')), /has no parked event that matches/)
   })
+
+/** Runs the command that the story of o1 prints. */
+async function runRemedy(cli): Promise<[command: string, output: string]> {
+  const { out } = await cli('story order o1')
+  const [, command = out] = /After a fix: glyn-node (.*)/.exec(out) ?? []
+  const done = await cli(command)
+  return [command, done.out + done.err]
+}
+
+for (const [part, remedy] of [
+  ['correlate', 'order/o1/1'],
+  ['react', 'order/o1/1'],
+  ['rejected', 'o1'],
+])
+  t.test(`the printed command retries a process manager that is failing in ${part}`, async t => {
+    const { start, cli, advance } = await createServedWorld(t)
+    let isBroken = true
+    const breaking = (name, result) => () => (isBroken && name === part ? fail('no tariff')() : result)
+    const reserve = send(stock, 'pen', { type: 'Reserve' })
+    const billing = processOf(breaking('react', [reserve, reserve]), {
+      filter,
+      onError: 'retry',
+      correlate: breaking('correlate', 'o1'),
+      rejected: breaking('rejected', []),
+    })
+    const node = await start('data', { partitions: 1, aggregates, processes: [billing] })
+    await node.execute('order', 'o1', { type: 'Placed', data: {} })
+    await advance(60_000)
+    t.match(JSON.parse((await cli('processes retry billing --all --json')).out), { left: 0, handled: 1 })
+    await advance(50)
+    isBroken = false
+    t.strictSame(await runRemedy(cli), [`processes retry billing ${remedy}`, '1 sent\n'])
+    await advance(50)
+    t.strictSame((await node.story('order/o1')).waits, [])
+  })
+
+t.test('the printed command ends the backoff of a consumer', async t => {
+  const { start, cli, advance } = await createServedWorld(t)
+  const node = await start('data', { partitions: 1, aggregates })
+  await node.consumers.create('ship', { filter, maxAttempts: 1000 })
+  await node.execute('order', 'o1', { type: 'Placed', data: {} })
+  let isBroken = true
+  const stop = new AbortController()
+  const handle = () => (isBroken ? fail('no carrier')() : undefined)
+  const consuming = node.consume('ship', handle, { signal: stop.signal })
+  await advance(60_000)
+  t.match((await node.story('order/o1')).waits, [{ state: 'failing' }])
+  isBroken = false
+  t.strictSame(await runRemedy(cli), ['consumers retry ship order/o1/1', '1 queued for redelivery\n'])
+  await advance(50)
+  t.strictSame((await node.story('order/o1')).waits, [])
+  stop.abort()
+  await consuming
+})
+
+t.test('a stopped handler needs no dashboard', async t => {
+  const owner = { kind: 'handler', name: 'mail', instance: null } as const
+  const wait = storyWait({ owner, kind: 'event', name: 'Placed', state: 'stopped' })
+  t.match(describeWait(wait, String), /an operator retries it\.$/)
+})
+
+for (const laterTurns of [0, 120])
+  t.test(`the open calls that are left out are counted, ${laterTurns} turns after their start`, async t => {
+    const fulfil = workflow(async (_, flow) => {
+      const naps = Array.from({ length: 130 }, () => flow.sleep('nap', '9d'))
+      for (let page = 0; page < laterTurns; page += 1) await flow.step('page', () => page)
+      await Promise.all([...naps, flow.step('label', fail('503'))])
+    })
+    const { cluster, node, emit } = await start(t, { processes: [fulfil] })
+    await emit('Placed')
+    await cluster.advance('500ms')
+    for (const { waits, notes } of [await node.story('order/o1'), await node.timeline('fulfil', 'o1')]) {
+      t.equal(waits.length, 100)
+      t.ok(
+        waits.some(({ name }) => name === 'label'),
+        'the failing step is among them',
+      )
+      t.equal(notes.at(-1), 'The run fulfil/o1 is also waiting for 31 more calls.')
+    }
+  })
+
+t.test('the timers that are left out are counted', async t => {
+  const remind = (_, { sequence }) => [
+    after('1d', [send('order', 'o1', { type: 'Due' })], { name: `due-${sequence}` }),
+  ]
+  const { cluster, node, emit } = await start(t, { processes: [processOf(remind)] })
+  await Promise.all(Array.from({ length: 103 }, () => emit('Placed')))
+  await cluster.advance('1s')
+  const { waits, notes } = await node.story('order/o1')
+  t.strictSame([waits.length, notes.at(-1)], [100, 'The instance billing/o1 also has 3 later timers.'])
+})
 
 t.test('the terminal shows an error as text, and explain does not call the aggregate healthy', async t => {
   const { start, cli, advance } = await createServedWorld(t)

@@ -112,6 +112,8 @@ export interface Story {
   readonly waits?: readonly StoryWait[]
   /** What the story omits, and why. */
   readonly notes: readonly string[]
+  /** Set while the search for the commands of handlers and other clients is unfinished. A repeat shows what it has found since. */
+  readonly isSearching?: boolean
 }
 
 /** A search result. */

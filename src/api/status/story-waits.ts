@@ -166,7 +166,7 @@ function progressOf(wait: StoryWait, clock: Clock): string {
       return 'was refused'
     case 'stopped':
       if (kind === 'run') return 'is stopped until its code is corrected'
-      return `is stopped${failed}, until the node restarts or an operator retries on the dashboard`
+      return `is stopped${failed}, until the node restarts or an operator retries it`
     case 'unknown':
       return `is in an unknown state${failed}${begun}`
   }

@@ -150,7 +150,8 @@ The first number of an entry is the sequence of the step that decided the
 command.`,
   },
   retry: {
-    description: 'Resends refused commands, and redelivers parked events to their instances.',
+    description:
+      'Resends refused commands, and redelivers parked events to their instances. If none matches, retries failing events at once.',
     examples: `
 Examples:
   $ glyn-node processes retry welcome --all

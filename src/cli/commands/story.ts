@@ -1,4 +1,5 @@
 // `story` shows the causal history of a business case as a chronological list.
+import { setTimeout as sleep } from 'node:timers/promises'
 import { Command } from 'commander'
 import type { StoryOptions } from '../../api/node-api.ts'
 import {
@@ -56,6 +57,9 @@ export function createStoryCommand({ io }: CommandContext): Command {
   )
 }
 
+/** While the node's search is unfinished, a terminal repeats its request for about five seconds. */
+const repeats = { max: 20, intervalMs: 250 }
+
 /** A terminal shows the linked steps at once, and then what the search adds. A pipe gets one story. */
 async function printStory(io: Io, ask: (options?: StoryOptions) => Promise<Story>): Promise<void> {
   if (io.stdout.isTTY !== true) return await write(io.stdout, formatStory(io, await ask()))
@@ -63,7 +67,11 @@ async function printStory(io: Io, ask: (options?: StoryOptions) => Promise<Story
   const paint = createPaint(io, io.stdout)
   const searching = paint('dim', 'Searching for the commands of handlers and other clients …')
   await write(io.stdout, `${formatStory(io, { ...linked, notes: [] })}\n${searching}\n`)
-  const story = await ask()
+  let story = await ask()
+  for (let count = 0; story.isSearching === true && count < repeats.max; count += 1) {
+    await sleep(repeats.intervalMs)
+    story = await ask()
+  }
   const shown = new Set(linked.boxes.map(box => box.id))
   const more = story.boxes.filter(box => !shown.has(box.id)).length
   const notes = story.notes.map(note => `${paint('yellow', showText(note))}\n`).join('')

@@ -84,6 +84,8 @@ export interface StoryParts extends Pick<StorySources, 'unreachable'> {
   /** The newest steps of each instance that has some. */
   readonly instances: readonly { readonly instance: Instance; readonly steps: readonly EventEnvelope[] }[]
   readonly boxes: ReadonlyMap<string, LooseBox>
+  /** Takes the notes about waits that are left out. */
+  readonly notes: Pick<Set<string>, 'add'>
 }
 
 interface StoryRequest {
@@ -437,19 +439,25 @@ export async function buildStory(
       const box = refusalBox(aggregate, refusal)
       boxes.set(box.id, box)
     }
-  const lookedBackTo = (await effects?.finish()) ?? null
+  const lookedBackTo = effects?.finish() ?? null
   if (lookedBackTo !== null)
     notes.add(
-      `Commands that handlers sent before ${lookedBackTo} may be missing. The search continues, so repeat the request in a few seconds.`,
+      `Commands that handlers or other clients sent before ${lookedBackTo} may be missing. The search continues, so repeat the request in a few seconds.`,
     )
   const loaded = await Promise.all(
     instances.values().map(async ({ instance, loading }) => ({ instance, steps: await loading })),
   )
   const begun = loaded.filter(({ steps }) => steps.length > 0)
   const { unreachable } = sources
-  const waits = await findWaits({ subject: aggregate, events, instances: begun, boxes, unreachable })
+  const waits = await findWaits({ subject: aggregate, events, instances: begun, boxes, unreachable, notes })
   if (unreachable.size > 0) notes.add(`The story is incomplete: ${describeUnreachable(unreachable)}.`)
-  return { about: beginning.about, ...arrange([...boxes.values()], aggregate), waits, notes: [...notes] }
+  return {
+    about: beginning.about,
+    ...arrange([...boxes.values()], aggregate),
+    waits,
+    notes: [...notes],
+    ...(lookedBackTo !== null && { isSearching: true }),
+  }
 }
 
 /** Maps each step to the id of the step before it in its instance, among those that the story has. */

@@ -15,6 +15,7 @@ import {
   type ScanNeeds,
   type ScannedRange,
   scanBackwards,
+  timeAfter,
 } from './scan-backwards.ts'
 
 /** The maximum number of cached links. Beyond that, the cache is cleared. */
@@ -26,11 +27,13 @@ const foundMax = 1000
 const scanMsMax = 3800
 /** A story waits for about this many entries of the backward scan. A log that is no longer is always searched. */
 const awaitedEntries = 1000
-const awaitedChunk = 100
+const awaitedChunk = 25
 /** A story waits for the page after this many of its events. */
 const awaitedMomentsMax = 10
 /** The story is sent before the search continues. */
 const continueAfterMs = 100
+/** The number of stories whose search may wait for its turn. Any other is queued by its next request. */
+const queuedSearchesMax = 10
 /** The first search for a story scans about this many of the newest events, so that its cost does not grow with the history. */
 const firstScanEvents = 50_000
 /** The time limit for all scans just after the events of one story that the backward scan has not reached. */
@@ -59,16 +62,19 @@ interface Effects extends Pick<FoundEvents, 'lookedBackTo'> {
 
 /** The effects for one story, which waits only for a number of rows that does not depend on the length of the log. */
 interface PromptEffects {
-  /** `isExpected` says whether any known code can have sent a command because of the event. */
+  /**
+   * `isExpected` says that known code can have sent a command because of the event. In a long log, the first story of an
+   * old event leaves any other effect to the background.
+   */
   of(eventId: string, timeMs: number, isExpected: boolean): Promise<readonly string[]>
   /** Returns `lookedBackTo`. Unless that is null, the search continues in the background, for the next request. */
-  finish(): Promise<string | null>
+  finish(): string | null
 }
 
 export interface EventFinder {
-  /** Like `effects`, but reads nothing until an event needs it. */
+  /** Reads a bounded part of the log, and leaves the rest to `effects`. */
   promptEffects(sinceMs: number): PromptEffects
-  /** Maps events to the effects that senders other than processes caused since this time. */
+  /** Maps events to the effects that senders other than processes caused since this time. It yields to awaited reads. */
   effects(sinceMs: number): Promise<Effects>
   /**
    * Finds the events with this command id or correlation id, oldest first. With `isQuick`, the first search for an id
@@ -109,6 +115,10 @@ async function visitIndexed(
 
 export function createEventFinder(needs: FinderNeeds): EventFinder {
   const { feed, clock } = needs
+  const unhurried: ScanNeeds = {
+    ...needs,
+    readBudget: { nextPage: () => needs.readBudget.nextPage('background') },
+  }
   const noLinks = () => ({
     scanned: new Map<number, ScannedRange>(),
     /** The moments after which the log is scanned. Each counts as a link. */
@@ -140,17 +150,37 @@ export function createEventFinder(needs: FinderNeeds): EventFinder {
 
   /** Only one search runs in the background. If it fails, the next story that needs it throws the error. */
   let background: 'idle' | 'running' | { readonly error: unknown } = 'idle'
+  /** The unreached events of each story, by the time of its start. The first is being searched. */
+  const queued = new Map<number, ReadonlyMap<string, number>>()
 
-  async function continueSearch(sinceMs: number, events: ReadonlyMap<string, number>): Promise<void> {
+  async function continueSearches(): Promise<void> {
     background = 'running'
     try {
-      await pause(clock, continueAfterMs, needs.closed)
-      needs.closed.throwIfAborted()
-      const effects = await finder.effects(sinceMs)
-      for (const [id, timeMs] of events) await effects.of(id, timeMs)
+      for (const [sinceMs, events] of queued) {
+        await pause(clock, continueAfterMs, needs.closed)
+        needs.closed.throwIfAborted()
+        const effects = await finder.effects(sinceMs)
+        for (const [id, timeMs] of events) await effects.of(id, timeMs)
+        queued.delete(sinceMs)
+      }
       background = 'idle'
     } catch (error) {
+      queued.clear()
       background = { error }
+    }
+  }
+
+  /** Whether a brief scan gets back to this time. For an old story, the first row that is read says no. */
+  async function isRecent(sinceMs: number): Promise<boolean> {
+    const heads = feed.heads()
+    const share = Math.ceil(awaitedEntries / heads.size)
+    try {
+      for (const [partition, head] of heads)
+        if (head > share && (await timeAfter(needs, partition, head - share)) >= sinceMs) return false
+      return true
+    } catch (error) {
+      if (!(error instanceof PartitionUnreadable)) throw error
+      return false
     }
   }
 
@@ -176,29 +206,34 @@ export function createEventFinder(needs: FinderNeeds): EventFinder {
     /** The events that the backward scan has not reached, with their times. */
     const unreached = new Map<string, number>()
     let reaching: Promise<number> | undefined
+    let isWorthScanning: Promise<boolean> | boolean | undefined
+    let lookedBackMs = 0
     let momentsLeft = awaitedMomentsMax
     return {
       async of(eventId, timeMs, isExpected) {
-        if (!isExpected && !isShort) return []
-        reaching ??= scanBriefly(cache, sinceMs, isShort)
-        if (timeMs <= (await reaching)) {
+        // After a search in the background, a brief scan reads what is new, and so can complete the story.
+        isWorthScanning ??= isShort || cache.requested.has(sinceMs) || isRecent(sinceMs)
+        if ((await isWorthScanning) || isExpected) reaching ??= scanBriefly(cache, sinceMs, isShort)
+        const reachedMs = await reaching
+        if (reachedMs === undefined || timeMs <= reachedMs) {
           unreached.set(eventId, timeMs)
+          lookedBackMs = Math.max(lookedBackMs, reachedMs ?? clock.wallTime())
           const near = { timeMs, visit: (row: StoredEvent) => addLink(cache, row) }
-          if (!cache.moments.has(momentOf(timeMs)) && momentsLeft-- > 0)
+          if (isExpected && !cache.moments.has(momentOf(timeMs)) && momentsLeft-- > 0)
             await Promise.all([...feed.heads()].map(head => scanPageAfter(needs, head, near)))
         }
         return [...(cache.effects.get(eventId) ?? [])]
       },
-      async finish() {
-        const lookedBackTo = toTimestamp((await reaching) ?? 0)
+      finish() {
         if (unreached.size === 0) return null
         if (typeof background === 'object') {
           const { error } = background
           background = 'idle'
           throw error
         }
-        if (background === 'idle') void continueSearch(sinceMs, unreached)
-        return lookedBackTo
+        if (queued.size < queuedSearchesMax) queued.set(sinceMs, unreached)
+        if (background === 'idle') void continueSearches()
+        return toTimestamp(lookedBackMs)
       },
     }
   }
@@ -219,14 +254,14 @@ export function createEventFinder(needs: FinderNeeds): EventFinder {
       const isEnough = (oldestMs: number): boolean => oldestMs < sinceMs
       const reached = await Promise.all(
         [...feed.heads()].map(([partition, through]) =>
-          scanBackwards(needs, cache.scanned, partition, { through, mustStop, isEnough, visit: learn }),
+          scanBackwards(unhurried, cache.scanned, partition, { through, mustStop, isEnough, visit: learn }),
         ),
       )
       const reachedMs = Math.max(0, ...reached)
       const near = { untilMs: clock.now() + nearScanMsMax, visit: learn }
       async function scanMoment(timeMs: number): Promise<void> {
         if (cache.moments.has(timeMs) || clock.now() >= near.untilMs) return
-        const scans = [...feed.heads()].map(head => scanAfter(needs, head, { ...near, timeMs }))
+        const scans = [...feed.heads()].map(head => scanAfter(unhurried, head, { ...near, timeMs }))
         if ((await Promise.all(scans)).includes(false)) return
         cache.moments.add(timeMs)
         cache.links += 1

@@ -3,6 +3,7 @@ import { sendName, waitsInBox } from '../../api/status/story-api.ts'
 import { isTrouble, type StoryWait, storyWait } from '../../api/status/story-waits.ts'
 import { aggregateName } from '../../core/aggregate/aggregate-name.ts'
 import { pastIdPrefix } from '../../core/aggregate/system-types.ts'
+import { counted } from '../../core/text/counted.ts'
 import { isActivityProcess } from '../../readers/activity/activity-steps.ts'
 import { isSameAggregateKey } from '../../readers/dead-letters/parked-events.ts'
 import {
@@ -43,8 +44,10 @@ export async function findWaits(sources: WaitSources, parts: StoryParts): Promis
     ...parts.instances.map(async one => {
       // An activity sends its commands while its event is unfinished, so that event stands for them.
       if (isActivityProcess(one.instance.stored)) return []
-      if (one.steps.some(isOfRun)) return (await waitsOfRun(sources, one.instance, one.steps)).waits
-      return await waitsOfInstance(sources, parts, one)
+      if (!one.steps.some(isOfRun)) return await waitsOfInstance(sources, parts, one)
+      const { waits, note } = await waitsOfRun(sources, one.instance, one.steps)
+      if (note !== undefined) parts.notes.add(note)
+      return waits
     }),
   ])
   const unread = [...parts.unreachable.values()].flatMap(one => unknownWork(sources, one, noLeader))
@@ -111,16 +114,24 @@ async function waitsOfInstance(
   const sends = inBoxes.filter(({ wait }) => wait.kind === 'send')
   // The steps that were read may not include the one that has set a timer, or all that have moved it.
   const state = (await sources.stateOf(aggregate)) as InstanceState | undefined
-  const timers =
+  const allTimers =
     state === undefined
       ? inBoxes.flatMap(({ wait }) => (wait.kind === 'timer' ? wait : []))
       : Object.entries(state.timers)
           .filter(([, timer]) => isTimerOfStory(parts, instance, timer))
           .map(([name, timer]) => timerWait(owner, name, timer))
           .sort((a, b) => (a.due ?? '').localeCompare(b.due ?? ''))
-          .slice(0, timersMax)
-  if (sends.length + timers.length === 0) return []
-  const events = sends.map(({ step }) => asAsked(step))
+  const timers = allTimers.slice(0, timersMax)
+  if (allTimers.length > timersMax)
+    parts.notes.add(
+      `The instance ${instance.name}/${instance.id} also has ${counted(allTimers.length - timersMax, 'later timer')}.`,
+    )
+  // A step whose commands all have an outcome is still unfinished while `rejected` fails.
+  const refusedIn = (id: string | undefined) =>
+    parts.boxes.get(id ?? '')?.commands.findLast(({ state }) => state === 'refused')
+  const open = steps.filter(step => sends.some(one => one.step === step) || refusedIn(step.id) !== undefined)
+  if (open.length + timers.length === 0) return []
+  const events = open.map(asAsked)
   const work = await sources.workOn({ aggregate, events, timers: timers.map(({ name }) => name) })
   const [lane] = work.readers
   // The commands of an instance are sent in order, so only the first can be failing.
@@ -129,6 +140,11 @@ async function waitsOfInstance(
       ? wait
       : { ...wait, ...progressOf(owner, lane, instance.id) },
   )
+  const refused = sends.length === 0 ? refusedIn(lane?.event) : undefined
+  if (refused !== undefined && lane?.attempts) {
+    const wait = { owner, name: sendName(refused.command, refused.aggregate), aggregate: refused.aggregate }
+    commands.push(storyWait({ ...wait, kind: 'send', ...progressOf(owner, lane, instance.id) }))
+  }
   return [
     ...timers.map(timer => withTimerWork(timer, work)),
     ...commands,

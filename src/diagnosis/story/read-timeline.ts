@@ -39,7 +39,7 @@ export async function readTimeline(
   const page = await read(from, through)
   const newest = end === last ? page : await read(Math.max(1, last - outcomeSteps + 1), last)
   const first = from === 1 && end === last ? page : await read(1, Math.min(last, firstSteps))
-  const { state, waits } = await waitsOfRun(pending, run, newest)
+  const { state, waits, note } = await waitsOfRun(pending, run, newest)
   const start = first.find(step => 'state' in dataOf(step)) ?? first[0]
   const id = JSON.stringify(run.id)
   if (start === undefined || !first.some(step => dataOf(step).received !== undefined))
@@ -71,10 +71,12 @@ export async function readTimeline(
     calls: kept.map(({ call, result }) => ({ ...call, result: result?.() ?? null })),
     earlier: cut > 1 ? cut : null,
     waits,
-    notes:
-      through < last && kept.some(({ call }) => call.state === 'waits')
+    notes: [
+      ...(through < last && kept.some(({ call }) => call.state === 'waits')
         ? ['A call without an outcome on this page may have ended much later.']
-        : [],
+        : []),
+      ...(note === undefined ? [] : [note]),
+    ],
   }
 }
 

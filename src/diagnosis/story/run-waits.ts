@@ -1,6 +1,7 @@
 // Finds what a run is waiting for. Its newest steps say what is open, and its leader says how each call is going.
 import { type StoryWait, storyWait } from '../../api/status/story-waits.ts'
 import type { EventEnvelope } from '../../core/events/event.ts'
+import { counted } from '../../core/text/counted.ts'
 import type { InstanceState, Reacted } from '../../readers/process/instance-state.ts'
 import { instanceType } from '../../readers/process/process-aggregate.ts'
 import type { RunState } from '../../readers/process/workflow/flow.ts'
@@ -26,6 +27,8 @@ export interface RunWaits {
   /** Undefined if the run has not begun. */
   readonly state: RunState | undefined
   readonly waits: readonly StoryWait[]
+  /** Says how many open calls are left out. */
+  readonly note?: string
 }
 
 /** `steps` are the newest of the run. */
@@ -65,19 +68,26 @@ export async function waitsOfRun(
     // Neither corrected code nor a retry has an effect during a pause.
     return { state, waits: [{ ...wait, ...stop }, ...(work.isPaused === true ? [paused(wait, work)] : [])] }
   }
-  const untracked = new Set([
-    ...(state.status === 'running' ? state.waitingFor : []),
-    ...(work.calls ?? []).map(({ name }) => name),
-  ]).difference(tracked)
-  const calls = [
-    ...open.map(one => recordedWait(owner, one)),
-    ...[...untracked].map(name => storyWait({ owner, kind: kindOfCall(name), name })),
-  ].map(wait => withProgress(wait, work, tracked.get(wait.name)?.timer))
+  const { waitingFor = [], moreWaiting = 0 } = state.status === 'running' ? state : {}
+  const live = new Map(work.calls?.map(({ name, attempts }) => [name, attempts]))
+  const attemptsOf = (name: string): number => live.get(name) || (tracked.get(name)?.call.attempts ?? 0)
+  const names = [...new Set([...tracked.keys(), ...waitingFor, ...live.keys()])]
+  const calls = names
+    .toSorted((a, b) => attemptsOf(b) - attemptsOf(a))
+    .slice(0, callsMax)
+    .map(name => {
+      const one = tracked.get(name)
+      const wait = one ? recordedWait(owner, one) : storyWait({ owner, kind: kindOfCall(name), name })
+      return withProgress(wait, work, one?.timer)
+    })
+  // Only the state counts the calls that began before the newest steps.
+  const omitted = Math.max(names.length, waitingFor.length + moreWaiting) - calls.length
+  const note = `The run ${run.name}/${run.id} is also waiting for ${counted(omitted, 'more call')}.`
   // The run's own lane matters if it fails, or if no call explains why the run does not continue.
   const ofRun = work.readers
     .filter(({ attempts = 0 }) => attempts > 0 || calls.length === 0)
     .map(lane => storyWait({ owner, kind: 'run', name: run.id, ...progressOf(owner, lane, run.id) }))
-  return { state, waits: [...calls, ...ofRun, ...unknown] }
+  return { state, waits: [...calls, ...ofRun, ...unknown], ...(omitted > 0 && { note }) }
 }
 
 /** Returns the open calls that began before the newest steps, as far as they have timers. */

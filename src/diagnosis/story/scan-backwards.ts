@@ -108,6 +108,13 @@ export async function scanBackwards(
   return low === 0 || isEnough(lowMs) ? 0 : lowMs
 }
 
+/** Returns the time of the first row after this index, or infinity if there is none. */
+export async function timeAfter(needs: ScanNeeds, partition: number, afterIndex: number): Promise<number> {
+  // An entry that is hidden from readers, such as the step of a run, has a time too.
+  const { events } = await readOne(needs, partition, { afterIndex, limit: 1, withOwn: true })
+  return events[0]?.timeMs ?? Number.POSITIVE_INFINITY
+}
+
 /** Finds the log's index at this time, or one at most `precision` entries later, by binary search. */
 export async function indexAt(
   needs: ScanNeeds,
@@ -120,9 +127,7 @@ export async function indexAt(
   let high = head
   while (high - low > precision) {
     const middle = Math.floor((low + high) / 2)
-    // An entry that is hidden from readers, such as the step of a run, has a time too.
-    const { events } = await readOne(needs, partition, { afterIndex: middle, limit: 1, withOwn: true })
-    if ((events[0]?.timeMs ?? Number.POSITIVE_INFINITY) > timeMs) high = middle
+    if ((await timeAfter(needs, partition, middle)) > timeMs) high = middle
     else low = middle
   }
   return high

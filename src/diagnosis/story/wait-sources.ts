@@ -57,8 +57,10 @@ export function progressOf(owner: Owner, work: EventWork, retried: string): Part
   // The event that has stopped the handler belongs to another aggregate.
   if (state === 'stopped' && attempts === 0 && owner.kind === 'handler')
     return { ...progress, resolve: `glyn-node handlers retry ${quoted(owner.name)} --all` }
-  const isFailing = (state === 'failing' || state === 'stopped') && !isProcess(owner.kind)
-  const isRetriable = state === 'parked' || isFailing || (work.isListed === true && owner.kind !== 'workflow')
+  // No command reaches a run's own work on the list of waiting retries.
+  const isFailing =
+    work.isListed === true ? owner.kind !== 'workflow' : state === 'failing' || state === 'stopped'
+  const isRetriable = state === 'parked' || isFailing
   return isRetriable ? { ...progress, resolve: retryCommand(owner, retried) } : progress
 }
 

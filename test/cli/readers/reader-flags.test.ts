@@ -190,6 +190,19 @@ t.test('story shows the linked steps first on a terminal, and then what the sear
   t.notMatch(await cli('story', 'bank_account', 'cause'), 'Searching', 'a pipe gets one story')
 })
 
+t.test('story waits on a terminal for the search of a long log', async t => {
+  await open('early')
+  const metadata = { 'glyn.causationId': 'bank_account/early/1' }
+  await node.execute('bank_account', 'caused', { type: 'OpenAccount', data: {} }, { metadata })
+  const deposit = () => node.execute('bank_account', 'caused', { type: 'DepositMoney', data: { amount: 1 } })
+  for (let count = 0; count < 1100; count += 100) await Promise.all(Array.from({ length: 100 }, deposit))
+  const { out } = await runCli(cwd, ['story', 'bank_account', 'early'], {
+    isTTY: true,
+    env: { NO_COLOR: '1' },
+  })
+  t.match(out, /Found \d+ more steps?:.*bank_account\/caused/s)
+})
+
 t.test('import --as-listed takes records in the order of the file, whatever their times say', async t => {
   const rows = ['id;event;time', `old;${opened};2021-01-01`, 'old;AccountClosed;2020-01-01']
   await writeFile(join(cwd, 'old.csv'), `${rows.join('\n')}\n`)
